@@ -29,11 +29,10 @@ const DEADLINE = "30m";
 const LATENCY = { p50: 40, p99: 200 };
 const LEAST_USED = 0.95;
 
-/** Ten times as fast as a provider that allows 600 requests a minute. */
-const FULL = { tasks: 10_000, requests: 600, windowMs: 6_000, hosts: 4 };
+const FULL = { tasks: 10_000, requests: 600, windowMs: 60_000, hosts: 4 };
 
 export const rateLimitCampaign: Campaign = {
-  summary: "10,000 tasks at a provider that allows 6,000 requests a minute, in bursts of 600",
+  summary: "10,000 tasks at a provider that allows 600 requests a minute, in bursts (17 minutes)",
   async run({ seed, scale, log }) {
     const tasks = Math.round(FULL.tasks * scale);
     const report = await runRateLimitCampaign({ ...FULL, seed, tasks }, log);
