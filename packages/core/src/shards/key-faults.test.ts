@@ -80,3 +80,13 @@ test("an owner that has failed one command is as before when enough have succeed
   feed(faults, "a", 10_000);
   expect(faults.sound).toBe(true);
 });
+
+test("a lucky streak does not clear a busy owner", () => {
+  const faults = new KeyFaults(() => 4);
+  const from = feed(faults, "ABCD");
+  const cleared = Array.from({ length: 2_000 }, (_, n) => {
+    const place = { key: `key ${n}`, partition: n % 4, suspect: false };
+    return faults.note(n < 1_000 && n % 40 >= 20, from + n, from + n, place);
+  });
+  expect(cleared.indexOf(true)).toBe(1_300);
+});

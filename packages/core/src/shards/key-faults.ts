@@ -6,7 +6,7 @@ const FOR_MS = 300; // so that keys that work have their say, too
 const SOUND_STREAK = 10;
 const CALM_MS = 5_000; // without a failure, where few commands come
 const TRIAL_KEYS = 2;
-const TRIAL_CALM_MS = 300;
+const BRIEF_CALM_MS = 300; // a busy owner that fails every other command has ten successes in a row each second
 const MAX_KEYS = 1_000;
 
 /** Where a command was executed. */
@@ -125,8 +125,8 @@ export class KeyFaults {
   }
 
   #works(nowMs: number): boolean {
-    const calmMs = this.#trying ? TRIAL_CALM_MS : CALM_MS;
-    return this.#streak >= SOUND_STREAK || (this.#streak > 1 && nowMs - this.#streakMs >= calmMs);
+    const calmMs = this.#trying || this.#streak >= SOUND_STREAK ? BRIEF_CALM_MS : CALM_MS;
+    return this.#streak > 1 && nowMs - this.#streakMs >= calmMs;
   }
 
   /** So many keys fail, in more than one partition if the owner has more. */
