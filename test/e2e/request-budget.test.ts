@@ -75,3 +75,16 @@ test("the nodes of a workflow belong to the request that began it", async () => 
     message: expect.stringContaining("The way: lead.plan → workflow-report.invoke → hand.write."),
   });
 });
+
+test("models that could not keep the budget of a request are not asked", async () => {
+  const server = await models.server();
+  const mesh = await meshes.join();
+  const alone = await models.open({ groups: { default: { deployments: [deployment(server)] } } });
+  await mesh.host(Hand, { write: async (prompt) => (await alone.generate("hand", prompt)).text });
+  for (const budget of [{ usd: 1 }, { tokens: 1_000 }]) {
+    await expect(mesh.get(Hand).write("Hello", { budget })).rejects.toThrow("fleet: mesh");
+  }
+  expect(server.calls).toHaveLength(0);
+  await mesh.get(Hand).write("Hello", { budget: { calls: 1 } });
+  expect(server.calls).toHaveLength(1);
+});

@@ -171,3 +171,4 @@ export {
   renew,
   settle,
 } from "./deprecated.ts";
+export { runningHandler } from "./base/running-handler.ts";

@@ -1,4 +1,11 @@
-import { MeshError, decodePayload, encodePayload, toMs, type Duration } from "@plexus/core";
+import {
+  MeshError,
+  decodePayload,
+  encodePayload,
+  runningHandler,
+  toMs,
+  type Duration,
+} from "@plexus/core";
 import type { Bucket, BucketOptions, Entry, Family, Fleet, Meter } from "./fleet.ts";
 
 interface Kept {
@@ -20,6 +27,13 @@ export function localFleet(): Fleet {
       return bucket;
     },
     meter: localMeter(),
+    allowances() {
+      if (!runningHandler.hasModelBudget()) return [];
+      throw new MeshError(
+        "INVALID_CONTRACT",
+        "This request has a budget for models, which only models that share the mesh can keep. Open them with `fleet: mesh`.",
+      );
+    },
   };
 }
 

@@ -1,7 +1,7 @@
-import { MeshError, quote, readLineage, toMs, type Limits } from "@plexus/core";
+import { MeshError, quote, readLineage, runningHandler, toMs, type Limits } from "@plexus/core";
 import type { Budget } from "../runtime/message-chains.ts";
 import { nowUs } from "../base/clock.ts";
-import type { Scope } from "../runtime/handler-context.ts";
+import { currentScope, type Scope } from "../runtime/handler-context.ts";
 import { newId } from "../runtime/runtime.ts";
 
 /** What the budget of one request allows for models. */
@@ -13,6 +13,8 @@ export interface Allowance {
   /** The way from the request to the running handler: agents with their capabilities, topics. */
   readonly chain: readonly string[];
 }
+
+runningHandler.hasModelBudget = () => allowancesOf(currentScope()).length > 0;
 
 const KNOWN = new Set(["hops", "calls", "usd", "tokens", "time"]);
 
