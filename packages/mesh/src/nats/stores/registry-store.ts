@@ -8,7 +8,7 @@ import {
 } from "@nats-io/jetstream";
 import { MeshError, isMeshError } from "@plexus/core";
 import type { Link } from "../connection/link.ts";
-import { mayPass, outageAsNotConnected, requestError } from "../jetstream/error.ts";
+import { mayPass, outageAsNotConnected, refusalIn, requestError } from "../jetstream/error.ts";
 import type { JetStream } from "../jetstream/jetstream.ts";
 import { demandJetStream } from "../jetstream/require-jetstream.ts";
 import { KeyValueStream } from "./key-value-stream.ts";
@@ -28,6 +28,8 @@ export type RegistryChange =
 const MARKER_TTL_MS = 60_000; // how long a deletion stays visible to watchers that were away
 const API_TIMEOUT_MS = 5_000;
 const NS_PER_MS = 1_000_000;
+const MAX_CONSUMERS = 10_026;
+const BINDING_MS = 1_000; // from the creation of a consumer until its process listens
 const NO_MEMORY = new Set<unknown>([10_028, 10_113]); // the second where streams need a size, and there is none to give
 const STALLING = /^2\.14\.[0-4]$/; // there, times to live can stop all writes to a file
 
@@ -141,8 +143,11 @@ export class RegistryStore {
         deliver_policy: DeliverPolicy.LastPerSubject,
         filter_subjects: all,
       })
-      .catch((cause: unknown) => {
+      .catch(async (cause: unknown) => {
         if (mayPass(cause)) this.#leaderless.suspect();
+        if (refusalIn(cause)?.code === MAX_CONSUMERS && (await this.#sweep().catch(() => false))) {
+          throw new MeshError("NOT_CONNECTED", "The registry had too many consumers.", { cause });
+        }
         throw requestError("registry", cause);
       });
     let synced = (await consumer.info(true)).num_pending === 0;
@@ -165,6 +170,20 @@ export class RegistryStore {
       // The client leaves its consumer to the broker, which keeps it for five minutes.
       consumer.delete().catch(() => undefined);
     };
+  }
+
+  /** Removes the consumers of processes that have crashed. True: there may be room for another one in a moment. */
+  async #sweep(): Promise<boolean> {
+    const { consumers } = await this.#client.jetstreamManager(false);
+    const all = await Array.fromAsync(consumers.list(this.#values.name));
+    const unbound = all.filter(({ name, push_bound }) => name.startsWith("oc_") && !push_bound);
+    for (const { name, created, ts = created } of unbound) {
+      if (Date.parse(ts) - Date.parse(created) < BINDING_MS) continue;
+      await consumers.delete(this.#values.name, name).catch((error: unknown) => {
+        if (refusalIn(error)?.status !== 404) throw error; // else another process was faster
+      });
+    }
+    return unbound.length > 0;
   }
 
   /** On file where streams may have no memory, as with the defaults of NATS' Helm chart. */

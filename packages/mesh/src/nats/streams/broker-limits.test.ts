@@ -1,7 +1,7 @@
 import { jetstreamManager } from "@nats-io/jetstream";
 import { connect as connectNats } from "@nats-io/transport-node";
 import { agent, journal, state, topic, type MeshError } from "@plexus/core";
-import { startBroker, type BrokerConfig } from "@plexus/testing";
+import { startBroker, startProxy, type BrokerConfig } from "@plexus/testing";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { connect, type Mesh } from "../../mesh.ts";
@@ -322,4 +322,16 @@ test("a message over the account's limit is refused, though the server would tak
     message: expect.stringContaining("65536"),
   });
   expect(await mesh.get(Teller).quote(1)).toBe(1);
+});
+
+test("processes that have crashed do not use up the consumers of an account", async () => {
+  await using limited = await site(accountWith({ max_consumers: 2 }));
+  await using proxy = await startProxy({ target: limited.broker.url });
+  const living = await limited.join();
+  await limited.join({ servers: proxy.url });
+  expect((await refusal(limited.join())).message).toContain("max_consumers");
+  await proxy.cut();
+  await (await limited.join()).host(Teller, { quote: (n) => n + 1 });
+  await living.agents.waitFor(Teller);
+  expect(await living.get(Teller).quote(1)).toBe(2);
 });
