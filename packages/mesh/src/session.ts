@@ -28,6 +28,7 @@ import { HaltArchive } from "./nats/stores/halt-archive.ts";
 import { knownMeshes } from "./nats/streams/known-meshes.ts";
 import { LeaseStore } from "./nats/stores/lease-store.ts";
 import { JetStream } from "./nats/jetstream/jetstream.ts";
+import { Quorum } from "./nats/jetstream/quorum.ts";
 import { Link } from "./nats/connection/link.ts";
 import { ReplicaKeeper } from "./nats/streams/replica-keeper.ts";
 import { RegistryStore } from "./nats/stores/registry-store.ts";
@@ -166,6 +167,7 @@ export class Session implements HostingSite {
       name,
       subjects,
       link,
+      quorum: new Quorum(link),
       outbox,
       inbox: new Inbox(
         link,

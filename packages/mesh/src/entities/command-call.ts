@@ -2,6 +2,7 @@ import { partitionTarget } from "../partitions/command.ts";
 import {
   KINDS,
   MeshError,
+  didYouMean,
   fromWireError,
   onAbort,
   ulidToHex,
@@ -47,6 +48,7 @@ const MAX_PAUSE_MS = 100;
 const SILENT_MS = 100;
 const MAX_SILENT_MS = 500;
 const BOUNCE_MS = 100; // what bounces does so sooner
+const SLOW_MS = 500;
 const MAX_LOST = 3; // owners that may die of one command
 
 /**
@@ -175,8 +177,9 @@ export class EntityCall implements Pending {
       this.#arrived = true;
       this.#unownedMs = undefined;
     }
-    if (nowMs() < this.#finalDeadlineMs) return this.#send();
     const { runtime, entity } = this.#route;
+    if (nowMs() - this.#startedMs >= SLOW_MS) this.#findReason();
+    if (nowMs() < this.#finalDeadlineMs) return this.#send();
     sendControl(runtime, this.#partition, "cancel", this.id);
     const waited = Math.round(this.#finalDeadlineMs - this.#startedMs);
     if (!runtime.link.connected) {
@@ -186,14 +189,28 @@ export class EntityCall implements Pending {
         }),
       );
     } else if (this.#arrived) {
-      this.#fail(new MeshError("TIMEOUT", `${this.#what} did not answer within ${waited} ms.`));
+      const text = `${this.#what} did not answer within ${waited} ms.${runtime.quorum.reason}`;
+      this.#fail(new MeshError("TIMEOUT", text));
     } else {
       const remedy = runtime.directory.has(entity)
-        ? `The logs of the processes that host ${entity} say why.`
-        : `Host ${entity}.`;
-      const text = `${this.#what}: no process served the partition of ${JSON.stringify(this.#key)} for ${waited} ms. ${remedy}`;
+        ? ` The logs of the processes that host ${entity} say why.`
+        : ` Host ${entity}.${didYouMean(entity, runtime.directory.agents())}`;
+      const text = `${this.#what}: no process served the partition of ${JSON.stringify(this.#key)} for ${waited} ms.${runtime.quorum.reason || remedy}`;
       this.#fail(new MeshError("NO_AGENT", text));
     }
+  }
+
+  /** The command goes on waiting, as a host may be starting; the log says what for, once until that changes. */
+  #findReason(): void {
+    const { runtime, entity } = this.#route;
+    const { directory, subjects, log, link, quorum } = runtime;
+    quorum.check();
+    if (this.#arrived || !link.connected || !directory.newlyMissed(entity)) return;
+    const meant = didYouMean(entity, directory.agents());
+    log.warn(
+      { entity },
+      `no process hosts ${entity} in mesh ${subjects.mesh}; commands wait.${meant}`,
+    );
   }
 
   /** It was sent long enough ago that it would have come back, had nothing listened. */

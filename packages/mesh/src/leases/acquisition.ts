@@ -1,31 +1,31 @@
 import { MeshError, isMeshError, onAbort, sleep } from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
-import type { Acquisition } from "./lease.ts";
+import type { Acquisition, LeaseHome } from "./lease.ts";
 import { FREE, LETTING_GO_MS, encodeRecord, type LeaseRecord } from "./record.ts";
 import { heldUntilMs, writeTimeoutMs } from "./expiry.ts";
 import type { LeaseView } from "./view.ts";
-import type { LeaseStore } from "../nats/stores/lease-store.ts";
 
 const RETRY_MS = 100;
 
 /** Acquires one lease: waits until it is free, and takes it unless another process is faster. */
 export class LeaseAcquisition {
-  readonly #store: LeaseStore;
+  readonly #home: LeaseHome;
   readonly #view: LeaseView;
   readonly #name: string;
   readonly #record: LeaseRecord;
   /** A write may have arrived, or may still arrive, that was not acknowledged. */
   #doubtful = false;
 
-  constructor(store: LeaseStore, view: LeaseView, name: string, record: LeaseRecord) {
-    this.#store = store;
+  constructor(home: LeaseHome, view: LeaseView, name: string, record: LeaseRecord) {
+    this.#home = home;
     this.#view = view;
     this.#name = name;
     this.#record = record;
   }
 
   /** Waits for its turn, for as long as `ended` does not fire. */
-  async run(ended: AbortSignal): Promise<Acquisition> {
+  async run(ended: AbortSignal, waitMs: number): Promise<Acquisition> {
+    const untilMs = nowMs() + waitMs;
     let news = Promise.withResolvers<undefined>();
     const wake = (): void => news.resolve(undefined);
     const unwatch = this.#view.watch(wake);
@@ -36,6 +36,7 @@ export class LeaseAcquisition {
         news = Promise.withResolvers();
         const { failure } = this.#view;
         if (failure !== undefined && !isMeshError(failure, "NOT_CONNECTED")) throw failure;
+        if (nowMs() + this.#view.freeInMs() > untilMs) void this.#view.checkAge();
         const acquired = this.#mayTake ? await this.#tryToTake() : await news.promise;
         if (acquired) return acquired;
       }
@@ -48,6 +49,7 @@ export class LeaseAcquisition {
   /** Takes the lease if it is free now, else throws `CONFLICT`. */
   async once(): Promise<Acquisition> {
     await this.#view.refresh();
+    if (!this.#mayTake) await this.#view.checkAge();
     const acquired = this.#mayTake ? await this.#take() : undefined;
     if (acquired) return acquired;
     throw notObtained("CONFLICT", this.#name, this.#view);
@@ -89,6 +91,7 @@ export class LeaseAcquisition {
       return acquired;
     } catch (error) {
       if (!isMeshError(error, "NOT_CONNECTED")) throw error;
+      this.#view.failure = error;
       await sleep(RETRY_MS);
       return undefined;
     }
@@ -96,6 +99,7 @@ export class LeaseAcquisition {
 
   /** Undefined: another process was faster, or the answer came too late. */
   async #take(): Promise<Acquisition | undefined> {
+    if (this.#home.split) throw this.#home.split;
     const seen = this.#view.revision!;
     const sentMs = nowMs();
     let revision: number;
@@ -119,7 +123,7 @@ export class LeaseAcquisition {
 
   #write(value: Uint8Array): Promise<number> {
     const timeoutMs = writeTimeoutMs(this.#record.ttlMs);
-    return this.#store.write(this.#view.key, value, this.#view.revision!, timeoutMs);
+    return this.#home.store.write(this.#view.key, value, this.#view.revision!, timeoutMs);
   }
 }
 
@@ -135,7 +139,7 @@ export function notObtained(
   const purpose = intent === undefined ? "" : ` (to ${JSON.stringify(intent)})`;
   const who = holder
     ? `${holder.holder} holds it${purpose} and has ${expiresInMs} ms to renew it`
-    : "others were faster";
+    : "other requests for it were faster, or are not decided yet";
   return new MeshError(
     code,
     `${record?.lock ? "Lock" : "Lease"} ${name} was not obtained: ${who}.`,

@@ -38,6 +38,11 @@ export function freeFromMs(seenMs: number, ttlMs: number): number {
   return seenMs + ttlMs + 100 + ttlMs / 100;
 }
 
+/** True if a lease has ended by the time of day, with 2 s for clocks that differ or are set. */
+export function isAbandoned(storedAt: number, ttlMs: number, now: number): boolean {
+  return now > freeFromMs(storedAt, ttlMs) + 2_000;
+}
+
 /** How long one write may take before it is tried again: several fit into a ttl. */
 export function writeTimeoutMs(ttlMs: number): number {
   return Math.min(Math.max(ttlMs / 6, 200), 2_000);

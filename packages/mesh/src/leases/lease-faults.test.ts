@@ -1,7 +1,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { jetstreamManager } from "@nats-io/jetstream";
 import { startBroker, startProxy, type Proxy } from "@plexus/testing";
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { fired, inTurn, metric, silent, useMeshes } from "../../../../test/support/mesh.ts";
 import { connect } from "../mesh.ts";
 
@@ -233,5 +233,26 @@ describe("the bucket", () => {
     expect(await fired(lease.signal)).toEqual(lost);
     await using next = await mesh.lease("one", { wait: 0 });
     expect(next.token).toBeGreaterThan(lease.token);
+  });
+});
+
+describe("a new process that does not wait for a whole time to live", () => {
+  test("takes over what a holder left long ago", async () => {
+    await using proxy = await startProxy({ target: meshes.broker.url });
+    const holder = await meshes.join({ servers: proxy.url });
+    await holder.lease("one", { ttl });
+    await holder.lock("two", { ttl, intent: "die" });
+    await proxy.cut();
+    await sleep(ttl + 2_300);
+    const other = await meshes.join();
+    expect((await other.lease("one", { wait: ttl })).held).toBe(true);
+    expect((await other.lock("two", { wait: 0, intent: "go on" })).held).toBe(true);
+  });
+
+  test("takes nothing from a living holder because its own clock is ahead", async () => {
+    const [holder, other] = [await meshes.join(), await meshes.join()];
+    await holder.lease("one");
+    using _ = vi.spyOn(Date, "now").mockReturnValue(new Date().getTime() + 3_600_000);
+    await expect(other.lease("one", { wait: 0 })).rejects.toMatchObject({ code: "CONFLICT" });
   });
 });

@@ -38,6 +38,8 @@ export type LeaseEnd = "released" | "lost";
 export interface LeaseHome {
   readonly store: LeaseStore;
   readonly log: Logger;
+  /** Why another JetStream domain may grant the same lease; undefined: none does. */
+  readonly split: MeshError | undefined;
   /** The lease is not held any more. */
   ended(lease: HeldLease, how: LeaseEnd): void;
 }
@@ -109,6 +111,7 @@ export class HeldLease implements Lease {
 
   async #renew(): Promise<void> {
     if (!this.#checkTime()) return;
+    if (this.#home.split) return this.#lose("another JetStream domain may have granted it, too");
     const { ttlMs } = this.#record;
     const sentMs = nowMs();
     let dueMs = sentMs + RETRY_MS;

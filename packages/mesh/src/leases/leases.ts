@@ -26,8 +26,8 @@ export const LOCKS = "lock";
 interface ObtainOptions {
   readonly view?: LeaseView;
   readonly lock?: LockRecord | undefined;
-  /** Do not wait. */
-  readonly once?: boolean;
+  /** How long the caller waits; 0: it tries once. Default: without end. */
+  readonly waitMs?: number;
 }
 
 /** A caller that waits for a lease. */
@@ -67,6 +67,10 @@ export class Leases implements LeaseHome {
     this.#ignoreConnection = this.#onReconnection();
   }
 
+  get split(): MeshError | undefined {
+    return this.#runtime.domains.split;
+  }
+
   /** See `mesh.lease()`. */
   async acquire(
     name: string,
@@ -75,16 +79,15 @@ export class Leases implements LeaseHome {
     lock?: LockRecord,
   ): Promise<Lease> {
     const ttlMs = parseTtl(options.ttl);
-    const { split } = this.#runtime.domains;
-    if (split) throw split;
     const waitMs = options.wait === undefined ? DEFAULT_WAIT_MS : toMs(options.wait);
     const { signal } = options;
     const ended = new AbortController();
     const ignore = onAbort(signal, () => ended.abort(noLongerWaiting(name, signal?.reason)));
     const expire = (): void => ended.abort(this.#timeout(name, view, waitMs));
     const timer = waitMs > 0 && setTimeout(expire, Math.min(waitMs, MAX_TIMER_MS));
+    using _ = this.#runtime.quorum.watch();
     try {
-      return await this.obtain(name, ttlMs, ended, { view, lock, once: waitMs === 0 });
+      return await this.obtain(name, ttlMs, ended, { view, lock, waitMs });
     } finally {
       if (timer) clearTimeout(timer);
       ignore();
@@ -111,17 +114,18 @@ export class Leases implements LeaseHome {
     name: string,
     ttlMs: number,
     ended: AbortController,
-    { view = this.view(name), lock, once = false }: ObtainOptions = {},
+    { view = this.view(name), lock, waitMs = Infinity }: ObtainOptions = {},
   ): Promise<HeldLease> {
     if (this.#closed) throw closed();
+    if (this.split) throw this.split;
     ended.signal.throwIfAborted();
     const { client: holder, name: process } = this.#runtime;
     const nonce = newId();
     const record = { holder, name: process, nonce, ttlMs, ...(lock === undefined ? {} : { lock }) };
-    const wanted = new LeaseAcquisition(this.store, view, name, record);
+    const wanted = new LeaseAcquisition(this, view, name, record);
     return new Promise((resolve, reject) => {
       const stop = onAbort(ended.signal, () => reject(ended.signal.reason));
-      const settled = (once ? wanted.once() : wanted.run(ended.signal)).then(
+      const settled = (waitMs === 0 ? wanted.once() : wanted.run(ended.signal, waitMs)).then(
         (acquisition) => {
           const lease = new HeldLease(this, acquisition);
           this.#held.add(lease);
@@ -203,11 +207,11 @@ export class Leases implements LeaseHome {
   }
 
   #timeout(name: string, view: LeaseView, waitMs: number): MeshError {
-    if (view.revision !== undefined && this.#runtime.link.connected) {
-      return notObtained("TIMEOUT", name, view);
-    }
-    const text = `Lease ${name}: the broker could not be asked within ${waitMs} ms.`;
-    return new MeshError("NOT_CONNECTED", text, { cause: view.failure });
+    const { link, quorum } = this.#runtime;
+    const code = view.revision !== undefined && link.connected ? "TIMEOUT" : "NOT_CONNECTED";
+    if (code === "TIMEOUT" && !view.failure && !quorum.reason) return notObtained(code, name, view);
+    const text = `Lease ${name}: the broker could not be asked within ${waitMs} ms.${quorum.reason}`;
+    return new MeshError(code, text, { cause: view.failure, retryable: true });
   }
 }
 

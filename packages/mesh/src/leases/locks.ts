@@ -1,16 +1,14 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { MeshError, isMeshError, toMs, type Duration } from "@plexus/core";
+import { MeshError, toMs, type Duration } from "@plexus/core";
 import type { StoredBucket } from "../state/bucket.ts";
 import { nowMs } from "../base/clock.ts";
 import type { Lease } from "./lease.ts";
 import { freeFromMs } from "./expiry.ts";
 import { decodeRecord } from "./record.ts";
 import { LOCKS, type Leases } from "./leases.ts";
-import { LockQueues, lockWaiters, type LockWaiter } from "./lock-queue.ts";
-import { type LockPlace } from "./lock-queue.ts";
-import { Deadline } from "../base/deadline.ts";
+import { LockQueues, lockWaiters, type LockPlace, type LockWaiter } from "./lock-queue.ts";
+import { Deadline } from "../runtime/deadline.ts";
 import { notObtained } from "./acquisition.ts";
-import { LEADER_REMEDY } from "../nats/jetstream/error.ts";
 import { isPassing, untilAdmitted } from "../runtime/retry-until-decided.ts";
 import { newId, type Runtime } from "../runtime/runtime.ts";
 
@@ -82,7 +80,11 @@ export class Locks {
     if (waitMs === 0) return asLock(await take(0), intent);
     const own = options.signal === undefined ? [] : [options.signal];
     const signal = AbortSignal.any([this.#ended, ...own]);
-    using deadline = new Deadline(`Lock ${name}`, { timeout: waitMs, signal });
+    using deadline = new Deadline(
+      `Lock ${name}`,
+      { timeout: waitMs, signal },
+      this.#runtime.quorum,
+    );
     deadline.throwIfExpired();
     const place = await this.#join(name, intent, deadline);
     try {
@@ -132,10 +134,6 @@ export class Locks {
         return place;
       } catch (error) {
         void place.leave(); // its ticket may be there: the next attempt has one of its own
-        const { reason } = deadline.signal;
-        if (error === reason && isMeshError(reason, "TIMEOUT") && this.#runtime.link.clustered) {
-          throw new MeshError("TIMEOUT", `${reason.message} ${LEADER_REMEDY}`, { retryable: true });
-        }
         if (deadline.signal.aborted || !isPassing(error)) throw error;
         await untilAdmitted(this.#runtime, RETRY_MS);
       }

@@ -1,7 +1,7 @@
 import { sleep } from "@plexus/core";
 import type { MeshError } from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
-import { freeFromMs } from "./expiry.ts";
+import { freeFromMs, isAbandoned } from "./expiry.ts";
 import { decodeRecord, type Leader, type LeaseRecord } from "./record.ts";
 import type { LeaseStore } from "../nats/stores/lease-store.ts";
 
@@ -10,7 +10,7 @@ const INTEREST_MS = 250; // until every broker of a cluster knows of a subscript
 
 /**
  * What this process has seen of one lease, and since when by its own clock. A lease may be taken over from a holder that has
- * written nothing for its ttl and a margin: no two clocks are compared.
+ * written nothing for its ttl and a margin.
  */
 export class LeaseView {
   readonly key: string;
@@ -23,6 +23,8 @@ export class LeaseView {
   #revision: number | undefined;
   #record: LeaseRecord | undefined;
   #seenMs = 0;
+  /** Of a record that was read, by the broker's clock. */
+  #storedAt = Infinity;
   #unfollow: (() => void) | undefined;
   #expiry: NodeJS.Timeout | undefined;
 
@@ -110,15 +112,28 @@ export class LeaseView {
     // What was heard while the answer was on its way may be newer. Otherwise the answer counts, even if the revision is
     // lower: then the bucket has been created again.
     if (this.#revision !== before && revision < this.#revision!) return;
-    this.note(revision, entry && decodeRecord(entry.value));
+    this.note(revision, entry && decodeRecord(entry.value), entry?.storedAt);
+  }
+
+  /** For a caller that cannot watch for a whole ttl: frees a lease that is long over by this process's clock and by the broker's. */
+  async checkAge(): Promise<void> {
+    const [record, storedAt] = [this.#record, this.#storedAt];
+    if (!record || this.freeInMs() === 0 || !isAbandoned(storedAt, record.ttlMs, Date.now()))
+      return;
+    const now = await this.#store.time().catch(() => storedAt);
+    if (this.#record !== record || !isAbandoned(storedAt, record.ttlMs, now)) return;
+    this.#seenMs = -Infinity;
+    this.#tell();
   }
 
   /** Takes note of a record that stands, or has just stood, in the bucket. */
-  note(revision: number, record: LeaseRecord | undefined): void {
+  note(revision: number, record: LeaseRecord | undefined, storedAt = Infinity): void {
     if (revision === this.#revision) return;
     this.#revision = revision;
     this.#record = record;
     this.#seenMs = nowMs();
+    this.#storedAt = storedAt;
+    this.failure = this.#refusal;
     this.#awaitExpiry();
     this.#tell();
   }

@@ -93,6 +93,7 @@ export class Directory {
   readonly #past = new Set<string>();
   /** Candidates per agent and capability; rebuilt after a change, so their identity tells placements of it. */
   readonly #candidates = new Map<string, Map<string, readonly Peer[]>>();
+  readonly #missed = new Set<string>();
   readonly #listeners = new Set<(change: MembershipChange) => void>();
   readonly #now: () => number;
   /** Why instances that have come lately are not known: the registry is missing. */
@@ -121,6 +122,13 @@ export class Directory {
 
   has(agent: string): boolean {
     return (this.#agents.get(agent)?.size ?? 0) > 0;
+  }
+
+  /** True for the first that asks since the agent has had no instance. */
+  newlyMissed(agent: string): boolean {
+    if (this.has(agent) || this.#missed.has(agent)) return false;
+    this.#missed.add(agent);
+    return true;
   }
 
   /** The agents that have live instances. */
@@ -167,6 +175,7 @@ export class Directory {
       this.#emit({ type: "changed", instance: info });
       return;
     }
+    this.#missed.delete(info.agent);
     const peer = new Peer(info, this.#now);
     this.#peers.set(info.instance, peer);
     const peers = this.#agents.get(info.agent) ?? new Map<string, Peer>();

@@ -7,6 +7,7 @@ import type { Logger } from "../base/log.ts";
 import type { Chains } from "./message-chains.ts";
 import type { Metrics } from "../base/metrics.ts";
 import type { Link } from "../nats/connection/link.ts";
+import type { Quorum } from "../nats/jetstream/quorum.ts";
 import type { Outbox } from "./outbox.ts";
 
 /** The subject on which a process listens, and what hears that no process does any more. */
@@ -44,6 +45,7 @@ export interface Runtime {
   readonly name: string;
   readonly subjects: Subjects;
   readonly link: Link;
+  readonly quorum: Quorum;
   readonly outbox: Outbox;
   readonly inbox: Inbox;
   readonly directory: Directory;

@@ -1,4 +1,5 @@
 import { type Logger } from "../base/log.ts";
+import type { Quorum } from "../nats/jetstream/quorum.ts";
 import { StateStore } from "../nats/stores/state-store.ts";
 import { StateBarrier } from "./barrier.ts";
 import { StateReplica } from "./replica.ts";
@@ -10,5 +11,6 @@ export interface StateParts {
   readonly replica: StateReplica;
   readonly barrier: StateBarrier;
   readonly writer: StateWriter;
+  readonly quorum: Quorum;
   readonly log: Logger;
 }

@@ -1,4 +1,4 @@
-import { Deadline, type DeadlineOptions } from "../base/deadline.ts";
+import { Deadline, type DeadlineOptions } from "../runtime/deadline.ts";
 import type { StoredState } from "../nats/stores/state-record.ts";
 import type { StateParts } from "./parts.ts";
 
@@ -38,9 +38,9 @@ export class StateReads {
   }
 
   async #read<T>({ consistency, ...options }: ReadStateOptions, look: () => T): Promise<T> {
-    const { replica } = this.#parts;
+    const { replica, quorum } = this.#parts;
     if (consistency === "eventual" && replica.started) return look();
-    using deadline = new Deadline(`State ${this.#name}: read`, options);
+    using deadline = new Deadline(`State ${this.#name}: read`, options, quorum);
     if (consistency === "eventual") await deadline.race(replica.start(deadline.signal));
     else await this.#settle(deadline);
     return look();

@@ -8,7 +8,7 @@ import {
   type State,
 } from "@plexus/core";
 import type { z } from "zod";
-import { Deadline, type DeadlineOptions } from "../base/deadline.ts";
+import { Deadline, type DeadlineOptions } from "../runtime/deadline.ts";
 import type { StoredState } from "../nats/stores/state-record.ts";
 import { StateReads, type ReadStateOptions } from "./reads.ts";
 import type { StateParts } from "./parts.ts";
@@ -189,8 +189,8 @@ export class StateAccess implements SharedState<z.ZodType> {
     listener: (change: StateChange<unknown>) => void,
     { key, signal }: { readonly key?: string; readonly signal?: AbortSignal } = {},
   ): Promise<() => void> {
-    const { replica, log } = this.#parts;
-    using deadline = new Deadline(`State ${this.#contract.name}: watch`, { signal });
+    const { replica, log, quorum } = this.#parts;
+    using deadline = new Deadline(`State ${this.#contract.name}: watch`, { signal }, quorum);
     await deadline.race(replica.start(deadline.signal));
     const stop = replica.watch((found) => {
       if (key !== undefined && found.record.key !== key) return;
@@ -212,8 +212,8 @@ export class StateAccess implements SharedState<z.ZodType> {
     options: WriteStateOptions,
     work: (deadline: Deadline, writer: StateWriter) => Promise<T>,
   ): Promise<T> {
-    const { writer } = this.#parts;
-    const deadline = new Deadline(`State ${this.#contract.name}, key ${key}`, options);
+    const { writer, quorum } = this.#parts;
+    const deadline = new Deadline(`State ${this.#contract.name}, key ${key}`, options, quorum);
     const done = writer.inTurn(key, async () => {
       deadline.throwIfExpired();
       return work(deadline, writer);

@@ -79,6 +79,7 @@ export class States {
         mayExpire: contract.storage === "memory",
         ended,
       }),
+      quorum: this.#runtime.quorum,
       log: this.#runtime.log,
     };
   }

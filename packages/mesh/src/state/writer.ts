@@ -1,7 +1,7 @@
 import { MeshError, backoffMs, isMeshError, sleep, type Backoff } from "@plexus/core";
 import { isUndecided } from "../nats/jetstream/error.ts";
 import type { StateStore } from "../nats/stores/state-store.ts";
-import type { Deadline } from "../base/deadline.ts";
+import type { Deadline } from "../runtime/deadline.ts";
 import type { Runtime } from "../runtime/runtime.ts";
 import {
   carriedOver,

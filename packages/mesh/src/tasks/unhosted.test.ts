@@ -1,6 +1,7 @@
 import { agent } from "@plexus/core";
 import { expect, test } from "vitest";
 import { z } from "zod";
+import { Account, hostAccounts } from "../../../../test/support/account.ts";
 import { silent, useMeshes } from "../../../../test/support/mesh.ts";
 import type { Logger } from "../base/log.ts";
 
@@ -69,4 +70,16 @@ test("who submits for an agent that no process has ever hosted is warned once, w
   ]);
   await host.host(Greeter, handlers);
   expect(await task.result()).toBe("Hello Cid");
+});
+
+test("commands for an entity that no process hosts say so once, and wait for a host", async () => {
+  const { log, said } = warnings();
+  const caller = await meshes.join({ log });
+  const sums = ["ada", "bob"].map((key) =>
+    caller.get(Account, key).deposit({ cents: 5, note: "a" }),
+  );
+  await expect.poll(() => said).not.toEqual([]);
+  await hostAccounts(await meshes.join());
+  expect(await Promise.all(sums)).toEqual([5, 5]);
+  expect(said).toEqual([expect.stringContaining("no process hosts account")]);
 });

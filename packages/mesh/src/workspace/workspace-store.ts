@@ -6,7 +6,7 @@ import {
   type WorkspaceMesh,
   type WorkspaceRecords,
 } from "@plexus/workspace";
-import { Deadline } from "../base/deadline.ts";
+import { Deadline } from "../runtime/deadline.ts";
 import type { Logger } from "../base/log.ts";
 import { isNoStream } from "../nats/jetstream/error.ts";
 import { JetStream } from "../nats/jetstream/jetstream.ts";
@@ -45,7 +45,7 @@ export class WorkspaceStore extends StoreClient<BlobStore> implements WorkspaceM
 
   readonly contents: ContentStore = {
     put: async (content, { path, ...options } = {}) => {
-      using deadline = new Deadline("A content", options);
+      using deadline = new Deadline("A content", options, this.runtime.quorum);
       const { untilMs } = deadline;
       return await deadline.race(
         this.retryUntilDecided(() => this.store.put(content, path), { untilMs }),

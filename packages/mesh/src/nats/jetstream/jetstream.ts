@@ -286,7 +286,7 @@ export class JetStream {
     this.#link.tell(
       new MeshError(
         "INCOMPATIBLE_BROKER",
-        `Stream ${stream} in JetStream ${where} stores what mesh ${mesh} keeps in ${keeper || "one without a name"}: tasks may be executed twice. Once PLEXUS_DOMAIN is right everywhere, remove the one that is left over, here nats stream rm ${stream}${remedy}`,
+        `Stream ${stream} in JetStream ${where} stores what mesh ${mesh} keeps in ${keeper || "one without a name"}: tasks may be executed twice. If the mesh belongs in ${where}, restart this process with that PLEXUS_DOMAIN and remove nothing there. Otherwise, once no process uses it and its tasks are saved: nats stream rm ${stream}${remedy}`,
       ),
     );
     return true;

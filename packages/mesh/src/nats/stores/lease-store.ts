@@ -48,6 +48,11 @@ export class LeaseStore {
     return outageAsNotConnected(this.#values.read(key));
   }
 
+  /** The time of day at the bucket's leader, in ms since the epoch; NaN if it does not tell. */
+  async time(): Promise<number> {
+    return Date.parse((await this.#values.info())?.ts ?? "");
+  }
+
   /**
    * Writes a record if `revision` is what stands there now; 0 for a key that was never written. Throws `CONFLICT` when it is
    * not. After `NOT_CONNECTED` it may be written all the same, now or later.

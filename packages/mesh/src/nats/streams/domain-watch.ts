@@ -1,5 +1,4 @@
-import { setTimeout as sleep } from "node:timers/promises";
-import { MeshError, type Subjects } from "@plexus/core";
+import { MeshError, settledWithin, type Subjects } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
 import type { Link, LinkSubscription } from "../connection/link.ts";
@@ -59,17 +58,14 @@ export class DomainWatch {
     const { link } = this.#site;
     link.keeper = await this.#ownDomain();
     const found = new Set<string>();
-    const company = new AbortController();
     let joining = true;
     const asked = askDomains(link, this.#site.subjects, (domain) => {
       if (!joining) this.#found(domain);
       found.add(domain);
-      if (domain === link.keeper) company.abort();
     });
     await joined;
-    const patience = sleep(link.keeper ? PATIENCE_MS : 0, undefined, company);
-    await Promise.race([asked, patience.catch(() => undefined)]);
-    company.abort();
+    // The own domain is nearer and answers first, which says nothing about others.
+    await settledWithin(asked, link.keeper ? PATIENCE_MS : 0);
     const [other] = found;
     const alone = link.keeper !== undefined && !found.has(link.keeper);
     if (other !== undefined && alone && link.domain === undefined) return this.#parted(other);

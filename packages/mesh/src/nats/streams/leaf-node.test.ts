@@ -179,6 +179,7 @@ describe("a mesh of which a process would keep a part in another domain", SLOW, 
     await using leaf = await startSite("leaf", "plant", hub);
     const mesh = meshName();
     await using stray = await join(leaf, mesh); // no process is there to object
+    const held = await stray.lease("early", { ttl: "3s" });
     await using center = await join(hub, mesh, "center");
     const submit = (): Promise<unknown> =>
       center.submit(Desk, "run", 1).then(
@@ -194,6 +195,9 @@ describe("a mesh of which a process would keep a part in another domain", SLOW, 
     await expect(center.lease("one")).rejects.toMatchObject(split);
     await expect(center.halt("desk")).rejects.toMatchObject(split); // here it is halted
     await center.resume("desk");
+    await using newcomer = await join(hub, mesh);
+    await expect(newcomer.submit(Desk, "run", 2)).rejects.toMatchObject(split);
+    await expect.poll(() => String(held.signal.reason)).toContain("another JetStream domain");
     const access = { servers: [hub.broker.url], user: "a", password: "a", timeoutMs: 5_000 };
     expect((await probeBroker({ ...access, mesh })).jetstream).toMatchObject({
       domain: "center",

@@ -1,5 +1,6 @@
 import { MAX_TIMER_MS, MeshError, onAbort, raceSignal, toMs, type Duration } from "@plexus/core";
-import { nowMs } from "./clock.ts";
+import { nowMs } from "../base/clock.ts";
+import type { Quorum } from "../nats/jetstream/quorum.ts";
 
 /** How long a caller waits. */
 export interface DeadlineOptions {
@@ -15,16 +16,23 @@ export class Deadline implements Disposable {
   /** Monotonic. */
   readonly untilMs: number;
   readonly #what: string;
+  readonly #quorum: Quorum;
+  readonly #watch: Disposable | undefined;
   readonly #ended = new AbortController();
   readonly #timer: NodeJS.Timeout;
   readonly #ignoreCaller: () => void;
 
-  constructor(what: string, { timeout, signal }: DeadlineOptions) {
+  constructor(what: string, { timeout, signal }: DeadlineOptions, quorum: Quorum) {
     const ms = timeout === undefined ? DEFAULT_MS : Math.min(toMs(timeout), MAX_TIMER_MS);
     this.#what = what;
+    this.#quorum = quorum;
+    this.#watch = quorum.watch();
     this.untilMs = nowMs() + ms;
     this.#timer = setTimeout(
-      () => this.#ended.abort(new MeshError("TIMEOUT", `${what}: no answer within ${ms} ms.`)),
+      () =>
+        this.#ended.abort(
+          new MeshError("TIMEOUT", `${what}: no answer within ${ms} ms.${quorum.reason}`),
+        ),
       ms,
     );
     this.#ignoreCaller = onAbort(signal, () => {
@@ -49,12 +57,13 @@ export class Deadline implements Disposable {
 
   /** The error for a write that may or may not have been applied. */
   unknownOutcome(): MeshError {
-    const text = `${this.#what}: it may or may not be written.`;
+    const text = `${this.#what}: it may or may not be written.${this.#quorum.reason}`;
     return new MeshError("TIMEOUT", text, { cause: this.signal.reason });
   }
 
   [Symbol.dispose](): void {
     clearTimeout(this.#timer);
+    this.#watch?.[Symbol.dispose]();
     this.#ignoreCaller();
   }
 }

@@ -1,0 +1,54 @@
+import { nowMs } from "../../base/clock.ts";
+import type { Link } from "../connection/link.ts";
+import { LEADER_REMEDY } from "./error.ts";
+
+const PERIOD_MS = 500;
+const ANSWER_MS = 1_000;
+const VALID_MS = 3_000;
+const SILENT_NS = 3e9; // a leader hears from its followers each second
+
+interface Answer {
+  readonly error?: { readonly code: number };
+  readonly cluster?: { readonly leader?: string; readonly replicas?: { active: number }[] };
+}
+
+/** Asks a cluster whether it can store anything while an operation is slow, so that its timeout can name the reason. */
+export class Quorum {
+  readonly #link: Link;
+  #askedMs = -Infinity;
+  #lackedMs = -Infinity;
+
+  constructor(link: Link) {
+    this.#link = link;
+  }
+
+  /** Sentences to append to an error; empty if the cluster is not known to lack a majority. */
+  get reason(): string {
+    if (nowMs() - this.#lackedMs > VALID_MS) return "";
+    return ` The broker's JetStream does not answer, or has no leader. ${LEADER_REMEDY}`;
+  }
+
+  /** Checks until it is disposed; costs an operation that is quick no request. */
+  watch(): Disposable | undefined {
+    return this.#link.clustered ? setInterval(() => this.check(), PERIOD_MS).unref() : undefined;
+  }
+
+  /** Asks about the registry's stream, as every user may. */
+  check(): void {
+    const { api, mesh, clustered, connected, connection } = this.#link;
+    if (!clustered || !connected || nowMs() - this.#askedMs < PERIOD_MS) return;
+    this.#askedMs = nowMs();
+    void connection
+      .request(`${api}.STREAM.INFO.KV_${mesh}-registry`, "", { timeout: ANSWER_MS })
+      .then((answer) => hasMajority(answer.json()))
+      .catch(() => false)
+      .then((has) => (this.#lackedMs = has ? -Infinity : nowMs()));
+  }
+}
+
+function hasMajority({ error, cluster }: Answer): boolean {
+  if (error !== undefined) return error.code < 500;
+  const followers = cluster?.replicas ?? [];
+  const heard = followers.filter(({ active }) => active < SILENT_NS).length;
+  return Boolean(cluster?.leader) && 2 * heard >= followers.length;
+}
