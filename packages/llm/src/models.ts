@@ -183,7 +183,8 @@ class OpenModels implements Models {
     const request = { ...toRequest(rest), schema: form.schema };
     const checking: Check = (reply) => {
       const checked = form.readText(reply.text);
-      return "value" in checked ? undefined : repairRequest(request, reply, checked.problem);
+      if ("value" in checked) return undefined;
+      return { ...checked, repair: repairRequest(request, reply, checked.problem) };
     };
     const answer = await this.#ask(role, request, options, checking);
     const checked = form.readText(answer.text);

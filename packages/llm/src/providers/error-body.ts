@@ -18,6 +18,9 @@ export interface ErrorBody {
   readonly html: boolean;
 }
 
+/** How Groq says that an object was cut off. */
+export const TOKENS_USED_UP = /^max completion tokens reached/m;
+
 const MAX_DEPTH = 6;
 const MAX_PARTS = 200;
 const MAX_PARSED = 64 * 1024;
@@ -93,6 +96,10 @@ class Found {
     for (const name of CODES) this.#code(own[name]);
     for (const name of PARAMS) this.#param(own[name]);
     if ("flagged_input" in own) this.codes.push("content_filter"); // OpenRouter's moderation
+    // Groq's: the model's own output, which must not decide what a failure means, or this one sentence.
+    const generated = own["failed_generation"];
+    if (typeof generated === "string" && TOKENS_USED_UP.test(generated))
+      this.messages.push(generated);
     for (const name of WAITS) if (isValue(own[name])) this.wait ??= own[name];
     for (const [name, header] of Object.entries(own["headers"] ?? {})) this.#header(name, header);
     for (const name of RESETS) this.#header("x-ratelimit-reset", own[name]);

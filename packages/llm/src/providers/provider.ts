@@ -5,6 +5,7 @@ import {
   type LanguageModelV4Content,
   type LanguageModelV4FinishReason,
 } from "@ai-sdk/provider";
+import { Asides } from "./asides.ts";
 import type { DeploymentSpec } from "./deployment-spec.ts";
 import { holdsError, parse, readErrorBody } from "./error-body.ts";
 import { Failure } from "../base/failure.ts";
@@ -73,7 +74,8 @@ export function providerModel(spec: DeploymentSpec): Model {
     const finish = readFinish(raw.finishReason);
     const reasoningTokens = usage.outputTokens.reasoning ?? 0;
     const { maxTokens } = request;
-    const failure = replyFailure({ text, toolCalls, finish, reasoningTokens, maxTokens });
+    const refusal = context.redact(raw.refusal);
+    const failure = replyFailure({ text, refusal, toolCalls, finish, reasoningTokens, maxTokens });
     const costUsd = toldCost(family, usage.raw, raw.headers);
     return {
       text,
@@ -102,12 +104,17 @@ export function providerModel(spec: DeploymentSpec): Model {
           "the answer holds nothing that this provider's API answers.",
         );
       }
-      const reply = toReply(request, { ...result, headers: result.response?.headers });
+      const { refusal } = new Asides().read(result.response?.body);
+      const reply = toReply(request, { ...result, refusal, headers: result.response?.headers });
       return { ...reply, text: readAnswer(request, reply.text) };
     },
     async *stream(request, options) {
       const { stream, response } = await ask(toSent(request, "pieces"), options, (model, own) =>
-        model.doStream({ ...own, headers: { ...own.headers, accept: EVENT_STREAM } }),
+        model.doStream({
+          ...own,
+          includeRawChunks: true,
+          headers: { ...own.headers, accept: EVENT_STREAM },
+        }),
       );
       yield* readStream(stream, context, (raw) =>
         toReply(request, { ...raw, headers: response?.headers }),

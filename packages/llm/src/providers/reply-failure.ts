@@ -5,6 +5,8 @@ import type { ToolCall } from "../base/model.ts";
 /** What an answer looks like before anybody relies on it. */
 export interface Reply {
   readonly text: string;
+  /** The words with which the model has declined, if it has. */
+  readonly refusal: string;
   readonly toolCalls: readonly ToolCall[];
   readonly finish: LanguageModelV4FinishReason;
   /** Tokens of the answer that went into reasoning, if the provider says so. */
@@ -52,6 +54,9 @@ function limit(maxTokens: number | undefined): string {
 export function replyFailure(reply: Reply): Failure | undefined {
   const { text, toolCalls, finish, reasoningTokens, maxTokens } = reply;
   const reason = finish.raw === undefined ? "" : ` (${finish.raw.slice(0, 100)})`;
+  if (reply.refusal !== "") {
+    return new Failure("refused", `the model has declined: ${reply.refusal.slice(0, 500)}`);
+  }
   if (finish.unified === "content-filter") {
     return new Failure("refused", `the provider's content filter has stopped the answer${reason}.`);
   }

@@ -1,10 +1,12 @@
 import {
+  InvalidResponseDataError,
   TypeValidationError,
   type LanguageModelV4Content,
   type LanguageModelV4FinishReason,
   type LanguageModelV4StreamPart,
   type LanguageModelV4Usage,
 } from "@ai-sdk/provider";
+import { Asides } from "./asides.ts";
 import { holdsError } from "./error-body.ts";
 import { Failure } from "../base/failure.ts";
 import type { ModelPart, ModelReply } from "../base/model.ts";
@@ -16,6 +18,7 @@ export interface RawReply {
   readonly content: readonly LanguageModelV4Content[];
   readonly usage: LanguageModelV4Usage;
   readonly finishReason: LanguageModelV4FinishReason;
+  readonly refusal: string;
   readonly headers?: Headers | undefined;
 }
 
@@ -28,6 +31,7 @@ export async function* readStream(
   let text = "";
   let reasoning = "";
   const calls: LanguageModelV4Content[] = [];
+  const asides = new Asides();
   let broken: Failure | undefined;
   try {
     for await (const part of parts) {
@@ -39,9 +43,11 @@ export async function* readStream(
         yield { type: "alive" };
       } else if (part.type === "tool-input-delta") yield { type: "alive" };
       else if (part.type === "tool-call") calls.push(part);
+      else if (part.type === "raw") asides.read(part.rawValue);
       else if (part.type === "error") broken ??= streamFailure(part.error, context);
       else if (part.type === "finish") {
         const { usage, finishReason } = part;
+        if (asides.error) throw toldFailure({ error: asides.error }, context);
         if (broken !== undefined) throw broken;
         if (finishReason.raw === undefined) throw new Failure("malformed", ENDED);
         const content = [
@@ -49,7 +55,15 @@ export async function* readStream(
           { type: "text" as const, text },
           ...calls,
         ];
-        yield { type: "end", reply: toReply({ content, usage, finishReason }) };
+        yield {
+          type: "end",
+          reply: toReply({
+            content,
+            usage: asides.complete(usage),
+            finishReason,
+            refusal: asides.refusal,
+          }),
+        };
         return;
       }
     }
@@ -75,6 +89,9 @@ function streamFailure(error: unknown, context: FailureContext): Failure {
   }
   if (TypeValidationError.isInstance(error) && typeof error.value === "string") {
     return notAnAnswer(error.value, error, context);
+  }
+  if (InvalidResponseDataError.isInstance(error) && error.data === undefined) {
+    return new Failure("malformed", ENDED, { cause: error });
   }
   return error instanceof Error ? toFailure(error, context) : toldFailure({ error }, context);
 }

@@ -1,5 +1,5 @@
 import { ANSWER_TEXTS } from "./answer-texts.ts";
-import type { ErrorBody } from "./error-body.ts";
+import { TOKENS_USED_UP, type ErrorBody } from "./error-body.ts";
 import type { FailureKind } from "../base/failure.ts";
 import type { ProviderFamily } from "./family.ts";
 import { PROVIDERS } from "./table.ts";
@@ -39,6 +39,7 @@ export function verdict(
   const words = body.messages.join("\n").slice(0, MAX_WORDS);
   // Larger than a minute's quota: waiting does not make it fit, and others are not concerned.
   if (status === 413 || /\brequest too large\b/i.test(words)) return "tooLong";
+  if (TOKENS_USED_UP.test(words)) return "exhausted";
   const codes = [...body.codes, ...(words.match(IDENTIFIER) ?? [])];
   const told = new Set(codes.map((code) => kindOf(family, code)));
   const surest = SUREST.find((kind) => told.has(kind));

@@ -82,7 +82,7 @@ export class Breaker {
   }
 
   /** opossum's own figures of the window. */
-  get stats(): CircuitBreaker.Stats {
+  get stats(): { latencyTimes: number[]; percentiles: Record<number, number> } {
     return this.#opossum.stats;
   }
 

@@ -32,7 +32,7 @@ export interface Call {
 }
 
 /** Checks an answer: whether it will do, or what to ask instead. */
-export type Check = (reply: ModelReply) => ModelRequest | undefined;
+export type Check = (reply: ModelReply) => { problem: string; repair: ModelRequest } | undefined;
 
 export interface RouteParts {
   readonly groups: ReadonlyMap<string, Group>;
@@ -227,14 +227,16 @@ export class Route {
     const { meter } = this.#parts;
     let reply = await meter.generate(deployment, request, call);
     for (let repairs = 0; ; repairs++) {
-      const repair = check?.(reply);
-      if (repair === undefined) return reply;
+      const fault = check?.(reply);
+      if (fault === undefined) return reply;
       // The model would be cut off at the same place.
       if (reply.finishReason === "length") throw cutOff("the object", meter.maxTokens(request));
-      if (repairs === 1) break;
-      reply = await meter.generate(deployment, repair, call);
+      if (repairs === 1) {
+        const text = `the answer does not match the schema, and was not repaired. ${fault.problem}`;
+        throw new Failure("structure", text.replaceAll(/\s+/g, " "));
+      }
+      reply = await meter.generate(deployment, fault.repair, call);
     }
-    throw new Failure("structure", "the answer does not match the schema, and was not repaired.");
   }
 
   /** What follows from a failed attempt. Throws what is none of the deployment's doing. */

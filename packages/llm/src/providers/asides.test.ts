@@ -1,0 +1,60 @@
+import type { StubBehaviour } from "@plexus/testing";
+import { expect, test } from "vitest";
+import { z } from "zod";
+import { deployment, useModels } from "../../../../test/support/models.ts";
+
+const models = useModels();
+const chunk = (delta: object, finish_reason: string | null = null) => ({
+  choices: [{ index: 0, delta, finish_reason }],
+});
+
+/** Models whose provider gives this synthetic answer. */
+async function answering(behaviour: StubBehaviour) {
+  const server = await models.server();
+  server.always(behaviour);
+  const deployments = [deployment(server, { provider: "groq", timeout: "20s" })];
+  return models.open({ groups: { default: { deployments } } });
+}
+
+async function streamed(...events: object[]) {
+  const stream = (await answering({ kind: "exact", events })).stream("a", "Hello");
+  await Array.fromAsync(stream);
+  return stream.answer;
+}
+
+test("a stream that fails says why", async () => {
+  const half = chunk({ content: "half" });
+  await expect(streamed(half)).rejects.toThrow("ended without saying");
+  const stopped = { ...chunk({}, "stop"), x_groq: { error: "over_capacity" } };
+  await expect(streamed(half, stopped)).rejects.toThrow("over_capacity");
+  await expect(
+    streamed(chunk({ refusal: "Not " }), chunk({ refusal: "this" }, "stop")),
+  ).rejects.toThrow("declined: Not this");
+});
+
+test("usage that Groq tells aside counts", async () => {
+  const x_groq = { usage: { prompt_tokens: 1_000, completion_tokens: 500 } };
+  const { usage } = await streamed({ ...chunk({ content: "whole" }, "stop"), x_groq });
+  expect(usage).toMatchObject({ inputTokens: 1_000, outputTokens: 500 });
+});
+
+const declined = {
+  choices: [{ message: { content: null, refusal: "Not this" }, finish_reason: "stop" }],
+};
+const error = {
+  code: "json_validate_failed",
+  message: "Failed to generate JSON.",
+  failed_generation: "max completion tokens reached",
+};
+
+test.each<[string, string, StubBehaviour]>([
+  ["refused", "declined: Not this", { kind: "exact", body: declined }],
+  ["exhausted", "max completion tokens", { kind: "status", status: 400, body: { error } }],
+  ["structure", "at euros", { kind: "reply", json: { euros: "many" } }],
+])("an object that does not come says why: %s", async (kind, words, behaviour) => {
+  const ask = { prompt: "Hello", schema: z.object({ euros: z.number() }) };
+  await expect((await answering(behaviour)).object("a", ask)).rejects.toMatchObject({
+    message: expect.stringContaining(words),
+    details: { kind },
+  });
+});
