@@ -99,3 +99,7 @@ export const talker = (name: string) =>
       },
     },
   });
+
+export const Cruncher = agent("cruncher", {
+  capabilities: { crunch: { input: z.number(), output: z.number(), durable: true } },
+});

@@ -53,7 +53,7 @@ export class TaskWorker implements RunOwner {
   readonly #ackWaitMs: number;
   readonly #lanes = new Map<string, TaskLane>();
   readonly #goneSince = new Map<string, number>();
-  readonly #turns = new TurnShare();
+  readonly #turns = new TurnShare(() => this.#puller?.schedule());
   readonly #abstention: Abstention;
   readonly #acks: LateAck;
   readonly #metrics = new Map<string, TaskMetrics>();
@@ -113,6 +113,7 @@ export class TaskWorker implements RunOwner {
       take: (delivered) => this.#take(delivered),
       refuse: (delivered) => giveBack(this.services, delivered),
       lost: () => this.#reopen(),
+      room: () => this.#turns.room,
       unacknowledged: () => this.#acks.held,
       acknowledge: () => this.#acks.flush(),
     });

@@ -14,6 +14,8 @@ export interface PullerEvents {
   refuse(delivered: Delivery): Promise<void>;
   /** A consumer cannot serve or is gone; called again and again while that is so. */
   lost(): void;
+  /** How many more could be started soon, however many slots are free. */
+  room(): number;
   /** How many are done that the broker does not know of. They count as slots in use. */
   unacknowledged(): number;
   /** Tells the broker of them: there is use for their slots. */
@@ -60,13 +62,13 @@ export class Puller {
           events.take(delivered);
         }
       },
-      answered: (): void => this.#schedule(),
+      answered: (): void => this.schedule(),
       lost: () => events.lost(),
     };
     this.#timer = setInterval(() => {
       const now = nowMs();
       for (const feed of this.#feeds) feed.check(now);
-      this.#schedule();
+      this.schedule();
     }, ALARM_MS / 2);
     this.#timer.unref();
   }
@@ -75,7 +77,7 @@ export class Puller {
   add(source: Source): void {
     const prefix = `${this.#prefix}.${this.#added++}`;
     this.#feeds.push(new Feed(this.#link, prefix, source, this.#pollMs, this.#on));
-    this.#schedule();
+    this.schedule();
   }
 
   /** Pulls no more from a consumer. */
@@ -92,7 +94,7 @@ export class Puller {
     feed.resting = resting;
     feed.warm = true;
     if (resting) feed.withdraw();
-    this.#schedule();
+    this.schedule();
   }
 
   /** Takes the next message of a consumer that rests. */
@@ -114,7 +116,7 @@ export class Puller {
   /** A slot is free again. */
   release(): void {
     this.#used--;
-    this.#schedule();
+    this.schedule();
   }
 
   /** After a reconnection: whatever was under way has no answer. */
@@ -124,7 +126,7 @@ export class Puller {
       feed.warm = true;
       feed.withdraw();
     }
-    this.#schedule();
+    this.schedule();
   }
 
   /** Fetches nothing more; resolves when everything that was on its way has been given back. */
@@ -142,7 +144,7 @@ export class Puller {
   }
 
   /** Once a turn of the event loop: what a turn sets free is asked for at once. */
-  #schedule(): void {
+  schedule(): void {
     if (this.#scheduled) return;
     this.#scheduled = true;
     setImmediate(() => {
@@ -162,10 +164,12 @@ export class Puller {
       free += this.#events.unacknowledged();
       this.#events.acknowledge();
     }
-    while (free > spare) {
-      const batch = this.#ask(free - spare);
+    let room = this.#events.room();
+    while (free > spare && room > 0) {
+      const batch = this.#ask(Math.min(free - spare, room));
       if (batch === 0) break;
       free -= batch;
+      room -= batch;
     }
     if (free > 0) {
       for (const feed of this.#feeds) {
@@ -178,7 +182,7 @@ export class Puller {
     this.#lookAgain ??= setTimeout(() => {
       this.#lookAgain = undefined;
       for (const feed of this.#feeds) feed.warm = true;
-      this.#schedule();
+      this.schedule();
     }, LOOK_AGAIN_MS);
   }
 
