@@ -1,3 +1,5 @@
+import "./base/zod-version.ts";
+
 export { agent, describeAgent } from "./contracts/agent.ts";
 export type {
   Agent,
@@ -172,3 +174,4 @@ export {
   settle,
 } from "./deprecated.ts";
 export { runningHandler } from "./base/running-handler.ts";
+export { rejectAtCaller } from "./base/caller-stack.ts";

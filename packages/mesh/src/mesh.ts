@@ -125,11 +125,11 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
    * Hosts an instance of an agent: it is discovered, placed and called until it is drained. Of an entity, it owns a share of the
    * partitions, which moves when instances join, leave or die.
    */
-  host<A extends Agent>(contract: A, handlers: Handlers<A>, options?: HostOptions): Promise<Hosted>;
-  host<E extends Entity>(
-    contract: E,
-    handlers: EntityHandlers<E>,
-    options?: EntityHostOptions,
+  host<C extends Agent | Entity>(
+    contract: C,
+    // No overloads: with them, a wrong handler of an agent is reported as a contract that is no entity.
+    handlers: { agent: Handlers<C>; entity: EntityHandlers<C> }[C["kind"]],
+    options?: { agent: HostOptions; entity: EntityHostOptions }[C["kind"]],
   ): Promise<Hosted>;
   async host(
     contract: Agent | Entity,

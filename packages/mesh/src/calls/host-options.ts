@@ -1,4 +1,4 @@
-import type { Agent, Capability, Duration } from "@plexus/core";
+import type { Agent, Capability, Duration, Entity } from "@plexus/core";
 import type { z } from "zod";
 import type { Context, TaskContext } from "../runtime/handler-context.ts";
 
@@ -14,9 +14,9 @@ export type Handler<C extends Capability> = C extends { readonly stream: infer S
     ) => z.input<C["output"]> | Promise<z.input<C["output"]>>;
 
 /** One handler per capability of the contract. */
-export type Handlers<A extends Agent> = {
-  readonly [K in keyof A["capabilities"]]: Handler<A["capabilities"][K]>;
-};
+export type Handlers<A extends Agent | Entity> = HandlersOf<A["capabilities" & keyof A]>;
+
+type HandlersOf<All> = { readonly [K in keyof All]: Handler<Extract<All[K], Capability>> };
 
 /** How an instance takes work. */
 export interface HostOptions {
@@ -31,8 +31,6 @@ export interface HostOptions {
   /** How long a drain waits for running handlers before it cancels them. Default 30 s. */
   readonly drainTimeout?: Duration;
 }
-
-// for the news of a leave to reach every caller
 
 /** Whether others know of an instance, and give it tasks. */
 export interface Presence {

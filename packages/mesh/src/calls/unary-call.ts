@@ -1,4 +1,4 @@
-import type { MeshError } from "@plexus/core";
+import { rejectAtCaller, type MeshError } from "@plexus/core";
 import { Exchange } from "./exchange.ts";
 import { timeoutMs, type CallOptions, type Route } from "./route.ts";
 
@@ -6,18 +6,15 @@ import { timeoutMs, type CallOptions, type Route } from "./route.ts";
 class UnaryCall extends Exchange {
   protected readonly credit = 0;
   readonly #resolve: (value: unknown) => void;
-  readonly #reject: (error: MeshError) => void;
 
   constructor(
     route: Route,
     input: unknown,
     options: CallOptions,
     resolve: (value: unknown) => void,
-    reject: (error: MeshError) => void,
   ) {
     super(route, input, options, timeoutMs(route, options));
     this.#resolve = resolve;
-    this.#reject = reject;
   }
 
   protected part(): void {
@@ -29,7 +26,7 @@ class UnaryCall extends Exchange {
   }
 
   protected fail(error: MeshError): void {
-    this.#reject(error);
+    this.#resolve(rejectAtCaller(error));
   }
 }
 
@@ -41,7 +38,7 @@ export function callOnce(
   input: unknown,
   options: CallOptions = NO_OPTIONS,
 ): Promise<unknown> {
-  return new Promise((resolve, reject) => {
-    new UnaryCall(route, input, options, resolve, reject).start(options.signal);
+  return new Promise((resolve) => {
+    new UnaryCall(route, input, options, resolve).start(options.signal);
   });
 }

@@ -5,6 +5,7 @@ import {
   didYouMean,
   fromWireError,
   onAbort,
+  rejectAtCaller,
   ulidToHex,
   type Duration,
   type Envelope,
@@ -309,7 +310,7 @@ export class EntityCall implements Pending {
     if (this.#phase === "over") return;
     this.#route.metrics.failed(error.code).value++;
     this.#end();
-    this.#settled.reject(error);
+    this.#settled.resolve(rejectAtCaller(error));
   }
 
   #end(): void {

@@ -1,5 +1,4 @@
-import { type Command } from "@plexus/core";
-import { type Entity } from "@plexus/core";
+import type { Agent, Command, Entity } from "@plexus/core";
 import { type z } from "zod";
 import { type EntityContext } from "./command-scope.ts";
 
@@ -10,6 +9,11 @@ export type EntityHandler<E extends Entity, C extends Command> = (
 ) => z.input<C["output"]> | Promise<z.input<C["output"]>>;
 
 /** One handler per command of the contract. */
-export type EntityHandlers<E extends Entity> = {
-  readonly [K in keyof E["commands"]]: EntityHandler<E, E["commands"][K]>;
+export type EntityHandlers<E extends Entity | Agent> = HandlersOf<
+  Extract<E, Entity>,
+  E["commands" & keyof E]
+>;
+
+type HandlersOf<E extends Entity, All> = {
+  readonly [K in keyof All]: EntityHandler<E, Extract<All[K], Command>>;
 };

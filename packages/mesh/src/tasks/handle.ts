@@ -1,4 +1,11 @@
-import { KINDS, MeshError, fromWireError, toTimerMs, type Duration } from "@plexus/core";
+import {
+  KINDS,
+  MeshError,
+  fromWireError,
+  rejectAtCaller,
+  toTimerMs,
+  type Duration,
+} from "@plexus/core";
 import { TaskEvents, type TaskEvent, type TaskListener } from "./events.ts";
 import type { TaskStatus } from "./status.ts";
 
@@ -59,13 +66,13 @@ export class Handle implements TaskHandle {
         news: () => {},
         ended: (result) => {
           try {
-            if (result.kind === KINDS.error) reject(fromWireError(result.value));
+            if (result.kind === KINDS.error) resolve(rejectAtCaller(fromWireError(result.value)));
             else resolve(this.#owner.parse(result.value));
           } catch (error) {
             reject(error);
           }
         },
-        unknown: reject,
+        unknown: (error) => resolve(rejectAtCaller(error)),
       });
     });
   }

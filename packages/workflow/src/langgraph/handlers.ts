@@ -22,6 +22,25 @@ type Capabilities<Input extends z.ZodType, Output extends z.ZodType> = Contract<
   Input,
   Output
 >["capabilities"];
+type Answer<I extends z.ZodType, O extends z.ZodType> = z.input<
+  Capabilities<I, O>["invoke"]["output"]
+>;
+type Stream<I extends z.ZodType, O extends z.ZodType> = AsyncGenerator<
+  LangGraphChunk,
+  Answer<I, O>
+>;
+
+/** Spelled out: the declaration that TypeScript would infer does not compile. */
+type LangGraphHandlers<I extends z.ZodType, O extends z.ZodType> = {
+  invoke: (
+    start: z.output<Capabilities<I, O>["invoke"]["input"]>,
+    call: Call,
+  ) => Promise<Answer<I, O>>;
+  resume: (request: LangGraphResume, call: Call) => Promise<Answer<I, O>>;
+  stream: (start: z.output<Capabilities<I, O>["stream"]["input"]>, call: Call) => Stream<I, O>;
+  streamResume: (request: LangGraphResume & Watched, call: Call) => Stream<I, O>;
+  getState: (request: StateRequest) => Promise<LangGraphState>;
+};
 
 /**
  * What hosts a compiled LangGraph.js graph: `mesh.host(contract, langGraphHandlers(contract, graph))`. A run ends with its caller's
@@ -33,23 +52,15 @@ export function langGraphHandlers<Input extends z.ZodType, Output extends z.ZodT
   { name }: Contract<Input, Output>,
   graph: LangGraph,
   options: LangGraphOptions = {},
-) {
-  type Start = z.output<Capabilities<Input, Output>["invoke"]["input"]>;
-  type StartWatched = z.output<Capabilities<Input, Output>["stream"]["input"]>;
-  type Result = z.input<Capabilities<Input, Output>["invoke"]["output"]>;
-  type Stream = AsyncGenerator<LangGraphChunk, Result>;
+): LangGraphHandlers<Input, Output> {
+  type Own = Stream<Input, Output>;
   const runs = new LangGraphRuns(name, graph, options);
   return {
-    invoke: (start: Start, call: Call): Promise<Result> =>
-      lastOf(runs.start(start as StartRequest, call) as Stream),
-    resume: (request: LangGraphResume, call: Call): Promise<Result> =>
-      lastOf(runs.resume(request, call) as Stream),
-    stream: (start: StartWatched, call: Call): Stream =>
-      runs.start(start as StartRequest, call) as Stream,
-    streamResume: (request: LangGraphResume & Watched, call: Call): Stream =>
-      runs.resume(request, call) as Stream,
-    getState: ({ thread, checkpoint }: StateRequest): Promise<LangGraphState> =>
-      runs.state(thread, checkpoint),
+    invoke: (start, call) => lastOf(runs.start(start as StartRequest, call) as Own),
+    resume: (request, call) => lastOf(runs.resume(request, call) as Own),
+    stream: (start, call) => runs.start(start as StartRequest, call) as Own,
+    streamResume: (request, call) => runs.resume(request, call) as Own,
+    getState: ({ thread, checkpoint }) => runs.state(thread, checkpoint),
   };
 }
 
