@@ -103,3 +103,5 @@ export type {
   PatternOptions,
   Team,
 } from "./patterns/agent.ts";
+export { graphTask } from "./remote/graph-task.ts";
+export { taskThread } from "./remote/task-thread.ts";

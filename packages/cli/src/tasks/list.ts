@@ -20,6 +20,7 @@ const STATES: Record<TaskState, Parameters<typeof paint>[0]> = {
   failed: "red",
   canceled: "dim",
   rejected: "red",
+  input_required: "yellow",
 };
 const MAX_NOTE = 60;
 

@@ -34,6 +34,7 @@ const EXIT_OF: Record<ErrorCode, ExitCode> = {
   INVALID_OUTPUT: EXIT.failed,
   INVALID_CONTRACT: EXIT.failed,
   CANCELED: EXIT.failed,
+  INPUT_REQUIRED: EXIT.waiting,
   HALTED: EXIT.failed,
   OVERLOADED: EXIT.failed,
   AGENT_FAILED: EXIT.failed,

@@ -33,6 +33,7 @@ export const ERROR_CODES = {
     retryable: true,
     meaning: "An operator has halted it; nothing runs until it is resumed.",
   },
+  INPUT_REQUIRED: { retryable: true, meaning: "A task waits for a person's answer." },
   OVERLOADED: { retryable: true, meaning: "Every slot and queue place is taken; nothing has run." },
   AGENT_FAILED: { retryable: false, meaning: "The handler threw an error of its own." },
   AGENT_LOST: { retryable: false, meaning: "The instance vanished with the request in flight." },

@@ -3,14 +3,21 @@ import { MeshError } from "../base/errors.ts";
 import type { Backoff } from "../resilience/retry.ts";
 
 /** Where a task stands, in the words of A2A 1.0. The last four are final. */
-export type TaskState = "submitted" | "working" | "completed" | "failed" | "canceled" | "rejected";
+export type TaskState =
+  | "submitted"
+  | "working"
+  | "input_required"
+  | "completed"
+  | "failed"
+  | "canceled"
+  | "rejected";
 
 /** The priorities, each with its share of the slots while all of them have work: none starves. */
 export const PRIORITIES = { high: 8, normal: 4, low: 1 } as const;
 
 export type Priority = keyof typeof PRIORITIES;
 
-/** When a failed attempt is repeated. Only errors that are `retryable` are, and exceptions while an instance is left that has not failed the task. */
+/** When a failed attempt is repeated. Every error is, but a `MeshError` that is not `retryable`. */
 export interface RetryPolicy {
   /** Attempts in all. Default 5. */
   readonly attempts?: number;

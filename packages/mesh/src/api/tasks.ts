@@ -23,6 +23,11 @@ export class MeshTasks {
     return this.#session.explained(this.#session.tasks.list(options));
   }
 
+  /** Has a task that is `input_required` executed again now. False: it is in another state. */
+  async wake(id: string): Promise<boolean> {
+    return this.#session.tasks.wake(id);
+  }
+
   /** The tasks that have failed for good. */
   get deadLetters(): DeadLetters {
     return this.#session.tasks.deadLetters;

@@ -28,6 +28,7 @@ type Entry = readonly [at: string, status: TaskStatus];
 const STATES: Record<TaskState, "queued" | "ended"> = {
   submitted: "queued",
   working: "queued",
+  input_required: "queued",
   completed: "ended",
   failed: "ended",
   canceled: "ended",

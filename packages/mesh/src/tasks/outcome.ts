@@ -42,7 +42,7 @@ export type Outcome =
   | { readonly value: unknown }
   | {
       readonly error: MeshError;
-      /** The handler has not chosen to fail so: another instance may do better. */
+      /** The handler has not chosen to fail so: it has thrown no `MeshError`. */
       readonly accident?: boolean;
     };
 
@@ -91,13 +91,11 @@ export class TaskOutcome {
       return;
     }
     const { error, accident = false } = outcome;
-    const { owner, attempt, address, delivered } = this.#run;
-    const { directory } = owner.services.runtime;
+    const { attempt, delivered } = this.#run;
     const next = nextAttempt(
-      { error, accident, attempt, instance: owner.instance, history: this.#history() },
+      { error, accident, attempt, history: this.#history() },
       deadlineOf(envelope) - nowMs(),
       submittedPolicy(delivered.headers?.get(RETRY)) ?? policy,
-      () => directory.candidates(owner.agent, address.capability),
     );
     if (next !== undefined) await this.#retry(error, envelope, next);
     else if (error.code === "CANCELED") await this.record(outcome);
@@ -137,7 +135,8 @@ export class TaskOutcome {
       ...this.#submitted(RETRY, INPUT),
     };
     await this.#run.record(services.store.tasks, () => js.publish(subject, next, { headers }));
-    runtime.metrics.taskRetries.with({ agent, capability }).value++;
+    if (error.code !== "INPUT_REQUIRED")
+      runtime.metrics.taskRetries.with({ agent, capability }).value++;
     this.#run.announce();
     const { code, message } = error; // no details: news is small, and must not fail
     const told = { code, message: oneLine(message), retryable: true };

@@ -10,13 +10,14 @@ import {
 } from "@plexus/core";
 import type { FailedAttempt } from "./message.ts";
 
+const MAX_LOOK_MS = 300_000;
+
 /** An execution that has failed. */
 export interface FailedExecution {
   readonly error: MeshError;
-  /** The handler has not chosen to fail so: another instance may do better. */
+  /** The handler has not chosen to fail so: it has thrown no `MeshError`. */
   readonly accident: boolean;
   readonly attempt: number;
-  readonly instance: string;
   /** The failures before this one. */
   readonly history: readonly FailedAttempt[];
 }
@@ -35,36 +36,33 @@ export type Refusals = Required<Pick<FailedAttempt, "postponed" | "since">>;
 /**
  * Decides whether a task that has failed is tried again, when, and as which attempt. Undefined: it has failed for good.
  * @param leftMs until the task's deadline
- * @param candidates the instances that could execute it
  */
 export function nextAttempt(
   failed: FailedExecution,
   leftMs: number,
   { attempts, backoff }: ResolvedRetry,
-  candidates: () => readonly { readonly id: string }[],
 ): NextAttempt | undefined {
   const { error, attempt, history } = failed;
+  const asks = error.code === "INPUT_REQUIRED";
+  const last = history.at(-1);
+  const { postponed = 0, since = Date.now() } =
+    asks === (last?.code === "INPUT_REQUIRED") ? (last ?? {}) : {};
+  const refusals = { postponed: postponed + 1, since };
+  if (asks) {
+    // The answer wakes the task. It looks by itself, less and less often, in case that message is lost.
+    const delayMs = Math.max(0, Math.min(1_000 * 4 ** postponed, MAX_LOOK_MS, leftMs));
+    return { delayMs, attempt, refusals };
+  }
   const pushback = pushbackOf(error);
   if (pushback !== undefined) {
-    const { postponed = 0, since = Date.now() } = history.at(-1) ?? {};
-    const refusals = { postponed: postponed + 1, since };
     const patienceMs = leftMs < Infinity ? leftMs : since + MAX_PUSHBACK_MS - Date.now();
     const delayMs = pushbackMs(pushback, backoff, postponed + 1, patienceMs, Math.random);
     return delayMs === undefined ? undefined : { delayMs, attempt, refusals };
   }
-  const again = error.retryable || (failed.accident && isUntried(failed, candidates()));
+  const again = error.retryable || failed.accident;
   const delayMs = backoffMs(backoff, attempt, Math.random);
   if (!again || attempt >= attempts || delayMs >= leftMs) return undefined;
   return { delayMs, attempt: attempt + 1 };
-}
-
-/** True if there is an instance that has not failed the task yet. */
-function isUntried(
-  { instance, history }: FailedExecution,
-  candidates: readonly { readonly id: string }[],
-): boolean {
-  const failed = new Set([instance, ...history.map((one) => one.instance)]);
-  return candidates.some(({ id }) => !failed.has(id));
 }
 
 /** The policy that the client gave with the task; undefined: none that can be read, so the contract's holds. */

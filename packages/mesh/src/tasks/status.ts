@@ -51,6 +51,11 @@ export function isDueLater({ subject }: StoredMessage): boolean {
   return subject.split(".", 5)[4] === "retry";
 }
 
+/** True if a queued message is put off until a person has answered. */
+export function awaitsInput(message: StoredMessage): boolean {
+  return waiting(message).waitsFor?.code === "INPUT_REQUIRED";
+}
+
 /** What a queued message, and its host, tell of a task. Throws `BAD_MESSAGE` if it cannot be read. */
 export function queuedStatus(message: StoredMessage, run: RunReport | undefined): TaskStatus {
   const [, , agent = "", capability = "", , , id = ""] = message.subject.split(".");
@@ -63,7 +68,12 @@ export function queuedStatus(message: StoredMessage, run: RunReport | undefined)
     submittedAt: Math.round(envelope.sentAt / 1_000),
   };
   if (run === undefined || isDueLater(message)) {
-    return { ...known, state: "submitted", attempt: envelope.seq, ...waiting(message) };
+    return {
+      ...known,
+      state: awaitsInput(message) ? "input_required" : "submitted",
+      attempt: envelope.seq,
+      ...waiting(message),
+    };
   }
   const { attempt, instance, fraction, note, waitsFor } = run;
   return {

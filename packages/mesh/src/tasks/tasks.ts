@@ -33,6 +33,7 @@ import type { TaskServices } from "./services.ts";
 import type { STALLED, StalledHost } from "./stalled.ts";
 import type { TaskStatus } from "./status.ts";
 import { durableCapability, type Asked, type SubmitOptions } from "./submitter.ts";
+import { wake } from "./wake.ts";
 import { TaskWorker, type TaskHost } from "./worker.ts";
 
 /** How long what is recorded of tasks is kept; decided by the first process that uses tasks in a mesh. */
@@ -127,6 +128,10 @@ export class Tasks {
 
   open(id: string): Handle {
     return this.#client.open(id);
+  }
+
+  wake(id: string): Promise<boolean> {
+    return wake(this.#services, this.open(id).id);
   }
 
   list(options: ListTasksOptions): Promise<TaskStatus[]> {

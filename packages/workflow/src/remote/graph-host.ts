@@ -21,6 +21,7 @@ import {
 import type { StateSnapshot } from "../runner/history.ts";
 import type { GraphHostOptions, GraphMesh, HostedGraph } from "./graph-port.ts";
 import { assertSameInput, fingerprintOf } from "../runner/same-input.ts";
+import { isAbandoned, taskOf, wakeTask } from "./task-thread.ts";
 
 const MAX_WAIT_MS = 60_000;
 /** Of an answer; what is larger is read from what is recorded. */
@@ -81,14 +82,14 @@ class GraphKeeper implements ThreadKeeper {
         return this.#follow(call, waits, begin, input);
       },
       answer: ({ value, interrupt, ...waits }, call) =>
-        this.#follow(call, waits, (told) => {
+        this.#continue(call, waits, (told) => {
           const command = new Command({ resume: value, ...(interrupt && { interrupt }) });
           return this.#graph.invoke(command, { ...told, ...breakpoints(waits) });
         }),
       signal: ({ name, value, ...waits }, call) =>
-        this.#follow(call, waits, (told) => this.#graph.signal(call.thread, name, value, told)),
+        this.#continue(call, waits, (told) => this.#graph.signal(call.thread, name, value, told)),
       goOn: (waits, call) =>
-        this.#follow(call, waits, (told) =>
+        this.#continue(call, waits, (told) =>
           this.#graph.invoke(null, { ...told, ...breakpoints(waits) }),
         ),
       wait: ({ run, ...waits }, call) =>
@@ -103,7 +104,9 @@ class GraphKeeper implements ThreadKeeper {
           waiting.abandon.abort(new MeshError("CANCELED", "The caller gave up."));
           return Promise.resolve(true);
         }
-        return this.#graph.cancel(thread, reason, { id, ...(run && { run }) });
+        return this.#graph
+          .cancel(thread, reason, { id, ...(run && { run }) })
+          .finally(() => wakeTask(mesh, thread));
       },
       update: async ({ update }, { thread, id }) => {
         await this.#graph.updateState(thread, update as object, { id });
@@ -142,10 +145,29 @@ class GraphKeeper implements ThreadKeeper {
       if (!isFailure(error)) throw error; // how a run has ended is recorded
       this.#report(thread, error);
     }
+    wakeTask(this.#mesh, thread);
   }
 
   leave(threads: readonly string[], reason: Error, graceMs?: number): Promise<void> {
     return this.#graph.leave(threads, reason, graceMs);
+  }
+
+  /** {@link #follow} for a run that waits. If it belongs to a task, it continues only for one that still wants it, and wakes that. */
+  async #continue(
+    call: ThreadCall,
+    waits: GraphCommands["wait"],
+    begin: (told: InvokeOptions) => Promise<RunResult<unknown>>,
+  ): Promise<Standing> {
+    const { thread } = call;
+    const task = taskOf(thread);
+    if (task === undefined) return this.#follow(call, waits, begin);
+    const text = `Task ${task} has ended, so its run does not continue.`;
+    if ((await isAbandoned(this.#mesh, task)) && (await this.#graph.cancel(thread, text))) {
+      throw new MeshError("CANCELED", text);
+    }
+    return this.#follow(call, waits, (told) =>
+      begin(told).finally(() => wakeTask(this.#mesh, thread)),
+    );
   }
 
   /** How the run stands when it rests, or when the caller has waited long enough; it continues in any case. */

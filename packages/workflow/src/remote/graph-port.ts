@@ -1,4 +1,4 @@
-import type { Checkpointer, Duration, Entity, ThreadKeeper, Topic } from "@plexus/core";
+import type { Checkpointer, Duration, Entity, TaskState, ThreadKeeper, Topic } from "@plexus/core";
 
 /** How a graph is hosted. */
 export interface GraphHostOptions {
@@ -14,6 +14,11 @@ export interface GraphHostOptions {
 export interface GraphMesh {
   /** Hears of runs that fail in this process. */
   readonly log?: { warn(fields: object, text: string): void };
+  /** For runs that belong to a task. */
+  readonly tasks?: {
+    get(id: string): { status(): Promise<{ readonly state: TaskState }> };
+    wake(id: string): Promise<boolean>;
+  };
   hostThreads(
     contract: Entity,
     keep: (store: Checkpointer) => ThreadKeeper,

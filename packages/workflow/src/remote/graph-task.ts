@@ -1,0 +1,72 @@
+import { inspect } from "node:util";
+import { MeshError, isMeshError } from "@plexus/core";
+import type { CompiledGraph } from "../graph/compiled-graph.ts";
+import type { Interrupt } from "../model/interrupt.ts";
+import { isFailure } from "../runner/failure.ts";
+import type { GraphMesh } from "./graph-port.ts";
+import { remoteGraph } from "./remote-graph.ts";
+import { isAbandoned, taskThread } from "./task-thread.ts";
+
+/** What the handler needs of its context. */
+interface TaskContext {
+  readonly id: string;
+  effect<T>(name: string, run: () => T): Promise<T>;
+}
+
+/**
+ * The handler of a durable capability that runs a hosted graph, on the thread {@link taskThread}, and ends with its output. While the
+ * run waits for a person, the task is `input_required` and holds no slot. A dead letter that is retried continues at the failed node.
+ *
+ * It is executed again whenever the task looks at its run, so side effects belong into the graph's nodes.
+ */
+export function graphTask<Input, Output>(
+  mesh: GraphMesh,
+  graph: CompiledGraph<Input, Output>,
+): (input: Input, context: TaskContext) => Promise<Output> {
+  const remote = remoteGraph(mesh, graph);
+  return async (input, context) => {
+    const { id } = context;
+    const thread = taskThread(id);
+    const before = await remote.getState(thread).catch((error: unknown) => {
+      if (isMeshError(error, "NO_RUN")) return undefined;
+      throw error;
+    });
+    if (before?.status === "waiting" && before.interrupts.length > 0) {
+      throw inputRequired(remote.name, thread, before.interrupts); // needs no host of the graph
+    }
+    const again = before?.status === "failed" && (await wasReported(context, before.checkpoint));
+    const running = again ? remote.invoke(null, { thread }) : remote.invoke(input, { thread, id });
+    const run = await running.catch(async (error: unknown) => {
+      if (!isFailure(error)) throw error;
+      const { checkpoint } = await remote.getState(thread);
+      if (checkpoint !== before?.checkpoint) await wasReported(context, checkpoint);
+      const { code, message, details, cause } = error; // its nodes have had their attempts
+      throw new MeshError(code, message, { details, cause, retryable: false });
+    });
+    if (run.status === "completed") return run.output;
+    if (!(await isAbandoned(mesh, id))) throw inputRequired(remote.name, thread, run.interrupts);
+    const text = `Graph ${remote.name} asks a person, and only a task can wait for that. Submit it instead of calling it.`;
+    await remote.cancel(thread, text);
+    throw new MeshError("INVALID_INPUT", text);
+  };
+}
+
+/** True if an earlier execution has ended the task with this failure of the run: so it is a dead letter that is retried. */
+async function wasReported(context: TaskContext, checkpoint: number): Promise<boolean> {
+  let reported = true;
+  await context.effect(`failure ${checkpoint}`, () => (reported = false));
+  return reported;
+}
+
+function inputRequired(graph: string, thread: string, [first]: readonly Interrupt[]): MeshError {
+  if (first === undefined) {
+    return new MeshError(
+      "INPUT_REQUIRED",
+      `Its run waits: plexus workflow show ${graph} ${thread}`,
+    );
+  }
+  const question = typeof first.value === "string" ? first.value : inspect(first.value);
+  const brief = question.length > 140 ? `${question.slice(0, 140).toWellFormed()}…` : question;
+  const command = `plexus workflow resume ${graph} ${thread} --answer <answer>`;
+  return new MeshError("INPUT_REQUIRED", `${brief} Answer with: ${command}`);
+}

@@ -1,0 +1,33 @@
+// The run of a `graphTask` is tied to its task by the name of its thread alone, so nothing else needs to be stored.
+import { isMeshError } from "@plexus/core";
+import type { GraphMesh } from "./graph-port.ts";
+
+/** The thread on which `graphTask` runs a task. */
+export function taskThread(task: string): string {
+  return `task@${task}`;
+}
+
+/** The task of a thread; undefined: it has none. */
+export function taskOf(thread: string): string | undefined {
+  return /^task@([0-9A-Z]{26})$/.exec(thread)?.[1];
+}
+
+/** True if a task will not take the result of its run: it was canceled, has missed its deadline, or does not exist. */
+export async function isAbandoned({ tasks }: GraphMesh, task: string): Promise<boolean> {
+  try {
+    const status = await tasks?.get(task).status();
+    return status?.state === "canceled" || status?.state === "rejected";
+  } catch (error) {
+    if (isMeshError(error, "NO_TASK")) return true;
+    throw error;
+  }
+}
+
+/** Lets the task of a thread, if it has one, look at its run again. */
+export function wakeTask({ tasks, log }: GraphMesh, thread: string): void {
+  const task = taskOf(thread);
+  if (task === undefined) return;
+  tasks?.wake(task).catch((err: unknown) => {
+    log?.warn({ err, task }, "a task was not woken; it looks at its run within five minutes");
+  });
+}
