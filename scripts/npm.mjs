@@ -7,7 +7,11 @@ import { Failure } from "./say.mjs";
 export async function npm(node, args, env) {
   const quiet = ["--loglevel=error", "--no-audit", "--no-fund", "--no-progress"];
   const command = [...dieWithParent, npmCli(), ...args, ...quiet];
-  const { code, output } = await run(node, command, { cwd: root, env, capture: true });
+  const { code, output } = await run(node, command, {
+    cwd: root,
+    env: { ...env, PLEXUS_INSTALLING: root },
+    capture: true,
+  });
   if (code === 0) return;
   const log = output.trim().split("\n").slice(-40).join("\n");
   throw new Failure(`npm ${args.join(" ")} failed (exit code ${code}):\n${log}`);

@@ -5,6 +5,9 @@ import { dieWithParent, root, run } from "./child.mjs";
 import { currentNode, install } from "./install.mjs";
 import { locked } from "./lock.mjs";
 import { Failure, say, seconds } from "./say.mjs";
+import { isBuilt, noteBuilt, sourceStamp } from "./stamp.mjs";
+
+const bin = join(root, "node_modules", ".bin");
 
 /**
  * Installs, builds and finds the broker, as far as that is missing: everything that a clone needs before something can run.
@@ -17,16 +20,27 @@ export async function prepare() {
   }
   return locked(join(root, ".cache", "setup.lock"), async () => {
     await install();
-    const node = currentNode();
-    const bin = join(root, "node_modules", ".bin");
-    const env = { ...process.env, PATH: `${bin}${delimiter}${process.env.PATH ?? ""}` };
-    await build(env);
-    await findBroker(node, env);
-    return { node, env };
+    const found = tools();
+    await build(found);
+    await findBroker(found);
+    return found;
   });
 }
 
-async function build(env) {
+/** {@link prepare} for the command line, which finds a broker by itself: no program is started if nothing has changed. */
+export async function prepareCommand() {
+  const node = join(bin, "node");
+  return existsSync(node) && isBuilt() ? tools(node) : prepare();
+}
+
+/** The Node to run things on, and their environment. */
+export function tools(node = currentNode()) {
+  return { node, env: { ...process.env, PATH: `${bin}${delimiter}${process.env.PATH ?? ""}` } };
+}
+
+/** Builds each package, then the bundle of all of them. */
+export async function build({ node, env }) {
+  const stamp = sourceStamp();
   const startedMs = performance.now();
   const fresh = !existsSync(join(root, "packages", "cli", "dist", "main.js"));
   if (fresh) say("building");
@@ -36,11 +50,17 @@ async function build(env) {
     capture: true,
   });
   if (code !== 0) throw new Failure(`the build failed:\n${output.trim()}`);
+  if (!isBuilt()) {
+    const bundler = join(root, "packages", "bundle", "dist", "build", "main.js");
+    const bundled = await run(node, [bundler], { cwd: root, env, capture: true });
+    if (bundled.code !== 0) throw new Failure(`the bundle failed:\n${bundled.output.trim()}`);
+    noteBuilt(stamp);
+  }
   if (fresh || !output.includes("FULL TURBO")) say(`built in ${seconds(startedMs)}`);
 }
 
 /** Finds a nats-server or fetches one; the packages that were just built know how. */
-async function findBroker(node, env) {
+async function findBroker({ node, env }) {
   const library = pathToFileURL(join(root, "packages", "testing", "dist", "index.js"));
   const script = `
     import { findBroker } from ${JSON.stringify(library.href)};

@@ -1,18 +1,17 @@
 import { join } from "node:path";
 import { dieWithParent, root, run } from "./child.mjs";
 import { main } from "./main.mjs";
-import { prepare } from "./prepare.mjs";
+import { prepare, prepareCommand } from "./prepare.mjs";
 import { say } from "./say.mjs";
-import { test } from "./test.mjs";
 
 /* `node scripts/run.mjs <command> ARGS`: sets up what is missing, then runs the command on the repository's Node. */
 
-const cli = join(root, "packages", "cli", "dist", "main.js");
+const cli = join(root, "dist", "lib", "plexus.js");
 const chaos = join(root, "test", "chaos", "main.ts");
 const bench = join(root, "test", "bench", "main.ts");
 
 const commands = {
-  test,
+  test: async (tools, args) => (await import("./test.mjs")).test(tools, args),
   demo: (tools, args) => script(tools, [cli, "demo", ...args]),
   plexus: (tools, args) => script(tools, [cli, ...args]),
   bench: (tools, args) => script(tools, [bench, ...args]),
@@ -32,5 +31,5 @@ await main(async () => {
     say(`usage: node scripts/run.mjs ${Object.keys(commands).join("|")} [arguments]`);
     return 2;
   }
-  return commands[name](await prepare(), args);
+  return commands[name](await (name === "plexus" ? prepareCommand() : prepare()), args);
 });

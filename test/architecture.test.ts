@@ -29,6 +29,7 @@ const LAYERS: Record<string, { internal: string[]; external: RegExp }> = {
     internal: ["core", "mesh", "llm", "testing", "workflow"],
     external: /^(?!@nats-io\/).+$/,
   },
+  bundle: { internal: ["core", "mesh", "cli"], external: /^rolldown$/ },
   trading: {
     internal: ["core", "mesh", "llm", "workflow", "testing", "cli"],
     external: /^(?!@nats-io\/).+$/,
@@ -103,6 +104,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     "dead-letters": ["arguments", "terminal"],
     demo: ["arguments", "processes", "terminal"],
     dev: ["arguments", "processes", "terminal"],
+    init: ["terminal"],
     doctor: ["arguments", "terminal"],
     journals: ["arguments", "terminal"],
     llm: ["arguments", "terminal"],

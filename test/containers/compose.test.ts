@@ -7,16 +7,12 @@ import { Analyst } from "../../deploy/agents/contract.ts";
 import { silent } from "../support/mesh.ts";
 import { startLoad } from "../support/load.ts";
 import { freePort } from "./cluster.ts";
+import { tool } from "./compose-tool.ts";
 import { OWN } from "./leftovers.ts";
 
 const images = inject("images");
 const file = join(import.meta.dirname, "..", "..", "deploy", "compose.yaml");
 const exec = promisify(execFile);
-/** The plugin of the docker command, or the program of its own that it once was and that Debian still has. */
-const tool = await Promise.any([
-  exec("docker", ["compose", "version"]).then(() => ["docker", "compose"] as const),
-  exec("docker-compose", ["version"]).then(() => ["docker-compose"] as const),
-]).catch(() => undefined);
 if (images && !tool) console.warn("docker compose is not installed: its test is skipped.");
 
 describe.skipIf(!images || !tool)("deploy/compose.yaml", () => {

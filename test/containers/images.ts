@@ -43,7 +43,7 @@ export async function buildImages(): Promise<Images> {
 }
 
 /** Builds an image that holds nothing but these programs (name → file), their libraries and a user `node`. */
-async function buildRoot(
+export async function buildRoot(
   image: string,
   programs: Readonly<Record<string, string>>,
   instructions: readonly string[],
@@ -102,7 +102,7 @@ async function librariesOf(file: string): Promise<string[]> {
   return [...new Set(stdout.match(/\/\S+(?= \(0x)/g))];
 }
 
-async function which(program: string): Promise<string> {
+export async function which(program: string): Promise<string> {
   try {
     return (await run("sh", ["-c", `command -v ${program}`])).stdout.trim();
   } catch {

@@ -9,6 +9,7 @@ import { note } from "./terminal/output.ts";
 
 /** Loaded when asked for: starting is most of what a short command costs, and `demo` brings a whole application. */
 const COMMANDS: Record<string, () => Promise<Command>> = {
+  init: async () => (await import("./init/init.ts")).initCommand(),
   demo: async () => (await import("./demo/demo.ts")).demoCommand(),
   dev: async () => (await import("./dev/dev.ts")).devCommand(),
   agents: async () => (await import("./agents/agents.ts")).agentsCommand(),

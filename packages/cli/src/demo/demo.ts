@@ -12,15 +12,23 @@ const MISSING = new Set(["ERR_MODULE_NOT_FOUND", "ERR_PACKAGE_PATH_NOT_EXPORTED"
 /** `plexus demo` and `plexus demo crew`: commands of the example applications, which this package does not depend on. */
 export async function demoCommand(): Promise<Command> {
   const [trading, crew] = await Promise.all([
-    applicationCommand("demo", "@plexus/trading"),
-    applicationCommand("crew", "@plexus/refactor-crew"),
+    applicationCommand("demo", "@plexus/trading", () =>
+      import.meta.resolve("@plexus/trading/demo"),
+    ),
+    applicationCommand("crew", "@plexus/refactor-crew", () =>
+      import.meta.resolve("@plexus/refactor-crew/demo"),
+    ),
   ]);
   return trading.enablePositionalOptions().addCommand(crew);
 }
 
-async function applicationCommand(name: string, packageName: string): Promise<Command> {
+async function applicationCommand(
+  name: string,
+  packageName: string,
+  locate: () => string,
+): Promise<Command> {
   try {
-    const application = (await import(`${packageName}/demo`)) as Application;
+    const application = (await import(locate())) as Application;
     return application.command();
   } catch (error) {
     if (!isMissing(error)) throw error;
@@ -42,7 +50,7 @@ function missingCommand(name: string, packageName: string, cause: Error): Comman
     .action(() => {
       throw new NotInstalled(
         `This demo needs the package ${packageName}, which cannot be loaded: ${why}. ` +
-          "A clone of the Plexus repository has it: run `npm run demo` there.",
+          "The package plexus has it, and so has a clone of its repository: run `npm run demo` there.",
         { cause },
       );
     });

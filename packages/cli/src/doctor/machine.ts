@@ -31,6 +31,7 @@ function buildCheck(): Check {
   const here = fileURLToPath(import.meta.url);
   if (here.endsWith(".ts"))
     return { check: "build", status: "ok", detail: "runs from its sources" };
+  if (!here.endsWith("machine.js")) return { check: "build", status: "ok", detail: "bundled" };
   const packages = fileURLToPath(new URL("../../..", import.meta.url));
   const stale = packagesIn(packages).filter((name) => {
     const built = newest(join(packages, name, "dist"), ".js");

@@ -1,0 +1,10 @@
+/** Runs the command line; on a Node.js that is too old for it, in a newer one. */
+export async function start(): Promise<void> {
+  const [major = 0, minor = 0] = process.versions.node.split(".").map(Number);
+  if (major < 22 || (major === 22 && minor < 22)) {
+    const { newerNode, continueIn } = await import("./newer-node.ts");
+    const node = newerNode();
+    if (node !== undefined) return continueIn(node);
+  }
+  await import("@plexus/cli/main"); // which names the version that it needs
+}

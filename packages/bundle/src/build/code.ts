@@ -1,0 +1,45 @@
+import { join } from "node:path";
+import { build, type Plugin } from "rolldown";
+import { LIBRARIES, PROGRAMS, isExternal, root } from "./layout.ts";
+
+const entries: Record<string, string> = { ...LIBRARIES, ...PROGRAMS };
+
+/** Lets sources that look for another package's file find it in the bundle. */
+const relocate: Plugin = {
+  name: "relocate",
+  transform: {
+    filter: { code: "import.meta.resolve(" },
+    handler: (code) =>
+      code
+        .replace('import.meta.resolve("vega-datasets")', "import.meta.url") // `../data` from either
+        .replaceAll(/import\.meta\.resolve\("@plexus\/(.+?)"\)/g, (_, path: string) => {
+          const name = path === "core" || path === "mesh" ? "index" : path.replace("/", "-");
+          if (!(name in entries)) throw new Error(`@plexus/${path} is no entry of the bundle.`);
+          return `import.meta.resolve("./${name}.js")`;
+        }),
+  },
+};
+
+/**
+ * Bundles the built packages. Entries share chunks, so each class exists once, and nothing is minified, so stack traces can be read.
+ * @returns the files that went into it
+ */
+export async function bundleCode(dir: string): Promise<string[]> {
+  const files = Object.entries(entries).map(
+    ([name, file]) => [name, join(root, "packages", `${file}.js`)] as const,
+  );
+  const { output } = await build({
+    cwd: root,
+    input: {
+      ...Object.fromEntries(files),
+      "orphan-guard": join(root, "scripts", "die-with-parent.mjs"),
+    },
+    platform: "node",
+    tsconfig: false,
+    external: isExternal,
+    plugins: [relocate],
+    checks: { pluginTimings: false },
+    output: { dir, format: "esm", comments: { jsdoc: false } },
+  });
+  return output.flatMap((file) => (file.type === "chunk" ? file.moduleIds : []));
+}

@@ -1,0 +1,49 @@
+import { readFileSync } from "node:fs";
+import { join } from "node:path";
+
+/** What the build reads of a package.json. */
+export interface Manifest {
+  readonly name: string;
+  readonly version: string;
+  readonly license?: string;
+  readonly dependencies?: Record<string, string>;
+  readonly peerDependencies?: Record<string, string>;
+}
+
+/** The repository, which is the package `plexus`. */
+export const root = join(import.meta.dirname, "..", "..", "..", "..");
+
+/** What programs import: the name in `dist/lib`, and the built file below `packages` without its ending. */
+export const LIBRARIES = {
+  index: "bundle/dist/index",
+  workflow: "workflow/dist/index",
+  "workflow-langgraph": "workflow/dist/langgraph",
+  llm: "llm/dist/index",
+  testing: "testing/dist/index",
+  cli: "cli/dist/index",
+};
+
+/** What is started or loaded by its path. `import.meta.resolve("@plexus/a/b")` in a source finds `a-b`. */
+export const PROGRAMS = {
+  plexus: "bundle/dist/bin/plexus",
+  "create-plexus": "bundle/dist/bin/create-plexus",
+  "trading-demo": "examples/trading/dist/demo/command",
+  "trading-run": "examples/trading/dist/run",
+  "refactor-crew-demo": "examples/refactor-crew/dist/demo/command",
+  "refactor-crew-run": "examples/refactor-crew/dist/run",
+};
+
+export function manifestOf(folder: string): Manifest {
+  return JSON.parse(readFileSync(join(folder, "package.json"), "utf8")) as Manifest;
+}
+
+/** True for what users get beside the package: Node's own modules, and the dependencies of the root. All else is bundled. */
+export function isExternal(specifier: string): boolean {
+  return (
+    specifier.startsWith("node:") ||
+    externals.some((name) => `${specifier}/`.startsWith(`${name}/`))
+  );
+}
+
+const { dependencies, peerDependencies } = manifestOf(root);
+const externals = Object.keys({ ...dependencies, ...peerDependencies });

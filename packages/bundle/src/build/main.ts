@@ -1,0 +1,24 @@
+// Makes `dist` of the repository's root out of the built packages.
+import { chmodSync, cpSync, rmSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { bundleCode } from "./code.ts";
+import { manifestOf, root } from "./layout.ts";
+import { notices } from "./notices.ts";
+import { copyTypes } from "./types.ts";
+
+const dist = join(root, "dist");
+const data = join(root, "node_modules", "vega-datasets", "data");
+
+rmSync(dist, { recursive: true, force: true });
+const bundled = await bundleCode(join(dist, "lib"));
+for (const bin of ["plexus.js", "create-plexus.js"]) chmodSync(join(dist, "lib", bin), 0o755);
+copyTypes(join(dist, "types"));
+for (const file of ["sp500-2000.csv", "stocks.csv", "us-employment.csv"]) {
+  cpSync(join(data, file), join(dist, "data", file));
+}
+writeFileSync(join(dist, "NOTICES.md"), notices([...bundled, data]));
+cpSync(join(root, "packages", "bundle", "templates"), join(dist, "templates"), { recursive: true });
+
+// The command line finds its version one folder above its code, as in its own package.
+const { version } = manifestOf(root);
+writeFileSync(join(dist, "package.json"), JSON.stringify({ version, type: "module" }));

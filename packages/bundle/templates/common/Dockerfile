@@ -1,0 +1,16 @@
+# One image for all agents; compose.yaml names the script that each container runs.
+ARG BUILDER=node:24
+ARG BASE=node:24-slim
+
+FROM ${BUILDER} AS build
+WORKDIR /app
+COPY . .
+RUN ["npm", "ci", "--omit=dev", "--omit=optional"]
+
+FROM ${BASE}
+WORKDIR /app
+COPY --from=build /app .
+# /livez, /readyz and /metrics
+ENV NODE_ENV=production PLEXUS_HTTP_PORT=8080
+USER 1000:1000
+ENTRYPOINT ["node"]

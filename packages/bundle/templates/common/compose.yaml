@@ -1,0 +1,30 @@
+x-agent: &agent
+  build: .
+  restart: unless-stopped
+  stop_grace_period: 40s # running handlers have 30 s to end
+  depends_on: [nats]
+  networks: { default: { aliases: [agents] } }
+  environment:
+    PLEXUS_SERVERS: nats://nats:4222
+    # As they are in your shell.
+    PLEXUS_LLM_PROVIDER:
+    PLEXUS_LLM_MODEL:
+    PLEXUS_LLM_API_KEY:
+    PLEXUS_LLM_BASE_URL:
+
+volumes:
+  nats:
+
+services:
+  nats:
+    image: nats:2.14-alpine
+    command: [--jetstream, --store_dir, /data]
+    restart: unless-stopped
+    volumes: ["nats:/data"]
+    ports: ["127.0.0.1:${NATS_PORT:-4222}:4222"] # it asks for no password: publish it no further
+
+  prometheus:
+    image: prom/prometheus
+    profiles: [metrics]
+    volumes: ["./prometheus.yml:/etc/prometheus/prometheus.yml:ro"]
+    ports: ["127.0.0.1:9090:9090"]

@@ -1,0 +1,5 @@
+scrape_configs:
+  - job_name: plexus
+    scrape_interval: 5s
+    # In compose.yaml, every agent's container has this name, too.
+    dns_sd_configs: [{ names: [agents], type: A, port: 8080, refresh_interval: 5s }]

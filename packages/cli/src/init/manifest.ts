@@ -1,0 +1,71 @@
+import { existsSync, readFileSync } from "node:fs";
+import { basename, join } from "node:path";
+import { z } from "zod";
+import { UsageError } from "../terminal/exit-codes.ts";
+
+const texts = z.record(z.string(), z.string()).optional();
+const Manifest = z.looseObject({
+  name: z.string().optional(),
+  type: z.string().optional(),
+  files: z.array(z.string()).optional(),
+  scripts: texts,
+  dependencies: texts,
+  devDependencies: texts,
+  peerDependencies: texts,
+  allowScripts: z.record(z.string(), z.unknown()).optional(),
+});
+
+/** A package.json. */
+export type Manifest = z.infer<typeof Manifest>;
+
+const SCRIPTS = {
+  dev: "plexus dev",
+  test: 'node --test "test/*.test.ts"',
+  check: "npx --yes --package typescript tsc",
+};
+
+/** The package.json of a folder; empty if there is none. @throws UsageError */
+export function readManifest(folder: string): Manifest {
+  const file = join(folder, "package.json");
+  if (!existsSync(file)) return {};
+  try {
+    const found: unknown = JSON.parse(readFileSync(file, "utf8").trim()); // without a BOM
+    Manifest.parse(found);
+    return found as Manifest; // in the user's order
+  } catch (cause) {
+    const why = cause instanceof z.ZodError ? z.prettifyError(cause) : String(cause);
+    throw new UsageError(`${file} cannot be read: ${why}`, { cause });
+  }
+}
+
+/** The scripts that the user has written, without the one of `npm init`. */
+export function ownScripts({ scripts = {} }: Manifest): Record<string, string> {
+  return Object.fromEntries(
+    Object.entries(scripts).filter(([, text]) => !text.includes("no test specified")),
+  );
+}
+
+/**
+ * What is there, with what a project needs.
+ * @param needs versions of packages; `node` if the machine's is too old
+ */
+export function projectManifest(
+  folder: string,
+  found: Manifest,
+  { plexus, zod, node }: { plexus: string; zod: string; node: string | undefined },
+): Manifest {
+  const { plexus: _moved, ...development } = found.devDependencies ?? {};
+  const words = basename(folder)
+    .toLowerCase()
+    .match(/[a-z0-9]+/g) ?? ["agents"];
+  return {
+    name: words.join("-").replace(/^plexus$/, "my-plexus"),
+    private: true,
+    ...found,
+    type: "module",
+    scripts: { ...SCRIPTS, ...ownScripts(found) },
+    dependencies: { zod, ...found.dependencies, plexus },
+    devDependencies: { ...(node && { node }), ...development },
+    ...(node && { allowScripts: { node: true, ...found.allowScripts } }),
+  };
+}

@@ -1,0 +1,50 @@
+import {
+  appendFileSync,
+  existsSync,
+  mkdirSync,
+  readdirSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
+import { dirname, join } from "node:path";
+import { UsageError } from "../terminal/exit-codes.ts";
+import { ownScripts, readManifest } from "./manifest.ts";
+
+const LISTS = new Set([".gitignore", ".dockerignore"]);
+
+/** Makes sure that the files harm nothing in the folder. @throws UsageError */
+export function assertRoom(folder: string, files: ReadonlyMap<string, string>): void {
+  if (!existsSync(folder)) return;
+  if (!statSync(folder).isDirectory()) throw new UsageError(`${folder} is a file, not a folder.`);
+  const taken = [...files.keys()].filter(
+    (path) => !LISTS.has(path) && path !== "README.md" && existsSync(join(folder, path)),
+  );
+  const manifest = readManifest(folder);
+  taken.push(
+    ...["dev", "test"]
+      .filter((name) => name in ownScripts(manifest))
+      .map((name) => `a script "${name}"`),
+  );
+  if (
+    manifest.type !== "module" &&
+    readdirSync(folder).some((name) => /^(src|lib|.*\.js)$/.test(name))
+  ) {
+    taken.push('code that "type": "module" would break');
+  }
+  if (taken.length === 0) return;
+  throw new UsageError(
+    `Nothing was written: ${folder} already has ${taken.join(", ")}. Name a new folder, as in \`plexus init agents\`.`,
+  );
+}
+
+/** Writes the files. Lists of ignored files grow, and a README that is there stays. Returns the paths. */
+export function writeProject(folder: string, files: ReadonlyMap<string, string>): string[] {
+  return [...files].flatMap(([path, text]) => {
+    const file = join(folder, path);
+    mkdirSync(dirname(file), { recursive: true });
+    if (!existsSync(file)) writeFileSync(file, text);
+    else if (LISTS.has(path)) appendFileSync(file, `\n${text}`);
+    else return [];
+    return path;
+  });
+}

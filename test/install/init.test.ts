@@ -1,0 +1,142 @@
+import { existsSync, readFileSync, readdirSync, symlinkSync } from "node:fs";
+import { join } from "node:path";
+import { pickPort, spawnNode, startBroker } from "@plexus/testing";
+import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { Project, root } from "./project.ts";
+
+const SLOW = 300_000;
+const tsc = join(root, "node_modules", ".bin", "tsc");
+const desk = new Project();
+
+afterAll(() => desk[Symbol.dispose]());
+beforeAll(async () => {
+  await desk.init();
+  const packages = ["express@5", "@types/express@5", "hono@4", "@hono/node-server@1", "croner@9"];
+  await desk.run("npm", "install", ...packages);
+  symlinkSync(join(root, "node_modules", "vitest"), desk.path("node_modules", "vitest"));
+  for (const page of readdirSync(join(root, "docs", "recipes"))) {
+    const text = readFileSync(join(root, "docs", "recipes", page), "utf8");
+    for (const [, name, code] of text.matchAll(/```ts\n\/\/ (\S+)\n(.*?)```/gs))
+      desk.write(name!, code!);
+  }
+}, SLOW);
+
+describe("plexus init", { timeout: SLOW }, () => {
+  test("makes a ticket desk that passes its test, and compiles with all recipes in it", async () => {
+    expect(await desk.run("npm", "test")).toContain("pass 1");
+    expect(await desk.run(tsc)).toBe("");
+  });
+
+  test.each(["minimal", "pipeline", "research"])(
+    "so does template %s, by create-plexus",
+    async (template) => {
+      using project = new Project();
+      await desk.run(
+        "npx",
+        "--no",
+        "--",
+        "create-plexus",
+        project.folder,
+        "--template",
+        template,
+        "--no-install",
+      );
+      symlinkSync(desk.path("node_modules"), project.path("node_modules"));
+      expect(await project.run("npm", "test")).toContain("pass 1");
+      expect(await project.run(tsc)).toBe("");
+    },
+  );
+
+  test.each([
+    ["mesh.ts", "// mine", "already has mesh.ts"],
+    ["index.js", "require('os')", "would break"],
+    ["package.json", '{"scripts":{"dev":"next"}}', 'a script "dev"'],
+    ["package.json", "{", "cannot be read"],
+  ])("writes nothing beside %s with %s", async (name, text, reason) => {
+    using project = new Project();
+    project.write(name, text);
+    await expect(project.init()).rejects.toThrow(reason);
+    expect(readdirSync(project.folder)).toEqual([name]);
+  });
+
+  test("keeps what a new repository has", async () => {
+    using project = new Project();
+    project.write("README.md", "Mine");
+    project.write(".gitignore", "secrets");
+    project.write(
+      "package.json",
+      '\uFEFF{"name":"mine","dependencies":{"plexus":"github:me/plexus"}}',
+    );
+    await project.init("--no-install");
+    const read = (name: string): string => readFileSync(project.path(name), "utf8");
+    expect(read("README.md")).toBe("Mine");
+    expect(read(".gitignore")).toMatch(/^secrets\nnode_modules/);
+    expect(JSON.parse(read("package.json"))).toMatchObject({
+      name: "mine",
+      dependencies: { plexus: "github:me/plexus" },
+    });
+    expect(existsSync(project.path("vendor"))).toBe(false);
+  });
+});
+
+/** A broker, and scripts of the project on it. */
+async function running() {
+  const stack = new AsyncDisposableStack();
+  const { url } = stack.use(await startBroker());
+  const start = (script: string, env: Record<string, string> = {}) =>
+    stack.use(spawnNode(desk.path(script), { execArgv: [], env: { ...env, PLEXUS_SERVERS: url } }));
+  const serve = async (script: string) => {
+    const PORT = String(pickPort());
+    await start(script, { PORT }).waitForLine("listening");
+    const headers = { "Content-Type": "application/json", "Idempotency-Key": "one" };
+    return (path: string, body?: object) =>
+      fetch(
+        `http://127.0.0.1:${PORT}${path}`,
+        body && { method: "POST", headers, body: JSON.stringify(body) },
+      );
+  };
+  return Object.assign(stack, { start, serve });
+}
+
+describe("the recipe", { timeout: SLOW }, () => {
+  test("of web applications submits and calls", async () => {
+    await using mesh = await running();
+    for (const name of ["triage", "desk"]) mesh.start(`agents/${name}.ts`);
+    const [express, hono] = await Promise.all([
+      mesh.serve("express-app.ts"),
+      mesh.serve("hono-app.ts"),
+    ]);
+    const ticket = { text: "refund 20" };
+    const { id } = (await (await express("/tickets", ticket)).json()) as { id: string };
+    expect(await (await express("/tickets", ticket)).json()).toEqual({ id });
+    await expect
+      .poll(async () => (await express(`/tickets/${id}`)).json(), { timeout: 60_000 })
+      .toEqual({ state: "completed", result: { reply: "We have refunded 20 euros." } });
+    expect(await (await hono("/assess", ticket)).json()).toEqual({ refund: 20 });
+    expect((await hono("/assess", {})).status).toBe(400);
+    const request = `new Request("http://localhost", { method: "POST", body: '{"text":"refund 7"}' })`;
+    desk.write(
+      "next.mjs",
+      `import { POST } from "./route.ts"; console.log(await (await POST(${request})).text());`,
+    );
+    expect(await mesh.start("next.mjs").waitForLine("refund")).toBe('{"refund":7}');
+  });
+
+  test("of recurring jobs runs each once on two replicas", async () => {
+    await using mesh = await running();
+    const runs: string[] = [];
+    const follow = async (): Promise<void> => {
+      for await (const line of mesh.start("jobs.ts", { DIGEST_CRON: "* * * * * *" }).lines())
+        runs.push(line);
+    };
+    void Promise.all([follow(), follow()]);
+    await expect.poll(() => runs.length, { timeout: 60_000 }).toBeGreaterThan(3);
+    expect([...new Set(runs)]).toEqual(runs);
+  });
+
+  test("for vitest passes", async () => {
+    expect(
+      await desk.run("node", "node_modules/vitest/vitest.mjs", "run", "desk.spec.ts"),
+    ).toContain("1 passed");
+  });
+});

@@ -1,0 +1,52 @@
+/* What a user writes. Texts, since they are compiled against the installed package, and one must not compile. */
+
+const BODY = `
+const Adder = agent("adder", {
+  capabilities: { add: { input: z.array(z.number()), output: z.object({ total: z.number() }) } },
+});
+const graph = new StateGraph({ n: z.number() })
+  .addNode("double", ({ n }) => ({ n: 2 * n }))
+  .addEdge(START, "double")
+  .addEdge("double", END)
+  .compile();
+
+void startBroker().then(async (broker) => {
+  const mesh = await connect({ servers: broker.url });
+  await mesh.host(Adder, { add: (all) => ({ total: all.reduce((a, b) => a + b) }) });
+  const { total } = await mesh.get(Adder).add([20, 1]);
+  const server = await startModelServer();
+  for (const provider of PROVIDERS) {
+    const deployments = [{ provider, model: "stub", apiKey: "none", baseUrl: server.url }];
+    const llm = await openModels({ fleet: mesh, groups: { default: { deployments } } });
+    await llm.generate("clerk", "Hello");
+  }
+  console.log((await graph.invoke({ n: total })).output.n);
+  process.exit();
+});
+`;
+
+const IMPORTS = Object.entries({
+  plexus: "agent, connect",
+  "plexus/workflow": "END, START, StateGraph",
+  "plexus/workflow/langgraph": "",
+  "plexus/llm": "openModels",
+  "plexus/testing": "startBroker, startModelServer",
+  "plexus/cli": "defineMesh",
+  zod: "z",
+});
+const PROVIDERS = '\nconst PROVIDERS = ["openai", "anthropic", "google"]';
+const imports = IMPORTS.map(([from, names]) => `import { ${names} } from "${from}";`).join("\n");
+const requires = IMPORTS.map(([from, names]) => `const { ${names} } = require("${from}");`).join(
+  "\n",
+);
+const typed = `${imports}${PROVIDERS} as const;${BODY}`;
+
+/** Each prints 42. */
+export const PROGRAMS = {
+  "program.mts": typed,
+  "program.mjs": `${imports}${PROVIDERS};${BODY}`,
+  "program.cjs": `${requires}${PROVIDERS};${BODY}`,
+};
+
+/** Its handler misspells a property. */
+export const WRONG = typed.replace("({ total: all", "({ totl: all");

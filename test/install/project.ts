@@ -1,0 +1,56 @@
+import { execFile } from "node:child_process";
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { delimiter, dirname, join } from "node:path";
+
+export const root = join(import.meta.dirname, "..", "..");
+
+/** As in a user's shell, with a current Node.js: nothing of npm's own run, and no tool of the repository. */
+const env = {
+  ...Object.fromEntries(
+    Object.entries(process.env).filter(
+      ([name]) =>
+        !/^(npm_(package|lifecycle|config_local|config_loglevel)|INIT_CWD|VITEST)/.test(name),
+    ),
+  ),
+  PATH: [
+    dirname(process.execPath),
+    ...process.env["PATH"]!.split(delimiter).filter((one) => !one.includes("node_modules")),
+  ].join(delimiter),
+  npm_config_prefer_offline: "true",
+  npm_config_audit: "false",
+  NO_COLOR: "1",
+};
+
+/** A user's folder outside of the repository. */
+export class Project implements Disposable {
+  readonly folder = mkdtempSync(join(tmpdir(), "plexus-project-"));
+
+  /** Runs a command there. Rejects with its output if it fails. */
+  run(program: string, ...args: string[]): Promise<string> {
+    return new Promise((resolve, reject) => {
+      execFile(program, args, { cwd: this.folder, env }, (error, stdout) => {
+        if (error) reject(new Error(`${error.message}\n${stdout}`));
+        else resolve(stdout);
+      });
+    });
+  }
+
+  /** The command of the repository's own build. */
+  init(...args: string[]): Promise<string> {
+    return this.run("node", join(root, "dist", "lib", "plexus.js"), "init", ...args);
+  }
+
+  path(...names: string[]): string {
+    return join(this.folder, ...names);
+  }
+
+  write(name: string, text: string): void {
+    mkdirSync(dirname(this.path(name)), { recursive: true });
+    writeFileSync(this.path(name), text);
+  }
+
+  [Symbol.dispose](): void {
+    rmSync(this.folder, { recursive: true, force: true });
+  }
+}
