@@ -64,7 +64,7 @@ it("the example of the first steps runs as it says", async () => {
   await using broker = await startBroker();
   const options = { env: { PLEXUS_SERVERS: broker.url } };
   await using host = spawnNode(join(folder, "host.ts"), options);
-  await host.waitForLine(/^hosting desk-/);
+  await host.waitForLine(/^hosting analyst-/);
   await using ask = spawnNode(join(folder, "ask.ts"), options);
   await ask.waitForLine(/^change 0\.04$/);
   expect((await ask.exited).code).toBe(0);

@@ -57,11 +57,8 @@ describe.each([
     }, SLOW);
 
     test("it takes at most 25 MB beside the broker", async () => {
-      const size = async (path: string): Promise<number> =>
-        existsSync(project.path(path))
-          ? Number.parseInt(await project.run("du", "-sk", path), 10)
-          : 0;
-      expect((await size("node_modules")) - (await size("node_modules/@eplightning"))).toBeLessThan(
+      rmSync(project.path("node_modules/@eplightning"), { recursive: true, force: true }); // the machine has one by now
+      expect(Number.parseInt(await project.run("du", "-sk", "node_modules"), 10)).toBeLessThan(
         MOST_KB,
       );
     });
