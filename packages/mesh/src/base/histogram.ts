@@ -85,7 +85,7 @@ export function fastGauge(
   name: string,
   help: string,
   labels: string[],
-  refresh?: (family: CellFamily) => void,
+  refresh?: () => void,
 ): CellFamily {
   const family = new Family<Cell>(() => ({ value: 0 }));
   const gauge: Gauge = new Gauge({
@@ -94,7 +94,7 @@ export function fastGauge(
     labelNames: labels,
     registers: [registry],
     collect() {
-      refresh?.(family);
+      refresh?.();
       for (const { labels: own, cell } of family.cells) gauge.set(own, cell.value);
     },
   });
@@ -102,7 +102,7 @@ export function fastGauge(
 }
 
 /** prom-client's histogram with its values taken from cells when it is scraped. */
-class ScrapedHistogram extends Histogram {
+export class ScrapedHistogram extends Histogram {
   readonly family: HistogramFamily;
   readonly #described: { name: string; help: string };
 
@@ -131,14 +131,4 @@ class ScrapedHistogram extends Histogram {
     }
     return { name, help, type: "histogram", aggregator: "sum", values };
   }
-}
-
-export function fastHistogram(
-  registry: Registry,
-  name: string,
-  help: string,
-  labels: string[],
-  buckets: number[],
-): HistogramFamily {
-  return new ScrapedHistogram(registry, name, help, labels, buckets).family;
 }

@@ -2,7 +2,7 @@ import type { Registry } from "prom-client";
 import {
   fastCounter,
   fastGauge,
-  fastHistogram,
+  ScrapedHistogram,
   type CellFamily,
   type HistogramFamily,
 } from "./histogram.ts";
@@ -33,6 +33,9 @@ export function createMeter(registry: Registry): Meter {
       once(name, () => fastCounter(registry, name, help, [...labels])),
     gauge: (name, help, labels) => once(name, () => fastGauge(registry, name, help, [...labels])),
     histogram: (name, help, labels, buckets) =>
-      once(name, () => fastHistogram(registry, name, help, [...labels], [...buckets])),
+      once(
+        name,
+        () => new ScrapedHistogram(registry, name, help, [...labels], [...buckets]).family,
+      ),
   };
 }

@@ -2,7 +2,7 @@ import { Registry } from "prom-client";
 import {
   fastCounter,
   fastGauge,
-  fastHistogram,
+  ScrapedHistogram,
   type Cell,
   type CellFamily,
   type HistogramCell,
@@ -23,205 +23,156 @@ export interface RequestMetrics {
 }
 
 /** Tasks of one capability that ended here. */
-export interface TaskMetrics {
-  readonly duration: HistogramCell;
-  readonly ok: Cell;
-  failed(code: string): Cell;
-}
+export type TaskMetrics = RequestMetrics;
 
 /** The metrics of one mesh connection; leases and states add their own. Labels come from contracts and fixed sets, never from ids. */
 export class Metrics {
   readonly registry = new Registry();
-  readonly badMessages: CellFamily;
-  readonly published: CellFamily;
-  readonly appended: CellFamily;
-  readonly received: CellFamily;
-  readonly lost: CellFamily;
-  readonly handlerErrors: CellFamily;
-  readonly redelivered: CellFamily;
-  readonly givenUp: CellFamily;
-  readonly retries: CellFamily;
-  readonly avoided: CellFamily;
-  readonly taskRetries: CellFamily;
-  readonly taskReassigned: CellFamily;
-  readonly taskSurplus: CellFamily;
-  readonly deadLetters: CellFamily;
-  readonly cascades: CellFamily;
-  readonly tasksRunning: CellFamily;
-  readonly tasksUnrecorded: CellFamily;
-  readonly inflight: CellFamily;
-  readonly queueDepth: CellFamily;
-  readonly instances: CellFamily;
-  readonly partitionsOwned: CellFamily;
-  readonly activeKeys: CellFamily;
-  readonly missingReplicas: CellFamily;
-  readonly frames: Cell;
-  readonly frameEnvelopes: Cell;
-  readonly reconnects: Cell;
-  readonly connected: Cell;
-  readonly #tasks: CellFamily;
-  readonly #taskDuration: HistogramFamily;
-  readonly #duration: HistogramFamily;
-  readonly #requests: CellFamily;
-  readonly requestLatency: HistogramCell;
-  readonly responseLatency: HistogramCell;
-  readonly eventLatency: HistogramCell;
+  readonly #refresh: () => void;
+  readonly #duration = this.#seconds(
+    "plexus_request_duration_seconds",
+    "Time from request to answer, as the client or the server side saw it",
+    ["agent", "capability", "side"],
+  );
+  readonly #requests = this.#counter(
+    "plexus_requests_total",
+    "Requests by outcome (ok or an error code)",
+    ["agent", "capability", "side", "outcome"],
+  );
+  readonly #latency = this.#seconds(
+    "plexus_message_latency_seconds",
+    "From the sender's clock to the receiver's",
+    ["kind"],
+  );
+  readonly requestLatency = this.#latency.with({ kind: "request" });
+  readonly responseLatency = this.#latency.with({ kind: "response" });
+  readonly eventLatency = this.#latency.with({ kind: "event" });
+  readonly #tasks = this.#counter(
+    "plexus_tasks_total",
+    "Tasks that ended here (ok or an error code)",
+    ["agent", "capability", "outcome"],
+  );
+  readonly #taskDuration = this.#seconds(
+    "plexus_task_duration_seconds",
+    "From the delivery of a task to its recorded result",
+    ["agent", "capability"],
+  );
+  readonly taskRetries = this.#counter(
+    "plexus_task_retries_total",
+    "Attempts that will be repeated",
+    ["agent", "capability"],
+  );
+  readonly taskReassigned = this.#counter(
+    "plexus_task_reassignments_total",
+    "Tasks executed again here, as their instance was lost or fell silent",
+    ["agent", "capability"],
+  );
+  readonly taskSurplus = this.#counter(
+    "plexus_task_surplus_executions_total",
+    "Executions whose result came too late to be recorded",
+    ["agent", "capability"],
+  );
+  readonly deadLetters = this.#counter("plexus_task_dead_letters_total", "Tasks given up, by why", [
+    "agent",
+    "capability",
+    "reason",
+  ]);
+  readonly tasksRunning = this.#gauge("plexus_tasks_running", "Tasks being worked on", ["agent"]);
+  readonly tasksUnrecorded = this.#gauge(
+    "plexus_tasks_unrecorded",
+    "Tasks that have ended here, and keep their slot as the broker refuses the result",
+    ["agent"],
+  );
+  readonly inflight = fastGauge(
+    this.registry,
+    "plexus_inflight",
+    "Requests being handled",
+    ["agent"],
+    () => this.#refresh(),
+  );
+  readonly queueDepth = this.#gauge("plexus_queue_depth", "Requests waiting for a slot", ["agent"]);
+  readonly instances = this.#gauge(
+    "plexus_registry_instances",
+    "Live instances this process knows",
+    ["agent"],
+  );
+  readonly partitionsOwned = this.#gauge(
+    "plexus_shard_partitions_owned",
+    "Partitions of entities that this process owns",
+    ["agent"],
+  );
+  readonly activeKeys = this.#gauge("plexus_entity_keys_active", "Keys of entities in memory", [
+    "agent",
+  ]);
+  readonly missingReplicas = this.#gauge(
+    "plexus_stream_replicas_missing",
+    "Replicas that streams lack, as the one process of the mesh that looks after them knows",
+    ["stream"],
+  );
+  readonly badMessages = this.#counter("plexus_bad_messages_total", "Messages refused, by code", [
+    "code",
+  ]);
+  readonly published = this.#counter("plexus_events_published_total", "Events published", [
+    "topic",
+  ]);
+  readonly appended = this.#counter(
+    "plexus_journal_appends_total",
+    "Appends to journals by outcome (ok or an error code)",
+    ["journal", "outcome"],
+  );
+  readonly received = this.#counter(
+    "plexus_events_received_total",
+    "Events handed to subscribers",
+    ["topic"],
+  );
+  readonly cascades = this.#counter(
+    "plexus_cascades_stopped_total",
+    "Messages refused as their chain was too long or its budget used up, by the loop that it goes through",
+    ["loop"],
+  );
+  readonly lost = this.#counter("plexus_events_lost_total", "Events known to be lost, by why", [
+    "topic",
+    "reason",
+  ]);
+  readonly handlerErrors = this.#counter(
+    "plexus_event_handler_errors_total",
+    "Subscribers that threw",
+    ["topic"],
+  );
+  readonly redelivered = this.#counter(
+    "plexus_events_redelivered_total",
+    "Stored events that were delivered here, and not for the first time",
+    ["topic", "subscription"],
+  );
+  readonly givenUp = this.#counter(
+    "plexus_events_given_up_total",
+    "Stored events that a named subscription has moved past, as they failed too often",
+    ["topic", "subscription"],
+  );
+  readonly retries = this.#counter(
+    "plexus_retries_total",
+    "Calls tried at another instance, by why",
+    ["agent", "reason"],
+  );
+  readonly avoided = this.#counter(
+    "plexus_instances_avoided_total",
+    "Times that this process began to avoid an instance, by why",
+    ["agent", "capability", "reason"],
+  );
+  readonly frames = this.#counter("plexus_frames_total", "NATS messages sent").with({});
+  readonly frameEnvelopes = this.#counter(
+    "plexus_frame_envelopes_total",
+    "Envelopes sent in them",
+  ).with({});
+  readonly reconnects = this.#counter(
+    "plexus_reconnects_total",
+    "Connections to the broker regained",
+  ).with({});
+  readonly connected = this.#gauge("plexus_connected", "1 while connected to the broker").with({});
 
-  constructor(refresh: (metrics: Metrics) => void) {
-    const { registry } = this;
-    const counter = (name: string, help: string, labels: string[] = []) =>
-      fastCounter(registry, name, help, labels);
-    this.#duration = fastHistogram(
-      registry,
-      "plexus_request_duration_seconds",
-      "Time from request to answer, as the client or the server side saw it",
-      ["agent", "capability", "side"],
-      LATENCY_BUCKETS,
-    );
-    this.#requests = counter("plexus_requests_total", "Requests by outcome (ok or an error code)", [
-      "agent",
-      "capability",
-      "side",
-      "outcome",
-    ]);
-    const latency = fastHistogram(
-      registry,
-      "plexus_message_latency_seconds",
-      "From the sender's clock to the receiver's",
-      ["kind"],
-      LATENCY_BUCKETS,
-    );
-    this.requestLatency = latency.with({ kind: "request" });
-    this.responseLatency = latency.with({ kind: "response" });
-    this.eventLatency = latency.with({ kind: "event" });
-    this.#tasks = counter("plexus_tasks_total", "Tasks that ended here (ok or an error code)", [
-      "agent",
-      "capability",
-      "outcome",
-    ]);
-    this.#taskDuration = fastHistogram(
-      registry,
-      "plexus_task_duration_seconds",
-      "From the delivery of a task to its recorded result",
-      ["agent", "capability"],
-      LATENCY_BUCKETS,
-    );
-    this.taskRetries = counter("plexus_task_retries_total", "Attempts that will be repeated", [
-      "agent",
-      "capability",
-    ]);
-    this.taskReassigned = counter(
-      "plexus_task_reassignments_total",
-      "Tasks executed again here, as their instance was lost or fell silent",
-      ["agent", "capability"],
-    );
-    this.taskSurplus = counter(
-      "plexus_task_surplus_executions_total",
-      "Executions whose result came too late to be recorded",
-      ["agent", "capability"],
-    );
-    this.deadLetters = counter("plexus_task_dead_letters_total", "Tasks given up, by why", [
-      "agent",
-      "capability",
-      "reason",
-    ]);
-    this.tasksRunning = fastGauge(registry, "plexus_tasks_running", "Tasks being worked on", [
-      "agent",
-    ]);
-    this.tasksUnrecorded = fastGauge(
-      registry,
-      "plexus_tasks_unrecorded",
-      "Tasks that have ended here, and keep their slot as the broker refuses the result",
-      ["agent"],
-    );
-    this.inflight = fastGauge(
-      registry,
-      "plexus_inflight",
-      "Requests being handled",
-      ["agent"],
-      () => refresh(this),
-    );
-    this.queueDepth = fastGauge(registry, "plexus_queue_depth", "Requests waiting for a slot", [
-      "agent",
-    ]);
-    this.instances = fastGauge(
-      registry,
-      "plexus_registry_instances",
-      "Live instances this process knows",
-      ["agent"],
-    );
-    this.partitionsOwned = fastGauge(
-      registry,
-      "plexus_shard_partitions_owned",
-      "Partitions of entities that this process owns",
-      ["agent"],
-    );
-    this.activeKeys = fastGauge(
-      registry,
-      "plexus_entity_keys_active",
-      "Keys of entities in memory",
-      ["agent"],
-    );
-    this.missingReplicas = fastGauge(
-      registry,
-      "plexus_stream_replicas_missing",
-      "Replicas that streams lack, as the one process of the mesh that looks after them knows",
-      ["stream"],
-    );
-    this.badMessages = counter("plexus_bad_messages_total", "Messages refused, by code", ["code"]);
-    this.published = counter("plexus_events_published_total", "Events published", ["topic"]);
-    this.appended = counter(
-      "plexus_journal_appends_total",
-      "Appends to journals by outcome (ok or an error code)",
-      ["journal", "outcome"],
-    );
-    this.received = counter("plexus_events_received_total", "Events handed to subscribers", [
-      "topic",
-    ]);
-    this.cascades = counter(
-      "plexus_cascades_stopped_total",
-      "Messages refused as their chain was too long or its budget used up, by the loop that it goes through",
-      ["loop"],
-    );
-    this.lost = counter("plexus_events_lost_total", "Events known to be lost, by why", [
-      "topic",
-      "reason",
-    ]);
-    this.handlerErrors = counter("plexus_event_handler_errors_total", "Subscribers that threw", [
-      "topic",
-    ]);
-    this.redelivered = counter(
-      "plexus_events_redelivered_total",
-      "Stored events that were delivered here, and not for the first time",
-      ["topic", "subscription"],
-    );
-    this.givenUp = counter(
-      "plexus_events_given_up_total",
-      "Stored events that a named subscription has moved past, as they failed too often",
-      ["topic", "subscription"],
-    );
-    this.retries = counter("plexus_retries_total", "Calls tried at another instance, by why", [
-      "agent",
-      "reason",
-    ]);
-    this.avoided = counter(
-      "plexus_instances_avoided_total",
-      "Times that this process began to avoid an instance, by why",
-      ["agent", "capability", "reason"],
-    );
-    this.frames = counter("plexus_frames_total", "NATS messages sent").with({});
-    this.frameEnvelopes = counter("plexus_frame_envelopes_total", "Envelopes sent in them").with(
-      {},
-    );
-    this.reconnects = counter("plexus_reconnects_total", "Connections to the broker regained").with(
-      {},
-    );
-    this.connected = fastGauge(
-      registry,
-      "plexus_connected",
-      "1 while connected to the broker",
-      [],
-    ).with({});
+  /** @param refresh sets the gauges, before each scrape */
+  constructor(refresh: () => void) {
+    this.#refresh = refresh;
   }
 
   tasksOf(agent: string, capability: string): TaskMetrics {
@@ -234,5 +185,17 @@ export class Metrics {
     const labels = { agent, capability, side };
     const outcome = (name: string) => this.#requests.with({ ...labels, outcome: name });
     return { duration: this.#duration.with(labels), ok: outcome("ok"), failed: outcome };
+  }
+
+  #counter(name: string, help: string, labels: string[] = []): CellFamily {
+    return fastCounter(this.registry, name, help, labels);
+  }
+
+  #gauge(name: string, help: string, labels: string[] = []): CellFamily {
+    return fastGauge(this.registry, name, help, labels);
+  }
+
+  #seconds(name: string, help: string, labels: string[]): HistogramFamily {
+    return new ScrapedHistogram(this.registry, name, help, labels, LATENCY_BUCKETS).family;
   }
 }
