@@ -1,20 +1,12 @@
 import { createHash } from "node:crypto";
 import { MeshError, fromTaggedJson, toTaggedJson, type RecordedEvent } from "@plexus/core";
-import { eventId, readRecord, recordedAt, type StoredRecord } from "./record.ts";
+import { eventsOf, type StoredRecord, type EventFacts } from "./record.ts";
 
 /** One event as a line of an archive has it: as it was recorded, whatever any contract says now. */
-export interface ArchivedEvent {
-  readonly sequence: number;
-  readonly index: number;
-  readonly key: string;
+export interface ArchivedEvent extends EventFacts {
   readonly type: string;
-  readonly version: number;
   /** What JSON does not have, in tagged form. */
   readonly data: unknown;
-  readonly parents: readonly string[];
-  readonly at: number;
-  readonly id: string;
-  readonly by: string;
 }
 
 /** What the last line of an archive says of the others. */
@@ -31,12 +23,7 @@ export interface ArchiveSummary {
 }
 
 /** An append as an archive has it. */
-export interface ArchivedRecord {
-  readonly id: string;
-  readonly key: string;
-  readonly by: string;
-  readonly at: number;
-  readonly parents: readonly string[];
+export interface ArchivedRecord extends Pick<EventFacts, "id" | "key" | "by" | "at" | "parents"> {
   readonly events: readonly RecordedEvent[];
   /** The hash up to its last event. */
   readonly chain: string;
@@ -44,22 +31,7 @@ export interface ArchivedRecord {
 
 /** The events of a record as they were recorded. Throws `BAD_MESSAGE`. */
 export function archivedEvents(record: StoredRecord): ArchivedEvent[] {
-  const { envelope, events } = readRecord(record.data);
-  const { id, recipient: key = "", sender: by, parents = [] } = envelope;
-  const { sequence } = record;
-  const at = recordedAt(envelope, record.storedAt);
-  return events.map(([type, data, version = 1], index) => ({
-    sequence,
-    index,
-    key,
-    type,
-    version,
-    data: toTaggedJson(data),
-    parents: index === 0 ? parents : [eventId(id, index - 1)],
-    at,
-    id: eventId(id, index),
-    by,
-  }));
+  return eventsOf({ read: ([, data]) => toTaggedJson(data) }, record);
 }
 
 /**

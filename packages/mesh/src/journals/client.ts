@@ -23,7 +23,7 @@ import { eventsOf, type JournalEvent, type NewEvent } from "./record.ts";
 import type { JournalHome } from "./home.ts";
 import { MAX_BATCH, JournalWriter } from "./writer.ts";
 import { NamedFollower } from "./named-follower.ts";
-import { beginning, checkPlace, readRecords, type Place } from "./record-reader.ts";
+import { checkPlace, readRecords, lastSequence, sequenceAt, type Place } from "./record-reader.ts";
 
 /** Options of {@link JournalClient.read}. */
 export interface ReadOptions {
@@ -152,10 +152,7 @@ export class OpenJournal implements JournalClient {
     const { services } = this.#home;
     const source = this.#source(key);
     const begin = async (): Promise<Position> => {
-      const first = await services.retryUntilDecided(async () => {
-        await source.open();
-        return beginning(services, source, from);
-      });
+      const first = await sequenceAt(services, source, from);
       return { sequence: first - 1, index: Number.MAX_SAFE_INTEGER };
     };
     const observed: FollowHandler = (event, context) => {
@@ -166,10 +163,7 @@ export class OpenJournal implements JournalClient {
       after: Position,
       handled: (position: Position) => void,
     ): Promise<Follower> => {
-      const last = await services.retryUntilDecided(async () => {
-        await source.open();
-        return services.js.last(source.stream, source.subject);
-      });
+      const last = await lastSequence(services, source);
       const follower = new Follower(
         services,
         this.#journal,
@@ -179,14 +173,12 @@ export class OpenJournal implements JournalClient {
         handled,
         drainTimeout,
       );
-      await follower.open(last?.sequence ?? 0);
+      await follower.open(last);
       return follower;
     };
     if (name === undefined) return this.#home.keep(await follow(await begin(), () => undefined));
     const named = new NamedFollower({
-      services,
-      leases: this.#home.leases,
-      bucket: this.#home.compactions.bucket,
+      home: this.#home,
       key: `f.j.${this.#journal.name}.${demandName(name)}`,
       beginning: begin,
       follow,

@@ -2,7 +2,7 @@ import { escapeKey } from "@plexus/core";
 import { demandKey } from "../runtime/key.ts";
 import type { EventSource } from "./event-source.ts";
 import type { JournalHome } from "./home.ts";
-import { beginning, checkPlace, type Place } from "./record-reader.ts";
+import { checkPlace, sequenceAt, type Place } from "./record-reader.ts";
 
 /** What is compacted. */
 export interface CompactOptions {
@@ -32,10 +32,7 @@ export async function compactJournal(
   checkPlace("before", place);
   const { js, store, runtime } = services;
   const { stream } = source;
-  const before = await services.retryUntilDecided(async () => {
-    await source.open();
-    return beginning(services, source, place);
-  });
+  const before = await sequenceAt(services, source, place);
   const purge = async (token: string): Promise<number> => {
     const subject = runtime.subjects.journal(journal, token);
     const last = await services.retryUntilDecided(() => js.last(stream, subject));

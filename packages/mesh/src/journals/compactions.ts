@@ -2,6 +2,7 @@ import { MeshError, isMeshError, sleep } from "@plexus/core";
 import type { Bucket, Entry } from "../state/bucket.ts";
 import type { EventSource } from "./event-source.ts";
 import type { JournalServices } from "./services.ts";
+import type { RequestOptions } from "../runtime/store-client.ts";
 
 /** What is noted of the compactions of a journal. */
 interface CompactionRecord {
@@ -25,6 +26,9 @@ export interface ProjectionRecord {
   readonly builds: number;
 }
 
+/** An entry of the bucket, with the record that its key stands for. */
+type Recorded<T> = Entry & { readonly value: T };
+
 const NOTHING: CompactionRecord = { before: 1, intent: 1, purging: false };
 /** Between what is told and what is done: time for those who follow closely to pass what will be gone. */
 const NOTICE_MS = 1_000;
@@ -35,31 +39,27 @@ const NOTICE_MS = 1_000;
  */
 export class Compactions {
   readonly #services: JournalServices;
-  readonly bucket: Bucket;
+  readonly #bucket: Bucket;
 
   constructor(services: JournalServices, bucket: Bucket) {
     this.#services = services;
-    this.bucket = bucket;
+    this.#bucket = bucket;
   }
 
   /** Appends of a source before this sequence may be gone, or may soon be. */
   async before({ id }: Pick<EventSource, "id">): Promise<number> {
-    const { before, intent } = record(await this.#get(`c.${id}`));
+    const { before, intent } = record(await this.get(`c.${id}`));
     return Math.max(before, intent);
   }
 
   /** Appends of a source before this sequence may be gone already. */
   async gone({ id }: Pick<EventSource, "id">): Promise<number> {
-    return goneIn(await this.#get(`c.${id}`));
+    return goneIn(await this.get(`c.${id}`));
   }
 
   /** Tells, now and whenever it changes, before which sequence appends may be gone already. Returns what ends it. */
-  watch({ id }: Pick<EventSource, "id">, listener: (before: number) => void): Promise<() => void> {
-    return this.#services.retryUntilDecided(() =>
-      this.bucket.watch((entry) => {
-        listener(goneIn(entry));
-      }, `c.${id}`),
-    );
+  watchGone({ id }: EventSource, listener: (before: number) => void): Promise<() => void> {
+    return this.watch(`c.${id}`, (entry) => listener(goneIn(entry)));
   }
 
   missing(projection: string, before: number): MeshError {
@@ -69,7 +69,7 @@ export class Compactions {
 
   /** What a projection is rebuilt from; undefined: from all events. */
   async base(id: string, name: string): Promise<ProjectionRecord | undefined> {
-    return (await this.#get(`b.${id}.${name}`))?.value as ProjectionRecord | undefined;
+    return (await this.get<ProjectionRecord>(`b.${id}.${name}`))?.value;
   }
 
   /**
@@ -109,11 +109,11 @@ export class Compactions {
         const base = `b${key.slice(1)}`;
         for (;;) {
           // Again only if another process compacted meanwhile.
-          const there = await this.#get(base);
+          const there = await this.get(base);
           const known = there?.value as ProjectionRecord | undefined;
           if (known && known.version === version && known.sequence >= before - 1) return;
           const kept: ProjectionRecord = { state, sequence, version, token: 0, builds: 0 };
-          if (await this.#put(base, kept, there?.revision ?? 0)) return;
+          if (await this.put(base, kept, there?.revision)) return;
         }
       }),
     );
@@ -121,10 +121,10 @@ export class Compactions {
 
   /** What the projections of a source have stored. Throws `CONFLICT` if there is none, or one is not so far. */
   async #demandPassed(id: string, title: string, before: number): Promise<Entry[]> {
-    const keys = await this.#services.retryUntilDecided(() => this.bucket.keys());
+    const keys = await this.#services.retryUntilDecided(() => this.#bucket.keys());
     const read = async (prefix: string): Promise<Entry[]> => {
       const own = keys.filter((key) => key.startsWith(prefix));
-      return (await Promise.all(own.map((key) => this.#get(key)))).filter(
+      return (await Promise.all(own.map((key) => this.get(key)))).filter(
         (entry) => entry !== undefined,
       );
     };
@@ -148,22 +148,27 @@ export class Compactions {
   async #note(id: string, change: (record: CompactionRecord) => CompactionRecord): Promise<void> {
     for (;;) {
       // Again only if another process wrote meanwhile.
-      const entry = await this.#get(`c.${id}`);
-      if (await this.#put(`c.${id}`, change(record(entry)), entry?.revision ?? 0)) return;
+      const entry = await this.get(`c.${id}`);
+      if (await this.put(`c.${id}`, change(record(entry)), entry?.revision)) return;
     }
   }
 
-  #get(key: string): Promise<Entry | undefined> {
-    return this.#services.retryUntilDecided(() => this.bucket.get(key));
+  get<T>(key: string, options?: RequestOptions): Promise<Recorded<T> | undefined> {
+    const get = () => this.#bucket.get(key) as Promise<Recorded<T> | undefined>;
+    return this.#services.retryUntilDecided(get, options);
   }
 
-  /** False: another process, or an earlier attempt whose answer was lost, has written. */
-  async #put(key: string, value: unknown, revision: number): Promise<boolean> {
+  watch(key: string, listener: (entry: Entry) => void): Promise<() => void> {
+    return this.#services.retryUntilDecided(() => this.#bucket.watch(listener, key));
+  }
+
+  /** The new revision. 0: another process, or an earlier attempt whose answer was lost, has written. */
+  async put(key: string, value: unknown, revision = 0, options?: RequestOptions): Promise<number> {
     try {
-      await this.#services.retryUntilDecided(() => this.bucket.put(key, value, { revision }));
-      return true;
+      const put = () => this.#bucket.put(key, value, { revision });
+      return await this.#services.retryUntilDecided(put, options);
     } catch (error) {
-      if (isMeshError(error, "CONFLICT")) return false;
+      if (isMeshError(error, "CONFLICT")) return 0;
       throw error;
     }
   }

@@ -3,8 +3,8 @@ import type { z } from "zod";
 import type { EntityStore } from "../nats/stores/entity-store.ts";
 import { readCommand } from "../partitions/record.ts";
 import {
-  eventId,
   eventsOf,
+  spellOut,
   type EventFacts,
   type JournalEvent,
   type StoredRecord,
@@ -73,22 +73,8 @@ export function entitySource(store: EntityStore, entity: Entity, subject: string
       const envelope = readEnvelope(data);
       if (envelope.kind === KINDS.control) return NONE; // a fence
       const { id, key, events } = readCommand(data);
-      const { sender: by } = envelope;
-      return events.map((event, index): AnyEvent => {
-        const [type, , version = 1] = event;
-        return {
-          sequence,
-          index,
-          key,
-          type,
-          version,
-          data: types.read(event),
-          parents: index === 0 ? [] : [eventId(id, index - 1)],
-          at: storedAt,
-          id: eventId(id, index),
-          by,
-        };
-      });
+      const origin = { id, recipient: key, sender: envelope.sender, parents: [] };
+      return spellOut(types, origin, events, sequence, storedAt);
     },
   };
 }

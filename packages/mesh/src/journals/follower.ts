@@ -13,6 +13,7 @@ import type { JournalServices } from "./services.ts";
 import type { Delivery } from "../nats/jetstream/delivery.ts";
 import { StreamCursor, type CursorSource } from "../runtime/stream-cursor.ts";
 import { readEnvelope } from "../runtime/stored-envelope.ts";
+import { milestone } from "./milestone.ts";
 
 /** Where a reader is in a journal: behind this event. */
 export interface Position {
@@ -45,8 +46,6 @@ const REBORN = Symbol("reborn");
  * called again with the same event until it succeeds: what comes behind an event never overtakes it.
  */
 export class Follower implements JournalSubscription {
-  readonly caughtUp: Promise<void>;
-  readonly ended: Promise<void>;
   readonly #services: JournalServices;
   readonly #journal: Journal;
   readonly #handler: FollowHandler;
@@ -55,8 +54,10 @@ export class Follower implements JournalSubscription {
   readonly #cursor: StreamCursor;
   readonly #queue: (Delivery | typeof REBORN)[] = [];
   readonly #stopping = new AbortController();
-  readonly #caughtUp = Promise.withResolvers<void>();
-  readonly #ended = Promise.withResolvers<void>();
+  readonly #caughtUp = milestone();
+  readonly #ended = milestone();
+  readonly caughtUp = this.#caughtUp.promise;
+  readonly ended = this.#ended.promise;
   #position: Position;
   #target = Infinity;
   #working: Promise<void> | undefined;
@@ -79,10 +80,6 @@ export class Follower implements JournalSubscription {
     this.#handled = handled;
     this.#drainMs = drainTimeout === undefined ? DEFAULT_DRAIN_MS : toTimerMs(drainTimeout);
     this.#position = after;
-    this.caughtUp = this.#caughtUp.promise;
-    this.ended = this.#ended.promise;
-    this.caughtUp.catch(() => undefined);
-    this.ended.catch(() => undefined); // the process that asks is told
     // The append of the position may have further events.
     this.#cursor = new StreamCursor(
       services,

@@ -15,7 +15,7 @@ import { JetStream } from "../nats/jetstream/jetstream.ts";
 import { JournalStore } from "../nats/stores/journal-store.ts";
 import { BucketProjection } from "./bucket-projection.ts";
 import { MemoryProjection } from "./memory-projection.ts";
-import type { Projection, ProjectionSpec, ResolvedProjection } from "./projection.ts";
+import type { Projection, ProjectionSpec } from "./projection.ts";
 import type { Runtime } from "../runtime/runtime.ts";
 
 const PATIENCE_MS = 30_000; // with a broker that is away, or a cluster without a leader
@@ -81,21 +81,13 @@ export class Journals implements JournalHome {
     demandName(name);
     const first = (): unknown =>
       typeof initial === "function" ? (initial as () => unknown)() : structuredClone(initial);
-    const spec: ResolvedProjection = {
-      name,
-      version,
-      on,
-      initial: first,
-    };
-    const { services, compactions } = this;
+    const { services } = this;
     const source =
       contract.kind === "journal"
         ? journalSource(services, contract)
         : entitySource(this.#entities, contract, services.runtime.subjects.logOf(contract.name));
-    const projection =
-      store === "memory"
-        ? new MemoryProjection(services, compactions, source, spec)
-        : new BucketProjection(services, this.leases, compactions, source, spec);
+    const spec = { home: this, source, name, version, on, initial: first };
+    const projection = store === "memory" ? new MemoryProjection(spec) : new BucketProjection(spec);
     await projection.open(onProgress);
     return this.keep(projection);
   }

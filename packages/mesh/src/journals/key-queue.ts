@@ -36,15 +36,11 @@ export class KeyedQueue<T> {
     }
   }
 
-  add(key: string, item: T): void {
-    this.#push(key, item);
-  }
-
   /** Runs `work` when everything before it on any of these keys is done; what comes after waits for it. */
   async alone<R>(keys: readonly string[], work: () => Promise<R>): Promise<R> {
     const gates = keys.map((key) => {
       const gate = new Gate();
-      this.#push(key, gate);
+      this.add(key, gate);
       return gate;
     });
     await Promise.all(gates.map((gate) => gate.reached.promise));
@@ -55,7 +51,7 @@ export class KeyedQueue<T> {
     }
   }
 
-  #push(key: string, item: T | Gate): void {
+  add(key: string, item: T | Gate): void {
     let lane = this.#lanes.get(key);
     if (lane === undefined) {
       const queue = [item];

@@ -1,16 +1,13 @@
 import { MeshError, isMeshError, onAbort } from "@plexus/core";
-import type { Bucket } from "../state/bucket.ts";
 import type { Election, Leadership } from "../leases/election.ts";
 import type { Follower, JournalSubscription, Position } from "./follower.ts";
 import { StoredPosition } from "./position.ts";
-import type { JournalServices } from "./services.ts";
-import type { Leases } from "../leases/leases.ts";
+import type { JournalHome } from "./home.ts";
+import { milestone } from "./milestone.ts";
 
 /** What a named subscription needs beside its handler. */
 export interface NamedSite {
-  readonly services: JournalServices;
-  readonly leases: Leases;
-  readonly bucket: Bucket;
+  readonly home: JournalHome;
   /** Of its position in the bucket; also of its lease. */
   readonly key: string;
   /** Where it begins the first time. */
@@ -23,21 +20,17 @@ const TTL = "5s"; // for so long nothing happens when the one who did has died
 
 /** A subscription that goes on where it stopped, whichever process stops: of all processes that follow by its name one does so at a time. */
 export class NamedFollower implements JournalSubscription {
-  readonly caughtUp: Promise<void>;
-  readonly ended: Promise<void>;
   readonly #site: NamedSite;
-  readonly #caughtUp = Promise.withResolvers<void>();
-  readonly #ended = Promise.withResolvers<void>();
+  readonly #caughtUp = milestone();
+  readonly #ended = milestone();
+  readonly caughtUp = this.#caughtUp.promise;
+  readonly ended = this.#ended.promise;
   #position: Position = { sequence: 0, index: 0 };
   #election: Election | undefined;
   #stopped: Promise<void> | undefined;
 
   constructor(site: NamedSite) {
     this.#site = site;
-    this.caughtUp = this.#caughtUp.promise;
-    this.ended = this.#ended.promise;
-    this.caughtUp.catch(() => undefined);
-    this.ended.catch(() => undefined); // the process that asks is told
   }
 
   get position(): Position {
@@ -45,10 +38,10 @@ export class NamedFollower implements JournalSubscription {
   }
 
   async open(): Promise<void> {
-    const { services, leases, bucket, key, beginning } = this.#site;
-    await StoredPosition.begin(services, bucket, key, beginning);
-    await leases.demand(key);
-    this.#election = leases.elect(key, {
+    const { home, key } = this.#site;
+    await this.#begin();
+    await home.leases.demand(key);
+    this.#election = home.leases.elect(key, {
       ttl: TTL,
       onElected: (leadership) => this.#lead(leadership),
     });
@@ -68,14 +61,22 @@ export class NamedFollower implements JournalSubscription {
     this.#caughtUp.reject(new MeshError("CANCELED", "The subscription has ended."));
   }
 
+  /** Makes sure that there is a position, unless another process is faster. */
+  async #begin(): Promise<void> {
+    const { home, key, beginning } = this.#site;
+    if (await home.compactions.get(key)) return;
+    await home.compactions.put(key, { ...(await beginning()), token: 0 });
+  }
+
   async #lead({ token, signal }: Leadership): Promise<void> {
-    const { services, bucket, key, beginning } = this.#site;
+    const { home, key } = this.#site;
+    const { services, compactions } = home;
     const { promise: over, resolve: end } = Promise.withResolvers<void>();
     onAbort(signal, end);
     if (signal.aborted) return;
-    const stored = new StoredPosition(services, bucket, key, token);
+    const stored = new StoredPosition(compactions, key, token);
     try {
-      await StoredPosition.begin(services, bucket, key, beginning); // again, if it is gone
+      await this.#begin(); // again, if it is gone
       const after = await stored.take();
       this.#position = after;
       const follower = await this.#site.follow(after, (position) => {

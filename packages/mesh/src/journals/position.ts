@@ -1,7 +1,6 @@
-import { MeshError, isMeshError } from "@plexus/core";
-import type { Bucket } from "../state/bucket.ts";
+import { MeshError } from "@plexus/core";
 import type { Position } from "./follower.ts";
-import type { JournalServices } from "./services.ts";
+import type { Compactions } from "./compactions.ts";
 
 /** What is stored: where it is, and the fencing token of who may move it. */
 interface PositionRecord extends Position {
@@ -13,8 +12,7 @@ interface PositionRecord extends Position {
  * the one before, and the first act of a new holder is a write.
  */
 export class StoredPosition {
-  readonly #services: JournalServices;
-  readonly #bucket: Bucket;
+  readonly #records: Compactions;
   readonly #key: string;
   readonly #token: number;
   #revision = 0;
@@ -22,47 +20,23 @@ export class StoredPosition {
   #next: Position | undefined;
   #writing: Promise<void> | undefined;
 
-  constructor(services: JournalServices, bucket: Bucket, key: string, token: number) {
-    this.#services = services;
-    this.#bucket = bucket;
+  constructor(records: Compactions, key: string, token: number) {
+    this.#records = records;
     this.#key = key;
     this.#token = token;
-  }
-
-  /** Makes sure that there is a position; it is the one given if there was none. */
-  static async begin(
-    services: JournalServices,
-    bucket: Bucket,
-    key: string,
-    position: () => Promise<Position>,
-  ): Promise<void> {
-    if (await services.retryUntilDecided(() => bucket.get(key))) return;
-    const { sequence, index } = await position();
-    try {
-      await services.retryUntilDecided(() =>
-        bucket.put(key, { sequence, index, token: 0 }, { revision: 0 }),
-      );
-    } catch (error) {
-      if (!isMeshError(error, "CONFLICT")) throw error; // another process has begun it
-    }
   }
 
   /** Takes it over. Rejects with `FENCED` if there is a newer holder. */
   async take(): Promise<Position> {
     for (;;) {
       // Again only if the former holder wrote meanwhile.
-      const entry = await this.#services.retryUntilDecided(() => this.#bucket.get(this.#key));
+      const entry = await this.#records.get<PositionRecord>(this.#key);
       if (entry === undefined) throw fenced(this.#key); // a process has removed it
-      const { sequence, index, token } = entry.value as PositionRecord;
+      const { sequence, index, token } = entry.value;
       if (token > this.#token) throw fenced(this.#key);
       this.#revision = entry.revision;
       const position = { sequence, index };
-      try {
-        await this.#write(position);
-        return position;
-      } catch (error) {
-        if (!isMeshError(error, "FENCED")) throw error;
-      }
+      if (await this.#write(position)) return position;
     }
   }
 
@@ -80,31 +54,30 @@ export class StoredPosition {
   async #writeAll(): Promise<void> {
     try {
       while (this.#next !== undefined && this.#next !== this.#written) {
-        await this.#write(this.#next);
+        if (!(await this.#write(this.#next))) throw fenced(this.#key);
       }
     } finally {
       this.#writing = undefined;
     }
   }
 
-  async #write(position: Position): Promise<void> {
+  /** False: another process has written since. */
+  async #write(position: Position): Promise<boolean> {
     const { sequence, index } = position;
     const record: PositionRecord = { sequence, index, token: this.#token };
-    try {
-      this.#revision = await this.#services.retryUntilDecided(
-        () => this.#bucket.put(this.#key, record, { revision: this.#revision }),
-        { untilMs: Infinity },
-      );
-    } catch (error) {
-      if (!isMeshError(error, "CONFLICT")) throw error;
+    let revision = await this.#records.put(this.#key, record, this.#revision, {
+      untilMs: Infinity,
+    });
+    if (revision === 0) {
       // Perhaps by an earlier attempt, whose confirmation was lost.
-      const there = await this.#services.retryUntilDecided(() => this.#bucket.get(this.#key));
-      const found = there?.value as PositionRecord | undefined;
-      const own = found?.token === this.#token && found.sequence === sequence;
-      if (!own || found.index !== index) throw fenced(this.#key);
-      this.#revision = there!.revision;
+      const there = await this.#records.get<PositionRecord>(this.#key);
+      const own = there?.value?.token === this.#token && there.value.sequence === sequence;
+      if (!own || there.value.index !== index) return false;
+      ({ revision } = there);
     }
+    this.#revision = revision;
     this.#written = position;
+    return true;
   }
 }
 

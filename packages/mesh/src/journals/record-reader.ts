@@ -2,6 +2,7 @@ import { MeshError, sleep } from "@plexus/core";
 import type { JetStream } from "../nats/jetstream/jetstream.ts";
 import type { StoredMessage } from "../nats/jetstream/stored-message.ts";
 import type { CursorSource } from "../runtime/stream-cursor.ts";
+import type { From } from "../nats/stores/cursor-store.ts";
 
 /** A place in a journal: a sequence, or a time by the broker's clock (a Date, or milliseconds since the epoch). */
 export type Place = { readonly sequence: number } | { readonly time: number | Date };
@@ -64,11 +65,24 @@ export async function* readRecords(
   }
 }
 
+/** Opens a source and tells the sequence of a place in it; see {@link beginning}. */
+export function sequenceAt(services: Asking, source: CursorSource, from: From): Promise<number> {
+  return services.retryUntilDecided(async () => {
+    await source.open();
+    return beginning(services, source, from);
+  });
+}
+
+/** Opens a source and tells the sequence of its last record; 0: it has none. */
+export async function lastSequence(services: Asking, source: CursorSource): Promise<number> {
+  return (await sequenceAt(services, source, "new")) - 1;
+}
+
 /** The sequence with which a reading begins; one that does not exist yet for what lies in the future. */
-export async function beginning(
+async function beginning(
   { js }: Asking,
   { stream, subject }: CursorSource,
-  from: "all" | "new" | Place,
+  from: From,
 ): Promise<number> {
   if (from === "all") return 1;
   if (from === "new") return ((await js.last(stream, subject))?.sequence ?? 0) + 1;

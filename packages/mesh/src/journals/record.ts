@@ -98,16 +98,25 @@ export function readRecord(data: Uint8Array): {
 }
 
 /** When the events of a record happened, by the broker's clock. That of an imported one (`state_update`) says it itself. */
-export function recordedAt(envelope: Envelope, storedAt: number): number {
+function recordedAt(envelope: Envelope, storedAt: number): number {
   return envelope.kind === KINDS.state_update ? Math.floor(envelope.sentAt / 1_000) : storedAt;
 }
 
 /** The events of a record as the contract has them. Throws `BAD_MESSAGE` or `INCOMPATIBLE_EVENT`. */
-export function eventsOf(types: EventTypes, record: StoredRecord): JournalEvent[] {
+export function eventsOf(types: Pick<EventTypes, "read">, record: StoredRecord): JournalEvent[] {
   const { envelope, events } = readRecord(record.data);
-  const { id, recipient: key = "", sender: by, parents = NONE } = envelope;
-  const { sequence } = record;
-  const at = recordedAt(envelope, record.storedAt);
+  return spellOut(types, envelope, events, record.sequence, recordedAt(envelope, record.storedAt));
+}
+
+/** Gives each event of one record what is known of it. */
+export function spellOut(
+  types: Pick<EventTypes, "read">,
+  origin: Pick<Envelope, "id" | "recipient" | "sender" | "parents">,
+  events: readonly RecordedEvent[],
+  sequence: number,
+  at: number,
+): JournalEvent[] {
+  const { id, recipient: key = "", sender: by, parents = NONE } = origin;
   return events.map((event, index) => {
     const [type, , version = 1] = event;
     return {

@@ -100,9 +100,7 @@ export class JournalTransfer implements JournalCatalog {
   }
 
   async verify(journal: string, options?: TransferOptions): Promise<ArchiveSummary> {
-    const check = new ArchiveCheck();
-    for await (const line of this.export(journal, options)) check.take(line);
-    return check.whole();
+    return checkArchive(this.export(journal, options));
   }
 
   async import(

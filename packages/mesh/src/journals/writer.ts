@@ -18,23 +18,19 @@ interface Part {
   readonly causes: readonly string[];
 }
 
-/** An append that waits to be stored. */
-interface Entry extends Part {
+/** A caller that waits until something is stored. */
+interface Caller<Result> {
   readonly deadlineMs: number;
   readonly signal: AbortSignal | undefined;
-  readonly resolve: (appended: Appended) => void;
+  readonly resolve: (result: Result) => void;
   readonly reject: (error: MeshError) => void;
 }
 
-/** Appends that are stored together, or not at all. */
-interface AppendSet {
-  readonly appends: readonly Append[];
-  readonly causes: readonly string[];
-  readonly deadlineMs: number;
-  readonly signal: AbortSignal | undefined;
-  readonly resolve: (first: number) => void;
-  readonly reject: (error: MeshError) => void;
-}
+/** An append that waits to be stored. */
+type Entry = Part & Caller<Appended>;
+
+/** Appends that are stored together, or not at all; the caller gets the first sequence. */
+type AppendSet = Caller<number> & { readonly parts: readonly Part[] };
 
 export const MAX_BATCH = 1_000; // messages that the broker stores together
 const MAX_TOGETHER = 500;
@@ -99,7 +95,8 @@ export class JournalWriter {
     const leave = this.#enter(appends.reduce((sum, { bytes }) => sum + bytes, 0));
     const stored = this.#lanes.alone(tokens, async () => {
       const { promise, resolve, reject } = Promise.withResolvers<number>();
-      this.#sets.push({ appends, causes, deadlineMs, signal, resolve, reject });
+      const parts = appends.map((append) => ({ append, causes }));
+      this.#sets.push({ parts, deadlineMs, signal, resolve, reject });
       if (this.#storing < MAX_SETS) void this.#storeSets();
       const first = await promise;
       return appends.map((append, i) => this.#stored(append, first + i));
@@ -137,22 +134,20 @@ export class JournalWriter {
     // What comes meanwhile is the next batch.
     while (this.#sets.length > 0) {
       const sets = this.#sets.splice(0, fitting(this.#sets, this.#most));
-      const parts = sets.flatMap(({ appends, causes }) =>
-        appends.map((append) => ({ append, causes })),
-      );
       if (sets.length === 1) await this.#storeSet(sets[0]!);
-      else await this.#storeTogether(sets, parts);
+      else await this.#storeTogether(sets);
     }
     this.#storing--;
   }
 
-  async #storeTogether(sets: readonly AppendSet[], parts: readonly Part[]): Promise<void> {
+  async #storeTogether(sets: readonly AppendSet[]): Promise<void> {
     try {
       const deadlineMs = Math.min(...sets.map((set) => set.deadlineMs));
-      let sequence = await this.#persist(parts, deadlineMs);
-      for (const { appends, resolve } of sets) {
+      const all = sets.flatMap(({ parts }) => parts);
+      let sequence = await this.#persist(all, deadlineMs);
+      for (const { parts, resolve } of sets) {
         resolve(sequence);
-        sequence += appends.length;
+        sequence += parts.length;
       }
     } catch (error) {
       // Refused as a whole for the sake of one of them, or its fate is unknown: then each for itself.
@@ -161,15 +156,11 @@ export class JournalWriter {
     }
   }
 
-  async #storeSet(
-    { appends, causes, deadlineMs, signal, resolve, reject }: AppendSet,
-    doubtful = false,
-  ): Promise<void> {
+  async #storeSet(set: AppendSet, doubtful = false): Promise<void> {
     try {
-      const parts = appends.map((append) => ({ append, causes }));
-      resolve(await this.#persist(parts, deadlineMs, signal, doubtful));
+      set.resolve(await this.#persist(set.parts, set.deadlineMs, set.signal, doubtful));
     } catch (error) {
-      reject(toMeshError(error));
+      set.reject(toMeshError(error));
     }
   }
 
@@ -333,9 +324,9 @@ function fitting(sets: readonly AppendSet[], most: number): number {
   let bytes = 0;
   let messages = 0;
   let count = 0;
-  for (const { appends, signal } of sets) {
-    messages += appends.length;
-    for (const append of appends) bytes += append.bytes;
+  for (const { parts, signal } of sets) {
+    messages += parts.length;
+    for (const { append } of parts) bytes += append.bytes;
     const alone = signal !== undefined || messages > most || bytes > MAX_TOGETHER_BYTES;
     if (alone) break;
     count++;
