@@ -1,7 +1,16 @@
+import { MeshError, type ErrorCode } from "@plexus/core";
+
+interface ParseError {
+  readonly issues: readonly { path: readonly PropertyKey[]; message: string }[];
+}
+
+/** A failed parse as an error of the mesh, whose details are the issues. */
+export function outsideSchema(what: string, error: ParseError, code: ErrorCode = "INVALID_INPUT") {
+  return new MeshError(code, `${what}: ${explain(error)}`, { details: error.issues });
+}
+
 /** The issues of a failed parse on one line. */
-export function explain(error: {
-  issues: readonly { path: readonly PropertyKey[]; message: string }[];
-}): string {
+export function explain(error: ParseError): string {
   return error.issues
     .slice(0, 5)
     .map(

@@ -7,7 +7,6 @@ import {
   fromWireError,
   isMeshError,
   partitionOf,
-  readFrame,
   settledWithin,
   toMeshError,
   toTimerMs,
@@ -27,11 +26,12 @@ import { requestReport, type InstanceReport } from "../membership/instance-repor
 import type { RequestMetrics } from "../base/metrics.ts";
 import type { LeaseStore } from "../nats/stores/lease-store.ts";
 import { subscribeLastingly } from "../nats/connection/lasting-subscription.ts";
-import type { LinkSubscription } from "../nats/connection/link.ts";
+import type { LinkSubscription, OnMessage } from "../nats/connection/link.ts";
 import { OwnerStanding } from "./owner-standing.ts";
 import { isMoved } from "./partition-log.ts";
 import { noteBadMessage, type Runtime } from "../runtime/runtime.ts";
 import { ShardDriver, type ShardWork } from "./shard-driver.ts";
+import { visitFrame } from "../runtime/visit-frame.ts";
 
 interface Owned {
   partition: HostedPartition;
@@ -142,8 +142,9 @@ export class HostedEntity implements PartitionHome {
       subjects.rpcPartition(this.contract.name, "*", UNUSED),
       () => undefined,
     );
-    this.#control = link.subscribe(subjects.control(this.instance), (data, subject, reply) =>
-      this.#read(data, subject, (envelope) => this.#obey(envelope, reply)),
+    this.#control = link.subscribe(
+      subjects.control(this.instance),
+      this.#reading((envelope, reply) => this.#obey(envelope, reply)),
     );
   }
 
@@ -189,24 +190,14 @@ export class HostedEntity implements PartitionHome {
       subscribeLastingly(
         link,
         subjects.rpcPartition(entity, "*", partition.partition),
-        (data, subject, reply) =>
-          this.#read(
-            data,
-            subject,
-            (envelope) => void this.#request(owned.partition, envelope, reply),
-          ),
+        this.#reading((envelope, reply) => this.#request(owned.partition, envelope, reply)),
         options,
       ),
       // As paced as requests, or a cancel would overtake the request that it is for.
       subscribeLastingly(
         link,
         subjects.control(partitionTarget(entity, partition.partition)),
-        (data, subject) =>
-          this.#read(
-            data,
-            subject,
-            ({ name, id }) => name === "cancel" && owned.partition.cancel(id),
-          ),
+        this.#reading(({ name, id }) => name === "cancel" && owned.partition.cancel(id)),
         options,
       ),
     ];
@@ -326,14 +317,12 @@ export class HostedEntity implements PartitionHome {
     owned.partition.abort();
   }
 
-  /** Whatever is thrown into the connection would end its reading, so nothing is. */
-  #read(data: Uint8Array, subject: string, visit: (envelope: Envelope) => unknown): void {
-    if (data.length === 0) return; // a caller's liveness probe: that it arrived is the answer
-    try {
-      readFrame(data, visit);
-    } catch (error) {
-      noteBadMessage(this.#runtime, error, subject);
-    }
+  /** Hands on each envelope that arrives on a subscription. */
+  #reading(visit: (envelope: Envelope, reply: string | undefined) => unknown): OnMessage {
+    return (data, subject, reply) => {
+      if (data.length === 0) return; // a caller's liveness probe: that it arrived is the answer
+      visitFrame(this.#runtime, data, (envelope) => visit(envelope, reply), subject);
+    };
   }
 
   async #request(

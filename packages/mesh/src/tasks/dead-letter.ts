@@ -1,4 +1,4 @@
-import { DEFAULT_TENANT, unescapeKey, type Envelope } from "@plexus/core";
+import { DEFAULT_TENANT, unescapeKey } from "@plexus/core";
 import type { StoredMessage } from "../nats/jetstream/stored-message.ts";
 import {
   HISTORY,
@@ -8,6 +8,8 @@ import {
   REASON,
   RETRY,
   parseHistory,
+  ifReadable,
+  taskFields,
   type FailedAttempt,
 } from "./message.ts";
 import { envelopeBytes, readEnvelope } from "../runtime/stored-envelope.ts";
@@ -89,7 +91,7 @@ export function originOf(message: StoredMessage): string {
 function contents(
   message: StoredMessage,
 ): Pick<DeadLetterReport, "readable" | "input" | "client" | "submittedAt"> {
-  const envelope = readable(message);
+  const envelope = ifReadable(() => readEnvelope(message.data));
   if (envelope === undefined) return { readable: false };
   const { sender: client, sentAt } = envelope;
   const known = { client, submittedAt: Math.round(sentAt / 1_000) };
@@ -102,40 +104,16 @@ function contents(
 
 /** The task as it is queued again. A deadline that has passed is dropped: who retries it wants it done nevertheless. */
 export function firstAttempt(letter: StoredMessage): Uint8Array {
-  const envelope = readable(letter);
+  const envelope = ifReadable(() => readEnvelope(letter.data));
   if (envelope === undefined) return letter.data; // a newer version may be able to read it
-  const { kind, id, sender, recipient, name, sentAt, parents, trace, contentType, payload } =
-    envelope;
+  const { contentType } = envelope;
   const late = envelope.deadline !== undefined && envelope.deadline <= Date.now() * 1_000;
   const deadline = late ? undefined : envelope.deadline;
-  const fields = {
-    kind,
-    id,
-    sender,
-    recipient,
-    name,
-    sentAt,
-    parents,
-    trace,
-    contentType,
-    payload,
-  };
-  return envelopeBytes({ ...fields, deadline, seq: 1 });
-}
-
-function readable(message: StoredMessage): Envelope | undefined {
-  try {
-    return readEnvelope(message.data);
-  } catch {
-    return undefined;
-  }
+  return envelopeBytes({ ...taskFields(envelope), contentType, deadline, seq: 1 });
 }
 
 /** Headers that a copy of it needs, as far as it has them. */
 export function headersOf(letter: StoredMessage, ...names: string[]): Record<string, string> {
-  const known = names.map((name) => [name, letter.header(name)]);
-  return Object.fromEntries(known.filter(([, value]) => value !== undefined)) as Record<
-    string,
-    string
-  >;
+  const known = names.map((name) => [name, letter.header(name)] as const);
+  return Object.fromEntries(known.filter((one): one is [string, string] => one[1] !== undefined));
 }

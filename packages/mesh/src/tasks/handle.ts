@@ -1,6 +1,23 @@
-import { KINDS, MeshError, fromWireError, toTimerMs, type Duration } from "@plexus/core";
+import {
+  KINDS,
+  MeshError,
+  fromWireError,
+  toTimerMs,
+  isMeshError,
+  type Duration,
+  type Capability,
+} from "@plexus/core";
 import { TaskEvents, type TaskEvent, type TaskListener } from "./events.ts";
-import type { TaskStatus } from "./status.ts";
+import { endedStatus, isDueLater, queuedStatus, type TaskStatus } from "./status.ts";
+import { INPUT, resultFields } from "./message.ts";
+import type { RunReport } from "./run.ts";
+import type { StalledHosts } from "./stalled.ts";
+import type { TaskServices } from "./services.ts";
+import { noTask, type TaskWatch } from "./watch.ts";
+import { envelopeBytes, readEnvelope, submitterOf } from "../runtime/stored-envelope.ts";
+import { nowMs } from "../base/clock.ts";
+import { outsideSchema } from "../base/schema-issues.ts";
+import { survey } from "./survey.ts";
 
 /** Options of waiting for a task. */
 export interface WaitOptions {
@@ -23,34 +40,83 @@ export interface TaskHandle<Output = unknown> {
 
 /** What a handle needs of the client that made it. */
 export interface HandleOwner {
-  status(id: string): Promise<TaskStatus>;
-  cancel(id: string): Promise<boolean>;
-  /** Listens to a task's news and its result until the returned function is called. */
-  listen(id: string, listener: TaskListener, options: { fresh: boolean }): () => void;
-  /** Parses a result by the contract, as far as it is known. */
-  parse(value: unknown): unknown;
+  readonly services: TaskServices;
+  readonly watch: TaskWatch;
+  readonly stalled: StalledHosts;
 }
 
 const DEFAULT_WAIT_MS = 300_000;
+const CANCEL_TIMEOUT_MS = 30_000;
 
 export class Handle implements TaskHandle {
   readonly id: string;
   readonly #owner: HandleOwner;
+  /** Undefined: its contract is not known. */
+  readonly #capability: Capability | undefined;
   #fresh: boolean;
 
   /** @param fresh it was submitted a moment ago: there is no need to look for its result yet */
-  constructor(owner: HandleOwner, id: string, fresh: boolean) {
+  constructor(owner: HandleOwner, id: string, fresh: boolean, capability?: Capability) {
+    this.#capability = capability;
     this.#owner = owner;
     this.id = id;
     this.#fresh = fresh;
   }
 
-  status(): Promise<TaskStatus> {
-    return this.#owner.status(this.id);
+  async status(): Promise<TaskStatus> {
+    const { id } = this;
+    const { store } = this.#owner.services;
+    const found = await store.find(id);
+    if (found === undefined) throw noTask(id);
+    if ("result" in found) return endedStatus(found.result);
+    const { queued } = found;
+    if (isDueLater(queued)) return queuedStatus(queued, undefined);
+    const [, , agent = "", capability = ""] = queued.subject.split(".");
+    const [run, stalled] = await Promise.all([
+      this.#find(),
+      this.#owner.stalled.reason(agent, capability),
+    ]);
+    const status = queuedStatus(queued, run);
+    if (run !== undefined || stalled === undefined) return status;
+    return { ...status, waitsFor: { code: stalled.code, message: stalled.message } };
   }
 
-  cancel(): Promise<boolean> {
-    return this.#owner.cancel(this.id);
+  /** Records that it was canceled, if nothing is recorded yet; then nothing else can be recorded. */
+  async cancel(): Promise<boolean> {
+    const { id } = this;
+    const { runtime, js, store } = this.#owner.services;
+    const found = await store.find(id);
+    if (found === undefined) throw noTask(id);
+    if ("result" in found) return false;
+    const { queued } = found;
+    const [, , agent = "", capability = ""] = queued.subject.split(".");
+    const task = readEnvelope(queued.data);
+    const sender = submitterOf(task);
+    const about = { id, client: sender ?? "unknown", name: `${agent}.${capability}` };
+    const canceled = new MeshError("CANCELED", `Canceled by ${runtime.client}.`);
+    const fields = resultFields(about, runtime.client, { error: canceled }, task.seq);
+    const bytes = Uint8Array.from(envelopeBytes(fields));
+    const print = queued.header(INPUT);
+    const { subjects } = runtime;
+    try {
+      await this.#owner.services.retryUntilDecided(
+        () => js.publish(subjects.done(id), bytes, print ? { headers: { [INPUT]: print } } : {}),
+        { untilMs: nowMs() + CANCEL_TIMEOUT_MS },
+      );
+    } catch (error) {
+      if (!isMeshError(error, "CONFLICT")) throw error;
+      const recorded = await store.certainly(store.results, subjects.done(id));
+      if (recorded === undefined) return this.cancel(); // refused for an attempt that was never stored
+      if (!Buffer.from(recorded.data).equals(bytes)) return false;
+    }
+    const control = { ...fields, kind: KINDS.control, name: "cancel", payload: new Uint8Array(0) };
+    runtime.outbox.add(subjects.taskControl("cancel"), control);
+    if (sender !== undefined) {
+      const { payload } = readEnvelope(bytes);
+      runtime.outbox.add(subjects.taskEvents(sender), { ...fields, payload });
+    }
+    await store.dequeue(id);
+    return true;
   }
 
   result(options: WaitOptions = {}): Promise<unknown> {
@@ -60,7 +126,7 @@ export class Handle implements TaskHandle {
         ended: (result) => {
           try {
             if (result.kind === KINDS.error) reject(fromWireError(result.value));
-            else resolve(this.#owner.parse(result.value));
+            else resolve(this.#parse(result.value));
           } catch (error) {
             reject(error);
           }
@@ -72,6 +138,23 @@ export class Handle implements TaskHandle {
 
   events(options: WaitOptions = {}): AsyncGenerator<TaskEvent, void, void> {
     return new TaskEvents((listener) => this.#follow(options, listener));
+  }
+
+  /** Asks all processes which of them works on it; undefined if none says so. */
+  async #find(): Promise<RunReport | undefined> {
+    let run: RunReport | undefined;
+    await survey(this.#owner.services.runtime, this.id, (answer, end) => {
+      run = answer as RunReport;
+      end();
+    });
+    return run;
+  }
+
+  #parse(value: unknown): unknown {
+    const parsed = this.#capability?.output.safeParse(value);
+    if (parsed === undefined) return value;
+    if (parsed.success) return parsed.data;
+    throw outsideSchema("The recorded result", parsed.error, "INVALID_OUTPUT");
   }
 
   #follow({ timeout, signal }: WaitOptions, listener: TaskListener): () => void {
@@ -97,7 +180,7 @@ export class Handle implements TaskHandle {
     }, waitMs);
     const fresh = this.#fresh;
     this.#fresh = false;
-    const stop = this.#owner.listen(
+    const stop = this.#owner.watch.listen(
       this.id,
       {
         news: (envelope) => listener.news(envelope),
@@ -107,7 +190,7 @@ export class Handle implements TaskHandle {
         },
         unknown: give,
       },
-      { fresh },
+      fresh,
     );
     if (signal?.aborted) abort();
     else signal?.addEventListener("abort", abort, { once: true });

@@ -17,12 +17,7 @@ export function checkListOptions({
   capability,
   limit = DEFAULT_LIMIT,
   signal,
-}: ListOptions): {
-  agent: string;
-  capability: string;
-  limit: number;
-  signal: AbortSignal | undefined;
-} {
+}: ListOptions) {
   if (!Number.isInteger(limit) || limit < 1 || limit > MAX_LIMIT) {
     throw new MeshError("INVALID_INPUT", `limit must be a whole number from 1 to ${MAX_LIMIT}.`);
   }

@@ -95,10 +95,21 @@ export function formatHistory(history: readonly FailedAttempt[]): string {
 /** Failed attempts as they travel in a header; unreadable ones are no reason to stop. */
 export function parseHistory(text: string | undefined): FailedAttempt[] {
   if (!text) return [];
+  const history = ifReadable((): unknown => JSON.parse(text));
+  return Array.isArray(history) ? (history as FailedAttempt[]) : [];
+}
+
+/** What every attempt of a task has in common with the first one. */
+export function taskFields(task: Envelope): EnvelopeFields {
+  const { kind, id, sender, recipient, name, sentAt, deadline, parents, trace, payload } = task;
+  return { kind, id, sender, recipient, name, sentAt, deadline, parents, trace, payload };
+}
+
+/** Undefined for what cannot be read. */
+export function ifReadable<T>(read: () => T): T | undefined {
   try {
-    const history: unknown = JSON.parse(text);
-    return Array.isArray(history) ? (history as FailedAttempt[]) : [];
+    return read();
   } catch {
-    return [];
+    return undefined;
   }
 }

@@ -41,7 +41,7 @@ export async function timesGivenBack(services: TaskServices, delivered: Delivery
 }
 
 /** The id of a task is the last part of its subject. */
-export function taskId({ subject }: Delivery): string {
+export function taskId({ subject }: Pick<Delivery, "subject">): string {
   return subject.slice(subject.lastIndexOf(".") + 1);
 }
 

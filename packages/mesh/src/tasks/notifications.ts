@@ -1,7 +1,8 @@
-import { readFrame, type Envelope } from "@plexus/core";
+import type { Envelope } from "@plexus/core";
 import { isStored } from "../nats/jetstream/jetstream.ts";
 import type { LinkSubscription } from "../nats/connection/link.ts";
-import { noteBadMessage, type Runtime } from "../runtime/runtime.ts";
+import type { Runtime } from "../runtime/runtime.ts";
+import { visitFrame } from "../runtime/visit-frame.ts";
 
 const MAX_HALVES = 8_192; // results or confirmations whose other half has not come
 
@@ -20,21 +21,19 @@ export interface NewsListener {
  */
 export class TaskNewsFeed {
   readonly #listener: NewsListener;
-  readonly #runtime: Runtime;
   readonly #subscriptions: readonly LinkSubscription[];
   readonly #unconfirmed = new Map<string, Envelope>();
   readonly #confirmed = new Map<string, true>();
 
   constructor(runtime: Runtime, client: string, listener: NewsListener) {
-    this.#runtime = runtime;
     this.#listener = listener;
     const { link, subjects } = runtime;
     this.#subscriptions = [
       link.subscribe(subjects.taskEvents(client), (data) =>
-        this.#read(data, (envelope) => listener.told(envelope)),
+        visitFrame(runtime, data, (envelope) => listener.told(envelope)),
       ),
       link.subscribe(subjects.taskResults(client), (data) =>
-        this.#read(data, (envelope) => this.#result(envelope)),
+        visitFrame(runtime, data, (envelope) => this.#result(envelope)),
       ),
       link.subscribe(subjects.recorded(client, "*", "*", "*"), (answer, subject) => {
         const [host = "", task = "", sentAt = ""] = subject.split(".").slice(-3);
@@ -45,14 +44,6 @@ export class TaskNewsFeed {
 
   unsubscribe(): void {
     for (const subscription of this.#subscriptions) subscription.unsubscribe();
-  }
-
-  #read(data: Uint8Array, visit: (envelope: Envelope) => void): void {
-    try {
-      readFrame(data, visit);
-    } catch (error) {
-      noteBadMessage(this.#runtime, error);
-    }
   }
 
   #result(envelope: Envelope): void {

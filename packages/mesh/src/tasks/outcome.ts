@@ -22,6 +22,7 @@ import {
   formatHistory,
   parseHistory,
   resultFields,
+  taskFields,
   type FailedAttempt,
   type TaskNews,
 } from "./message.ts";
@@ -111,16 +112,9 @@ export class TaskOutcome {
     const { runtime, js } = services;
     const { capability, tenant, id } = this.#run.address;
     const next = envelopeBytes({
+      ...taskFields(envelope),
       kind: KINDS.task_delegation,
       id,
-      sender: envelope.sender,
-      recipient: envelope.recipient,
-      name: envelope.name,
-      sentAt: envelope.sentAt,
-      deadline: envelope.deadline,
-      parents: envelope.parents,
-      trace: envelope.trace,
-      payload: envelope.payload,
       seq: attempt,
       lineage: envelope.lineage,
     });

@@ -1,8 +1,7 @@
-import { MeshError, encodePayload, fromWireError, type WireError } from "@plexus/core";
+import { MeshError, fromWireError, type WireError } from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
-import { controlFields } from "../runtime/control-message.ts";
-import type { Pending } from "../runtime/inbox.ts";
-import { newId, type Runtime } from "../runtime/runtime.ts";
+import type { Runtime } from "../runtime/runtime.ts";
+import { survey } from "./survey.ts";
 
 /** What the question for runs has as its payload when only hosts without a free slot for new tasks are to answer. */
 export const STALLED = { stalled: true };
@@ -14,7 +13,6 @@ export interface StalledHost {
   readonly error: WireError;
 }
 
-const ANSWERS_MS = 250;
 const FRESH_MS = 1_000;
 const FRESH_IF_NONE_MS = 10_000;
 const FRESH_FOR_EACH_MS = 500; // instance: each hears the questions of all who wait
@@ -47,37 +45,15 @@ export class StalledHosts {
     return new MeshError(code, text);
   }
 
-  #ask(): Promise<ReadonlyMap<string, WireError>> {
-    const { inbox, outbox, subjects } = this.#runtime;
-    return new Promise((resolve) => {
-      const hosts = new Map<string, WireError>();
-      const end = (): void => {
-        inbox.delete(pending.id);
-        const instances = [...this.#runtime.directory.peers()].length;
-        const quietMs = Math.max(FRESH_IF_NONE_MS, instances * FRESH_FOR_EACH_MS);
-        this.#untilMs = nowMs() + (hosts.size > 0 ? FRESH_MS : quietMs);
-        resolve(hosts);
-      };
-      const pending: Pending = {
-        id: newId(),
-        frame: undefined,
-        target: undefined,
-        deadlineMs: nowMs() + ANSWERS_MS,
-        answer: (envelope) => {
-          const { instance, error } = envelope.value as StalledHost;
-          hosts.set(instance, error);
-        },
-        notDelivered: end,
-        lost: end,
-        timeout: end,
-      };
-      inbox.add(pending);
-      const question = controlFields(this.#runtime, "find", pending.id);
-      pending.frame = outbox.add(
-        subjects.taskControl("find"),
-        { ...question, payload: encodePayload(STALLED) },
-        inbox.nextReply,
-      );
+  async #ask(): Promise<ReadonlyMap<string, WireError>> {
+    const hosts = new Map<string, WireError>();
+    await survey(this.#runtime, STALLED, (answer) => {
+      const { instance, error } = answer as StalledHost;
+      hosts.set(instance, error);
     });
+    const instances = [...this.#runtime.directory.peers()].length;
+    const quietMs = Math.max(FRESH_IF_NONE_MS, instances * FRESH_FOR_EACH_MS);
+    this.#untilMs = nowMs() + (hosts.size > 0 ? FRESH_MS : quietMs);
+    return hosts;
   }
 }

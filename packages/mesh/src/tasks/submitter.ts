@@ -24,7 +24,6 @@ import { currentScope } from "../runtime/handler-context.ts";
 import { controlFields } from "../runtime/control-message.ts";
 import type { Peer } from "../runtime/directory.ts";
 import { demandSameInput, keyedId } from "./keyed-task.ts";
-import { explain } from "../base/schema-issues.ts";
 import { brokerTime } from "../nats/jetstream/broker-time.ts";
 import type { StoredMessage } from "../nats/jetstream/stored-message.ts";
 import { laneTenant, type TaskLane } from "../nats/stores/task-lane.ts";
@@ -32,11 +31,13 @@ import type { Budget } from "../runtime/message-chains.ts";
 import { newId } from "../runtime/runtime.ts";
 import { HEADER_ROOM, INPUT, RECHECK, RETRY } from "./message.ts";
 import { envelopeBytes } from "../runtime/stored-envelope.ts";
-import { OWN_LANE, type TaskPlacement } from "./placement.ts";
+import { OWN_LANE, TaskPlacement } from "./placement.ts";
 import type { TaskServices } from "./services.ts";
-import type { StalledHosts } from "./stalled.ts";
-import type { TaskWatch } from "./watch.ts";
+import { StalledHosts } from "./stalled.ts";
+import { TaskWatch } from "./watch.ts";
 import { Unhosted } from "./unhosted.ts";
+import { Handle, type HandleOwner } from "./handle.ts";
+import { outsideSchema } from "../base/schema-issues.ts";
 
 /** Options of `mesh.submit`. */
 export interface SubmitOptions {
@@ -81,33 +82,32 @@ export interface Asked {
 const SUBMIT_TIMEOUT_MS = 30_000;
 const ANY = "*";
 
-/** Checks tasks and stores them with the broker. */
-export class TaskSubmitter {
-  readonly #services: TaskServices;
+/** Checks tasks and stores them with the broker; makes the handles by which they are followed. */
+export class TaskSubmitter implements HandleOwner {
+  readonly services: TaskServices;
   readonly #placement: TaskPlacement;
-  readonly #watch: TaskWatch;
-  readonly #stalled: StalledHosts;
+  readonly watch: TaskWatch;
+  readonly stalled: StalledHosts;
   readonly #unhosted: Unhosted;
 
-  constructor(
-    services: TaskServices,
-    placement: TaskPlacement,
-    watch: TaskWatch,
-    stalled: StalledHosts,
-  ) {
-    this.#stalled = stalled;
-    this.#services = services;
-    this.#placement = placement;
-    this.#watch = watch;
+  constructor(services: TaskServices) {
+    this.services = services;
+    this.stalled = new StalledHosts(services.runtime);
+    this.#placement = new TaskPlacement(services.runtime);
+    this.watch = new TaskWatch(services, this.stalled, (id, result) =>
+      this.#placement.remove(id, result),
+    );
     this.#unhosted = new Unhosted(services);
   }
 
   close(): void {
     this.#unhosted.close();
+    this.#placement.close();
+    this.watch.close();
   }
 
   /**
-   * Resolves once the task is stored. `fresh`: this call may have stored it, rather than found it there.
+   * Resolves once the task is stored.
    * @param wanted what was asked for, if any agent would do: then equal keys are one task whichever agent has it
    */
   async submit(
@@ -116,9 +116,9 @@ export class TaskSubmitter {
     input: unknown,
     options: SubmitOptions,
     wanted?: Asked,
-  ): Promise<{ id: string; capability: Capability; fresh: boolean }> {
+  ): Promise<Handle> {
     const capability = durableCapability(contract, name);
-    const services = this.#services;
+    const { services } = this;
     const { runtime, js, store } = services;
     const { subjects } = runtime;
     const untilMs = nowMs() + toMs(options.timeout ?? SUBMIT_TIMEOUT_MS);
@@ -133,10 +133,7 @@ export class TaskSubmitter {
     const payload = encodeChecked(input, (given) => {
       const parsed = capability.input.safeParse(given);
       made = parsed.data;
-      if (parsed.success) return;
-      throw new MeshError("INVALID_INPUT", `${contract.name}.${name}: ${explain(parsed.error)}`, {
-        details: parsed.error.issues,
-      });
+      if (!parsed.success) throw outsideSchema(`${contract.name}.${name}`, parsed.error);
     });
     const { key, priority = "normal", tenant = DEFAULT_TENANT, anyInput = false } = options;
     if (!Object.hasOwn(PRIORITIES, priority)) {
@@ -156,7 +153,8 @@ export class TaskSubmitter {
         `${bytes.length} bytes for ${contract.name}.${name} are more than the ${limit} that a task may have at this broker. Send a reference, or raise max_payload.`,
       );
     }
-    const submitted = (fresh: boolean) => ({ id, capability, fresh });
+    /** @param fresh this call may have stored it, rather than found it there */
+    const submitted = (fresh: boolean) => new Handle(this, id, fresh, capability);
     const given = wanted ? ([wanted.input, wanted.input] as const) : ([input, made] as const);
     const print = key === undefined || anyInput ? undefined : fingerprint(...given);
     const demandSame = (found: StoredMessage): void => {
@@ -179,7 +177,7 @@ export class TaskSubmitter {
       await store.demandRoom(bytes.length);
     } catch (error) {
       // More instances do not help if results cannot be recorded.
-      throw (await this.#stalled.reason(contract.name, name)) ?? error;
+      throw (await this.stalled.reason(contract.name, name)) ?? error;
     }
     const peer = this.#place(contract, name, due, options);
     let own = DEFAULT_TENANT;
@@ -201,7 +199,7 @@ export class TaskSubmitter {
       headers[RETRY] = JSON.stringify(options.retry);
     }
     if (print !== undefined) headers[INPUT] = print;
-    this.#watch.expect(id);
+    this.watch.expect(id);
     if (peer) this.#placement.add(id, peer, resolveDurability(capability.durable).ackWaitMs);
     let again = key !== undefined;
     try {
@@ -255,7 +253,7 @@ export class TaskSubmitter {
 
   /** A tenant has a queue of its own, so that it does not wait behind another's tasks. */
   async #openLane(lane: TaskLane, { durable }: Capability): Promise<void> {
-    const { runtime, store } = this.#services;
+    const { runtime, store } = this.services;
     if (!(await store.openLane(lane, resolveDurability(durable ?? true)))) return;
     runtime.outbox.add(runtime.subjects.taskControl("lane"), {
       ...controlFields(runtime, "lane", newId()),
@@ -275,7 +273,7 @@ export class TaskSubmitter {
     return envelopeBytes({
       kind: KINDS.task_delegation,
       id,
-      sender: this.#services.runtime.client,
+      sender: this.services.runtime.client,
       recipient: agent,
       name,
       sentAt,

@@ -4,36 +4,32 @@ import {
   MeshError,
   agent as makeContract,
   encodePayload,
-  readFrame,
   toMs,
   type Agent,
   type Duration,
   type Envelope,
 } from "@plexus/core";
 import { z } from "zod";
-import { nowMs, nowUs } from "../base/clock.ts";
+import { nowUs } from "../base/clock.ts";
 import { balanceOf, type Balance } from "./balance.ts";
-import { controlFields } from "../runtime/control-message.ts";
 import type { HostedAgent } from "../calls/hosted-agent.ts";
 import type { InstanceReport } from "../membership/instance-report.ts";
 import { DeadLetters } from "./dead-letters.ts";
-import type { Pending } from "../runtime/inbox.ts";
 import { Offers, type Wanted } from "./offers.ts";
 import { JetStream } from "../nats/jetstream/jetstream.ts";
 import type { LinkSubscription } from "../nats/connection/link.ts";
 import { laneTenant } from "../nats/stores/task-lane.ts";
 import { TaskStore } from "../nats/stores/task-store.ts";
-import { newId, noteBadMessage, type Runtime } from "../runtime/runtime.ts";
-import { TaskClient } from "./client.ts";
-import type { Handle } from "./handle.ts";
-import { TaskList, type ListTasksOptions, type Survey } from "./list.ts";
-import type { RunReport } from "./run.ts";
+import type { Runtime } from "../runtime/runtime.ts";
+import { Handle } from "./handle.ts";
+import { listTasks, type ListTasksOptions, type Survey } from "./list.ts";
 import { StoreClient } from "../runtime/store-client.ts";
 import type { TaskServices } from "./services.ts";
 import type { STALLED, StalledHost } from "./stalled.ts";
 import type { TaskStatus } from "./status.ts";
-import { durableCapability, type Asked, type SubmitOptions } from "./submitter.ts";
+import { durableCapability, TaskSubmitter, type Asked, type SubmitOptions } from "./submitter.ts";
 import { TaskWorker, type TaskHost } from "./worker.ts";
+import { visitFrame } from "../runtime/visit-frame.ts";
 
 /** How long what is recorded of tasks is kept; decided by the first process that uses tasks in a mesh. */
 export interface TaskOptions {
@@ -43,16 +39,12 @@ export interface TaskOptions {
   readonly deadLetters?: Duration;
 }
 
-const FIND_MS = 250; // the process that works on it answers at once; silence means that no process does
-
 /** Durable work in one process: submitting, executing, and being asked about it. */
 export class Tasks {
   readonly deadLetters: DeadLetters;
   readonly #runtime: Runtime;
-  readonly #js: JetStream;
   readonly #services: TaskServices;
-  readonly #client: TaskClient;
-  readonly #list: TaskList;
+  readonly #submitter: TaskSubmitter;
   readonly #offers: Offers;
   readonly #workers = new Set<TaskWorker>();
   #control: LinkSubscription | undefined;
@@ -61,8 +53,8 @@ export class Tasks {
     this.#runtime = runtime;
     const { link, subjects, client } = runtime;
     const witnessed = subjects.recorded("*", client, "*", "*");
-    this.#js = new JetStream(link, `${subjects.inbox(client)}.js`, witnessed);
-    const store = new TaskStore(link, this.#js, subjects, {
+    const js = new JetStream(link, `${subjects.inbox(client)}.js`, witnessed);
+    const store = new TaskStore(link, js, subjects, {
       resultsMs: toMs(results),
       deadLettersMs: toMs(deadLetters),
     });
@@ -70,9 +62,8 @@ export class Tasks {
       store.forget();
       return store.open();
     };
-    this.#services = new StoreClient(runtime, this.#js, store, { reopen });
-    this.#client = new TaskClient(this.#services, (id) => this.#find(id));
-    this.#list = new TaskList(this.#services);
+    this.#services = new StoreClient(runtime, js, store, { reopen });
+    this.#submitter = new TaskSubmitter(this.#services);
     this.#offers = new Offers(runtime);
     this.deadLetters = new DeadLetters(this.#services, (id) => this.open(id));
   }
@@ -83,7 +74,7 @@ export class Tasks {
   }
 
   submit(contract: Agent, name: string, input: unknown, options: SubmitOptions): Promise<Handle> {
-    return this.#client.submit(contract, name, input, options);
+    return this.#submitter.submit(contract, name, input, options);
   }
 
   /** Submits to whichever agent does it best. */
@@ -122,15 +113,19 @@ export class Tasks {
         );
       }
     }
-    return this.#client.submit(contract, name, input, options, wanted);
+    return this.#submitter.submit(contract, name, input, options, wanted);
   }
 
+  /** A task submitted by anyone, any time. */
   open(id: string): Handle {
-    return this.#client.open(id);
+    if (!/^[0-9A-HJKMNP-TV-Z]{26}$/.test(id)) {
+      throw new MeshError("NO_TASK", `${JSON.stringify(id)} is not the id of a task.`);
+    }
+    return new Handle(this.#submitter, id, false);
   }
 
   list(options: ListTasksOptions): Promise<TaskStatus[]> {
-    return this.#list.list(options);
+    return listTasks(this.#services, options);
   }
 
   /** How the work of agents is spread. */
@@ -142,7 +137,8 @@ export class Tasks {
   listen(): void {
     this.#control ??= this.#runtime.link.subscribe(
       this.#runtime.subjects.taskControl("*"),
-      (data, _subject, reply) => this.#asked(data, reply),
+      (data, _subject, reply) =>
+        visitFrame(this.#runtime, data, (envelope) => this.#answer(envelope, reply)),
     );
   }
 
@@ -168,12 +164,12 @@ export class Tasks {
   }
 
   connectionLost(): void {
-    this.#js.connectionLost();
+    this.#services.js.connectionLost();
   }
 
   connectionRestored(): void {
     this.#services.store.forget();
-    this.#client.restored();
+    this.#submitter.watch.restored();
     for (const worker of this.#workers) {
       void this.#services
         .retryUntilDecided(() => worker.restart())
@@ -189,46 +185,9 @@ export class Tasks {
   close(): void {
     this.#services.close();
     this.#offers.close();
-    this.#client.close();
+    this.#submitter.close();
     this.#control?.unsubscribe();
-    this.#js.close();
-  }
-
-  /** Asks all processes which of them works on a task; undefined if none says so. */
-  #find(id: string): Promise<RunReport | undefined> {
-    const { inbox, outbox, subjects } = this.#runtime;
-    return new Promise((resolve) => {
-      const end = (report?: RunReport): void => {
-        inbox.delete(pending.id);
-        resolve(report);
-      };
-      const pending: Pending = {
-        id: newId(),
-        frame: undefined,
-        target: undefined,
-        deadlineMs: nowMs() + FIND_MS,
-        answer: (envelope) => end(envelope.value as RunReport),
-        notDelivered: end,
-        lost: () => end(),
-        timeout: end,
-      };
-      inbox.add(pending);
-      // Asked about the task in the payload: the answer must carry the id of the question.
-      const question = controlFields(this.#runtime, "find", pending.id);
-      pending.frame = outbox.add(
-        subjects.taskControl("find"),
-        { ...question, payload: encodePayload(id) },
-        inbox.nextReply,
-      );
-    });
-  }
-
-  #asked(data: Uint8Array, reply: string | undefined): void {
-    try {
-      readFrame(data, (envelope) => this.#answer(envelope, reply));
-    } catch (error) {
-      noteBadMessage(this.#runtime, error);
-    }
+    this.#services.js.close();
   }
 
   #answer(envelope: Envelope, reply: string | undefined): void {

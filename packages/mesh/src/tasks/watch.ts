@@ -1,9 +1,8 @@
 import { KINDS, MeshError, fromWireError, type Envelope } from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
-import type { StoredMessage } from "../nats/jetstream/stored-message.ts";
 import { deadlineOf } from "./outcome.ts";
 import type { TaskListener } from "./events.ts";
-import { UNRECORDED } from "./message.ts";
+import { UNRECORDED, ifReadable } from "./message.ts";
 import { readEnvelope, submitterOf } from "../runtime/stored-envelope.ts";
 import { TaskNewsFeed } from "./notifications.ts";
 import type { TaskServices } from "./services.ts";
@@ -85,7 +84,7 @@ export class TaskWatch {
    * Listens to a task's news and its result until the returned function is called.
    * @param fresh it was submitted here a moment ago: there is no need to look for its result yet
    */
-  listen(id: string, listener: TaskListener, { fresh }: { fresh: boolean }): () => void {
+  listen(id: string, listener: TaskListener, fresh: boolean): () => void {
     if (this.#closed) {
       queueMicrotask(() => listener.unknown(closing()));
       return () => {};
@@ -112,7 +111,7 @@ export class TaskWatch {
     const following = early ? undefined : this.#followOwner(id);
     return () => {
       watched.listeners.delete(listener);
-      void this.#unfollow(following);
+      void following?.then((release) => release());
       if (watched.listeners.size === 0 && this.#watched.get(id) === watched)
         this.#watched.delete(id);
     };
@@ -122,7 +121,8 @@ export class TaskWatch {
   async #followOwner(id: string): Promise<() => void> {
     const queued = await this.#services.store.queued(id).catch(() => undefined);
     if (queued === undefined || this.#closed) return () => {};
-    const sender = senderOf(queued);
+    // What is wrong with a task that cannot be read, its host will record.
+    const sender = ifReadable(() => submitterOf(readEnvelope(queued.data)));
     if (sender === undefined) return () => {};
     const feed = this.#follow(sender);
     return () => {
@@ -131,11 +131,6 @@ export class TaskWatch {
       feed.news.unsubscribe();
       this.#feeds.delete(sender);
     };
-  }
-
-  async #unfollow(following: Promise<() => void> | undefined): Promise<void> {
-    const release = await following;
-    release?.();
   }
 
   #follow(client: string): Feed {
@@ -238,15 +233,6 @@ export class TaskWatch {
     }
     watched.dueMs = Math.min(now + watched.pauseMs, watched.untilMs);
     watched.pauseMs = Math.min(watched.pauseMs * 2, MAX_CHECK_MS);
-  }
-}
-
-/** Who submitted a task; undefined if that is not to be read. What is wrong with it, its host will record. */
-function senderOf(queued: StoredMessage): string | undefined {
-  try {
-    return submitterOf(readEnvelope(queued.data));
-  } catch {
-    return undefined;
   }
 }
 

@@ -10,11 +10,11 @@ import { refusal } from "../chains/chain-rules.ts";
 import { unheard } from "../chains/chain-rules.ts";
 import { nowUs } from "../base/clock.ts";
 import { currentScope } from "../runtime/handler-context.ts";
-import { explain } from "../base/schema-issues.ts";
 import { type Cell } from "../base/histogram.ts";
 import { type Budget } from "../runtime/message-chains.ts";
 import { newId } from "../runtime/runtime.ts";
 import { type Runtime } from "../runtime/runtime.ts";
+import { outsideSchema } from "../base/schema-issues.ts";
 
 /** Options of a publication; `id` and `key` make sense for durable topics only. */
 export interface PublishOptions {
@@ -141,10 +141,7 @@ export class Publisher {
 /** Throws `INVALID_INPUT` for what is no event of this topic. */
 function checkEvent(topic: Topic, value: unknown): void {
   const parsed = topic.schema.safeParse(value);
-  if (parsed.success) return;
-  throw new MeshError("INVALID_INPUT", `Topic ${topic.name}: ${explain(parsed.error)}`, {
-    details: parsed.error.issues,
-  });
+  if (!parsed.success) throw outsideSchema(`Topic ${topic.name}`, parsed.error);
 }
 
 /** The envelope of an event that is published now. Throws `INVALID_INPUT`. Its payload is valid until another one is encoded. */

@@ -3,7 +3,6 @@ import { READY } from "./publisher.ts";
 import {
   KINDS,
   MeshError,
-  readFrame,
   settledWithin,
   toTimerMs,
   token,
@@ -22,6 +21,7 @@ import { subscribeLastingly } from "../nats/connection/lasting-subscription.ts";
 import type { LinkSubscription } from "../nats/connection/link.ts";
 
 import { noteBadMessage, type Runtime } from "../runtime/runtime.ts";
+import { visitFrame } from "../runtime/visit-frame.ts";
 
 /** What a subscriber is told about an event beside its value. */
 export interface EventContext extends Context {
@@ -148,11 +148,7 @@ export class Subscriber implements Subscription {
       subject,
       (data, from) => {
         this.#subject = from;
-        try {
-          readFrame(data, this.#visit);
-        } catch (error) {
-          noteBadMessage(runtime, error, from);
-        }
+        visitFrame(runtime, data, this.#visit, from);
       },
       {
         ...(group === undefined ? {} : { queue: token("Group", group) }),

@@ -1,0 +1,41 @@
+import { encodePayload } from "@plexus/core";
+import type { Pending } from "../runtime/inbox.ts";
+import { newId, type Runtime } from "../runtime/runtime.ts";
+import { controlFields } from "../runtime/control-message.ts";
+import { nowMs } from "../base/clock.ts";
+
+const ANSWERS_MS = 250; // a host answers at once; silence means that it has nothing to tell
+
+/**
+ * Asks all hosts of tasks what they work on. Resolves when their time to answer is over, or `heard` calls `end`.
+ * @param about travels in the payload, as answers must carry the id of the question
+ */
+export function survey(
+  runtime: Runtime,
+  about: unknown,
+  heard: (answer: unknown, end: () => void) => void,
+): Promise<void> {
+  const { inbox, outbox, subjects } = runtime;
+  return new Promise((resolve) => {
+    const end = (): void => {
+      inbox.delete(pending.id);
+      resolve();
+    };
+    const pending: Pending = {
+      id: newId(),
+      frame: undefined,
+      target: undefined,
+      deadlineMs: nowMs() + ANSWERS_MS,
+      answer: (envelope) => heard(envelope.value, end),
+      notDelivered: end,
+      lost: end,
+      timeout: end,
+    };
+    inbox.add(pending);
+    const question = {
+      ...controlFields(runtime, "find", pending.id),
+      payload: encodePayload(about),
+    };
+    pending.frame = outbox.add(subjects.taskControl("find"), question, inbox.nextReply);
+  });
+}
