@@ -14,6 +14,8 @@ import { foldRecorded, readCommand, type CommandRecord } from "../partitions/rec
 import type { EntityServices } from "../partitions/services.ts";
 import { MAX_SINCE_FENCE, type PartitionLog } from "../partitions/partition-log.ts";
 import { readTrail } from "../partitions/record-chain.ts";
+import type { HostedPartition } from "../partitions/hosted-partition.ts";
+import { nextMessage } from "../nats/jetstream/subject-source.ts";
 
 /** The fold of a key up to one of its records. */
 interface Snapshot {
@@ -59,20 +61,14 @@ export class ActiveKey {
   #snapshotAt = spread(SNAPSHOT_EVERY.least); // records
   #turn: Promise<void> = Promise.resolve();
 
-  constructor(
-    services: EntityServices,
-    contract: Entity,
-    log: PartitionLog,
-    partition: number,
-    key: string,
-  ) {
-    this.#services = services;
-    this.#contract = contract;
-    this.log = log;
+  constructor({ home, journal, partition }: HostedPartition, key: string) {
+    this.#services = home.services;
+    this.#contract = home.contract;
+    this.log = journal;
     this.#partition = partition;
     this.key = key;
     this.token = escapeKey(key);
-    this.state = contract.initial(key);
+    this.state = home.contract.initial(key);
     this.loaded = this.#load();
     this.loaded.catch(nothing); // the process that comes in turn meets it
   }
@@ -103,12 +99,10 @@ export class ActiveKey {
   /** The record of a command that is remembered. Rejects with `NO_TASK` if the journal has lost it. */
   async recorded(id: string): Promise<CommandRecord> {
     const sequence = this.#remembered.get(id)!;
-    const { js, store } = this.#services;
+    const source = this.log.source(this.token);
     for (let lags = 0; lags < MAX_LAGS; lags++) {
       // Again only if who answers is behind.
-      const found = await this.log.retryUntilDecided(() =>
-        js.next(store.journal, this.#subject, sequence),
-      );
+      const found = await nextMessage(source, sequence);
       if (found?.sequence === sequence) return readCommand(found.data);
       if (found) break;
       await sleep(LAG_MS);
@@ -139,10 +133,6 @@ export class ActiveKey {
     }
   }
 
-  get #subject(): string {
-    return this.log.subject(this.token);
-  }
-
   get #snapshotSubject(): string {
     const { subjects } = this.#services.runtime;
     return subjects.snapshot(this.#contract.name, this.#partition, this.token);
@@ -157,15 +147,14 @@ export class ActiveKey {
     ]);
     if (last === undefined) return;
     if (snapshot) this.#restore(snapshot.data);
-    const ask = <T>(request: () => Promise<T>): Promise<T> => this.log.retryUntilDecided(request);
-    const source = { js, stream: store.journal, subject: this.#subject, ask };
+    const source = this.log.source(this.token);
     const trail = await readTrail(source, last, this.version, ({ data }) => readCommand(data));
     for (const { sequence, record } of trail) this.#replay(sequence, record);
     while (this.version < last.sequence) {
       this.log.demand();
       const from = this.version + 1;
       // Each batch begins where the one before ended.
-      const records = await ask(() => js.batch(store.journal, this.#subject, from, BATCH));
+      const records = await source.ask(() => js.batch(source.stream, source.subject, from, BATCH));
       for (const { sequence, data } of records) this.#replay(sequence, readCommand(data));
       if (records.length === 0) await sleep(LAG_MS);
     }

@@ -1,31 +1,17 @@
-import type { Entity } from "@plexus/core";
 import { ActiveKey } from "./active-key.ts";
-import type { EntityServices } from "../partitions/services.ts";
-import type { PartitionLog } from "../partitions/partition-log.ts";
+import type { HostedPartition } from "../partitions/hosted-partition.ts";
 
 const MAX_KEYS = 10_000;
 const MAX_REMEMBERED = 500_000; // ids of commands, over all keys
 
 /** The keys of one partition that are in memory, those that were used last at the end. */
 export class ActiveKeys {
-  readonly #services: EntityServices;
-  readonly #contract: Entity;
-  readonly #log: PartitionLog;
-  readonly #partition: number;
+  readonly #partition: HostedPartition;
   readonly #passivateMs: number;
   readonly #keys = new Map<string, ActiveKey>();
 
   /** @param passivateMs how long an idle key stays in memory */
-  constructor(
-    services: EntityServices,
-    contract: Entity,
-    log: PartitionLog,
-    partition: number,
-    passivateMs: number,
-  ) {
-    this.#services = services;
-    this.#contract = contract;
-    this.#log = log;
+  constructor(partition: HostedPartition, passivateMs: number) {
     this.#partition = partition;
     this.#passivateMs = passivateMs;
   }
@@ -57,7 +43,7 @@ export class ActiveKeys {
 
   #load(key: string): ActiveKey {
     if (this.#keys.size >= MAX_KEYS) this.#makeRoom();
-    const active = new ActiveKey(this.#services, this.#contract, this.#log, this.#partition, key);
+    const active = new ActiveKey(this.#partition, key);
     active.loaded.catch(() => {
       if (this.#keys.get(key) === active) this.#keys.delete(key); // the process that comes next loads it anew
     });

@@ -1,4 +1,4 @@
-import type { Arrived } from "../partitions/hosted-partition.ts";
+import { HostedPartition, type Arrived } from "../partitions/hosted-partition.ts";
 import {
   MeshError,
   backoffMs,
@@ -10,7 +10,6 @@ import {
   resolveRetry,
   sleep,
   toMeshError,
-  type Entity,
   type RecordedEvent,
 } from "@plexus/core";
 import type { ActiveKey } from "./active-key.ts";
@@ -19,26 +18,18 @@ import { CommandScope, type EntityContext } from "./command-scope.ts";
 import { isThenable, orCanceled, runInScope } from "../runtime/handler-context.ts";
 
 import type { Outcome } from "../partitions/record.ts";
-import { explain } from "../base/schema-issues.ts";
-import type { Logger } from "../base/log.ts";
 import { isMoved } from "../partitions/partition-log.ts";
 import type { Execution } from "../partitions/in-flight.ts";
+import { outsideSchema } from "../base/schema-issues.ts";
 
 /** A handler with its types erased. */
 export type CommandHandler = (input: unknown, context: EntityContext) => unknown;
 
 /** Where commands are executed. */
-export interface ExecutionSite {
-  readonly contract: Entity;
+export interface ExecutionSite extends HostedPartition {
   readonly handlers: ReadonlyMap<string, CommandHandler>;
-  readonly log: Logger;
   /** Fires, for the reason that the partition has moved, when what has not begun is not to begin any more. */
   readonly stopping: AbortSignal;
-  /**
-   * A handler has failed, and the command is not over, or its caller has gone.
-   * @returns true if the partition is about to go to an owner that does not fail this command
-   */
-  failed(key: string, command: string, error: MeshError, startedMs: number): boolean;
 }
 
 const RETRY = resolveRetry();
@@ -62,14 +53,12 @@ export async function executeOnce(
   if (active.remembers(command.id)) {
     const known = await active.recorded(command.id);
     if (isSameInput(known.print, command.print)) return known.outcome;
-    const { name } = site.contract;
-    const text = `Key ${quote(active.key)} of ${name} has executed a command ${quote(command.id)} with another input. Give this input another id.`;
+    const text = `Key ${quote(active.key)} of ${site.entity} has executed a command ${quote(command.id)} with another input. Give this input another id.`;
     const details = { id: command.id, key: active.key };
     return { error: new MeshError("CONFLICT", text, { retryable: false, details }).toJSON() };
   }
   if (command.input === undefined) {
-    const { name } = site.contract;
-    const text = `No command ${command.id} of ${name} ${active.key} is remembered.`;
+    const text = `No command ${command.id} of ${site.entity} ${active.key} is remembered.`;
     return { error: new MeshError("NO_TASK", text).toJSON() };
   }
   for (let attempt = 1; ; attempt++) {
@@ -80,7 +69,8 @@ export async function executeOnce(
     const failed = "error" in outcome;
     if (failed && sequence !== undefined) {
       const error = fromWireError(outcome.error);
-      if (site.failed(active.key, arrived.name, error, startedMs)) {
+      const place = { key: active.key, partition: site.partition };
+      if (site.home.failedAt(place, arrived.name, error, startedMs)) {
         await sleep(LEAVING_PAUSE_MS, site.stopping);
         attempt--;
         continue;
@@ -104,7 +94,8 @@ async function handle(
   { key, name, command }: Arrived,
   execution: Execution,
 ): Promise<Outcome> {
-  const { contract, handlers } = site;
+  const { home, handlers, partition } = site;
+  const { contract } = home;
   const startedMs = nowMs();
   execution.scope = scope;
   try {
@@ -118,11 +109,7 @@ async function handle(
       throw new MeshError("DEADLINE_EXCEEDED", `${name}: the deadline passed before its turn.`);
     }
     const parsed = spec.input.safeParse(command.input && decodePayload(command.input));
-    if (!parsed.success) {
-      const details = parsed.error.issues;
-      const text = `${contract.name}.${name}: ${explain(parsed.error)}`;
-      throw new MeshError("INVALID_INPUT", text, { details });
-    }
+    if (!parsed.success) throw outsideSchema(`${contract.name}.${name}`, parsed.error);
     const result = runInScope(scope, handler, parsed.data, scope);
     return { output: isThenable(result) ? await orCanceled(scope, result) : result };
   } catch (thrown) {
@@ -132,7 +119,7 @@ async function handle(
     const hangs = scope.canceled !== undefined && now - startedMs >= HUNG_MS;
     if (hangs && now >= scope.deadlineMs - DEADLINE_LAG_MS) {
       const error = new MeshError("TIMEOUT", `${name} did not end in time.`);
-      site.failed(key, name, error, startedMs);
+      home.failedAt({ key, partition }, name, error, startedMs);
     }
     const error = scope.canceled && !isMeshError(thrown) ? scope.canceled : toMeshError(thrown);
     return { error: error.toJSON() };

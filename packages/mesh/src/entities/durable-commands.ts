@@ -7,19 +7,13 @@ import { CommandFeed, type StoredCommand } from "./command-feed.ts";
 import { executionOf, readSentCommand } from "../partitions/command.ts";
 import type { Outcome } from "../partitions/record.ts";
 import type { EntityServices } from "../partitions/services.ts";
-import { isMoved, type PartitionLog } from "../partitions/partition-log.ts";
+import { isMoved } from "../partitions/partition-log.ts";
 import { readEnvelope } from "../runtime/stored-envelope.ts";
-import type { Execution, InFlightCommands } from "../partitions/in-flight.ts";
+import type { Execution } from "../partitions/in-flight.ts";
 
 /** The partition whose durable commands are executed. */
 export interface LaneSite extends ExecutionSite {
-  readonly entity: string;
-  readonly partition: number;
   readonly keys: ActiveKeys;
-  readonly underway: InFlightCommands;
-  readonly journal: PartitionLog;
-  /** A durable command has ended. */
-  executed(key: string, command: string, outcome: Outcome, startedMs: number): void;
 }
 
 /** A direct command that is to be executed behind a durable one. */
@@ -47,11 +41,11 @@ export class DurableCommands {
   #settling = false;
   #seeking = false;
 
-  constructor(services: EntityServices, site: LaneSite) {
-    this.#services = services;
+  constructor(site: LaneSite) {
+    this.#services = site.home.services;
     this.#site = site;
     const { entity, partition, journal } = site;
-    this.#feed = new CommandFeed(services, entity, partition, journal.cursor);
+    this.#feed = new CommandFeed(this.#services, entity, partition, journal.cursor);
     this.ended = this.#work();
   }
 
@@ -132,7 +126,7 @@ export class DurableCommands {
   }
 
   async #execute({ sequence, data }: StoredCommand): Promise<void> {
-    const { keys, journal } = this.#site;
+    const { home, partition, keys, journal } = this.#site;
     const startedMs = nowMs();
     const arrived = this.#read(data, sequence);
     if (arrived === undefined) {
@@ -157,7 +151,7 @@ export class DurableCommands {
       await journal.append(escapeKey(key), record, envelope.trace);
     }
     if (journal.cursor < sequence) journal.pass(sequence); // a direct command of its id was first
-    this.#site.executed(key, name, outcome, startedMs);
+    home.executed({ key, partition }, name, outcome, startedMs);
   }
 
   /** Begins when it is not halted, and anew if it is halted while it runs. */

@@ -23,8 +23,8 @@ const START_TIMEOUT_MS = 15_000; // a cluster that has lost a node answers when 
 export class Entities {
   readonly #runtime: Runtime;
   readonly #leases: LeaseStore;
-  readonly #js: JetStream;
-  readonly #services: EntityServices;
+  /** What else stands on partitions uses the same. */
+  readonly services: EntityServices;
   readonly #hosts = new Set<HostedEntity>();
   readonly #callers = new WeakMap<Entity, EntityCaller>();
 
@@ -32,9 +32,9 @@ export class Entities {
     this.#runtime = runtime;
     this.#leases = leases;
     const { link, subjects, client } = runtime;
-    this.#js = new JetStream(link, `${subjects.inbox(client)}.ejs`);
+    const js = new JetStream(link, `${subjects.inbox(client)}.ejs`);
     const store = new EntityStore(link, subjects);
-    this.#services = new StoreClient(runtime, this.#js, store, {
+    this.services = new StoreClient(runtime, js, store, {
       reopen: () => store.reopen(),
     });
   }
@@ -52,7 +52,7 @@ export class Entities {
     leave: (host: HostedEntity) => Promise<void>,
   ): Promise<HostedEntity> {
     const host: HostedEntity = new HostedEntity(
-      this.#services,
+      this.services,
       this.#leases,
       contract,
       maker,
@@ -64,9 +64,9 @@ export class Entities {
       },
     );
     const untilMs = nowMs() + START_TIMEOUT_MS;
-    const { store } = this.#services;
-    await this.#services.retryUntilDecided(() => store.open(), { untilMs });
-    await this.#services.retryUntilDecided(() => this.#agreeOnLayout(contract), { untilMs });
+    const { store } = this.services;
+    await this.services.retryUntilDecided(() => store.open(), { untilMs });
+    await this.services.retryUntilDecided(() => this.#agreeOnLayout(contract), { untilMs });
     await this.#demandRecording(contract);
     await this.#leases.demand(layoutKey(contract.name));
     this.#hosts.add(host);
@@ -74,16 +74,11 @@ export class Entities {
     return host;
   }
 
-  /** What else stands on partitions uses the same. */
-  get services(): EntityServices {
-    return this.#services;
-  }
-
   /** The client of one key. */
   client(contract: Entity, key: string): Record<string, unknown> {
     let caller = this.#callers.get(contract);
     if (caller === undefined) {
-      caller = new EntityCaller(this.#services, contract);
+      caller = new EntityCaller(this.services, contract);
       this.#callers.set(contract, caller);
     }
     return caller.of(key);
@@ -95,7 +90,7 @@ export class Entities {
   }
 
   connectionLost(): void {
-    this.#js.connectionLost();
+    this.services.js.connectionLost();
     for (const host of this.#hosts) host.connectionLost();
   }
 
@@ -104,14 +99,14 @@ export class Entities {
   }
 
   close(): void {
-    this.#services.close();
-    this.#js.close();
+    this.services.close();
+    this.services.js.close();
   }
 
   /** Who could not record what keys come to would take their partitions from others, and fail in all of them. */
   async #demandRecording({ name }: Entity): Promise<void> {
     const { link, subjects } = this.#runtime;
-    const { journal, commands } = this.#services.store;
+    const { journal, commands } = this.services.store;
     await demandPublishing(link, [
       subjects.log(name, 0, UNUSED),
       subjects.snapshot(name, 0, UNUSED),

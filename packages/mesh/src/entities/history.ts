@@ -43,30 +43,22 @@ export function pastOf(services: EntityServices, entity: Entity, key: string): E
   };
   const source = entitySource(store, entity, subject);
   return {
-    at: (when, options) => stateAt(asking, source, entity, key, when, options),
+    async at(when, { signal } = {}) {
+      const to = typeof when === "number" ? { sequence: when } : { time: when };
+      checkPlace(`${entity.name} ${key}: at()`, to);
+      let state: unknown = entity.initial(key);
+      let sequence = 0;
+      for await (const record of readRecords(asking, source, { to, signal })) {
+        for (const { type, data } of source.events(record)) {
+          state = entity.fold[type]!(state, data); // there is one for each event that can be read
+        }
+        ({ sequence } = record);
+      }
+      return { state, sequence };
+    },
+
     history: (options = {}) => history(asking, source, options),
   };
-}
-
-async function stateAt(
-  asking: Asking,
-  source: EventSource,
-  entity: Entity,
-  key: string,
-  when: number | Date,
-  { signal }: { signal?: AbortSignal } = {},
-): Promise<EntityState> {
-  const to = typeof when === "number" ? { sequence: when } : { time: when };
-  checkPlace(`${entity.name} ${key}: at()`, to);
-  let state: unknown = entity.initial(key);
-  let sequence = 0;
-  for await (const record of readRecords(asking, source, { to, signal })) {
-    for (const { type, data } of source.events(record)) {
-      state = entity.fold[type]!(state, data); // there is one for each event that can be read
-    }
-    ({ sequence } = record);
-  }
-  return { state, sequence };
 }
 
 async function* history(

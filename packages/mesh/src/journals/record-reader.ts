@@ -1,8 +1,9 @@
-import { MeshError, sleep } from "@plexus/core";
+import { MeshError } from "@plexus/core";
 import type { JetStream } from "../nats/jetstream/jetstream.ts";
 import type { StoredMessage } from "../nats/jetstream/stored-message.ts";
 import type { CursorSource } from "../runtime/stream-cursor.ts";
 import type { From } from "../nats/stores/cursor-store.ts";
+import { nextBatch } from "../nats/jetstream/subject-source.ts";
 
 /** A place in a journal: a sequence, or a time by the broker's clock (a Date, or milliseconds since the epoch). */
 export type Place = { readonly sequence: number } | { readonly time: number | Date };
@@ -27,7 +28,6 @@ export interface Range {
 }
 
 const BATCH = 1_024;
-const LAG_MS = 10; // before a replica that is behind is asked again
 
 /**
  * The records of a subject, wildcards allowed, in order. Everything that was stored when it began is among them,
@@ -53,15 +53,11 @@ export async function* readRecords(
   const untilMs = to && "time" in to ? timeOf(to) : Infinity;
   let next = await ask(() => beginning(services, source, from));
   while (next <= end) {
-    const at = next;
-    // Each batch begins where the one before ended.
-    const records = await ask(() => js.batch(stream, subject, at, BATCH));
-    for (const record of records) {
+    for (const record of await nextBatch({ js, stream, subject, ask }, next, BATCH)) {
       if (record.sequence > end || record.storedAt > untilMs) return;
       yield record;
       next = record.sequence + 1;
     }
-    if (records.length === 0) await sleep(LAG_MS);
   }
 }
 

@@ -1,32 +1,92 @@
-import { type Envelope } from "@plexus/core";
+import { MeshError, sleep, type Envelope, type CommandPlace } from "@plexus/core";
 import { type SentCommand } from "./command.ts";
 
 import type { Outcome } from "./record.ts";
 import type { EntityServices } from "./services.ts";
-import type { Entity, MeshError } from "@plexus/core";
+import type { Entity } from "@plexus/core";
+import type { Halts } from "../runtime/halts.ts";
+import { InFlightCommands } from "./in-flight.ts";
+import { isMoved, moved, PartitionLog, type LogOwner } from "./partition-log.ts";
+import type { Logger } from "../base/log.ts";
 
-/** One partition while this process owns it. */
-export interface HostedPartition {
+const OPEN_PAUSE_MS = 100;
+
+/** One partition while this process owns it: its log, the commands under way, and its life from opening to handing over. */
+export abstract class HostedPartition implements LogOwner {
+  readonly home: PartitionHome;
+  readonly entity: string;
   readonly partition: number;
   readonly epoch: number;
+  readonly instance: string;
+  readonly log: Logger;
+  readonly journal: PartitionLog;
+  readonly underway = new InFlightCommands();
   /** Keys in memory. */
-  readonly size: number;
-  /** Raises the fence and begins; tries until this process does not own the partition any more. */
-  open(): Promise<void>;
+  abstract readonly size: number;
+  protected readonly halts: Halts;
+  protected phase: "opening" | "open" | "quiescing" | "ended" = "opening";
+
+  constructor(home: PartitionHome, partition: number, epoch: number) {
+    this.home = home;
+    this.entity = home.contract.name;
+    this.partition = partition;
+    this.epoch = epoch;
+    this.instance = home.instance;
+    this.log = home.services.runtime.log;
+    this.halts = home.services.runtime.halts;
+    this.journal = new PartitionLog(home.services, this);
+  }
+
   /** Executes the command of a request. Rejects as `isMoved` tells when it does not belong here (any more). */
-  execute(arrived: Arrived, deadlineMs: number): Promise<Outcome>;
-  /** The caller of this request gave up. */
-  cancel(request: string): void;
-  /** Begins nothing more, and calls `quiet` when what runs has ended and is recorded. */
-  quiesce(quiet: () => void): void;
+  abstract execute(arrived: Arrived, deadlineMs: number): Promise<Outcome>;
   /** Stops at once: whatever still runs must not be recorded any more. */
-  abort(): void;
+  abstract abort(): void;
   /** The connection is back. */
-  restored(): void;
+  abstract restored(): void;
   /** What is halted has changed: stops what must not go on. */
-  obeyHalts(): void;
+  abstract obeyHalts(): void;
   /** Time passes; every 100 ms. */
-  tick(now: number): void;
+  abstract tick(now: number): void;
+  /** The fence is raised: takes commands from now on, if it is still opening. */
+  protected abstract begin(): void | Promise<void>;
+  /** Lets what runs come to its end, and calls `quiet`. */
+  protected abstract quieten(quiet: () => void): Promise<void>;
+
+  owned(): boolean {
+    return this.phase !== "ended" && this.home.owns(this.partition, this.epoch);
+  }
+
+  /** Raises the fence and begins; tries until this process does not own the partition any more. */
+  async open(): Promise<void> {
+    const { entity, partition } = this;
+    while (this.phase === "opening" && this.owned()) {
+      try {
+        await this.journal.open();
+        return await this.begin();
+      } catch (error) {
+        if (!isMoved(error)) this.log.error({ err: error, entity, partition }, "not opened");
+        await sleep(OPEN_PAUSE_MS);
+      }
+    }
+  }
+
+  /** The caller of this request gave up. */
+  cancel(request: string): void {
+    const reason = new MeshError("CANCELED", "The caller gave up or its time ran out.");
+    this.underway.leave(request, reason);
+  }
+
+  /** Begins nothing more, and calls `quiet` when what runs has ended and is recorded. */
+  quiesce(quiet: () => void): void {
+    const begun = this.phase === "open";
+    this.phase = begun ? "quiescing" : "ended";
+    if (begun) void this.quieten(quiet);
+    else quiet();
+  }
+
+  protected demandOpen(): void {
+    if (this.phase !== "open" || !this.owned()) throw moved(this);
+  }
 }
 
 /** What a partition needs of the host that it belongs to. */
@@ -41,21 +101,9 @@ export interface PartitionHome {
   /** Another process has written: what is in memory counts no more. It begins nothing any more. */
   failed(partition: HostedPartition): void;
   /** A durable command has ended. */
-  executed(
-    partition: number,
-    key: string,
-    command: string,
-    outcome: Outcome,
-    startedMs: number,
-  ): void;
+  executed(place: KeyPlace, command: string, outcome: Outcome, startedMs: number): void;
   /** A handler has failed. Returns true if the partition is about to go to an owner that does not fail this command. */
-  failedAt(
-    partition: number,
-    key: string,
-    command: string,
-    error: MeshError,
-    startedMs: number,
-  ): boolean;
+  failedAt(place: KeyPlace, command: string, error: MeshError, startedMs: number): boolean;
 }
 
 /** Makes what a host does with partitions that it has come to own. */
@@ -74,3 +122,6 @@ export interface Arrived {
   /** Of a durable one: its place in the stream of commands. */
   readonly sequence?: number;
 }
+
+/** Where a command is executed. */
+export type KeyPlace = Omit<CommandPlace, "suspect">;

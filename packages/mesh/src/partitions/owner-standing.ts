@@ -3,17 +3,15 @@ import {
   Standing,
   standingWeight,
   type Command,
-  type CommandPlace,
   type Entity,
   type MeshError,
 } from "@plexus/core";
 import type { InstanceInfo, Peer } from "../runtime/directory.ts";
 import { OwnFaults } from "../membership/own-faults.ts";
 import type { Runtime } from "../runtime/runtime.ts";
+import type { KeyPlace } from "./hosted-partition.ts";
 
 const REACH_MS = 30_000; // then it takes its share again, and finds out
-
-type Place = Omit<CommandPlace, "suspect">;
 
 /**
  * Has an owner hand its partitions to other members while it fails commands that they do not. It tells them by the weight in its
@@ -57,13 +55,19 @@ export class OwnerStanding {
   }
 
   /** A command has failed. */
-  failed(command: string, error: MeshError, startedMs: number, place: Place): void {
+  failed(command: string, error: MeshError, startedMs: number, place: KeyPlace): void {
     const suspect = this.#suspect.has(`${place.partition} ${command}`);
     this.faults.note(command, error, startedMs, { ...place, suspect });
   }
 
   /** A command has been answered; whether as the contract wants it is looked at now and then. */
-  answered(command: string, spec: Command, output: unknown, startedMs: number, place: Place): void {
+  answered(
+    command: string,
+    spec: Command,
+    output: unknown,
+    startedMs: number,
+    place: KeyPlace,
+  ): void {
     if (this.#suspect.size > 0) this.#suspect.delete(`${place.partition} ${command}`);
     this.faults.answered(command, spec, output, startedMs, { ...place, suspect: false });
   }

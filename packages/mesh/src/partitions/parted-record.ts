@@ -1,7 +1,7 @@
-import { MeshError, decodePayload, encodePayload, sleep } from "@plexus/core";
+import { MeshError, decodePayload, encodePayload } from "@plexus/core";
 import type { PartitionLog } from "./partition-log.ts";
-import type { JetStream } from "../nats/jetstream/jetstream.ts";
 import type { StoredMessage } from "../nats/jetstream/stored-message.ts";
+import { nextBatch, nextMessage, type SubjectSource } from "../nats/jetstream/subject-source.ts";
 
 /** A value of any size on a subject of its own, in parts: the newest complete one counts. */
 export interface Parted<Meta> {
@@ -25,7 +25,6 @@ interface Part {
 }
 
 const VERSION = 1;
-const LAG_MS = 10; // before a replica that is behind is asked again
 
 /** Writes it, part by part: it counts once the last one is stored. Returns that one's sequence. */
 export async function writeParts(
@@ -45,18 +44,9 @@ export async function writeParts(
   return sequence;
 }
 
-/** Where the parts are read. */
-export interface PartSource {
-  readonly js: JetStream;
-  readonly stream: string;
-  readonly subject: string;
-  /** Asks until the broker answers. */
-  readonly ask: <T>(request: () => Promise<T>) => Promise<T>;
-}
-
 /** The newest complete one, by the last message on its subject, of which `wanted` is true. */
 export async function readParts<Meta>(
-  source: PartSource,
+  source: SubjectSource,
   last: StoredMessage | undefined,
   wanted: (meta: Meta) => boolean = () => true,
 ): Promise<Parted<Meta> | undefined> {
@@ -69,7 +59,7 @@ export async function readParts<Meta>(
       const { sequence, previous } = part;
       return { sequence, previous, meta: part.meta as Meta, parts: await wholeOf(source, part) };
     }
-    message = part.previous === 0 ? undefined : await at(source, part.previous);
+    message = part.previous === 0 ? undefined : await nextMessage(source, part.previous);
   }
   return undefined;
 }
@@ -81,27 +71,15 @@ export function lastComplete(last: StoredMessage | undefined): number {
   return index === count - 1 ? sequence : previous;
 }
 
-function at({ js, stream, subject, ask }: PartSource, sequence: number) {
-  return ask(() => js.next(stream, subject, sequence));
-}
-
-async function wholeOf(source: PartSource, last: Part): Promise<Uint8Array[]> {
+async function wholeOf(source: SubjectSource, last: Part): Promise<Uint8Array[]> {
   if (last.count === 1) return [last.bytes];
-  const { js, stream, subject, ask } = source;
   const parts: Uint8Array[] = [];
   let from = last.first;
   while (parts.length < last.count - 1) {
-    const begin = from;
     const left = last.count - 1 - parts.length;
-    // Each batch begins where the one before ended.
-    const batch = await ask(() => js.batch(stream, subject, begin, left));
-    if (batch.length === 0) {
-      if ((await at(source, begin)) === undefined) throw unreadable(subject);
-      await sleep(LAG_MS);
-    }
-    for (const message of batch) {
+    for (const message of await nextBatch(source, from, left, unreadable)) {
       const { index, bytes, sequence } = readPart(message);
-      if (index !== parts.length) throw unreadable(subject);
+      if (index !== parts.length) throw unreadable(source.subject);
       parts.push(bytes);
       from = sequence + 1;
     }

@@ -21,7 +21,12 @@ import { partitionTarget } from "./command.ts";
 import { readSentCommand } from "./command.ts";
 import type { Outcome } from "./record.ts";
 import type { EntityServices } from "./services.ts";
-import type { HostedPartition, PartitionHome, PartitionMaker } from "./hosted-partition.ts";
+import type {
+  HostedPartition,
+  PartitionHome,
+  PartitionMaker,
+  KeyPlace,
+} from "./hosted-partition.ts";
 import { requestReport, type InstanceReport } from "../membership/instance-report.ts";
 import type { RequestMetrics } from "../base/metrics.ts";
 import type { LeaseStore } from "../nats/stores/lease-store.ts";
@@ -231,32 +236,19 @@ export class HostedEntity implements PartitionHome {
     }, REOPEN_PAUSE_MS);
   }
 
-  executed(
-    partition: number,
-    key: string,
-    command: string,
-    outcome: Outcome,
-    startedMs: number,
-  ): void {
+  executed(place: KeyPlace, command: string, outcome: Outcome, startedMs: number): void {
     const served = this.served.get(command);
     if (served === undefined) return;
     const { metrics, capability } = served;
     const error = "error" in outcome ? fromWireError(outcome.error) : undefined;
     (error === undefined ? metrics.ok : metrics.failed(error.code)).value++;
-    const place = { key, partition };
     if ("error" in outcome) this.#standing.failed(command, error!, startedMs, place);
     else this.#standing.answered(command, capability, outcome.output, startedMs, place);
     metrics.duration.observe((nowMs() - startedMs) / 1_000);
   }
 
-  failedAt(
-    partition: number,
-    key: string,
-    command: string,
-    error: MeshError,
-    startedMs: number,
-  ): boolean {
-    this.#standing.failed(command, error, startedMs, { key, partition });
+  failedAt(place: KeyPlace, command: string, error: MeshError, startedMs: number): boolean {
+    this.#standing.failed(command, error, startedMs, place);
     return conductOf(error.code) === "fault" && this.#standing.leaves(command, nowMs());
   }
 
@@ -353,7 +345,8 @@ export class HostedEntity implements PartitionHome {
     }
     this.#running--;
     if (counts && !("error" in outcome && isMoved(fromWireError(outcome.error)))) {
-      this.executed(partition.partition, envelope.recipient ?? "", name, outcome, startedMs);
+      const place = { key: envelope.recipient ?? "", partition: partition.partition };
+      this.executed(place, name, outcome, startedMs);
     }
     const told =
       "error" in outcome

@@ -8,12 +8,12 @@ import {
   type FenceRecord,
 } from "./record.ts";
 import type { EntityServices } from "./services.ts";
-import type { Logger } from "../base/log.ts";
 import { isUndecided } from "../nats/jetstream/error.ts";
 import type { StoredMessage } from "../nats/jetstream/stored-message.ts";
 import { newId } from "../runtime/runtime.ts";
 import { isPassing, remade, untilConnected } from "../runtime/retry-until-decided.ts";
 import { envelopeBytes } from "../runtime/stored-envelope.ts";
+import type { SubjectSource } from "../nats/jetstream/subject-source.ts";
 
 /** Which partition a log is of, and who writes it. */
 export interface LogOwner {
@@ -32,7 +32,6 @@ export interface LogOwner {
 export const MAX_SINCE_FENCE = 256;
 const PAUSE_MS = 50;
 const MAX_PAUSE_MS = 1_000;
-const OPEN_PAUSE_MS = 100;
 const LAG_MS = 10; // before a replica that is behind is asked again
 const UNDECIDED_MS = 1;
 /** Tells a caller that nothing has run here, and that another process owns the partition, or soon will. */
@@ -82,6 +81,13 @@ export class PartitionLog {
   subject(place: string): string {
     const { entity, partition } = this.#owner;
     return this.#services.runtime.subjects.log(entity, partition, place);
+  }
+
+  /** Where a subject of the partition is read, for as long as this process is the owner. */
+  source(place: string): SubjectSource {
+    const { js, store } = this.#services;
+    const ask = <T>(request: () => Promise<T>): Promise<T> => this.retryUntilDecided(request);
+    return { js, stream: store.journal, subject: this.subject(place), ask };
   }
 
   /** Raises the fence. Rejects with {@link isMoved} if a newer owner has done so. */
@@ -309,24 +315,6 @@ const NOTHING: FenceRecord = { epoch: 0, cursor: 0, next: 0, tries: 0 };
 
 function equal(a: Uint8Array, b: Uint8Array): boolean {
   return Buffer.compare(a, b) === 0;
-}
-
-/** Opens a partition, again after whatever failure, as long as that is wanted. */
-export async function openSurely(
-  { entity, partition }: LogOwner,
-  wanted: () => boolean,
-  log: Logger,
-  open: () => Promise<void>,
-): Promise<void> {
-  while (wanted()) {
-    try {
-      await open();
-      return;
-    } catch (error) {
-      if (!isMoved(error)) log.error({ err: error, entity, partition }, "not opened");
-      await sleep(OPEN_PAUSE_MS);
-    }
-  }
 }
 
 /** Says that a partition is another process's by now. */

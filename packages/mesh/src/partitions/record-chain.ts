@@ -1,5 +1,5 @@
-import type { PartSource } from "./parted-record.ts";
 import type { StoredMessage } from "../nats/jetstream/stored-message.ts";
+import type { SubjectSource } from "../nats/jetstream/subject-source.ts";
 
 /** A record of a key or of a thread, as it says itself which one was before. */
 export interface Linked {
@@ -16,7 +16,7 @@ const MAX_BYTES = 4 * 1024 * 1024;
  * is long: a record does not name the one before, it was deleted, or the replica that answers is behind.
  */
 export async function readTrail<T extends Linked>(
-  { js, stream, subject, ask }: PartSource,
+  { js, stream, subject, ask }: SubjectSource,
   last: StoredMessage,
   after: number,
   read: (message: StoredMessage) => T,

@@ -1,9 +1,9 @@
-import { MeshError, decodePayload, encodePayload, sleep, type ThreadState } from "@plexus/core";
-import type { EntityServices } from "../partitions/services.ts";
+import { MeshError, decodePayload, encodePayload, type ThreadState } from "@plexus/core";
 import { FENCE } from "../partitions/record.ts";
 import { lastComplete, readParts, writeParts } from "../partitions/parted-record.ts";
 import type { PartitionLog } from "../partitions/partition-log.ts";
 import { TABLE, maxPartBytes, readThreadMessage, type ThreadMessage } from "./record.ts";
+import { nextBatch } from "../nats/jetstream/subject-source.ts";
 
 /** What is to happen with a thread: something now, something at a time (ms since the epoch), or nothing (`Infinity`). */
 type Entry = readonly [thread: string, due: number];
@@ -14,14 +14,12 @@ const MAX_TAIL_BYTES = 4 * 1024 * 1024; // … and bytes
 const MAX_PASSED = 10_000; // messages of all partitions since then, which the broker passes over
 const LONG_READ = 500; // of these, when an owner that has met them spares the next one the same
 const BATCH = 1_024;
-const LAG_MS = 10;
 
 /**
  * The threads of a partition in which something is under way. Follows from the records, and is written now and then so that the next
  * owner need not read all of them: what costs something is how many are under way, not how many there have ever been.
  */
 export class ThreadTable {
-  readonly #services: EntityServices;
   readonly #log: PartitionLog;
   readonly #open = new Map<string, number>();
   /** Threads that this process is to go on with, or goes on with already. */
@@ -36,8 +34,7 @@ export class ThreadTable {
   #tailBytes = 0;
   #writing: Promise<void> | undefined;
 
-  constructor(services: EntityServices, log: PartitionLog) {
-    this.#services = services;
+  constructor(log: PartitionLog) {
     this.#log = log;
   }
 
@@ -48,11 +45,8 @@ export class ThreadTable {
 
   /** Reads it, when the fence has been raised: no other process writes any more. */
   async load(): Promise<void> {
-    const { js, store } = this.#services;
-    const ask = <T>(request: () => Promise<T>): Promise<T> => this.#log.retryUntilDecided(request);
     const last = await this.#log.last(TABLE);
-    const source = { js, stream: store.journal, subject: this.#log.subject(TABLE), ask };
-    const table = await readParts<number>(source, last);
+    const table = await readParts<number>(this.#log.source(TABLE), last);
     this.#written = lastComplete(last);
     this.#upTo = table?.meta ?? 0;
     this.#since = this.#upTo;
@@ -137,29 +131,15 @@ export class ThreadTable {
   }
 
   async #readTail(): Promise<void> {
-    const { js, store } = this.#services;
+    const source = this.#log.source("*");
     const { fence } = this.#log;
     for (let next = this.#upTo + 1; next <= fence;) {
-      const from = next;
-      // Each batch begins where the one before ended.
-      const batch = await this.#log.retryUntilDecided(() =>
-        js.batch(store.journal, this.#log.subject("*"), from, BATCH),
-      );
-      for (const message of batch) {
+      for (const message of await nextBatch(source, next, BATCH, fenceGone)) {
         next = message.sequence + 1;
         this.#since ||= message.sequence; // there was no table yet
         if (message.sequence >= fence) break;
         const read = isFence(message.subject) ? undefined : readThreadMessage(message);
         if (read !== undefined) this.#take(read, message.sequence, message.data.length);
-      }
-      if (batch.length === 0) {
-        // Either who has answered is behind, or the fence is there no more: then another one is raised.
-        const found = await this.#log.retryUntilDecided(() =>
-          js.next(store.journal, this.#log.subject("*"), from),
-        );
-        if (found === undefined)
-          throw new MeshError("CONFLICT", "A process has deleted the fence.");
-        await sleep(LAG_MS);
       }
     }
   }
@@ -185,4 +165,9 @@ export class ThreadTable {
 
 function isFence(subject: string): boolean {
   return subject.endsWith(`.${FENCE}`);
+}
+
+/** Then another one is raised. */
+function fenceGone(): MeshError {
+  return new MeshError("CONFLICT", "A process has deleted the fence.");
 }

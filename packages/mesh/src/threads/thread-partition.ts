@@ -4,30 +4,21 @@ import {
   decodePayload,
   isMeshError,
   toMeshError,
-  type Entity,
   type OwnedThread,
   type ThreadKeeper,
   type ThreadState,
 } from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
-import type { Arrived } from "../partitions/hosted-partition.ts";
+import { HostedPartition, type Arrived } from "../partitions/hosted-partition.ts";
 import { Scope, runInScope } from "../runtime/handler-context.ts";
 import type { Outcome } from "../partitions/record.ts";
-import { explain } from "../base/schema-issues.ts";
-import type { Halts } from "../runtime/halts.ts";
-import type { HostedPartition, PartitionHome } from "../partitions/hosted-partition.ts";
-import type { Logger } from "../base/log.ts";
-import {
-  PartitionLog,
-  isMoved,
-  moved,
-  openSurely,
-  type LogOwner,
-} from "../partitions/partition-log.ts";
+import type { PartitionHome } from "../partitions/hosted-partition.ts";
+import { isMoved, moved } from "../partitions/partition-log.ts";
 import { recordsPlace, snapshotsPlace } from "./record.ts";
 import { ThreadTable } from "./table.ts";
 import { ThreadWriter, type LastMessages, type WriterHome } from "./writer.ts";
-import { InFlightCommands, type Execution } from "../partitions/in-flight.ts";
+import type { Execution } from "../partitions/in-flight.ts";
+import { outsideSchema } from "../base/schema-issues.ts";
 
 /** Before a thread that could not go on is tried again: twice as long each time, and so long at most. */
 const RESUME_PAUSE_MS = 10_000;
@@ -45,18 +36,10 @@ export interface PartitionTable {
 }
 
 /** One partition of threads while this process owns it. */
-export class ThreadPartition implements HostedPartition, LogOwner, WriterHome {
-  readonly entity: string;
-  readonly partition: number;
-  readonly epoch: number;
-  readonly instance: string;
-  readonly journal: PartitionLog;
-  readonly #home: PartitionHome;
-  readonly #contract: Entity;
+export class ThreadPartition extends HostedPartition implements WriterHome {
   readonly #keeper: ThreadKeeper;
   readonly #registry: PartitionTable;
-  readonly #table: ThreadTable;
-  readonly #underway = new InFlightCommands();
+  readonly #table = new ThreadTable(this.journal);
   readonly #writers = new Map<string, ThreadWriter>();
   /** Threads that are being taken, or read for that. */
   readonly #taking = new Set<string>();
@@ -66,9 +49,7 @@ export class ThreadPartition implements HostedPartition, LogOwner, WriterHome {
   readonly #starting = new Set<string>();
   /** How long the next failure to go on with a thread keeps it back, in ms. */
   readonly #pauses = new Map<string, number>();
-  readonly #log: Logger;
   readonly #gone = new AbortController();
-  #phase: "opening" | "open" | "quiescing" | "ended" = "opening";
 
   constructor(
     home: PartitionHome,
@@ -77,18 +58,9 @@ export class ThreadPartition implements HostedPartition, LogOwner, WriterHome {
     partition: number,
     epoch: number,
   ) {
-    const { services, contract, instance } = home;
-    this.#home = home;
+    super(home, partition, epoch);
     this.#keeper = keeper;
     this.#registry = registry;
-    this.#contract = contract;
-    this.#log = services.runtime.log;
-    this.entity = contract.name;
-    this.partition = partition;
-    this.epoch = epoch;
-    this.instance = instance;
-    this.journal = new PartitionLog(services, this);
-    this.#table = new ThreadTable(services, this.journal);
   }
 
   /** Threads that are under way. */
@@ -96,52 +68,30 @@ export class ThreadPartition implements HostedPartition, LogOwner, WriterHome {
     return this.#table.size;
   }
 
-  owned(): boolean {
-    return this.#phase !== "ended" && this.#home.owns(this.partition, this.epoch);
-  }
-
-  open(): Promise<void> {
-    const wanted = (): boolean => this.#phase === "opening" && this.owned();
-    return openSurely(this, wanted, this.#log, async () => {
-      await this.journal.open();
-      await this.#table.load();
-      if (this.#phase !== "opening") return;
-      this.#phase = "open";
-      this.#registry.add(this);
-      this.#home.opened(this);
-      this.#resumeDue();
-    });
-  }
-
   async execute(arrived: Arrived, deadlineMs: number): Promise<Outcome> {
-    this.#demand();
+    this.demandOpen();
     const { key, command, envelope, name } = arrived;
     // If everything is halted, one may still look: whatever executes a thread must own it.
-    if (this.#halts.of(this.entity, name)?.capability) throw this.#halts.refusal(this.entity, name);
-    return this.#underway.request(key, command.id, envelope.id, deadlineMs, (execution) =>
+    if (this.halts.of(this.entity, name)?.capability) throw this.halts.refusal(this.entity, name);
+    return this.underway.request(key, command.id, envelope.id, deadlineMs, (execution) =>
       this.#carryOut(arrived, execution),
     );
-  }
-
-  cancel(request: string): void {
-    const reason = new MeshError("CANCELED", "The caller gave up or its time ran out.");
-    this.#underway.leave(request, reason);
   }
 
   /** Takes a thread to execute it. Rejects with `CONFLICT` if it is taken already. */
   async own(thread: string, signal: AbortSignal | undefined): Promise<OwnedThread> {
     signal?.throwIfAborted();
     await this.#writers.get(thread)?.returned;
-    this.#demand();
+    this.demandOpen();
     if (this.#writers.has(thread) || this.#taking.has(thread)) {
       throw new MeshError("CONFLICT", `Thread ${thread} is being executed already.`);
     }
     this.#taking.add(thread);
     try {
       const last = await this.last(thread);
-      this.#demand();
+      this.demandOpen();
       signal?.throwIfAborted();
-      const halted = this.#halts.refusal(this.entity);
+      const halted = this.halts.refusal(this.entity);
       if (halted) throw halted;
       const writer = new ThreadWriter(this, thread, last);
       this.#writers.set(thread, writer);
@@ -170,9 +120,9 @@ export class ThreadPartition implements HostedPartition, LogOwner, WriterHome {
   }
 
   lost(error: unknown): void {
-    if (!isMoved(error) || this.#phase !== "open") return;
+    if (!isMoved(error) || this.phase !== "open") return;
     this.abort();
-    this.#home.failed(this);
+    this.home.failed(this);
   }
 
   returned(writer: ThreadWriter): void {
@@ -181,54 +131,43 @@ export class ThreadPartition implements HostedPartition, LogOwner, WriterHome {
     this.#writers.delete(thread);
     // The process that executed it could not record how it went on.
     const isLeft = this.#table.dueAt(thread) === 0 && !this.#resuming.has(thread);
-    if (isLeft && this.#phase === "open") this.#postpone(thread);
+    if (isLeft && this.phase === "open") this.#postpone(thread);
   }
 
   /** What is left goes on as soon as it is not halted any more. */
   obeyHalts(): void {
-    const reason = this.#halts.refusal(this.entity);
+    const reason = this.halts.refusal(this.entity);
     if (reason === undefined) return;
-    const graceMs = this.#halts.stop(this.entity) ? 0 : MAX_TIMER_MS;
+    const graceMs = this.halts.stop(this.entity) ? 0 : MAX_TIMER_MS;
     void this.#keeper.leave([...this.#writers.keys()], reason, graceMs);
   }
 
-  quiesce(quiet: () => void): void {
-    const begun = this.#phase === "open";
-    this.#phase = begun ? "quiescing" : "ended";
-    if (begun) void this.#quieten(quiet);
-    else quiet();
-  }
-
   abort(): void {
-    this.#phase = "ended";
+    this.phase = "ended";
     this.#registry.remove(this);
     const reason = moved(this);
     this.#gone.abort(reason);
     for (const writer of this.#writers.values()) writer.lose(reason);
     this.#writers.clear();
-    this.#underway.cancelAll(reason);
+    this.underway.cancelAll(reason);
   }
 
   restored(): void {}
 
   tick(now: number): void {
-    this.#underway.tick(now);
-    if (this.#phase === "open") this.#resumeDue();
-  }
-
-  get #halts(): Halts {
-    return this.#home.services.runtime.halts;
+    this.underway.tick(now);
+    if (this.phase === "open") this.#resumeDue();
   }
 
   #resumeDue(): void {
-    if (this.#halts.of(this.entity)) return;
+    if (this.halts.of(this.entity)) return;
     const room = MAX_STARTING - this.#starting.size;
     for (const thread of this.#table.takeDue(Date.now(), room)) void this.#resume(thread);
   }
 
   /** Makes room for others, some at a time. */
   #started(thread: string): void {
-    if (!this.#starting.delete(thread) || this.#phase !== "open") return;
+    if (!this.#starting.delete(thread) || this.phase !== "open") return;
     if (this.#starting.size <= MAX_STARTING / 2) this.#resumeDue();
   }
 
@@ -246,13 +185,13 @@ export class ThreadPartition implements HostedPartition, LogOwner, WriterHome {
       this.#pauses.delete(thread);
       if (due < Infinity) this.#untake(thread, due > Date.now() ? 0 : WAKE_PAUSE_MS);
     } catch (error) {
-      if (isMoved(error) || this.#phase !== "open") return;
-      if (isMeshError(error, "HALTED") && this.#halts.of(this.entity)) {
+      if (isMoved(error) || this.phase !== "open") return;
+      if (isMeshError(error, "HALTED") && this.halts.of(this.entity)) {
         this.#table.untake(thread);
         return;
       }
       const { entity } = this;
-      this.#log.error({ err: error, entity, thread }, "a thread cannot go on, trying again");
+      this.log.error({ err: error, entity, thread }, "a thread cannot go on, trying again");
       this.#postpone(thread);
     } finally {
       clearTimeout(timer);
@@ -262,7 +201,7 @@ export class ThreadPartition implements HostedPartition, LogOwner, WriterHome {
   }
 
   #postpone(thread: string): void {
-    if (this.#halts.of(this.entity)) return this.#table.untake(thread);
+    if (this.halts.of(this.entity)) return this.#table.untake(thread);
     const pause = this.#pauses.get(thread) ?? RESUME_PAUSE_MS;
     this.#pauses.set(thread, Math.min(2 * pause, MAX_RESUME_PAUSE_MS));
     this.#untake(thread, pause);
@@ -273,8 +212,13 @@ export class ThreadPartition implements HostedPartition, LogOwner, WriterHome {
     setTimeout(() => this.#table.untake(thread), pauseMs).unref();
   }
 
-  #demand(): void {
-    if (this.#phase !== "open" || !this.owned()) throw moved(this);
+  protected async begin(): Promise<void> {
+    await this.#table.load();
+    if (this.phase !== "opening") return;
+    this.phase = "open";
+    this.#registry.add(this);
+    this.home.opened(this);
+    this.#resumeDue();
   }
 
   async #carryOut(
@@ -284,19 +228,14 @@ export class ThreadPartition implements HostedPartition, LogOwner, WriterHome {
     const canceled = new AbortController();
     execution.scope = { cancel: (reason) => canceled.abort(reason) };
     try {
-      const spec = Object.hasOwn(this.#contract.commands, name)
-        ? this.#contract.commands[name]
-        : undefined;
+      const { commands } = this.home.contract;
+      const spec = Object.hasOwn(commands, name) ? commands[name] : undefined;
       const handler = this.#keeper.handlers[name];
       if (spec === undefined || handler === undefined) {
         throw new MeshError("NO_CAPABILITY", `${this.entity} has no command ${name}.`);
       }
       const parsed = spec.input.safeParse(command.input && decodePayload(command.input));
-      if (!parsed.success) {
-        const details = parsed.error.issues;
-        const text = `${this.entity}.${name}: ${explain(parsed.error)}`;
-        throw new MeshError("INVALID_INPUT", text, { details });
-      }
+      if (!parsed.success) throw outsideSchema(`${this.entity}.${name}`, parsed.error);
       const call = {
         thread: key,
         id: command.id,
@@ -304,7 +243,7 @@ export class ThreadPartition implements HostedPartition, LogOwner, WriterHome {
         owned: this.#gone.signal,
       };
       // What a run sends belongs to the request that began it, but outlives it.
-      const scope = new Scope(envelope, Infinity, this.#log);
+      const scope = new Scope(envelope, Infinity, this.log);
       scope.ended = true;
       return { output: await runInScope(scope, handler, parsed.data, call) };
     } catch (thrown) {
@@ -316,19 +255,19 @@ export class ThreadPartition implements HostedPartition, LogOwner, WriterHome {
     }
   }
 
-  async #quieten(quiet: () => void): Promise<void> {
+  protected async quieten(quiet: () => void): Promise<void> {
     const startedMs = nowMs();
     await this.#keeper.leave([...this.#writers.keys()], moved(this));
     this.#gone.abort(moved(this));
-    this.#underway.cancelAll(moved(this));
-    await this.#underway.idle();
+    this.underway.cancelAll(moved(this));
+    await this.underway.idle();
     // With it the next owner need not look at what has been executed here.
     await this.#table.write().catch(() => undefined);
     await this.journal.settle(true).catch(() => undefined);
-    this.#phase = "ended";
+    this.phase = "ended";
     this.#registry.remove(this);
     const { entity, partition } = this;
-    this.#log.debug({ entity, partition, ms: nowMs() - startedMs }, "partition of threads left");
+    this.log.debug({ entity, partition, ms: nowMs() - startedMs }, "partition of threads left");
     quiet();
   }
 }

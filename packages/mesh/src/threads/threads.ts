@@ -15,6 +15,7 @@ import type { PartitionTable, ThreadPartition } from "./thread-partition.ts";
 import { readStored } from "./reader.ts";
 import { maxPartBytes, readThreadMessage, recordsPlace, snapshotsPlace } from "./record.ts";
 import type { LastMessages } from "./writer.ts";
+import type { SubjectSource } from "../nats/jetstream/subject-source.ts";
 
 /** A thread, as its last record tells. */
 export interface ThreadSummary {
@@ -71,21 +72,16 @@ export class ThreadStore implements Checkpointer, PartitionTable {
   async read(thread: string, range: ReadRange = {}): Promise<StoredThread> {
     const { js, store } = this.#services;
     const [lastRecord, lastSnapshot] = await this.#last(thread);
-    if (lastRecord === undefined && lastSnapshot === undefined) {
-      return { snapshot: undefined, records: [] };
-    }
-    return readStored(
-      {
-        js,
-        stream: store.journal,
-        records: this.#subject(thread, recordsPlace(thread)),
-        snapshots: this.#subject(thread, snapshotsPlace(thread)),
-        lastRecord,
-        lastSnapshot,
-        ask: (request) => this.#ask(request),
-      },
-      range,
-    );
+    if (!lastRecord && !lastSnapshot) return { snapshot: undefined, records: [] };
+    const source = (place: string): SubjectSource => ({
+      js,
+      stream: store.journal,
+      subject: this.#subject(thread, place),
+      ask: (request) => this.#ask(request),
+    });
+    const records = source(recordsPlace(thread));
+    const snapshots = source(snapshotsPlace(thread));
+    return readStored({ records, snapshots, lastRecord, lastSnapshot }, range);
   }
 
   async *list(): AsyncIterable<string> {
