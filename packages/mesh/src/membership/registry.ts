@@ -1,4 +1,4 @@
-import { MeshError, isMeshError, sleep, token } from "@plexus/core";
+import { MeshError, isMeshError, sleep, token, settledWithin } from "@plexus/core";
 import type { FailureDetector } from "./failure-detector.ts";
 import { nowMs } from "../base/clock.ts";
 import type { Directory, InstanceInfo } from "../runtime/directory.ts";
@@ -6,6 +6,7 @@ import type { Halting } from "../halts/keeper.ts";
 import type { Logger } from "../base/log.ts";
 import { LEADER_REMEDY } from "../nats/jetstream/error.ts";
 import type { RegistryChange, RegistryStore } from "../nats/stores/registry-store.ts";
+import { singleFlight } from "../base/single-flight.ts";
 
 /** How long a record outlives its last renewal, in seconds (a NATS message TTL is whole seconds). */
 const REGISTRY_TTL_S = 10;
@@ -45,7 +46,7 @@ export class Registry {
   #stopWatch: (() => void) | undefined;
   #generation = 0;
   #heardMs = nowMs();
-  #restoring: Promise<void> | undefined;
+  readonly #restoring = singleFlight(() => this.#restore());
   /** The connection or the watch broke once more while a restoration was under way. */
   #outdated = false;
   #failures = 0;
@@ -177,9 +178,7 @@ export class Registry {
   /** After a reconnection: the broker may have lost the bucket, so everything is entered and read again. */
   restore(): Promise<void> {
     this.#outdated = true;
-    return (this.#restoring ??= this.#restore().finally(() => {
-      this.#restoring = undefined;
-    }));
+    return this.#restoring();
   }
 
   async #restore(): Promise<void> {
@@ -240,9 +239,7 @@ export class Registry {
       return;
     }
     this.#stopWatch = stop;
-    const timer = setTimeout(synced, SYNC_TIMEOUT_MS);
-    await whenSynced;
-    clearTimeout(timer);
+    await settledWithin(whenSynced, SYNC_TIMEOUT_MS);
     const expiresAt = nowMs() + REGISTRY_TTL_S * 1_000;
     for (const instance of this.#unconfirmed.keys()) this.#unconfirmed.set(instance, expiresAt);
   }

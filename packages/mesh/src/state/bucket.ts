@@ -248,9 +248,5 @@ function settings({ storage = "file", ttl, maxBytes }: BucketOptions): BucketSet
   if (storage === "file" && ttl !== undefined) {
     throw new MeshError("INVALID_CONTRACT", "Only a bucket in memory can have a ttl.");
   }
-  return {
-    storage,
-    ...(ttl === undefined ? {} : { ttlMs: toMs(ttl) }),
-    ...(maxBytes === undefined ? {} : { maxBytes }),
-  };
+  return { storage, ttlMs: ttl === undefined ? undefined : toMs(ttl), maxBytes };
 }

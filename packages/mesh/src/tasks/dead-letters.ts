@@ -11,7 +11,6 @@ import {
   type DeadLetterReport,
 } from "./dead-letter.ts";
 import { checkListOptions, type ListOptions } from "./list-options.ts";
-import { isNoStream } from "../nats/jetstream/error.ts";
 import type { StoredMessage } from "../nats/jetstream/stored-message.ts";
 import { newest } from "../nats/jetstream/newest-messages.ts";
 import { newId } from "../runtime/runtime.ts";
@@ -19,6 +18,7 @@ import type { TaskHandle } from "./handle.ts";
 import { INPUT, RECHECK, RETRY, finalState } from "./message.ts";
 import { readEnvelope } from "../runtime/stored-envelope.ts";
 import type { TaskServices } from "./services.ts";
+import { noneWithoutStream } from "../nats/jetstream/error.ts";
 
 const ACKNOWLEDGED_MS = 5_000; // if its host dies before, the next one does it after the ackWait
 const LOOK_AGAIN_MS = 20;
@@ -114,13 +114,9 @@ export class DeadLetters {
     const { runtime, js, store } = this.#services;
     this.#open(id);
     const own = runtime.subjects.dead("*", "*", id);
-    try {
-      const aside = await js.purge(store.dead, `${own}.*`);
-      if (aside + (await js.purge(store.dead, own)) > 0) return;
-    } catch (error) {
-      if (!isNoStream(error)) throw error;
-    }
-    throw noLetter(id);
+    const purge = (subject: string) => noneWithoutStream(js.purge(store.dead, subject));
+    const aside = await purge(`${own}.*`);
+    if (!(await purge(own)) && !aside) throw noLetter(id);
   }
 
   /** The letter itself; else the copy that a retry has left behind. */
@@ -128,12 +124,9 @@ export class DeadLetters {
     const { runtime, js, store } = this.#services;
     this.#open(id); // refuses what is no id, and so what has wildcards in it
     const own = runtime.subjects.dead("*", "*", id);
-    try {
-      const letter = (await js.last(store.dead, own)) ?? (await js.last(store.dead, `${own}.*`));
-      if (letter) return letter;
-    } catch (error) {
-      if (!isNoStream(error)) throw error;
-    }
+    const last = (subject: string) => noneWithoutStream(js.last(store.dead, subject));
+    const letter = (await last(own)) ?? (await last(`${own}.*`));
+    if (letter) return letter;
     throw noLetter(id);
   }
 

@@ -4,6 +4,7 @@ import { lastComplete, readParts, writeParts } from "../partitions/parted-record
 import type { PartitionLog } from "../partitions/partition-log.ts";
 import { TABLE, maxPartBytes, readThreadMessage, type ThreadMessage } from "./record.ts";
 import { nextBatch } from "../nats/jetstream/subject-source.ts";
+import { singleFlight } from "../base/single-flight.ts";
 
 /** What is to happen with a thread: something now, something at a time (ms since the epoch), or nothing (`Infinity`). */
 type Entry = readonly [thread: string, due: number];
@@ -32,7 +33,7 @@ export class ThreadTable {
   #written = 0;
   #tail = 0;
   #tailBytes = 0;
-  #writing: Promise<void> | undefined;
+  readonly #writeNow = singleFlight(() => this.#write());
 
   constructor(log: PartitionLog) {
     this.#log = log;
@@ -108,12 +109,6 @@ export class ThreadTable {
   /** Writes it, if it has changed. */
   write(): Promise<void> {
     return this.#tail === 0 ? Promise.resolve() : this.#writeNow();
-  }
-
-  #writeNow(): Promise<void> {
-    return (this.#writing ??= this.#write().finally(() => {
-      this.#writing = undefined;
-    }));
   }
 
   async #write(): Promise<void> {

@@ -1,6 +1,7 @@
 import { setImmediate as turn } from "node:timers/promises";
 import { MeshError } from "@plexus/core";
 import { denialIn, meaningOf, unauthorized } from "./denial.ts";
+import { singleFlight } from "../../base/single-flight.ts";
 
 /** Hears of a refused publish. True: it was one of the listener's own, and its sender is told. */
 export type RefusalListener = (subject: string, error: MeshError) => boolean;
@@ -41,7 +42,6 @@ export class Refusals {
   readonly #fresh = new Set<Interest>();
   #made = 0;
   #over = 0;
-  #settling: Promise<void> | undefined;
   readonly #logged = new Set<string>();
 
   /** @param flush resolves when the broker has seen everything sent so far */
@@ -98,11 +98,7 @@ export class Refusals {
   }
 
   /** Resolves when it is known which of the subscriptions made so far the broker has refused. */
-  settled(): Promise<void> {
-    return (this.#settling ??= this.#settle().finally(() => {
-      this.#settling = undefined;
-    }));
-  }
+  readonly settled = singleFlight(() => this.#settle());
 
   async #settle(): Promise<void> {
     for (let seen = -1; seen < this.#made;) {

@@ -1,4 +1,3 @@
-import { jetstreamManager } from "@nats-io/jetstream";
 import { createSubjects, sleep } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import {
@@ -24,6 +23,7 @@ import { mayPass } from "../jetstream/error.ts";
 import { Link, type LinkOptions } from "../connection/link.ts";
 import { tryPermissions } from "./permission-probe.ts";
 import type { Permission } from "../connection/permissions.ts";
+import { managerOf } from "../streams/streams.ts";
 
 /** What a broker offers to one of its users. */
 export interface BrokerReport {
@@ -155,11 +155,7 @@ async function probeJetStream(
   const giveUpAt = nowMs() + patienceMs;
   const domains = new Set<string>();
   const asked = askDomains(link, createSubjects(link.mesh), (domain) => domains.add(domain));
-  const manager = await jetstreamManager(link.connection, {
-    apiPrefix: link.api,
-    timeout: API_TIMEOUT_MS,
-    checkAPI: false,
-  });
+  const manager = await managerOf(link, API_TIMEOUT_MS);
   for (;;) {
     try {
       // Again only when nothing has answered.

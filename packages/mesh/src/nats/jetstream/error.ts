@@ -40,6 +40,16 @@ export function isNoStream(error: unknown): boolean {
   return error instanceof MeshError && error.details === STREAM_NOT_FOUND;
 }
 
+/** The outcome of a request; undefined if there is no such stream. */
+export async function noneWithoutStream<T>(request: Promise<T>): Promise<T | undefined> {
+  try {
+    return await request;
+  } catch (error) {
+    if (isNoStream(error)) return undefined;
+    throw error;
+  }
+}
+
 /** The outcome of a request, with `NOT_CONNECTED` for each failure that may pass: for callers that look again what is stored. */
 export async function outageAsNotConnected<T>(request: Promise<T>): Promise<T> {
   try {
@@ -77,6 +87,7 @@ export function requestError(what: string, cause: unknown, version = "unknown"):
   const why = cause instanceof Error ? cause.message : String(cause);
   const { code, status } = refusalIn(cause) ?? { code: 0, status: 500 };
   const options = { cause, details: code };
+  const refused = `The ${what} cannot be made: ${why}. ${remedyFor(code)}.`;
   switch (verdictOn(code, status, why)) {
     case "passing": {
       const remedy = code === NO_META_LEADER ? ` ${LEADER_REMEDY}` : "";
@@ -84,17 +95,9 @@ export function requestError(what: string, cause: unknown, version = "unknown"):
       return new MeshError("NOT_CONNECTED", text, options);
     }
     case "limit":
-      return new MeshError(
-        "LIMIT_EXCEEDED",
-        `The ${what} cannot be made: ${why}. ${remedyFor(code)}.`,
-        options,
-      );
+      return new MeshError("LIMIT_EXCEEDED", refused, options);
     case "permission":
-      return new MeshError(
-        "UNAUTHORIZED",
-        `The ${what} cannot be made: ${why}. ${remedyFor(code)}.`,
-        options,
-      );
+      return new MeshError("UNAUTHORIZED", refused, options);
     default: {
       const text = `The ${what} cannot be made on nats-server ${version}: ${why}. Plexus needs 2.14 or newer.`;
       return new MeshError("INCOMPATIBLE_BROKER", text, options);

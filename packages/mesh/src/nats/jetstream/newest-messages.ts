@@ -1,7 +1,8 @@
+import type { StreamState } from "@nats-io/jetstream";
 import { MeshError } from "@plexus/core";
-import { isNoStream } from "./error.ts";
 import type { JetStream } from "./jetstream.ts";
 import type { StoredMessage } from "./stored-message.ts";
+import { noneWithoutStream } from "./error.ts";
 
 /** Which messages of a stream are read, and what is made of them. */
 export interface Selection<T> {
@@ -28,7 +29,9 @@ export async function newest<T>(
   stream: string,
   selection: Selection<T>,
 ): Promise<T[]> {
-  const { first, last } = await bounds(js, stream);
+  const info = await noneWithoutStream(js.api(`STREAM.INFO.${stream}`, {}));
+  if (info === undefined) return [];
+  const { first_seq: first, last_seq: last } = info["state"] as StreamState;
   const found: T[] = [];
   let end = last + 1;
   for (let span = FIRST_SPAN; end > first && found.length < selection.limit; span *= WIDER) {
@@ -46,17 +49,6 @@ export async function newest<T>(
     end = start;
   }
   return found;
-}
-
-async function bounds(js: JetStream, stream: string): Promise<{ first: number; last: number }> {
-  try {
-    const { state } = await js.api(`STREAM.INFO.${stream}`, {});
-    const { first_seq: first, last_seq: last } = state as { first_seq: number; last_seq: number };
-    return { first, last };
-  } catch (error) {
-    if (isNoStream(error)) return { first: 1, last: 0 };
-    throw error;
-  }
 }
 
 /** The last `most` picked messages with sequences from `start` up to, not including, `end`. */

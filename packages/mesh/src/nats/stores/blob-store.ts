@@ -3,7 +3,7 @@ import { MeshError, isMeshError, type Subjects } from "@plexus/core";
 import { MAX_CONTENT, nameOf, type ContentName } from "@plexus/workspace";
 import type { JetStream } from "../jetstream/jetstream.ts";
 import type { Link } from "../connection/link.ts";
-import { Streams } from "../streams/streams.ts";
+import { LazyStore } from "./lazy-store.ts";
 
 /** Fixed, as readers know by it in how many parts a content is. A quarter of the broker's default limit. */
 const PART = 256 * 1024;
@@ -14,32 +14,16 @@ const ABSENT = "absent";
  * Contents of files, one message each or, beyond 256 KiB, one for each part. The first message on a subject stays, so that writing
  * the same content again stores nothing.
  */
-export class BlobStore {
+export class BlobStore extends LazyStore {
   readonly stream: string;
   readonly #js: JetStream;
-  readonly #streams: Streams;
   readonly #subjects: Subjects;
-  #opened: Promise<void> | undefined;
 
   constructor(js: JetStream, link: Link, subjects: Subjects) {
+    super(link);
     this.#js = js;
-    this.#streams = new Streams(link);
     this.#subjects = subjects;
     this.stream = `${subjects.mesh}-blobs`;
-  }
-
-  /** Makes sure that the stream exists. */
-  open(): Promise<void> {
-    this.#opened ??= this.#make().catch((error: unknown) => {
-      this.#opened = undefined;
-      throw error;
-    });
-    return this.#opened;
-  }
-
-  /** It has to be made sure of again: the broker may have lost it. */
-  forget(): void {
-    this.#opened = undefined;
   }
 
   /** Stores a content. Rejects with `MESSAGE_TOO_LARGE` beyond {@link MAX_CONTENT}; safe to repeat. */
@@ -79,9 +63,9 @@ export class BlobStore {
     throw new MeshError("BAD_MESSAGE", `What is stored as the content ${hash} is another one.`);
   }
 
-  async #make(): Promise<void> {
-    this.#streams.demandJetStream();
-    await this.#streams.make({
+  protected async make(): Promise<void> {
+    this.streams.demandJetStream();
+    await this.streams.make({
       name: this.stream,
       description: "Plexus workspaces: contents of files, by their hashes",
       subjects: [this.#subjects.blob("*", 0).replace(/0$/, "*")],

@@ -9,9 +9,9 @@ import type { StoreSite } from "./store-site.ts";
 export interface BucketSettings {
   readonly storage: "file" | "memory";
   /** How long anything is kept that has no time to live of its own. Only in memory. */
-  readonly ttlMs?: number;
+  readonly ttlMs: number | undefined;
   /** What it may hold; beyond it, a bucket in memory forgets the oldest. */
-  readonly maxBytes?: number;
+  readonly maxBytes: number | undefined;
 }
 
 /** What stands under a key; `data` is undefined for what was removed. */

@@ -1,7 +1,8 @@
 import { DiscardPolicy, RetentionPolicy } from "@nats-io/jetstream";
 import type { Subjects } from "@plexus/core";
 import type { Link } from "../connection/link.ts";
-import { Streams } from "../streams/streams.ts";
+import { LazyStore } from "./lazy-store.ts";
+import { singleFlight } from "../../base/single-flight.ts";
 
 const NS_PER_MS = 1_000_000;
 const DEDUPE_MS = 120_000;
@@ -10,54 +11,32 @@ const DEDUPE_MS = 120_000;
  * The streams of entities, all on file: the journal (what was decided, and by whom), commands that wait to be executed,
  * snapshots. The broker tells of each command that it stores on a subject of its partition, so an owner needs no consumer.
  */
-export class EntityStore {
+export class EntityStore extends LazyStore {
   readonly journal: string;
   readonly commands: string;
   readonly snapshots: string;
-  readonly #streams: Streams;
   readonly #subjects: Subjects;
-  #opened: Promise<void> | undefined;
-  #reopening: Promise<void> | undefined;
 
   constructor(link: Link, subjects: Subjects) {
+    super(link);
     const { mesh } = subjects;
     this.journal = `${mesh}-journal`;
     this.commands = `${mesh}-commands`;
     this.snapshots = `${mesh}-snapshots`;
-    this.#streams = new Streams(link);
     this.#subjects = subjects;
   }
 
-  /** Makes sure that the streams exist. Throws `INCOMPATIBLE_BROKER` when the broker cannot hold them. */
-  open(): Promise<void> {
-    this.#opened ??= this.#open().catch((error: unknown) => {
-      this.#opened = undefined;
-      throw error;
-    });
-    return this.#opened;
-  }
-
-  /** They have to be made sure of again before they are next used. */
-  forget(): void {
-    this.#opened = undefined;
-  }
-
   /** Makes sure of them once more, as the broker may have lost them. Meanwhile they count as being there. */
-  reopen(): Promise<void> {
-    this.#reopening ??= this.#open().finally(() => {
-      this.#reopening = undefined;
-    });
-    return this.#reopening;
-  }
+  readonly reopen = singleFlight(() => this.make());
 
-  async #open(): Promise<void> {
+  protected async make(): Promise<void> {
     const { mesh } = this.#subjects;
-    this.#streams.demandJetStream();
+    this.streams.demandJetStream();
     // Should a process delete a stream, sequences must not begin at 1 again: what has been executed and what a snapshot holds is
     // told by sequences of before. The clock is far ahead of any of them: that would take a thousand writes a second all the time.
     const first_seq = Date.now();
     await Promise.all([
-      this.#streams.make({
+      this.streams.make({
         name: this.journal,
         description: "Plexus entities: every command that was executed, with its events",
         subjects: [`${mesh}.log.>`],
@@ -66,7 +45,7 @@ export class EntityStore {
         allow_atomic: true,
         first_seq,
       }),
-      this.#streams.make({
+      this.streams.make({
         name: this.commands,
         description: "Plexus entities: durable commands; purged once the journal has them",
         subjects: [`${mesh}.cmd.>`],
@@ -76,7 +55,7 @@ export class EntityStore {
         first_seq,
         republish: { src: `${mesh}.cmd.>`, dest: `${mesh}.stored.cmd.>` },
       }),
-      this.#streams.make({
+      this.streams.make({
         name: this.snapshots,
         description:
           "Plexus entities: folded states, made again from the journal whenever they are missing",

@@ -9,13 +9,13 @@ import {
 } from "@nats-io/jetstream";
 import { MeshError, type ResolvedDurability, type Subjects } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import { isNoStream } from "../jetstream/error.ts";
 import type { JetStream } from "../jetstream/jetstream.ts";
 import type { StoredMessage } from "../jetstream/stored-message.ts";
 import type { Link } from "../connection/link.ts";
 import { QueueRoom } from "../streams/queue-room.ts";
-import { Streams } from "../streams/streams.ts";
 import { laneName, laneOf, type TaskLane } from "./task-lane.ts";
+import { LazyStore } from "./lazy-store.ts";
+import { noneWithoutStream } from "../jetstream/error.ts";
 
 const NS_PER_MS = 1_000_000;
 const SILENCE = 0.9; // of the ackWait: the rest is for what it takes to give the task to another process
@@ -38,41 +38,30 @@ export interface Retention {
 }
 
 /** The streams of durable work: queued tasks, recorded results and effects, dead letters. All on file. */
-export class TaskStore {
+export class TaskStore extends LazyStore {
   readonly tasks: string;
   readonly results: string;
   readonly dead: string;
   readonly effects: string;
   readonly #link: Link;
   readonly #js: JetStream;
-  readonly #streams: Streams;
   readonly #subjects: Subjects;
   readonly #retention: Retention;
   /** Undefined: the queue has no limit. */
   #room: QueueRoom | undefined;
-  #opened: Promise<void> | undefined;
   readonly #consumers = new Map<string, Promise<void>>();
 
   constructor(link: Link, js: JetStream, subjects: Subjects, retention: Retention) {
+    super(link);
     const { mesh } = subjects;
     this.tasks = queueConfig(mesh).name;
     this.results = `${mesh}-results`;
     this.dead = `${mesh}-dead`;
     this.effects = `${mesh}-effects`;
-    this.#streams = new Streams(link);
     this.#link = link;
     this.#js = js;
     this.#subjects = subjects;
     this.#retention = retention;
-  }
-
-  /** Makes sure that the streams exist. Throws `INCOMPATIBLE_BROKER` when the broker cannot hold them. */
-  open(): Promise<void> {
-    this.#opened ??= this.#open().catch((error: unknown) => {
-      this.#opened = undefined;
-      throw error;
-    });
-    return this.#opened;
   }
 
   /**
@@ -86,7 +75,7 @@ export class TaskStore {
       await known;
       return false;
     }
-    const made = this.#streams
+    const made = this.streams
       .addConsumer(this.tasks, this.#consumer(lane, durability))
       .then(() => undefined);
     this.#consumers.set(name, made);
@@ -98,9 +87,9 @@ export class TaskStore {
   /** Makes the shared consumer of a lane, or makes it as who executes its tasks needs it. */
   async settleLane(lane: TaskLane, durability: ResolvedDurability): Promise<void> {
     const config = this.#consumer(lane, durability);
-    if (await this.#streams.addConsumer(this.tasks, config)) return;
+    if (await this.streams.addConsumer(this.tasks, config)) return;
     const { durable_name: name, ack_wait, max_ack_pending } = config;
-    await this.#streams.updateConsumer(this.tasks, name, { ack_wait, max_ack_pending });
+    await this.streams.updateConsumer(this.tasks, name, { ack_wait, max_ack_pending });
   }
 
   /** Takes a lane as it is, for who does not know what its capability demands of it. False: it does not exist. */
@@ -143,8 +132,8 @@ export class TaskStore {
   }
 
   /** Everything has to be made sure of again: the broker may have lost it. */
-  forget(): void {
-    this.#opened = undefined;
+  override forget(): void {
+    super.forget();
     this.#consumers.clear();
   }
 
@@ -229,8 +218,8 @@ export class TaskStore {
     return this.#subjects.task("*", "*", "*", "*", task);
   }
 
-  async #open(): Promise<void> {
-    this.#streams.demandJetStream();
+  protected async make(): Promise<void> {
+    this.streams.demandJetStream();
     const { mesh } = this.#subjects;
     const { resultsMs, deadLettersMs } = this.#retention;
     const limits = { retention: RetentionPolicy.Limits };
@@ -242,7 +231,7 @@ export class TaskStore {
       discard_new_per_subject: true,
     };
     const [{ config }] = await Promise.all([
-      this.#streams.make(queueConfig(mesh)),
+      this.streams.make(queueConfig(mesh)),
       this.#makeAs(firstOnly, {
         ...limits,
         name: this.results,
@@ -255,7 +244,7 @@ export class TaskStore {
         subjects: [`${mesh}.effect.>`],
         max_age: resultsMs * NS_PER_MS,
       }),
-      this.#streams.make({
+      this.streams.make({
         ...limits,
         name: this.dead,
         subjects: [`${mesh}.dead.>`],
@@ -263,7 +252,7 @@ export class TaskStore {
       }),
     ]);
     const { max_bytes: limit } = config;
-    this.#room = limit > 0 ? new QueueRoom(this.#streams, this.tasks, limit) : undefined;
+    this.#room = limit > 0 ? new QueueRoom(this.streams, this.tasks, limit) : undefined;
   }
 
   /** Makes a stream, or gives one that is there the settings that must be so. */
@@ -271,10 +260,10 @@ export class TaskStore {
     settings: Partial<StreamConfig>,
     config: Partial<StreamConfig> & { name: string },
   ): Promise<void> {
-    const made = await this.#streams.make({ ...config, ...settings });
+    const made = await this.streams.make({ ...config, ...settings });
     const names = Object.keys(settings) as (keyof StreamConfig)[];
     if (names.every((name) => made.config[name] === settings[name])) return;
-    await this.#streams.update(config.name, settings);
+    await this.streams.update(config.name, settings);
   }
 
   #consumer(lane: TaskLane, { ackWaitMs, tenantConcurrency }: ResolvedDurability) {
@@ -299,16 +288,4 @@ export function queueConfig(mesh: string): Partial<StreamConfig> & { name: strin
     retention: RetentionPolicy.Workqueue,
     allow_msg_schedules: true,
   };
-}
-
-/** Where nothing was ever submitted, there is nothing. */
-async function noneWithoutStream(
-  found: Promise<StoredMessage | undefined>,
-): Promise<StoredMessage | undefined> {
-  try {
-    return await found;
-  } catch (error) {
-    if (isNoStream(error)) return undefined;
-    throw error;
-  }
 }

@@ -1,7 +1,8 @@
-import { jetstreamManager, type JetStreamManager, type StreamInfo } from "@nats-io/jetstream";
+import type { JetStreamManager, StreamInfo } from "@nats-io/jetstream";
 import { MeshError } from "@plexus/core";
 import { Link, type LinkOptions } from "../connection/link.ts";
 import { belongsTo } from "./mesh-streams.ts";
+import { managerOf } from "./streams.ts";
 
 const API_TIMEOUT_MS = 5_000;
 const deaf = { lost: () => undefined, restored: () => undefined, error: () => undefined };
@@ -18,11 +19,7 @@ export async function asVisitor<T>(
 ): Promise<T> {
   const link = await Link.open(options, deaf);
   try {
-    const manager = await jetstreamManager(link.connection, {
-      apiPrefix: link.api,
-      timeout: API_TIMEOUT_MS,
-      checkAPI: false,
-    });
+    const manager = await managerOf(link, API_TIMEOUT_MS);
     const streams = link.mayHaveJetStream ? await Array.fromAsync(manager.streams.list()) : [];
     const own = streams.filter((stream) => belongsTo(mesh, stream));
     return await work(own, manager);

@@ -1,6 +1,7 @@
 import { MeshError } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import type { Streams } from "./streams.ts";
+import { singleFlight } from "../../base/single-flight.ts";
 
 const CHECK_MS = 1_000;
 const FULL = 0.9; // the rest is for further attempts at what is queued already
@@ -18,7 +19,7 @@ export class QueueRoom {
   readonly #limit: number;
   #room = 0;
   #seenMs = -Infinity;
-  #looking: Promise<number> | undefined;
+  readonly #free = singleFlight(() => this.#look());
 
   /** @param limit bytes that the stream holds */
   constructor(streams: Streams, stream: string, limit: number) {
@@ -32,9 +33,7 @@ export class QueueRoom {
     const needed = bytes + OVERHEAD;
     while (this.#room < needed || nowMs() - this.#seenMs > CHECK_MS) {
       // Again only if others of this process were faster.
-      const free = await (this.#looking ??= this.#look().finally(() => {
-        this.#looking = undefined;
-      }));
+      const free = await this.#free();
       if (free < needed) {
         throw new MeshError(
           "LIMIT_EXCEEDED",

@@ -94,11 +94,7 @@ export class Streams {
 
   /** Changes settings of a stream. */
   async update(name: string, config: Partial<StreamConfig>): Promise<void> {
-    try {
-      await this.#ask((manager) => manager.streams.update(name, config));
-    } catch (cause) {
-      throw this.refused(`stream ${name}`, cause);
-    }
+    await this.#askAbout(`stream ${name}`, ({ streams }) => streams.update(name, config));
   }
 
   /** What the broker tells of a stream; undefined: there is none. With `subjects`, how many messages lie on each. */
@@ -113,20 +109,15 @@ export class Streams {
   }
 
   /** The streams that have a subject in common with this one. */
-  async list(subject: string): Promise<StreamInfo[]> {
-    try {
-      return await this.#ask((manager) => Array.fromAsync(manager.streams.list(subject)));
-    } catch (cause) {
-      throw this.refused("list of streams", cause);
-    }
+  list(subject: string): Promise<StreamInfo[]> {
+    return this.#askAbout("list of streams", ({ streams }) =>
+      Array.fromAsync(streams.list(subject)),
+    );
   }
 
-  async consumers(stream: string): Promise<ConsumerInfo[]> {
-    try {
-      return await this.#ask((manager) => Array.fromAsync(manager.consumers.list(stream)));
-    } catch (cause) {
-      throw this.refused(`list of consumers of ${stream}`, cause);
-    }
+  consumers(stream: string): Promise<ConsumerInfo[]> {
+    const what = `list of consumers of ${stream}`;
+    return this.#askAbout(what, ({ consumers }) => Array.fromAsync(consumers.list(stream)));
   }
 
   /** Makes a consumer, within the limits of the broker. Undefined: there is one of that name with other settings. */
@@ -250,6 +241,10 @@ export class Streams {
     }
   }
 
+  #askAbout<T>(what: string, ask: (manager: JetStreamManager) => Promise<T>): Promise<T> {
+    return this.#ask(ask).catch((cause: unknown) => Promise.reject(this.refused(what, cause)));
+  }
+
   /** All that is asked here may be asked twice. */
   async #ask<T>(ask: (manager: JetStreamManager) => Promise<T>): Promise<T> {
     const manager = await this.#managing();
@@ -266,11 +261,7 @@ export class Streams {
   }
 
   #managing(): Promise<JetStreamManager> {
-    return (this.#manager ??= jetstreamManager(this.#link.connection, {
-      apiPrefix: this.#link.api,
-      timeout: this.#timeoutMs,
-      checkAPI: false,
-    }));
+    return (this.#manager ??= managerOf(this.#link, this.#timeoutMs));
   }
 }
 
@@ -285,4 +276,9 @@ function isExisting(refusal: unknown): boolean {
 
 function codeOf(cause: unknown): number {
   return refusalIn(cause)?.code ?? 0;
+}
+
+/** The JetStream API by way of nats.js. @param timeout ms that the broker may take for one request */
+export function managerOf({ connection, api }: Link, timeout: number): Promise<JetStreamManager> {
+  return jetstreamManager(connection, { apiPrefix: api, timeout, checkAPI: false });
 }
