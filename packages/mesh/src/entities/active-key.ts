@@ -16,6 +16,7 @@ import { MAX_SINCE_FENCE, type PartitionLog } from "../partitions/partition-log.
 import { readTrail } from "../partitions/record-chain.ts";
 import type { HostedPartition } from "../partitions/hosted-partition.ts";
 import { nextMessage } from "../nats/jetstream/subject-source.ts";
+import { dropOldest } from "../base/drop-oldest.ts";
 
 /** The fold of a key up to one of its records. */
 interface Snapshot {
@@ -170,11 +171,7 @@ export class ActiveKey {
   #remember(id: string, sequence: number): void {
     this.#remembered.delete(id);
     this.#remembered.set(id, sequence);
-    if (this.#remembered.size <= REMEMBERED) return;
-    for (const oldest of this.#remembered.keys()) {
-      this.#remembered.delete(oldest);
-      return;
-    }
+    if (this.#remembered.size > REMEMBERED) dropOldest(this.#remembered);
   }
 
   #restore(data: Uint8Array): void {

@@ -1,4 +1,5 @@
 import type { EventId } from "./record.ts";
+import { dropOldest } from "../base/drop-oldest.ts";
 
 /** The last event of a key that this process knows. */
 interface Last {
@@ -21,10 +22,6 @@ export class LastSeen {
     if (known !== undefined && known.sequence > sequence) return;
     this.#last.delete(token);
     this.#last.set(token, { sequence, id });
-    if (this.#last.size <= MAX_KEYS) return;
-    for (const oldest of this.#last.keys()) {
-      this.#last.delete(oldest);
-      return;
-    }
+    if (this.#last.size > MAX_KEYS) dropOldest(this.#last);
   }
 }

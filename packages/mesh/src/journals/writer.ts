@@ -10,7 +10,7 @@ import type { Outgoing } from "../nats/jetstream/jetstream.ts";
 import { nowMs } from "../base/clock.ts";
 import { newId } from "../runtime/runtime.ts";
 import { envelopeBytes } from "../runtime/stored-envelope.ts";
-import { isPassing, untilConnected } from "../runtime/retry-until-decided.ts";
+import { isPassing, untilConnected, closedError } from "../runtime/retry-until-decided.ts";
 
 /** An append and its parents that come from where it is made. */
 interface Part {
@@ -220,7 +220,7 @@ export class JournalWriter {
           const text = `Journal ${this.#journal.name}: no longer wanted, and not stored.`;
           throw new MeshError("CANCELED", text, { cause: signal.reason });
         }
-        if (this.#services.closed) throw closed();
+        if (this.#services.closed) throw closedError();
         if (!runtime.link.connected) throw new MeshError("NOT_CONNECTED", "there is no broker.");
         await store.open(this.#journal.name);
         return await this.#write(parts);
@@ -339,8 +339,4 @@ function outOfTime(journal: string, cause: MeshError, doubtful: boolean): MeshEr
   if (!doubtful) return new MeshError(cause.code, `${what}: ${cause.message}`, { cause });
   const text = `${what}, it may or may not be stored. Append it again with the same id.`;
   return new MeshError("TIMEOUT", text, { cause });
-}
-
-function closed(): MeshError {
-  return new MeshError("NOT_CONNECTED", "This connection to the mesh is closed.");
 }

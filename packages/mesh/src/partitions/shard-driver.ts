@@ -4,7 +4,6 @@ import {
   isMeshError,
   shardConfig,
   sleep,
-  type DropReason,
   type Entity,
   type LeaseEffect,
   type RingMember,
@@ -25,8 +24,8 @@ export interface ShardWork {
   start(partition: number, epoch: number, from: string | undefined): void;
   /** Another process is to have it: begin nothing more, and tell when what runs has ended. */
   quiesce(partition: number, quiesced: () => void): void;
-  /** It is not this process's any more; unless `released`, abort what still runs. */
-  drop(partition: number, reason: DropReason): void;
+  /** It is not this process's any more; abort what still runs. */
+  drop(partition: number): void;
   /** Time passes; every 100 ms. */
   tick(now: number): void;
 }
@@ -243,7 +242,7 @@ export class ShardDriver {
         return;
       case "drop":
         this.#running.delete(effect.partition);
-        this.#work.drop(effect.partition, effect.reason);
+        this.#work.drop(effect.partition);
         this.#expire();
         return;
       case "stopped":

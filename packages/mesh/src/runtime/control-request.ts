@@ -1,4 +1,4 @@
-import { KINDS, MeshError, encodePayload, fromWireError, token, type Envelope } from "@plexus/core";
+import { KINDS, MeshError, encodePayload, fromWireError, token } from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
 import { controlFields, type ControlVerb } from "./control-message.ts";
 import type { Pending } from "./inbox.ts";
@@ -30,43 +30,36 @@ export function askAt(
 ): Promise<unknown> {
   const whom = instance === undefined ? "The process" : `Instance ${instance}`;
   return new Promise((resolve, reject) => {
-    const end = (outcome: () => void): void => {
+    const fail = (error: unknown): void => {
       runtime.inbox.delete(pending.id);
-      outcome();
+      reject(error);
     };
-    const gone = (): void =>
-      end(() => {
-        const text = `No live instance ${instance ?? "listens there and"} is in the mesh.`;
-        reject(new MeshError("NO_AGENT", text));
-      });
+    const gone = (): void => {
+      const text = `No live instance ${instance ?? "listens there and"} is in the mesh.`;
+      fail(new MeshError("NO_AGENT", text));
+    };
     const pending: Pending = {
       id: newId(),
       frame: undefined,
       target: instance,
       subject,
-      refused: (error) => end(() => reject(error)),
+      refused: fail,
       deadlineMs: nowMs() + timeoutMs,
-      answer: (envelope: Envelope) =>
-        end(() => {
-          try {
-            const value = envelope.value;
-            if (envelope.kind === KINDS.error) reject(fromWireError(value));
-            else resolve(value);
-          } catch (error) {
-            reject(error);
-          }
-        }),
+      answer: (envelope) => {
+        runtime.inbox.delete(pending.id);
+        try {
+          if (envelope.kind === KINDS.error) reject(fromWireError(envelope.value));
+          else resolve(envelope.value);
+        } catch (error) {
+          reject(error);
+        }
+      },
       notDelivered: gone,
       lost: (why) => {
-        if (why === "instance") gone();
-        else
-          end(() =>
-            reject(
-              new MeshError("NOT_CONNECTED", `The connection broke before ${verb} was answered.`),
-            ),
-          );
+        if (why === "instance") return gone();
+        fail(new MeshError("NOT_CONNECTED", `The connection broke before ${verb} was answered.`));
       },
-      timeout: () => end(() => reject(new MeshError("TIMEOUT", `${whom} did not answer ${verb}.`))),
+      timeout: () => fail(new MeshError("TIMEOUT", `${whom} did not answer ${verb}.`)),
     };
     const fields = controlFields(runtime, verb, pending.id);
     runtime.inbox.add(pending);

@@ -48,9 +48,7 @@ export async function retryUntilDecided<T>(
       }
       if (!(insists || isPassing(error)) || closed() || nowMs() + pause >= untilMs) throw error;
       await untilConnected(runtime, pause);
-      if (closed()) {
-        throw new MeshError("NOT_CONNECTED", "This connection to the mesh is closed.");
-      }
+      if (closed()) throw closedError();
       // With a connection and still no stream that takes it, the broker may have lost that. (Without one, asking it only
       // waits for a timeout.)
       if (!runtime.link.connected || !isMeshError(error, "NOT_CONNECTED")) continue;
@@ -109,4 +107,9 @@ export function untilConnected(runtime: Runtime, ms: number): Promise<void> {
 export async function untilAdmitted(runtime: Runtime, ms: number): Promise<void> {
   await untilConnected(runtime, ms);
   if (runtime.link.refusal) throw runtime.link.refusal;
+}
+
+/** For a write that cannot be made or repeated any more. */
+export function closedError(): MeshError {
+  return new MeshError("NOT_CONNECTED", "This connection to the mesh is closed.");
 }

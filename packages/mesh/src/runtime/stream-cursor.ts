@@ -104,7 +104,7 @@ export class StreamCursor {
     this.#on.begun?.(made.pending);
     // What was on its way when the connection broke does not come any more.
     this.#forget?.();
-    this.#forget = runtime.whenConnected(() => this.#again("the connection broke"));
+    this.#forget = runtime.whenConnected(() => void this.#again("the connection broke"));
     const pull: StandingPull = new StandingPull(
       runtime.link,
       this.#services.nextInbox("read"),
@@ -114,26 +114,22 @@ export class StreamCursor {
         take: (delivery) => {
           if (pull !== this.#pull) return;
           if (delivery.consumerSequence !== this.#expected) {
-            this.#again("a delivery is missing");
+            void this.#again("a delivery is missing");
             return;
           }
           this.#expected++;
           this.#last = delivery.sequence;
           this.#on.take(delivery);
         },
-        failed: (why) => this.#again(why),
+        failed: (why) => void this.#again(why),
       },
     );
     this.#pull = pull;
   }
 
-  #again(why: string): void {
+  async #again(why: string): Promise<void> {
     if (this.#ended || this.#recovering) return;
     this.#recovering = true;
-    void this.#restart(why);
-  }
-
-  async #restart(why: string): Promise<void> {
     const { runtime } = this.#services;
     const about = { subject: this.#source.subject, why };
     this.#pull?.end();

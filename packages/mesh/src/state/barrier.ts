@@ -44,14 +44,7 @@ export class StateBarrier {
   }
 
   #begin(): Promise<number> {
-    const written = this.#retryUntilDecided();
-    this.#underWay = written;
-    void written
-      .catch(() => undefined)
-      .finally(() => {
-        if (this.#underWay === written) this.#underWay = undefined;
-      });
-    return written;
+    return (this.#underWay = this.#retryUntilDecided().finally(() => (this.#underWay = undefined)));
   }
 
   /** A barrier that was given up for lost and is stored all the same does no harm. */

@@ -52,7 +52,10 @@ export class StateReplica {
   async start(signal: AbortSignal): Promise<void> {
     for (let pause = PAUSE_MS; !signal.aborted; pause = Math.min(pause * 2, MAX_PAUSE_MS)) {
       try {
-        await this.#start();
+        await (this.#started ??= this.#begin().catch((error: unknown) => {
+          this.#started = undefined;
+          throw error;
+        }));
         return;
       } catch (error) {
         if (!isPassing(error) || this.#closed) throw error;
@@ -125,15 +128,6 @@ export class StateReplica {
     clearTimeout(this.#catchUp);
     for (const timer of this.#expiries.values()) clearTimeout(timer);
     this.#listeners.clear();
-  }
-
-  #start(): Promise<void> {
-    if (this.#started === undefined) {
-      const started = this.#begin();
-      this.#started = started;
-      started.catch(() => (this.#started = undefined));
-    }
-    return this.#started;
   }
 
   async #begin(): Promise<void> {

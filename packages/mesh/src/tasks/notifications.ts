@@ -3,6 +3,7 @@ import { isStored } from "../nats/jetstream/jetstream.ts";
 import type { LinkSubscription } from "../nats/connection/link.ts";
 import type { Runtime } from "../runtime/runtime.ts";
 import { visitFrame } from "../runtime/visit-frame.ts";
+import { dropOldest } from "../base/drop-oldest.ts";
 
 const MAX_HALVES = 8_192; // results or confirmations whose other half has not come
 
@@ -69,9 +70,6 @@ function halfOf(host: string, task: string, sentAt: string | number): string {
 
 /** Keeps a half, and drops the oldest one when there are too many. */
 function keep<T>(halves: Map<string, T>, half: string, value: T): void {
-  if (halves.size >= MAX_HALVES) {
-    const [oldest] = halves.keys();
-    if (oldest !== undefined) halves.delete(oldest);
-  }
+  if (halves.size >= MAX_HALVES) dropOldest(halves);
   halves.set(half, value);
 }

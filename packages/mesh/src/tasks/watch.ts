@@ -8,6 +8,7 @@ import { TaskNewsFeed } from "./notifications.ts";
 import type { TaskServices } from "./services.ts";
 import type { StalledHosts } from "./stalled.ts";
 import { isDueLater } from "./status.ts";
+import { dropOldest } from "../base/drop-oldest.ts";
 
 interface Watched {
   readonly listeners: Set<TaskListener>;
@@ -73,10 +74,7 @@ export class TaskWatch {
 
   /** A task is about to be submitted: its result may come before anyone waits for it. */
   expect(id: string): void {
-    if (this.#early.size >= MAX_EARLY) {
-      const [oldest] = this.#early.keys();
-      if (oldest !== undefined) this.#early.delete(oldest);
-    }
+    if (this.#early.size >= MAX_EARLY) dropOldest(this.#early);
     this.#early.set(id, undefined);
   }
 

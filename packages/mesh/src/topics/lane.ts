@@ -8,9 +8,9 @@ export interface LaneOwner {
   /** Makes the event of a delivery. Throws `BAD_MESSAGE`. */
   event(delivery: Delivery, partition: number): StoredEvent;
   /** It is this event's turn; {@link Lane.done} when it is over. */
-  admit(event: StoredEvent, lane: Lane): void;
+  admit(event: StoredEvent): void;
   /** It cannot be read. */
-  unreadable(delivery: Delivery, lane: Lane, error: MeshError): void;
+  unreadable(delivery: Delivery, lane: Lane, error: MeshError): Promise<void>;
   /** Tells the broker something about a delivery. False: not sent, there is no connection. */
   answer(ack: string, answer: Uint8Array): boolean;
 }
@@ -59,12 +59,12 @@ export class Lane {
     try {
       event = this.#owner.event(delivery, this.partition);
     } catch (error) {
-      this.#owner.unreadable(delivery, this, toMeshError(error));
+      void this.#owner.unreadable(delivery, this, toMeshError(error));
       return;
     }
     this.#events.push(event);
     // One before it is still being handled only if the broker has taken that away: still one after the other.
-    if (this.#events.length === 1) this.#owner.admit(event, this);
+    if (this.#events.length === 1) this.#owner.admit(event);
   }
 
   /** Tells the broker what became of an event, and goes on. */
@@ -75,7 +75,7 @@ export class Lane {
     this.answer(event.delivery, answer);
     this.pull?.release(event.delivery);
     const next = this.#events[0];
-    if (next) this.#owner.admit(next, this);
+    if (next) this.#owner.admit(next);
   }
 
   /** Tells the broker what became of a delivery, as soon as there is a connection. */

@@ -26,16 +26,16 @@ import {
 } from "./stored-event.ts";
 import { ACK, Lane, NAK, type LaneOwner } from "./lane.ts";
 import type { TopicServices } from "./services.ts";
+import { READY } from "./publisher.ts";
 
 const OPTIONS = { window: 256 }; // messages that stay asked for at the broker for a partition; it sends one at a time
 const MIN_ACK_WAIT_MS = 300;
 const HAND_BACK_MS = 500; // for handlers that were canceled to come to an end
 const LAG_MS = 100; // between processes, when something is resumed
-const CAUGHT_UP = Promise.resolve();
 
 /** A member of a subscription that resumes where it stopped: works on one event of each partition at a time. */
 export class NamedSubscriber implements Subscription, LaneOwner {
-  readonly caughtUp = CAUGHT_UP;
+  readonly caughtUp = READY;
   readonly #services: TopicServices;
   readonly #runtime: Runtime;
   readonly #topic: Topic;
@@ -114,7 +114,7 @@ export class NamedSubscriber implements Subscription, LaneOwner {
       const lane = new Lane(this, partition);
       lane.pull = new StandingPull(link, `${inbox}.p${partition}`, address, OPTIONS, {
         take: (delivery) => lane.take(delivery),
-        failed: (why) => this.#recover(why),
+        failed: (why) => void this.#recover(why),
       });
       return lane;
     });
@@ -149,9 +149,10 @@ export class NamedSubscriber implements Subscription, LaneOwner {
     this.#gate.admit(event);
   }
 
-  unreadable(delivery: Delivery, lane: Lane, error: MeshError): void {
+  async unreadable(delivery: Delivery, lane: Lane, error: MeshError): Promise<void> {
     noteBadMessage(this.#runtime, error, delivery.subject);
-    void this.#concludeUnreadable(delivery, lane, error);
+    lane.answer(delivery, await this.#failures.answer(delivery, error));
+    lane.pull?.release(delivery);
   }
 
   answer(ack: string, answer: Uint8Array): boolean {
@@ -194,7 +195,7 @@ export class NamedSubscriber implements Subscription, LaneOwner {
     }
     const error = toMeshError(thrown);
     if (error.code !== "HALTED") {
-      void this.#concludeWith(event, this.#failures.answer(event, error));
+      void this.#failures.answer(event, error).then((answer) => this.#conclude(event, answer));
       return;
     }
     this.#hold(event);
@@ -217,15 +218,6 @@ export class NamedSubscriber implements Subscription, LaneOwner {
 
   #goOn(): void {
     for (const event of this.#halted.splice(0)) this.#start(event);
-  }
-
-  async #concludeWith(event: StoredEvent, answer: Promise<Uint8Array>): Promise<void> {
-    this.#conclude(event, await answer);
-  }
-
-  async #concludeUnreadable(delivery: Delivery, lane: Lane, error: MeshError): Promise<void> {
-    lane.answer(delivery, await this.#failures.answer(delivery, error));
-    lane.pull?.release(delivery);
   }
 
   #conclude(event: StoredEvent, answer: Uint8Array): void {
@@ -251,13 +243,9 @@ export class NamedSubscriber implements Subscription, LaneOwner {
   }
 
   /** A consumer does not answer: what is not there is made again, and asked again. */
-  #recover(why: string): void {
+  async #recover(why: string): Promise<void> {
     if (this.#ended || this.#recovering) return;
     this.#recovering = true;
-    void this.#remake(why);
-  }
-
-  async #remake(why: string): Promise<void> {
     const { log } = this.#runtime;
     const about = { topic: this.#topic.name, subscription: this.#name, why };
     try {

@@ -28,7 +28,8 @@ const WINDOW = 512; // events asked for or waiting for the handler
  * remembers where it is only as long as it lives, and has the broker begin again there when anything is missing.
  */
 export class Replay implements Subscription {
-  readonly caughtUp: Promise<void>;
+  readonly #caughtUp = Promise.withResolvers<void>();
+  readonly caughtUp = this.#caughtUp.promise;
   readonly #runtime: Runtime;
   readonly #topic: Topic;
   readonly #handler: (value: unknown, context: StoredEventContext) => unknown;
@@ -40,7 +41,6 @@ export class Replay implements Subscription {
   readonly #ignoreHalts: () => void;
   /** Its turn has come, and this process is halted. */
   #halted: StoredEvent | undefined;
-  #resolveCaughtUp: () => void = () => undefined;
   /** What was stored at the beginning and is not handled yet. */
   #left = Infinity;
   /** Events that have come and are not handled yet. */
@@ -78,9 +78,6 @@ export class Replay implements Subscription {
         log.error({ err: error, topic: topic.name }, "a replay gets no events any more"),
     };
     this.#cursor = new StreamCursor(services, source, from, events, WINDOW);
-    const { promise, resolve } = Promise.withResolvers<void>();
-    this.caughtUp = promise;
-    this.#resolveCaughtUp = resolve;
     this.#ignoreHalts = this.#runtime.halts.watch(() => this.#goOn());
   }
 
@@ -107,7 +104,7 @@ export class Replay implements Subscription {
   /** The first time, or again: the broker may have less by now. */
   #begun(pending: number): void {
     this.#left = Math.min(this.#left, this.#inHand + pending);
-    if (this.#left === 0) this.#resolveCaughtUp();
+    if (this.#left === 0) this.#caughtUp.resolve();
   }
 
   #take(delivery: Delivery): void {
@@ -183,7 +180,7 @@ export class Replay implements Subscription {
     this.#cursor.release(delivery);
     if (this.#left <= 0) return;
     this.#left = delivery.pending === 0 ? 0 : this.#left - 1;
-    if (this.#left === 0) this.#resolveCaughtUp();
+    if (this.#left === 0) this.#caughtUp.resolve();
   }
 
   async #end(): Promise<void> {

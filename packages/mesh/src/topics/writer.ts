@@ -2,7 +2,12 @@ import { MeshError, toMeshError, type Topic } from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
 import type { Outgoing } from "../nats/jetstream/jetstream.ts";
 import { newId } from "../runtime/runtime.ts";
-import { isPassing, unlessCut, untilConnected } from "../runtime/retry-until-decided.ts";
+import {
+  isPassing,
+  unlessCut,
+  untilConnected,
+  closedError,
+} from "../runtime/retry-until-decided.ts";
 import type { TopicServices } from "./services.ts";
 
 /** One event that waits to be stored. */
@@ -43,7 +48,6 @@ export class TopicWriter {
   readonly #unsettled = new Set<Entry>();
   #writing: Promise<void> | undefined;
   #sweeping: NodeJS.Timeout | undefined;
-  #closed = false;
 
   /** @param topic of several contracts of one name, the one that the stream is made for */
   constructor(services: TopicServices, topic: Topic) {
@@ -53,7 +57,7 @@ export class TopicWriter {
 
   /** Throws `MESSAGE_TOO_LARGE`, `OVERLOADED`, or `NOT_CONNECTED` when it is closed. */
   demandRoom(data: Uint8Array): void {
-    if (this.#closed) throw closed();
+    if (this.#services.closed) throw closedError();
     const { name } = this.#topic;
     const { maxPayload } = this.#services.runtime.link;
     if (data.length + HEADER_BYTES > maxPayload) {
@@ -97,8 +101,7 @@ export class TopicWriter {
   }
 
   close(): void {
-    this.#closed = true;
-    for (const entry of this.#unsettled) this.#settle(entry, closed());
+    for (const entry of this.#unsettled) this.#settle(entry, closedError());
   }
 
   async #write(): Promise<void> {
@@ -230,8 +233,4 @@ export class TopicWriter {
       entry.resolve();
     } else entry.reject(error);
   }
-}
-
-function closed(): MeshError {
-  return new MeshError("NOT_CONNECTED", "This connection to the mesh is closed.");
 }
