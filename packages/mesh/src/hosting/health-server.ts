@@ -1,4 +1,4 @@
-import type { Server, ServerResponse } from "node:http";
+import type { ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { hostname } from "node:os";
 import { collectDefaultMetrics, Registry } from "prom-client";
@@ -21,53 +21,44 @@ export interface Readiness {
 }
 
 /** The HTTP server that orchestrators and Prometheus ask. */
-export class ObservabilityServer {
+export interface ObservabilityServer {
   readonly url: string;
-  readonly #server: Server;
+  close(): Promise<unknown>;
+}
 
-  private constructor(server: Server, host: string) {
-    this.#server = server;
-    const { port } = server.address() as AddressInfo;
-    const reachable = host === "0.0.0.0" || host === "::" ? hostname() : host;
-    this.url = `http://${reachable.includes(":") ? `[${reachable}]` : reachable}:${port}`;
-  }
-
-  static async open(
-    options: HttpOptions,
-    registry: Registry,
-    readiness: () => Readiness,
-  ): Promise<ObservabilityServer> {
-    const { port = 0, host = "127.0.0.1" } = options;
-    ofProcess();
-    // Not imported: an import of node:http loads all of its exports, undici among them, which takes 60 ms.
-    const { createServer } = process.getBuiltinModule("node:http");
-    const server = createServer((request, response) => {
-      void answer(request.url ?? "/", response, registry, readiness);
-    });
-    await new Promise<void>((resolve, reject) => {
-      server.once("error", (cause: Error) =>
-        reject(
-          new MeshError(
-            "INVALID_CONTRACT",
-            `Cannot serve /metrics on ${host}:${port}: ${cause.message}. Without a port (http.port, PLEXUS_HTTP_PORT), each process takes a free one.`,
-            {
-              cause,
-            },
-          ),
+export async function serveObservability(
+  options: HttpOptions,
+  registry: Registry,
+  readiness: () => Readiness,
+): Promise<ObservabilityServer> {
+  const { port = 0, host = "127.0.0.1" } = options;
+  ofProcess();
+  // Not imported: an import of node:http loads all of its exports, undici among them, which takes 60 ms.
+  const { createServer } = process.getBuiltinModule("node:http");
+  const server = createServer((request, response) => {
+    void answer(request.url ?? "/", response, registry, readiness);
+  });
+  await new Promise<void>((resolve, reject) => {
+    server.once("error", (cause: Error) =>
+      reject(
+        new MeshError(
+          "INVALID_CONTRACT",
+          `Cannot serve /metrics on ${host}:${port}: ${cause.message}. Without a port (http.port, PLEXUS_HTTP_PORT), each process takes a free one.`,
+          {
+            cause,
+          },
         ),
-      );
-      server.listen(port, host, resolve);
-    });
-    server.unref();
-    return new ObservabilityServer(server, host);
-  }
-
-  async close(): Promise<void> {
-    await new Promise((resolve) => {
-      this.#server.close(resolve);
-      this.#server.closeAllConnections();
-    });
-  }
+      ),
+    );
+    server.listen(port, host, resolve);
+  });
+  server.unref();
+  const { port: taken } = server.address() as AddressInfo;
+  const reachable = host === "0.0.0.0" || host === "::" ? hostname() : host;
+  return {
+    url: `http://${reachable.includes(":") ? `[${reachable}]` : reachable}:${taken}`,
+    close: () => new Promise((resolve) => server.close(resolve).closeAllConnections()),
+  };
 }
 
 let processMetrics: Registry | undefined;

@@ -14,7 +14,7 @@ import type { HostOptions } from "../calls/host-options.ts";
 import { demandPublishing } from "../nats/connection/rehearsal.ts";
 import type { Halts } from "../runtime/halts.ts";
 import { MicroFace } from "./micro.ts";
-import { ObservabilityServer, type HttpOptions } from "./health-server.ts";
+import { serveObservability, type ObservabilityServer, type HttpOptions } from "./health-server.ts";
 import type { AnyHandler } from "../calls/served-call.ts";
 import type { Entities } from "../entities/entities.ts";
 import type { Metrics } from "../base/metrics.ts";
@@ -254,7 +254,7 @@ export class Hosting {
 
   #serve(options: HttpOptions): Promise<ObservabilityServer> {
     const site = this.#site;
-    return (this.#server ??= ObservabilityServer.open(options, site.metrics.registry, () => {
+    return (this.#server ??= serveObservability(options, site.metrics.registry, () => {
       const hosts = this.#hosts();
       const draining = site.closing || hosts.some((host) => host.draining);
       const registered = hosts.length > 0;

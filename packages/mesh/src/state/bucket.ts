@@ -4,12 +4,15 @@ import {
   encodePayload,
   isMeshError,
   toMs,
+  escapeKey,
+  unescapeKey,
   type Duration,
 } from "@plexus/core";
 import { JetStream } from "../nats/jetstream/jetstream.ts";
-import { BucketStore, type BucketSettings, type StoredEntry } from "../nats/stores/bucket-store.ts";
+import { checkedKey, openBucket, type BucketSettings } from "../nats/stores/bucket-store.ts";
 import type { Runtime } from "../runtime/runtime.ts";
 import { retryUntilDecided } from "../runtime/retry-until-decided.ts";
+import type { KeyValueStream, StoredValue } from "../nats/stores/key-value-stream.ts";
 
 /** Options of {@link Mesh.bucket}: how it keeps what is in it. The first process of the mesh to use the bucket decides. */
 export interface BucketOptions {
@@ -55,6 +58,7 @@ export interface Bucket {
   watch(listener: (entry: Entry) => void, key?: string): Promise<() => void>;
 }
 
+const MARKER_TTL_MS = 60_000; // how long a removal is remembered in memory
 const MAX_GONE = 1_024; // removed keys that a watcher remembers
 
 const OWN = new Set(["leases", "registry", "journals", "locks"]);
@@ -112,12 +116,14 @@ class Watcher {
     this.#listener = listener;
   }
 
-  tell({ key, data, revision }: StoredEntry): void {
+  tell({ key: escaped, value, removed, revision }: StoredValue): void {
+    const key = unescapeKey(escaped);
+    if (key === undefined) return; // another program has written a key that is none of ours
     if (revision <= (this.#heard.get(key) ?? 0)) return;
     this.#heard.set(key, revision);
-    if (data !== undefined) this.#gone.delete(key);
+    if (!removed) this.#gone.delete(key);
     else this.#remember(key);
-    this.#listener({ key, value: data && decodePayload(data), revision });
+    this.#listener({ key, value: removed ? undefined : decodePayload(value), revision });
   }
 
   /** Who watches keys that come and go must not remember all of them for ever. */
@@ -150,32 +156,36 @@ class Watcher {
 /** A bucket as the mesh itself uses it. */
 export class StoredBucket implements Bucket {
   readonly #runtime: Runtime;
-  readonly #store: BucketStore;
+  readonly #store: KeyValueStream;
+  /** Default for the marks of removals. */
+  readonly #markerTtlMs: number | undefined;
   readonly #watchers = new Set<Watcher>();
 
   constructor(runtime: Runtime, js: JetStream, name: string, own: BucketSettings) {
     this.#runtime = runtime;
-    this.#store = new BucketStore(runtime, js, name, own);
+    this.#store = openBucket(runtime, js, name, own);
+    this.#markerTtlMs = own.storage === "memory" ? MARKER_TTL_MS : undefined;
   }
 
   async get(key: string): Promise<Entry | undefined> {
-    const found = await this.#store.read(key);
-    if (found?.data === undefined) return undefined;
-    return { key, value: decodePayload(found.data), revision: found.revision };
+    const found = await this.#store.read(checkedKey(key));
+    if (found === undefined || found.removed) return undefined;
+    return { key, value: decodePayload(found.value), revision: found.revision };
   }
 
   async put(key: string, value: unknown, options: PutOptions = {}): Promise<number> {
     const { revision } = options;
     // A copy: the codec's buffer is written again by the next encoding, and this is not sent before the next turn.
     const data = value === undefined ? undefined : encodePayload(value).slice();
-    const ttlMs = options.ttl === undefined ? undefined : toMs(options.ttl);
+    const usualMs = data === undefined ? this.#markerTtlMs : undefined;
+    const ttlMs = options.ttl === undefined ? usualMs : toMs(options.ttl);
     try {
-      return await this.#store.write(key, data, revision, ttlMs);
+      return await this.#store.write(checkedKey(key), data, { revision, ttlMs });
     } catch (error) {
       if (revision !== 0 || !isMeshError(error, "CONFLICT")) throw error;
-      const found = await this.#store.read(key); // "nothing" may be the mark of a removal
-      if (found === undefined || found.data !== undefined) throw error;
-      return this.#store.write(key, data, found.revision, ttlMs);
+      const found = await this.#store.read(checkedKey(key)); // "nothing" may be the mark of a removal
+      if (found === undefined || !found.removed) throw error;
+      return this.#store.write(checkedKey(key), data, { revision: found.revision, ttlMs });
     }
   }
 
@@ -185,14 +195,15 @@ export class StoredBucket implements Bucket {
 
   /** All that stands there. */
   async entries(): Promise<Entry[]> {
-    const keys = await this.#store.keys();
+    const keys = await this.#written();
     const found = await Promise.all(keys.map((key) => this.get(key)));
     return found.filter((entry) => entry !== undefined);
   }
 
   async watch(listener: (entry: Entry) => void, key?: string): Promise<() => void> {
     const watcher = new Watcher(key, listener);
-    const subscription = this.#store.follow(key, (entry) => watcher.tell(entry));
+    const pattern = key === undefined ? "*" : escapeKey(key);
+    const subscription = this.#store.follow(pattern, (entry) => watcher.tell(entry));
     const end = (): void => {
       this.#watchers.delete(watcher);
       subscription.unsubscribe();
@@ -234,13 +245,17 @@ export class StoredBucket implements Bucket {
     }).catch(() => undefined); // each failure has been told
   }
 
+  /** The keys that have ever been written and are still remembered, removed ones included. */
+  async #written(): Promise<string[]> {
+    return (await this.#store.keys()).flatMap((key) => unescapeKey(key) ?? []);
+  }
+
   async #tellAll(watcher: Watcher): Promise<void> {
     const before = watcher.heard();
-    const keys = watcher.key === undefined ? await this.#store.keys() : [watcher.key];
-    const entries = await Promise.all(keys.map((key) => this.#store.read(key)));
-    const found = entries.filter((entry) => entry !== undefined);
-    for (const entry of found) watcher.tell(entry);
-    watcher.gone(new Set(found.map(({ key }) => key)), before);
+    const keys = watcher.key === undefined ? await this.#written() : [watcher.key];
+    const entries = await Promise.all(keys.map((key) => this.#store.read(checkedKey(key))));
+    for (const entry of entries) if (entry) watcher.tell(entry);
+    watcher.gone(new Set(keys.filter((_, i) => entries[i])), before);
   }
 }
 

@@ -1,3 +1,4 @@
+import type { Msg } from "@nats-io/transport-node";
 import {
   DiscardPolicy,
   type JetStreamAccountStats,
@@ -33,14 +34,15 @@ type AccountInfo = Pick<JetStreamAccountStats, "tiers"> & JetStreamUsageAccountL
 
 const TIMEOUT_MS = 1_000;
 
+/** What `read` makes of an answer of the JetStream API; undefined if this user may not ask, or nothing answers. */
+function look<T>(link: Link, name: string, read: (answer: Msg) => T): Promise<T | undefined> {
+  const asked = link.connection.request(`${link.api}.${name}`, "", { timeout: TIMEOUT_MS });
+  return asked.then(read).catch(() => undefined);
+}
+
 /** Asks for the limits of this connection's account; undefined if it may not know them. */
 export async function accountOf(link: Link): Promise<Account | undefined> {
-  try {
-    const answer = await link.connection.request(`${link.api}.INFO`, "", { timeout: TIMEOUT_MS });
-    return readAccount(answer.json<AccountInfo>(), link.clustered);
-  } catch {
-    return undefined;
-  }
+  return look(link, "INFO", (answer) => readAccount(answer.json<AccountInfo>(), link.clustered));
 }
 
 /** Reads what the JetStream API says of an account; undefined if it says nothing of limits. */
@@ -84,15 +86,10 @@ export async function streamCount(link: Link): Promise<string> {
 }
 
 /** Names of the mesh's streams, as far as this user may know them. */
-export async function ownStreams({ api, connection, mesh }: Link): Promise<string[]> {
-  try {
-    const answer = await connection.request(`${api}.STREAM.NAMES`, "", { timeout: TIMEOUT_MS });
-    const { streams } = answer.json<{ streams?: string[] }>();
-    const own = (streams ?? []).filter((name) => name.replace(/^KV_/, "").startsWith(`${mesh}-`));
-    return own.toSorted();
-  } catch {
-    return []; // this user may not list them
-  }
+export async function ownStreams(link: Link): Promise<string[]> {
+  const found = await look(link, "STREAM.NAMES", (answer) => answer.json<{ streams?: string[] }>());
+  const isOwn = (name: string): boolean => name.replace(/^KV_/, "").startsWith(`${link.mesh}-`);
+  return (found?.streams ?? []).filter(isOwn).toSorted();
 }
 
 /** A stream without room for another message of the size that its messages have. */
@@ -102,14 +99,9 @@ export interface FullStream {
 }
 
 /** Those of some streams that are full, as far as this user may know it. */
-export async function fullStreams(
-  { api, connection }: Link,
-  streams: readonly string[],
-): Promise<FullStream[]> {
-  const look = async (stream: string): Promise<FullStream[]> => {
-    try {
-      const options = { timeout: TIMEOUT_MS };
-      const answer = await connection.request(`${api}.STREAM.INFO.${stream}`, "", options);
+export async function fullStreams(link: Link, streams: readonly string[]): Promise<FullStream[]> {
+  const looks = streams.map((stream) =>
+    look(link, `STREAM.INFO.${stream}`, (answer) => {
       const { config, state } = answer.json<Pick<StreamInfo, "config" | "state">>();
       const { max_bytes: maxBytes } = config;
       const usual = state.bytes / Math.max(state.messages, 1);
@@ -117,22 +109,15 @@ export async function fullStreams(
       return refuses && maxBytes > 0 && state.bytes + usual > maxBytes
         ? [{ stream, maxBytes }]
         : [];
-    } catch {
-      return [];
-    }
-  };
-  return (await Promise.all(streams.map(look))).flat();
+    }),
+  );
+  return (await Promise.all(looks)).flatMap((full) => full ?? []);
 }
 
 /** True if the broker says that there is no such stream; false also if this user may not ask. */
-export async function isMissing({ api, connection }: Link, stream: string): Promise<boolean> {
-  try {
-    const options = { timeout: TIMEOUT_MS };
-    const answer = await connection.request(`${api}.STREAM.INFO.${stream}`, "", options);
-    return isNoStream(apiError(stream, answer.string()));
-  } catch {
-    return false;
-  }
+export async function isMissing(link: Link, stream: string): Promise<boolean> {
+  const text = await look(link, `STREAM.INFO.${stream}`, (answer) => answer.string());
+  return text !== undefined && isNoStream(apiError(stream, text));
 }
 
 /** The broker writes -1 for no limit. */
