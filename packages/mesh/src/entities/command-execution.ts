@@ -1,4 +1,4 @@
-import { HostedPartition, type Arrived } from "../partitions/hosted-partition.ts";
+import type { Arrived, HostedPartition } from "../partitions/hosted-partition.ts";
 import {
   MeshError,
   backoffMs,
