@@ -1,7 +1,9 @@
-import { MeshError, sleep } from "@plexus/core";
+import { MeshError } from "@plexus/core";
 import type { JetStream } from "../nats/jetstream/jetstream.ts";
 import type { StoredMessage } from "../nats/jetstream/stored-message.ts";
 import type { CursorSource } from "../runtime/stream-cursor.ts";
+import type { From } from "../nats/stores/cursor-store.ts";
+import { nextBatch } from "../nats/jetstream/subject-source.ts";
 
 /** A place in a journal: a sequence, or a time by the broker's clock (a Date, or milliseconds since the epoch). */
 export type Place = { readonly sequence: number } | { readonly time: number | Date };
@@ -26,7 +28,6 @@ export interface Range {
 }
 
 const BATCH = 1_024;
-const LAG_MS = 10; // before a replica that is behind is asked again
 
 /**
  * The records of a subject, wildcards allowed, in order. Everything that was stored when it began is among them,
@@ -52,23 +53,32 @@ export async function* readRecords(
   const untilMs = to && "time" in to ? timeOf(to) : Infinity;
   let next = await ask(() => beginning(services, source, from));
   while (next <= end) {
-    const at = next;
-    // Each batch begins where the one before ended.
-    const records = await ask(() => js.batch(stream, subject, at, BATCH));
-    for (const record of records) {
+    for (const record of await nextBatch({ js, stream, subject, ask }, next, BATCH)) {
       if (record.sequence > end || record.storedAt > untilMs) return;
       yield record;
       next = record.sequence + 1;
     }
-    if (records.length === 0) await sleep(LAG_MS);
   }
 }
 
+/** Opens a source and tells the sequence of a place in it; see {@link beginning}. */
+export function sequenceAt(services: Asking, source: CursorSource, from: From): Promise<number> {
+  return services.retryUntilDecided(async () => {
+    await source.open();
+    return beginning(services, source, from);
+  });
+}
+
+/** Opens a source and tells the sequence of its last record; 0: it has none. */
+export async function lastSequence(services: Asking, source: CursorSource): Promise<number> {
+  return (await sequenceAt(services, source, "new")) - 1;
+}
+
 /** The sequence with which a reading begins; one that does not exist yet for what lies in the future. */
-export async function beginning(
+async function beginning(
   { js }: Asking,
   { stream, subject }: CursorSource,
-  from: "all" | "new" | Place,
+  from: From,
 ): Promise<number> {
   if (from === "all") return 1;
   if (from === "new") return ((await js.last(stream, subject))?.sequence ?? 0) + 1;
