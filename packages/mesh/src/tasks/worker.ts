@@ -23,7 +23,7 @@ import { TaskRun } from "./run.ts";
 import type { RunOwner } from "./run.ts";
 import type { TaskServices } from "./services.ts";
 import { Abstention } from "./abstention.ts";
-import { TurnShare } from "./time-slice.ts";
+import { TurnShare } from "../base/time-slice.ts";
 
 /** What a worker needs of the hosted agent that it works for. */
 export interface TaskHost {

@@ -1,4 +1,4 @@
-import { nowMs } from "../base/clock.ts";
+import { nowMs } from "./clock.ts";
 
 const SHARE_MS = 5;
 const AHEAD_MS = 50; // of work for this thread that is fetched at a time: other hosts may be idle
