@@ -50,6 +50,7 @@ const SILENT_MS = 100;
 const MAX_SILENT_MS = 500;
 const BOUNCE_MS = 100; // what bounces does so sooner
 const SLOW_MS = 500;
+const LAST_MS = 3_000;
 const MAX_LOST = 3; // owners that may die of one command
 
 /**
@@ -205,7 +206,7 @@ export class EntityCall implements Pending {
   #findReason(): void {
     const { runtime, entity } = this.#route;
     const { directory, subjects, log, link, quorum } = runtime;
-    quorum.check();
+    if (this.#finalDeadlineMs - nowMs() < LAST_MS) quorum.check();
     if (this.#arrived || !link.connected || !directory.newlyMissed(entity)) return;
     const meant = didYouMean(entity, directory.agents());
     log.warn(

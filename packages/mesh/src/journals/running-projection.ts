@@ -1,5 +1,5 @@
 import { MeshError, onAbort, toTimerMs } from "@plexus/core";
-import type { DeadlineOptions } from "../base/deadline.ts";
+import type { DeadlineOptions } from "../runtime/deadline.ts";
 import type { JournalHome } from "./home.ts";
 import type { ProjectionProgress } from "./projection.ts";
 import type { StoredRecord } from "./record.ts";

@@ -8,6 +8,7 @@ import type { JournalServices } from "./services.ts";
 import { isRepeated } from "../nats/jetstream/error.ts";
 import type { Outgoing } from "../nats/jetstream/jetstream.ts";
 import { nowMs } from "../base/clock.ts";
+import { BatchRoom } from "../nats/stores/batch-room.ts";
 import { newId } from "../runtime/runtime.ts";
 import { envelopeBytes } from "../runtime/stored-envelope.ts";
 import { isPassing, untilConnected, closedError } from "../runtime/retry-until-decided.ts";
@@ -55,6 +56,7 @@ export class JournalWriter {
   readonly #turns: (() => void)[] = [];
   readonly #sets: AppendSet[] = [];
   #storing = 0;
+  readonly #room = new BatchRoom();
   #batches = 0;
   #queuedBytes = 0;
 
@@ -245,7 +247,7 @@ export class JournalWriter {
   }
 
   async #write(parts: readonly Part[]): Promise<number> {
-    const { js } = this.#services;
+    const { js, runtime } = this.#services;
     const before = new Map<string, string>();
     const messages: Outgoing[] = [];
     for (const part of parts) {
@@ -258,7 +260,11 @@ export class JournalWriter {
     }
     await this.#turn();
     try {
-      return (await js.publishBatch(newId(), messages)) - messages.length + 1;
+      return (
+        (await this.#room.admit(runtime.link, messages, () => js.publishBatch(newId(), messages))) -
+        messages.length +
+        1
+      );
     } finally {
       this.#batches--;
       this.#turns.shift()?.();

@@ -85,7 +85,7 @@ export class Leases implements LeaseHome {
     const ignore = onAbort(signal, () => ended.abort(noLongerWaiting(name, signal?.reason)));
     const expire = (): void => ended.abort(this.#timeout(name, view, waitMs));
     const timer = waitMs > 0 && setTimeout(expire, Math.min(waitMs, MAX_TIMER_MS));
-    using _ = this.#runtime.quorum.watch();
+    using _ = this.#runtime.quorum.watch(waitMs);
     try {
       return await this.obtain(name, ttlMs, ended, { view, lock, waitMs });
     } finally {

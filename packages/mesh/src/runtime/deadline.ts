@@ -26,7 +26,7 @@ export class Deadline implements Disposable {
     const ms = timeout === undefined ? DEFAULT_MS : Math.min(toMs(timeout), MAX_TIMER_MS);
     this.#what = what;
     this.#quorum = quorum;
-    this.#watch = quorum.watch();
+    this.#watch = quorum.watch(ms);
     this.untilMs = nowMs() + ms;
     this.#timer = setTimeout(
       () =>

@@ -67,12 +67,12 @@ test("what fails everywhere is tried once at each instance, and the agent goes o
   expect(await submit(mesh, 1)).toBe(2);
 });
 
-test("an only instance gives up at once", async () => {
+test("an only instance has all attempts", async () => {
   const { asked, mesh } = await clerks(() => {
     throw new Error("broken");
   });
   expect(await submit(mesh, 1)).toBe("AGENT_FAILED");
-  expect(asked).toStrictEqual([1]);
+  expect(asked).toStrictEqual([5]);
 });
 
 test("a handler that chooses its error has the last word", async () => {

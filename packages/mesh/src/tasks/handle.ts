@@ -160,7 +160,10 @@ export class Handle implements TaskHandle {
 
   #follow({ timeout, signal }: WaitOptions, listener: TaskListener): () => void {
     const waitMs = timeout === undefined ? DEFAULT_WAIT_MS : toTimerMs(timeout);
+    const { quorum } = this.#owner.services.runtime;
+    const checking = quorum.watch(waitMs);
     const end = (): void => {
+      checking?.[Symbol.dispose]();
       clearTimeout(timer);
       signal?.removeEventListener("abort", abort);
       stop();
@@ -176,7 +179,7 @@ export class Handle implements TaskHandle {
         }),
       );
     const timer = setTimeout(() => {
-      const text = `No result of task ${this.id} has come within ${waitMs} ms. Unless it has ended, it goes on.`;
+      const text = `No result of task ${this.id} has come within ${waitMs} ms. Unless it has ended, it goes on.${quorum.reason}`;
       give(new MeshError("TIMEOUT", text));
     }, waitMs);
     const fresh = this.#fresh;

@@ -1,3 +1,4 @@
+import { MAX_TIMER_MS } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import type { Link } from "../connection/link.ts";
 import { LEADER_REMEDY } from "./error.ts";
@@ -28,9 +29,18 @@ export class Quorum {
     return ` The broker's JetStream does not answer, or has no leader. ${LEADER_REMEDY}`;
   }
 
-  /** Checks until it is disposed; costs an operation that is quick no request. */
-  watch(): Disposable | undefined {
-    return this.#link.clustered ? setInterval(() => this.check(), PERIOD_MS).unref() : undefined;
+  /** Checks during the last seconds before a timeout, until it is disposed. Costs an operation that is quick no request. */
+  watch(timeoutMs: number): Disposable | undefined {
+    if (!this.#link.clustered) return undefined;
+    const look = (): void => {
+      this.check();
+      timer = setTimeout(look, PERIOD_MS).unref();
+    };
+    let timer = setTimeout(
+      look,
+      Math.max(PERIOD_MS, Math.min(timeoutMs, MAX_TIMER_MS) - VALID_MS),
+    ).unref();
+    return { [Symbol.dispose]: () => clearTimeout(timer) };
   }
 
   /** Asks about the registry's stream, as every user may. */

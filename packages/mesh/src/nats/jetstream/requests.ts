@@ -160,10 +160,10 @@ export class Requests {
 
   #sweep(): void {
     const now = nowMs();
-    for (const [id, { deadlineMs, timeoutMs }] of this.#underWay) {
+    for (const [id, { subject, deadlineMs, timeoutMs }] of this.#underWay) {
       if (deadlineMs > now) continue;
       const why = `the broker has not confirmed within ${Math.round(timeoutMs)} ms`;
-      this.#take(id)?.fail(unknownFate(why));
+      this.#take(id)?.fail(unanswered(subject, why));
       if (this.#link.clustered && timeoutMs >= LONG_MS) this.#link.tell(silent(timeoutMs));
     }
     if (this.#underWay.size > 0) return;
@@ -172,8 +172,14 @@ export class Requests {
   }
 
   #failAll(why: string): void {
-    for (const id of this.#underWay.keys()) this.#take(id)?.fail(unknownFate(why));
+    for (const [id, { subject }] of this.#underWay) this.#take(id)?.fail(unanswered(subject, why));
   }
+}
+
+function unanswered(subject: string, why: string): MeshError {
+  if (!/^\$JS\.(\S+\.)?API\.(DIRECT\.GET|STREAM\.MSG\.GET|\w+\.INFO)\./.test(subject))
+    return unknownFate(why);
+  return new MeshError("TIMEOUT", `It could not be read: ${why}.`, { retryable: true });
 }
 
 function silent(ms: number): MeshError {

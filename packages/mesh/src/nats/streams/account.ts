@@ -45,6 +45,16 @@ export async function accountOf(link: Link): Promise<Account | undefined> {
   return look(link, "INFO", (answer) => readAccount(answer.json<AccountInfo>(), link.clustered));
 }
 
+/** Bytes that a single server still stores for the account, reserved or not. Infinity: no limit is known. */
+export async function unusedStorage(link: Link): Promise<number> {
+  const unused = await look(link, "INFO", (answer) => {
+    const info = answer.json<AccountInfo>();
+    const { limits, storage } = info.tiers?.R1 ?? info;
+    return limited(limits.max_storage || -1) - storage;
+  });
+  return unused ?? Infinity;
+}
+
 /** Reads what the JetStream API says of an account; undefined if it says nothing of limits. */
 export function readAccount(info: AccountInfo, clustered: boolean): Account | undefined {
   const { tiers } = info;

@@ -21,7 +21,7 @@ const Printer = agent("printer", {
 });
 const Clerk = agent("clerk", {
   capabilities: {
-    dead: { input: z.string(), output: number, durable: true },
+    dead: { input: z.string(), output: number, durable: { retry: { attempts: 1 } } },
     effects: { input: z.string(), output: number, durable: true },
   },
 });
@@ -334,4 +334,21 @@ test("processes that have crashed do not use up the consumers of an account", as
   await (await limited.join()).host(Teller, { quote: (n) => n + 1 });
   await living.agents.waitFor(Teller);
   expect(await living.get(Teller).quote(1)).toBe(2);
+});
+
+test("an account that runs full stores no half of what is appended together", async () => {
+  await using limited = await site(accountWith({ max_file: 100_000 }));
+  const notes = (await limited.join()).journal(journal("notes", { events: { noted: z.string() } }));
+  const events = { type: "noted", data: "x".repeat(6_000) } as const;
+  await notes.append("first", { type: "noted", data: "x".repeat(78_000) });
+  const pairs = upTo(3).map((n) =>
+    notes.appendAll([`a${n}`, `b${n}`].map((key) => ({ key, events }))),
+  );
+  const refused = { reason: { message: expect.stringContaining("max_file") } };
+  expect(await Promise.allSettled(pairs)).toMatchObject([
+    { status: "fulfilled" },
+    refused,
+    refused,
+  ]);
+  expect(await Array.fromAsync(notes.read(), ({ key }) => key)).toEqual(["first", "a0", "b0"]);
 });
