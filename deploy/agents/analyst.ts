@@ -1,4 +1,4 @@
-import { connect, shutdownSignal } from "@plexus/mesh";
+import { connect, shutdownSignal } from "plexus";
 import { Analyst } from "./contract.ts";
 
 await using mesh = await connect();

@@ -1,4 +1,12 @@
-import { cpSync, existsSync, lstatSync, mkdirSync, readFileSync, symlinkSync } from "node:fs";
+import {
+  cpSync,
+  existsSync,
+  lstatSync,
+  mkdirSync,
+  readFileSync,
+  symlinkSync,
+  writeFileSync,
+} from "node:fs";
 import { basename, dirname, join, relative } from "node:path";
 
 /*
@@ -34,6 +42,16 @@ for (const [path, { dev, optional, link, resolved }] of Object.entries(packages)
 copy("deploy/image", () => true, "image");
 // `docker run plexus plexus agents ls`, `docker run plexus trading risk`
 for (const [name, file] of Object.entries(commands)) linkTo(file, name);
+
+// With this, scripts in the image import `plexus` as they do in a project, and get the same code as by `@plexus/*`.
+const exports = Object.entries(JSON.parse(readFileSync("package.json", "utf8")).exports).map(
+  ([name, files]) => [name, files["plexus-source"]?.replace(/src\/(.*)ts$/, "dist/$1js") ?? files],
+);
+linkTo("packages", "node_modules/plexus/packages");
+writeFileSync(
+  join(target, "node_modules/plexus/package.json"),
+  JSON.stringify({ exports: Object.fromEntries(exports) }),
+);
 
 function copy(path, filter, to = path) {
   cpSync(path, join(target, to), { recursive: true, filter });
