@@ -25,6 +25,10 @@ async function streamed(...events: object[]) {
 test("a stream that fails says why", async () => {
   const half = chunk({ content: "half" });
   await expect(streamed(half)).rejects.toThrow("ended without saying");
+  const died = {
+    choices: [{ delta: {}, finish_reason: "error", error: { message: "Upstream died" } }],
+  };
+  await expect(streamed(half, died)).rejects.toThrow("Upstream died");
   const stopped = { ...chunk({}, "stop"), x_groq: { error: "over_capacity" } };
   await expect(streamed(half, stopped)).rejects.toThrow("over_capacity");
   await expect(
@@ -57,4 +61,35 @@ test.each<[string, string, StubBehaviour]>([
     message: expect.stringContaining(words),
     details: { kind },
   });
+});
+
+test("signed reasoning goes back with a tool's result, to the model that it came from only", async () => {
+  const block = { type: "reasoning.text", index: 0 };
+  const call = {
+    index: 0,
+    id: "c1",
+    type: "function",
+    function: { name: "look", arguments: "{}" },
+  };
+  const { toolCalls } = await streamed(
+    chunk({ reasoning_details: [{ ...block, text: "I will " }] }),
+    chunk({ reasoning_details: [{ ...block, text: "look", signature: "sealed" }] }),
+    chunk({ tool_calls: [call] }, "tool_calls"),
+  );
+  const server = await models.server();
+  for (const model of ["stub-model", "another"]) {
+    const deployments = [deployment(server, { model, timeout: "20s" })];
+    const llm = await models.open({ groups: { default: { deployments } } });
+    const results = [{ id: "c1", name: "look", output: 1 }];
+    await llm.generate("a", {
+      messages: [
+        { role: "user", text: "Hello" },
+        { role: "assistant", text: "", toolCalls },
+        { role: "tool", results },
+      ],
+    });
+  }
+  const [same, other] = server.calls.map((one) => JSON.stringify(one));
+  expect(same).toContain(JSON.stringify([{ ...block, text: "I will look", signature: "sealed" }]));
+  expect(other).not.toContain("sealed");
 });

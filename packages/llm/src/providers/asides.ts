@@ -1,12 +1,19 @@
 import type { LanguageModelV4Usage } from "@ai-sdk/provider";
 
+type Block = Record<string, unknown>;
+
 interface Said {
   readonly refusal?: unknown;
+  readonly reasoning_details?: unknown;
 }
 
 /** A chat completion or a chunk of one. `x_groq` is `XGroq` of Groq's Python SDK. */
 interface Completion {
-  readonly choices?: readonly { readonly message?: Said; readonly delta?: Said }[];
+  readonly choices?: readonly {
+    readonly message?: Said;
+    readonly delta?: Said;
+    readonly error?: unknown;
+  }[];
   readonly x_groq?: {
     readonly error?: unknown;
     readonly usage?: { readonly prompt_tokens?: number; readonly completion_tokens?: number };
@@ -19,16 +26,36 @@ export class Asides {
   refusal = "";
   /** Why the provider has ended the stream early. */
   error: unknown;
+  /** OpenRouter's `reasoning_details`, which models want back with the results of their tool calls. */
+  readonly blocks: Block[] = [];
   #usage: NonNullable<Completion["x_groq"]>["usage"];
 
   /** Takes in a whole body, or the next chunk. */
   read(body: unknown): this {
     const { choices, x_groq: groq } = (body ?? {}) as Completion;
-    const { refusal } = choices?.[0]?.message ?? choices?.[0]?.delta ?? {};
+    const { message, delta, error } = choices?.[0] ?? {};
+    const { refusal, reasoning_details: blocks } = message ?? delta ?? {};
+    if (Array.isArray(blocks))
+      for (const block of blocks) this.#add({ ...(block as Block) }, !message);
     if (typeof refusal === "string") this.refusal += refusal;
-    this.error ??= groq?.error;
+    this.error ??= error ?? groq?.error;
     this.#usage = groq?.usage ?? this.#usage;
     return this;
+  }
+
+  /** A stream brings the text of a block in pieces, and its signature last. */
+  #add(block: Block, streamed: boolean): void {
+    const last = this.blocks.at(-1);
+    const field = /^reasoning\.(text|summary)$/.exec(String(block["type"]))?.[1];
+    if (
+      streamed &&
+      field &&
+      last &&
+      last["type"] === block["type"] &&
+      last["index"] === block["index"]
+    ) {
+      Object.assign(last, block, { [field]: [last[field], block[field]].join("") });
+    } else this.blocks.push(block);
   }
 
   /** The usage, with what was told aside if nothing else was. */

@@ -132,8 +132,10 @@ function withoutKeys(error: unknown, { redact }: FailureContext): unknown {
 }
 
 /** The provider's own words; a gateway's come after those of the provider behind it. */
-function inWords({ messages, codes, html }: ErrorBody): string {
-  const text = messages.join(" – ") || codes.join(", ");
+function inWords({ messages, codes, params, html }: ErrorBody): string {
+  const said = messages.join(" – ") || codes.join(", ");
+  const unnamed = params.filter((name) => !said.includes(name));
+  const text = unnamed.length === 0 ? said : `${said} (${unnamed.join(", ")})`;
   return html ? `a page instead of an answer: “${text}”` : text;
 }
 

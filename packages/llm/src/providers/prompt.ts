@@ -15,6 +15,7 @@ export function toCallOptions(
   request: SentRequest,
   { signal, idempotencyKey }: AttemptOptions,
   rules: RequestRules,
+  model: string,
 ): LanguageModelV4CallOptions {
   const { tools, toolChoice, schema, maxTokens, temperature, seed } = request;
   const messages =
@@ -26,7 +27,7 @@ export function toCallOptions(
     ...(tools?.length && rules.toolsWithoutReasoning ? { reasoningEffort: "none" } : {}),
   };
   return {
-    prompt: messages.map(toPrompt),
+    prompt: messages.map((message) => toPrompt(message, model)),
     abortSignal: signal,
     ...(maxTokens === undefined ? {} : { maxOutputTokens: maxTokens }),
     ...(temperature === undefined || !takes("temperature") ? {} : { temperature }),
@@ -69,16 +70,26 @@ function askingForJson({ messages }: ModelRequest, schema: JsonSchema): readonly
 /** Under this name a tool call keeps the reasoning that led to it, where the provider wants it back. */
 const REASONING = "plexus";
 
+type KeptReasoning = {
+  readonly reasoning?: string;
+  /** Signed blocks, which only `model` takes. */
+  readonly blocks?: readonly unknown[];
+  readonly model?: string;
+};
+
 /** Puts a model's reasoning into the first of the tool calls that it led to. */
-export function withReasoning(calls: readonly ToolCall[], reasoning: string): readonly ToolCall[] {
+export function withReasoning(
+  calls: readonly ToolCall[],
+  kept: KeptReasoning,
+): readonly ToolCall[] {
   const [first, ...rest] = calls;
-  if (first === undefined || reasoning === "") return calls;
-  return [{ ...first, meta: { ...first.meta, [REASONING]: { reasoning } } }, ...rest];
+  if (first === undefined || Object.keys(kept).length === 0) return calls;
+  return [{ ...first, meta: { ...first.meta, [REASONING]: kept } }, ...rest];
 }
 
 function reasoningOf(calls: readonly ToolCall[]): { type: "reasoning"; text: string }[] {
   return calls.flatMap(({ meta }) => {
-    const { reasoning } = (meta?.[REASONING] ?? {}) as { reasoning?: unknown };
+    const { reasoning } = (meta?.[REASONING] ?? {}) as KeptReasoning;
     return typeof reasoning === "string" ? [{ type: "reasoning" as const, text: reasoning }] : [];
   });
 }
@@ -88,7 +99,7 @@ function toCallPart({ id, name, input, meta }: ToolCall): LanguageModelV4ToolCal
   return meta === undefined ? part : { ...part, providerOptions: meta as SharedV4ProviderOptions };
 }
 
-function toPrompt(message: Message): LanguageModelV4Message {
+function toPrompt(message: Message, model: string): LanguageModelV4Message {
   switch (message.role) {
     case "system":
       return { role: "system", content: message.text };
@@ -97,8 +108,12 @@ function toPrompt(message: Message): LanguageModelV4Message {
     case "assistant": {
       const calls = (message.toolCalls ?? []).map(toCallPart);
       const text = message.text === "" ? [] : [{ type: "text" as const, text: message.text }];
+      const kept = message.toolCalls?.[0]?.meta?.[REASONING] as KeptReasoning | undefined;
       return {
         role: "assistant",
+        ...(kept?.model === model && {
+          providerOptions: { openaiCompatible: { reasoning_details: kept.blocks as JSONValue } },
+        }),
         content: [...reasoningOf(message.toolCalls ?? []), ...text, ...calls],
       };
     }

@@ -54,7 +54,7 @@ export function providerModel(spec: DeploymentSpec): Model {
     let mine = rules;
     for (let changes = 0; ; changes++) {
       try {
-        return await call(model, toCallOptions(request, options, mine));
+        return await call(model, toCallOptions(request, options, mine, spec.model));
       } catch (error) {
         const failure = toFailure(error, context);
         const body = APICallError.isInstance(error) ? error.responseBody : undefined;
@@ -71,17 +71,21 @@ export function providerModel(spec: DeploymentSpec): Model {
   const toReply = (request: ModelRequest, raw: RawReply): ModelReply => {
     const { text, reasoning, toolCalls } = partsOf(raw.content);
     const { usage } = raw;
+    const { blocks } = raw.asides;
     const finish = readFinish(raw.finishReason);
     const reasoningTokens = usage.outputTokens.reasoning ?? 0;
     const { maxTokens } = request;
-    const refusal = context.redact(raw.refusal);
+    const refusal = context.redact(raw.asides.refusal);
     const failure = replyFailure({ text, refusal, toolCalls, finish, reasoningTokens, maxTokens });
     const costUsd = toldCost(family, usage.raw, raw.headers);
     return {
       text,
       toolCalls: readCalls(
         request,
-        rules.returnReasoning ? withReasoning(toolCalls, reasoning) : toolCalls,
+        withReasoning(toolCalls, {
+          ...(rules.returnReasoning && reasoning !== "" && { reasoning }),
+          ...(blocks.length > 0 && { blocks, model: spec.model }),
+        }),
       ),
       usage: usageOf(request, usage, text, toolCalls),
       finishReason: FINISH[finish.unified],
@@ -104,8 +108,8 @@ export function providerModel(spec: DeploymentSpec): Model {
           "the answer holds nothing that this provider's API answers.",
         );
       }
-      const { refusal } = new Asides().read(result.response?.body);
-      const reply = toReply(request, { ...result, refusal, headers: result.response?.headers });
+      const asides = new Asides().read(result.response?.body);
+      const reply = toReply(request, { ...result, asides, headers: result.response?.headers });
       return { ...reply, text: readAnswer(request, reply.text) };
     },
     async *stream(request, options) {

@@ -18,7 +18,7 @@ export interface RawReply {
   readonly content: readonly LanguageModelV4Content[];
   readonly usage: LanguageModelV4Usage;
   readonly finishReason: LanguageModelV4FinishReason;
-  readonly refusal: string;
+  readonly asides: Asides;
   readonly headers?: Headers | undefined;
 }
 
@@ -61,7 +61,7 @@ export async function* readStream(
             content,
             usage: asides.complete(usage),
             finishReason,
-            refusal: asides.refusal,
+            asides,
           }),
         };
         return;
