@@ -65,10 +65,12 @@ function replicaCheck(
   const count = servers === undefined ? "" : `; servers with JetStream: ${servers}`;
   if (short !== undefined && short.length > 0) {
     const streams = short.map(({ stream, current, wanted }) => `${stream} ${current} of ${wanted}`);
+    const down = short.filter(({ leaderless }) => leaderless).map(({ stream }) => stream);
+    const outage = down.length === 0 ? "" : `; out of service without a leader: ${down.join(", ")}`;
     return {
       check,
-      status: "warn",
-      detail: `too few that are up to date: ${streams.join(", ")}${count}`,
+      status: down.length === 0 ? "warn" : "fail",
+      detail: `too few that are up to date: ${streams.join(", ")}${count}${outage}`,
       remedy: "Start the servers that are missing. Processes of the mesh then raise the replicas.",
     };
   }
@@ -129,7 +131,7 @@ async function durabilityCheck(
     return {
       check,
       status: "ok",
-      detail: `tier dev (${why}; ${sync.text}): what is stored survives a restart, not the loss of the server`,
+      detail: `tier dev (${why}; ${sync.text}): what is stored survives a restart, not the loss of ${cluster === undefined ? "the" : "another"} server`,
     };
   }
   const replicated = `cluster ${cluster} places three replicas; ${sync.text}`;

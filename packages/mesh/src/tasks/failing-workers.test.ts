@@ -58,7 +58,7 @@ test.each<[string, Add]>([
   expect(asked[1]).toBeLessThan(60);
 });
 
-test("what fails everywhere is tried once at each instance, and the agent goes on", async () => {
+test("what fails everywhere is tried again, and the agent goes on", async () => {
   const { asked, mesh } = await clerks(picky, picky);
   expect(await Promise.all(upTo(10).map((n) => submit(mesh, -n - 1)))).toStrictEqual(
     upTo(10).map(() => "AGENT_FAILED"),

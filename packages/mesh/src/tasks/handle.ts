@@ -161,7 +161,7 @@ export class Handle implements TaskHandle {
   #follow({ timeout, signal }: WaitOptions, listener: TaskListener): () => void {
     const waitMs = timeout === undefined ? DEFAULT_WAIT_MS : toTimerMs(timeout);
     const { quorum } = this.#owner.services.runtime;
-    const checking = quorum.watch(waitMs);
+    const checking = quorum.watch(waitMs, this.#owner.services.store.tasks);
     const end = (): void => {
       checking?.[Symbol.dispose]();
       clearTimeout(timer);

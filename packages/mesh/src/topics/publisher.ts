@@ -37,7 +37,7 @@ const CONFIRM_MS = 250;
 
 const MAX_REFUSED = 10_000;
 
-// subjects
+const MAX_PROVEN = 100; // subjects: with more, a round trip for each would set the pace
 /** What `publish` returns when there is nothing to wait for: always this one, so that a handler's can be recognized. */
 export const READY = Promise.resolve();
 
@@ -47,8 +47,8 @@ export class Publisher {
   readonly #topic: Topic;
   readonly #published: Cell;
   readonly #subjects = new Map<string, string>();
-  /** The broker has taken an event of this topic. */
-  #proven = false;
+  /** Subjects on which the broker has taken an event. */
+  readonly #proven = new Set<string>();
   /** Subjects on which it has refused one: there each publish is confirmed, until one passes. */
   readonly #refused = new Map<string, MeshError>();
   #confirming: Promise<void> | undefined;
@@ -93,7 +93,8 @@ export class Publisher {
     const pressure = outbox.pressure();
     outbox.add(subject, fields, undefined, true);
     this.#published.value++;
-    const trusted = this.#proven && (this.#refused.size === 0 || !this.#refused.has(subject));
+    const proven = this.#proven.size >= MAX_PROVEN || this.#proven.has(subject);
+    const trusted = proven && (this.#refused.size === 0 || !this.#refused.has(subject));
     return trusted ? (pressure ?? READY) : this.#confirm(subject);
   }
 
@@ -103,7 +104,7 @@ export class Publisher {
     await (this.#confirming ??= this.#flush());
     const refused = this.#refused.get(subject);
     if (refused) throw refused;
-    this.#proven = true; // should it be refused after all, the next one is told
+    if (this.#proven.size < MAX_PROVEN) this.#proven.add(subject); // should it be refused after all, the next one is told
   }
 
   async #flush(): Promise<void> {

@@ -354,8 +354,8 @@ describe("back-pressure", () => {
     const publisher = await meshes.join({ servers: proxy.url });
     const subscriber = await meshes.join();
     const subscription = await subscriber.subscribe(PerUser, () => undefined, { queue: 1_000_000 });
-    const busy = [1, 2].map((user) => publisher.publish(PerUser, { user, text: "" }));
-    await Promise.all(busy); // so that frames wait for the end of the next turn
+    const busy = upTo(100).map((user) => publisher.publish(PerUser, { user, text: "" }));
+    await Promise.all(busy); // so that the topic counts as permitted, and frames wait for the end of the next turn
     await settled(() => subscription.received, busy.length);
     proxy.hold("toTarget");
     const total = 20_000; // 20 MB on as many subjects

@@ -51,6 +51,13 @@ export class Topics {
       writer = new TopicWriter(this.#services, contract);
       this.#writers.set(key, writer);
     }
+    const { keepMs } = writer.topic.durable!;
+    if (keepMs !== durable!.keepMs) {
+      this.#services.runtime.log.warn(
+        { topic: name, keepMs },
+        "two contracts of a topic differ in keep: the first one counts",
+      );
+    }
     return new DurablePublisher(this.#services, contract, writer);
   }
 

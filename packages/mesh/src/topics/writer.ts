@@ -40,7 +40,7 @@ const MAX_PAUSE_MS = 1_000;
  */
 export class TopicWriter {
   readonly #services: TopicServices;
-  readonly #topic: Topic;
+  readonly topic: Topic;
   readonly #numbers = new Map<string, number>();
   #queue: Entry[] = [];
   #bytes = 0;
@@ -52,13 +52,13 @@ export class TopicWriter {
   /** @param topic of several contracts of one name, the one that the stream is made for */
   constructor(services: TopicServices, topic: Topic) {
     this.#services = services;
-    this.#topic = topic;
+    this.topic = topic;
   }
 
   /** Throws `MESSAGE_TOO_LARGE`, `OVERLOADED`, or `NOT_CONNECTED` when it is closed. */
   demandRoom(data: Uint8Array): void {
     if (this.#services.closed) throw closedError();
-    const { name } = this.#topic;
+    const { name } = this.topic;
     const { maxPayload } = this.#services.runtime.link;
     if (data.length + HEADER_BYTES > maxPayload) {
       throw new MeshError(
@@ -162,7 +162,7 @@ export class TopicWriter {
   /** Without a connection, asking would only wait for a timeout. */
   async #open(): Promise<void> {
     const { runtime, store } = this.#services;
-    if (runtime.link.connected) await unlessCut(runtime, store.open(this.#topic));
+    if (runtime.link.connected) await unlessCut(runtime, store.open(this.topic));
     else throw new MeshError("NOT_CONNECTED", "there is no broker.");
   }
 
@@ -195,7 +195,7 @@ export class TopicWriter {
     }
     // With a connection and still no stream that takes it, the broker may have lost that.
     if (this.#services.runtime.link.connected && error.code === "NOT_CONNECTED") {
-      this.#services.store.forget(this.#topic.name);
+      this.#services.store.forget(this.topic.name);
     }
     await untilConnected(this.#services.runtime, pause);
     const { refusal } = this.#services.runtime.link;
@@ -213,7 +213,7 @@ export class TopicWriter {
   }
 
   #outOfTime({ failure, writing, doubtful }: Entry): MeshError {
-    const what = `Topic ${this.#topic.name}: not confirmed in time`;
+    const what = `Topic ${this.topic.name}: not confirmed in time`;
     const options = failure === undefined ? {} : { cause: failure };
     if (writing || doubtful) {
       return new MeshError("TIMEOUT", `${what}, it may or may not be stored.`, options);

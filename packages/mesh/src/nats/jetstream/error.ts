@@ -7,7 +7,7 @@ import { verdictOn } from "./verdict.ts";
 const NO_META_LEADER = 10_008;
 /** When a cluster can elect a leader for JetStream. */
 export const LEADER_REMEDY =
-  "A cluster needs more than half of its servers for one, and a new cluster all of them once.";
+  "A cluster needs more than half of its servers for one, and a new cluster all of them once. A server that has just returned counts once it has caught up.";
 const NO_MESSAGE = 10_037;
 const IN_PROCESS = 10_158; // in a cluster: sent twice, and the first is not stored yet
 const STREAM_NOT_FOUND = 10_059;

@@ -1,7 +1,7 @@
 import { MAX_TIMER_MS } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import type { Link } from "../connection/link.ts";
-import { LEADER_REMEDY } from "./error.ts";
+import { LEADER_REMEDY, mayPass } from "./error.ts";
 
 const PERIOD_MS = 500;
 const ANSWER_MS = 1_000;
@@ -16,7 +16,7 @@ interface Answer {
 /** Asks a cluster whether it can store anything while an operation is slow, so that its timeout can name the reason. */
 export class Quorum {
   readonly #link: Link;
-  #askedMs = -Infinity;
+  readonly #askedMs = new Map<string, number>();
   #lackedMs = -Infinity;
 
   constructor(link: Link) {
@@ -30,10 +30,10 @@ export class Quorum {
   }
 
   /** Checks during the last seconds before a timeout, until it is disposed. Costs an operation that is quick no request. */
-  watch(timeoutMs: number): Disposable | undefined {
+  watch(timeoutMs: number, stream?: string): Disposable | undefined {
     if (!this.#link.clustered) return undefined;
     const look = (): void => {
-      this.check();
+      this.check(stream);
       timer = setTimeout(look, PERIOD_MS).unref();
     };
     let timer = setTimeout(
@@ -43,16 +43,17 @@ export class Quorum {
     return { [Symbol.dispose]: () => clearTimeout(timer) };
   }
 
-  /** Asks about the registry's stream, as every user may. */
-  check(): void {
-    const { api, mesh, clustered, connected, connection } = this.#link;
-    if (!clustered || !connected || nowMs() - this.#askedMs < PERIOD_MS) return;
-    this.#askedMs = nowMs();
+  /** Asks about a stream; by default the registry's, as every user may. */
+  check(stream = `KV_${this.#link.mesh}-registry`): void {
+    const { api, clustered, connected, connection } = this.#link;
+    if (!clustered || !connected || nowMs() - (this.#askedMs.get(stream) ?? -Infinity) < PERIOD_MS)
+      return;
+    this.#askedMs.set(stream, nowMs());
     void connection
-      .request(`${api}.STREAM.INFO.KV_${mesh}-registry`, "", { timeout: ANSWER_MS })
+      .request(`${api}.STREAM.INFO.${stream}`, "", { timeout: ANSWER_MS })
       .then((answer) => hasMajority(answer.json()))
-      .catch(() => false)
-      .then((has) => (this.#lackedMs = has ? -Infinity : nowMs()));
+      .catch((error: unknown) => !mayPass(error))
+      .then((has) => has || (this.#lackedMs = nowMs()));
   }
 }
 

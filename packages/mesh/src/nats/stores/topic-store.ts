@@ -176,7 +176,7 @@ export class TopicStore extends CursorStore {
     const wanted = sized ? limits : others;
     const names = Object.keys(wanted) as (keyof typeof limits)[];
     if (names.some((limit) => info.config[limit] !== limits[limit])) {
-      await this.#change(stream, wanted);
+      await this.#change(stream, wanted, info.config.max_age);
     }
   }
 
@@ -184,6 +184,7 @@ export class TopicStore extends CursorStore {
   async #change(
     stream: string,
     limits: Partial<StreamConfig> & { max_age: number },
+    keptNs: number,
   ): Promise<void> {
     const { max_age } = limits;
     for (const change of [limits, { max_age }]) {
@@ -192,7 +193,11 @@ export class TopicStore extends CursorStore {
         await this.streams.update(stream, change);
         return;
       } catch (error) {
-        if (isMeshError(error, "UNAUTHORIZED")) return;
+        if (isMeshError(error, "UNAUTHORIZED")) {
+          if (keptNs === 0 || (max_age > 0 && keptNs >= max_age)) return;
+          const text = `Stream ${stream} keeps events for ${keptNs / 1e9} s, less than its topic's keep, and this user may not change that. ${error.message}`;
+          throw new MeshError("UNAUTHORIZED", text, { details: error.details });
+        }
         if (!isMeshError(error, "LIMIT_EXCEEDED")) throw error;
       }
     }

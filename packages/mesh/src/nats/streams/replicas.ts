@@ -14,6 +14,8 @@ export interface ShortStream {
   readonly replicas: number;
   /** How many are up to date now. */
   readonly current: number;
+  /** Present if it has no leader, and so takes nothing. */
+  readonly leaderless?: true;
 }
 
 /** The settings of a stream in a cluster that gives it so many replicas. */
@@ -31,7 +33,9 @@ export function shortage({ config, cluster }: StreamInfo): ShortStream | undefin
   const wanted = isUnfinished(config) ? REPLICAS : replicas;
   const followers = (cluster.replicas ?? []).filter((peer) => peer.current && !peer.offline);
   const current = followers.length + (cluster.leader ? 1 : 0);
-  return current < wanted ? { stream, wanted, replicas, current } : undefined;
+  return current < wanted
+    ? { stream, wanted, replicas, current, ...(!cluster.leader && { leaderless: true }) }
+    : undefined;
 }
 
 /** True if Plexus gave a stream fewer replicas than it wanted. Earlier versions left no note of it, and gave one or three. */
