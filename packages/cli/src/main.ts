@@ -10,8 +10,10 @@ if (major < 22 || (major === 22 && minor < 22)) {
   process.exitCode = 1;
 } else {
   module.enableCompileCache(); // halves the time to start
-  const { runCommandLine } = await import("./program.ts");
-  process.exitCode = await runCommandLine(process.argv.slice(2));
+  const args = process.argv.slice(2);
+  const { answerAtOnce } = await import("./overview.ts");
+  process.exitCode =
+    answerAtOnce(args) ?? (await (await import("./program.ts")).runCommandLine(args));
   // Everything is closed by now, except what the NATS client forgets: a socket to an address that takes connections and
   // says nothing. It must not keep the shell waiting; what a slow reader has yet to take of the output, must.
   process.stdout.write("", () => setTimeout(() => process.exit(), LEFT_OVER_MS).unref());

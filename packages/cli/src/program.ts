@@ -1,4 +1,3 @@
-import { readFileSync } from "node:fs";
 import { Command, CommanderError } from "commander";
 import { exportAccess } from "./arguments/access-options.ts";
 import { EXIT, Interrupted, UsageError, exitCodeOf } from "./terminal/exit-codes.ts";
@@ -6,28 +5,14 @@ import { reportFailure } from "./terminal/failure.ts";
 import { helpCommand } from "./help.ts";
 import { meshOptions } from "./arguments/mesh-options.ts";
 import { note } from "./terminal/output.ts";
+import { GROUPS } from "./commands.ts";
+import { overview, version } from "./overview.ts";
 
-/** Loaded when asked for: starting is most of what a short command costs, and `demo` brings a whole application. */
-const COMMANDS: Record<string, () => Promise<Command>> = {
-  demo: async () => (await import("./demo/demo.ts")).demoCommand(),
-  dev: async () => (await import("./dev/dev.ts")).devCommand(),
-  agents: async () => (await import("./agents/agents.ts")).agentsCommand(),
-  halt: async () => (await import("./agents/halt.ts")).haltCommand(),
-  resume: async () => (await import("./agents/halt.ts")).resumeCommand(),
-  call: async () => (await import("./mesh/call.ts")).callCommand(),
-  tail: async () => (await import("./mesh/tail.ts")).tailCommand(),
-  task: async () => (await import("./tasks/task.ts")).taskCommand(),
-  load: async () => (await import("./mesh/load.ts")).loadCommand(),
-  shards: async () => (await import("./mesh/shards.ts")).shardsCommand(),
-  locks: async () => (await import("./mesh/locks.ts")).locksCommand(),
-  dlq: async () => (await import("./dead-letters/dlq.ts")).dlqCommand(),
-  llm: async () => (await import("./llm/llm.ts")).llmCommand(),
-  topic: async () => (await import("./topics/topic.ts")).topicCommand(),
-  journal: async () => (await import("./journals/journal.ts")).journalCommand(),
-  workspace: async () => (await import("./workspace/workspace.ts")).workspaceCommand(),
-  workflow: async () => (await import("./workflow/workflow.ts")).workflowCommand(),
-  doctor: async () => (await import("./doctor/doctor.ts")).doctorCommand(),
-};
+const COMMANDS = Object.fromEntries(
+  Object.values(GROUPS).flatMap((group) =>
+    Object.entries(group).map(([name, [, load]]) => [name, load] as const),
+  ),
+);
 
 /** Former names of commands. They still work, and no help lists them. */
 const FORMER_NAMES: Record<string, string> = { balancer: "load" };
@@ -94,15 +79,9 @@ function createProgram(
   onCommand: (command: Command) => void,
 ): Command {
   const program = new Command("plexus")
-    .description("An agent mesh on NATS: see it, call it, run it.")
     .version(version())
     .enablePositionalOptions()
-    .addHelpText(
-      "after",
-      `
-The options stand before or behind the command. Exit codes: 0 ok, 1 failed, 2 usage, 3 not found, 4 no broker or not
-permitted, 5 timeout, 6 waiting (workflow), 130 interrupted. NO_COLOR switches colours off.`,
-    )
+    .configureHelp({ formatHelp: overview })
     .hook("preAction", (_program, action) => {
       inheritOptions(program, action);
       exportAccess({ ...program.opts(), ...action.opts() }, action);
@@ -145,9 +124,4 @@ function everyCommand(command: Command): Command[] {
 function commandPath(command: Command): string {
   const parent = command.parent === null ? "" : `${commandPath(command.parent)} `;
   return `${parent}${command.name()}`;
-}
-
-function version(): string {
-  const manifest = readFileSync(new URL("../package.json", import.meta.url), "utf8");
-  return (JSON.parse(manifest) as { version: string }).version;
 }

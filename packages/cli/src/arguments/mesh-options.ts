@@ -25,7 +25,7 @@ export interface MeshOptions {
 }
 
 export function meshOptions(): Option[] {
-  return [
+  const where = [
     new Option("--server <urls>", `NATS servers, comma separated (default: ${DEFAULT_SERVER})`).env(
       "PLEXUS_SERVERS",
     ),
@@ -38,11 +38,14 @@ export function meshOptions(): Option[] {
     )
       .env("PLEXUS_DOMAIN")
       .argParser((text) => nameArgument(text)),
+  ];
+  return [
     new Option(
       "--timeout <duration>",
       'how long to wait at most, such as "500ms" or "5s"',
     ).argParser(durationArgument),
     new Option("--json", "machine-readable output"),
+    ...where.map((option) => option.helpGroup("Which mesh:")),
     ...accessOptions(),
   ];
 }

@@ -1,0 +1,87 @@
+import type { Command } from "commander";
+
+/** A line for `plexus --help`, and the command itself. It is loaded when asked for: starting is most of what a short command costs. */
+type Entry = readonly [summary: string, load: () => Promise<Command>];
+
+/** The commands of `plexus`, as its help lists them. */
+export const GROUPS: Readonly<Record<string, Readonly<Record<string, Entry>>>> = {
+  Start: {
+    dev: [
+      "run your project: a broker and its agents, reloaded as you edit",
+      async () => (await import("./dev/dev.ts")).devCommand(),
+    ],
+    demo: [
+      "watch a trading mesh, or a crew of coding agents, at work",
+      async () => (await import("./demo/demo.ts")).demoCommand(),
+    ],
+  },
+  "Give work": {
+    call: [
+      "call an agent or an entity, and print the answer",
+      async () => (await import("./mesh/call.ts")).callCommand(),
+    ],
+    task: [
+      "submit durable tasks, and see what becomes of them",
+      async () => (await import("./tasks/task.ts")).taskCommand(),
+    ],
+    workflow: [
+      "run graphs, and answer what they ask",
+      async () => (await import("./workflow/workflow.ts")).workflowCommand(),
+    ],
+  },
+  Watch: {
+    agents: [
+      "list, inspect and drain the live agents",
+      async () => (await import("./agents/agents.ts")).agentsCommand(),
+    ],
+    tail: [
+      "show messages as they pass",
+      async () => (await import("./mesh/tail.ts")).tailCommand(),
+    ],
+    load: [
+      "show how calls and tasks are spread",
+      async () => (await import("./mesh/load.ts")).loadCommand(),
+    ],
+    llm: [
+      "test models; show their usage and budgets",
+      async () => (await import("./llm/llm.ts")).llmCommand(),
+    ],
+  },
+  "Read what is stored": {
+    topic: [
+      "list and replay durable topics",
+      async () => (await import("./topics/topic.ts")).topicCommand(),
+    ],
+    journal: [
+      "list, export, import and verify journals",
+      async () => (await import("./journals/journal.ts")).journalCommand(),
+    ],
+    workspace: [
+      "show shared files, their history and conflicts",
+      async () => (await import("./workspace/workspace.ts")).workspaceCommand(),
+    ],
+  },
+  Operate: {
+    doctor: [
+      "check this machine and the broker",
+      async () => (await import("./doctor/doctor.ts")).doctorCommand(),
+    ],
+    dlq: [
+      "retry or discard tasks that have failed for good",
+      async () => (await import("./dead-letters/dlq.ts")).dlqCommand(),
+    ],
+    halt: [
+      "stop an agent, or all of them",
+      async () => (await import("./agents/halt.ts")).haltCommand(),
+    ],
+    resume: ["end a halt", async () => (await import("./agents/halt.ts")).resumeCommand()],
+    shards: [
+      "show who owns the partitions of entities",
+      async () => (await import("./mesh/shards.ts")).shardsCommand(),
+    ],
+    locks: [
+      "show who holds and who waits for locks",
+      async () => (await import("./mesh/locks.ts")).locksCommand(),
+    ],
+  },
+};
