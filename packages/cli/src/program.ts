@@ -7,6 +7,7 @@ import { meshOptions } from "./arguments/mesh-options.ts";
 import { note } from "./terminal/output.ts";
 import { GROUPS } from "./commands.ts";
 import { overview, version } from "./overview.ts";
+import { widenTables } from "./terminal/table.ts";
 
 const COMMANDS = Object.fromEntries(
   Object.values(GROUPS).flatMap((group) =>
@@ -84,6 +85,7 @@ function createProgram(
     .configureHelp({ formatHelp: overview })
     .hook("preAction", (_program, action) => {
       inheritOptions(program, action);
+      if (action.getOptionValue("wide")) widenTables();
       exportAccess({ ...program.opts(), ...action.opts() }, action);
     });
   for (const command of commands) program.addCommand(command);

@@ -4,8 +4,9 @@ import { failingLines } from "./failing.ts";
 import { findInstances } from "./find-instance.ts";
 import { haltLine, haltsOf } from "./halted.ts";
 import { meshCommand, inspectMesh, type MeshOptions } from "../arguments/mesh-options.ts";
-import { oneLine, paint, print, printJson, table, uptime } from "../terminal/output.ts";
+import { oneLine, paint, print, printJson, uptime } from "../terminal/output.ts";
 import { schemaText } from "../terminal/schema-text.ts";
+import { printTable } from "../terminal/table.ts";
 
 const LOAD = ["RUNNING", "QUEUED"];
 const TASKS = "TASKS DONE (MEAN)";
@@ -75,7 +76,10 @@ function show(reports: readonly InstanceReport[]): void {
     "ANSWERED (MEAN)",
     ...tasks,
   ];
-  for (const line of table(header, reports.map(instanceRow))) print(line);
+  printTable(header, reports.map(instanceRow), {
+    spare: ["HOST", "PID", "UPTIME"],
+    wrap: ["ANSWERED (MEAN)", TASKS],
+  });
   for (const line of reports.flatMap(failingLines)) print(line);
 }
 

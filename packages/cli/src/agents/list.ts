@@ -10,9 +10,12 @@ import {
   inspectMesh,
   type MeshOptions,
 } from "../arguments/mesh-options.ts";
-import { note, paint, print, printJson, table, uptime } from "../terminal/output.ts";
+import { note, paint, print, printJson, uptime } from "../terminal/output.ts";
+import { printTable } from "../terminal/table.ts";
+import { isGraphHost, printGraphHosts } from "../terminal/graph-hosts.ts";
 
 interface ListOptions extends MeshOptions {
+  readonly all?: boolean;
   readonly watch?: true;
 }
 
@@ -32,10 +35,13 @@ const HEADER = [
 export function listCommand(): Command {
   return meshCommand("ls", "list the live instances")
     .argument("[agent]", "only those of this agent", nameArgument)
+    .option("--all", "also a row for each instance that hosts a graph")
     .option("-w, --watch", "then show who joins, changes and leaves, until Ctrl-C")
     .addHelpText("after", "\nWith --json: one array; with --watch: one line per change.")
     .action((agent: string | undefined, options: ListOptions) =>
-      inspectMesh(options, (mesh, signal) => list(mesh, agent, options, signal)),
+      inspectMesh(options, (mesh, signal) =>
+        list(mesh, agent, { all: agent !== undefined, ...options }, signal),
+      ),
     );
 }
 
@@ -72,7 +78,15 @@ function showAll(mesh: Mesh, instances: readonly InstanceInfo[], options: ListOp
     print(`No agents in mesh ${mesh.mesh}.${others}`);
     return;
   }
-  for (const line of table(HEADER, instances.map(row))) print(line);
+  const folded = options.all ? [] : instances.filter(isGraphHost);
+  const listed = instances.filter((one) => !folded.includes(one));
+  if (listed.length > 0)
+    printTable(HEADER, listed.map(row), {
+      spare: ["HTTP", "WEIGHT", "HOST", "VERSION", "PID"],
+      cut: ["CAPABILITIES"],
+    });
+  if (listed.length > 0 && folded.length > 0) print("");
+  if (folded.length > 0) printGraphHosts(folded);
   for (const line of instances.flatMap(failingLines)) note(line);
   for (const halt of mesh.halts()) note(haltLine(halt));
 }

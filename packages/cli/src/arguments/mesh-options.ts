@@ -45,6 +45,7 @@ export function meshOptions(): Option[] {
       'how long to wait at most, such as "500ms" or "5s"',
     ).argParser(durationArgument),
     new Option("--json", "machine-readable output"),
+    new Option("--wide", "tables with every column, whole texts and whole ids"),
     ...where.map((option) => option.helpGroup("Which mesh:")),
     ...accessOptions(),
   ];

@@ -5,6 +5,7 @@ import { chooseLetters, type LetterOptions } from "./list.ts";
 import { EXIT, UsageError } from "../terminal/exit-codes.ts";
 import { meshCommand, inspectMesh } from "../arguments/mesh-options.ts";
 import { note, oneLine, print, printJson } from "../terminal/output.ts";
+import { wholeTaskId } from "../arguments/short-id.ts";
 
 interface ChoiceOptions extends LetterOptions {
   readonly all?: true;
@@ -28,7 +29,7 @@ const AT_ONCE = 16;
 export function decisionCommand(decision: Decision): Command {
   const { verb, description } = decision;
   return chooseLetters(meshCommand(verb, description))
-    .argument("[task]", "its id")
+    .argument("[task]", "its id, whole or as lists show it")
     .option("--all", "all of them, or those of --agent and --capability")
     .option("--yes", "with --all: yes, really")
     .addHelpText(
@@ -53,9 +54,10 @@ export function decisionCommand(decision: Decision): Command {
 export async function decideOne(
   mesh: Mesh,
   { decide, done }: Decision,
-  id: string,
+  typed: string,
   { json }: LetterOptions,
 ): Promise<void> {
+  const id = await wholeTaskId(mesh, typed);
   await decide(mesh, id);
   if (json) printJson({ [done]: [id], failed: [] });
   else print(`${done} ${id}`);

@@ -7,7 +7,9 @@ import {
   inspectMesh,
   type MeshOptions,
 } from "../arguments/mesh-options.ts";
-import { ago, oneLine, paint, print, printJson, shorten, table } from "../terminal/output.ts";
+import { ago, oneLine, paint, print, printJson } from "../terminal/output.ts";
+import { printTable } from "../terminal/table.ts";
+import { shortIds } from "../arguments/short-id.ts";
 
 /** The options that choose dead letters. */
 export interface LetterOptions extends MeshOptions {
@@ -20,7 +22,6 @@ interface DlqListOptions extends LetterOptions {
 }
 
 const HEADER = ["TASK", "AGENT", "CAPABILITY", "ATTEMPTS", "WHEN", "REASON", "MESSAGE"];
-const MAX_MESSAGE = 80;
 
 /** `plexus dlq ls` */
 export function dlqListCommand(): Command {
@@ -38,7 +39,7 @@ export function dlqListCommand(): Command {
         });
         if (options.json) printJson(letters);
         else if (letters.length === 0) print(`No dead letters in mesh ${mesh.mesh}.`);
-        else for (const line of table(HEADER, letters.map(row))) print(line);
+        else printTable(HEADER, rows(letters), { spare: ["ATTEMPTS"], cut: ["MESSAGE"] });
       }),
     );
 }
@@ -50,14 +51,15 @@ export function chooseLetters(command: Command): Command {
     .option("--capability <name>", "only those of this capability", nameArgument);
 }
 
-function row(letter: DeadLetter): string[] {
-  return [
-    paint("bold", letter.id),
+function rows(letters: readonly DeadLetter[]): string[][] {
+  const short = shortIds(letters.map(({ id }) => id));
+  return letters.map((letter) => [
+    paint("bold", short(letter.id)),
     letter.agent,
     letter.capability,
     String(letter.attempts),
     ago(letter.at),
     paint("red", letter.reason),
-    shorten(oneLine(letter.message), MAX_MESSAGE),
-  ];
+    oneLine(letter.message),
+  ]);
 }

@@ -18,7 +18,7 @@ export function dlqRetryCommand(): Command {
 /** `plexus task retry` */
 export function retryOneCommand(): Command {
   return meshCommand("retry", "execute a task that has failed for good again")
-    .argument("<task>", "its id")
+    .argument("<task>", "its id, whole or as lists show it")
     .action((id: string, options: MeshOptions) =>
       inspectMesh(options, (mesh) => decideOne(mesh, RETRY, id, options)),
     );

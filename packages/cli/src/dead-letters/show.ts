@@ -1,16 +1,18 @@
 import type { DeadLetterReport } from "@plexus/mesh";
 import type { Command } from "commander";
 import { meshCommand, inspectMesh, type MeshOptions } from "../arguments/mesh-options.ts";
-import { harmless, oneLine, paint, print, printJson, table, toText } from "../terminal/output.ts";
+import { harmless, oneLine, paint, print, printJson, toText } from "../terminal/output.ts";
+import { printTable } from "../terminal/table.ts";
+import { wholeTaskId } from "../arguments/short-id.ts";
 
 /** `plexus dlq show` */
 export function dlqShowCommand(): Command {
   return meshCommand("show", "show a dead letter with its history and its input")
-    .argument("<task>", "its id")
+    .argument("<task>", "its id, whole or as lists show it")
     .addHelpText("after", "\nWith --json: one object; data is the queued message in base64.")
     .action((id: string, options: MeshOptions) =>
       inspectMesh(options, async (mesh) => {
-        const letter = await mesh.tasks.deadLetters.get(id);
+        const letter = await mesh.tasks.deadLetters.get(await wholeTaskId(mesh, id));
         if (options.json) printJson(letter);
         else show(letter);
       }),
@@ -27,14 +29,14 @@ function show(letter: DeadLetterReport): void {
     print(`submitted ${new Date(submittedAt).toISOString()} by ${client ?? "an unknown client"}`);
   }
   print("");
-  for (const line of historyTable(letter)) print(line);
+  printHistory(letter);
   print("");
   if (letter.readable) print(`input ${toText(letter.input)}`);
   else print(`The input cannot be read: ${letter.data.length} bytes.`);
 }
 
-/** The attempts that a dead letter remembers. */
-export function historyTable({ history }: DeadLetterReport): string[] {
+/** Prints the attempts that a dead letter remembers. */
+export function printHistory({ history }: DeadLetterReport): void {
   const rows = history.map(({ attempt, at, instance, code, message, postponed }) => [
     String(attempt),
     new Date(at).toISOString(),
@@ -42,5 +44,5 @@ export function historyTable({ history }: DeadLetterReport): string[] {
     paint("red", code),
     `${oneLine(message)}${postponed === undefined ? "" : ` (put off ${postponed} ×)`}`,
   ]);
-  return table(["ATTEMPT", "ENDED", "INSTANCE", "ERROR", "MESSAGE"], rows);
+  printTable(["ATTEMPT", "ENDED", "INSTANCE", "ERROR", "MESSAGE"], rows, { wrap: ["MESSAGE"] });
 }

@@ -1,7 +1,8 @@
 import type { JournalInfo } from "@plexus/mesh";
 import type { Command } from "commander";
 import { meshCommand, inspectMesh, type MeshOptions } from "../arguments/mesh-options.ts";
-import { ago, paint, print, printJson, table } from "../terminal/output.ts";
+import { ago, paint, print, printJson } from "../terminal/output.ts";
+import { printTable } from "../terminal/table.ts";
 
 const HEADER = ["JOURNAL", "RECORDS", "KEYS", "SEQUENCES", "BYTES", "NEWEST"];
 
@@ -17,7 +18,7 @@ export function journalListCommand(): Command {
         const journals = await mesh.journals.list();
         if (options.json) printJson(journals);
         else if (journals.length === 0) print(`No journals in mesh ${mesh.mesh}.`);
-        else for (const line of table(HEADER, journals.map(row))) print(line);
+        else printTable(HEADER, journals.map(row), { spare: ["SEQUENCES", "BYTES"] });
       }),
     );
 }

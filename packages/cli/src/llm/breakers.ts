@@ -1,7 +1,8 @@
 import { readHealth, type HealthReport } from "@plexus/llm";
 import type { Command } from "commander";
 import { meshCommand, inspectMesh, type MeshOptions } from "../arguments/mesh-options.ts";
-import { paint, print, printJson, table } from "../terminal/output.ts";
+import { paint, print, printJson } from "../terminal/output.ts";
+import { printTable } from "../terminal/table.ts";
 
 const HEADER = ["MODEL", "KEY", "BREAKER", "LEFT ALONE FOR"];
 
@@ -17,7 +18,7 @@ export function llmBreakersCommand(): Command {
         const reports = await readHealth(mesh);
         if (options.json) printJson(reports);
         else if (reports.length === 0) print(`Nothing has tripped in mesh ${mesh.mesh}.`);
-        else for (const line of table(HEADER, reports.map(cells))) print(line);
+        else printTable(HEADER, reports.map(cells), { wrap: ["MODEL"] });
       }),
     );
 }

@@ -11,7 +11,8 @@ import { MeshError } from "@plexus/core";
 import { Command, InvalidArgumentError } from "commander";
 import { UsageError } from "../terminal/exit-codes.ts";
 import { meshCommand, withMesh, type MeshOptions } from "../arguments/mesh-options.ts";
-import { paint, print, printJson, table } from "../terminal/output.ts";
+import { paint, print, printJson } from "../terminal/output.ts";
+import { printTable } from "../terminal/table.ts";
 
 const HEADER = ["BUDGET", "SPENT", "SET ASIDE", "LIMIT", "USED", "PROCESSES"];
 const NAMES = "mesh, agent:NAME, tenant:NAME or run:NAME";
@@ -36,7 +37,7 @@ function listCommand(): Command {
         const reports = await listBudgets(budgetBucket(mesh));
         if (options.json) printJson(reports.map(asJson));
         else if (reports.length === 0) print(`No budgets in mesh ${mesh.mesh}.`);
-        else for (const line of table(HEADER, reports.map(cells))) print(line);
+        else printTable(HEADER, reports.map(cells), { spare: ["PROCESSES", "SET ASIDE"] });
       }),
     );
 }
@@ -86,7 +87,7 @@ function releaseCommand(): Command {
 
 function show(report: BudgetReport, { json }: MeshOptions): void {
   if (json) printJson(asJson(report));
-  else for (const line of table(HEADER, [cells(report)])) print(line);
+  else printTable(HEADER, [cells(report)], { spare: ["PROCESSES", "SET ASIDE"] });
 }
 
 function asJson({ name, limit, spent, held, processes }: BudgetReport): object {

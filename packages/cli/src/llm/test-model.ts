@@ -5,7 +5,8 @@ import { z } from "zod";
 import { EXIT, UsageError } from "../terminal/exit-codes.ts";
 import { interruptible } from "../terminal/interrupt.ts";
 import { meshOptions, type MeshOptions } from "../arguments/mesh-options.ts";
-import { paint, print, printJson, table } from "../terminal/output.ts";
+import { paint, print, printJson } from "../terminal/output.ts";
+import { printTable } from "../terminal/table.ts";
 
 interface TestOptions extends Pick<MeshOptions, "json" | "timeout"> {
   readonly baseUrl?: string;
@@ -71,7 +72,7 @@ async function testModels(options: TestOptions, signal: AbortSignal): Promise<nu
   }
   const ok = trials.every((trial) => trial.ok);
   if (options.json) printJson({ model: env.PLEXUS_LLM_MODEL, ok, trials });
-  else for (const line of table(HEADER, trials.map(row))) print(line);
+  else printTable(HEADER, trials.map(row), { wrap: ["ANSWER"] });
   return ok ? EXIT.ok : EXIT.failed;
 }
 

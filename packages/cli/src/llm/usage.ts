@@ -1,7 +1,8 @@
 import { readUsage, usageBucket, type UsageRow } from "@plexus/llm";
 import { InvalidArgumentError, type Command } from "commander";
 import { meshCommand, inspectMesh, type MeshOptions } from "../arguments/mesh-options.ts";
-import { paint, print, printJson, table } from "../terminal/output.ts";
+import { paint, print, printJson } from "../terminal/output.ts";
+import { printTable } from "../terminal/table.ts";
 
 const HEADER = ["AGENT", "MODEL", "CALLS", "FAILED", "TOKENS IN", "TOKENS OUT", "COST"];
 
@@ -16,7 +17,7 @@ export function llmUsageCommand(): Command {
         if (options.json)
           printJson(rows.map(({ nanoUsd, ...row }) => ({ ...row, costUsd: nanoUsd / 1e9 })));
         else if (rows.length === 0) print(`No calls of models in mesh ${mesh.mesh}.`);
-        else for (const line of table(HEADER, rows.map(cells))) print(line);
+        else printTable(HEADER, rows.map(cells), { wrap: ["MODEL"] });
       }),
     );
 }

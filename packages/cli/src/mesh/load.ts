@@ -8,9 +8,12 @@ import {
   inspectMesh,
   type MeshOptions,
 } from "../arguments/mesh-options.ts";
-import { paint, print, printJson, table } from "../terminal/output.ts";
+import { paint, print, printJson } from "../terminal/output.ts";
+import { printTable } from "../terminal/table.ts";
+import { isGraphHost, printGraphHosts } from "../terminal/graph-hosts.ts";
 
 interface LoadOptions extends MeshOptions {
+  readonly all?: boolean;
   readonly watch?: true;
 }
 
@@ -22,13 +25,16 @@ const LANES = ["AGENT", "CAPABILITY", "PRIORITY", "TENANT", "WAITING", "WORKING"
 export function loadCommand(): Command {
   return meshCommand("load", "show how calls and tasks are spread over the instances")
     .argument("[agent]", "only this agent", nameArgument)
+    .option("--all", "also a row for each instance that hosts a graph")
     .option("-w, --watch", "again every second, until Ctrl-C")
     .addHelpText(
       "after",
       "\nCALLS and TASKS are running/slots; PLACED wait on the instance's own lane. With --json: one object; with --watch: one a line.",
     )
     .action((agent: string | undefined, options: LoadOptions) =>
-      inspectMesh(options, (mesh, signal) => show(mesh, agent, options, signal)),
+      inspectMesh(options, (mesh, signal) =>
+        show(mesh, agent, { all: agent !== undefined, ...options }, signal),
+      ),
     );
 }
 
@@ -44,18 +50,23 @@ async function show(
       throw new MeshError("NO_AGENT", `No instance of agent ${agent} is in mesh ${mesh.mesh}.`);
     }
     if (options.json) printJson(balance);
-    else showTables(balance, options.watch === true);
+    else showTables(balance, options);
     if (options.watch) await sleep(PERIOD_MS, undefined, { signal }).catch(() => undefined);
   } while (options.watch && !signal.aborted);
 }
 
-function showTables({ instances, lanes }: Balance, watch: boolean): void {
+function showTables({ instances, lanes }: Balance, { watch, all }: LoadOptions): void {
+  const folded = all ? [] : instances.filter(isGraphHost);
+  const listed = instances.filter((one) => !folded.includes(one));
   if (watch) print(paint("dim", new Date().toISOString().slice(11, 19)));
   if (instances.length === 0) print("No agents.");
-  else for (const line of table(INSTANCES, instances.map(instanceRow))) print(line);
+  if (listed.length > 0)
+    printTable(INSTANCES, listed.map(instanceRow), { spare: ["WEIGHT", "PLACED"] });
+  if (listed.length > 0 && folded.length > 0) print("");
+  if (folded.length > 0) printGraphHosts(folded);
   if (lanes.length === 0) return;
   print("");
-  for (const line of table(LANES, lanes.map(laneRow))) print(line);
+  printTable(LANES, lanes.map(laneRow));
 }
 
 function instanceRow(load: InstanceLoad): string[] {

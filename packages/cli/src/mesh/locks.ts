@@ -1,7 +1,8 @@
 import type { LockInfo, LockWaiter, Mesh } from "@plexus/mesh";
 import type { Command } from "commander";
 import { meshCommand, inspectMesh, type MeshOptions } from "../arguments/mesh-options.ts";
-import { oneLine, paint, print, printJson, table, uptime } from "../terminal/output.ts";
+import { oneLine, paint, print, printJson, uptime } from "../terminal/output.ts";
+import { printTable } from "../terminal/table.ts";
 
 const HEADER = ["LOCK", "WHO", "STATE", "FOR", "TOKEN", "INTENT"];
 
@@ -25,7 +26,7 @@ async function show(mesh: Mesh, { json }: MeshOptions): Promise<void> {
     print(`No locks in mesh ${mesh.mesh}.`);
     return;
   }
-  for (const line of table(HEADER, locks.flatMap(rows))) print(line);
+  printTable(HEADER, locks.flatMap(rows), { cut: ["INTENT"], spare: ["TOKEN"] });
 }
 
 function rows({ name, holder, waiters }: LockInfo): string[][] {

@@ -8,8 +8,14 @@ import {
   inspectMesh,
   type MeshOptions,
 } from "../arguments/mesh-options.ts";
-import { paint, print, printJson, table, uptime } from "../terminal/output.ts";
+import { paint, print, printJson, uptime } from "../terminal/output.ts";
+import { printTable } from "../terminal/table.ts";
 
+interface ShardsOptions extends MeshOptions {
+  readonly all?: true;
+}
+
+const OWNERS = ["ENTITY", "OWNER", "STATE", "PARTITIONS"];
 const SHARDS = ["ENTITY", "PARTITION", "OWNER", "STATE", "EPOCH", "FOR"];
 const MOVES = ["ENTITY", "FROM", "TO", "PARTITIONS"];
 const COLORS = { held: "green", free: "yellow", lost: "red" } as const;
@@ -18,16 +24,17 @@ const COLORS = { held: "green", free: "yellow", lost: "red" } as const;
 export function shardsCommand(): Command {
   return meshCommand("shards", "show who owns the partitions of entities, and what moved last")
     .argument("[entity]", "only this entity", nameArgument)
+    .option("--all", "a row for each partition, not for each owner")
     .addHelpText(
       "after",
       "\nSTATE is held, free (handed back), or lost: its owner is not there, and its lease has not run out. EPOCH is the owner's fencing token.",
     )
-    .action((entity: string | undefined, options: MeshOptions) =>
+    .action((entity: string | undefined, options: ShardsOptions) =>
       inspectMesh(options, (mesh) => show(mesh, entity, options)),
     );
 }
 
-async function show(mesh: Mesh, entity: string | undefined, options: MeshOptions): Promise<void> {
+async function show(mesh: Mesh, entity: string | undefined, options: ShardsOptions): Promise<void> {
   const shards = await mesh.agents.shards(entity);
   if (entity !== undefined && shards.length === 0) {
     throw new MeshError(
@@ -44,7 +51,8 @@ async function show(mesh: Mesh, entity: string | undefined, options: MeshOptions
     print(`No entities in mesh ${mesh.mesh}.`);
     return;
   }
-  for (const line of table(SHARDS, shards.map(shardRow))) print(line);
+  if (options.all) printTable(SHARDS, shards.map(shardRow), { spare: ["EPOCH"] });
+  else printTable(OWNERS, ownerRows(shards));
   if (rebalance === undefined) return;
   print("");
   const moved = rebalance.moves.reduce((sum, { partitions }) => sum + partitions.length, 0);
@@ -57,7 +65,15 @@ async function show(mesh: Mesh, entity: string | undefined, options: MeshOptions
     to,
     partitions.join(","),
   ]);
-  for (const line of table(MOVES, rows)) print(line);
+  printTable(MOVES, rows, { cut: ["PARTITIONS"] });
+}
+
+function ownerRows(shards: readonly ShardInfo[]): string[][] {
+  const groups = Map.groupBy(shards, ({ entity, owner, state }) => `${entity} ${owner} ${state}`);
+  return [...groups.values()].map((group) => {
+    const { entity, owner = "?", state } = group[0]!;
+    return [paint("bold", entity), owner, paint(COLORS[state], state), String(group.length)];
+  });
 }
 
 function shardRow({ entity, partition, owner, state, epoch, since }: ShardInfo): string[] {

@@ -8,7 +8,9 @@ import {
   inspectMesh,
   type MeshOptions,
 } from "../arguments/mesh-options.ts";
-import { oneLine, paint, print, printJson, shorten, table, uptime } from "../terminal/output.ts";
+import { oneLine, paint, print, printJson, uptime } from "../terminal/output.ts";
+import { printTable } from "../terminal/table.ts";
+import { shortIds } from "../arguments/short-id.ts";
 
 interface TaskListOptions extends MeshOptions, Omit<ListTasksOptions, "signal"> {}
 
@@ -21,7 +23,6 @@ const STATES: Record<TaskState, Parameters<typeof paint>[0]> = {
   canceled: "dim",
   rejected: "red",
 };
-const MAX_NOTE = 60;
 
 /** `plexus task ls` */
 export function taskListCommand(): Command {
@@ -44,7 +45,7 @@ export function taskListCommand(): Command {
         });
         if (options.json) printJson(tasks);
         else if (tasks.length === 0) print(`No tasks in mesh ${mesh.mesh}.`);
-        else for (const line of table(HEADER, tasks.map(row))) print(line);
+        else printTable(HEADER, rows(tasks), { spare: ["INSTANCE", "ATTEMPT"], cut: ["NOTE"] });
       }),
     );
 }
@@ -73,15 +74,16 @@ export function remark({ error, waitsFor, progress, note }: TaskStatus): string 
   return `${Math.round(progress * 100)} %${note === undefined ? "" : ` ${note}`}`;
 }
 
-function row(task: TaskStatus): string[] {
-  return [
-    paint("bold", task.id),
+function rows(tasks: readonly TaskStatus[]): string[][] {
+  const short = shortIds(tasks.map(({ id }) => id));
+  return tasks.map((task) => [
+    paint("bold", short(task.id)),
     task.agent,
     task.capability,
     paintState(task.state),
     String(task.attempt),
     timing(task),
     task.instance ?? "-",
-    shorten(oneLine(remark(task)), MAX_NOTE),
-  ];
+    oneLine(remark(task)),
+  ]);
 }

@@ -1,21 +1,23 @@
 import { isMeshError } from "@plexus/core";
 import type { DeadLetterReport, Mesh, TaskStatus } from "@plexus/mesh";
 import type { Command } from "commander";
-import { historyTable } from "../dead-letters/show.ts";
+import { printHistory } from "../dead-letters/show.ts";
 import { haltLine, haltOf } from "../agents/halted.ts";
 import { meshCommand, inspectMesh, type MeshOptions } from "../arguments/mesh-options.ts";
 import { harmless, paint, print, printJson, toText } from "../terminal/output.ts";
 import { paintState, remark, timing } from "./list.ts";
+import { wholeTaskId } from "../arguments/short-id.ts";
 
 const RESULT_TIMEOUT = "10s"; // it is there already
 
 /** `plexus task show` */
 export function taskShowCommand(): Command {
   return meshCommand("show", "show where a task stands, and its result or why it has none")
-    .argument("<task>", "its id")
+    .argument("<task>", "its id, whole or as lists show it")
     .addHelpText("after", "\nWith --json: one object, with result or deadLetter if there is one.")
-    .action((id: string, options: MeshOptions) =>
+    .action((typed: string, options: MeshOptions) =>
       inspectMesh(options, async (mesh) => {
+        const id = await wholeTaskId(mesh, typed);
         const task = mesh.tasks.get(id);
         const status = await task.status();
         const completed = status.state === "completed";
@@ -54,7 +56,7 @@ function show(status: TaskStatus, result: unknown, letter: DeadLetterReport | un
   } else if (text !== "") print(text);
   if (letter) {
     print("");
-    for (const line of historyTable(letter)) print(line);
+    printHistory(letter);
     print("");
     if (letter.readable) print(`input ${toText(letter.input)}`);
     print(paint("dim", `It is a dead letter: \`plexus dlq retry ${id}\`, or discard.`));

@@ -5,6 +5,7 @@ import { exitCodeOf } from "../terminal/exit-codes.ts";
 import { meshCommand, inspectMesh, type MeshOptions } from "../arguments/mesh-options.ts";
 import { oneLine, paint, print, printJson, write } from "../terminal/output.ts";
 import { paintState, timing } from "./list.ts";
+import { wholeTaskId } from "../arguments/short-id.ts";
 
 const FOREVER = "24d"; // about the longest that a timer can wait
 const BAR_WIDTH = 30;
@@ -13,15 +14,16 @@ const DEFAULT_COLUMNS = 80; // some terminals do not tell
 /** `plexus task watch` */
 export function taskWatchCommand(): Command {
   return meshCommand("watch", "show what happens to a task, until it ends")
-    .argument("<task>", "its id")
+    .argument("<task>", "its id, whole or as lists show it")
     .addHelpText(
       "after",
       `
 Exits 0 when it has completed, otherwise with the code of its error. With --json: one line per event, after a line
 {"type":"status", …} that tells where it stands.`,
     )
-    .action((id: string, options: MeshOptions) =>
+    .action((typed: string, options: MeshOptions) =>
       inspectMesh(options, async (mesh, signal) => {
+        const id = await wholeTaskId(mesh, typed);
         const task = mesh.tasks.get(id);
         const status = await task.status();
         if (options.json) printJson({ type: "status", ...status });

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { harmless, oneLine, shorten, table, toLine, toText, uptime } from "./output.ts";
+import { harmless, oneLine, shorten, toLine, toText, uptime } from "./output.ts";
 
 test("a person sees text as it is, and binary as hex", () => {
   expect(toText("two\nlines")).toBe("two\nlines");
@@ -25,19 +25,6 @@ test("a value on one line has no line break", () => {
     toLine({ text: "two\nlines", deep: { list: Array.from({ length: 50 }, () => "x") } }),
   ).not.toContain("\n");
   expect(toLine(undefined)).toBe("");
-});
-
-test("columns line up, colours not counted", () => {
-  const red = "\u001B[31mab\u001B[39m";
-  expect(
-    table(
-      ["A", "B"],
-      [
-        [red, "1"],
-        ["abcd", "2"],
-      ],
-    ),
-  ).toEqual(["A     B", `${red}    1`, "abcd  2"]);
 });
 
 test.each([

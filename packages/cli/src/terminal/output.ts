@@ -48,26 +48,6 @@ export function oneLine(text: string): string {
     .replaceAll("\t", String.raw`\x09`);
 }
 
-function width(cell: string): number {
-  return visible(cell).length;
-}
-
-/** Columns padded to their widest cell. Cells may be painted. */
-export function table(header: readonly string[], rows: readonly (readonly string[])[]): string[] {
-  const painted = header.map((cell) => paint("dim", cell));
-  const isTerminal = process.stdout.isTTY;
-  const cells = isTerminal ? rows.map((row) => row.map(harmless)) : rows; // as wide as they are seen
-  const widths = header.map((cell, column) =>
-    cells.reduce((most, row) => Math.max(most, width(row[column] ?? "")), width(cell)),
-  );
-  return [painted, ...cells].map((row) =>
-    row
-      .map((cell, column) => cell + " ".repeat(widths[column]! - width(cell)))
-      .join("  ")
-      .trimEnd(),
-  );
-}
-
 /** A decoded payload for a person: text as it is, everything else as JavaScript would write it. */
 export function toText(value: unknown): string {
   return typeof value === "string" ? value : show(value, { compact: 3, breakLength: 100 });

@@ -1,8 +1,9 @@
 import type { Mesh, TopicLag } from "@plexus/mesh";
 import type { Command } from "commander";
 import { meshCommand, inspectMesh, type MeshOptions } from "../arguments/mesh-options.ts";
-import { ago, paint, print, printJson, table } from "../terminal/output.ts";
+import { ago, paint, print, printJson } from "../terminal/output.ts";
 import { topicArgument } from "./argument.ts";
+import { printTable } from "../terminal/table.ts";
 
 const HEADER = ["TOPIC", "SUBSCRIPTION", "PENDING", "IN HAND", "REDELIVERED", "GIVEN UP", "ACTIVE"];
 
@@ -25,7 +26,7 @@ failed too often and was moved past. With --json: one array.`,
         const lags = topic === undefined ? await everyLag(mesh) : await mesh.topics.lag(topic);
         if (options.json) printJson(lags);
         else if (lags.length === 0) print("No named subscriptions.");
-        else for (const line of table(HEADER, lags.map(row))) print(line);
+        else printTable(HEADER, lags.map(row), { spare: ["REDELIVERED", "IN HAND"] });
       }),
     );
 }

@@ -1,7 +1,8 @@
 import type { TopicInfo } from "@plexus/mesh";
 import type { Command } from "commander";
 import { meshCommand, inspectMesh, type MeshOptions } from "../arguments/mesh-options.ts";
-import { ago, paint, print, printJson, table, uptime } from "../terminal/output.ts";
+import { ago, paint, print, printJson, uptime } from "../terminal/output.ts";
+import { printTable } from "../terminal/table.ts";
 
 const HEADER = [
   "TOPIC",
@@ -23,7 +24,7 @@ export function topicListCommand(): Command {
         const topics = await mesh.topics();
         if (options.json) printJson(topics);
         else if (topics.length === 0) print(`No durable topics in mesh ${mesh.mesh}.`);
-        else for (const line of table(HEADER, topics.map(row))) print(line);
+        else printTable(HEADER, topics.map(row), { spare: ["SEQUENCES", "PARTITIONS", "BYTES"] });
       }),
     );
 }

@@ -4,7 +4,7 @@ import { meshCommand, inspectMesh, type MeshOptions } from "../arguments/mesh-op
 import { oneLine, print, printJson } from "../terminal/output.ts";
 import { openExecuted } from "./executed.ts";
 import { aboutGraph } from "./known.ts";
-import { graphArgument } from "./target.ts";
+import { graphArgument, wholeThread } from "./target.ts";
 
 /** `plexus workflow cancel` */
 export function workflowCancelCommand(): Command {
@@ -17,14 +17,10 @@ export function workflowCancelCommand(): Command {
       "\nReturns when its compensations are done. Exit code 3 if no run is under way.",
     )
     .action(
-      async (
-        argument: string,
-        thread: string,
-        reason: string | undefined,
-        options: MeshOptions,
-      ) => {
+      async (argument: string, typed: string, reason: string | undefined, options: MeshOptions) => {
         const target = await graphArgument(argument);
         await inspectMesh(options, async (mesh) => {
+          const thread = await wholeThread(mesh, target, typed);
           await using executed = await openExecuted(mesh, target);
           const canceled = await aboutGraph(mesh, executed.graph.name, () =>
             executed.graph.cancel(thread, reason),

@@ -4,7 +4,7 @@ import { note, print, printJson } from "../terminal/output.ts";
 import { openExecuted } from "./executed.ts";
 import { aboutGraph } from "./known.ts";
 import { checkpointArgument } from "./show.ts";
-import { graphArgument, nextCommands } from "./target.ts";
+import { graphArgument, nextCommands, wholeThread } from "./target.ts";
 
 interface ForkOptions extends MeshOptions {
   readonly checkpoint?: number;
@@ -18,9 +18,10 @@ export function workflowForkCommand(): Command {
     .argument("<thread>", "which one; it stays as it is")
     .option("--checkpoint <n>", "as it was then (default: as it is)", checkpointArgument)
     .option("--to <thread>", "name of the new one")
-    .action(async (argument: string, thread: string, options: ForkOptions, command: Command) => {
+    .action(async (argument: string, typed: string, options: ForkOptions, command: Command) => {
       const target = await graphArgument(argument);
       await withMesh(options, async (mesh) => {
+        const thread = await wholeThread(mesh, target, typed);
         const { checkpoint, to, json } = options;
         await using executed = await openExecuted(mesh, target);
         const fork = await aboutGraph(mesh, executed.graph.name, () =>

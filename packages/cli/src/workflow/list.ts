@@ -7,9 +7,11 @@ import {
   inspectMesh,
   type MeshOptions,
 } from "../arguments/mesh-options.ts";
-import { ago, note, oneLine, paint, print, printJson, table, uptime } from "../terminal/output.ts";
+import { ago, note, oneLine, paint, print, printJson, uptime } from "../terminal/output.ts";
 import { knownGraphs, unhostedGraph } from "./known.ts";
 import { graphArgument, graphName } from "./target.ts";
+import { printTable } from "../terminal/table.ts";
+import { shortIds } from "../arguments/short-id.ts";
 
 interface ListOptions extends MeshOptions {
   readonly state?: State;
@@ -58,9 +60,15 @@ export function workflowListCommand(): Command {
         const found = await threadsOf(mesh, wanted, options);
         const { limit = DEFAULT_LIMIT } = options;
         const rows = found.slice(-limit);
+        const short = shortIds(found.map(({ thread }) => thread));
         if (options.json) printJson(rows);
         else if (rows.length === 0) print(`No such threads in mesh ${mesh.mesh}.`);
-        else for (const line of table(HEADER, rows.map(cells))) print(line);
+        else
+          printTable(
+            HEADER,
+            rows.map((row) => cells({ ...row, thread: short(row.thread) })),
+            { spare: ["RECORDS"] },
+          );
         if (rows.length < found.length) note(`${found.length - rows.length} more: use --limit.`);
       });
     });

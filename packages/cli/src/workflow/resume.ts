@@ -12,7 +12,7 @@ import { aboutGraph } from "./known.ts";
 import { follow, openWaits, showResult } from "./outcome.ts";
 import type { OutcomeOptions } from "./outcome-options.ts";
 import { SHOWN } from "./progress.ts";
-import { graphArgument, nextCommands } from "./target.ts";
+import { graphArgument, nextCommands, wholeThread } from "./target.ts";
 
 interface ResumeOptions extends MeshOptions {
   readonly answer?: string;
@@ -44,7 +44,7 @@ each, and {"result"} or {"error"}.`,
 
 async function resume(
   argument: string,
-  thread: string,
+  typed: string,
   options: ResumeOptions,
   command: Command,
 ): Promise<void> {
@@ -58,6 +58,7 @@ async function resume(
   const told = event === undefined ? undefined : eventOf(event);
   const target = await graphArgument(argument);
   await withMesh(options, async (mesh, signal) => {
+    const thread = await wholeThread(mesh, target, typed);
     await using executed = await openExecuted(mesh, target);
     const { graph } = executed;
     const waits = { detach: signal, ...(timeout !== undefined && { timeout }) };

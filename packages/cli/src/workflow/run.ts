@@ -12,7 +12,8 @@ import { aboutGraph } from "./known.ts";
 import { openWaits } from "./outcome.ts";
 import type { OutcomeOptions } from "./outcome-options.ts";
 import { SHOWN } from "./progress.ts";
-import { graphArgument, nextCommands } from "./target.ts";
+import { graphArgument, nextCommands, wholeThread } from "./target.ts";
+import { SHORT_ID } from "../arguments/short-id.ts";
 
 interface RunOptions extends MeshOptions {
   readonly input?: string;
@@ -75,7 +76,9 @@ async function run(
   await withMesh(options, async (mesh, signal) => {
     await using executed = await openExecuted(mesh, target);
     const { graph } = executed;
-    const { thread = newId(), busy, durability, id = newId(), timeout, json } = options;
+    const { thread: typed = newId(), busy, durability, id = newId(), timeout, json } = options;
+    // A name shorter than what lists show begins a new thread, even if an id happens to end with it.
+    const thread = typed.length < SHORT_ID ? typed : await wholeThread(mesh, target, typed);
     const { interruptBefore, interruptAfter } = options;
     if (json) printJson({ thread });
     else note(`thread ${thread}`); // for a user who does not wait to the end

@@ -15,12 +15,12 @@ import {
   printJson,
   printJsonArray,
   shorten,
-  table,
   toLine,
 } from "../terminal/output.ts";
 import { aboutGraph } from "./known.ts";
 import { openWaits } from "./outcome.ts";
-import { graphArgument, nextCommands, openGraph, type NextCommand } from "./target.ts";
+import { graphArgument, nextCommands, openGraph, wholeThread, type NextCommand } from "./target.ts";
+import { isWide, printTable } from "../terminal/table.ts";
 
 interface ShowOptions extends MeshOptions {
   readonly checkpoint?: number;
@@ -58,13 +58,14 @@ export function workflowShowCommand(): Command {
 Reads what is recorded: no process need host the graph, unless it has reducers of its own and is named by its name. Values are shortened; with --json
 they are whole: one object, with --history and --diff an array.`,
     )
-    .action(async (argument: string, thread: string, options: ShowOptions, command: Command) => {
+    .action(async (argument: string, typed: string, options: ShowOptions, command: Command) => {
       const { checkpoint, diff, history, json } = options;
       if (diff !== undefined && diff.length !== 2) {
         throw new UsageError("--diff takes two checkpoints, and stands behind the thread.");
       }
       const target = await graphArgument(argument);
       await inspectMesh(options, async (mesh) => {
+        const thread = await wholeThread(mesh, target, typed);
         const graph = openGraph(mesh, target);
         return aboutGraph(mesh, graph.name, async () => {
           if (diff !== undefined)
@@ -82,7 +83,7 @@ they are whole: one object, with --history and --diff an array.`,
             values: false,
           });
           print("");
-          for (const line of table(HEADER, checkpoints.slice(0, LAST).map(row))) print(line);
+          printTable(HEADER, checkpoints.slice(0, LAST).map(row), { cut: ["NEXT"] });
           if (checkpoints.length > LAST) print(paint("dim", "older ones: --history"));
         });
       });
@@ -114,8 +115,8 @@ function showDifferences(found: readonly StateDifference[], json: true | undefin
   else if (found.length === 0) print("The states are equal.");
   for (const { channel, before, after } of json ? [] : found) {
     print(paint("bold", oneLine(channel)));
-    print(paint("red", `- ${brief(before)}`));
-    print(paint("green", `+ ${brief(after)}`));
+    print(paint("red", fit(`- ${brief(before)}`)));
+    print(paint("green", fit(`+ ${brief(after)}`)));
   }
 }
 
@@ -124,15 +125,19 @@ async function showAll(checkpoints: AsyncIterable<StateSnapshot>, json?: true): 
   if (json) return printJsonArray(checkpoints);
   const rows: string[][] = [];
   for await (const one of checkpoints) rows.push(row(one));
-  for (const line of table(HEADER, rows)) print(line);
+  printTable(HEADER, rows, { cut: ["NEXT"] });
+}
+
+function fit(line: string): string {
+  return isWide() ? line : shorten(line);
 }
 
 function brief(value: unknown): string {
-  return value === undefined ? "(nothing)" : shorten(toLine(value));
+  return value === undefined ? "(nothing)" : toLine(value);
 }
 
 function row({ checkpoint, step, status, next, at }: StateSnapshot): string[] {
-  const nodes = shorten(next.map(oneLine).join(", "), 60);
+  const nodes = next.map(oneLine).join(", ");
   return [String(checkpoint), String(step), paint(COLORS[status], status), nodes || "-", ago(at)];
 }
 
@@ -150,5 +155,5 @@ function show(name: string, state: StateSnapshot, next: NextCommand): void {
     brief(value),
   ]);
   if (channels.length > 0) print("");
-  for (const line of table(["CHANNEL", "VALUE"], channels)) print(line);
+  printTable(["CHANNEL", "VALUE"], channels, { cut: ["VALUE"] });
 }

@@ -1,9 +1,10 @@
 import type { Mesh } from "@plexus/mesh";
-import { remoteGraph, type CompiledGraph, type RemoteGraph } from "@plexus/workflow";
+import { graphContract, remoteGraph, type CompiledGraph, type RemoteGraph } from "@plexus/workflow";
 import type { Command } from "commander";
 import { nameArgument, type MeshOptions } from "../arguments/mesh-options.ts";
 import { oneLine } from "../terminal/output.ts";
 import { isGraphFile, loadGraph } from "./file.ts";
+import { wholeId } from "../arguments/short-id.ts";
 
 /** A graph as the command line names it: by its name alone, or with what its file exports. */
 export type GraphArgument = string | CompiledGraph;
@@ -20,6 +21,17 @@ export function graphName(graph: GraphArgument): string {
 /** A graph to read from. */
 export function openGraph(mesh: Mesh, graph: GraphArgument): RemoteGraph {
   return typeof graph === "string" ? remoteGraph(mesh, graph) : remoteGraph(mesh, graph);
+}
+
+/** The thread that is meant: by its name, or by a part of an id that Plexus has made. */
+export function wholeThread(mesh: Mesh, graph: GraphArgument, typed: string): Promise<string> {
+  return wholeId(typed, async (matches) => {
+    const found: string[] = [];
+    for await (const { thread } of mesh.threads(graphContract(graphName(graph))).summaries()) {
+      if (matches(thread)) found.push(thread);
+    }
+    return found;
+  });
 }
 
 /** A command about a thread that one may give next, as one would type it. */

@@ -4,7 +4,7 @@ import { openHosted } from "./executed.ts";
 import { aboutGraph } from "./known.ts";
 import { follow, showResult } from "./outcome.ts";
 import { SHOWN } from "./progress.ts";
-import { graphArgument, nextCommands } from "./target.ts";
+import { graphArgument, nextCommands, wholeThread } from "./target.ts";
 
 /** `plexus workflow watch` */
 export function workflowWatchCommand(): Command {
@@ -16,9 +16,10 @@ export function workflowWatchCommand(): Command {
       `
 Exits as \`run\` does. With --json: what the run tells, a line each, and {"result"} or {"error"}.`,
     )
-    .action(async (argument: string, thread: string, options: MeshOptions, command: Command) => {
+    .action(async (argument: string, typed: string, options: MeshOptions, command: Command) => {
       const target = await graphArgument(argument);
       await inspectMesh(options, async (mesh, signal) => {
+        const thread = await wholeThread(mesh, target, typed);
         const graph = await openHosted(mesh, target);
         await aboutGraph(mesh, graph.name, () => graph.getState(thread)); // rejects for one that is not there
         const { timeout, json } = options;

@@ -3,7 +3,7 @@ import { MeshError } from "@plexus/core";
 import type { Workspace, WorkspaceConflict } from "@plexus/mesh";
 import type { Command } from "commander";
 import { UsageError } from "../terminal/exit-codes.ts";
-import { oneLine, paint, print, printJson, table } from "../terminal/output.ts";
+import { oneLine, paint, print, printJson } from "../terminal/output.ts";
 import {
   listedBy,
   onWorkspace,
@@ -11,6 +11,7 @@ import {
   withWorkspace,
   type WorkspaceCommandOptions,
 } from "./open.ts";
+import { printTable } from "../terminal/table.ts";
 
 interface ResolveOptions extends WorkspaceCommandOptions {
   readonly ours?: true;
@@ -113,7 +114,7 @@ async function list(repo: Workspace, options: WorkspaceCommandOptions): Promise<
     ),
     oneLine(message),
   ]);
-  for (const line of table(CONFLICTS, rows)) print(line);
+  printTable(CONFLICTS, rows, { spare: ["STRATEGY"], cut: ["PATHS", "THEIRS", "MESSAGE"] });
 }
 
 async function explain(

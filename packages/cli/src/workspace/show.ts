@@ -1,7 +1,7 @@
 import type { StoredCommit } from "@plexus/mesh";
 import type { Command } from "commander";
 import { countArgument } from "../arguments/mesh-options.ts";
-import { oneLine, paint, print, printJson, table, uptime } from "../terminal/output.ts";
+import { oneLine, paint, print, printJson, uptime } from "../terminal/output.ts";
 import {
   listedBy,
   onWorkspace,
@@ -10,6 +10,7 @@ import {
   withWorkspace,
   type WorkspaceCommandOptions,
 } from "./open.ts";
+import { printTable } from "../terminal/table.ts";
 
 const MAX_PATHS = 20; // of one commit
 const FILES = ["PATH", "SIZE", "VERSION", "HASH"];
@@ -40,7 +41,7 @@ export function listCommand(): Command {
               String(version),
               short(hash),
             ]);
-            for (const line of table(FILES, rows)) print(line);
+            printTable(FILES, rows, { spare: ["HASH"] });
           }
         }),
     );
@@ -84,7 +85,7 @@ export function blameCommand(): Command {
           String(line),
           text,
         ]);
-        for (const line of table(LINES, rows)) print(line);
+        printTable(LINES, rows);
       }),
     );
 }

@@ -23,6 +23,11 @@ export class MeshTasks {
     return this.#session.explained(this.#session.tasks.list(options));
   }
 
+  /** Searches the ids of all tasks that are kept, dead letters included: for tools that take a part of an id. */
+  async ids(matches: (id: string) => boolean): Promise<string[]> {
+    return this.#session.explained(this.#session.tasks.ids(matches));
+  }
+
   /** The tasks that have failed for good. */
   get deadLetters(): DeadLetters {
     return this.#session.tasks.deadLetters;

@@ -34,6 +34,7 @@ import type { STALLED, StalledHost } from "./stalled.ts";
 import type { TaskStatus } from "./status.ts";
 import { durableCapability, type Asked, type SubmitOptions } from "./submitter.ts";
 import { TaskWorker, type TaskHost } from "./worker.ts";
+import { searchIds } from "./id-search.ts";
 
 /** How long what is recorded of tasks is kept; decided by the first process that uses tasks in a mesh. */
 export interface TaskOptions {
@@ -131,6 +132,10 @@ export class Tasks {
 
   list(options: ListTasksOptions): Promise<TaskStatus[]> {
     return this.#list.list(options);
+  }
+
+  ids(matches: (id: string) => boolean): Promise<string[]> {
+    return searchIds(this.#services, matches);
   }
 
   /** How the work of agents is spread. */

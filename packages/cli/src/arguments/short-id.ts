@@ -1,0 +1,46 @@
+import type { Mesh } from "@plexus/mesh";
+import { UsageError } from "../terminal/exit-codes.ts";
+import { isWide } from "../terminal/table.ts";
+
+/** An id that Plexus has made: a ULID. It begins with its time, so it is its end that tells it from its neighbours. */
+const MADE = /^[0-9A-HJKMNP-TV-Z]{26}$/;
+const PART = /^[0-9A-HJKMNP-TV-Z]{4,25}$/;
+const MOST_NAMED = 5;
+
+/** How many characters of an id a list shows at least. */
+export const SHORT_ID = 8;
+
+/** Shortens the ids of a list to ends that differ. Names that people have chosen stay whole. */
+export function shortIds(ids: readonly string[]): (id: string) => string {
+  if (isWide()) return (id) => id;
+  const all = [...new Set(ids)];
+  let length = SHORT_ID;
+  const short = (id: string): string => (MADE.test(id) ? id.slice(-length) : id);
+  while (new Set(all.map(short)).size < all.length) length++;
+  return short;
+}
+
+/**
+ * The id that ends or begins with what was typed. What is an id itself, or part of none, stays as it is.
+ * @param search finds the ids that match
+ * @throws UsageError if it may be several
+ */
+export async function wholeId(
+  typed: string,
+  search: (matches: (id: string) => boolean) => Promise<string[]>,
+): Promise<string> {
+  if (!PART.test(typed)) return typed;
+  const found = await search(
+    (id) => id === typed || (MADE.test(id) && (id.endsWith(typed) || id.startsWith(typed))),
+  );
+  if (found.length === 0 || found.includes(typed)) return typed;
+  if (found.length === 1) return found[0]!;
+  const named = found.toSorted().slice(0, MOST_NAMED).join(", ");
+  const more = found.length > MOST_NAMED ? ` and ${found.length - MOST_NAMED} more` : "";
+  throw new UsageError(`${typed} may be any of ${named}${more}: write more of the id.`);
+}
+
+/** {@link wholeId} of a task or a dead letter. */
+export function wholeTaskId(mesh: Mesh, typed: string): Promise<string> {
+  return wholeId(typed, (matches) => mesh.tasks.ids(matches));
+}
