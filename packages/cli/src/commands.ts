@@ -48,6 +48,10 @@ export const GROUPS: Readonly<Record<string, Readonly<Record<string, Entry>>>> =
     ],
   },
   "Read what is stored": {
+    entity: [
+      "show the state of an entity's key, and its history",
+      async () => (await import("./mesh/entity.ts")).entityCommand(),
+    ],
     topic: [
       "list and replay durable topics",
       async () => (await import("./topics/topic.ts")).topicCommand(),

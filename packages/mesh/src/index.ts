@@ -1,6 +1,7 @@
 export { connect, Mesh } from "./mesh.ts";
 export type { ConnectOptions } from "./connect-options.ts";
 export type { MeshAgents } from "./api/agents.ts";
+export type { MeshEntities, RecordedEntityEvent } from "./api/entities.ts";
 export type { MeshTasks } from "./api/tasks.ts";
 export type { MeshTopics } from "./api/topics.ts";
 export { CONNECTION_VARIABLES } from "./nats/connection/options.ts";

@@ -55,6 +55,7 @@ import { tap, type TappedMessage } from "./runtime/tap.ts";
 import type { TaskHandle } from "./tasks/handle.ts";
 import type { SubmitOptions } from "./tasks/submitter.ts";
 import { ThreadStore } from "./threads/threads.ts";
+import { MeshEntities } from "./api/entities.ts";
 
 /** Joins a mesh. Throws `NOT_CONNECTED`, `UNAUTHORIZED`, `INCOMPATIBLE_BROKER` or `INVALID_INPUT` when that is impossible. */
 export async function connect(options: ConnectOptions = {}): Promise<Mesh> {
@@ -76,6 +77,8 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
   readonly tasks: MeshTasks;
   /** The durable topics: listed, with what is stored and how far subscriptions are. */
   readonly topics: MeshTopics;
+  /** Entities by name: their commands, states and histories, without their contracts. */
+  readonly entities: MeshEntities;
   readonly #session: Session;
   readonly #access: Access;
   #meter: Meter | undefined;
@@ -88,6 +91,7 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
     this.agents = createAgents(session, this.#access);
     this.tasks = new MeshTasks(session);
     this.topics = createTopics(session);
+    this.entities = new MeshEntities(session);
     this.mesh = session.mesh;
     this.name = session.name;
     this.client = session.client;

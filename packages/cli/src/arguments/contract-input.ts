@@ -1,5 +1,5 @@
 import { fromJson, toMs, type CapabilityDescription } from "@plexus/core";
-import type { Mesh } from "@plexus/mesh";
+import type { InstanceReport, Mesh } from "@plexus/mesh";
 import type { MeshOptions } from "./mesh-options.ts";
 import type { TypedInput } from "./read-input.ts";
 
@@ -13,26 +13,36 @@ export async function describedBy(
   capability: string,
   timeout = ANSWER_MS,
 ): Promise<CapabilityDescription | undefined> {
+  return (await reportOn(mesh, agent, capability, timeout))?.description.capabilities[capability];
+}
+
+function reportOn(
+  mesh: Mesh,
+  agent: string,
+  capability: string,
+  timeout: number,
+): Promise<InstanceReport | undefined> {
   const offering = mesh
     .agents(agent)
     .filter(({ capabilities }) => capabilities.includes(capability));
   const asked = offering
     .slice(0, ASKED)
     .map(({ instance }) => mesh.agents.inspect(instance, { timeout }));
-  const report = await Promise.any(asked).catch(() => undefined);
-  return report?.description.capabilities[capability];
+  return Promise.any(asked).catch(() => undefined);
 }
 
-/** What was typed, as the capability takes it: a Date from ISO 8601, a bigint from a decimal text, bytes from base64. */
-export async function inputOf(
+/**
+ * What was typed, as the capability takes it: a Date from ISO 8601, a bigint from a decimal text, bytes from base64. And whether the
+ * capability is a command of an entity.
+ */
+export async function prepareCall(
   mesh: Mesh,
   agent: string,
   capability: string,
   { json }: TypedInput,
-  { timeout }: MeshOptions,
-): Promise<unknown> {
-  if (json === undefined || json === null || typeof json === "boolean") return json;
-  const atMost = timeout === undefined ? ANSWER_MS : Math.min(toMs(timeout), ANSWER_MS);
-  const described = await describedBy(mesh, agent, capability, atMost);
-  return fromJson(described?.input ?? {}, json);
+  { timeout = ANSWER_MS }: MeshOptions,
+): Promise<{ input: unknown; isEntity: boolean }> {
+  const report = await reportOn(mesh, agent, capability, Math.min(toMs(timeout), ANSWER_MS));
+  const schema = report?.description.capabilities[capability]?.input ?? {};
+  return { input: fromJson(schema, json), isEntity: Boolean(report?.shards) };
 }

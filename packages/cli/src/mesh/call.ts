@@ -1,6 +1,6 @@
 import type { CallOptions, Mesh } from "@plexus/mesh";
 import type { Command } from "commander";
-import { inputOf } from "../arguments/contract-input.ts";
+import { prepareCall } from "../arguments/contract-input.ts";
 import {
   meshCommand,
   nameArgument,
@@ -9,6 +9,7 @@ import {
 } from "../arguments/mesh-options.ts";
 import { print, printJson, toText, write } from "../terminal/output.ts";
 import { readInput } from "../arguments/read-input.ts";
+import { UsageError } from "../terminal/exit-codes.ts";
 
 interface CallCommandOptions extends MeshOptions {
   readonly key?: string;
@@ -17,15 +18,15 @@ interface CallCommandOptions extends MeshOptions {
 
 /** `plexus call` */
 export function callCommand(): Command {
-  return meshCommand("call", "call a capability of an agent")
-    .argument("<agent>", "name of the agent", nameArgument)
-    .argument("<capability>", "name of the capability", nameArgument)
+  return meshCommand("call", "call a capability of an agent, or a command of an entity")
+    .argument("<agent>", "name of the agent or entity", nameArgument)
+    .argument("<capability>", "name of the capability or command", nameArgument)
     .argument("[input]", "JSON, @file with JSON, or - for JSON on standard input")
-    .option("--key <key>", "what the call is about; equal keys may go to one instance")
+    .option("--key <key>", "the key of an entity; for an agent, equal keys may go to one instance")
     .option("--stream", "show the chunks of a streaming capability as they come")
     .addHelpText(
       "after",
-      '\nExample: plexus call analyst score \'{"symbol":"SPX","closes":[100,104]}\' --timeout 500ms\n\nWith --json: the result; with --stream too: a line {"chunk": …} for each chunk, then {"result": …}.\nA bigint is a decimal text, binary is base64, a Date ISO 8601: so they are printed, and so the input may have them.',
+      '\nExample: plexus call analyst score \'{"symbol":"SPX","closes":[100,104]}\' --timeout 500ms\n         plexus call account deposit 500 --key ada\n\nWith --json: the result; with --stream too: a line {"chunk": …} for each chunk, then {"result": …}.\nA bigint is a decimal text, binary is base64, a Date ISO 8601: so they are printed, and so the input may have them.',
     )
     .action(
       async (
@@ -36,8 +37,13 @@ export function callCommand(): Command {
       ) => {
         const typed = await readInput(argument);
         await withMesh(options, async (mesh, signal) => {
-          const input = await inputOf(mesh, agent, capability, typed, options);
+          const { input, isEntity } = await prepareCall(mesh, agent, capability, typed, options);
           const { key, timeout } = options;
+          if (isEntity && key === undefined) {
+            throw new UsageError(`${agent} is an entity: say which one with --key <key>.`);
+          }
+          if (isEntity && options.stream)
+            throw new UsageError("Commands of entities do not stream: leave out --stream.");
           const call: CallOptions = {
             signal,
             ...(key === undefined ? {} : { key }),
@@ -45,7 +51,9 @@ export function callCommand(): Command {
           };
           if (options.stream) await stream(mesh, agent, capability, input, call, options);
           else {
-            const result = await mesh.invoke(agent, capability, input, call);
+            const result = isEntity
+              ? await mesh.entities.invoke(agent, key!, capability, input, call)
+              : await mesh.invoke(agent, capability, input, call);
             if (options.json) printJson(result);
             else print(toText(result));
           }

@@ -3,6 +3,7 @@ import type { CommandHandler } from "./command-execution.ts";
 import type { EntityHostOptions } from "../partitions/host-options.ts";
 import { EntityPartition } from "./entity-partition.ts";
 import type { PartitionMaker } from "../partitions/hosted-partition.ts";
+import { pastOf } from "./history.ts";
 
 /** Makes the partitions of an entity, which execute its commands by these handlers. Throws `INVALID_CONTRACT` if one is missing. */
 export function entityPartitions(
@@ -20,6 +21,7 @@ export function entityPartitions(
   const passivateMs = toMs(passivateAfter);
   return {
     lasting: false,
+    stateAt: ({ services, contract }, key, at) => pastOf(services, contract, key).at(at),
     make: (home, partition, epoch) =>
       new EntityPartition(home, byName, passivateMs, partition, epoch),
   };

@@ -63,6 +63,8 @@ export interface PartitionMaker {
   /** What runs there takes long, and begins anew elsewhere: it does not move because its owner fails others. */
   readonly lasting: boolean;
   make(home: PartitionHome, partition: number, epoch: number): HostedPartition;
+  /** The state of a key as of a sequence or a time, for tools. */
+  stateAt?(home: PartitionHome, key: string, at: number | Date): Promise<unknown>;
 }
 
 /** A command that arrived, to be executed once. */

@@ -32,6 +32,7 @@ import { OwnerStanding } from "./owner-standing.ts";
 import { isMoved } from "./partition-log.ts";
 import { noteBadMessage, type Runtime } from "../runtime/runtime.ts";
 import { ShardDriver, type ShardWork } from "./shard-driver.ts";
+import { answerState } from "./state-answer.ts";
 
 interface Owned {
   partition: HostedPartition;
@@ -385,6 +386,8 @@ export class HostedEntity implements PartitionHome {
     const answer = { id, reply, name, kind: KINDS.response };
     if (kind === KINDS.control && name === "describe") {
       sendAnswer(this.#runtime, this.instance, this.#running, { ...answer, value: this.report() });
+    } else if (kind === KINDS.control && name === "state") {
+      void answerState(this, this.#maker, envelope, reply);
     } else if (kind === KINDS.control && name === "drain") {
       sendAnswer(this.#runtime, this.instance, this.#running, { ...answer, value: null });
       void this.drain().catch((error: unknown) =>

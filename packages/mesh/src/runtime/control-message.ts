@@ -3,7 +3,7 @@ import { nowUs } from "../base/clock.ts";
 import type { Runtime } from "./runtime.ts";
 
 /** What a control message asks of an instance; carried as the envelope's name. */
-export type ControlVerb = "cancel" | "credit" | "describe" | "drain" | "missing" | "ping";
+export type ControlVerb = "cancel" | "credit" | "describe" | "drain" | "missing" | "ping" | "state";
 
 const NOTHING = new Uint8Array(0);
 

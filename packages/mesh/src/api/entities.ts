@@ -1,0 +1,141 @@
+import {
+  MeshError,
+  didYouMean,
+  entity,
+  escapeKey,
+  partitionOf,
+  raceSignal,
+  toMs,
+  token,
+  type Duration,
+} from "@plexus/core";
+import { z } from "zod";
+import { nowMs } from "../base/clock.ts";
+import type { CommandOptions } from "../entities/command-call.ts";
+import type { EntityState } from "../entities/history.ts";
+import { readRecords, type Asking } from "../journals/record-reader.ts";
+import { readCommand } from "../partitions/record.ts";
+import { layoutKey } from "../partitions/shard-record.ts";
+import { ask } from "../runtime/control-request.ts";
+import { demandKey } from "../runtime/key.ts";
+import type { Session } from "../session.ts";
+
+/** An event of an entity as it was recorded: not brought up to the version that the contract has now. */
+export interface RecordedEntityEvent {
+  readonly sequence: number;
+  /** Milliseconds since the epoch, by the broker's clock. */
+  readonly at: number;
+  /** The command that decided it. */
+  readonly command: string;
+  readonly type: string;
+  readonly version: number;
+  readonly data: unknown;
+}
+
+interface ReadOptions {
+  /** How long an answer may take. Default 30 s. */
+  readonly timeout?: Duration | undefined;
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** Entities whose contracts this process does not have. Everything rejects with `NO_AGENT` for one that was never hosted. */
+export class MeshEntities {
+  readonly #session: Session;
+
+  constructor(session: Session) {
+    this.#session = session;
+  }
+
+  /** Executes a command. The host checks the input; the output is not checked. */
+  async invoke(
+    name: string,
+    key: string,
+    command: string,
+    input: unknown,
+    options?: CommandOptions,
+  ): Promise<unknown> {
+    const contract = entity(name, {
+      partitions: await this.#partitions(name),
+      state: z.null(),
+      initial: null,
+      events: {},
+      fold: {},
+      commands: { [command]: { input: z.unknown(), output: z.unknown() } },
+    });
+    const call = this.#session.entities.client(contract, key)[command];
+    return (call as (input: unknown, options?: CommandOptions) => Promise<unknown>)(input, options);
+  }
+
+  /** The state of a key: now, or `at` a sequence or a time. A live instance folds it, since that takes the contract. */
+  async state(
+    name: string,
+    key: string,
+    {
+      at = Number.MAX_SAFE_INTEGER,
+      timeout = "30s",
+      signal,
+    }: ReadOptions & { readonly at?: number | Date | undefined } = {},
+  ): Promise<EntityState> {
+    demandKey(key);
+    await this.#partitions(name);
+    const [newest] = [...this.#session.directory.peers()]
+      .map(({ info }) => info)
+      .filter(({ agent }) => agent === name)
+      .toSorted((a, b) => b.startedAt - a.startedAt);
+    if (newest === undefined) {
+      throw new MeshError(
+        "NO_AGENT",
+        `No process hosts entity ${name}: its history can be read, its state cannot.`,
+      );
+    }
+    const asked = ask(this.#session.requireOpen(), newest.instance, "state", toMs(timeout), [
+      key,
+      at,
+    ]);
+    return (await raceSignal(asked, signal)) as EntityState;
+  }
+
+  /** The events of a key, in order. Needs no live instance. */
+  async *history(
+    name: string,
+    key: string,
+    { timeout = "30s", signal }: ReadOptions = {},
+  ): AsyncGenerator<RecordedEntityEvent> {
+    demandKey(key);
+    const partition = partitionOf(key, await this.#partitions(name));
+    const { services } = this.#session.entities;
+    const { js, store, runtime } = services;
+    const asking: Asking = {
+      js,
+      retryUntilDecided: (request, options) =>
+        services.retryUntilDecided(request, { ...options, untilMs: nowMs() + toMs(timeout) }),
+    };
+    const subject = runtime.subjects.log(name, partition, escapeKey(key));
+    const source = { stream: store.journal, subject, open: () => store.open() };
+    for await (const record of readRecords(asking, source, { signal })) {
+      const { command, events } = readCommand(record.data);
+      for (const [type, data, version = 1] of events) {
+        yield { sequence: record.sequence, at: record.storedAt, command, type, version, data };
+      }
+    }
+  }
+
+  /** As the first host has decided. */
+  async #partitions(name: string): Promise<number> {
+    const { leases, directory, mesh } = this.#session;
+    const found = await leases.store.read(layoutKey(token("Entity", name)));
+    if (found === undefined) {
+      const hint = directory.has(name)
+        ? " It is an agent."
+        : didYouMean(
+            name,
+            [...directory.peers()].map(({ info }) => info.agent),
+          );
+      throw new MeshError(
+        "NO_AGENT",
+        `No process has ever hosted entity ${name} in mesh ${mesh}.${hint}`,
+      );
+    }
+    return (JSON.parse(Buffer.from(found.value).toString()) as { partitions: number }).partitions;
+  }
+}
