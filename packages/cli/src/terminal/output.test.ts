@@ -1,10 +1,10 @@
 import { expect, test } from "vitest";
 import { harmless, oneLine, shorten, toLine, toText, uptime } from "./output.ts";
 
-test("a person sees text as it is, and binary as hex", () => {
+test("a person sees text as it is, and binary as an input has it", () => {
   expect(toText("two\nlines")).toBe("two\nlines");
-  expect(toText({ raw: [new Uint8Array([10, 11])] })).toBe("{ raw: [ <Buffer 0a 0b> ] }");
-  expect(toText(new Map([["k", new Uint8Array([1])]]))).toBe("Map(1) { 'k' => <Buffer 01> }");
+  expect(toText({ raw: [new Uint8Array([10, 11])] })).toBe("{ raw: [ 'Cgs=' ] }");
+  expect(toText(new Map([["k", new Uint8Array([1])]]))).toBe("{ k: 'AQ==' }");
 });
 
 test("a long text is shortened to what fits", () => {

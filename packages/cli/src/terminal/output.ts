@@ -2,6 +2,7 @@ import { once } from "node:events";
 import { inspect } from "node:util";
 import { toJson } from "@plexus/core";
 import { harmless, ownStyle, paint, visible, write } from "./terminal.ts";
+import { conversationLines, isConversation } from "./conversation.ts";
 
 export { harmless, paint, write };
 
@@ -48,9 +49,39 @@ export function oneLine(text: string): string {
     .replaceAll("\t", String.raw`\x09`);
 }
 
-/** A decoded payload for a person: text as it is, everything else as JavaScript would write it. */
+/** A decoded payload for a person: text as it is, a conversation turn by turn; dates, bytes and bigints as an input has them. */
 export function toText(value: unknown): string {
-  return typeof value === "string" ? value : show(value, { compact: 3, breakLength: 100 });
+  if (typeof value === "string") return value;
+  if (isConversation(value)) return conversationLines(value, toLine).join("\n");
+  const { conversations, rest } = splitConversations(value);
+  if (conversations.length > 0 && rest === undefined) return conversations.join("\n");
+  return [...conversations, show(rest, { compact: 3, breakLength: 100 })].join("\n");
+}
+
+/** The fields of an object that are conversations, as lines below their names; and what else it has, if anything. */
+export function splitConversations<T>(value: T): {
+  conversations: string[];
+  rest: Partial<T> | undefined;
+} {
+  const isPlain =
+    typeof value === "object" &&
+    value !== null &&
+    Object.getPrototypeOf(value) === Object.prototype;
+  const fields: [string, unknown][] = isPlain ? Object.entries(value) : [];
+  const conversations = fields.flatMap(([name, field]) =>
+    isConversation(field)
+      ? [
+          paint("dim", `${oneLine(name)}:`),
+          ...conversationLines(field, toLine).map((line) => `  ${line}`),
+        ]
+      : [],
+  );
+  if (conversations.length === 0) return { conversations, rest: value };
+  const others = fields.filter(([, field]) => !isConversation(field));
+  return {
+    conversations,
+    rest: others.length === 0 ? undefined : (Object.fromEntries(others) as Partial<T>),
+  };
 }
 
 /** A decoded payload on one line. */
@@ -68,22 +99,8 @@ function show(value: unknown, layout: { compact: boolean | number; breakLength: 
   const colors = paint("green", "x") !== "x";
   // Texts in it are quoted, and have no escape character of their own left.
   return ownStyle(
-    inspect(asBuffers(value), { ...layout, colors, depth: 20, maxStringLength: 10_000 }),
+    inspect(toJson(value), { ...layout, colors, depth: 20, maxStringLength: 10_000 }),
   );
-}
-
-/** Buffers print as hex, and only their first bytes. */
-function asBuffers(value: unknown): unknown {
-  if (value instanceof Uint8Array) return Buffer.from(value.buffer, value.byteOffset, value.length);
-  if (Array.isArray(value)) return value.map(asBuffers);
-  if (value instanceof Map) return new Map([...value].map(([key, item]) => [key, asBuffers(item)]));
-  if (
-    typeof value !== "object" ||
-    value === null ||
-    Object.getPrototypeOf(value) !== Object.prototype
-  )
-    return value;
-  return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, asBuffers(item)]));
 }
 
 /** `93784` (seconds) to `1d 2h`: the two largest units. */

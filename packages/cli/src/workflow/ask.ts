@@ -1,7 +1,7 @@
 import { createInterface } from "node:readline/promises";
 import { Command } from "@plexus/workflow";
 import { oneLine, toText } from "../terminal/output.ts";
-import { parseAnswer } from "../arguments/read-input.ts";
+import { answerTo, answersOf } from "./answers.ts";
 import { shownAt } from "../terminal/terminal.ts";
 import { follow, showResult, type Running } from "./outcome.ts";
 import type { OutcomeOptions } from "./outcome-options.ts";
@@ -18,10 +18,13 @@ export async function settle(running: Running, options: OutcomeOptions): Promise
     if (question === undefined) break;
     const { id, node, value, problem } = question;
     const why = problem === undefined || !answered ? "" : `(not taken: ${oneLine(problem)})\n`;
-    const text = await ask(`${why}${oneLine(node)} asks: ${toText(value)}\n> `, options);
-    if (text === undefined) break; // it stays open
     const { thread } = result;
-    const command = new Command({ resume: parseAnswer(text), interrupt: id });
+    const state = await executed.graph.getState(thread).catch(() => undefined); // it may be too large to be told
+    const schema = state?.answerSchemas?.[id];
+    const takes = `  takes ${answersOf(schema)}; Enter alone leaves it open`;
+    const text = await ask(`${why}${oneLine(node)} asks: ${toText(value)}\n${takes}\n> `, options);
+    if (text === undefined) break; // it stays open
+    const command = new Command({ resume: answerTo(schema, text), interrupt: id });
     answered = true;
     const progress = executed.graph.stream(command, { thread, mode: SHOWN, detach });
     result = await follow({ progress, result: progress.result }, options);

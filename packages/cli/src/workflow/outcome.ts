@@ -3,11 +3,12 @@ import type { RunResult, StateSnapshot } from "@plexus/workflow";
 import { EXIT } from "../terminal/exit-codes.ts";
 import { isOfRun, withHints } from "../terminal/failure.ts";
 import { fired } from "../terminal/interrupt.ts";
-import { note, oneLine, paint, print, printJson, toText } from "../terminal/output.ts";
+import { note, oneLine, paint, print, printJson, toLine, toText } from "../terminal/output.ts";
 import { finalState } from "./final-state.ts";
 import type { OutcomeOptions } from "./outcome-options.ts";
 import { showProgress, type Progress } from "./progress.ts";
 import type { NextCommand } from "./target.ts";
+import { answersOf } from "./answers.ts";
 
 const OF_WAITING = ["TIMEOUT", "NO_AGENT", "AGENT_LOST"] as const;
 
@@ -64,15 +65,21 @@ export async function showResult(
  * @param answered whether to say why the last answer was not taken
  */
 export function openWaits(
-  { interrupts, waits, paused = [] }: Pick<StateSnapshot, "interrupts" | "waits" | "paused">,
+  {
+    interrupts,
+    answerSchemas,
+    waits,
+    paused = [],
+  }: Pick<StateSnapshot, "interrupts" | "answerSchemas" | "waits" | "paused">,
   next: NextCommand,
   answered: boolean,
 ): string[] {
   const questions = interrupts.flatMap(({ id, node, value, problem, until }) => {
     const which = interrupts.length > 1 ? ["--interrupt", id] : [];
     return [
-      `${paint("bold", oneLine(node))} asks: ${oneLine(toText(value))}`,
+      `${paint("bold", oneLine(node))} asks: ${typeof value === "string" ? oneLine(value) : toLine(value)}`,
       ...(problem === undefined || !answered ? [] : [`  not taken: ${oneLine(problem)}`]),
+      `  takes ${answersOf(answerSchemas?.[id])}`,
       ...(until === undefined ? [] : [`  open until ${new Date(until).toISOString()}`]),
       `  ${next("resume", ...which, "--answer", "<answer>")}`,
     ];

@@ -1,5 +1,13 @@
 import type { StreamItem } from "@plexus/workflow";
-import { harmless, oneLine, printJson, shorten, toLine, write } from "../terminal/output.ts";
+import {
+  harmless,
+  oneLine,
+  printJson,
+  shorten,
+  splitConversations,
+  toLine,
+  write,
+} from "../terminal/output.ts";
 
 /** What a person or a program is shown of a run while it is executed. */
 export type Progress = AsyncIterable<StreamItem>;
@@ -30,7 +38,9 @@ export async function showProgress(
       } else if (item.mode === "custom") {
         line(`${oneLine(item.node)} · ${shorten(toLine(item.value))}`);
       } else if (item.mode === "updates") {
-        line(`${oneLine(item.node)} ✓ ${shorten(toLine(item.update))}`);
+        const { conversations, rest } = splitConversations(item.update);
+        line(`${oneLine(item.node)} ✓ ${shorten(toLine(rest))}`);
+        for (const said of conversations) line(shorten(`  ${said}`));
       }
     }
   } finally {

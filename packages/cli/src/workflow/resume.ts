@@ -13,6 +13,7 @@ import { follow, openWaits, showResult } from "./outcome.ts";
 import type { OutcomeOptions } from "./outcome-options.ts";
 import { SHOWN } from "./progress.ts";
 import { graphArgument, nextCommands, wholeThread } from "./target.ts";
+import { answerTo } from "./answers.ts";
 
 interface ResumeOptions extends MeshOptions {
   readonly answer?: string;
@@ -85,7 +86,10 @@ async function resume(
       const input =
         answer === undefined
           ? null
-          : new GraphCommand({ resume: parseAnswer(answer), ...(interrupt && { interrupt }) });
+          : new GraphCommand({
+              resume: answerTo(await schemaOf(interrupt, outcome), answer),
+              ...(interrupt && { interrupt }),
+            });
       const progress = graph.stream(input, { thread, mode: SHOWN, ...waits });
       try {
         await settle({ progress, result: progress.result }, outcome);
@@ -95,6 +99,15 @@ async function resume(
       }
     });
   });
+}
+
+/** Of the question that is answered. If the state cannot be read, answering says why. */
+async function schemaOf(
+  interrupt: string | undefined,
+  { executed, thread }: OutcomeOptions,
+): Promise<unknown> {
+  const state = await executed.graph.getState(thread).catch(() => undefined);
+  return state?.answerSchemas?.[interrupt ?? state.interrupts[0]?.id ?? ""];
 }
 
 function kept(event: string): string {
@@ -107,8 +120,8 @@ async function whichQuestion(
   interrupt: string | undefined,
   { executed, thread, json, next }: OutcomeOptions,
 ): Promise<unknown> {
-  const { interrupts } = await executed.graph.getState(thread);
-  const ids = interrupts.map(({ id }) => id);
+  const state = await executed.graph.getState(thread);
+  const ids = state.interrupts.map(({ id }) => id);
   if (isOfRun(error) || ids.length === 0) return error;
   if (interrupt === undefined ? ids.length === 1 : ids.includes(interrupt)) return error;
   const text =
@@ -116,7 +129,9 @@ async function whichQuestion(
       ? `The run on thread ${thread} asks ${ids.length} questions: say with --interrupt which one is answered.`
       : `There is no question ${interrupt}; open: ${ids.join(", ")}.`;
   const which = new MeshError("INVALID_INPUT", text, { cause: error });
-  return json ? which : withHints(which, openWaits({ interrupts, waits: [] }, next, false));
+  return json
+    ? which
+    : withHints(which, openWaits({ ...state, waits: [], paused: [] }, next, false));
 }
 
 function eventOf(text: string): { name: string; value: unknown } {

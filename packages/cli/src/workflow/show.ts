@@ -15,6 +15,7 @@ import {
   printJson,
   printJsonArray,
   shorten,
+  splitConversations,
   toLine,
 } from "../terminal/output.ts";
 import { aboutGraph } from "./known.ts";
@@ -150,10 +151,10 @@ function show(name: string, state: StateSnapshot, next: NextCommand): void {
   if (state.next.length > 0) print(`next: ${shorten(state.next.map(oneLine).join(", "))}`);
   if (error) print(oneLine(`${error.code}: ${error.message}`));
   for (const line of openWaits(state, next, true)) print(line);
-  const channels = Object.entries(values).map(([channel, value]) => [
-    oneLine(channel),
-    brief(value),
-  ]);
-  if (channels.length > 0) print("");
+  const { conversations, rest = {} } = splitConversations(values);
+  if (conversations.length > 0) print(["", ...conversations].join("\n"));
+  const channels = Object.entries(rest).map(([channel, value]) => [oneLine(channel), brief(value)]);
+  if (channels.length === 0) return;
+  print("");
   printTable(["CHANNEL", "VALUE"], channels, { cut: ["VALUE"] });
 }

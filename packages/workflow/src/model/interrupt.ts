@@ -57,3 +57,13 @@ export function interruptsOf(run: RunState): Interrupt[] {
   }
   return interrupts;
 }
+
+/** Which answers the open questions take, by their ids. Undefined if none has said so. */
+export function answerSchemasOf(run: RunState): Record<string, unknown> | undefined {
+  let schemas: Record<string, unknown> | undefined;
+  for (const { id, task } of waitingTasks(run)) {
+    if (task.state.is !== "waiting" || task.state.wait.kind !== "interrupt") continue;
+    if (task.state.wait.takes !== undefined) (schemas ??= {})[id] = task.state.wait.takes;
+  }
+  return schemas;
+}

@@ -13,6 +13,8 @@ export type Wait =
       readonly op: number;
       readonly value: unknown;
       readonly problem?: string;
+      /** JSON Schema of the answers that it takes. */
+      readonly takes?: unknown;
       readonly until?: number;
       /** Then it is found by this name, and not by its place among the waits. */
       readonly name?: string;

@@ -4,6 +4,7 @@ import type { z } from "zod";
 import type { NodeContext, QuestionOptions } from "../model/context.ts";
 import type { Offer, Task, Wait } from "../model/run.ts";
 import { takeAnswer, type Take } from "./wait-answer.ts";
+import { describedSchema } from "../model/described-schema.ts";
 
 /** Thrown through a node that has to wait. A node that catches it changes nothing: the wait is noted already. */
 class Suspension extends Error {
@@ -93,8 +94,7 @@ export class ExecutionContext implements NodeContext {
     schema?: z.ZodType<Answer>,
     { name, timeout }: QuestionOptions = {},
   ): Answer | undefined {
-    const take = takeAnswer(schema);
-    if (name !== undefined) return this.#ask(name, question, take, timeout);
+    if (name !== undefined) return this.#ask(name, question, schema, timeout);
     const until = this.#until(this.#offered(), timeout);
     return this.#await(
       (op, problem) => ({
@@ -102,9 +102,10 @@ export class ExecutionContext implements NodeContext {
         op,
         value: question,
         ...(problem === undefined ? {} : { problem }),
+        ...takes(schema),
         ...until,
       }),
-      take,
+      takeAnswer(schema),
     );
   }
 
@@ -250,9 +251,10 @@ export class ExecutionContext implements NodeContext {
   #ask<Answer>(
     name: string,
     question: unknown,
-    take: Take<Answer>,
+    schema: z.ZodType<Answer> | undefined,
     timeout: Duration | undefined,
   ): Answer {
+    const take = takeAnswer(schema);
     const own = this.#names.next(name);
     const asked = asRecorded(question);
     const answers = (offer: Offer | undefined): offer is Offer =>
@@ -273,6 +275,7 @@ export class ExecutionContext implements NodeContext {
       name: own,
       value: question,
       ...(problem === undefined ? {} : { problem }),
+      ...takes(schema),
       ...this.#until(offer, timeout),
     });
   }
@@ -289,4 +292,9 @@ export class ExecutionContext implements NodeContext {
     this.wait ??= wait;
     throw new Suspension(`node ${this.node} waits`);
   }
+}
+
+function takes(schema: z.ZodType | undefined): { takes?: unknown } {
+  const described = schema && describedSchema(schema);
+  return described === undefined ? {} : { takes: described };
 }

@@ -3,6 +3,7 @@ import { MeshError, type WireError, type Checkpointer } from "@plexus/core";
 import { pausedNodes } from "../model/breakpoint.ts";
 import type { Effect, RunEvent } from "../model/event.ts";
 import {
+  answerSchemasOf,
   interruptsOf,
   pendingWaits,
   type Interrupt,
@@ -36,6 +37,8 @@ export interface StateSnapshot {
   /** Nodes that are being executed, or are due. */
   readonly next: readonly string[];
   readonly interrupts: readonly Interrupt[];
+  /** JSON Schemas of the answers that they take, by their ids: of those that have a schema. */
+  readonly answerSchemas?: Readonly<Record<string, unknown>>;
   readonly waits: readonly PendingWait[];
   /** Nodes that a breakpoint keeps back until `invoke(null)`, if the run is at one. */
   readonly paused?: readonly string[];
@@ -187,6 +190,7 @@ function snapshotOf(
 ): StateSnapshot {
   const { status, step, error, tasks } = run;
   const paused = pausedNodes(run);
+  const answerSchemas = answerSchemasOf(run);
   const open = isOver(run) ? [] : tasks.filter(({ state }) => state.is !== "done");
   return {
     thread,
@@ -198,6 +202,7 @@ function snapshotOf(
     values: withValues ? publicValues(plan, run.values) : {},
     next: [...open.map(({ node }) => node), ...(isOver(run) ? [] : run.deferred)],
     interrupts: interruptsOf(run),
+    ...(answerSchemas && { answerSchemas }),
     waits: pendingWaits(run),
     ...(paused.length > 0 ? { paused } : {}),
     ...(error === undefined ? {} : { error }),

@@ -1,0 +1,15 @@
+import { toJsonSchema } from "@plexus/core";
+import type { z } from "zod";
+
+const MAX_LENGTH = 4_096;
+
+/** What a schema takes, as JSON Schema, for tools that tell people. Undefined if that cannot be said, or not briefly. */
+export function describedSchema(schema: z.ZodType): unknown {
+  try {
+    const { $schema: _, ...described } = toJsonSchema(schema, "input");
+    const text = JSON.stringify(described);
+    return text.length > MAX_LENGTH ? undefined : JSON.parse(text);
+  } catch {
+    return undefined;
+  }
+}
