@@ -1,5 +1,6 @@
 import type { InstanceInfo, TappedMessage } from "@plexus/mesh";
 import { toLine } from "../terminal/output.ts";
+import { visible } from "../terminal/terminal.ts";
 
 /** Who takes part in a mesh of this name. */
 interface Members {
@@ -38,12 +39,20 @@ export function createFilter(
     (sender === undefined || message.sender.startsWith(sender)) &&
     (expected === undefined || covers(expected, localSubject(mesh.mesh, message.subject))) &&
     (agent === undefined || concerns(mesh, agent, message)) &&
-    (match === undefined || message.name.includes(match) || toPlain(message).includes(match));
+    (match === undefined ||
+      message.name.includes(match) ||
+      visible(contentOf(message)).includes(match));
 }
 
-function toPlain({ value }: TappedMessage): string {
-  // oxlint-disable-next-line no-control-regex -- colours would split the text that is looked for
-  return toLine(value).replaceAll(/\u001B\[\d+m/g, "");
+/** What a message says, on one line. */
+export function contentOf({ value, command, bytes }: TappedMessage): string {
+  if (command)
+    return "input" in command
+      ? toLine(command.input)
+      : `(asks for the outcome of ${toLine(command.id)})`;
+  return value === undefined && bytes > 0
+    ? `(${bytes} bytes that cannot be decoded)`
+    : toLine(value);
 }
 
 function covers(expected: readonly string[], subject: string): boolean {
@@ -57,8 +66,8 @@ function covers(expected: readonly string[], subject: string): boolean {
 
 /** Whether a message goes to the agent or comes from one of its processes. */
 function concerns(mesh: Members, agent: string, message: TappedMessage): boolean {
-  const [space, first] = localSubject(mesh.mesh, message.subject).split(".");
-  if (space === "rpc" && first === agent) return true;
+  const [space = "", first] = localSubject(mesh.mesh, message.subject).split(".");
+  if (["rpc", "task", "cmd"].includes(space) && first === agent) return true;
   // A process's events carry its client id, of which its instances' ids are made: `<client>-<n>`.
   return mesh
     .agents(agent)

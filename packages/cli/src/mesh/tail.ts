@@ -1,4 +1,3 @@
-import { stripVTControlCharacters } from "node:util";
 import { KINDS, MeshError, toMs } from "@plexus/core";
 import type { Mesh, TappedMessage } from "@plexus/mesh";
 import { InvalidArgumentError, Option, type Command } from "commander";
@@ -8,8 +7,9 @@ import {
   inspectMesh,
   type MeshOptions,
 } from "../arguments/mesh-options.ts";
-import { note, paint, print, printJson, toLine } from "../terminal/output.ts";
-import { createFilter, localSubject, type TailFilter } from "./tail-filter.ts";
+import { note, oneLine, paint, print, printJson, shorten } from "../terminal/output.ts";
+import { contentOf, createFilter, localSubject, type TailFilter } from "./tail-filter.ts";
+import { visible } from "../terminal/terminal.ts";
 
 interface TailOptions extends MeshOptions, Omit<TailFilter, "pattern"> {
   readonly count?: number;
@@ -48,7 +48,7 @@ export function tailCommand(): Command {
 }
 
 function kindsArgument(text: string): string[] {
-  const kinds = text.split(",").map((kind) => kind.trim());
+  const kinds = text.split(",").map((kind) => kind.trim().replace(/^task$/, "task_delegation"));
   const unknown = kinds.find((kind) => !Object.hasOwn(KINDS, kind));
   if (unknown !== undefined) {
     throw new InvalidArgumentError(`"${unknown}" is none of ${Object.keys(KINDS).join(", ")}.`);
@@ -101,6 +101,7 @@ function tail(
 
 const COLORS = {
   request: "cyan",
+  task_delegation: "cyan",
   response: "green",
   chunk: "green",
   error: "red",
@@ -112,17 +113,22 @@ const COLORS = {
 function describe(mesh: Mesh, message: TappedMessage, full: boolean): string {
   const time = new Date(message.sentAt / 1_000).toISOString().slice(11, 23);
   const color = (COLORS as Record<string, (typeof COLORS)[keyof typeof COLORS]>)[message.kind];
-  const kind = message.kind.padEnd(8);
+  const kind = (message.kind === "task_delegation" ? "task" : message.kind).padEnd(8);
   const seq = message.kind === "chunk" ? `#${message.seq}` : "";
-  const head = `${message.sender} → ${target(mesh, message)}${seq}`;
-  const text = toLine(message.value);
+  const head = oneLine(`${message.sender} → ${target(mesh, message)}${seq}`);
+  const text = contentOf(message);
   const line = `${paint("dim", time)} ${color === undefined ? kind : paint(color, kind)} ${head}  `;
   return line + (full ? text : shorten(text, roomBehind(line))).trimEnd();
 }
 
-function target(mesh: Mesh, { subject, name, recipient }: TappedMessage): string {
+function target(mesh: Mesh, { subject, name, recipient, command }: TappedMessage): string {
   const [space, first = "", ...rest] = localSubject(mesh.mesh, subject).split(".");
+  if (command) return `${first}(${recipient}).${name}`;
+  if (space === "ctl" && rest.length > 0 && ["results", "tasks"].includes(first))
+    return `${rest[0]} ${name}`;
   switch (space) {
+    case "task":
+      return `${first}.${name}`;
     case "rpc":
       return `${first}.${name}${rest[1] === "i" ? ` at ${rest[2]}` : ""}`;
     case "evt":
@@ -134,11 +140,6 @@ function target(mesh: Mesh, { subject, name, recipient }: TappedMessage): string
 
 function roomBehind(line: string): number {
   const { columns } = process.stdout;
-  const used = stripVTControlCharacters(line).length;
-  return process.stdout.isTTY ? Math.max(20, columns - used) : SHORT;
-}
-
-function shorten(text: string, room: number): string {
-  const plain = stripVTControlCharacters(text);
-  return plain.length <= room ? text : `${plain.slice(0, room - 1)}…`;
+  const used = visible(line).length;
+  return process.stdout.isTTY ? Math.max(20, (columns || SHORT) - used) : SHORT;
 }

@@ -20,10 +20,15 @@ export interface TappedMessage {
   readonly bytes: number;
   /** The decoded payload; undefined also when it cannot be read. */
   readonly value: unknown;
+  /** Of a command to an entity or a graph, whose `value` holds its input still encoded. No input: it asks for an outcome. */
+  readonly command?: { readonly id: string; readonly input?: unknown };
 }
 
 const ASK_EVERY_MS = 1_000;
 const SHOW_FOR_MS = 3_500; // after the last time a process asked
+/** Subjects of tasks and durable commands; of commands, durable or not. */
+const STORED_WORK = /^[^.]+\.(?:task|cmd)\./;
+const COMMAND = /^[^.]+\.(?:cmd\.[^.]+|rpc\.[^.]+\.[^.]+\.p)\.\d+$/;
 const NOTHING = new Uint8Array(0);
 
 /**
@@ -88,7 +93,11 @@ export class TapListeners {
     const { link, subjects } = runtime;
     this.#runtime = runtime;
     this.#events = subjects.event("");
+    const showWork = (subject: string, bytes: Uint8Array): void => {
+      if (STORED_WORK.test(subject)) this.show(subject, bytes);
+    };
     link.subscribe(subjects.onlookers, () => {
+      link.onStoring = showWork;
       this.#untilMs = nowMs() + SHOW_FOR_MS;
     });
   }
@@ -97,18 +106,16 @@ export class TapListeners {
     if (this.#untilMs === -Infinity || subject.startsWith(this.#events)) return;
     const { link, subjects } = this.#runtime;
     if (nowMs() < this.#untilMs) link.publish(subjects.copy(subject), bytes);
-    else this.#untilMs = -Infinity;
+    else {
+      this.#untilMs = -Infinity;
+      link.onStoring = undefined;
+    }
   }
 }
 
 function describe(envelope: Envelope, subject: string): TappedMessage {
   const { id, sender, recipient, name, sentAt, trace, seq, payload } = envelope;
-  let value: unknown;
-  try {
-    value = decodePayload(payload);
-  } catch {
-    value = undefined;
-  }
+  const value = decoded(payload);
   const kind = kindName(envelope.kind) ?? String(envelope.kind);
   return {
     subject,
@@ -122,5 +129,20 @@ function describe(envelope: Envelope, subject: string): TappedMessage {
     seq,
     bytes: payload.length,
     value,
+    ...(COMMAND.test(subject) && commandIn(value)),
   };
+}
+
+function commandIn(value: unknown): Pick<TappedMessage, "command"> {
+  const [id, , input] = Array.isArray(value) ? (value as unknown[]) : [];
+  if (typeof id !== "string") return {};
+  return { command: input instanceof Uint8Array ? { id, input: decoded(input) } : { id } };
+}
+
+function decoded(payload: Uint8Array): unknown {
+  try {
+    return decodePayload(payload);
+  } catch {
+    return undefined;
+  }
 }

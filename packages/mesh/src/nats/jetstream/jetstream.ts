@@ -82,6 +82,7 @@ export class JetStream {
       );
     }
     await this.#requests.room();
+    this.#link.onStoring?.(subject, data);
     return this.#confirmed({ subject, data, headers, witness, timeoutMs }, data.length);
   }
 
