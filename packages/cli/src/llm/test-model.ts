@@ -5,7 +5,7 @@ import { z } from "zod";
 import { EXIT, UsageError } from "../terminal/exit-codes.ts";
 import { interruptible } from "../terminal/interrupt.ts";
 import { meshOptions, type MeshOptions } from "../arguments/mesh-options.ts";
-import { paint, print, printJson } from "../terminal/output.ts";
+import { paint, printJson } from "../terminal/output.ts";
 import { printTable } from "../terminal/table.ts";
 
 interface TestOptions extends Pick<MeshOptions, "json" | "timeout"> {

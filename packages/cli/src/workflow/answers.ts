@@ -1,8 +1,10 @@
-import { fromJson } from "@plexus/core";
+import { fromJson, raceSignal } from "@plexus/core";
 import { parseAnswer } from "../arguments/read-input.ts";
 import { oneLine } from "../terminal/output.ts";
 import { schemaText } from "../terminal/schema-text.ts";
+import type { OutcomeOptions } from "./outcome-options.ts";
 
+const LOOK_MS = 3_000;
 const WORDS = new Map([
   ["any", "any text, or JSON"],
   ["string", "a text"],
@@ -38,4 +40,17 @@ export function answerTo(schema: unknown, text: string): unknown {
   } catch {
     return answer; // the question says why it is not taken, and stays open
   }
+}
+
+/** The schema of an open question, or of the only one. None if the state cannot be read: then answering says why. */
+export async function schemaOf(
+  interrupt: string | undefined,
+  { executed, thread, signal }: OutcomeOptions,
+): Promise<unknown> {
+  const reading = raceSignal(executed.graph.getState(thread), AbortSignal.timeout(LOOK_MS));
+  const state = await raceSignal(
+    reading.catch(() => undefined),
+    signal,
+  );
+  return state?.answerSchemas?.[interrupt ?? state.interrupts[0]?.id ?? ""];
 }

@@ -1,7 +1,7 @@
 import { createInterface } from "node:readline/promises";
 import { Command } from "@plexus/workflow";
 import { oneLine, toText } from "../terminal/output.ts";
-import { answerTo, answersOf } from "./answers.ts";
+import { answerTo, answersOf, schemaOf } from "./answers.ts";
 import { shownAt } from "../terminal/terminal.ts";
 import { follow, showResult, type Running } from "./outcome.ts";
 import type { OutcomeOptions } from "./outcome-options.ts";
@@ -19,8 +19,7 @@ export async function settle(running: Running, options: OutcomeOptions): Promise
     const { id, node, value, problem } = question;
     const why = problem === undefined || !answered ? "" : `(not taken: ${oneLine(problem)})\n`;
     const { thread } = result;
-    const state = await executed.graph.getState(thread).catch(() => undefined); // it may be too large to be told
-    const schema = state?.answerSchemas?.[id];
+    const schema = await schemaOf(id, options);
     const takes = `  takes ${answersOf(schema)}; Enter alone leaves it open`;
     const text = await ask(`${why}${oneLine(node)} asks: ${toText(value)}\n${takes}\n> `, options);
     if (text === undefined) break; // it stays open

@@ -13,7 +13,7 @@ import { follow, openWaits, showResult } from "./outcome.ts";
 import type { OutcomeOptions } from "./outcome-options.ts";
 import { SHOWN } from "./progress.ts";
 import { graphArgument, nextCommands, wholeThread } from "./target.ts";
-import { answerTo } from "./answers.ts";
+import { answerTo, schemaOf } from "./answers.ts";
 
 interface ResumeOptions extends MeshOptions {
   readonly answer?: string;
@@ -99,15 +99,6 @@ async function resume(
       }
     });
   });
-}
-
-/** Of the question that is answered. If the state cannot be read, answering says why. */
-async function schemaOf(
-  interrupt: string | undefined,
-  { executed, thread }: OutcomeOptions,
-): Promise<unknown> {
-  const state = await executed.graph.getState(thread).catch(() => undefined);
-  return state?.answerSchemas?.[interrupt ?? state.interrupts[0]?.id ?? ""];
 }
 
 function kept(event: string): string {

@@ -253,7 +253,7 @@ export class ExecutionContext implements NodeContext {
     question: unknown,
     schema: z.ZodType<Answer> | undefined,
     timeout: Duration | undefined,
-  ): Answer {
+  ): Answer | undefined {
     const take = takeAnswer(schema);
     const own = this.#names.next(name);
     const asked = asRecorded(question);
