@@ -3,7 +3,7 @@ import { exportAccess } from "./arguments/access-options.ts";
 import { EXIT, Interrupted, UsageError, exitCodeOf } from "./terminal/exit-codes.ts";
 import { reportFailure } from "./terminal/failure.ts";
 import { helpCommand } from "./help.ts";
-import { meshOptions } from "./arguments/mesh-options.ts";
+import { defaultToDevMesh, meshOptions } from "./arguments/mesh-options.ts";
 import { note } from "./terminal/output.ts";
 import { GROUPS } from "./commands.ts";
 import { overview, version } from "./overview.ts";
@@ -14,6 +14,8 @@ const COMMANDS = Object.fromEntries(
     Object.entries(group).map(([name, [, load]]) => [name, load] as const),
   ),
 );
+
+const WITH_OWN_BROKER = /^plexus (?:dev|demo)\b/;
 
 /** Former names of commands. They still work, and no help lists them. */
 const FORMER_NAMES: Record<string, string> = { balancer: "load" };
@@ -86,6 +88,7 @@ function createProgram(
     .hook("preAction", (_program, action) => {
       inheritOptions(program, action);
       if (action.getOptionValue("wide")) widenTables();
+      if (!WITH_OWN_BROKER.test(commandPath(action))) defaultToDevMesh(action);
       exportAccess({ ...program.opts(), ...action.opts() }, action);
     });
   for (const command of commands) program.addCommand(command);

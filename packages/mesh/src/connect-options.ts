@@ -12,9 +12,9 @@ import { type TaskOptions } from "./tasks/tasks.ts";
 
 /** Options of `connect`; each falls back to the environment variable named, unless that is empty. */
 export interface ConnectOptions extends AccessOptions {
-  /** NATS URLs. PLEXUS_SERVERS (comma separated), else nats://127.0.0.1:4222. */
+  /** NATS URLs. PLEXUS_SERVERS (comma separated), else those of the project's running `plexus dev`, else nats://127.0.0.1:4222. */
   readonly servers?: string | readonly string[];
-  /** Which mesh to join: the namespace of every subject. PLEXUS_MESH, else `plexus`. */
+  /** Which mesh to join: the namespace of every subject. PLEXUS_MESH, else that of the `plexus dev` that was found, else `plexus`. */
   readonly mesh?: string;
   /** What this process is called in lists and logs; one token. PLEXUS_NAME, else `agent`. */
   readonly name?: string;

@@ -1,5 +1,7 @@
 export { connect, Mesh } from "./mesh.ts";
 export type { ConnectOptions } from "./connect-options.ts";
+export { announceDevMesh, findDevMesh } from "./dev-mesh.ts";
+export type { DevMesh } from "./dev-mesh.ts";
 export type { MeshAgents } from "./api/agents.ts";
 export type { MeshEntities, RecordedEntityEvent } from "./api/entities.ts";
 export type { MeshTasks } from "./api/tasks.ts";

@@ -43,6 +43,7 @@ import { Tasks, type TaskOptions } from "./tasks/tasks.ts";
 import { Topics } from "./topics/topics.ts";
 import { Watchdog } from "./calls/watchdog.ts";
 import { WorkspaceStore } from "./workspace/workspace-store.ts";
+import { withDevMesh } from "./dev-mesh.ts";
 
 const CONFIRM_MS = 10_000; // without a broker
 const CONFIRM_PAUSE_MS = 100;
@@ -84,7 +85,7 @@ export class Session implements HostingSite {
 
   /** Connects and waits until the registry is known. Throws as `connect` does. */
   static async open(given: ConnectOptions): Promise<Session> {
-    const options = { ...given, http: given.http ?? httpFrom("PLEXUS_HTTP_PORT") };
+    const options = { ...withDevMesh(given), http: given.http ?? httpFrom("PLEXUS_HTTP_PORT") };
     const identity = identify(options);
     const { servers, ...inUrl } =
       options.servers === undefined

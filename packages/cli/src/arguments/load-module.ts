@@ -4,9 +4,13 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 import { UsageError } from "../terminal/exit-codes.ts";
 
 /** Loads a module of the user's. @throws UsageError that says why that is impossible, and where */
-export async function loadModule(path: string): Promise<Record<string, unknown>> {
+export async function loadModule(
+  path: string,
+  { again = false } = {},
+): Promise<Record<string, unknown>> {
+  const query = again ? `?${Date.now()}` : ""; // Node keeps a module by its URL
   try {
-    return (await import(pathToFileURL(resolve(path)).href)) as Record<string, unknown>;
+    return (await import(pathToFileURL(resolve(path)).href + query)) as Record<string, unknown>;
   } catch (error) {
     throw new UsageError(`${path} cannot be loaded: ${why(error)}`, { cause: error });
   }

@@ -2,6 +2,7 @@ import { closest, isMeshError, toMs, token, type Duration } from "@plexus/core";
 import {
   DEFAULT_SERVER,
   connect,
+  findDevMesh,
   parseServers,
   type Logger,
   type Mesh,
@@ -26,10 +27,11 @@ export interface MeshOptions {
 
 export function meshOptions(): Option[] {
   const where = [
-    new Option("--server <urls>", `NATS servers, comma separated (default: ${DEFAULT_SERVER})`).env(
-      "PLEXUS_SERVERS",
-    ),
-    new Option("--mesh <name>", "which mesh to join (default: plexus)")
+    new Option(
+      "--server <urls>",
+      `NATS servers, comma separated (default: this project's plexus dev, or ${DEFAULT_SERVER})`,
+    ).env("PLEXUS_SERVERS"),
+    new Option("--mesh <name>", "which mesh to join (default: that of plexus dev, or plexus)")
       .env("PLEXUS_MESH")
       .argParser((text) => nameArgument(text)),
     new Option(
@@ -56,6 +58,20 @@ export function meshCommand(name: string, description: string): Command {
   const command = new Command(name).description(description);
   for (const option of meshOptions()) command.addOption(option);
   return command;
+}
+
+/** Points a command at the `plexus dev` of its project, unless a flag or a variable names servers. */
+export function defaultToDevMesh(command: Command): void {
+  const dev = command.getOptionValue("server") === undefined ? findDevMesh() : undefined;
+  if (dev === undefined) return;
+  for (const [name, value] of Object.entries({
+    server: dev.servers,
+    mesh: dev.mesh,
+    jsDomain: dev.domain,
+  })) {
+    if (command.getOptionValue(name) === undefined)
+      command.setOptionValueWithSource(name, value, "config");
+  }
 }
 
 /** The text of a duration option. */

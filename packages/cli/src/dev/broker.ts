@@ -66,7 +66,7 @@ async function embedded(port: number | undefined, store: Store | undefined): Pro
     if (port === undefined) {
       const broker = await start();
       note(
-        `plexus: port ${DEFAULT_PORT} is in use. Elsewhere, \`export PLEXUS_SERVERS=${broker.url}\`.`,
+        `plexus: port ${DEFAULT_PORT} is in use. Outside this project, \`export PLEXUS_SERVERS=${broker.url}\`.`,
       );
       return broker;
     }

@@ -1,4 +1,5 @@
-import { dirname, resolve } from "node:path";
+import { existsSync, readFileSync } from "node:fs";
+import { dirname, join, resolve } from "node:path";
 import { z } from "zod";
 import { UsageError } from "../terminal/exit-codes.ts";
 import { fileExists, loadModule } from "../arguments/load-module.ts";
@@ -58,11 +59,29 @@ const schema = z.strictObject({
 /** A mesh file as read: everything filled in, module paths absolute. */
 export type LoadedMesh = z.output<typeof schema>;
 
+const FILE_NAMES = ["mesh.ts", "mesh.mts", "mesh.js", "mesh.mjs"];
+
+/** The mesh file in a folder or above it, as far up as its package goes. A program that happens to have the name is none, and is not run. */
+export function findMeshFile(folder = process.cwd()): string | undefined {
+  const found = FILE_NAMES.map((one) => join(folder, one)).find(
+    (file) =>
+      existsSync(file) &&
+      /\bdefineMesh\b|\bexport default\s*\{[^]*\bagents\b/.test(readFileSync(file, "utf8")),
+  );
+  return found ?? (isBelowPackage(folder) ? findMeshFile(dirname(folder)) : undefined);
+}
+
+function isBelowPackage(folder: string): boolean {
+  const above = dirname(folder);
+  if (above === folder || existsSync(join(folder, "package.json"))) return false;
+  return existsSync(join(above, "package.json")) || isBelowPackage(above);
+}
+
 /** Loads and checks a mesh file. @throws UsageError that names the field */
-export async function loadMeshFile(path: string): Promise<LoadedMesh> {
+export async function loadMeshFile(path: string, { again = false } = {}): Promise<LoadedMesh> {
   const file = resolve(path);
   if (!(await fileExists(file))) throw new UsageError(`There is no mesh file ${file}.`);
-  const loaded = await loadModule(path);
+  const loaded = await loadModule(path, { again });
   if (loaded["default"] === undefined) {
     throw new UsageError(`${path} has no default export. Write: export default defineMesh({ … })`);
   }

@@ -1,26 +1,26 @@
 /** Restarts groups of processes, each group one after the other, and once more when something changed meanwhile. */
 export class Reloader {
   readonly #restart: (name: string) => Promise<void>;
-  /** Groups being restarted; true: again afterwards. */
-  readonly #groups = new Map<string, boolean>();
+  /** Groups being restarted, each with those that have yet to be. */
+  readonly #groups = new Map<string, Set<string>>();
 
   constructor(restart: (name: string) => Promise<void>) {
     this.#restart = restart;
   }
 
   reload(group: string, names: readonly string[]): void {
-    if (this.#groups.has(group)) this.#groups.set(group, true);
-    else void this.#run(group, names);
+    const due = this.#groups.get(group);
+    if (due === undefined) void this.#run(group, new Set(names));
+    else for (const name of names) due.add(name);
   }
 
-  async #run(group: string, names: readonly string[]): Promise<void> {
-    do {
-      this.#groups.set(group, false);
-      for (const name of names) {
-        // One at a time, so that the others serve meanwhile.
-        await this.#restart(name);
-      }
-    } while (this.#groups.get(group) === true);
+  async #run(group: string, due: Set<string>): Promise<void> {
+    this.#groups.set(group, due);
+    for (const name of due) {
+      due.delete(name);
+      // One at a time, so that the others serve meanwhile.
+      await this.#restart(name);
+    }
     this.#groups.delete(group);
   }
 }

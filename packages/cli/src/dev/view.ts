@@ -20,7 +20,7 @@ export type DevEvent =
       readonly files: readonly string[];
       readonly processes: readonly string[];
     }
-  | { readonly event: "mesh-file-changed"; readonly file: string }
+  | { readonly event: "mesh-file-changed"; readonly file: string; readonly problem?: string }
   | { readonly event: "stopping" };
 
 /** Where the events go. */
@@ -36,14 +36,9 @@ const COLORS = ["cyan", "magenta", "yellow", "blue", "green", "redBright"] as co
 export function devView(processes: readonly string[], json: boolean): DevView {
   if (json) return { show: (event) => printJson({ time: new Date().toISOString(), ...event }) };
   const width = Math.max(...processes.map((name) => name.length), "plexus".length);
-  const prefix = new Map(
-    processes.map((name, index) => [
-      name,
-      paint(COLORS[index % COLORS.length]!, `${name.padEnd(width)} │`),
-    ]),
-  );
   const own = paint("dim", `${"plexus".padEnd(width)} │`);
-  const words = new Map(processes.map((name) => [name, new CrashOutput()]));
+  const prefix = new Map<string, string>();
+  const words = new Map<string, CrashOutput>();
   return {
     show: (event) => {
       if (event.event === "stopping") {
@@ -51,6 +46,13 @@ export function devView(processes: readonly string[], json: boolean): DevView {
         return;
       }
       const process = "process" in event ? event.process : "";
+      if (process !== "" && !prefix.has(process)) {
+        prefix.set(
+          process,
+          paint(COLORS[prefix.size % COLORS.length]!, `${process.padEnd(width)} │`),
+        );
+        words.set(process, new CrashOutput());
+      }
       const head = prefix.get(process) ?? own;
       for (const line of linesOf(event, words.get(process), (late) => print(`${head} ${late}`))) {
         print(`${head} ${line}`);
@@ -116,7 +118,9 @@ function describe(event: DevEvent): string {
     case "reloading":
       return `${event.files.map((file) => file.split("/").at(-1)).join(", ")} changed: reloading ${event.processes.join(", ")}`;
     case "mesh-file-changed":
-      return paint("yellow", `${event.file} changed: start plexus dev again to apply it`);
+      return event.problem === undefined
+        ? paint("dim", `${shown(event.file)} is read again`)
+        : paint("yellow", `${shown(event.file)} is not applied: ${event.problem}`);
     default:
       return "stopping: processes drain first; Ctrl-C again kills them";
   }

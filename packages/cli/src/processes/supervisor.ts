@@ -28,6 +28,8 @@ export type ProcessEvent = { readonly process: string } & (
 
 export interface SupervisorOptions {
   readonly onEvent: (event: ProcessEvent) => void;
+  /** Called before each life of a process. */
+  readonly beforeStart?: (name: string) => void;
   /** Waits between crashes. Default: 250 ms, doubling up to 15 s. */
   readonly backoff?: Backoff;
   /** After running this long a process counts as well again: its next crash is its first. Default 10 s. */
@@ -52,6 +54,7 @@ export class Supervisor implements AsyncDisposable {
 
   constructor(options: SupervisorOptions) {
     this.#options = {
+      beforeStart: () => undefined,
       backoff: DEFAULT_BACKOFF,
       stableMs: DEFAULT_STABLE_MS,
       stopTimeoutMs: DEFAULT_STOP_TIMEOUT_MS,
@@ -157,6 +160,7 @@ class Supervised {
 
   #spawn(): void {
     const { name, script, args = [], env = {}, cwd, execArgv = [] } = this.spec;
+    this.#options.beforeStart(name);
     const child = spawnNode(script, {
       args: [...args],
       env,

@@ -128,3 +128,9 @@ export function uptime(seconds: number): string {
 export function ago(atMs: number | undefined): string {
   return atMs === undefined ? "-" : `${uptime((Date.now() - atMs) / 1_000)} ago`;
 }
+
+/** A word as a shell reads it. */
+export function shellWord(word: string): string {
+  const plain = oneLine(word);
+  return /^[\w.,:@%+=/#-]+$/.test(plain) ? plain : `'${plain.replaceAll("'", `'\\''`)}'`;
+}

@@ -24,8 +24,8 @@ export function workflowGraphCommand(): Command {
       if (options.mermaid && options.json) {
         throw new UsageError("--json has the Mermaid text, too: leave out --mermaid.");
       }
-      const { drawing, mermaid, ...rest } = await describe(argument, options);
-      if (options.json) printJson({ ...rest, mermaid, drawing });
+      const { name, version, hash, mermaid, drawing } = await describe(argument, options);
+      if (options.json) printJson({ name, version, hash, mermaid, drawing });
       else print(options.mermaid ? mermaid : drawing);
     });
 }

@@ -2,7 +2,7 @@ import type { Mesh } from "@plexus/mesh";
 import { graphContract, remoteGraph, type CompiledGraph, type RemoteGraph } from "@plexus/workflow";
 import type { Command } from "commander";
 import { nameArgument, type MeshOptions } from "../arguments/mesh-options.ts";
-import { oneLine } from "../terminal/output.ts";
+import { shellWord } from "../terminal/output.ts";
 import { isGraphFile, loadGraph } from "./file.ts";
 import { wholeId } from "../arguments/short-id.ts";
 
@@ -43,14 +43,8 @@ export function nextCommands(command: Command, graph: string, thread: string): N
   const place = (["server", "mesh"] as const).flatMap((name) => {
     if (command.getOptionValueSource(name) !== "cli") return [];
     const secret = options[name]!.includes("@"); // credentials
-    return [`--${name}`, secret ? "<urls>" : quote(options[name]!)];
+    return [`--${name}`, secret ? "<urls>" : shellWord(options[name]!)];
   });
   return (verb, ...rest) =>
-    ["plexus workflow", verb, quote(graph), quote(thread), ...rest, ...place].join(" ");
-}
-
-/** A word as a shell reads it. */
-function quote(word: string): string {
-  const plain = oneLine(word);
-  return /^[\w.,:@%+=/#-]+$/.test(plain) ? plain : `'${plain.replaceAll("'", `'\\''`)}'`;
+    ["plexus workflow", verb, shellWord(graph), shellWord(thread), ...rest, ...place].join(" ");
 }

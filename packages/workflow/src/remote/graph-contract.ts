@@ -61,6 +61,8 @@ export interface GraphDescription {
   readonly hash: string;
   readonly mermaid: string;
   readonly drawing: string;
+  /** JSON Schema of its input, if it declares one. */
+  readonly input?: unknown;
 }
 
 const PREFIX = "workflow-";

@@ -21,6 +21,7 @@ import {
 import type { StateSnapshot } from "../runner/history.ts";
 import type { GraphHostOptions, GraphMesh, HostedGraph } from "./graph-port.ts";
 import { assertSameInput, fingerprintOf } from "../runner/same-input.ts";
+import { describedSchema } from "../model/described-schema.ts";
 
 const MAX_WAIT_MS = 60_000;
 /** Of an answer; what is larger is read from what is recorded. */
@@ -115,9 +116,16 @@ class GraphKeeper implements ThreadKeeper {
         this.#graph.getState(thread, checkpoint === undefined ? {} : { checkpoint }),
       history: (page, { thread }) => this.#history(thread, page),
       describe: async () => {
-        const { name, version, hash } = this.#graph.plan;
+        const { name, version, hash, input } = this.#graph.plan;
         const [chart, drawing] = [this.#graph.mermaid(), this.#graph.draw()];
-        return { name, version, hash, mermaid: chart, drawing };
+        return {
+          name,
+          version,
+          hash,
+          mermaid: chart,
+          drawing,
+          ...(input && { input: describedSchema(input) }),
+        };
       },
     };
     this.handlers = handlers as unknown as ThreadKeeper["handlers"];

@@ -1,0 +1,83 @@
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { extname, join } from "node:path";
+import { stampOf } from "./file-stamp.ts";
+
+const LOOK_MS = 100;
+/** An editor may write a file in several steps, and several files at once. */
+const QUIET_MS = 30;
+
+/** The files that have changed, by the name of who had loaded them. */
+export type Changes = ReadonlyMap<string, ReadonlySet<string>>;
+
+/**
+ * Tells when files that processes have loaded are no longer what they were then. It looks at these few files, and does not listen to
+ * their folders: so it works however they are saved, wherever they are, and on the mounts of containers.
+ */
+export class ImportWatch implements Disposable {
+  readonly #records = mkdtempSync(join(tmpdir(), "plexus-dev-"));
+  /** By name: the stamp of each file. */
+  readonly #loaded = new Map<string, Map<string, string>>();
+  readonly #tell: (changes: Changes) => void;
+  #changes = new Map<string, Set<string>>();
+  #timer = setTimeout(() => this.#look(), LOOK_MS);
+
+  constructor(tell: (changes: Changes) => void) {
+    this.#tell = tell;
+  }
+
+  /** The option of Node with which a process of this name records what it loads. */
+  optionFor(name: string): string {
+    const hook = new URL(`./record-imports${extname(import.meta.url)}`, import.meta.url);
+    hook.searchParams.set("to", join(this.#records, name));
+    return `--import=${hook.href}`;
+  }
+
+  /** A process begins with this file. What it had loaded in its last life counts no more. */
+  begin(name: string, file: string): void {
+    this.#loaded.set(name, new Map([[file, stampOf(file)]]));
+  }
+
+  /** A process is about to be started again, or is not needed any more. */
+  forget(name: string): void {
+    rmSync(join(this.#records, name), { force: true });
+    this.#loaded.delete(name);
+    this.#changes.delete(name);
+  }
+
+  [Symbol.dispose](): void {
+    clearTimeout(this.#timer);
+    rmSync(this.#records, { recursive: true, force: true, maxRetries: 3 });
+  }
+
+  #look(): void {
+    const now = new Map<string, string>();
+    let isQuiet = true;
+    for (const [name, files] of this.#loaded) {
+      for (const [file, stamp] of this.#recordOf(name))
+        if (!files.has(file)) files.set(file, stamp);
+      for (const [file, before] of files) {
+        const stamp = now.get(file) ?? stampOf(file);
+        now.set(file, stamp);
+        if (stamp === before) continue;
+        files.set(file, stamp);
+        this.#changes.set(name, (this.#changes.get(name) ?? new Set<string>()).add(file));
+        isQuiet = false;
+      }
+    }
+    this.#timer = setTimeout(() => this.#look(), isQuiet ? LOOK_MS : QUIET_MS);
+    if (!isQuiet || this.#changes.size === 0) return;
+    const changes = this.#changes;
+    this.#changes = new Map();
+    this.#tell(changes);
+  }
+
+  #recordOf(name: string): [file: string, stamp: string][] {
+    try {
+      const whole = readFileSync(join(this.#records, name), "utf8").split("\n").slice(0, -1);
+      return whole.map((line) => JSON.parse(line) as [string, string]);
+    } catch {
+      return []; // it has loaded nothing yet
+    }
+  }
+}

@@ -1,0 +1,83 @@
+import type { InstanceInfo, Mesh } from "@plexus/mesh";
+import { graphOf, remoteGraph } from "@plexus/workflow";
+import { paint, shellWord } from "../terminal/output.ts";
+import type { Schema } from "../terminal/schema-text.ts";
+import { table } from "../terminal/table.ts";
+import { exampleOf } from "./example-input.ts";
+
+/** Something that runs, and commands that try it. */
+interface Running {
+  readonly row: readonly string[];
+  readonly commands: readonly (readonly string[])[];
+}
+
+const MOST_COMMANDS = 8;
+
+/**
+ * What runs, and commands that try it.
+ * @param place options that name the mesh, where another terminal would not find it
+ */
+export async function nextSteps(
+  mesh: Mesh,
+  instances: readonly InstanceInfo[],
+  place: readonly string[],
+): Promise<string[]> {
+  const groups = Map.groupBy(
+    instances.toSorted((a, b) => a.agent.localeCompare(b.agent)),
+    ({ agent }) => agent,
+  );
+  const asked = await Promise.allSettled(
+    [...groups.values()].map((group) => describe(mesh, group)),
+  );
+  const running = asked.flatMap((one) => (one.status === "fulfilled" ? [one.value] : []));
+  const tries = running.flatMap(({ commands }) => commands).slice(0, MOST_COMMANDS);
+  return [
+    "",
+    ...table(
+      ["RUNNING", "KIND", "REPLICAS", "OFFERS"],
+      running.map(({ row }) => row),
+      { cut: ["OFFERS"] },
+    ).lines,
+    "",
+    "Try it, in another terminal in this folder:",
+    ...[...tries, ["tail"]].map(
+      (words) =>
+        `  ${paint("cyan", `npx plexus ${[...words, ...place].map(shellWord).join(" ")}`)}`,
+    ),
+    "",
+  ];
+}
+
+async function describe(mesh: Mesh, replicas: readonly InstanceInfo[]): Promise<Running> {
+  const { agent, instance, capabilities } = replicas[0]!;
+  const graph = graphOf(agent);
+  const row = (kind: string, offers: readonly string[]): string[] => [
+    paint("bold", graph ?? agent),
+    kind,
+    String(replicas.length),
+    offers.join(", "),
+  ];
+  if (graph !== undefined) {
+    const { input } = await remoteGraph(mesh, graph).describe();
+    return { row: row("graph", []), commands: [["workflow", "run", graph, ...typed(input)]] };
+  }
+  const { description, shards } = await mesh.agents.inspect(instance);
+  // The first that is called, and the first that is submitted.
+  const ways = Map.groupBy(Object.entries(description.capabilities), ([, { durable }]) =>
+    Boolean(durable),
+  );
+  const commands = [...ways.values()].map(([first]) => {
+    const [name, { input, durable, streaming }] = first!;
+    const what = [agent, name, ...typed(input)];
+    if (shards) return ["call"].concat(what, "--key", "first");
+    return durable
+      ? ["task", "submit"].concat(what, "--wait")
+      : ["call"].concat(what, streaming ? "--stream" : []);
+  });
+  return { row: row(shards ? "entity" : "agent", capabilities), commands };
+}
+
+function typed(schema: unknown): string[] {
+  const example = exampleOf(schema as Schema | undefined);
+  return example === undefined ? [] : [JSON.stringify(example)];
+}

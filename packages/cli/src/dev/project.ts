@@ -1,0 +1,170 @@
+import { hostname } from "node:os";
+import { dirname } from "node:path";
+import { isDeepStrictEqual } from "node:util";
+import { settledWithin } from "@plexus/core";
+import type { InstanceInfo, Mesh } from "@plexus/mesh";
+import { Supervisor, type ProcessEvent, type ProcessSpec } from "../processes/supervisor.ts";
+import { ImportWatch, type Changes } from "./import-watch.ts";
+import { loadMeshFile, type LoadedMesh } from "./mesh-file.ts";
+import { Reloader } from "./reloader.ts";
+import type { DevView } from "./view.ts";
+
+/** How long a process has to join the mesh before things go on without it. */
+const READY_MS = 5_000;
+/** Among those who load files; no process can have this name. */
+const MESH_FILE = "mesh file";
+
+/** A process, and the file that it is about. */
+interface ModuleProcess extends ProcessSpec {
+  readonly module: string;
+}
+
+interface ProjectOptions {
+  readonly file: string;
+  readonly definition: LoadedMesh;
+  readonly mesh: Mesh;
+  readonly view: DevView;
+  /** Tells the processes where the mesh is. */
+  readonly env: Readonly<Record<string, string>>;
+  readonly watch: boolean;
+}
+
+/** Keeps the processes of a mesh file running, each with its sources as they are now. */
+export class Project implements AsyncDisposable {
+  /** Resolves when every process has joined the mesh, has ended, or has had its time. */
+  readonly started: Promise<unknown>;
+  readonly #options: ProjectOptions;
+  readonly #supervisor = new Supervisor({
+    onEvent: (event) => this.#note(event),
+    beforeStart: (name) => this.#watchAnew(name),
+  });
+  readonly #reloader = new Reloader((name) => this.#restart(name));
+  readonly #imports: ImportWatch | undefined;
+  readonly #pids = new Map<number, string>();
+  readonly #starting = new Map<string, () => void>();
+  readonly #stopListening: () => void;
+  #specs: Map<string, ModuleProcess>;
+  #applied = Promise.resolve();
+  #closed = false;
+
+  constructor(options: ProjectOptions) {
+    const { file, definition, mesh, watch } = options;
+    this.#options = options;
+    this.#specs = processSpecs(definition);
+    this.#imports = watch ? new ImportWatch((changes) => this.#changed(changes)) : undefined;
+    this.#imports?.begin(MESH_FILE, file);
+    this.#stopListening = mesh.watch(({ type, instance }) => {
+      if (type === "joined") this.#joined(instance);
+    });
+    this.started = Promise.all([...this.#specs.keys()].map((name) => this.#restart(name)));
+  }
+
+  /** Which process hosts an instance, if one of these does. By pid as well: a module may give connect() a name of its own. */
+  processOf({ host, pid, name }: InstanceInfo): string | undefined {
+    return (host === hostname() ? this.#pids.get(pid) : undefined) ?? this.#specs.get(name)?.name;
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    this.#closed = true;
+    this.#imports?.[Symbol.dispose]();
+    this.#stopListening();
+    for (const goOn of this.#starting.values()) goOn();
+    await this.#supervisor[Symbol.asyncDispose]();
+  }
+
+  #watchAnew(name: string): void {
+    const spec = this.#specs.get(name);
+    this.#imports?.forget(name);
+    if (spec) this.#imports?.begin(name, spec.module);
+  }
+
+  #note(event: ProcessEvent): void {
+    if (event.event === "started") this.#pids.set(event.pid, event.process);
+    if (event.event === "ended") this.#starting.get(event.process)?.();
+    this.#options.view.show(event);
+  }
+
+  #joined(info: InstanceInfo): void {
+    const process = this.processOf(info);
+    if (process === undefined) return;
+    this.#options.view.show({
+      event: "ready",
+      process,
+      agent: info.agent,
+      instance: info.instance,
+    });
+    this.#starting.get(process)?.();
+  }
+
+  #changed(changes: Changes): void {
+    if (changes.has(MESH_FILE)) this.#applied = this.#applied.then(() => this.#applyMeshFile());
+    const touched = [...this.#specs.values()].filter(({ name }) => changes.has(name));
+    const files = new Set(touched.flatMap(({ name }) => Array.from(changes.get(name)!)));
+    this.#reload([...files], touched);
+  }
+
+  async #applyMeshFile(): Promise<void> {
+    const { file, view, definition } = this.#options;
+    try {
+      const loaded = await loadMeshFile(file, { again: true });
+      if (loaded.mesh !== definition.mesh)
+        throw new Error("Another name of the mesh needs a new plexus dev.");
+      const [before, now] = [this.#specs, processSpecs(loaded)];
+      this.#specs = now;
+      view.show({ event: "mesh-file-changed", file });
+      const all = [...new Map([...before, ...now]).values()];
+      this.#reload(
+        [file],
+        all.filter(({ name }) => !isDeepStrictEqual(before.get(name), now.get(name))),
+      );
+    } catch (error) {
+      view.show({ event: "mesh-file-changed", file, problem: (error as Error).message });
+    }
+  }
+
+  #reload(files: readonly string[], touched: readonly ModuleProcess[]): void {
+    if (touched.length === 0) return;
+    this.#options.view.show({
+      event: "reloading",
+      files,
+      processes: touched.map(({ name }) => name),
+    });
+    for (const [module, specs] of Map.groupBy(touched, (spec) => spec.module)) {
+      const names = specs.map(({ name }) => name);
+      this.#reloader.reload(module, names);
+      for (const name of names) this.#starting.get(name)?.(); // a start that has failed does not hold up its repair
+    }
+  }
+
+  /** Stops a process, starts it if the mesh file has it, and resolves when it is in the mesh or has had its time. */
+  async #restart(name: string): Promise<void> {
+    await this.#supervisor.stop(name);
+    const spec = this.#specs.get(name);
+    if (spec === undefined || this.#closed) return this.#imports?.forget(name);
+    const joined = new Promise<void>((resolve) => void this.#starting.set(name, resolve));
+    // Agents resolve their packages the way this process does.
+    const execArgv = process.execArgv.filter((option) => /^(?:-C|--conditions)\b/.test(option));
+    if (this.#imports) execArgv.unshift(this.#imports.optionFor(name));
+    this.#supervisor.start({
+      ...spec,
+      execArgv,
+      env: { ...spec.env, ...this.#options.env, PLEXUS_NAME: name },
+    });
+    await settledWithin(joined, READY_MS);
+  }
+}
+
+/** One process for every replica of every agent, by name: `greeter`, or `greeter-1`, `greeter-2`. */
+export function processSpecs({ agents }: LoadedMesh): Map<string, ModuleProcess> {
+  const specs = Object.entries(agents).flatMap(([agent, { module, graphs, replicas, env, args }]) =>
+    Array.from({ length: replicas }, (_, index) => ({
+      name: replicas === 1 ? agent : `${agent}-${index + 1}`,
+      module,
+      script: graphs ? process.argv[1]! : module,
+      env,
+      args: graphs ? ["workflow", "serve", module, ...args] : args,
+      cwd: dirname(module),
+    })),
+  );
+  return new Map(specs.map((spec) => [spec.name, spec]));
+}

@@ -1,0 +1,42 @@
+// Loaded with --import into each process of `plexus dev`. Writes down which of the user's files it loads, as Node resolves them: a line
+// [file, stamp] each, in the file that `?to=` names.
+import { appendFileSync } from "node:fs";
+import module from "node:module";
+import { fileURLToPath } from "node:url";
+import { stampOf } from "./file-stamp.ts";
+
+const record = new URL(import.meta.url).searchParams.get("to")!;
+const CLI = new URL("..", import.meta.url).href;
+const PLEXUS = /^@?plexus(?:\/|$)/;
+const seen = new Set<string>();
+/** Files of Plexus itself, where it is linked and not installed. */
+const ours = new Set<string>();
+
+module.enableCompileCache(); // a restart compiles only what has changed
+module.registerHooks({
+  resolve(specifier, context, next) {
+    const { parentURL = "" } = context;
+    const isRelative = specifier.startsWith(".");
+    try {
+      const found = next(specifier, context);
+      if (PLEXUS.test(specifier) || (isRelative && ours.has(parentURL))) ours.add(found.url);
+      else note(found.url);
+      return found;
+    } catch (error) {
+      if (isRelative) note(URL.parse(specifier, parentURL)?.href ?? ""); // it may be written next
+      throw error;
+    }
+  },
+});
+
+function note(url: string): void {
+  if (url.includes("/node_modules/") || url.startsWith(CLI)) return;
+  if (!url.startsWith("file:") || seen.has(url)) return;
+  seen.add(url);
+  try {
+    const file = fileURLToPath(url);
+    appendFileSync(record, `${JSON.stringify([file, stampOf(file)])}\n`);
+  } catch {
+    // The agent runs all the same; this file is not watched.
+  }
+}
