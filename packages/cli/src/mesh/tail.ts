@@ -37,7 +37,7 @@ export function tailCommand(): Command {
     .option("--sender <id>", "from senders whose id begins so")
     .option("--match <text>", "messages whose name or content contains the text")
     .option("-n, --count <n>", "end after so many messages", countArgument)
-    .option("--full", "do not shorten long messages")
+    .option("--full", "do not shorten long messages, and show questions for contracts")
     .addHelpText(
       "after",
       "\nExample: plexus tail 'evt.bars.*' --match SPX --count 10\n\nWith --timeout and --count, exits 5 when fewer messages came in time. --json: one line each.",
@@ -64,6 +64,8 @@ function tail(
 ): Promise<void> {
   const { count = Infinity, timeout } = options;
   const wanted = createFilter(mesh, { ...options, ...(pattern === undefined ? {} : { pattern }) });
+  // Nearly every command of this tool asks for contracts first: a person sees that only on request.
+  const showsContracts = options.json ?? options.full ?? options.name ?? options.kind ?? pattern;
   let shown = 0;
   let leftOut = 0;
   return new Promise((resolve, reject) => {
@@ -76,6 +78,7 @@ function tail(
     const refuse = (error: MeshError): void => end(() => reject(error));
     const stop = mesh.tap((message) => {
       if (shown >= count || !wanted(message)) return;
+      if (!showsContracts && isAboutContract(message)) return;
       if (process.stdout.writableLength > UNREAD_BYTES) {
         leftOut += 1;
         return;
@@ -97,6 +100,11 @@ function tail(
       note(paint("dim", `mesh ${mesh.mesh}, ${mesh.agents().length} instances; Ctrl-C ends it`));
     }
   });
+}
+
+function isAboutContract({ name, kind, value }: TappedMessage): boolean {
+  const isReport = typeof value === "object" && value !== null && "instance" in value;
+  return name === "describe" && (kind === "control" || isReport);
 }
 
 const COLORS = {

@@ -29,6 +29,8 @@ const SHOW_FOR_MS = 3_500; // after the last time a process asked
 /** Subjects of tasks and durable commands; of commands, durable or not. */
 const STORED_WORK = /^[^.]+\.(?:task|cmd)\./;
 const COMMAND = /^[^.]+\.(?:cmd\.[^.]+|rpc\.[^.]+\.[^.]+\.p)\.\d+$/;
+/** Among the copies: a process has connected, and may be gone before it is next asked. */
+const NEWCOMER = "new";
 const NOTHING = new Uint8Array(0);
 
 /**
@@ -61,7 +63,7 @@ export function tap(
   };
   const prefix = subjects.copy("").length;
   const receiveCopy = (data: Uint8Array, subject: string): void =>
-    receive(data, subject.slice(prefix));
+    subject === subjects.copy(NEWCOMER) ? ask() : receive(data, subject.slice(prefix));
   const refused = new Set<string>();
   const subscribe = (to: string, onMessage: typeof receive): LinkSubscription =>
     link.subscribe(to, onMessage, {
@@ -96,10 +98,17 @@ export class TapListeners {
     const showWork = (subject: string, bytes: Uint8Array): void => {
       if (STORED_WORK.test(subject)) this.show(subject, bytes);
     };
-    link.subscribe(subjects.onlookers, () => {
+    const asked = link.subscribe(subjects.onlookers, () => {
       link.onStoring = showWork;
       this.#untilMs = nowMs() + SHOW_FOR_MS;
     });
+    void this.#introduce(asked);
+  }
+
+  /** Not as a user whom the broker keeps from being seen. */
+  async #introduce(asked: LinkSubscription): Promise<void> {
+    const { link, subjects } = this.#runtime;
+    if ((await link.settle()) && !asked.refusal) link.publish(subjects.copy(NEWCOMER), NOTHING);
   }
 
   show(subject: string, bytes: Uint8Array): void {
