@@ -63,9 +63,7 @@ async function describe(mesh: Mesh, replicas: readonly InstanceInfo[]): Promise<
   }
   const { description, shards } = await mesh.agents.inspect(instance);
   // The first that is called, and the first that is submitted.
-  const ways = Map.groupBy(Object.entries(description.capabilities), ([, { durable }]) =>
-    Boolean(durable),
-  );
+  const ways = Map.groupBy(Object.entries(description.capabilities), ([, { durable }]) => durable);
   const commands = [...ways.values()].map(([first]) => {
     const [name, { input, durable, streaming }] = first!;
     const what = [agent, name, ...typed(input)];

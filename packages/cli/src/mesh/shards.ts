@@ -63,7 +63,7 @@ async function show(mesh: Mesh, entity: string | undefined, options: ShardsOptio
     paint("bold", of),
     from,
     to,
-    partitions.join(","),
+    options.all ? partitions.join(",") : String(partitions.length),
   ]);
   printTable(MOVES, rows, { cut: ["PARTITIONS"] });
 }

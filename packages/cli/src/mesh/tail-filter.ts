@@ -1,3 +1,4 @@
+import { inspect } from "node:util";
 import type { InstanceInfo, TappedMessage } from "@plexus/mesh";
 import { toLine } from "../terminal/output.ts";
 import { visible } from "../terminal/terminal.ts";
@@ -39,9 +40,7 @@ export function createFilter(
     (sender === undefined || message.sender.startsWith(sender)) &&
     (expected === undefined || covers(expected, localSubject(mesh.mesh, message.subject))) &&
     (agent === undefined || concerns(mesh, agent, message)) &&
-    (match === undefined ||
-      message.name.includes(match) ||
-      visible(contentOf(message)).includes(match));
+    (match === undefined || message.name.includes(match) || contains(message, match));
 }
 
 /** What a message says, on one line. */
@@ -53,6 +52,14 @@ export function contentOf({ value, command, bytes }: TappedMessage): string {
   return value === undefined && bytes > 0
     ? `(${bytes} bytes that cannot be decoded)`
     : toLine(value);
+}
+
+/** As it is shown, or as JavaScript writes it: `12n`. */
+function contains(message: TappedMessage, text: string): boolean {
+  const layout = { compact: true, breakLength: Infinity, depth: 20 };
+  return (
+    visible(contentOf(message)).includes(text) || inspect(message.value, layout).includes(text)
+  );
 }
 
 function covers(expected: readonly string[], subject: string): boolean {

@@ -22,7 +22,7 @@ export function answersOf(schema: unknown): string {
   if (anyOf) return anyOf.map(answersOf).join("; or ");
   if (values) return new Intl.ListFormat("en", { type: "disjunction" }).format(values.map(asTyped));
   const type = oneLine(schemaText(schema));
-  return WORDS.get(type) ?? (/[{[]/.test(type) ? `JSON: ${type}` : type);
+  return WORDS.get(type) ?? (/^[{[]|\[]$/.test(type) ? `JSON: ${type}` : type);
 }
 
 /** A word needs no quotes, unless it would be read as something else. */

@@ -1,5 +1,5 @@
 import { agent, topic } from "@plexus/core";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
 import { inTurn, useMeshes } from "../../../../test/support/mesh.ts";
 import type { Mesh } from "../mesh.ts";
@@ -101,4 +101,18 @@ test("nothing is copied once no process looks on", async () => {
   };
   await expect.poll(quiet, { timeout: 8_000, interval: 100 }).toBe(true);
   expect(seen).toEqual([]);
+});
+
+test("a process that connects is asked at once, not with the next round", async () => {
+  const watcher = await meshes.join();
+  const senders = new Set<string>();
+  vi.useFakeTimers({ toFake: ["setInterval"] }); // there is no next round
+  onTestFinished(watcher.tap(({ sender }) => senders.add(sender)));
+  vi.useRealTimers();
+  await watcher.inspect("nobody").catch(() => undefined);
+  const late = await meshes.join();
+  await vi.waitFor(async () => {
+    await late.inspect("nobody").catch(() => undefined);
+    expect(senders).toContain(late.client);
+  }, 10_000);
 });

@@ -108,7 +108,10 @@ export class TapListeners {
   /** Not as a user whom the broker keeps from being seen. */
   async #introduce(asked: LinkSubscription): Promise<void> {
     const { link, subjects } = this.#runtime;
-    if ((await link.settle()) && !asked.refusal) link.publish(subjects.copy(NEWCOMER), NOTHING);
+    if (!(await link.settle()) || asked.refusal) return;
+    const subject = subjects.copy(NEWCOMER);
+    link.refusals.listen((refused) => refused === subject); // no error: nobody needs to be seen
+    link.publish(subject, NOTHING);
   }
 
   show(subject: string, bytes: Uint8Array): void {

@@ -9,6 +9,7 @@ import { newId } from "../runtime/runtime.ts";
 import type { RunReport } from "./run.ts";
 import type { TaskServices } from "./services.ts";
 import { endedStatus, queuedStatus, type TaskStatus } from "./status.ts";
+import { isNoStream } from "../nats/jetstream/error.ts";
 
 /** Options of `mesh.listTasks`. */
 export interface ListTasksOptions extends ListOptions {
@@ -152,4 +153,29 @@ function attempt<T>(read: () => T): T | undefined {
   } catch {
     return undefined;
   }
+}
+
+/** The ids that `matches` of all tasks that the broker keeps. Reads no task, only the names of subjects. */
+export async function searchIds(
+  { js, store, runtime: { subjects } }: TaskServices,
+  matches: (id: string) => boolean,
+): Promise<string[]> {
+  // In the order in which a task passes them: one that ends meanwhile is not overlooked.
+  const places = [
+    [store.tasks, subjects.task("*", "*", "*", "*", "*")],
+    [store.results, subjects.done("*")],
+    [store.dead, subjects.dead("*", "*", "*")],
+  ] as const;
+  const found = new Set<string>();
+  for (const [stream, pattern] of places) {
+    try {
+      for (const subject of await js.subjects(stream, pattern)) {
+        const id = subject.slice(subject.lastIndexOf(".") + 1);
+        if (matches(id)) found.add(id);
+      }
+    } catch (error) {
+      if (!isNoStream(error)) throw error;
+    }
+  }
+  return [...found];
 }

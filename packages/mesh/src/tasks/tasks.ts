@@ -26,7 +26,7 @@ import { TaskStore } from "../nats/stores/task-store.ts";
 import { newId, noteBadMessage, type Runtime } from "../runtime/runtime.ts";
 import { TaskClient } from "./client.ts";
 import type { Handle } from "./handle.ts";
-import { TaskList, type ListTasksOptions, type Survey } from "./list.ts";
+import { TaskList, searchIds, type ListTasksOptions, type Survey } from "./list.ts";
 import type { RunReport } from "./run.ts";
 import { StoreClient } from "../runtime/store-client.ts";
 import type { TaskServices } from "./services.ts";
@@ -34,7 +34,6 @@ import type { STALLED, StalledHost } from "./stalled.ts";
 import type { TaskStatus } from "./status.ts";
 import { durableCapability, type Asked, type SubmitOptions } from "./submitter.ts";
 import { TaskWorker, type TaskHost } from "./worker.ts";
-import { searchIds } from "./id-search.ts";
 
 /** How long what is recorded of tasks is kept; decided by the first process that uses tasks in a mesh. */
 export interface TaskOptions {
