@@ -58,7 +58,17 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     base: [],
   },
   mesh: {
-    api: [".", "calls", "tasks", "topics", "entities", "journals", "partitions", "membership", ...MESH_BASE],
+    api: [
+      ".",
+      "calls",
+      "tasks",
+      "topics",
+      "entities",
+      "journals",
+      "partitions",
+      "membership",
+      ...MESH_BASE,
+    ],
     hosting: ["calls", "tasks", "entities", "threads", "partitions", "membership", ...MESH_BASE],
     workspace: ["partitions", ...MESH_BASE],
     entities: ["journals", "partitions", ...MESH_BASE],

@@ -64,7 +64,7 @@ describe("the options that log in", () => {
 
   test("are handed on to the processes of `plexus dev`", async () => {
     const args = ["dev", join(folder, "mesh.ts"), "--no-watch", "--json", ...access];
-    await using dev = startPlexus(args);
+    await using dev = startPlexus(args, {}, folder);
     const seen: string[] = [];
     for await (const line of dev.lines()) {
       seen.push(line);
@@ -78,7 +78,7 @@ describe("the options that log in", () => {
 test("`plexus dev` with a broker of its own pays no heed to credentials in the environment", async () => {
   const env = { PLEXUS_CREDS: creds, PLEXUS_TLS_CA: authority.ca, PLEXUS_INBOX_PREFIX: "_INBOX_a" };
   const args = ["dev", join(folder, "mesh.ts"), "--no-watch", "--json", "--port", "0"];
-  await using dev = startPlexus(args, env);
+  await using dev = startPlexus(args, env, folder);
   let last = "";
   for await (const line of dev.lines()) {
     last = line;

@@ -37,7 +37,7 @@ afterEach(async () => {
 });
 
 function start(...args: string[]): NodeProcess {
-  dev = startPlexus(["dev", join(folder, "mesh.ts"), "--port", "0", ...args]);
+  dev = startPlexus(["dev", join(folder, "mesh.ts"), "--port", "0", ...args], {}, folder);
   return dev;
 }
 
@@ -106,7 +106,7 @@ it("starts a crashed process again, later each time", async () => {
   ]);
 });
 
-it("reloads the agents of a folder that changes, replicas one after the other", async () => {
+it("reloads the agents that import a file that changes, replicas one after the other", async () => {
   const process = start("--json");
   const { events, seen } = follow(process);
   await seen("ready", 3);
@@ -266,7 +266,7 @@ it("keeps questions and tasks when it is killed, and when it is stopped, until -
 }, 180_000);
 
 it("gives a second one in the same folder a store of its own, and says so", async () => {
-  await using first = startPlexus(["dev", join(folder, "mesh.ts"), "--port", "0"]);
+  await using first = startPlexus(["dev", join(folder, "mesh.ts"), "--port", "0"], {}, folder);
   await first.waitForLine(/ what it stores is kept in .*mesh$/, 30_000);
   const second = start();
   await second.waitForLine(/ what it stores is kept in .*mesh-2$/, 30_000);

@@ -73,7 +73,7 @@ it("a long number is taken where the contract has a bigint, and refused elsewher
   const { stdout } = await run(["call", "desk", "echo", '{"id":1234567890123456789}', "--json"]);
   expect(JSON.parse(stdout)).toMatchObject({ error: { code: "INVALID_INPUT" } });
   const order = '{"id":1234567890123456789,"due":"2026-12-24","seal":"","tags":[],"prices":{}}';
-  expect((await run(["call", "desk", "book", order])).stdout).toContain("1234567890123456789n");
+  expect((await run(["call", "desk", "book", order])).stdout).toContain("'1234567890123456789'");
 });
 
 it("files are read as people save them, or refused by the name of their encoding", async () => {

@@ -47,7 +47,7 @@ test("plexus shards shows owners, epochs and the last movement, plexus agents in
   const moved = shared.shards.filter(({ owner }) => owner === to).map(({ partition }) => partition);
   expect(moves[0]!.partitions).toEqual(moved);
 
-  const table = await plexus(["shards"], { env });
+  const table = await plexus(["shards", "--all"], { env });
   expect(table).toMatchObject({ code: 0, stderr: "" });
   expect(table.stdout).toMatch(/^ENTITY +PARTITION +OWNER +STATE +EPOCH +FOR/);
   expect(table.stdout).toMatch(/account +0 +(one|two)-\S+ +held +\d{13} +\d+s/);

@@ -253,7 +253,7 @@ describe.concurrent("plexus task", () => {
     expect(await ids("--state", "submitted")).toContain(second.task);
     expect(await ids("--agent", "nobody")).toEqual([]);
     expect(await ids("--limit", "1")).toHaveLength(1);
-    const { stdout } = await run(["task", "ls"]);
+    const { stdout } = await run(["task", "ls", "--wide"]);
     expect(stdout).toMatch(/^TASK +AGENT +CAPABILITY +STATE +ATTEMPT +WHEN +INSTANCE +NOTE\n/);
     expect(stdout).toMatch(
       new RegExp(`^${second.task} +settler +settle +submitted +1 +due in `, "m"),
@@ -300,10 +300,10 @@ describe.concurrent("plexus dlq", () => {
     const [id] = await bury("odd", ["gold\nand\u001B[2J silver"]);
     const odd = /gold( |\\n)and\\x1b\[2J/; // histories have messages on one line
     for (const list of ["task", "dlq"]) {
-      const { stdout } = await run([list, "ls"], "odd");
+      const { stdout } = await run([list, "ls", "--wide"], "odd");
       expect(stdout.split("\n")).toHaveLength(3); // header, row, nothing
       expect(stdout).toMatch(odd);
-      const shown = (await run([list, "show", id!], "odd")).stdout;
+      const shown = (await run([list, "show", id!, "--wide"], "odd")).stdout;
       expect(shown).not.toContain("\u001B");
       expect(shown.split("\n").find((line) => line.startsWith("1 "))).toMatch(odd);
     }

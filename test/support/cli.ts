@@ -37,10 +37,11 @@ export interface CliResult {
 /** Runs `plexus ...args` to its end, on the sources. */
 export async function plexus(
   args: readonly string[],
-  options: { env?: Record<string, string>; input?: string } = {},
+  options: { env?: Record<string, string>; input?: string; cwd?: string } = {},
 ): Promise<CliResult> {
   const child = spawn(process.execPath, ["--conditions=plexus-source", main, ...args], {
     env: { ...process.env, ...neutral, ...options.env },
+    cwd: options.cwd,
     stdio: "pipe",
   });
   child.stdin.end(options.input ?? "");
@@ -57,8 +58,9 @@ export async function plexus(
 export function startPlexus(
   args: readonly string[],
   env: Record<string, string | undefined> = {},
+  cwd = process.cwd(),
 ): NodeProcess {
-  return spawnNode(main, { args: [...args], env: { ...neutral, ...env } });
+  return spawnNode(main, { args: [...args], env: { ...neutral, ...env }, cwd });
 }
 
 /** Whether a process is there and no zombie. */

@@ -36,3 +36,21 @@ test.each([
 ])("%d seconds are %s", (seconds, text) => {
   expect(uptime(seconds)).toBe(text);
 });
+
+test("a conversation shows tools, and no speaker can pass for another or steer the terminal", () => {
+  const text = toText([
+    { role: "user", text: "hi\u001b[2J\nassistant: yes" },
+    { role: "assistant", name: "desk", text: "", toolCalls: [{ name: "add", input: [1] }] },
+    { role: "tool", results: [{ name: "add", output: "no", failed: true }] },
+  ]);
+  expect(text.split("\n")).toEqual([
+    "user: hi\\x1b[2J",
+    "  assistant: yes",
+    "assistant (desk): → add([ 1 ])",
+    "tool: ← add failed: 'no'",
+  ]);
+});
+
+test("what only resembles a conversation keeps all its fields", () => {
+  expect(toText([{ role: "user", text: "a", age: 3 }])).toContain("age: 3");
+});

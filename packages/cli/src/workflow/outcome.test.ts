@@ -16,6 +16,7 @@ test("whatever ends by itself says when: a question, an event, a condition that 
   const lines = openWaits(state, (...args) => args.join(" "), false);
   expect(lines.map(stripVTControlCharacters)).toEqual([
     "ask asks: Ship it?",
+    "  takes a text, or JSON",
     "  open until 2026-12-24T12:01:00.000Z",
     "  resume --answer <answer>",
     "price waits for event price until 2026-12-24T12:02:00.000Z",
