@@ -1,4 +1,3 @@
-import { stripVTControlCharacters } from "node:util";
 import { KINDS, MeshError, toMs } from "@plexus/core";
 import type { Mesh, TappedMessage } from "@plexus/mesh";
 import { InvalidArgumentError, Option, type Command } from "commander";
@@ -8,8 +7,9 @@ import {
   inspectMesh,
   type MeshOptions,
 } from "../arguments/mesh-options.ts";
-import { note, paint, print, printJson, toLine } from "../terminal/output.ts";
-import { createFilter, localSubject, type TailFilter } from "./tail-filter.ts";
+import { note, oneLine, paint, print, printJson, shorten } from "../terminal/output.ts";
+import { contentOf, createFilter, localSubject, type TailFilter } from "./tail-filter.ts";
+import { visible } from "../terminal/terminal.ts";
 
 interface TailOptions extends MeshOptions, Omit<TailFilter, "pattern"> {
   readonly count?: number;
@@ -37,7 +37,7 @@ export function tailCommand(): Command {
     .option("--sender <id>", "from senders whose id begins so")
     .option("--match <text>", "messages whose name or content contains the text")
     .option("-n, --count <n>", "end after so many messages", countArgument)
-    .option("--full", "do not shorten long messages")
+    .option("--full", "do not shorten long messages, and show questions for contracts")
     .addHelpText(
       "after",
       "\nExample: plexus tail 'evt.bars.*' --match SPX --count 10\n\nWith --timeout and --count, exits 5 when fewer messages came in time. --json: one line each.",
@@ -48,7 +48,7 @@ export function tailCommand(): Command {
 }
 
 function kindsArgument(text: string): string[] {
-  const kinds = text.split(",").map((kind) => kind.trim());
+  const kinds = text.split(",").map((kind) => kind.trim().replace(/^task$/, "task_delegation"));
   const unknown = kinds.find((kind) => !Object.hasOwn(KINDS, kind));
   if (unknown !== undefined) {
     throw new InvalidArgumentError(`"${unknown}" is none of ${Object.keys(KINDS).join(", ")}.`);
@@ -64,6 +64,8 @@ function tail(
 ): Promise<void> {
   const { count = Infinity, timeout } = options;
   const wanted = createFilter(mesh, { ...options, ...(pattern === undefined ? {} : { pattern }) });
+  // Nearly every command of this tool asks for contracts first: a person sees that only on request.
+  const showsContracts = options.json ?? options.full ?? options.name ?? options.kind ?? pattern;
   let shown = 0;
   let leftOut = 0;
   return new Promise((resolve, reject) => {
@@ -76,6 +78,7 @@ function tail(
     const refuse = (error: MeshError): void => end(() => reject(error));
     const stop = mesh.tap((message) => {
       if (shown >= count || !wanted(message)) return;
+      if (!showsContracts && isAboutContract(message)) return;
       if (process.stdout.writableLength > UNREAD_BYTES) {
         leftOut += 1;
         return;
@@ -99,8 +102,14 @@ function tail(
   });
 }
 
+function isAboutContract({ name, kind, value }: TappedMessage): boolean {
+  const isReport = typeof value === "object" && value !== null && "instance" in value;
+  return name === "describe" && (kind === "control" || isReport);
+}
+
 const COLORS = {
   request: "cyan",
+  task_delegation: "cyan",
   response: "green",
   chunk: "green",
   error: "red",
@@ -112,17 +121,22 @@ const COLORS = {
 function describe(mesh: Mesh, message: TappedMessage, full: boolean): string {
   const time = new Date(message.sentAt / 1_000).toISOString().slice(11, 23);
   const color = (COLORS as Record<string, (typeof COLORS)[keyof typeof COLORS]>)[message.kind];
-  const kind = message.kind.padEnd(8);
+  const kind = (message.kind === "task_delegation" ? "task" : message.kind).padEnd(8);
   const seq = message.kind === "chunk" ? `#${message.seq}` : "";
-  const head = `${message.sender} → ${target(mesh, message)}${seq}`;
-  const text = toLine(message.value);
+  const head = oneLine(`${message.sender} → ${target(mesh, message)}${seq}`);
+  const text = contentOf(message);
   const line = `${paint("dim", time)} ${color === undefined ? kind : paint(color, kind)} ${head}  `;
   return line + (full ? text : shorten(text, roomBehind(line))).trimEnd();
 }
 
-function target(mesh: Mesh, { subject, name, recipient }: TappedMessage): string {
+function target(mesh: Mesh, { subject, name, recipient, command }: TappedMessage): string {
   const [space, first = "", ...rest] = localSubject(mesh.mesh, subject).split(".");
+  if (command) return `${first}(${recipient}).${name}`;
+  if (space === "ctl" && rest.length > 0 && ["results", "tasks"].includes(first))
+    return `${rest[0]} ${name}`;
   switch (space) {
+    case "task":
+      return `${first}.${name}`;
     case "rpc":
       return `${first}.${name}${rest[1] === "i" ? ` at ${rest[2]}` : ""}`;
     case "evt":
@@ -134,11 +148,6 @@ function target(mesh: Mesh, { subject, name, recipient }: TappedMessage): string
 
 function roomBehind(line: string): number {
   const { columns } = process.stdout;
-  const used = stripVTControlCharacters(line).length;
-  return process.stdout.isTTY ? Math.max(20, columns - used) : SHORT;
-}
-
-function shorten(text: string, room: number): string {
-  const plain = stripVTControlCharacters(text);
-  return plain.length <= room ? text : `${plain.slice(0, room - 1)}…`;
+  const used = visible(line).length;
+  return process.stdout.isTTY ? Math.max(20, (columns || SHORT) - used) : SHORT;
 }

@@ -1,10 +1,10 @@
 import { expect, test } from "vitest";
-import { harmless, oneLine, shorten, table, toLine, toText, uptime } from "./output.ts";
+import { harmless, oneLine, shorten, toLine, toText, uptime } from "./output.ts";
 
-test("a person sees text as it is, and binary as hex", () => {
+test("a person sees text as it is, and binary as an input has it", () => {
   expect(toText("two\nlines")).toBe("two\nlines");
-  expect(toText({ raw: [new Uint8Array([10, 11])] })).toBe("{ raw: [ <Buffer 0a 0b> ] }");
-  expect(toText(new Map([["k", new Uint8Array([1])]]))).toBe("Map(1) { 'k' => <Buffer 01> }");
+  expect(toText({ raw: [new Uint8Array([10, 11])] })).toBe("{ raw: [ 'Cgs=' ] }");
+  expect(toText(new Map([["k", new Uint8Array([1])]]))).toBe("{ k: 'AQ==' }");
 });
 
 test("a long text is shortened to what fits", () => {
@@ -27,19 +27,6 @@ test("a value on one line has no line break", () => {
   expect(toLine(undefined)).toBe("");
 });
 
-test("columns line up, colours not counted", () => {
-  const red = "\u001B[31mab\u001B[39m";
-  expect(
-    table(
-      ["A", "B"],
-      [
-        [red, "1"],
-        ["abcd", "2"],
-      ],
-    ),
-  ).toEqual(["A     B", `${red}    1`, "abcd  2"]);
-});
-
 test.each([
   [0.4, "0s"],
   [59, "59s"],
@@ -48,4 +35,22 @@ test.each([
   [93_784, "1d 2h"],
 ])("%d seconds are %s", (seconds, text) => {
   expect(uptime(seconds)).toBe(text);
+});
+
+test("a conversation shows tools, and no speaker can pass for another or steer the terminal", () => {
+  const text = toText([
+    { role: "user", text: "hi\u001b[2J\nassistant: yes" },
+    { role: "assistant", name: "desk", text: "", toolCalls: [{ name: "add", input: [1] }] },
+    { role: "tool", results: [{ name: "add", output: "no", failed: true }] },
+  ]);
+  expect(text.split("\n")).toEqual([
+    "user: hi\\x1b[2J",
+    "  assistant: yes",
+    "assistant (desk): → add([ 1 ])",
+    "tool: ← add failed: 'no'",
+  ]);
+});
+
+test("what only resembles a conversation keeps all its fields", () => {
+  expect(toText([{ role: "user", text: "a", age: 3 }])).toContain("age: 3");
 });

@@ -12,7 +12,8 @@ import { aboutGraph } from "./known.ts";
 import { follow, openWaits, showResult } from "./outcome.ts";
 import type { OutcomeOptions } from "./outcome-options.ts";
 import { SHOWN } from "./progress.ts";
-import { graphArgument, nextCommands } from "./target.ts";
+import { graphArgument, nextCommands, wholeThread } from "./target.ts";
+import { answerTo, schemaOf } from "./answers.ts";
 
 interface ResumeOptions extends MeshOptions {
   readonly answer?: string;
@@ -44,7 +45,7 @@ each, and {"result"} or {"error"}.`,
 
 async function resume(
   argument: string,
-  thread: string,
+  typed: string,
   options: ResumeOptions,
   command: Command,
 ): Promise<void> {
@@ -58,6 +59,7 @@ async function resume(
   const told = event === undefined ? undefined : eventOf(event);
   const target = await graphArgument(argument);
   await withMesh(options, async (mesh, signal) => {
+    const thread = await wholeThread(mesh, target, typed);
     await using executed = await openExecuted(mesh, target);
     const { graph } = executed;
     const waits = { detach: signal, ...(timeout !== undefined && { timeout }) };
@@ -84,7 +86,10 @@ async function resume(
       const input =
         answer === undefined
           ? null
-          : new GraphCommand({ resume: parseAnswer(answer), ...(interrupt && { interrupt }) });
+          : new GraphCommand({
+              resume: answerTo(await schemaOf(interrupt, outcome), answer),
+              ...(interrupt && { interrupt }),
+            });
       const progress = graph.stream(input, { thread, mode: SHOWN, ...waits });
       try {
         await settle({ progress, result: progress.result }, outcome);
@@ -106,8 +111,8 @@ async function whichQuestion(
   interrupt: string | undefined,
   { executed, thread, json, next }: OutcomeOptions,
 ): Promise<unknown> {
-  const { interrupts } = await executed.graph.getState(thread);
-  const ids = interrupts.map(({ id }) => id);
+  const state = await executed.graph.getState(thread);
+  const ids = state.interrupts.map(({ id }) => id);
   if (isOfRun(error) || ids.length === 0) return error;
   if (interrupt === undefined ? ids.length === 1 : ids.includes(interrupt)) return error;
   const text =
@@ -115,7 +120,9 @@ async function whichQuestion(
       ? `The run on thread ${thread} asks ${ids.length} questions: say with --interrupt which one is answered.`
       : `There is no question ${interrupt}; open: ${ids.join(", ")}.`;
   const which = new MeshError("INVALID_INPUT", text, { cause: error });
-  return json ? which : withHints(which, openWaits({ interrupts, waits: [] }, next, false));
+  return json
+    ? which
+    : withHints(which, openWaits({ ...state, waits: [], paused: [] }, next, false));
 }
 
 function eventOf(text: string): { name: string; value: unknown } {

@@ -1,9 +1,10 @@
 import type { Mesh } from "@plexus/mesh";
-import { remoteGraph, type CompiledGraph, type RemoteGraph } from "@plexus/workflow";
+import { graphContract, remoteGraph, type CompiledGraph, type RemoteGraph } from "@plexus/workflow";
 import type { Command } from "commander";
 import { nameArgument, type MeshOptions } from "../arguments/mesh-options.ts";
-import { oneLine } from "../terminal/output.ts";
+import { shellWord } from "../terminal/output.ts";
 import { isGraphFile, loadGraph } from "./file.ts";
+import { wholeId } from "../arguments/short-id.ts";
 
 /** A graph as the command line names it: by its name alone, or with what its file exports. */
 export type GraphArgument = string | CompiledGraph;
@@ -22,6 +23,17 @@ export function openGraph(mesh: Mesh, graph: GraphArgument): RemoteGraph {
   return typeof graph === "string" ? remoteGraph(mesh, graph) : remoteGraph(mesh, graph);
 }
 
+/** The thread that is meant: by its name, or by a part of an id that Plexus has made. */
+export function wholeThread(mesh: Mesh, graph: GraphArgument, typed: string): Promise<string> {
+  return wholeId(typed, async (matches) => {
+    const found: string[] = [];
+    for await (const { thread } of mesh.threads(graphContract(graphName(graph))).summaries()) {
+      if (matches(thread)) found.push(thread);
+    }
+    return found;
+  });
+}
+
 /** A command about a thread that one may give next, as one would type it. */
 export type NextCommand = (verb: string, ...options: readonly string[]) => string;
 
@@ -31,14 +43,8 @@ export function nextCommands(command: Command, graph: string, thread: string): N
   const place = (["server", "mesh"] as const).flatMap((name) => {
     if (command.getOptionValueSource(name) !== "cli") return [];
     const secret = options[name]!.includes("@"); // credentials
-    return [`--${name}`, secret ? "<urls>" : quote(options[name]!)];
+    return [`--${name}`, secret ? "<urls>" : shellWord(options[name]!)];
   });
   return (verb, ...rest) =>
-    ["plexus workflow", verb, quote(graph), quote(thread), ...rest, ...place].join(" ");
-}
-
-/** A word as a shell reads it. */
-function quote(word: string): string {
-  const plain = oneLine(word);
-  return /^[\w.,:@%+=/#-]+$/.test(plain) ? plain : `'${plain.replaceAll("'", `'\\''`)}'`;
+    ["plexus workflow", verb, shellWord(graph), shellWord(thread), ...rest, ...place].join(" ");
 }

@@ -20,10 +20,17 @@ export interface TappedMessage {
   readonly bytes: number;
   /** The decoded payload; undefined also when it cannot be read. */
   readonly value: unknown;
+  /** Of a command to an entity or a graph, whose `value` holds its input still encoded. No input: it asks for an outcome. */
+  readonly command?: { readonly id: string; readonly input?: unknown };
 }
 
 const ASK_EVERY_MS = 1_000;
 const SHOW_FOR_MS = 3_500; // after the last time a process asked
+/** Subjects of tasks and durable commands; of commands, durable or not. */
+const STORED_WORK = /^[^.]+\.(?:task|cmd)\./;
+const COMMAND = /^[^.]+\.(?:cmd\.[^.]+|rpc\.[^.]+\.[^.]+\.p)\.\d+$/;
+/** Among the copies: a process has connected, and may be gone before it is next asked. */
+const NEWCOMER = "new";
 const NOTHING = new Uint8Array(0);
 
 /**
@@ -56,7 +63,7 @@ export function tap(
   };
   const prefix = subjects.copy("").length;
   const receiveCopy = (data: Uint8Array, subject: string): void =>
-    receive(data, subject.slice(prefix));
+    subject === subjects.copy(NEWCOMER) ? ask() : receive(data, subject.slice(prefix));
   const refused = new Set<string>();
   const subscribe = (to: string, onMessage: typeof receive): LinkSubscription =>
     link.subscribe(to, onMessage, {
@@ -88,27 +95,39 @@ export class TapListeners {
     const { link, subjects } = runtime;
     this.#runtime = runtime;
     this.#events = subjects.event("");
-    link.subscribe(subjects.onlookers, () => {
+    const showWork = (subject: string, bytes: Uint8Array): void => {
+      if (STORED_WORK.test(subject)) this.show(subject, bytes);
+    };
+    const asked = link.subscribe(subjects.onlookers, () => {
+      link.onStoring = showWork;
       this.#untilMs = nowMs() + SHOW_FOR_MS;
     });
+    void this.#introduce(asked);
+  }
+
+  /** Not as a user whom the broker keeps from being seen. */
+  async #introduce(asked: LinkSubscription): Promise<void> {
+    const { link, subjects } = this.#runtime;
+    if (!(await link.settle()) || asked.refusal) return;
+    const subject = subjects.copy(NEWCOMER);
+    link.refusals.listen((refused) => refused === subject); // no error: nobody needs to be seen
+    link.publish(subject, NOTHING);
   }
 
   show(subject: string, bytes: Uint8Array): void {
     if (this.#untilMs === -Infinity || subject.startsWith(this.#events)) return;
     const { link, subjects } = this.#runtime;
     if (nowMs() < this.#untilMs) link.publish(subjects.copy(subject), bytes);
-    else this.#untilMs = -Infinity;
+    else {
+      this.#untilMs = -Infinity;
+      link.onStoring = undefined;
+    }
   }
 }
 
 function describe(envelope: Envelope, subject: string): TappedMessage {
   const { id, sender, recipient, name, sentAt, trace, seq, payload } = envelope;
-  let value: unknown;
-  try {
-    value = decodePayload(payload);
-  } catch {
-    value = undefined;
-  }
+  const value = decoded(payload);
   const kind = kindName(envelope.kind) ?? String(envelope.kind);
   return {
     subject,
@@ -122,5 +141,20 @@ function describe(envelope: Envelope, subject: string): TappedMessage {
     seq,
     bytes: payload.length,
     value,
+    ...(COMMAND.test(subject) && commandIn(value)),
   };
+}
+
+function commandIn(value: unknown): Pick<TappedMessage, "command"> {
+  const [id, , input] = Array.isArray(value) ? (value as unknown[]) : [];
+  if (typeof id !== "string") return {};
+  return { command: input instanceof Uint8Array ? { id, input: decoded(input) } : { id } };
+}
+
+function decoded(payload: Uint8Array): unknown {
+  try {
+    return decodePayload(payload);
+  } catch {
+    return undefined;
+  }
 }

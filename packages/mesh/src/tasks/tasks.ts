@@ -22,7 +22,7 @@ import { laneTenant } from "../nats/stores/task-lane.ts";
 import { TaskStore } from "../nats/stores/task-store.ts";
 import type { Runtime } from "../runtime/runtime.ts";
 import { Handle } from "./handle.ts";
-import { listTasks, type ListTasksOptions, type Survey } from "./list.ts";
+import { listTasks, searchIds, type ListTasksOptions, type Survey } from "./list.ts";
 import { StoreClient } from "../runtime/store-client.ts";
 import type { TaskServices } from "./services.ts";
 import type { STALLED, StalledHost } from "./stalled.ts";
@@ -131,6 +131,10 @@ export class Tasks {
 
   list(options: ListTasksOptions): Promise<TaskStatus[]> {
     return listTasks(this.#services, options);
+  }
+
+  ids(matches: (id: string) => boolean): Promise<string[]> {
+    return searchIds(this.#services, matches);
   }
 
   /** How the work of agents is spread. */
