@@ -59,6 +59,38 @@ describe("plexus init", { timeout: SLOW }, () => {
     expect(readdirSync(project.folder)).toEqual([name]);
   });
 
+  test("dev runs the desk, and a second terminal answers its question after a restart", async () => {
+    const bin = desk.path("node_modules/plexus/dist/lib/plexus.js");
+    const plexus = (...args: string[]): Promise<string> => desk.run("node", bin, ...args);
+    const start = () =>
+      spawnNode(bin, { cwd: desk.folder, args: ["dev", "--port", String(pickPort())] });
+    await using first = start();
+    await first.waitForLine("npx plexus");
+    const args = ["task", "submit", "desk", "resolve", '{"text":"refund 120"}'];
+    const id = (await plexus(...args)).trim();
+    await expect
+      .poll(() => plexus("task", "ls"))
+      .toContain("Refund 120 euros? Answer true or false:");
+    await first.kill("SIGINT");
+    await using second = start();
+    await second.waitForLine("npx plexus");
+    await plexus("workflow", "resume", "ticket", `task@${id}`, "--answer", "true");
+    await expect.poll(() => plexus("task", "show", id)).toContain("refunded 120");
+  });
+
+  test("the command runs a graph that was written for @plexus/workflow", async () => {
+    await using broker = await startBroker();
+    desk.write(
+      "earlier.mjs",
+      `import { END, START, StateGraph } from "@plexus/workflow";
+       import { z } from "zod";
+       export default new StateGraph({ n: z.number() }, { name: "earlier" })
+         .addNode("double", ({ n }) => ({ n: 2 * n })).addEdge(START, "double").addEdge("double", END);`,
+    );
+    const run = ["workflow", "run", "earlier.mjs", '{"n":2121}', "--server", broker.url];
+    expect(await desk.run("node_modules/.bin/plexus", ...run)).toContain("4242");
+  });
+
   test("keeps what a new repository has", async () => {
     using project = new Project();
     project.write("README.md", "Mine");

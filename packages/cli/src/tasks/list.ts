@@ -8,7 +8,7 @@ import {
   inspectMesh,
   type MeshOptions,
 } from "../arguments/mesh-options.ts";
-import { oneLine, paint, print, printJson, uptime } from "../terminal/output.ts";
+import { harmless, oneLine, paint, print, printJson, uptime } from "../terminal/output.ts";
 import { printTable } from "../terminal/table.ts";
 import { shortIds } from "../arguments/short-id.ts";
 
@@ -47,6 +47,10 @@ export function taskListCommand(): Command {
         if (options.json) printJson(tasks);
         else if (tasks.length === 0) print(`No tasks in mesh ${mesh.mesh}.`);
         else printTable(HEADER, rows(tasks), { spare: ["INSTANCE", "ATTEMPT"], cut: ["NOTE"] });
+        if (options.json) return;
+        for (const { state: now, waitsFor } of tasks) {
+          if (now === "input_required") print(`\n${question(waitsFor!)}`);
+        }
       }),
     );
 }
@@ -57,9 +61,10 @@ export function paintState(state: TaskState): string {
 }
 
 /** When a task has ended, is due or was submitted: `ended 2m ago`. */
-export function timing({ endedAt, dueAt, submittedAt }: TaskStatus): string {
+export function timing({ state, endedAt, dueAt, submittedAt }: TaskStatus): string {
   if (endedAt !== undefined) return `ended ${age(endedAt)} ago`;
-  if (dueAt !== undefined) return dueAt <= Date.now() ? "due now" : `due in ${age(dueAt)}`;
+  if (dueAt !== undefined && state !== "input_required")
+    return dueAt <= Date.now() ? "due now" : `due in ${age(dueAt)}`;
   return submittedAt === undefined ? "-" : `submitted ${age(submittedAt)} ago`;
 }
 
@@ -75,6 +80,11 @@ export function remark({ error, waitsFor, progress, note }: TaskStatus): string 
   return `${Math.round(progress * 100)} %${note === undefined ? "" : ` ${note}`}`;
 }
 
+/** What a task asks, with the command that answers it on a line of its own. */
+export function question({ message }: { readonly message: string }): string {
+  return harmless(message).replace(/^(.*:) (plexus workflow )/s, "$1\n  npx $2");
+}
+
 function rows(tasks: readonly TaskStatus[]): string[][] {
   const short = shortIds(tasks.map(({ id }) => id));
   return tasks.map((task) => [
@@ -85,6 +95,6 @@ function rows(tasks: readonly TaskStatus[]): string[][] {
     String(task.attempt),
     timing(task),
     task.instance ?? "-",
-    oneLine(remark(task)),
+    task.state === "input_required" ? "see below" : oneLine(remark(task)),
   ]);
 }

@@ -5,7 +5,7 @@ import { printHistory } from "../dead-letters/show.ts";
 import { haltLine, haltOf } from "../agents/halted.ts";
 import { meshCommand, inspectMesh, type MeshOptions } from "../arguments/mesh-options.ts";
 import { harmless, paint, print, printJson, toText } from "../terminal/output.ts";
-import { paintState, remark, timing } from "./list.ts";
+import { paintState, question, remark, timing } from "./list.ts";
 import { wholeTaskId } from "../arguments/short-id.ts";
 
 const RESULT_TIMEOUT = "10s"; // it is there already
@@ -50,7 +50,8 @@ function show(status: TaskStatus, result: unknown, letter: DeadLetterReport | un
     `attempt ${attempt}${instance === undefined ? "" : ` by ${instance}`}, submitted by ${client}`,
   );
   const text = harmless(remark(status));
-  if (status.dueAt !== undefined) {
+  if (state === "input_required") print(question(status.waitsFor!));
+  else if (status.dueAt !== undefined) {
     const reason = text === "" ? "" : `, as it was told ${text}`;
     print(`waits until ${new Date(status.dueAt).toISOString()}${reason}`);
   } else if (text !== "") print(text);

@@ -10,6 +10,7 @@ import {
 } from "@plexus/core";
 import type { Mesh, SubmitOptions, TaskHandle } from "@plexus/mesh";
 import { Option, type Command } from "commander";
+import { question } from "./list.ts";
 import { haltLine, haltOf, targetOf } from "../agents/halted.ts";
 import { describedBy } from "../arguments/contract-input.ts";
 import { UsageError } from "../terminal/exit-codes.ts";
@@ -95,7 +96,9 @@ export function taskSubmitCommand(): Command {
           }
           if (!options.json) note(`task ${task.id}`); // for a user who does not wait to the end
           const timeout = options.timeout ?? FOREVER;
-          const result = await task.result({ signal, timeout }).catch((error: unknown) => {
+          const ending = task.result({ signal, timeout });
+          if (!options.json) noteQuestions(task, signal).catch(() => undefined); // the result tells of failures
+          const result = await ending.catch((error: unknown) => {
             throw withFacts(error, { task: task.id });
           });
           if (options.json) printJson({ task: task.id, result });
@@ -125,6 +128,15 @@ function readTarget(
   throw new UsageError(
     `${JSON.stringify(wrong)} is no name: use 1 to 63 of the characters A-Z a-z 0-9 _ -.`,
   );
+}
+
+async function noteQuestions(task: TaskHandle, signal: AbortSignal): Promise<void> {
+  let last = "";
+  for await (const event of task.events({ signal, timeout: FOREVER })) {
+    if (event.type !== "retried" || event.error.code !== "INPUT_REQUIRED") continue;
+    if (event.error.message !== last) note(question(event.error));
+    last = event.error.message;
+  }
 }
 
 async function submitTo(

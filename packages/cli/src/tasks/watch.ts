@@ -4,7 +4,7 @@ import type { Command } from "commander";
 import { exitCodeOf } from "../terminal/exit-codes.ts";
 import { meshCommand, inspectMesh, type MeshOptions } from "../arguments/mesh-options.ts";
 import { oneLine, paint, print, printJson, write } from "../terminal/output.ts";
-import { paintState, timing } from "./list.ts";
+import { paintState, question, timing } from "./list.ts";
 import { wholeTaskId } from "../arguments/short-id.ts";
 
 const FOREVER = "24d"; // about the longest that a timer can wait
@@ -32,6 +32,7 @@ Exits 0 when it has completed, otherwise with the code of its error. With --json
           print(
             `${paint("bold", id)}  ${agent}.${capability}  ${paintState(state)}  ${timing(status)}`,
           );
+          if (state === "input_required") print(question(status.waitsFor!));
         }
         const view = options.json ? { show: printJson, close: () => undefined } : eventView();
         try {
@@ -93,6 +94,7 @@ function describe(event: TaskEvent): string {
   if (event.type === "progress") {
     return `${Math.round(event.fraction * 100)} % ${oneLine(event.note ?? "")}`.trimEnd();
   }
+  if (event.error?.code === "INPUT_REQUIRED") return `asks: ${question(event.error)}`;
   const why =
     event.error === undefined ? "" : `: ${event.error.code}: ${oneLine(event.error.message)}`;
   if (event.type === "retried") return `failed ${who}${why}; tried again in ${event.delayMs} ms`;

@@ -1,5 +1,6 @@
 import { resolve } from "node:path";
 import { CompiledGraph, StateGraph } from "@plexus/workflow";
+import { shareOwnCopy } from "../arguments/one-copy.ts";
 import { UsageError } from "../terminal/exit-codes.ts";
 import { fileExists, loadModule } from "../arguments/load-module.ts";
 
@@ -11,6 +12,7 @@ export function isGraphFile(argument: string): boolean {
 /** The graphs that a file exports, compiled or not, by their names. @throws UsageError if there are none, or two of one name */
 export async function loadGraphs(path: string): Promise<Map<string, CompiledGraph>> {
   if (!(await fileExists(resolve(path)))) throw new UsageError(`There is no file ${path}.`);
+  shareOwnCopy();
   const exported = await loadModule(path);
   const graphs = new Map<string, CompiledGraph>();
   for (const value of Object.values(exported)) {

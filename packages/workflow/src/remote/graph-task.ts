@@ -1,7 +1,7 @@
 import { inspect } from "node:util";
 import { MeshError, isMeshError } from "@plexus/core";
 import type { CompiledGraph } from "../graph/compiled-graph.ts";
-import type { Interrupt } from "../model/interrupt.ts";
+import type { StateSnapshot } from "../runner/history.ts";
 import { isFailure } from "../runner/failure.ts";
 import type { GraphMesh } from "./graph-port.ts";
 import { remoteGraph } from "./remote-graph.ts";
@@ -32,7 +32,7 @@ export function graphTask<Input, Output>(
       throw error;
     });
     if (before?.status === "waiting" && before.interrupts.length > 0) {
-      throw inputRequired(remote.name, thread, before.interrupts); // needs no host of the graph
+      throw inputRequired(remote.name, before); // needs no host of the graph
     }
     const again = before?.status === "failed" && (await wasReported(context, before.checkpoint));
     const running = again ? remote.invoke(null, { thread }) : remote.invoke(input, { thread, id });
@@ -44,7 +44,8 @@ export function graphTask<Input, Output>(
       throw new MeshError(code, message, { details, cause, retryable: false });
     });
     if (run.status === "completed") return run.output;
-    if (!(await isAbandoned(mesh, id))) throw inputRequired(remote.name, thread, run.interrupts);
+    if (!(await isAbandoned(mesh, id)))
+      throw inputRequired(remote.name, await remote.getState(thread));
     const text = `Graph ${remote.name} asks a person, and only a task can wait for that. Submit it instead of calling it.`;
     await remote.cancel(thread, text);
     throw new MeshError("INVALID_INPUT", text);
@@ -58,7 +59,11 @@ async function wasReported(context: TaskContext, checkpoint: number): Promise<bo
   return reported;
 }
 
-function inputRequired(graph: string, thread: string, [first]: readonly Interrupt[]): MeshError {
+function inputRequired(
+  graph: string,
+  { thread, interrupts, answerSchemas }: StateSnapshot,
+): MeshError {
+  const [first] = interrupts;
   if (first === undefined) {
     return new MeshError(
       "INPUT_REQUIRED",
@@ -66,7 +71,19 @@ function inputRequired(graph: string, thread: string, [first]: readonly Interrup
     );
   }
   const question = typeof first.value === "string" ? first.value : inspect(first.value);
-  const brief = question.length > 140 ? `${question.slice(0, 140).toWellFormed()}…` : question;
+  const brief = question.length > 120 ? `${question.slice(0, 120).toWellFormed()}…` : question;
+  const { type, enum: choices } = (answerSchemas?.[first.id] ?? {}) as {
+    type?: string;
+    enum?: unknown[];
+  };
+  const takes =
+    type === "boolean" ? "true or false" : choices?.map((one) => JSON.stringify(one)).join(" or ");
+  if (takes === undefined || takes.length > 60 || interrupts.length > 1) {
+    return new MeshError(
+      "INPUT_REQUIRED",
+      `${brief} How to answer: plexus workflow show ${graph} ${thread}`,
+    );
+  }
   const command = `plexus workflow resume ${graph} ${thread} --answer <answer>`;
-  return new MeshError("INPUT_REQUIRED", `${brief} Answer with: ${command}`);
+  return new MeshError("INPUT_REQUIRED", `${brief} Answer ${takes}: ${command}`);
 }
