@@ -1,12 +1,16 @@
 import { connect, shutdownSignal } from "plexus";
 import { END, START, StateGraph, graphTask, hostGraph } from "plexus/workflow";
 import { z } from "zod";
-import { Desk, Triage } from "../contracts.ts";
+import { Desk, Ticket, Triage } from "../contracts.ts";
 
 const mesh = await connect({ name: "desk" });
 
 const state = { text: z.string(), refund: z.number(), approved: z.boolean(), reply: z.string() };
-const ticket = new StateGraph(state, { name: "ticket", output: Desk.capabilities.resolve.output })
+const ticket = new StateGraph(state, {
+  name: "ticket",
+  input: Ticket,
+  output: Desk.capabilities.resolve.output,
+})
   .addNode("assess", ({ text }) => mesh.get(Triage).assess({ text }), { retry: { attempts: 10 } })
   .addNode("approve", ({ refund }, ctx) => ({
     // The run stops here until a person answers, for days if need be.

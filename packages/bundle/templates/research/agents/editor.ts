@@ -26,6 +26,7 @@ const study = taskNode(mesh, Researcher, "study", {
 const state = { topic: z.string(), notes: append(z.string()), report: z.string() };
 const research = new StateGraph(state, {
   name: "research",
+  input: Editor.capabilities.report.input,
   output: Editor.capabilities.report.output,
 })
   .addNode("study", study, { input: Question })
