@@ -14,6 +14,7 @@ import { type Bench, runRounds } from "./rounds.ts";
 import { rpc } from "./rpc.ts";
 import { runs } from "./runs.ts";
 import { scale } from "./scale.ts";
+import { start } from "./start.ts";
 import { tasks } from "./tasks.ts";
 import { workflow } from "./workflow.ts";
 import { workspace } from "./workspace.ts";
@@ -35,6 +36,7 @@ const benches: Record<string, Bench> = {
   workflow,
   runs,
   growth,
+  start,
 };
 
 const usage = `Usage: npm run bench -- ${Object.keys(benches).join("|")} [--json] [--quick]
