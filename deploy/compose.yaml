@@ -44,7 +44,7 @@ services:
     <<: *broker
     command: [--config, /etc/nats/nats.conf, --name, nats-1]
     volumes: ["./nats.conf:/etc/nats/nats.conf:ro", "nats-1:/data"]
-    # For the plexus command on this machine. Nobody has to give a password: publish it no further.
+    # For the plexus command on this machine. It asks for no password: publish it no further.
     ports: ["127.0.0.1:${NATS_PORT:-4222}:4222"]
 
   nats-2:

@@ -74,7 +74,7 @@ describe("plexus init", { timeout: SLOW }, () => {
     await first.kill("SIGINT");
     await using second = start();
     await second.waitForLine("npx plexus");
-    await plexus("workflow", "resume", "ticket", `task@${id}`, "--answer", "true");
+    await plexus("workflow", "resume", "ticket", id.slice(-8), "--answer", "true");
     await expect.poll(() => plexus("task", "show", id)).toContain("refunded 120");
   });
 

@@ -2,8 +2,8 @@ import type { Mesh } from "@plexus/mesh";
 import { UsageError } from "../terminal/exit-codes.ts";
 import { isWide } from "../terminal/table.ts";
 
-/** An id that Plexus has made: a ULID. It begins with its time, so it is its end that tells it from its neighbours. */
-const MADE = /^[0-9A-HJKMNP-TV-Z]{26}$/;
+/** An id that Plexus has made: a ULID, also in the thread of a task. It begins with its time, so it is its end that tells it from its neighbours. */
+const MADE = /^(?:task@)?[0-9A-HJKMNP-TV-Z]{26}$/;
 const PART = /^[0-9A-HJKMNP-TV-Z]{4,25}$/;
 const MOST_NAMED = 5;
 

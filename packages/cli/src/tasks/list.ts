@@ -9,6 +9,7 @@ import {
   type MeshOptions,
 } from "../arguments/mesh-options.ts";
 import { harmless, oneLine, paint, print, printJson, uptime } from "../terminal/output.ts";
+import { PLEXUS } from "../terminal/command-name.ts";
 import { printTable } from "../terminal/table.ts";
 import { shortIds } from "../arguments/short-id.ts";
 
@@ -82,7 +83,7 @@ export function remark({ error, waitsFor, progress, note }: TaskStatus): string 
 
 /** What a task asks, with the command that answers it on a line of its own. */
 export function question({ message }: { readonly message: string }): string {
-  return harmless(message).replace(/^(.*:) (plexus workflow )/s, "$1\n  npx $2");
+  return harmless(message).replace(/^(.*:) plexus workflow /s, `$1\n  ${PLEXUS} workflow `);
 }
 
 function rows(tasks: readonly TaskStatus[]): string[][] {

@@ -4,6 +4,7 @@ import type { Command } from "commander";
 import { printHistory } from "../dead-letters/show.ts";
 import { haltLine, haltOf } from "../agents/halted.ts";
 import { meshCommand, inspectMesh, type MeshOptions } from "../arguments/mesh-options.ts";
+import { PLEXUS } from "../terminal/command-name.ts";
 import { harmless, paint, print, printJson, toText } from "../terminal/output.ts";
 import { paintState, question, remark, timing } from "./list.ts";
 import { wholeTaskId } from "../arguments/short-id.ts";
@@ -60,6 +61,6 @@ function show(status: TaskStatus, result: unknown, letter: DeadLetterReport | un
     printHistory(letter);
     print("");
     if (letter.readable) print(`input ${toText(letter.input)}`);
-    print(paint("dim", `It is a dead letter: \`plexus dlq retry ${id}\`, or discard.`));
+    print(paint("dim", `It is a dead letter: \`${PLEXUS} dlq retry ${id}\`, or discard.`));
   } else if (state === "completed") print(`result ${toText(result)}`);
 }

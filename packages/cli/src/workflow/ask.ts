@@ -17,7 +17,10 @@ export async function settle(running: Running, options: OutcomeOptions): Promise
     const question = atTerminal ? result.interrupts[0] : undefined;
     if (question === undefined) break;
     const { id, node, value, problem } = question;
-    const why = problem === undefined || !answered ? "" : `(not taken: ${oneLine(problem)})\n`;
+    const why =
+      problem === undefined || !answered
+        ? ""
+        : `(not taken: ${oneLine(problem.replaceAll(/\n\s*/g, " "))})\n`;
     const { thread } = result;
     const schema = await schemaOf(id, options);
     const takes = `  takes ${answersOf(schema)}; Enter alone leaves it open`;

@@ -78,7 +78,9 @@ export function openWaits(
     const which = interrupts.length > 1 ? ["--interrupt", id] : [];
     return [
       `${paint("bold", oneLine(node))} asks: ${typeof value === "string" ? oneLine(value) : toLine(value)}`,
-      ...(problem === undefined || !answered ? [] : [`  not taken: ${oneLine(problem)}`]),
+      ...(problem === undefined || !answered
+        ? []
+        : [`  not taken: ${oneLine(problem.replaceAll(/\n\s*/g, " "))}`]),
       `  takes ${answersOf(answerSchemas?.[id])}`,
       ...(until === undefined ? [] : [`  open until ${new Date(until).toISOString()}`]),
       `  ${next("resume", ...which, "--answer", "<answer>")}`,

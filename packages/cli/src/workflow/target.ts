@@ -1,4 +1,5 @@
 import type { Mesh } from "@plexus/mesh";
+import { PLEXUS } from "../terminal/command-name.ts";
 import { graphContract, remoteGraph, type CompiledGraph, type RemoteGraph } from "@plexus/workflow";
 import type { Command } from "commander";
 import { nameArgument, type MeshOptions } from "../arguments/mesh-options.ts";
@@ -46,5 +47,5 @@ export function nextCommands(command: Command, graph: string, thread: string): N
     return [`--${name}`, secret ? "<urls>" : shellWord(options[name]!)];
   });
   return (verb, ...rest) =>
-    ["plexus workflow", verb, shellWord(graph), shellWord(thread), ...rest, ...place].join(" ");
+    [PLEXUS, "workflow", verb, shellWord(graph), shellWord(thread), ...rest, ...place].join(" ");
 }

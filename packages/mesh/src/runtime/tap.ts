@@ -110,7 +110,7 @@ export class TapListeners {
     const { link, subjects } = this.#runtime;
     if (!(await link.settle()) || asked.refusal) return;
     const subject = subjects.copy(NEWCOMER);
-    link.refusals.listen((refused) => refused === subject); // no error: nobody needs to be seen
+    link.refusals.listen((refused) => refused === subject); // no error: being seen is optional
     link.publish(subject, NOTHING);
   }
 

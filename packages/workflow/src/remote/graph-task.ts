@@ -7,6 +7,8 @@ import type { GraphMesh } from "./graph-port.ts";
 import { remoteGraph } from "./remote-graph.ts";
 import { isAbandoned, taskThread } from "./task-thread.ts";
 
+const MAX_TEXT = 300; // that a task keeps of why it waits
+
 /** What the handler needs of its context. */
 interface TaskContext {
   readonly id: string;
@@ -72,18 +74,28 @@ function inputRequired(
   }
   const question = typeof first.value === "string" ? first.value : inspect(first.value);
   const brief = question.length > 120 ? `${question.slice(0, 120).toWellFormed()}…` : question;
-  const { type, enum: choices } = (answerSchemas?.[first.id] ?? {}) as {
-    type?: string;
-    enum?: unknown[];
-  };
-  const takes =
-    type === "boolean" ? "true or false" : choices?.map((one) => JSON.stringify(one)).join(" or ");
-  if (takes === undefined || takes.length > 60 || interrupts.length > 1) {
+  const takes = inWords(answerSchemas?.[first.id] ?? {});
+  const text = `${brief} Answer ${takes}: plexus workflow resume ${graph} ${thread} --answer <answer>`;
+  if (interrupts.length > 1 || text.length > MAX_TEXT) {
     return new MeshError(
       "INPUT_REQUIRED",
       `${brief} How to answer: plexus workflow show ${graph} ${thread}`,
     );
   }
-  const command = `plexus workflow resume ${graph} ${thread} --answer <answer>`;
-  return new MeshError("INPUT_REQUIRED", `${brief} Answer ${takes}: ${command}`);
+  return new MeshError("INPUT_REQUIRED", text);
+}
+
+interface Schema {
+  readonly type?: string;
+  readonly enum?: readonly unknown[];
+  readonly properties?: Readonly<Record<string, Schema>>;
+}
+
+function inWords({ type = "JSON", enum: choices, properties }: Schema): string {
+  if (type === "boolean") return "true or false";
+  if (choices) return choices.map((one) => JSON.stringify(one)).join(" or ");
+  if (properties === undefined) return `<${type}>`;
+  return `{${Object.entries(properties)
+    .map(([name, one]) => `"${name}": ${inWords(one)}`)
+    .join(", ")}}`;
 }

@@ -197,7 +197,7 @@ export function chkCart(lines: Line[], stock: Map<string, StockLevel>): boolean 
   return lines.every((line) => line.qty <= getAvailQty(stock, line.item.code));
 }
 
-/** What is given back when somebody pays cash, in cents. */
+/** What is given back when a customer pays cash, in cents. */
 export function calcChangeAmt(paid: number, total: number): number {
   return clampNumber(paid - total, 0, paid);
 }`,
