@@ -127,3 +127,31 @@ test("so does a graph whose task was refused", async () => {
   await setBudget(budgetBucket(mesh), "mesh", { tokens: 1e6 });
   expect(await remote.invoke(null, { thread: "a" })).toMatchObject({ status: "completed" });
 });
+
+test("a run that fails at once leaves one dead letter, which the first retry or resume ends", async () => {
+  const [llm, mesh] = [await poorModels(), await meshes.join()];
+  await mesh.host(Writer, { write: async (prompt) => (await llm.generate("writer", prompt)).text });
+  const graph = new StateGraph({ euros: z.number(), paid: z.boolean() }, { name: "refund" })
+    .addNode(
+      "write",
+      taskNode(mesh, Writer, "write", { input: () => "Hello", output: () => ({ paid: true }) }),
+    )
+    .addEdge(START, "write")
+    .addEdge("write", END)
+    .compile();
+  await hostGraph(mesh, graph);
+  await mesh.host(Desk, { refund: graphTask(mesh, graph) });
+  const [one, two] = [
+    await mesh.submit(Desk, "refund", { euros: 1 }),
+    await mesh.submit(Desk, "refund", { euros: 2 }),
+  ];
+  for (const task of [one, two]) await expect(task.result()).rejects.toThrow("set mesh --tokens");
+  const { deadLetters } = mesh.tasks;
+  await expect((await deadLetters.retry(one.id)).result()).rejects.toThrow("Budget mesh");
+  expect(await deadLetters.list()).toMatchObject([{ agent: "desk" }, { agent: "desk" }]);
+  await setBudget(budgetBucket(mesh), "mesh", { tokens: 1e6 });
+  expect(await (await deadLetters.retry(one.id)).result()).toMatchObject({ paid: true });
+  await remoteGraph(mesh, graph).invoke(null, { thread: taskThread(two.id) });
+  await expect.poll(() => two.status()).toMatchObject({ state: "completed" });
+  await expect.poll(() => deadLetters.list()).toEqual([]);
+});

@@ -144,7 +144,8 @@ function logLine(line: string): string {
   try {
     const entry = JSON.parse(line) as { level: number; msg?: string; err?: { message?: string } };
     const [level, color] = LEVELS[entry.level] ?? ["log", "dim"];
-    const cause = entry.err?.message === undefined ? "" : `: ${entry.err.message}`;
+    const said = entry.err?.message?.split(": ") ?? []; // pino joins the messages of causes so
+    const cause = said.every((part) => entry.msg?.includes(part)) ? "" : `: ${said.join(": ")}`;
     return `${paint(color, level)} ${entry.msg ?? ""}${cause}`;
   } catch {
     return line;

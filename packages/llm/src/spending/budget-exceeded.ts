@@ -60,9 +60,10 @@ export class BudgetExceeded extends MeshError {
 
 function describe({ budget, limit, left, held, need }: Refusal): string {
   const inFlight = held.nanoUsd > 0 || held.tokens > 0;
+  const option = need.tokens > left.tokens ? "--tokens <count>" : "--usd <dollars>";
   const most = amount(need, limit);
   const set = inFlight ? `, and ${amount(held, limit)} set aside for calls in flight` : "";
-  return `Budget ${budget} does not cover this call, which may take ${most}: ${amount(left, limit)} of ${amount(limit, limit)} left${set}. A smaller maxTokens sets less aside. Raise it with: plexus llm budget set ${budget}`;
+  return `Budget ${budget} does not cover this call, which may take ${most}: ${amount(left, limit)} of ${amount(limit, limit)} left${set}. A smaller maxTokens sets less aside. Raise it with: plexus llm budget set ${budget} ${option}`;
 }
 
 /** What is limited of it. */

@@ -11,6 +11,7 @@ import {
 import { z } from "zod";
 import type { NodeContext } from "../model/context.ts";
 import type { NodeFunction } from "../graph/node.ts";
+import { taskOf } from "./task-thread.ts";
 
 /** What calls agents: a mesh. */
 export interface Caller {
@@ -24,6 +25,7 @@ export interface Caller {
 
 /** What submits durable tasks: a mesh. Equal keys are one task. */
 export interface Submitter {
+  readonly tasks?: { readonly deadLetters: { discard(id: string): Promise<void> } };
   submitByName(
     agent: string,
     capability: string,
@@ -34,6 +36,7 @@ export interface Submitter {
       readonly deadline?: Duration;
     },
   ): Promise<{
+    readonly id?: string;
     result(options?: {
       readonly timeout?: Duration;
       readonly signal?: AbortSignal;
@@ -146,6 +149,10 @@ export function taskNode<
     } catch (error) {
       // Not when this process has lost the run: its next owner waits for the same task.
       if (signal.aborted && !isMeshError(signal.reason, "FENCED")) await task.cancel();
+      if (!signal.aborted && task.id !== undefined && taskOf(context.thread) !== undefined) {
+        // The run's own task becomes the dead letter. With two, retrying both would do this work twice.
+        await submitter.tasks?.deadLetters.discard(task.id).catch(() => undefined);
+      }
       throw error;
     }
   };

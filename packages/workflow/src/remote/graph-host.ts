@@ -21,7 +21,7 @@ import {
 import type { StateSnapshot } from "../runner/history.ts";
 import type { GraphHostOptions, GraphMesh, HostedGraph } from "./graph-port.ts";
 import { assertSameInput, fingerprintOf } from "../runner/same-input.ts";
-import { isAbandoned, taskOf, wakeTask } from "./task-thread.ts";
+import { isAbandoned, reviveTask, taskOf, wakeTask } from "./task-thread.ts";
 import { describedSchema } from "../model/described-schema.ts";
 
 const MAX_WAIT_MS = 60_000;
@@ -91,7 +91,10 @@ class GraphKeeper implements ThreadKeeper {
         this.#continue(call, waits, (told) => this.#graph.signal(call.thread, name, value, told)),
       goOn: (waits, call) =>
         this.#continue(call, waits, (told) =>
-          this.#graph.invoke(null, { ...told, ...breakpoints(waits) }),
+          this.#graph.invoke(null, { ...told, ...breakpoints(waits) }).finally(() => {
+            const task = taskOf(call.thread);
+            if (task !== undefined && !call.id.includes(task)) reviveTask(mesh, task); // unless it has asked itself
+          }),
         ),
       wait: ({ run, ...waits }, call) =>
         this.#follow(call, waits, ({ listener, begun }) => {

@@ -17,6 +17,7 @@ export interface GraphMesh {
   /** For runs that belong to a task. */
   readonly tasks?: {
     get(id: string): { status(): Promise<{ readonly state: TaskState }> };
+    readonly deadLetters: { retry(id: string): Promise<unknown> };
     wake(id: string): Promise<boolean>;
   };
   hostThreads(

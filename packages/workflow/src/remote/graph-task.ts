@@ -2,7 +2,6 @@ import { inspect } from "node:util";
 import { MeshError, isMeshError } from "@plexus/core";
 import type { CompiledGraph } from "../graph/compiled-graph.ts";
 import type { StateSnapshot } from "../runner/history.ts";
-import { isFailure } from "../runner/failure.ts";
 import type { GraphMesh } from "./graph-port.ts";
 import { remoteGraph } from "./remote-graph.ts";
 import { isAbandoned, taskThread } from "./task-thread.ts";
@@ -29,18 +28,22 @@ export function graphTask<Input, Output>(
   return async (input, context) => {
     const { id } = context;
     const thread = taskThread(id);
-    const before = await remote.getState(thread).catch((error: unknown) => {
-      if (isMeshError(error, "NO_RUN")) return undefined;
-      throw error;
-    });
+    const look = () =>
+      remote.getState(thread).catch((error: unknown) => {
+        if (isMeshError(error, "NO_RUN")) return undefined;
+        throw error;
+      });
+    const before = await look();
     if (before?.status === "waiting" && before.interrupts.length > 0) {
       throw inputRequired(remote.name, before); // needs no host of the graph
     }
     const again = before?.status === "failed" && (await wasReported(context, before.checkpoint));
-    const running = again ? remote.invoke(null, { thread }) : remote.invoke(input, { thread, id });
+    const running = again
+      ? remote.invoke(null, { thread, id: `${id}.${before.checkpoint}` })
+      : remote.invoke(input, { thread, id });
     const run = await running.catch(async (error: unknown) => {
-      if (!isFailure(error)) throw error;
-      const { checkpoint } = await remote.getState(thread);
+      const { status, checkpoint = 0 } = (await look()) ?? {};
+      if (status !== "failed" || !isMeshError(error)) throw error;
       if (checkpoint !== before?.checkpoint) await wasReported(context, checkpoint);
       const { code, message, details, cause } = error; // its nodes have had their attempts
       throw new MeshError(code, message, { details, cause, retryable: false });
@@ -87,11 +90,17 @@ function inputRequired(
 
 interface Schema {
   readonly type?: string;
+  readonly const?: unknown;
+  readonly anyOf?: readonly Schema[];
+  readonly oneOf?: readonly Schema[];
   readonly enum?: readonly unknown[];
   readonly properties?: Readonly<Record<string, Schema>>;
 }
 
-function inWords({ type = "JSON", enum: choices, properties }: Schema): string {
+function inWords(schema: Schema): string {
+  const { type = "JSON", enum: choices, properties, anyOf = schema.oneOf } = schema;
+  if ("const" in schema) return JSON.stringify(schema.const);
+  if (anyOf) return anyOf.map(inWords).join(" or ");
   if (type === "boolean") return "true or false";
   if (choices) return choices.map((one) => JSON.stringify(one)).join(" or ");
   if (properties === undefined) return `<${type}>`;

@@ -31,3 +31,11 @@ export function wakeTask({ tasks, log }: GraphMesh, thread: string): void {
     log?.warn({ err, task }, "a task was not woken; it looks at its run within five minutes");
   });
 }
+
+/** A person has continued a failed run: its task, a dead letter, follows it again. */
+export function reviveTask({ tasks, log }: GraphMesh, task: string): void {
+  tasks?.deadLetters.retry(task).catch((err: unknown) => {
+    if (isMeshError(err, "NO_TASK") || isMeshError(err, "CONFLICT")) return; // it is none
+    log?.warn({ err, task }, "a task stays a dead letter although its run was continued: retry it");
+  });
+}
