@@ -85,7 +85,7 @@ test("a run asks, is answered and told of an event, each by a command that the o
   const asked = await run("run", "release", '{"text":"v1"}', "--thread", "t");
   expect(asked.code).toBe(6);
   expect(asked.stdout).toBe(
-    "ask asks: Release v1?\n  takes yes or no\n  plexus workflow resume release t --answer <answer>\n",
+    "ask asks: Release v1?\n  takes yes or no\n  plexus workflow resume release t --interrupt 2:0 --answer <answer>\n",
   );
   expect(asked.stderr).toBe(
     "thread t\nwrite ▏ written\\x1b[31m\nwrite · { size: 2 }\nwrite ✓ { log: [ 'written v1' ] }\n",
@@ -302,7 +302,7 @@ test("a file runs by itself when no process hosts its graph, and what is recorde
   const own = await run("run", `${file}#release`, '{"text":"\\u001b[2J"}', "--thread", "t\n");
   expect(own.code).toBe(6);
   expect(own.stdout).toBe(
-    `ask asks: Release \\x1b[2J?\n  takes yes or no\n  plexus workflow resume ${file}#release 't\\n' --answer <answer>\n`,
+    `ask asks: Release \\x1b[2J?\n  takes yes or no\n  plexus workflow resume ${file}#release 't\\n' --interrupt 2:0 --answer <answer>\n`,
   );
   const [listed, shown, whole, everything] = await Promise.all([
     run("ls"),
@@ -409,7 +409,7 @@ test("who would run where a run waits is told what it waits for, and how to answ
       "plexus workflow run: CONFLICT: The run on thread t waits for an answer to node ask.",
       "ask asks: Release v1?",
       "  takes yes or no",
-      "  plexus workflow resume release t --answer <answer>",
+      "  plexus workflow resume release t --interrupt 2:0 --answer <answer>",
       "End it: `plexus workflow cancel release t`, or run this one with --busy interrupt or rollback.\n",
     ].join("\n"),
   );

@@ -71,6 +71,9 @@ describe("plexus init", { timeout: SLOW }, () => {
     await expect
       .poll(() => plexus("task", "ls"))
       .toContain("Refund 120 euros? Answer true or false:");
+    expect(
+      await desk.run("npx", "--no", "--", "plexus", "workflow", "show", "ticket", id.slice(-8)),
+    ).toMatch(/npx plexus workflow resume .* --interrupt 2:0 /);
     await first.kill("SIGINT");
     await using second = start();
     await second.waitForLine("npx plexus");

@@ -18,7 +18,7 @@ test("whatever ends by itself says when: a question, an event, a condition that 
     "ask asks: Ship it?",
     "  takes a text, or JSON",
     "  open until 2026-12-24T12:01:00.000Z",
-    "  resume --answer <answer>",
+    "  resume --interrupt 0:0 --answer <answer>",
     "price waits for event price until 2026-12-24T12:02:00.000Z",
     "  resume --signal price=<json>",
     "arrive waits until 2026-12-24T12:04:00.000Z",

@@ -75,7 +75,7 @@ export function openWaits(
   answered: boolean,
 ): string[] {
   const questions = interrupts.flatMap(({ id, node, value, problem, until }) => {
-    const which = interrupts.length > 1 ? ["--interrupt", id] : [];
+    const which = ["--interrupt", id]; // else the command, typed twice, would answer the next question, too
     return [
       `${paint("bold", oneLine(node))} asks: ${typeof value === "string" ? oneLine(value) : toLine(value)}`,
       ...(problem === undefined || !answered

@@ -30,7 +30,7 @@ export function workflowResumeCommand(): Command {
     .argument("<graph>", "its name, or its file")
     .argument("<thread>", "which one")
     .option("--answer <answer>", "JSON, or else text; '\"5\"' is text, 5 a number")
-    .option("--interrupt <id>", "which question, if several are open")
+    .option("--interrupt <id>", "which question; default: the only one that is open")
     .option("--signal <name=json>", "an event that it waits for, or will")
     .addHelpText(
       "after",

@@ -78,7 +78,7 @@ function inputRequired(
   const question = typeof first.value === "string" ? first.value : inspect(first.value);
   const brief = question.length > 120 ? `${question.slice(0, 120).toWellFormed()}…` : question;
   const takes = inWords(answerSchemas?.[first.id] ?? {});
-  const text = `${brief} Answer ${takes}: plexus workflow resume ${graph} ${thread} --answer <answer>`;
+  const text = `${brief} Answer ${takes}: plexus workflow resume ${graph} ${thread} --interrupt ${first.id} --answer <answer>`;
   if (interrupts.length > 1 || text.length > MAX_TEXT) {
     return new MeshError(
       "INPUT_REQUIRED",

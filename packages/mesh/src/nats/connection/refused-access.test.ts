@@ -138,8 +138,8 @@ test("who may not read whether a task has ended cannot host what is submitted", 
 test("an event that is refused on one subject does not hold up the others of its topic, and is counted", async () => {
   await using site = await brokerFor({ publish: deny("plexus.evt.bars.msft") });
   const clerk = await site.join("clerk");
-  await clerk.publish(Bars, { symbol: "aapl" });
-  await clerk.publish(Bars, { symbol: "msft" }); // nothing waits for the broker once a topic is known to pass
+  for (let n = 0; n < 100; n++) await clerk.publish(Bars, { symbol: `s${n}` });
+  await clerk.publish(Bars, { symbol: "msft" }); // nothing waits for the broker once so many subjects have passed
   const lost = () => metric(clerk, "plexus_events_lost_total", { reason: "unauthorized" });
   await expect.poll(lost).toBe(1);
   expect(await refusal(clerk.publish(Bars, { symbol: "msft" }))).toMatchObject({
