@@ -21,6 +21,7 @@ export default defineConfig({
             "test/**/*.test.ts",
           ],
           exclude: [containers],
+          setupFiles: "test/support/seed.ts",
         },
       },
       {

@@ -42,12 +42,7 @@ describe.skipIf(!images)("the image", () => {
     const present = Object.keys(manifest.devDependencies).filter((name) =>
       files.includes(join("node_modules", name)),
     );
-    expect(present.toSorted()).toEqual([
-      "@msgpack/msgpack",
-      "@nats-io/jetstream",
-      "@nats-io/transport-node",
-      "zod",
-    ]);
+    expect(present.toSorted()).toEqual(["@msgpack/msgpack", "zod"]);
   });
 
   test("runs as a user without rights, on a file system that is read-only", async () => {

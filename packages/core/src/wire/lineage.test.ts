@@ -63,6 +63,7 @@ describe("a lineage", () => {
     fc.assert(fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => void readLineage(bytes)));
     fc.assert(
       fc.property(fc.array(fc.jsonValue({ maxDepth: 2 }), { maxLength: 5 }), (values) => {
+        fc.pre(!JSON.stringify(values).includes("__proto__")); // which cannot be encoded
         const { trail } = readLineage(encodePayload([1, ...values]).slice());
         loopOf(extendTrail(trail, "next"));
       }),
