@@ -6,7 +6,7 @@ import {
   type NatsConnection,
   type Server,
 } from "@nats-io/transport-node";
-import { MeshError, isMeshError, sleep } from "@plexus/core";
+import { MeshError, isMeshError, settledWithin, sleep } from "@plexus/core";
 import { defined, withEnvironment, type AccessOptions } from "./options.ts";
 import { prepareLogin, type Login } from "./credentials.ts";
 import { DEFAULT_PORT, firstContact, notAdmitted, type Contact } from "./first-contact.ts";
@@ -82,7 +82,7 @@ export class Dialer {
       const longest = servers.length > 1 ? ONE_OF_SEVERAL_MS : MAX_DIAL_MS;
       const timeout = Math.min(Math.max(MIN_DIAL_MS, leftMs), longest);
       const dialing = connect({ ...this.#settings, timeout });
-      const early = await Promise.race([settled(dialing), sleep(SLOW_MS)]);
+      const early = (await settledWithin(dialing, SLOW_MS)) ? await settled(dialing) : undefined;
       if (early?.connection) return this.#keepServers(early.connection);
       const obstacle = await this.obstacle();
       const final = obstacle !== undefined && !obstacle.retryable;
