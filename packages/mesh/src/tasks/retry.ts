@@ -11,6 +11,7 @@ import {
 import type { FailedAttempt } from "./message.ts";
 
 const MAX_LOOK_MS = 300_000;
+const PAST_MS = 50; // a look just before the deadline would be cut off
 
 /** An execution that has failed. */
 export interface FailedExecution {
@@ -50,7 +51,7 @@ export function nextAttempt(
   const refusals = { postponed: postponed + 1, since };
   if (asks) {
     // The answer wakes the task. It looks by itself, less and less often, in case that message is lost.
-    const delayMs = Math.max(0, Math.min(1_000 * 4 ** postponed, MAX_LOOK_MS, leftMs));
+    const delayMs = Math.max(0, Math.min(1_000 * 4 ** postponed, MAX_LOOK_MS, leftMs + PAST_MS));
     return { delayMs, attempt, refusals };
   }
   const pushback = pushbackOf(error);

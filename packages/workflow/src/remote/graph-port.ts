@@ -1,4 +1,12 @@
-import type { Checkpointer, Duration, Entity, TaskState, ThreadKeeper, Topic } from "@plexus/core";
+import type {
+  Checkpointer,
+  Duration,
+  Entity,
+  TaskState,
+  ThreadKeeper,
+  Topic,
+  WireError,
+} from "@plexus/core";
 
 /** How a graph is hosted. */
 export interface GraphHostOptions {
@@ -16,7 +24,9 @@ export interface GraphMesh {
   readonly log?: { warn(fields: object, text: string): void };
   /** For runs that belong to a task. */
   readonly tasks?: {
-    get(id: string): { status(): Promise<{ readonly state: TaskState }> };
+    get(id: string): {
+      status(): Promise<{ readonly state: TaskState; readonly error?: WireError }>;
+    };
     readonly deadLetters: { retry(id: string): Promise<unknown> };
     wake(id: string): Promise<boolean>;
   };

@@ -15,8 +15,10 @@ export function taskOf(thread: string): string | undefined {
 /** True if a task will not take the result of its run: it was canceled, has missed its deadline, or does not exist. */
 export async function isAbandoned({ tasks }: GraphMesh, task: string): Promise<boolean> {
   try {
-    const status = await tasks?.get(task).status();
-    return status?.state === "canceled" || status?.state === "rejected";
+    const { state, error } = (await tasks?.get(task).status()) ?? {};
+    // The deadline may pass while its handler runs. Failures of the run itself have details.
+    const late = error?.code === "TIMEOUT" && !error.retryable && error.details === undefined;
+    return late || state === "canceled" || state === "rejected";
   } catch (error) {
     if (isMeshError(error, "NO_TASK")) return true;
     throw error;
