@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import { configureGlobal } from "fast-check";
 
 // Property tests without a seed of their own try the same cases in every run.
-fc.configureGlobal({ seed: Number(process.env["PLEXUS_SIM_SEED"] ?? 1) });
+configureGlobal({ seed: Number(process.env["PLEXUS_SIM_SEED"] ?? 1) });
