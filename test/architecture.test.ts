@@ -56,6 +56,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     wire: ["base"],
     resilience: ["base"],
     json: ["base"],
+    audit: ["base"],
     base: [],
   },
   mesh: {

@@ -175,3 +175,5 @@ export {
 } from "./deprecated.ts";
 export { runningHandler } from "./base/running-handler.ts";
 export { rejectAtCaller } from "./base/caller-stack.ts";
+export { checkAuditEvent, timedEvent } from "./audit/event.ts";
+export type { AuditEvent, TimedEvent } from "./audit/event.ts";

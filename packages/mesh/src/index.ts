@@ -3,6 +3,7 @@ export type { ConnectOptions } from "./connect-options.ts";
 export { announceDevMesh, findDevMesh } from "./dev-mesh.ts";
 export type { DevMesh } from "./dev-mesh.ts";
 export type { MeshAgents } from "./api/agents.ts";
+export type { MeshAudit } from "./api/audit.ts";
 export type { MeshEntities, RecordedEntityEvent } from "./api/entities.ts";
 export type { MeshTasks } from "./api/tasks.ts";
 export type { MeshTopics } from "./api/topics.ts";

@@ -15,6 +15,7 @@ import type { Registry as MetricsRegistry } from "prom-client";
 import type { z } from "zod";
 import { Access } from "./access.ts";
 import { createAgents, type MeshAgents } from "./api/agents.ts";
+import { MeshAudit } from "./api/audit.ts";
 import { EarlierNames } from "./api/earlier-names.ts";
 import { MeshTasks } from "./api/tasks.ts";
 import { createTopics, type MeshTopics } from "./api/topics.ts";
@@ -77,6 +78,8 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
   readonly tasks: MeshTasks;
   /** The durable topics: listed, with what is stored and how far subscriptions are. */
   readonly topics: MeshTopics;
+  /** Who did what: recorded, read, verified and exported. */
+  readonly audit: MeshAudit;
   /** Entities by name: their commands, states and histories, without their contracts. */
   readonly entities: MeshEntities;
   readonly #session: Session;
@@ -91,6 +94,7 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
     this.agents = createAgents(session, this.#access);
     this.tasks = new MeshTasks(session);
     this.topics = createTopics(session);
+    this.audit = new MeshAudit(session);
     this.entities = new MeshEntities(session);
     this.mesh = session.mesh;
     this.name = session.name;

@@ -1,4 +1,5 @@
 import { createUlid, isMeshError, type MeshError, type Subjects } from "@plexus/core";
+import type { Auditor } from "./auditor.ts";
 import type { Directory } from "./directory.ts";
 import type { Halts } from "./halts.ts";
 import type { Health } from "./health.ts";
@@ -53,6 +54,8 @@ export interface Runtime {
   readonly halts: Halts;
   readonly chains: Chains;
   readonly domains: Domains;
+  /** Undefined: this process keeps no audit trail. */
+  readonly audit?: Auditor | undefined;
   readonly health: Health;
   readonly metrics: Metrics;
   readonly log: Logger;
