@@ -49,6 +49,7 @@ const MESH_BASE = ["runtime", "nats/stores", "nats/jetstream", "nats/connection"
  */
 const FOLDERS: Record<string, Record<string, string[]>> = {
   core: {
+    roles: ["workspace", "contracts", "base"],
     workspace: ["contracts", "base"],
     contracts: ["json", "wire", "placement", "resilience", "base"],
     shards: ["placement", "base"],
@@ -71,6 +72,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
       "membership",
       ...MESH_BASE,
     ],
+    roles: [".", ...MESH_BASE],
     hosting: ["calls", "tasks", "entities", "threads", "partitions", "membership", ...MESH_BASE],
     workspace: ["partitions", ...MESH_BASE],
     entities: ["journals", "partitions", ...MESH_BASE],

@@ -139,3 +139,5 @@ export type {
 } from "@plexus/workspace";
 export type { ThreadStore, ThreadSummary } from "./threads/threads.ts";
 export type { EntityPast, Following } from "./deprecated.ts";
+export { permissionsOf, type RolePermissions, type RoleScope } from "./roles/permissions-of.ts";
+export { provision, type ProvisionOptions } from "./roles/provision.ts";

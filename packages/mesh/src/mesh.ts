@@ -58,6 +58,15 @@ import type { SubmitOptions } from "./tasks/submitter.ts";
 import { ThreadStore } from "./threads/threads.ts";
 import { MeshEntities } from "./api/entities.ts";
 
+const sessions = new WeakMap<Mesh, Session>();
+
+/** For functions of this package that take a mesh. */
+export function sessionOf(mesh: Mesh): Session {
+  const session = sessions.get(mesh);
+  if (session) return session;
+  throw new MeshError("INVALID_INPUT", "Pass the mesh that connect() resolves with.");
+}
+
 /** Joins a mesh. Throws `NOT_CONNECTED`, `UNAUTHORIZED`, `INCOMPATIBLE_BROKER` or `INVALID_INPUT` when that is impossible. */
 export async function connect(options: ConnectOptions = {}): Promise<Mesh> {
   return new Mesh(await Session.open(options));
@@ -90,6 +99,7 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
   constructor(session: Session) {
     super();
     this.#session = session;
+    sessions.set(this, session);
     this.#access = new Access(session);
     this.agents = createAgents(session, this.#access);
     this.tasks = new MeshTasks(session);

@@ -211,6 +211,12 @@ const TABLE = {
   "make streams": { publish: ["$JS.API.STREAM.CREATE.*"], subscribe: [] },
 };
 
+/** A subject as a process sends it that has chosen a JetStream domain; see `Link.toBucket`. */
+export function inDomain(subject: string, domain: string | undefined): string {
+  if (domain === undefined) return subject;
+  return subject.replace(/^\$JS\.API\.|^(?=\$KV\.)/, () => `$JS.${domain}.API.`);
+}
+
 /** What processes do, as far as the broker's permissions tell it apart. */
 export type Activity = keyof typeof TABLE;
 
@@ -220,12 +226,9 @@ export type Activity = keyof typeof TABLE;
  */
 export function permissionTable(scope: PermissionScope = {}): readonly Permission[] {
   const { mesh = "plexus", name = "*", inboxPrefix = `_INBOX.${mesh}`, domain } = scope;
-  const api = domain === undefined ? "$JS.API" : `$JS.${domain}.API`;
   const values: Readonly<Record<string, string>> = { mesh, name, inbox: inboxPrefix };
   const fill = (pattern: string): string =>
-    pattern
-      .replace(/^\$JS\.API/, () => api)
-      .replace(/^\$KV/, () => (domain === undefined ? "$KV" : `${api}.$KV`)) // see Link.toBucket
+    inDomain(pattern, domain)
       .replaceAll(/\{(\w+)\}/g, (_, key: string) => values[key]!)
       .replaceAll(/[^.]+\*/g, "*") // a wildcard stands for whole tokens
       .replace(/\.\*\.>$/, ".>")

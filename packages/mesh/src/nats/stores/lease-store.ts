@@ -31,6 +31,11 @@ export class LeaseStore {
     return this.#link.clustered;
   }
 
+  /** Creates the stream, unless it exists. */
+  async make(): Promise<void> {
+    await this.#values.make();
+  }
+
   /** Makes sure that this user may take a lease, for callers that take it in the background. Throws `UNAUTHORIZED`. */
   async demand(key: string): Promise<void> {
     await this.read(key).catch((error: unknown) => {

@@ -94,6 +94,11 @@ export class StateStore {
     return this.#values.follow(">", (value) => listener(value.revision, this.#decode(value)));
   }
 
+  /** Creates the stream, unless it exists. */
+  async make(): Promise<void> {
+    await this.#values.make();
+  }
+
   connectionLost(): void {
     this.#js.connectionLost();
   }

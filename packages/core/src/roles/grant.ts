@@ -1,0 +1,88 @@
+import type { ResolvedDurableTopic } from "../contracts/durable-topic.ts";
+
+/** What an operator may do to the whole mesh. */
+export const OPERATIONS = [
+  "inspect",
+  "drain",
+  "halt",
+  "tail",
+  "audit",
+  "tokens",
+  "verify-tokens",
+  "forget",
+] as const;
+export type Operation = (typeof OPERATIONS)[number];
+
+/** The rights that a role can list, and the kinds of things that each takes. */
+export const RIGHTS = {
+  hosts: ["agent", "entity", "graph", "workspaces"],
+  calls: ["agent"],
+  submits: ["agent"],
+  commands: ["entity"],
+  runs: ["graph"],
+  publishes: ["topic"],
+  subscribes: ["topic"],
+  reads: ["journal", "state", "bucket", "entity", "graph", "workspaces"],
+  writes: ["journal", "state", "bucket", "workspaces"],
+  follows: ["journal", "entity"],
+  compacts: ["journal"],
+  locks: ["lock"],
+  leases: ["lease"],
+  drains: ["agent", "entity", "graph", "workspaces"],
+  deadLetters: ["agent"],
+  operates: ["operation"],
+} as const;
+export type Right = keyof typeof RIGHTS;
+
+/** What permissions, keys and streams need to know of a contract or name. */
+export interface Resource {
+  readonly kind: (typeof RIGHTS)[Right][number];
+  /** As in subjects: a graph has the name of its entity. */
+  readonly name: string;
+  readonly protection?: "none" | "signed" | "confidential";
+  /** The capabilities or commands that the right is limited to. */
+  readonly only?: readonly string[];
+  /** The agent has durable capabilities. */
+  readonly tasks?: true;
+  /** A topic's subjects. */
+  readonly pattern?: string;
+  readonly durable?: ResolvedDurableTopic;
+  /** How a state or bucket is stored. */
+  readonly storage?: "file" | "memory";
+  readonly ttlMs?: number;
+  readonly maxBytes?: number;
+  /** The name of a follower or stored projection. */
+  readonly follower?: string;
+}
+
+/** One right to one thing. */
+export interface Grant extends Resource {
+  readonly right: Right;
+}
+
+/** Begins the name of a graph's entity. */
+export const GRAPH_PREFIX = "workflow-";
+/** The subjects of the topic on which hosts of graphs stream their runs. */
+export const GRAPH_STREAMS = "workflow-streams.*";
+
+/** The buckets in which processes that use models share breakers, rates, budgets and answers. */
+export const MODEL_BUCKETS: readonly Resource[] = [
+  { kind: "bucket", name: "breakers", storage: "memory" },
+  { kind: "bucket", name: "cooldowns", storage: "memory" },
+  { kind: "bucket", name: "rates", storage: "memory" },
+  { kind: "bucket", name: "cache", storage: "memory", maxBytes: 64 * 1024 * 1024 },
+  { kind: "bucket", name: "budgets", storage: "file" },
+  { kind: "bucket", name: "usage", storage: "file" },
+];
+
+/** A grant as a line of a role, with names in the place of contracts: `calls: [risk]`. */
+export function lineOf({ right, kind, name, only, follower }: Grant): string {
+  let thing = name;
+  if (kind === "graph") thing = name.slice(GRAPH_PREFIX.length);
+  else if (kind === "workspaces") thing = '"workspaces"';
+  else if (kind === "bucket") thing = `{ bucket: "${name}" }`;
+  else if (["lock", "lease", "operation"].includes(kind)) thing = JSON.stringify(name);
+  if (only) thing = `only(${thing}, "${only.join('", "')}")`;
+  if (follower) thing = `{ source: ${thing}, name: "${follower}" }`;
+  return `${right}: [${thing}]`;
+}

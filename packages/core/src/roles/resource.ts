@@ -1,0 +1,130 @@
+import { didYouMean } from "../base/closest.ts";
+import { toMs, type Duration } from "../base/duration.ts";
+import { MeshError, quote } from "../base/errors.ts";
+import { token } from "../base/token.ts";
+import type { Agent } from "../contracts/agent.ts";
+import type { Entity } from "../contracts/entity.ts";
+import type { Journal } from "../contracts/journal.ts";
+import type { State } from "../contracts/state.ts";
+import { topicPattern, type Topic } from "../contracts/topic.ts";
+import { Workspaces } from "../workspace/contract.ts";
+import { GRAPH_PREFIX, type Resource } from "./grant.ts";
+
+/** Some capabilities of an agent, or some commands of an entity. */
+export interface Only<C extends Agent | Entity> {
+  readonly kind: "only";
+  readonly contract: C;
+  readonly names: readonly string[];
+}
+
+/** A compiled graph, or its name. */
+export type GraphReference =
+  | { readonly plan: { readonly name: string } }
+  | { readonly graph: string };
+
+/** A bucket's name, and the options of `mesh.bucket()` with which it is provisioned. */
+export interface BucketReference {
+  readonly bucket: string;
+  readonly storage?: "file" | "memory";
+  readonly ttl?: Duration;
+  readonly maxBytes?: number;
+}
+
+const OWN_BUCKETS = new Set(["registry", "leases", "locks", "journals", "trust", "tokens"]);
+
+/** Limits a right to some capabilities or commands: `calls: [only(Risk, "check")]`. */
+export function only<C extends Agent | Entity>(
+  contract: C,
+  ...names: (keyof (C extends Agent
+    ? C["capabilities"]
+    : C extends Entity
+      ? C["commands"]
+      : never) &
+    string)[]
+): Only<C> {
+  if (contract?.kind !== "agent" && contract?.kind !== "entity") {
+    throw invalid(`only() takes an agent or an entity, not ${quote(contract)}.`);
+  }
+  const known = Object.keys(contract.kind === "agent" ? contract.capabilities : contract.commands);
+  if (names.length === 0)
+    throw invalid(`only(${contract.name}) needs some of ${known.join(", ")}.`);
+  for (const name of names) {
+    if (known.includes(name)) continue;
+    throw invalid(`${contract.name} has no ${quote(name)}.${didYouMean(String(name), known)}`);
+  }
+  return { kind: "only", contract, names };
+}
+
+/** What an entry of a role's list stands for; undefined: for nothing. */
+export function resourceOf(entry: unknown): Resource | undefined {
+  if (entry === "workspaces") return resourceOf(Workspaces);
+  if (typeof entry !== "object" || entry === null) return undefined;
+  if ("bucket" in entry) return bucketOf(entry as BucketReference);
+  if ("plan" in entry || "graph" in entry) {
+    const graph = entry as GraphReference;
+    const name = token("Graph", "plan" in graph ? graph.plan?.name : graph.graph);
+    return { kind: "graph", name: GRAPH_PREFIX + name };
+  }
+  const found = contractOf(entry as Agent);
+  const { protection } = entry as Pick<Resource, "protection">;
+  return found && protection ? { ...found, protection } : found;
+}
+
+function contractOf(
+  contract: Agent | Entity | Topic | Journal | State | Only<Agent | Entity>,
+): Resource | undefined {
+  switch (contract.kind) {
+    case "only": {
+      const whole = resourceOf(contract.contract);
+      return whole && { ...whole, only: contract.names };
+    }
+    case "agent": {
+      const tasks = Object.values(contract.capabilities).some(({ durable }) => durable);
+      return { kind: "agent", name: contract.name, ...(tasks && { tasks }) };
+    }
+    case "entity": {
+      const { name } = contract;
+      if (name === Workspaces.name) return { kind: "workspaces", name };
+      return { kind: name.startsWith(GRAPH_PREFIX) ? "graph" : "entity", name };
+    }
+    case "topic": {
+      const { name, durable } = contract;
+      return { kind: "topic", name, pattern: topicPattern(contract), ...(durable && { durable }) };
+    }
+    case "journal":
+      return { kind: "journal", name: contract.name };
+    case "state":
+      return { kind: "state", name: contract.name, storage: contract.storage };
+    default:
+      return undefined;
+  }
+}
+
+function bucketOf(reference: BucketReference): Resource {
+  const { bucket, storage, ttl, maxBytes } = reference;
+  const name = token("Bucket", bucket);
+  demandKeys(`Bucket ${name}`, reference, ["bucket", "storage", "ttl", "maxBytes"]);
+  if (OWN_BUCKETS.has(name)) throw invalid(`Bucket ${name} is the mesh's own.`);
+  if (storage !== undefined && storage !== "file" && storage !== "memory") {
+    throw invalid(`Bucket ${name}: storage is file or memory, not ${quote(storage)}.`);
+  }
+  return {
+    kind: "bucket",
+    name,
+    ...(storage && { storage }),
+    ...(ttl !== undefined && { ttlMs: toMs(ttl) }),
+    ...(maxBytes !== undefined && { maxBytes }),
+  };
+}
+
+/** Throws `INVALID_CONTRACT` for a misspelt key. */
+export function demandKeys(of: string, value: object, known: readonly string[]): void {
+  const key = Object.keys(value).find((one) => !known.includes(one));
+  if (key === undefined) return;
+  const advice = didYouMean(key, known) || ` It takes ${known.join(", ")}.`;
+  throw invalid(`${of} has no option ${quote(key)}.${advice}`);
+}
+
+export function invalid(text: string): MeshError {
+  return new MeshError("INVALID_CONTRACT", text);
+}

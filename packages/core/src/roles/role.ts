@@ -1,0 +1,182 @@
+import { didYouMean } from "../base/closest.ts";
+import { quote } from "../base/errors.ts";
+import { isToken, token } from "../base/token.ts";
+import type { Agent } from "../contracts/agent.ts";
+import { assertParts } from "../contracts/declaration.ts";
+import type { Entity } from "../contracts/entity.ts";
+import type { Journal } from "../contracts/journal.ts";
+import type { State } from "../contracts/state.ts";
+import type { Topic } from "../contracts/topic.ts";
+import {
+  MODEL_BUCKETS,
+  OPERATIONS,
+  RIGHTS,
+  type Grant,
+  type Operation,
+  type Resource,
+  type Right,
+} from "./grant.ts";
+import {
+  demandKeys,
+  invalid,
+  resourceOf,
+  type BucketReference,
+  type GraphReference,
+  type Only,
+} from "./resource.ts";
+
+/** What the processes of one kind may do. Plain JSON. */
+export interface Role {
+  readonly kind: "role";
+  readonly name: string;
+  readonly description: string;
+  readonly grants: readonly Grant[];
+}
+
+type Hostable = Agent | Entity | GraphReference | "workspaces";
+type Writable = Journal | State | BucketReference | "workspaces";
+
+/** What a role is declared with. The broker refuses what is not listed. */
+export interface RoleSpec {
+  readonly description?: string;
+  /** Answers their calls, works on their tasks, owns their keys. */
+  readonly hosts?: readonly Hostable[];
+  readonly calls?: readonly (Agent | Only<Agent>)[];
+  /** Submits, lists and cancels their tasks, and reads the results. */
+  readonly submits?: readonly (Agent | Only<Agent>)[];
+  /** Sends commands and reads the history. With `only()`: direct commands, and nothing else. */
+  readonly commands?: readonly (Entity | Only<Entity>)[];
+  /** Starts, answers, cancels and reads runs. An entity is one of `graphContract()`. */
+  readonly runs?: readonly (GraphReference | Entity | Only<Entity>)[];
+  readonly publishes?: readonly Topic[];
+  readonly subscribes?: readonly Topic[];
+  /** Reads, watches, and projects in memory. */
+  readonly reads?: readonly (Writable | Entity | GraphReference)[];
+  /** Includes reading. */
+  readonly writes?: readonly Writable[];
+  /** Named followers and stored projections. Includes reading. */
+  readonly follows?: readonly { readonly source: Journal | Entity; readonly name: string }[];
+  /** Removes old events. Includes reading. */
+  readonly compacts?: readonly Journal[];
+  /** Names of locks; `*` for all. */
+  readonly locks?: readonly string[];
+  /** Names of leases and elections; `*` for all. */
+  readonly leases?: readonly string[];
+  /** Shares breakers, rate limits, budgets, usage and the cache of models. */
+  readonly models?: boolean;
+  readonly drains?: readonly Hostable[];
+  /** Lists, retries and purges their dead letters. Includes submitting. */
+  readonly deadLetters?: readonly Agent[];
+  /** Rights of an operator over the whole mesh. */
+  readonly operates?: readonly Operation[];
+}
+
+/** The role that may do everything, and the only one that may create streams. */
+export const ADMIN: Role = Object.freeze({
+  kind: "role",
+  name: "admin",
+  description: "May do everything",
+  grants: [],
+});
+
+const NAMES = Object.keys(RIGHTS) as Right[];
+const LIMITABLE = new Set<Right>(["calls", "submits", "commands", "runs"]);
+
+/**
+ * Declares a role. Anything malformed throws `INVALID_CONTRACT` at once.
+ *
+ * @example
+ * const Desk = role("desk", { calls: [only(Risk, "check")], publishes: [Orders] });
+ */
+export function role(name: string, spec: RoleSpec): Role {
+  const of = `Role ${token("Role name", name)}`;
+  if (name === ADMIN.name) throw invalid(`${of} is built in: use ADMIN, or another name.`);
+  assertParts(of, spec);
+  demandKeys(of, spec, [...NAMES, "models", "description"]);
+  const { description = "", models = false } = spec;
+  if (typeof models !== "boolean") throw invalid(`${of}: models is true or false.`);
+  const grants: Grant[] = [];
+  for (const right of NAMES) {
+    const entries: unknown = spec[right] ?? [];
+    if (!Array.isArray(entries)) throw invalid(`${of}: ${right} is a list: write ${right}: [ … ].`);
+    for (const entry of entries) grants.push({ right, ...read(`${of}: ${right}`, right, entry) });
+  }
+  if (models) for (const bucket of MODEL_BUCKETS) grants.push({ right: "writes", ...bucket });
+  const distinct = new Set(grants.map((grant) => JSON.stringify(grant)));
+  return {
+    kind: "role",
+    name,
+    description,
+    grants: [...distinct].map((one) => JSON.parse(one) as Grant),
+  };
+}
+
+/** True for what {@link role} returns, also after a way through JSON. No name in it can widen a subject. */
+export function isRole(value: unknown): value is Role {
+  const { kind, name, grants } = (value ?? {}) as Partial<Role>;
+  return kind === "role" && isToken(name) && Array.isArray(grants) && grants.every(isGrant);
+}
+
+/** Throws `INVALID_CONTRACT` for what is no role. */
+export function demandRole(value: Role): void {
+  if (!isRole(value)) throw invalid(`A role is made by role(), and this is none: ${quote(value)}.`);
+}
+
+function isGrant(grant: Grant | null): boolean {
+  if (!grant || !NAMES.includes(grant.right) || !takes(grant.right, grant)) return false;
+  const { right, kind, name, pattern, only = [], follower } = grant;
+  if (typeof name !== "string" || !Array.isArray(only) || !only.every(isToken)) return false;
+  if (kind === "lock" || kind === "lease") return name !== "";
+  if (kind === "operation") return OPERATIONS.includes(name as Operation);
+  if (kind !== "topic") return isToken(name) && (right !== "follows" || isToken(follower));
+  return /^[\w.{}$-]+$/.test(name) && typeof pattern === "string" && /^[\w.*-]+$/.test(pattern);
+}
+
+function takes(right: Right, { kind }: Resource): boolean {
+  return (RIGHTS[right] as readonly string[]).includes(kind);
+}
+
+function read(where: string, right: Right, entry: unknown): Resource {
+  if (right === "locks" || right === "leases") return readName(where, RIGHTS[right][0], entry);
+  if (right === "operates") {
+    if (OPERATIONS.includes(entry as Operation))
+      return { kind: "operation", name: entry as Operation };
+    const near = typeof entry === "string" ? didYouMean(entry, OPERATIONS) : "";
+    throw invalid(`${where} takes ${OPERATIONS.join(", ")}, not ${quote(entry)}.${near}`);
+  }
+  if (right !== "follows") return readContract(where, right, entry);
+  const { source, name } = (entry ?? {}) as { source?: unknown; name: string };
+  if (source === undefined)
+    throw invalid(`${where} takes { source, name }. To follow without a name, use reads.`);
+  return { ...readContract(where, right, source), follower: token(`${where}: name`, name) };
+}
+
+function readName(where: string, kind: "lock" | "lease", name: unknown): Resource {
+  if (typeof name !== "string" || name === "" || (name !== "*" && name.includes("*"))) {
+    throw invalid(`${where} takes whole names, or "*" for all, not ${quote(name)}.`);
+  }
+  return { kind, name };
+}
+
+function readContract(where: string, right: Right, entry: unknown): Resource {
+  const found = resourceOf(entry);
+  if (found === undefined) {
+    throw invalid(`${where} takes contracts (${RIGHTS[right].join(", ")}), not ${quote(entry)}.`);
+  }
+  const { kind, name } = found;
+  if (!takes(right, found)) {
+    const fitting = NAMES.filter((other) => takes(other, found)).join(", ");
+    throw invalid(`${where} does not take ${kind} ${name}. List it under one of: ${fitting}.`);
+  }
+  if (found.only && !LIMITABLE.has(right))
+    throw invalid(`${where} takes all of ${name}, without only().`);
+  if (right === "submits" || right === "deadLetters") {
+    const plain = found.only?.find(
+      (one) => !(entry as Only<Agent>).contract.capabilities[one]?.durable,
+    );
+    if (plain) throw invalid(`${where}: ${name}.${plain} is not durable. List it under calls.`);
+    if (!found.tasks)
+      throw invalid(`${where}: ${name} has no durable capability. List it under calls.`);
+  }
+  return found;
+}

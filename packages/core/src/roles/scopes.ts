@@ -1,0 +1,77 @@
+import { GRAPH_STREAMS, type Grant, type Operation, type Resource, type Right } from "./grant.ts";
+import { ADMIN, demandRole, type Role } from "./role.ts";
+
+const LEVELS = ["read", "write", "serve"] as const;
+const STRENGTHS = ["none", "signed", "confidential"] as const;
+type Access = (typeof LEVELS)[number];
+type Protection = (typeof STRENGTHS)[number];
+type Scopes = Record<string, Access>;
+
+const ACCESS: Partial<Record<Right, Access>> = {
+  hosts: "serve",
+  drains: "serve",
+  calls: "write",
+  submits: "write",
+  deadLetters: "write",
+  commands: "write",
+  runs: "write",
+  publishes: "write",
+  writes: "write",
+  subscribes: "read",
+  reads: "read",
+  follows: "read",
+  compacts: "read",
+};
+
+const OF_OPERATORS: Partial<Record<Operation, Scopes>> = {
+  drain: { "agent:*": "serve" },
+  tokens: { "bucket:tokens": "write" },
+  "verify-tokens": { "bucket:tokens": "read" },
+  tail: { "agent:*": "read", "topic:*": "read" },
+};
+
+/** The scopes whose keys a role gets, and what its signature counts for in each. */
+export function scopesOf(role: Role): Scopes {
+  demandRole(role);
+  if (role.name === ADMIN.name) return { "*": "serve" };
+  return highest(
+    LEVELS,
+    role.grants.flatMap((grant) => Object.entries(needs(grant))),
+  );
+}
+
+/** The protection that the contracts of these roles ask for, by scope. Of two, the stronger counts. */
+export function protectionsOf(roles: readonly Role[]): Record<string, Protection> {
+  for (const role of roles) demandRole(role);
+  const asking = roles.flatMap(({ grants }) => grants).filter(({ protection }) => protection);
+  return highest(
+    STRENGTHS,
+    asking.map((grant) => [scopeOf(grant), grant.protection!]),
+  );
+}
+
+function needs(grant: Grant): Scopes {
+  const { right, kind, name } = grant;
+  if (right === "operates") return OF_OPERATORS[name as Operation] ?? {};
+  const access = ACCESS[right];
+  if (access === undefined) return {};
+  const scopes = { [scopeOf(grant)]: access };
+  if (kind === "graph" && right === "hosts") scopes[`topic:${GRAPH_STREAMS}`] = "write";
+  if (right === "runs" && !grant.only) scopes[`topic:${GRAPH_STREAMS}`] = "read";
+  if (kind === "workspaces" && right === "reads") scopes[scopeOf(grant)] = "write"; // a reader asks the owner
+  if (right === "follows" || right === "compacts") scopes["bucket:journals"] = "write";
+  else if (kind === "journal" || (kind === "entity" && right === "reads"))
+    scopes["bucket:journals"] = "read";
+  return scopes;
+}
+
+function scopeOf({ kind, name, pattern }: Resource): string {
+  if (kind === "topic") return `topic:${pattern}`;
+  return `${kind === "journal" || kind === "state" || kind === "bucket" ? kind : "agent"}:${name}`;
+}
+
+function highest<T>(order: readonly T[], entries: readonly [string, T][]): Record<string, T> {
+  return Object.fromEntries(
+    entries.toSorted(([, a], [, b]) => order.indexOf(a) - order.indexOf(b)),
+  );
+}

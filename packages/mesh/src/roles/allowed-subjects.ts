@@ -1,0 +1,76 @@
+/** Which agents and entities have streams of their own. */
+export type Isolated = boolean | { readonly except: readonly string[] };
+
+/** Where the tasks and records of one agent or entity lie. */
+export interface Home {
+  /** Begins their subjects. */
+  readonly root: string;
+  stream(part: string): string;
+}
+
+/** Collects the subjects of one role. */
+export class AllowedSubjects {
+  readonly mesh: string;
+  readonly published = new Set<string>();
+  readonly subscribed = new Set<string>();
+  readonly #isolated: Isolated;
+
+  constructor(mesh: string, isolated: Isolated) {
+    this.mesh = mesh;
+    this.#isolated = isolated;
+  }
+
+  home(name: string): Home {
+    const { mesh } = this;
+    const isolated = this.#isolated;
+    const own = typeof isolated === "boolean" ? isolated : !isolated.except.includes(name);
+    return {
+      root: own ? `${mesh}.of.${name}` : mesh,
+      stream: (part) => `${mesh}-${part}${own ? `~${name}` : ""}`,
+    };
+  }
+
+  publish(...subjects: string[]): void {
+    for (const subject of subjects) this.published.add(subject);
+  }
+
+  subscribe(...subjects: string[]): void {
+    for (const subject of subjects) this.subscribed.add(subject);
+  }
+
+  /** A request of the JetStream API, such as `STREAM.INFO`, about each of these. */
+  request(verb: string, ...targets: string[]): void {
+    this.publish(...targets.map((target) => `$JS.API.${verb}.${target}`));
+  }
+
+  /** The broker grants reading for whole streams only. */
+  read(...streams: string[]): void {
+    for (const verb of ["STREAM.INFO", "STREAM.MSG.GET", "DIRECT.GET"])
+      this.request(verb, ...streams);
+  }
+
+  /** The broker holds a consumer to the filter in the request's subject. Without one there, it takes any. */
+  consume(stream: string, filter: string): void {
+    this.request("CONSUMER.CREATE", `${stream}.*.${filter}`);
+    for (const verb of ["MSG.NEXT", "INFO", "DELETE"])
+      this.request(`CONSUMER.${verb}`, `${stream}.*`);
+  }
+
+  /** Reading a bucket, and writing these keys. */
+  bucket(name: string, ...keys: string[]): void {
+    const bucket = `${this.mesh}-${name}`;
+    for (const verb of ["STREAM.INFO", "STREAM.MSG.GET"]) this.request(verb, `KV_${bucket}`);
+    this.publish(...keys.map((key) => `$KV.${bucket}.${key}`));
+  }
+
+  /** {@link bucket}, and hearing of its changes. */
+  watchedBucket(name: string, ...keys: string[]): void {
+    this.bucket(name, ...keys);
+    this.subscribe(`${this.mesh}.kv.${name}.*`);
+  }
+
+  lease(...keys: string[]): void {
+    this.bucket("leases", ...keys);
+    this.subscribe(...keys.map((key) => `${this.mesh}.lease.${key}`));
+  }
+}

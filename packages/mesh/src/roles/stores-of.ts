@@ -1,0 +1,80 @@
+import { isDeepStrictEqual } from "node:util";
+import { MeshError, type Grant, type Role } from "@plexus/core";
+
+const SETTINGS = ["storage", "ttlMs", "maxBytes", "durable"] as const;
+
+/** A stream, or the streams that are created together. */
+export interface Store extends Pick<Grant, "name" | (typeof SETTINGS)[number]> {
+  readonly kind:
+    | "tasks"
+    | "records"
+    | "blobs"
+    | "leases"
+    | "audit"
+    | "topic"
+    | "journal"
+    | "bucket"
+    | "state";
+}
+
+const ALWAYS: readonly Store[] = [
+  { kind: "audit", name: "" },
+  { kind: "leases", name: "" }, // also keeps what is halted
+];
+const JOURNALS: Store = { kind: "bucket", name: "journals" };
+const LOCKS: Store = { kind: "bucket", name: "locks", storage: "memory" };
+
+/** What these roles need of the broker, each once. Throws `INVALID_CONTRACT` if two disagree on how it is stored. */
+export function storesOf(roles: readonly Role[]): Store[] {
+  const found = new Map<string, Store>();
+  for (const store of roles.flatMap(({ grants }) => grants.flatMap(needs))) {
+    const what = `${store.kind} ${store.name}`;
+    const known = found.get(what);
+    const other = SETTINGS.find(
+      (key) => known?.[key] && store[key] && !isDeepStrictEqual(known[key], store[key]),
+    );
+    if (other) {
+      throw new MeshError(
+        "INVALID_CONTRACT",
+        `The roles disagree on ${other} of ${what}. Declare it once, and use that in each role.`,
+      );
+    }
+    found.set(what, { ...known, ...store });
+  }
+  return [...ALWAYS, ...found.values()];
+}
+
+function needs(grant: Grant): Store[] {
+  const { right, kind, name } = grant;
+  if (right === "calls" || right === "drains") return [];
+  switch (kind) {
+    case "agent":
+      return grant.tasks ? [{ kind: "tasks", name }] : [];
+    case "entity":
+      return [
+        { kind: "records", name },
+        ...(right === "reads" || right === "follows" ? [JOURNALS] : []),
+      ];
+    case "graph":
+      return [{ kind: "records", name }];
+    case "workspaces":
+      return [
+        { kind: "records", name },
+        { kind: "blobs", name },
+      ];
+    case "topic":
+      return grant.durable ? [{ ...grant, kind }] : [];
+    case "journal":
+      return [{ kind, name }, JOURNALS];
+    case "state":
+    case "bucket":
+      return [{ ...grant, kind }];
+    case "lock":
+      return [LOCKS];
+    case "lease":
+      return [];
+    case "operation":
+      if (name === "inspect") return [LOCKS];
+      return name.endsWith("tokens") ? [{ kind: "bucket", name: "tokens" }] : [];
+  }
+}
