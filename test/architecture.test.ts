@@ -51,6 +51,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
   core: {
     roles: ["workspace", "contracts", "base"],
     workspace: ["contracts", "base"],
+    trust: ["contracts", "wire", "base"],
     contracts: ["json", "wire", "placement", "resilience", "base"],
     shards: ["placement", "base"],
     placement: ["base"],

@@ -65,6 +65,7 @@ export const ERROR_CODES = {
   },
   STEP_LIMIT: { retryable: false, meaning: "A workflow has taken more steps than it may." },
   UNAUTHORIZED: { retryable: false, meaning: "The sender lacks the permission." },
+  UNTRUSTED: { retryable: false, meaning: "A signature is missing, wrong, replayed or expired." },
   RATE_LIMITED: { retryable: true, meaning: "A rate limit is used up for now." },
   MODEL_FAILED: { retryable: true, meaning: "The model's provider failed, or answered nonsense." },
   BREAKER_OPEN: { retryable: true, meaning: "The circuit breaker refuses calls for now." },

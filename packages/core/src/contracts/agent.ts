@@ -1,6 +1,7 @@
 import { z } from "zod";
 import { toMs, type Duration } from "../base/duration.ts";
 import { assertParts } from "./declaration.ts";
+import { protectionIn, type Protected } from "./protection.ts";
 import { MeshError } from "../base/errors.ts";
 import { toJsonSchema } from "../json/json-schema.ts";
 import { isSchema, notSchema } from "./schema.ts";
@@ -28,7 +29,7 @@ export interface Capability {
 /** An agent's contract: what callers and hosts share. A value, never an implementation. */
 export interface Agent<
   Capabilities extends Record<string, Capability> = Record<string, Capability>,
-> {
+> extends Protected {
   readonly kind: "agent";
   readonly name: string;
   readonly description: string;
@@ -47,7 +48,7 @@ export interface Agent<
  */
 export function agent<const Capabilities extends Record<string, Capability>>(
   name: string,
-  spec: { description?: string; version?: string; capabilities: Capabilities },
+  spec: Protected & { description?: string; version?: string; capabilities: Capabilities },
 ): Agent<Capabilities> {
   token("Agent name", name);
   assertParts(`Agent ${name}`, spec, ["capabilities"]);
@@ -92,6 +93,7 @@ export function agent<const Capabilities extends Record<string, Capability>>(
     description: spec.description ?? "",
     version,
     capabilities: spec.capabilities,
+    ...protectionIn(`Agent ${name}`, spec),
   };
 }
 

@@ -2,6 +2,7 @@ import { z } from "zod";
 import { describeAgent, agent, type AgentDescription } from "./agent.ts";
 import { toMs, type Duration } from "../base/duration.ts";
 import { assertParts } from "./declaration.ts";
+import { protectionIn, type Protected } from "./protection.ts";
 import { MeshError, quote } from "../base/errors.ts";
 import { DEFAULT_PARTITIONS } from "../placement/partition.ts";
 import { schemasOf, type EventSchemas } from "./journal.ts";
@@ -35,7 +36,7 @@ export interface Entity<
   State extends z.ZodType = z.ZodType,
   Events extends Schemas = Schemas,
   Commands extends Record<string, Command> = Record<string, Command>,
-> {
+> extends Protected {
   readonly kind: "entity";
   readonly name: string;
   readonly description: string;
@@ -76,7 +77,7 @@ export function entity<
   const Commands extends Record<string, Command>,
 >(
   name: string,
-  spec: {
+  spec: Protected & {
     description?: string;
     version?: string;
     /** Default 64. */
@@ -133,6 +134,7 @@ export function entity<
     commands,
     fold,
     initial: first,
+    ...protectionIn(`Entity ${name}`, spec),
   };
 }
 

@@ -1,5 +1,6 @@
 import type { z } from "zod";
 import { assertParts } from "./declaration.ts";
+import { protectionIn, type Protected } from "./protection.ts";
 import { MeshError } from "../base/errors.ts";
 import { token } from "../base/token.ts";
 import { EventTypes, type EventSpec, type SchemaOf } from "./versioned-event.ts";
@@ -14,7 +15,7 @@ export type EventSchemas<Events extends Specs> = {
 /** A journal's contract: its name and the kinds of events that are recorded in it, by key and in order. */
 export interface Journal<
   Events extends Readonly<Record<string, z.ZodType>> = Readonly<Record<string, z.ZodType>>,
-> {
+> extends Protected {
   readonly kind: "journal";
   readonly name: string;
   readonly description: string;
@@ -38,7 +39,7 @@ export interface Journal<
  */
 export function journal<const Events extends Specs>(
   name: string,
-  spec: { description?: string; events: Events },
+  spec: Protected & { description?: string; events: Events },
 ): Journal<EventSchemas<Events>> {
   token("Journal name", name);
   assertParts(`Journal ${name}`, spec, ["events"]);
@@ -47,7 +48,14 @@ export function journal<const Events extends Specs>(
     throw new MeshError("INVALID_CONTRACT", `Journal ${name} has no event.`);
   }
   const types = new EventTypes(`Journal ${name}`, events);
-  return { kind: "journal", name, description, events: schemasOf(events), types };
+  return {
+    kind: "journal",
+    name,
+    description,
+    events: schemasOf(events),
+    types,
+    ...protectionIn(`Journal ${name}`, spec),
+  };
 }
 
 /** The schemas alone. */

@@ -1,12 +1,13 @@
 import type { z } from "zod";
 import { toMs, type Duration } from "../base/duration.ts";
 import { assertParts } from "./declaration.ts";
+import { protectionIn, type Protected } from "./protection.ts";
 import { MeshError, quote } from "../base/errors.ts";
 import { isSchema, notSchema } from "./schema.ts";
 import { token } from "../base/token.ts";
 
 /** A shared state's contract: small values by key, all of one schema, that any process of the mesh may read and change. */
-export interface State<Schema extends z.ZodType = z.ZodType> {
+export interface State<Schema extends z.ZodType = z.ZodType> extends Protected {
   readonly kind: "state";
   readonly name: string;
   readonly description: string;
@@ -18,7 +19,7 @@ export interface State<Schema extends z.ZodType = z.ZodType> {
 }
 
 /** What a shared state is declared with. */
-export interface StateSpec<Schema extends z.ZodType> {
+export interface StateSpec<Schema extends z.ZodType> extends Protected {
   readonly schema: Schema;
   readonly description?: string;
   /** Default `file`. */
@@ -53,5 +54,13 @@ export function state<Schema extends z.ZodType>(
   );
   const ttlMs = ttl === undefined ? undefined : toMs(ttl);
   demand(ttlMs === undefined || ttlMs >= MIN_TTL_MS, `ttl must be at least ${MIN_TTL_MS} ms`);
-  return { kind: "state", name, description, schema, storage, ttlMs };
+  return {
+    kind: "state",
+    name,
+    description,
+    schema,
+    storage,
+    ttlMs,
+    ...protectionIn(`State ${name}`, spec),
+  };
 }

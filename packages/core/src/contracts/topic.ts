@@ -6,6 +6,7 @@ import {
   type ResolvedDurableTopic,
 } from "./durable-topic.ts";
 import { assertParts } from "./declaration.ts";
+import { protectionIn, type Protected } from "./protection.ts";
 import { MeshError } from "../base/errors.ts";
 import { partitionOf } from "../placement/partition.ts";
 import { isSchema, notSchema } from "./schema.ts";
@@ -21,7 +22,10 @@ export type TopicSchema<Name extends string> = [ParameterOf<Name>] extends [neve
   : z.ZodType<{ [P in ParameterOf<Name>]: string | number }>;
 
 /** A topic's contract: its name and what is published on it. */
-export interface Topic<Schema extends z.ZodType = z.ZodType, Parameter extends string = string> {
+export interface Topic<
+  Schema extends z.ZodType = z.ZodType,
+  Parameter extends string = string,
+> extends Protected {
   readonly kind: "topic";
   /** As declared, parameters in braces: `bars.{symbol}`. */
   readonly name: string;
@@ -35,7 +39,7 @@ export interface Topic<Schema extends z.ZodType = z.ZodType, Parameter extends s
 }
 
 /** What a topic is declared with. */
-export interface TopicSpec<Schema extends z.ZodType> {
+export interface TopicSpec<Schema extends z.ZodType> extends Protected {
   readonly schema: Schema;
   readonly description?: string;
   /** Events are stored by the broker before `publish` resolves, and named subscriptions miss none. */
@@ -85,6 +89,7 @@ export function topic<const Name extends string, Schema extends TopicSchema<Name
     parameters: parameters as ParameterOf<Name>[],
     ...(durable === undefined ? {} : { durable }),
     ...(key === undefined ? {} : { key }),
+    ...protectionIn(`Topic ${name}`, spec),
   };
 }
 

@@ -1,6 +1,7 @@
 import { decodePayload } from "./codec.ts";
 import { MeshError } from "../base/errors.ts";
 import type { Heritage } from "./lineage.ts";
+import { demandUnsealed } from "./sealed.ts";
 import { skim } from "./skim.ts";
 
 /** The version of the wire contract this code speaks. */
@@ -197,7 +198,10 @@ export function readFrame(bytes: Uint8Array, visit: (envelope: Envelope) => void
     } else if (head === 0xdc && position + 3 <= bytes.length) {
       count = (bytes[position + 1]! << 8) | bytes[position + 2]!;
       at = position + 3;
-    } else throw bad("it does not begin with an array");
+    } else {
+      demandUnsealed(bytes);
+      throw bad("it does not begin with an array");
+    }
     if (count < REQUIRED_FIELDS) throw bad(`it has ${count} fields`);
     end = bytes.length;
     const envelope = new Envelope(bytes, count);

@@ -1,0 +1,54 @@
+import { sign, verify } from "node:crypto";
+import { entryOf, type KeyDirectory } from "./directory.ts";
+import { SIGNATURE_BYTES, keyIdOf, label, publicKeyOf, signingKey, verifyingKey } from "./keys.ts";
+
+/** Who a process is, as the mesh's authority has certified. */
+export interface Principal {
+  readonly name: string;
+  readonly role: string;
+  /** Milliseconds since the epoch; undefined: never. */
+  readonly expiresAt: number | undefined;
+}
+
+/** A root's word that a key is a principal's. It travels with each signature, so that a new member needs no announcement. */
+export interface Certificate {
+  readonly principal: Principal;
+  readonly publicKey: string;
+  readonly keyId: string;
+  readonly rootId: string;
+}
+
+/** `<root id> <name> <role> <public key> <expiry or ->`, and the root's signature. */
+export function certify(
+  mesh: string,
+  root: string,
+  principal: Principal,
+  publicKey: string,
+): Buffer {
+  const { name, role, expiresAt = "-" } = principal;
+  const text = Buffer.from(
+    [keyIdOf(publicKeyOf(root)), name, role, publicKey, expiresAt].join(" "),
+  );
+  const signed = Buffer.concat([label("certificate", mesh), text]);
+  return Buffer.concat([text, sign(null, signed, signingKey(root))]);
+}
+
+/** Undefined: no root of this directory has made it. */
+export function readCertificate(
+  { mesh, roots }: KeyDirectory,
+  bytes: Buffer,
+): Certificate | undefined {
+  const text = bytes.subarray(0, -SIGNATURE_BYTES);
+  const [rootId = "", name = "", role = "", publicKey = "", expiry] = text.toString().split(" ");
+  const root = entryOf(roots, rootId);
+  const signed = Buffer.concat([label("certificate", mesh), text]);
+  const signature = bytes.subarray(-SIGNATURE_BYTES);
+  if (root === undefined || !verify(null, signed, verifyingKey(root), signature)) return undefined;
+  const expiresAt = expiry === "-" ? undefined : Number(expiry);
+  return { principal: { name, role, expiresAt }, publicKey, keyId: keyIdOf(publicKey), rootId };
+}
+
+/** The principal that a client or an instance claims to be of: `risk-k3x9a0-1` is of `risk`. */
+export function principalNameOf(sender: string): string {
+  return sender.replace(/-[0-9a-z]{6}(?:-\d{1,5})?$/, "");
+}

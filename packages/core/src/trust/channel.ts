@@ -1,0 +1,153 @@
+import { ruleOf, type KeyDirectory, type ProtectionRule } from "./directory.ts";
+import { MESH_SCOPE, OTHER_TOPICS, covers, topicTokens, type ScopeAccess } from "./scope.ts";
+
+/** What a subject carries, as far as its protection goes. */
+export interface Channel {
+  /** A `copy` is what `plexus tail` sees; a `record` is stored, and no frame. */
+  readonly kind: "request" | "answer" | "event" | "task" | "command" | "record" | "copy";
+  readonly scope: string;
+  /** What its sender must have. */
+  readonly access: ScopeAccess;
+  /** The subject as it is signed: the same wherever the broker itself moves a message. */
+  readonly address: string;
+  readonly rule: ProtectionRule;
+}
+
+type Use = readonly [kind: Channel["kind"], scope: string, access: ScopeAccess];
+
+/** The bucket by which keyrings travel. No token, so no program's. */
+export const TRUST_BUCKET = "+trust";
+/** They say who runs where, and the broker decides that in any case. */
+const PLAIN_BUCKETS = new Set(["registry", "leases", "locks", TRUST_BUCKET]);
+const PLAIN_CONTROL = new Set(["replicas", "domain", "recorded"]);
+const BUCKET = /^(?:\$JS\.[^.]+\.API\.)?(\$KV\.([^.]+)\..+)$/;
+const MARK = "^";
+const PRIORITY = -3; // of a task's subject; the broker changes it when a task is due
+
+/** A reply subject that tells the host in which scope to answer. */
+export function scopedReply(reply: string, scope: string): string {
+  return reply + MARK + scope;
+}
+
+export function replyScope(reply: string): string | undefined {
+  const at = reply.indexOf(MARK);
+  return at < 0 ? undefined : reply.slice(at + 1);
+}
+
+/** Tells subjects apart by one version of a key directory. */
+export class Channels {
+  readonly #directory: KeyDirectory;
+  readonly #prefix: string;
+  /** The narrowest first. */
+  readonly #topics: readonly (readonly [scope: string, tokens: string[]])[];
+
+  constructor(directory: KeyDirectory) {
+    this.#directory = directory;
+    this.#prefix = `${directory.mesh}.`;
+    this.#topics = Object.keys(directory.rules)
+      .map((scope) => [scope, topicTokens(scope) ?? []] as const)
+      .filter(([, tokens]) => tokens.length > 0)
+      .toSorted(([a], [b]) => a.split("*").length - b.split("*").length);
+  }
+
+  /** True for a subject that can only be a process's inbox. */
+  isInbox(subject: string): boolean {
+    return !subject.startsWith("$") && !subject.startsWith(this.#prefix);
+  }
+
+  /** Undefined: what it carries is never sealed. */
+  of(subject: string): Channel | undefined {
+    if (subject.startsWith("$")) return this.#ofBucket(subject);
+    if (this.isInbox(subject)) {
+      const scope = replyScope(subject);
+      return scope === undefined ? undefined : this.#channel(["answer", scope, "serve"], subject);
+    }
+    const all = subject.split(".");
+    const isolated = all[1] === "of";
+    const tokens = all.slice(isolated ? 3 : 1);
+    const use = this.#use(tokens, isolated ? `agent:${all[2]}` : undefined);
+    return (
+      use && this.#channel(use, use[0] === "task" ? all.with(PRIORITY, "*").join(".") : subject)
+    );
+  }
+
+  /** Where the broker has stored a message of which it tells on this subject; undefined: it tells of none there. */
+  originOf(subject: string): string | undefined {
+    if (!subject.startsWith(this.#prefix)) return undefined;
+    const rest = subject.slice(this.#prefix.length);
+    if (rest.startsWith("kv.")) return `$KV.${this.#directory.mesh}-${rest.slice(3)}`;
+    const origin = rest.replace(/^(of\.[^.]+\.)?stored\./, "$1");
+    return origin === rest ? undefined : this.#prefix + origin;
+  }
+
+  /** True if a message of this channel may be sealed in that scope: a topic gets another one when a role first names it. */
+  admits({ kind, scope, address }: Channel, sealedIn: string): boolean {
+    if (sealedIn === scope) return true;
+    if (kind !== "event") return false;
+    return sealedIn === OTHER_TOPICS || covers(topicTokens(sealedIn), address.split(".").slice(2));
+  }
+
+  #use([first, ...rest]: readonly string[], owner: string | undefined): Use | undefined {
+    const [name = ""] = rest;
+    const agent = owner ?? `agent:${name}`;
+    switch (first) {
+      case "rpc":
+        return ["request", agent, "write"];
+      case "drain":
+        return ["request", agent, "serve"];
+      case "ctl":
+        if (rest[1] === "p" && rest.length === 3) return ["request", agent, "read"];
+        if (PLAIN_CONTROL.has(name)) return undefined;
+        if (name === "results") return ["answer", owner ?? MESH_SCOPE, "serve"];
+        return ["request", owner ?? MESH_SCOPE, "read"];
+      case "evt":
+        return ["event", this.#topic(rest) ?? OTHER_TOPICS, "write"];
+      case "skip": {
+        const topic = name.replaceAll(/\{[^}]*\}/g, "*").split("+");
+        return [
+          "record",
+          this.#topic(topic) ?? this.#topic([...topic, "*"]) ?? OTHER_TOPICS,
+          "read",
+        ];
+      }
+      case "task":
+        return rest.length < 5 ? undefined : ["task", agent, "write"];
+      case "cmd":
+        return ["command", agent, "write"];
+      case "done": // a submitter records that it has canceled
+        return ["record", owner ?? MESH_SCOPE, "write"];
+      case "effect":
+        return ["record", owner ?? MESH_SCOPE, "serve"];
+      case "dead":
+      case "log":
+      case "snap":
+        return ["record", agent, "serve"];
+      case "blob":
+        return ["record", "agent:workspace", "write"];
+      case "journal":
+      case "state":
+        return ["record", `${first}:${name}`, "write"];
+      case "tap": {
+        const copied = rest[1] === "tap" ? undefined : this.of(rest.join("."));
+        return copied && ["copy", copied.scope, copied.access];
+      }
+      default:
+        return undefined;
+    }
+  }
+
+  #topic(tokens: readonly string[]): string | undefined {
+    return this.#topics.find(([, pattern]) => covers(pattern, tokens))?.[0];
+  }
+
+  #ofBucket(subject: string): Channel | undefined {
+    const [, address, bucket = ""] = BUCKET.exec(subject) ?? [];
+    const name = bucket.slice(this.#prefix.length);
+    if (address === undefined || PLAIN_BUCKETS.has(name)) return undefined;
+    return this.#channel(["record", `bucket:${name}`, "write"], address);
+  }
+
+  #channel([kind, scope, access]: Use, address: string): Channel {
+    return { kind, scope, access, address, rule: ruleOf(this.#directory, scope) };
+  }
+}

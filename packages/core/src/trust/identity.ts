@@ -1,0 +1,112 @@
+import { sign, type KeyObject } from "node:crypto";
+import { MeshError } from "../base/errors.ts";
+import { readCertificate, type Certificate } from "./certificate.ts";
+import type { KeyDirectory } from "./directory.ts";
+import { readKeyring, scopeKey, type Keyring } from "./keyring.ts";
+import { bytesOf, label, publicKeyOf, signingKey } from "./keys.ts";
+import { TIME_BYTES, Verifier } from "./verifier.ts";
+
+/** What an identity file holds. */
+interface IdentityFields {
+  readonly format: 1;
+  /** Not the nkey, which signs whatever a broker asks it to. */
+  readonly signingSecret: string;
+  readonly wrappingKey: string;
+  readonly certificate: string;
+  readonly keyring: string;
+}
+
+const BEGIN = "-----BEGIN PLEXUS IDENTITY-----";
+const END = "-----END PLEXUS IDENTITY-----";
+const MAX_KEYS = 4_096;
+
+export function writeIdentity(fields: IdentityFields): string {
+  const text = Buffer.from(JSON.stringify(fields)).toString("base64");
+  return `${BEGIN}\n${text.replaceAll(/.{1,76}/g, "$&\n")}${END}\n`;
+}
+
+/** A principal's keys, with one version of the key directory. */
+export class Identity {
+  readonly directory: KeyDirectory;
+  readonly verifier: Verifier;
+  readonly certificate: Certificate;
+  /** As it travels. */
+  readonly certificateBytes: Buffer;
+  readonly #fields: IdentityFields;
+  readonly #keyring: Keyring;
+  readonly #signingKey: KeyObject;
+  readonly #keys = new Map<string, Buffer | undefined>();
+
+  /** The identity in a text, such as a credentials file; undefined: it holds none. Throws `INVALID_INPUT` for a damaged one. */
+  static read(text: string): Identity | undefined {
+    const begin = text.indexOf(BEGIN);
+    if (begin < 0) return undefined;
+    try {
+      const body = text.slice(begin + BEGIN.length, text.indexOf(END));
+      const fields = JSON.parse(Buffer.from(body, "base64").toString()) as IdentityFields;
+      const keyring = readKeyring(Buffer.from(fields.keyring), fields.wrappingKey);
+      if (fields.format === 1) return new Identity(fields, keyring);
+    } catch {
+      // The parser's error may quote a secret.
+    }
+    throw new MeshError(
+      "INVALID_INPUT",
+      "The identity is damaged, or of a newer Plexus. Issue it again.",
+    );
+  }
+
+  private constructor(fields: IdentityFields, keyring: Keyring) {
+    this.#fields = fields;
+    this.#keyring = keyring;
+    this.#signingKey = signingKey(fields.signingSecret);
+    this.directory = keyring.directory;
+    this.verifier = new Verifier(this.directory);
+    this.certificateBytes = bytesOf(fields.certificate);
+    const certificate = readCertificate(this.directory, this.certificateBytes);
+    if (certificate?.publicKey !== publicKeyOf(fields.signingSecret)) {
+      throw new MeshError("UNTRUSTED", "The key directory does not certify this identity.");
+    }
+    this.certificate = certificate;
+  }
+
+  /** With a keyring that the broker has handed on; itself, unless that is newer. Throws `UNTRUSTED`. */
+  updated(bytes: Uint8Array): Identity {
+    const { directory, grant } = readKeyring(bytes, this.#fields.wrappingKey, this.directory);
+    if (directory.version <= this.directory.version) return this;
+    return new Identity(this.#fields, { directory, grant });
+  }
+
+  /** With what the identity that it replaces has learned since this one was issued. */
+  succeeding(earlier: Identity): Identity {
+    const newer = earlier.directory.version > this.directory.version;
+    const related = Object.hasOwn(earlier.directory.roots, this.certificate.rootId);
+    const alike = earlier.certificate.principal.role === this.certificate.principal.role;
+    const granted = Object.keys(earlier.#keyring.grant).length > 0;
+    return newer && related && alike && granted
+      ? new Identity(this.#fields, earlier.#keyring)
+      : this;
+  }
+
+  /** The encryption key of a scope; undefined: this role has none. */
+  key(scope: string, epoch: number): Buffer | undefined {
+    const name = `${epoch} ${scope}`;
+    if (!this.#keys.has(name)) {
+      if (this.#keys.size >= MAX_KEYS) this.#keys.clear();
+      this.#keys.set(name, scopeKey(this.#keyring.grant, scope, epoch));
+    }
+    return this.#keys.get(name);
+  }
+
+  /** The bare signature of bytes that begin with a label. */
+  signature(labeled: Uint8Array): Buffer {
+    return sign(null, labeled, this.#signingKey);
+  }
+
+  /** A proof for {@link Verifier.verify}: time, certificate, signature. */
+  sign(purpose: string, bytes: Uint8Array, nowMs = Date.now()): Uint8Array {
+    const head = Buffer.concat([Buffer.alloc(TIME_BYTES), this.certificateBytes]);
+    head.writeUIntBE(nowMs, 0, TIME_BYTES);
+    const signed = Buffer.concat([label("proof", this.directory.mesh, purpose), head, bytes]);
+    return Buffer.concat([head, this.signature(signed)]);
+  }
+}

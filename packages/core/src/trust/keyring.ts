@@ -1,0 +1,97 @@
+import { randomBytes, sign, verify } from "node:crypto";
+import { MeshError } from "../base/errors.ts";
+import { entryOf, type KeyDirectory } from "./directory.ts";
+import {
+  NONCE_BYTES,
+  asBuffer,
+  bytesOf,
+  decrypt,
+  derive,
+  encrypt,
+  keyIdOf,
+  label,
+  publicKeyOf,
+  signingKey,
+  verifyingKey,
+} from "./keys.ts";
+import { ancestry } from "./scope.ts";
+
+/** The encryption keys of a role: by scope, one for each epoch. */
+export type Grant = Readonly<Record<string, readonly string[]>>;
+
+/** What the authority tells one principal. */
+export interface Keyring {
+  readonly directory: KeyDirectory;
+  readonly grant: Grant;
+}
+
+interface Signed {
+  readonly body: string;
+  /** By the id of each root. */
+  readonly signatures: Readonly<Record<string, string>>;
+}
+
+const KEYRING = label("keyring");
+
+/** The key of a scope in an epoch, from that of the scope or of a wider one. Undefined: the grant has neither. */
+export function scopeKey(grant: Grant, scope: string, epoch: number): Buffer | undefined {
+  let key: Buffer | undefined;
+  for (const one of ancestry(scope)) {
+    const held = entryOf(grant, one)?.[epoch];
+    key = held === undefined ? key && derive(key, one) : bytesOf(held);
+  }
+  return key;
+}
+
+/** JSON that the roots have signed. The grant is encrypted with a key that only the authority and the principal have. */
+export function writeKeyring(
+  { directory, grant }: Keyring,
+  wrappingKey: string,
+  roots: readonly string[],
+): Buffer {
+  const nonce = randomBytes(NONCE_BYTES);
+  const secret = encrypt(bytesOf(wrappingKey), nonce, KEYRING, Buffer.from(JSON.stringify(grant)));
+  const body = JSON.stringify({
+    directory,
+    grant: Buffer.concat([nonce, secret]).toString("base64url"),
+  });
+  const signed = Buffer.concat([KEYRING, Buffer.from(body)]);
+  const signatures = Object.fromEntries(
+    roots.map((root) => [
+      keyIdOf(publicKeyOf(root)),
+      sign(null, signed, signingKey(root)).toString("base64url"),
+    ]),
+  );
+  return Buffer.from(JSON.stringify({ body, signatures } satisfies Signed));
+}
+
+/**
+ * Throws `UNTRUSTED` unless it is for this principal, and signed by a root that is still in use.
+ * @param trusted names the roots; default: the keyring itself, as that of an identity file does
+ */
+export function readKeyring(
+  bytes: Uint8Array,
+  wrappingKey: string,
+  trusted?: KeyDirectory,
+): Keyring {
+  try {
+    const { body, signatures } = JSON.parse(asBuffer(bytes).toString()) as Signed;
+    const { directory, grant } = JSON.parse(body) as { directory: KeyDirectory; grant: string };
+    const { roots, ended } = trusted ?? directory;
+    const signed = Buffer.concat([KEYRING, Buffer.from(body)]);
+    const vouched = Object.entries(roots).some(
+      ([id, key]) =>
+        ended[id] === undefined &&
+        verify(null, signed, verifyingKey(key), bytesOf(signatures[id] ?? "")),
+    );
+    if (!vouched) throw new Error("no root key has signed it");
+    const wrapped = bytesOf(grant);
+    const nonce = wrapped.subarray(0, NONCE_BYTES);
+    const plain = decrypt(bytesOf(wrappingKey), nonce, KEYRING, wrapped.subarray(NONCE_BYTES));
+    return { directory, grant: JSON.parse(plain.toString()) as Grant };
+  } catch (cause) {
+    const text =
+      "A key directory is refused: the mesh's authority has not made it for this principal.";
+    throw new MeshError("UNTRUSTED", text, { cause });
+  }
+}

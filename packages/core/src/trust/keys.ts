@@ -1,0 +1,82 @@
+import {
+  createCipheriv,
+  createDecipheriv,
+  createHmac,
+  createPrivateKey,
+  createPublicKey,
+  hash,
+  randomBytes,
+  type KeyObject,
+} from "node:crypto";
+
+export const SIGNATURE_BYTES = 64;
+export const NONCE_BYTES = 12;
+const TAG_BYTES = 16;
+const PKCS8 = Buffer.from("302e020100300506032b657004220420", "hex"); // header of a raw Ed25519 key (RFC 8410)
+
+/** 256 random bits. Keys are written in base64url throughout. */
+export function newSecret(): string {
+  return randomBytes(32).toString("base64url");
+}
+
+export function bytesOf(key: string): Buffer {
+  return Buffer.from(key, "base64url");
+}
+
+export function asBuffer(bytes: Uint8Array): Buffer {
+  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+}
+
+/** The Ed25519 key of a secret. */
+export function signingKey(secret: string): KeyObject {
+  const key = Buffer.concat([PKCS8, bytesOf(secret)]);
+  return createPrivateKey({ key, format: "der", type: "pkcs8" });
+}
+
+export function publicKeyOf(secret: string): string {
+  return createPublicKey(signingKey(secret)).export({ format: "jwk" }).x!;
+}
+
+export function verifyingKey(publicKey: string): KeyObject {
+  return createPublicKey({ key: { kty: "OKP", crv: "Ed25519", x: publicKey }, format: "jwk" });
+}
+
+/** A short name of a public key; a subject token. */
+export function keyIdOf(publicKey: string): string {
+  return hash("sha256", publicKey).slice(0, 16);
+}
+
+/** What stands in front of signed bytes, so that a signature holds for one use only. No part may hold a NUL. */
+export function label(...parts: string[]): Buffer {
+  return Buffer.from(`plexus 1\0${parts.join("\0")}\0`);
+}
+
+/** A key for one use, which tells nothing of the key that it comes from. */
+export function derive(key: Uint8Array, use: string | Uint8Array): Buffer {
+  return createHmac("sha256", key).update(use).digest();
+}
+
+/** AES-256-GCM, with the tag at the end. A key must never meet a nonce twice. */
+export function encrypt(
+  key: Uint8Array,
+  nonce: Uint8Array,
+  bound: Uint8Array,
+  plain: Uint8Array,
+): Buffer {
+  const cipher = createCipheriv("aes-256-gcm", key, nonce).setAAD(bound);
+  return Buffer.concat([cipher.update(plain), cipher.final(), cipher.getAuthTag()]);
+}
+
+/** Throws unless key, nonce and `bound` are those of {@link encrypt}. */
+export function decrypt(
+  key: Uint8Array,
+  nonce: Uint8Array,
+  bound: Uint8Array,
+  secret: Uint8Array,
+): Buffer {
+  const cipher = createDecipheriv("aes-256-gcm", key, nonce, { authTagLength: TAG_BYTES });
+  cipher.setAAD(bound).setAuthTag(secret.subarray(-TAG_BYTES));
+  const plain = cipher.update(secret.subarray(0, -TAG_BYTES));
+  cipher.final();
+  return plain;
+}

@@ -1,0 +1,42 @@
+import { MeshError } from "../base/errors.ts";
+
+const REASONS = {
+  unsigned:
+    "it is not signed, and the mesh's policy demands that. Its sender needs an identity (plexus auth issue)",
+  forged: "this mesh's authority has not certified its key",
+  tampered: "its signature does not match: it was changed, or made for another subject",
+  replayed: "it has arrived before, or behind a later message of its sender",
+  late: "its time is too far from this clock: it is old, or a clock is wrong",
+  expired: "its sender's identity has expired",
+  revoked: "its sender's key is revoked or retired",
+  forbidden: "its sender's role may not send it",
+  impersonated: "it names another sender than the one that has signed it",
+  locked:
+    "this process has no key for it: its role may not read it, or its key directory is out of date",
+} as const;
+
+export type RejectionReason = keyof typeof REASONS;
+
+/** Why a message is not believed. No `Error`, so that a flood of them costs no stack traces. */
+export class Rejection {
+  readonly reason: RejectionReason;
+  /** Who has signed it, if that is proven. */
+  readonly principal: string | undefined;
+  /** A newer key directory may judge otherwise: the version that the message names. */
+  newerVersion: number | undefined;
+  /** The requests in it, if their sender should be told. */
+  requests: Uint8Array | undefined;
+
+  constructor(reason: RejectionReason, principal?: string) {
+    this.reason = reason;
+    this.principal = principal;
+  }
+
+  /** @param what the beginning of a sentence: `A message on plexus.rpc.risk.approve` */
+  toError(what: string): MeshError {
+    const { reason, principal } = this;
+    const from = principal === undefined ? "" : ` from ${principal}`;
+    const text = `${what}${from} is refused: ${REASONS[reason]}.`;
+    return new MeshError("UNTRUSTED", text, { details: { reason, principal } });
+  }
+}

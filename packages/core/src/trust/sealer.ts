@@ -1,0 +1,206 @@
+import { randomBytes } from "node:crypto";
+import { readFrame, type Envelope } from "../wire/envelope.ts";
+import { isSealed } from "../wire/sealed.ts";
+import { principalNameOf, type Certificate } from "./certificate.ts";
+import { Channels, type Channel } from "./channel.ts";
+import { allowedUntil } from "./directory.ts";
+import type { Identity } from "./identity.ts";
+import { label } from "./keys.ts";
+import { Rejection } from "./rejection.ts";
+import { StoredPlaces, type ReplayWindow } from "./replay.ts";
+import { SESSION_BYTES, Seal, writeSeal, type Contents } from "./seal.ts";
+
+/** How a message came: to a subscription, or from a stream. */
+export type Arrival =
+  | { readonly window: ReplayWindow; readonly reply?: string | undefined }
+  | {
+      readonly sequence: number;
+      readonly storedAt: number;
+      /** The broker stored it again when it was due. */
+      readonly scheduled?: boolean;
+    };
+
+const NAMING_SENDERS = new Set<Channel["kind"]>(["request", "event", "task", "command"]);
+
+/** Decides what one process seals, and what it believes. It does no I/O. */
+export class Sealer {
+  #identity: Identity;
+  #channels: Channels;
+  #session = randomBytes(SESSION_BYTES);
+  #sequence = 0;
+  readonly #places = new StoredPlaces();
+  readonly #now: () => number;
+
+  constructor(identity: Identity, now = Date.now) {
+    this.#identity = identity;
+    this.#channels = new Channels(identity.directory);
+    this.#now = now;
+  }
+
+  get identity(): Identity {
+    return this.#identity;
+  }
+
+  set identity(identity: Identity) {
+    this.#identity = identity;
+    this.#channels = new Channels(identity.directory);
+  }
+
+  get channels(): Channels {
+    return this.#channels;
+  }
+
+  /** Messages take another way from now on, and may overtake those before. */
+  restart(): void {
+    this.#session = randomBytes(SESSION_BYTES);
+  }
+
+  /** Why receivers would refuse what this process sends; undefined: they would not. */
+  objection(channel: Channel): Rejection | undefined {
+    return this.#standing(this.#identity.certificate, channel, channel.scope, this.#now());
+  }
+
+  seal(channel: Channel, contents: Contents, reply?: string): Uint8Array | Rejection {
+    const objection = this.objection(channel);
+    if (objection) return objection;
+    const identity = this.#identity;
+    const { scope, rule } = channel;
+    const sealedAt = this.#now();
+    const begun = (from: number): boolean => from <= sealedAt;
+    const epoch =
+      rule.protection === "confidential"
+        ? identity.directory.epochs.findLastIndex(begun)
+        : undefined;
+    if (epoch !== undefined && !identity.key(scope, epoch)) return new Rejection("locked");
+    const stamp = { session: this.#session, sequence: ++this.#sequence, sealedAt, scope, epoch };
+    return writeSeal(identity, this.#context(channel, reply), stamp, contents);
+  }
+
+  /** What is inside. Undefined: it has no seal, and needs none. */
+  open(channel: Channel, data: Uint8Array, arrival: Arrival): Contents | Rejection | undefined {
+    if (!isSealed(data)) return this.#unsealed(channel, data, arrival);
+    const reply = "window" in arrival ? arrival.reply : undefined;
+    const seal = Seal.read(data, this.#context(channel, reply));
+    if (seal === undefined) return new Rejection("tampered");
+    const outcome = this.#judge(channel, seal, arrival);
+    if (outcome instanceof Rejection && seal.version > this.#identity.directory.version) {
+      outcome.newerVersion = seal.version;
+    }
+    return outcome;
+  }
+
+  #judge(channel: Channel, seal: Seal, arrival: Arrival): Contents | Rejection {
+    const signer = seal.signer(this.#identity);
+    if (signer instanceof Rejection) return signer;
+    const { name } = signer.principal;
+    if (!this.#channels.admits(channel, seal.scope)) return new Rejection("forbidden", name);
+    if (!this.#isFirst(channel, signer, seal, arrival)) return new Rejection("replayed", name);
+    const contents = seal.contents(this.#identity, name);
+    const rejection = this.#timely(channel, signer, seal, arrival);
+    if (contents instanceof Rejection) return rejection ?? contents;
+    const final = rejection ?? this.#impersonation(channel, signer, seal, contents.data);
+    if (final) final.requests = contents.data;
+    return final ?? contents;
+  }
+
+  /** Tasks and commands have ids, by which their hosts know them again. */
+  #isFirst({ kind }: Channel, { keyId }: Certificate, seal: Seal, arrival: Arrival): boolean {
+    const session = keyId + seal.session;
+    if ("window" in arrival) {
+      return arrival.window.admit(
+        session,
+        seal.sequence,
+        this.#now(),
+        this.#identity.directory.skewMs,
+      );
+    }
+    if (kind === "task" || kind === "command") return true;
+    return this.#places.admit(session + seal.sequence, arrival.sequence);
+  }
+
+  /** What is stored is judged as of when it was written, by the later of two clocks. */
+  #timely(
+    channel: Channel,
+    signer: Certificate,
+    seal: Seal,
+    arrival: Arrival,
+  ): Rejection | undefined {
+    const { skewMs } = this.#identity.directory;
+    if (!("window" in arrival)) {
+      const storedAt = arrival.scheduled && channel.kind === "task" ? 0 : arrival.storedAt || 0;
+      return this.#standing(
+        signer,
+        channel,
+        seal.scope,
+        Math.max(seal.sealedAt, storedAt) - skewMs,
+      );
+    }
+    const now = this.#now();
+    // An answer is bound to its request's id, and may be the one that tells of a wrong clock.
+    if (channel.kind !== "answer" && Math.abs(now - seal.sealedAt) > skewMs) {
+      return new Rejection("late", signer.principal.name);
+    }
+    return this.#standing(signer, channel, seal.scope, now);
+  }
+
+  #standing(
+    signer: Certificate,
+    { access }: Channel,
+    scope: string,
+    atMs: number,
+  ): Rejection | undefined {
+    const { verifier, directory } = this.#identity;
+    const { name, role } = signer.principal;
+    const allowed = atMs < allowedUntil(directory, role, scope, access);
+    return verifier.lapse(signer, atMs) ?? (allowed ? undefined : new Rejection("forbidden", name));
+  }
+
+  /** Those who serve an agent queue its tasks again, in their submitters' names. */
+  #impersonation(
+    { kind, scope }: Channel,
+    signer: Certificate,
+    seal: Seal,
+    frame: Uint8Array,
+  ): Rejection | undefined {
+    if (!NAMING_SENDERS.has(kind)) return undefined;
+    const { name, role } = signer.principal;
+    let checked: string | undefined;
+    const foreign = ({ sender }: Envelope): boolean =>
+      sender !== checked && principalNameOf((checked = sender)) !== name;
+    if (!someEnvelope(frame, foreign)) return undefined;
+    const { directory } = this.#identity;
+    const serves = seal.sealedAt - directory.skewMs < allowedUntil(directory, role, scope, "serve");
+    return kind === "task" && serves ? undefined : new Rejection("impersonated", name);
+  }
+
+  /** An envelope from the rule's time on counts as proof of its sender, so no unsigned one may claim such a time. */
+  #unsealed({ kind, rule }: Channel, data: Uint8Array, arrival: Arrival): Rejection | undefined {
+    if (rule.protection === "none") return undefined;
+    const atMs = "window" in arrival ? this.#now() : arrival.storedAt;
+    const later = ({ sentAt }: Envelope): boolean => sentAt / 1_000 >= rule.since;
+    const early = rule.since > 0 && atMs < rule.since;
+    if (early && !(NAMING_SENDERS.has(kind) && someEnvelope(data, later))) return undefined;
+    const rejection = new Rejection("unsigned");
+    rejection.requests = data;
+    return rejection;
+  }
+
+  #context({ kind, address }: Channel, reply = ""): Buffer {
+    return label(
+      "message",
+      this.#identity.directory.mesh,
+      address,
+      kind === "request" ? reply : "",
+    );
+  }
+}
+
+function someEnvelope(frame: Uint8Array, test: (envelope: Envelope) => boolean): boolean {
+  let found = false;
+  try {
+    readFrame(frame, (envelope) => (found ||= test(envelope)));
+  } catch {
+    // Its reader stops at the same place.
+  }
+  return found;
+}

@@ -1,0 +1,58 @@
+import { verify, type KeyObject } from "node:crypto";
+import { readCertificate, type Certificate, type Principal } from "./certificate.ts";
+import type { KeyDirectory } from "./directory.ts";
+import { SIGNATURE_BYTES, asBuffer, label, verifyingKey } from "./keys.ts";
+import { Rejection } from "./rejection.ts";
+
+export const TIME_BYTES = 6;
+const MAX_CERTIFICATES = 16_384;
+
+/** Checks signatures against one version of a key directory. It needs no secret and no broker. */
+export class Verifier {
+  readonly directory: KeyDirectory;
+  readonly #known = new Map<string, Certificate & { readonly key: KeyObject }>();
+
+  constructor(directory: KeyDirectory) {
+    this.directory = directory;
+  }
+
+  /** Who has signed these bytes for this purpose, with a key that was valid at the time it names. Throws `UNTRUSTED`. */
+  verify(
+    purpose: string,
+    bytes: Uint8Array,
+    proof: Uint8Array,
+  ): Principal & { readonly signedAt: number } {
+    const { mesh, skewMs } = this.directory;
+    const head = asBuffer(proof).subarray(0, -SIGNATURE_BYTES);
+    const signed = Buffer.concat([label("proof", mesh, purpose), head, bytes]);
+    const signer = this.signer(head.subarray(TIME_BYTES), signed, proof.subarray(-SIGNATURE_BYTES));
+    if (signer instanceof Rejection) throw signer.toError("A record");
+    const signedAt = head.readUIntBE(0, TIME_BYTES);
+    const lapse = this.lapse(signer, signedAt - skewMs);
+    if (lapse) throw lapse.toError("A record");
+    return { ...signer.principal, signedAt };
+  }
+
+  /** The certificate, if a root has made it and its key the signature. */
+  signer(certificate: Buffer, signed: Uint8Array, signature: Uint8Array): Certificate | Rejection {
+    const text = certificate.toString("latin1");
+    let known = this.#known.get(text);
+    if (known === undefined) {
+      const read = readCertificate(this.directory, certificate);
+      if (read === undefined) return new Rejection("forged");
+      if (this.#known.size >= MAX_CERTIFICATES) this.#known.clear();
+      this.#known.set(text, (known = { ...read, key: verifyingKey(read.publicKey) }));
+    }
+    return verify(null, signed, known.key, signature) ? known : new Rejection("tampered");
+  }
+
+  /** Why a certificate no longer holds at a time; undefined: it does. */
+  lapse({ principal, keyId, rootId }: Certificate, atMs: number): Rejection | undefined {
+    const { ended } = this.directory;
+    const { name, expiresAt = Infinity } = principal;
+    if (atMs >= Math.min(ended[keyId] ?? Infinity, ended[rootId] ?? Infinity)) {
+      return new Rejection("revoked", name);
+    }
+    return atMs >= expiresAt ? new Rejection("expired", name) : undefined;
+  }
+}

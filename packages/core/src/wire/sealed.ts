@@ -1,0 +1,33 @@
+import { MeshError } from "../base/errors.ts";
+
+/** MessagePack never uses the first byte, so no frame or record begins like this. */
+export const SEALED = Buffer.from("\xc1PXS\x01", "latin1");
+const REFUSED = Buffer.from("\xc1PXR\x01", "latin1");
+const MAX_REASON = 2_000;
+
+export function isSealed(bytes: Uint8Array): boolean {
+  return begins(bytes, SEALED);
+}
+
+/** What takes the place of a stored message that is not believed. Its readers move on as from any that they cannot read. */
+export function refusedBytes(error: MeshError): Uint8Array {
+  return Buffer.concat([REFUSED, Buffer.from(error.message)]);
+}
+
+/** Throws `UNTRUSTED` for bytes that were refused, or that are still sealed. */
+export function demandUnsealed(bytes: Uint8Array): void {
+  if (begins(bytes, REFUSED)) {
+    throw new MeshError(
+      "UNTRUSTED",
+      Buffer.from(bytes.subarray(REFUSED.length, MAX_REASON)).toString(),
+    );
+  }
+  if (!isSealed(bytes)) return;
+  const text =
+    "The message is signed or encrypted, and this process has no identity. Name one in PLEXUS_CREDS or PLEXUS_IDENTITY.";
+  throw new MeshError("UNTRUSTED", text);
+}
+
+function begins(bytes: Uint8Array, mark: Uint8Array): boolean {
+  return bytes[0] === mark[0] && mark.every((byte, i) => bytes[i] === byte);
+}
