@@ -1,4 +1,5 @@
 import type { LanguageModelV4Usage } from "@ai-sdk/provider";
+import { holdsError } from "./error-body.ts";
 
 type Block = Record<string, unknown>;
 
@@ -9,6 +10,7 @@ interface Said {
 
 /** A chat completion or a chunk of one. `x_groq` is `XGroq` of Groq's Python SDK. */
 interface Completion {
+  readonly error?: unknown;
   readonly choices?: readonly {
     readonly message?: Said;
     readonly delta?: Said;
@@ -32,13 +34,13 @@ export class Asides {
 
   /** Takes in a whole body, or the next chunk. */
   read(body: unknown): this {
-    const { choices, x_groq: groq } = (body ?? {}) as Completion;
+    const { choices, x_groq: groq, error: told } = (body ?? {}) as Completion;
     const { message, delta, error } = choices?.[0] ?? {};
     const { refusal, reasoning_details: blocks } = message ?? delta ?? {};
     if (Array.isArray(blocks))
       for (const block of blocks) this.#add({ ...(block as Block) }, !message);
     if (typeof refusal === "string") this.refusal += refusal;
-    this.error ??= error ?? groq?.error;
+    this.error ??= error ?? groq?.error ?? (holdsError(body) ? told : undefined);
     this.#usage = groq?.usage ?? this.#usage;
     return this;
   }

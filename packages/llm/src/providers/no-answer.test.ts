@@ -163,6 +163,35 @@ describe("an error in a stream", () => {
     expect(spare.count).toBe(0);
   });
 
+  const quota = { error: { code: 429, message: "Quota «a» ended", status: "RESOURCE_EXHAUSTED" } };
+  const pretty = JSON.stringify(quota, undefined, 2);
+  const limited = {
+    type: "error",
+    error: { type: "rate_limit_error", message: quota.error.message },
+  };
+  const ofGoogle = { candidates: [{ content: { role: "model", parts: [{ text: "One " }] } }] };
+
+  test.each<[string, Provider, object, unknown[]]>([
+    ["as an event", "google", ofGoogle, [quota]],
+    ["on many lines, in pieces", "google", ofGoogle, [pretty.slice(0, 30), pretty.slice(30), "\n"]],
+    ["in a list", "google", ofGoogle, [`[${pretty}]\n`.replaceAll("\n", "\r\n")]],
+    ["without an end of line", "vllm", piece, [JSON.stringify(quota)]],
+    [
+      "behind other lines",
+      "anthropic",
+      { type: "ping" },
+      ['{"a":1}\n{ half\n: alive\n', JSON.stringify(limited)],
+    ],
+  ])("that is plain JSON %s keeps its words (%s)", async (_, provider, first, events) => {
+    const ask = async () =>
+      read((await open(provider, false)).stream("desk", "Hello", { wait: 0 }));
+    main.always({ kind: "exact", events: [first, ...events], pauseMs: 1 });
+    await expect(ask()).rejects.toThrow(quota.error.message);
+    fleet = countingFleet();
+    main.always({ kind: "exact", events });
+    await expect(ask()).rejects.toMatchObject({ details: { kind: "rateLimit" } });
+  });
+
   test("that is a bare text, or an end without a finish reason, is a failure, too", async () => {
     main.next({ kind: "exact", events: [{ error: "model runner has stopped" }] });
     main.next({ kind: "exact", events: [piece, "data: [DONE]\n\n"] });

@@ -1,3 +1,4 @@
+import { bareErrorsAsEvents } from "./bare-errors.ts";
 import { holdsError, parse } from "./error-body.ts";
 import { patientFetch } from "./patient-fetch.ts";
 
@@ -13,10 +14,16 @@ export const streamFetch: typeof fetch = async (input, init) => {
   const wanted = new Headers(init?.headers).get("accept") === EVENT_STREAM;
   const given = response.headers.get("content-type") ?? "";
   const isPage = given.startsWith("text/html");
-  if (!wanted || !response.ok || !(isPage || given.startsWith("application/json"))) return response;
+  if (!wanted || !response.ok || response.body === null) return response;
+  const { status, headers } = response;
+  if (!isPage && !given.startsWith("application/json")) {
+    const events = response.body
+      .pipeThrough(new TextDecoderStream())
+      .pipeThrough(bareErrorsAsEvents());
+    return new Response(events.pipeThrough(new TextEncoderStream()), { status, headers });
+  }
   const text = await response.text();
   const body = isPage ? text : parse(text);
-  const { status, headers } = response;
   const event = isPage || holdsError(body) ? `data: ${JSON.stringify(body)}\n\n` : text;
   return new Response(event, { status, headers });
 };
