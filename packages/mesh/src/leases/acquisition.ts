@@ -1,7 +1,7 @@
 import { MeshError, isMeshError, onAbort, sleep } from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
 import type { Acquisition, LeaseHome } from "./lease.ts";
-import { FREE, LETTING_GO_MS, encodeRecord, type LeaseRecord } from "./record.ts";
+import { encodeRecord, type LeaseRecord } from "./record.ts";
 import { heldUntilMs, writeTimeoutMs } from "./expiry.ts";
 import type { LeaseView } from "./view.ts";
 
@@ -13,8 +13,8 @@ export class LeaseAcquisition {
   readonly #view: LeaseView;
   readonly #name: string;
   readonly #record: LeaseRecord;
-  /** A write may have arrived, or may still arrive, that was not acknowledged. */
-  #doubtful = false;
+  /** The revision that a write named which may have arrived, or may still arrive, and was not acknowledged in time. */
+  #doubtful: number | undefined;
 
   constructor(home: LeaseHome, view: LeaseView, name: string, record: LeaseRecord) {
     this.#home = home;
@@ -57,20 +57,9 @@ export class LeaseAcquisition {
 
   /** After giving up: removes what may have been written, so that others need not wait until it expires. */
   async withdraw(): Promise<void> {
-    const untilMs = nowMs() + LETTING_GO_MS;
-    while (this.#doubtful && nowMs() < untilMs && !(await this.#tryToWithdraw())) {
-      await sleep(RETRY_MS);
-    }
-  }
-
-  async #tryToWithdraw(): Promise<boolean> {
-    try {
-      await this.#view.refresh();
-      if (this.#ours) await this.#write(FREE);
-      return true;
-    } catch {
-      return false;
-    }
+    const revision = this.#doubtful;
+    if (revision === undefined) return;
+    await this.#home.leftovers.remove({ key: this.#view.key, record: this.#record, revision });
   }
 
   /** A record with our mark that was not acknowledged: its holder does not rely on it, so it may be replaced at once. */
@@ -107,7 +96,7 @@ export class LeaseAcquisition {
       revision = await this.#write(encodeRecord(this.#record));
     } catch (error) {
       if (!isMeshError(error, "CONFLICT")) {
-        this.#doubtful = true;
+        if (!isMeshError(error, "UNAUTHORIZED")) this.#doubtful = seen;
         throw error;
       }
       if (this.#view.revision === seen) await this.#view.refresh();
@@ -115,7 +104,7 @@ export class LeaseAcquisition {
     }
     this.#view.note(revision, this.#record);
     if (nowMs() >= heldUntilMs(sentMs, this.#record.ttlMs)) {
-      this.#doubtful = true;
+      this.#doubtful = revision;
       return undefined;
     }
     return { name: this.#name, key: this.#view.key, record: this.#record, revision, sentMs };

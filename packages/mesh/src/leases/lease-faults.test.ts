@@ -128,6 +128,26 @@ describe("the process that does not hear that its write has arrived", () => {
   });
 });
 
+test("after a long outage, neither a write that arrives late nor a release that failed keeps others waiting", async () => {
+  await using slow = await startProxy({ target: meshes.broker.url });
+  await using broken = await startProxy({ target: meshes.broker.url });
+  const writer = await meshes.join({ servers: slow.url });
+  const [holder, other] = [await meshes.join({ servers: broken.url }), await meshes.join()];
+  const held = await holder.lease("released", { ttl: "1h" });
+  const first = await other.lease("late");
+  const waiting = writer.lease("late", { ttl: "1h", wait: "1s" }).catch(() => "gave up");
+  await writer.lease("another"); // by now it follows the first one
+  slow.hold("toTarget"); // as a cluster without a majority holds a write
+  await broken.cut();
+  await Promise.all([first.release(), held.release(), sleep(5_000)]);
+  expect(await waiting).toBe("gave up");
+  await Promise.all([slow.heal(), broken.heal()]);
+  await writer.lease("behind the write");
+  for (const name of ["late", "released"]) {
+    expect((await other.lease(name, { wait: "10s" })).held).toBe(true);
+  }
+});
+
 test("who tries now and then without waiting takes over from a dead holder, too", async () => {
   await using proxy = await startProxy({ target: meshes.broker.url });
   const [holder, other] = [await meshes.join({ servers: proxy.url }), await meshes.join()];

@@ -1,7 +1,8 @@
-import { MeshError, isMeshError, sleep, type Duration } from "@plexus/core";
+import { MeshError, isMeshError, type Duration } from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
-import { FREE, LETTING_GO_MS, decodeRecord, encodeRecord, type LeaseRecord } from "./record.ts";
+import { decodeRecord, encodeRecord, type LeaseRecord } from "./record.ts";
 import { heldUntilMs, renewalMs, writeTimeoutMs } from "./expiry.ts";
+import type { Leftovers } from "./leftovers.ts";
 import type { Logger } from "../base/log.ts";
 import type { LeaseStore } from "../nats/stores/lease-store.ts";
 
@@ -27,7 +28,7 @@ export interface Lease extends AsyncDisposable {
   readonly held: boolean;
   /** Fires when the lease is lost (`FENCED`) or released (`CANCELED`). */
   readonly signal: AbortSignal;
-  /** Lets the next one have it at once. Never rejects: a record that cannot be removed expires. */
+  /** Lets the next one have it at once. Never rejects: a record that cannot be removed now is removed later, or expires. */
   release(): Promise<void>;
 }
 
@@ -37,6 +38,7 @@ export type LeaseEnd = "released" | "lost";
 /** What a lease needs of the connection that acquired it. */
 export interface LeaseHome {
   readonly store: LeaseStore;
+  readonly leftovers: Leftovers;
   readonly log: Logger;
   /** Why another JetStream domain may grant the same lease; undefined: none does. */
   readonly split: MeshError | undefined;
@@ -182,25 +184,12 @@ export class HeldLease implements Lease {
 
   /** Replaces the own record by none, if it still stands. */
   async #letGo(): Promise<void> {
-    const untilMs = nowMs() + LETTING_GO_MS;
     await this.#renewing; // which may change the revision
-    while (!(await this.#tryToLetGo()) && nowMs() < untilMs) await sleep(RETRY_MS);
-  }
-
-  async #tryToLetGo(): Promise<boolean> {
-    const { store, log } = this.#home;
-    try {
-      await store.write(this.#key, FREE, this.#revision, writeTimeoutMs(this.#record.ttlMs));
-      return true;
-    } catch (error) {
-      log.debug({ err: error, lease: this.name }, "lease not released yet");
-      if (!isMeshError(error, "CONFLICT")) return false;
-    }
-    const found = await store.read(this.#key).catch(() => "unknown" as const);
-    if (found === "unknown") return false;
-    if (found === undefined || decodeRecord(found.value)?.nonce !== this.#record.nonce) return true;
-    this.#revision = found.revision; // a renewal had arrived whose answer had not
-    return false;
+    await this.#home.leftovers.remove({
+      key: this.#key,
+      record: this.#record,
+      revision: this.#revision,
+    });
   }
 }
 

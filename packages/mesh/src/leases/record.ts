@@ -38,9 +38,6 @@ export interface Leader {
 /** The record of a free lease. */
 export const FREE = new Uint8Array(0);
 
-/** How long a process tries to remove its record before it leaves it to expire. */
-export const LETTING_GO_MS = 2_000;
-
 /** What cannot be read may be a newer version's: it counts as long as it is renewed. */
 const UNREADABLE: LeaseRecord = {
   holder: "unknown",
