@@ -15,6 +15,7 @@ import { type Budget } from "../runtime/message-chains.ts";
 import { newId } from "../runtime/runtime.ts";
 import { type Runtime } from "../runtime/runtime.ts";
 import { outsideSchema } from "../base/schema-issues.ts";
+import { askForbidden } from "../nats/diagnosis/broker-questions.ts";
 
 /** Options of a publication; `id` and `key` make sense for durable topics only. */
 export interface PublishOptions {
@@ -51,6 +52,10 @@ export class Publisher {
   readonly #proven = new Set<string>();
   /** Subjects on which it has refused one: there each publish is confirmed, until one passes. */
   readonly #refused = new Map<string, MeshError>();
+  /** Beyond the proven subjects: what the user's permissions forbid, and which of the subjects in use that concerns. */
+  #isForbidden: ((subject: string) => boolean) | undefined;
+  readonly #forbidden = new Set<string>();
+  #asking: Promise<void> | undefined;
   #confirming: Promise<void> | undefined;
 
   constructor(runtime: Runtime, topic: Topic) {
@@ -93,7 +98,10 @@ export class Publisher {
     const pressure = outbox.pressure();
     outbox.add(subject, fields, undefined, true);
     this.#published.value++;
-    const proven = this.#proven.size >= MAX_PROVEN || this.#proven.has(subject);
+    const proven =
+      this.#proven.size < MAX_PROVEN
+        ? this.#proven.has(subject)
+        : this.#forbidden.size === 0 || !this.#forbidden.has(subject);
     const trusted = proven && (this.#refused.size === 0 || !this.#refused.has(subject));
     return trusted ? (pressure ?? READY) : this.#confirm(subject);
   }
@@ -104,7 +112,14 @@ export class Publisher {
     await (this.#confirming ??= this.#flush());
     const refused = this.#refused.get(subject);
     if (refused) throw refused;
+    this.#forbidden.delete(subject);
+    if (this.#proven.size === MAX_PROVEN - 1) await (this.#asking ??= this.#askPermissions());
     if (this.#proven.size < MAX_PROVEN) this.#proven.add(subject); // should it be refused after all, the next one is told
+  }
+
+  async #askPermissions(): Promise<void> {
+    const known = askForbidden(this.#runtime.link).then((is) => (this.#isForbidden = is));
+    await settledWithin(known, CONFIRM_MS);
   }
 
   async #flush(): Promise<void> {
@@ -131,9 +146,13 @@ export class Publisher {
     const part = topicSubject(this.#topic, value);
     let subject = this.#subjects.get(part);
     if (subject === undefined) {
-      if (this.#subjects.size > 10_000) this.#subjects.clear();
+      if (this.#subjects.size > 10_000) {
+        this.#subjects.clear();
+        this.#forbidden.clear();
+      }
       subject = this.#runtime.subjects.event(part);
       this.#subjects.set(part, subject);
+      if (this.#isForbidden?.(subject)) this.#forbidden.add(subject);
     }
     return subject;
   }

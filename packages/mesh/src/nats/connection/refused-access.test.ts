@@ -1,3 +1,4 @@
+import { setImmediate as turn } from "node:timers/promises";
 import { agent, journal, state, topic } from "@plexus/core";
 import type { ConnectOptions, Mesh } from "@plexus/mesh";
 import { startBroker } from "@plexus/testing";
@@ -136,10 +137,12 @@ test("who may not read whether a task has ended cannot host what is submitted", 
 });
 
 test("an event that is refused on one subject does not hold up the others of its topic, and is counted", async () => {
-  await using site = await brokerFor({ publish: deny("plexus.evt.bars.msft") });
-  const clerk = await site.join("clerk");
+  await using site = await brokerFor({ publish: deny("plexus.evt.bars.msft", "$SYS.>") });
+  const errors: unknown[] = [];
+  const log = { ...silent, error: (fields: object) => void errors.push(fields) };
+  const clerk = await site.join("clerk", { log });
   for (let n = 0; n < 100; n++) await clerk.publish(Bars, { symbol: `s${n}` });
-  await clerk.publish(Bars, { symbol: "msft" }); // nothing waits for the broker once so many subjects have passed
+  await clerk.publish(Bars, { symbol: "msft" }); // so many subjects have passed, and the user may not ask for its permissions
   const lost = () => metric(clerk, "plexus_events_lost_total", { reason: "unauthorized" });
   await expect.poll(lost).toBe(1);
   expect(await refusal(clerk.publish(Bars, { symbol: "msft" }))).toMatchObject({
@@ -147,7 +150,26 @@ test("an event that is refused on one subject does not hold up the others of its
   });
   await clerk.publish(Bars, { symbol: "aapl" });
   expect(await lost()).toBe(2);
+  expect(errors).toEqual([]);
 });
+
+test.each([
+  deny("plexus.evt.quotes.lse.>"),
+  { allow: ["$JS.>", "$SYS.REQ.USER.INFO", "plexus.ctl.>", "plexus.evt.quotes.nyse.*"] },
+])(
+  "behind many subjects, the first refused event is told, and others do not wait: %j",
+  async (publish) => {
+    const Quotes = topic("quotes.{venue}.{n}", {
+      schema: z.object({ venue: z.string(), n: number }),
+    });
+    await using site = await brokerFor({ publish });
+    const clerk = await site.join("clerk");
+    const quote = (venue: string, n: number) => clerk.publish(Quotes, { venue, n });
+    for (let n = 0; n < 150; n++) await quote("nyse", n);
+    await expect(quote("lse", 1)).rejects.toMatchObject({ code: "UNAUTHORIZED" });
+    expect(await Promise.race([quote("nyse", 150), turn("waited")])).toBeUndefined();
+  },
+);
 
 test("leases and locks that may not be taken, or not be waited for, are refused", async () => {
   await using site = await brokerFor({
