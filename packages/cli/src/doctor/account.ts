@@ -15,15 +15,23 @@ const FEW_CONSUMERS = 100;
 const LITTLE = 64 * 1024 * 1024;
 
 /** What the account may keep, against what a mesh needs. */
-export function accountChecks({ account, streams }: JetStreamReport, mesh: string): Check[] {
+export function accountChecks(
+  { account, streams, fullStreams }: JetStreamReport,
+  mesh: string,
+): Check[] {
+  const full = fullChecks(fullStreams, mesh);
   if (account === undefined) {
-    return [{ check: "limits", status: "unknown", detail: "the broker tells none of the account" }];
+    return [
+      { check: "limits", status: "unknown", detail: "the broker tells none of the account" },
+      ...full,
+    ];
   }
   return [
     streamCheck(account, streams, mesh),
     roomCheck("memory", account.memory, "max_mem"),
     roomCheck("storage", account.file, "max_file"),
     consumerCheck(account.maxConsumers),
+    ...full,
   ];
 }
 
@@ -72,6 +80,34 @@ function roomCheck(check: string, room: Account["file"], setting: string): Check
         ? `Raise ${setting} of the account. What is full refuses writes with LIMIT_EXCEEDED.`
         : `Raise ${setting} of the account before further streams are made. Those that exist have the room that they have reserved.`,
   };
+}
+
+/** One problem for each stream that is full, and one warning for all that refuse only large messages. */
+function fullChecks(streams: JetStreamReport["fullStreams"], mesh: string): Check[] {
+  const effect = (some: typeof streams): string =>
+    some.some(({ stream }) => stream.split("~")[0] === `${mesh}-results`)
+      ? "; a task whose result does not fit keeps its slot at the host"
+      : "";
+  const checks = streams
+    .filter(({ takesUsual }) => !takesUsual)
+    .map((full): Check => ({
+      check: "full stream",
+      status: "fail",
+      detail: `${full.stream} has ${full.freeBytes} bytes left${effect([full])}`,
+      remedy:
+        full.maxBytes === Infinity
+          ? "Raise max_file of the account."
+          : `Give it more room: nats stream edit ${full.stream} --max-bytes=${2 * full.maxBytes}`,
+    }));
+  const tight = streams.filter(({ takesUsual }) => takesUsual);
+  if (tight.length === 0) return checks;
+  const rooms = tight.map(({ stream, freeBytes }) => `${stream} ${inWords(freeBytes)}`);
+  return checks.concat({
+    check: "little room",
+    status: "warn",
+    detail: `streams refuse a message that is larger than what they have left: ${rooms.join(", ")}${effect(tight)}`,
+    remedy: "Raise max_bytes of these streams, or max_file of the account if they have no size.",
+  });
 }
 
 function consumerCheck(most: number): Check {

@@ -36,12 +36,6 @@ export async function jetstreamChecks(
     feature("atomic batches", jetstream.atomicBatch, upgrade, "2.12"),
     feature("message schedules", jetstream.messageSchedules, upgrade, "2.12"),
     ...accountChecks(jetstream, mesh),
-    ...jetstream.fullStreams.map(({ stream, maxBytes }): Check => ({
-      check: "full stream",
-      status: "fail",
-      detail: `${stream} holds the ${maxBytes} bytes that it may${stream === `${mesh}-results` ? "; results of tasks cannot be recorded, and hosts keep their slots" : ""}`,
-      remedy: `Give it more room: nats stream edit ${stream} --max-bytes=${2 * maxBytes}`,
-    })),
     ...(report.cluster === undefined ? [] : [replicaCheck(jetstream.servers, short)]),
     skewCheck(jetstream),
     await durabilityCheck(report, jetstream, monitor),

@@ -1,12 +1,7 @@
 import { createSubjects, sleep } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import {
-  fullStreams,
-  ownStreams,
-  readAccount,
-  type Account,
-  type FullStream,
-} from "../streams/account.ts";
+import { ownStreams, readAccount, type Account } from "../streams/account.ts";
+import { fullStreams, type FullStream } from "./full-streams.ts";
 import { askDomains } from "../streams/domain-watch.ts";
 import {
   askUser,
@@ -78,7 +73,7 @@ export interface JetStreamReport {
   readonly account: Account | undefined;
   /** The mesh's streams that this user sees. */
   readonly streams: readonly string[];
-  /** Those of them that have no room for another message. */
+  /** Those of them that have no room for a message of the largest size. */
   readonly fullStreams: readonly FullStream[];
 }
 

@@ -1,10 +1,8 @@
 import type { Msg } from "@nats-io/transport-node";
-import {
-  DiscardPolicy,
-  type JetStreamAccountStats,
-  type JetStreamUsageAccountLimits,
-  type StorageType,
-  type StreamInfo,
+import type {
+  JetStreamAccountStats,
+  JetStreamUsageAccountLimits,
+  StorageType,
 } from "@nats-io/jetstream";
 import { apiError, isNoStream } from "../jetstream/error.ts";
 import type { Link } from "../connection/link.ts";
@@ -35,7 +33,11 @@ type AccountInfo = Pick<JetStreamAccountStats, "tiers"> & JetStreamUsageAccountL
 const TIMEOUT_MS = 1_000;
 
 /** What `read` makes of an answer of the JetStream API; undefined if this user may not ask, or nothing answers. */
-function look<T>(link: Link, name: string, read: (answer: Msg) => T): Promise<T | undefined> {
+export function look<T>(
+  link: Link,
+  name: string,
+  read: (answer: Msg) => T,
+): Promise<T | undefined> {
   const asked = link.connection.request(`${link.api}.${name}`, "", { timeout: TIMEOUT_MS });
   return asked.then(read).catch(() => undefined);
 }
@@ -100,28 +102,6 @@ export async function ownStreams(link: Link): Promise<string[]> {
   const found = await look(link, "STREAM.NAMES", (answer) => answer.json<{ streams?: string[] }>());
   const isOwn = (name: string): boolean => name.replace(/^KV_/, "").startsWith(`${link.mesh}-`);
   return (found?.streams ?? []).filter(isOwn).toSorted();
-}
-
-/** A stream without room for another message of the size that its messages have. */
-export interface FullStream {
-  readonly stream: string;
-  readonly maxBytes: number;
-}
-
-/** Those of some streams that are full, as far as this user may know it. */
-export async function fullStreams(link: Link, streams: readonly string[]): Promise<FullStream[]> {
-  const looks = streams.map((stream) =>
-    look(link, `STREAM.INFO.${stream}`, (answer) => {
-      const { config, state } = answer.json<Pick<StreamInfo, "config" | "state">>();
-      const { max_bytes: maxBytes } = config;
-      const usual = state.bytes / Math.max(state.messages, 1);
-      const refuses = config.discard === DiscardPolicy.New;
-      return refuses && maxBytes > 0 && state.bytes + usual > maxBytes
-        ? [{ stream, maxBytes }]
-        : [];
-    }),
-  );
-  return (await Promise.all(looks)).flatMap((full) => full ?? []);
 }
 
 /** True if the broker says that there is no such stream; false also if this user may not ask. */

@@ -4,7 +4,7 @@ import type { Streams } from "./streams.ts";
 import { singleFlight } from "../../base/single-flight.ts";
 
 const CHECK_MS = 1_000;
-const FULL = 0.9; // the rest is for further attempts at what is queued already
+export const QUEUE_FULL = 0.9; // the rest is for further attempts at what is queued already
 const SHARE = 0.1; // of the room that a process takes before it looks again: others submit, too
 const LARGEST = 64 * 1024 * 1024; // message that any broker takes
 const OVERHEAD = 512; // subject, headers, and what the broker adds
@@ -46,7 +46,7 @@ export class QueueRoom {
 
   async #look(): Promise<number> {
     const info = await this.#streams.info(this.#stream);
-    const free = this.#limit * FULL - (info?.state.bytes ?? 0);
+    const free = this.#limit * QUEUE_FULL - (info?.state.bytes ?? 0);
     this.#room = Math.min(free, Math.max(free * SHARE, LARGEST));
     this.#seenMs = nowMs();
     return free;

@@ -1,0 +1,41 @@
+import { agent } from "@plexus/core";
+import { connect, probeBroker, type JetStreamReport } from "@plexus/mesh";
+import { startBroker } from "@plexus/testing";
+import { expect, test } from "vitest";
+import { z } from "zod";
+import { silent } from "../../../../test/support/mesh.ts";
+import { accountChecks } from "./account.ts";
+
+const Printer = agent("printer", {
+  capabilities: { print: { input: z.number(), output: z.string(), durable: true } },
+});
+const ROOM = 256 * 1024;
+const small = Array.from({ length: 30 }, () => 1);
+
+test.each([
+  { when: "its results differ in size", sizes: [...small, 240_000], status: "fail" },
+  { when: "only a large result does not fit", sizes: [...small, 150_000], status: "warn" },
+  { when: "the account is what is full", sizes: [240_000], status: "fail", ofAccount: true },
+  { when: "the user may not list streams", sizes: [240_000], status: "fail", user: "blind" },
+])(
+  "the stream of results is named when $when",
+  async ({ sizes, status, ofAccount, user = "a" }) => {
+    const permissions = { publish: { deny: ["$JS.API.STREAM.NAMES"] } };
+    const users = [
+      { user: "a", password: "p" },
+      { user: "blind", password: "p", permissions },
+    ];
+    const jetstream = { max_mem: 1e9, max_file: ofAccount ? ROOM : 1e9 };
+    await using broker = await startBroker({ config: { accounts: { A: { users, jetstream } } } });
+    const access = { servers: [broker.url], user: "a", password: "p" };
+    const streams = ofAccount ? {} : { maxBytes: ROOM };
+    await using mesh = await connect({ ...access, streams, http: false, log: silent });
+    await mesh.host(Printer, { print: (size) => "x".repeat(size) });
+    for (const size of sizes) await (await mesh.submit(Printer, "print", size)).result();
+    const report = await probeBroker({ ...access, user, timeoutMs: 2_000 });
+    const checks = accountChecks(report.jetstream as JetStreamReport, "plexus");
+    expect(checks.filter(({ detail }) => detail.includes("plexus-results"))).toMatchObject([
+      { status, remedy: expect.stringMatching(ofAccount ? /max_file/ : /max.bytes/) },
+    ]);
+  },
+);

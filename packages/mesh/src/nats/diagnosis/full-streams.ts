@@ -1,0 +1,45 @@
+import { DiscardPolicy, type StreamInfo } from "@nats-io/jetstream";
+import type { Link } from "../connection/link.ts";
+import { look, unusedStorage } from "../streams/account.ts";
+import { QUEUE_FULL } from "../streams/queue-room.ts";
+
+/** A stream that refuses a message which the broker would carry. */
+export interface FullStream {
+  readonly stream: string;
+  /** Infinity: the stream has no size, and the account's storage is what runs out. */
+  readonly maxBytes: number;
+  readonly freeBytes: number;
+  /** True: it takes messages of its usual size, and has more than a tenth of its room. It refuses only larger ones. */
+  readonly takesUsual: boolean;
+}
+
+/** Looked at by name, for a user who may not list streams. */
+const OF_TASKS = ["tasks", "results", "dead", "effects"];
+const LITTLE = 0.1;
+
+/** Those of the mesh's streams that are short of room, as far as this user may know it. */
+export async function fullStreams(link: Link, listed: readonly string[]): Promise<FullStream[]> {
+  const streams = listed.length > 0 ? listed : OF_TASKS.map((name) => `${link.mesh}-${name}`);
+  const unused = await unusedStorage(link);
+  const looks = streams.map((stream) =>
+    look(link, `STREAM.INFO.${stream}`, (answer) => roomOf(answer.json<StreamInfo>(), unused)),
+  );
+  const largest = link.connection.info?.max_payload ?? 0;
+  const rooms = (await Promise.all(looks)).flatMap((room) => room ?? []);
+  return rooms.filter(({ freeBytes }) => freeBytes < largest);
+}
+
+function roomOf({ config, state }: StreamInfo, unused: number): FullStream {
+  const maxBytes = config.max_bytes > 0 ? config.max_bytes : Infinity;
+  let free = Infinity; // one that forgets its oldest messages
+  if (maxBytes === Infinity) free = config.storage === "file" ? unused : Infinity;
+  else if (config.discard === DiscardPolicy.New) free = maxBytes - state.bytes;
+  else if (config.allow_msg_schedules) free = maxBytes * QUEUE_FULL - state.bytes;
+  const usual = state.bytes / Math.max(state.messages, 1);
+  return {
+    stream: config.name,
+    maxBytes,
+    freeBytes: Math.max(0, Math.floor(free)),
+    takesUsual: free > Math.max(usual, (state.bytes + free) * LITTLE),
+  };
+}
