@@ -73,7 +73,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
       "membership",
       ...MESH_BASE,
     ],
-    roles: [".", ...MESH_BASE],
+    roles: [".", "nats/diagnosis", ...MESH_BASE],
     hosting: ["calls", "tasks", "entities", "threads", "partitions", "membership", ...MESH_BASE],
     workspace: ["partitions", ...MESH_BASE],
     entities: ["journals", "partitions", ...MESH_BASE],

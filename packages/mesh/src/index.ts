@@ -139,5 +139,7 @@ export type {
 } from "@plexus/workspace";
 export type { ThreadStore, ThreadSummary } from "./threads/threads.ts";
 export type { EntityPast, Following } from "./deprecated.ts";
+export { checkRole } from "./roles/check-role.ts";
+export type { CheckRoleOptions, RightCheck, RoleCheck } from "./roles/check-role.ts";
 export { permissionsOf, type RolePermissions, type RoleScope } from "./roles/permissions-of.ts";
 export { provision, type ProvisionOptions } from "./roles/provision.ts";

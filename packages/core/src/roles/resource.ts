@@ -30,7 +30,7 @@ export interface BucketReference {
   readonly maxBytes?: number;
 }
 
-const OWN_BUCKETS = new Set(["registry", "leases", "locks", "journals", "trust", "tokens"]);
+const OWN_BUCKETS = new Set(["registry", "leases", "locks", "journals", "tokens"]);
 
 /** Limits a right to some capabilities or commands: `calls: [only(Risk, "check")]`. */
 export function only<C extends Agent | Entity>(

@@ -1,5 +1,8 @@
-import { MeshError, didYouMean } from "@plexus/core";
+import { MeshError, didYouMean, settledWithin } from "@plexus/core";
+import { refusedAmong } from "../nats/connection/rehearsal.ts";
 import type { Route } from "./route.ts";
+
+const REFUSAL_MS = 1_000; // a broker that is slow to answer is not waited for
 
 /** Of a request whose instance, or connection, went away before it was answered. */
 export function lostError(
@@ -17,6 +20,25 @@ export function lostError(
       ? `${what}: instance ${target} vanished before it answered.`
       : `${what}: the request to ${target}, or its answer, was lost on the way.`;
   return new MeshError("AGENT_LOST", text);
+}
+
+/** Tells why a call ends without an instance. A role that may not make the call hears that, as starting a host would not help. */
+export function whyUnsent(
+  route: Route,
+  last: MeshError | undefined,
+  tell: (why: MeshError) => void,
+): void {
+  const { link, subjects } = route.runtime;
+  let why = last ?? noInstance(route);
+  if (last || !link.refusals.role) return tell(why);
+  const subject = subjects.rpcInstance(route.agent, route.name, "none");
+  const asked = refusedAmong(link, [subject]).then(
+    (refused) => (why = refused.get(subject) ?? why),
+  );
+  void settledWithin(asked, REFUSAL_MS).then(
+    () => tell(why),
+    () => tell(why),
+  );
 }
 
 /** Why there is no instance to send to. */

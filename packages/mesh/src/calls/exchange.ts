@@ -11,7 +11,7 @@ import {
   type Envelope,
   type Heritage,
 } from "@plexus/core";
-import { lostError, noInstance } from "./errors.ts";
+import { lostError, noInstance, whyUnsent } from "./errors.ts";
 import { choose, mayDoBetter } from "./instance-choice.ts";
 import { nowMs, nowUs } from "../base/clock.ts";
 import { currentScope, depthBelow, type Scope } from "../runtime/handler-context.ts";
@@ -328,7 +328,7 @@ export abstract class Exchange implements Pending {
       return;
     }
     if (peer === undefined) {
-      if (!this.#awaitReturn(now)) this.#finish(this.#lastError ?? noInstance(this.route));
+      if (!this.#awaitReturn(now)) whyUnsent(route, this.#lastError, (why) => this.#finish(why));
       return;
     }
     this.peer = peer;

@@ -81,7 +81,7 @@ export class Hosting {
       const text = "mesh.host() takes a contract made by agent() or entity().";
       throw new MeshError("INVALID_CONTRACT", text);
     }
-    const info = instanceInfo(runtime, contract, options, await this.#place());
+    const info = instanceInfo(runtime, contract, options, await this.#place(contract.name));
     site.requireNotClosing();
     demandFit(info, runtime.link.maxPayload);
     const host = new HostedAgent(runtime, contract, handlers, options, info, {
@@ -155,7 +155,7 @@ export class Hosting {
     const runtime = site.requireNotClosing();
     const { name, version, commands: capabilities } = contract;
     const described = { name, version, capabilities };
-    const info = instanceInfo(runtime, described, options, await this.#place());
+    const info = instanceInfo(runtime, described, options, await this.#place(name));
     site.requireNotClosing();
     demandFit(info, runtime.link.maxPayload);
     const leave = async (host: HostedEntity): Promise<void> => {
@@ -247,7 +247,13 @@ export class Hosting {
     }
   }
 
-  async #place(): Promise<{ instance: string; host: string; http: string | undefined }> {
+  async #place(
+    name: string,
+  ): Promise<{ instance: string; host: string; http: string | undefined }> {
+    const { link, subjects } = this.#site.requireNotClosing();
+    // What would be refused first otherwise does not tell that the right to host is missing.
+    if (link.refusals.role)
+      await demandPublishing(link, [link.toBucket(`$KV.${subjects.mesh}-registry.${name}.none`)]);
     const http = this.#http === false ? undefined : (await this.#serve(this.#http)).url;
     return { instance: `${this.#site.client}-${++this.#count}`, host: hostname(), http };
   }

@@ -15,7 +15,7 @@ export function join(allow: AllowedSubjects, principal: string): void {
   allow.request("STREAM.INFO", registry, `${mesh}-audit`);
   allow.request("CONSUMER.CREATE", `${registry}.*.$KV.${mesh}-registry.>`);
   for (const verb of ["INFO", "DELETE"]) allow.request(`CONSUMER.${verb}`, `${registry}.*`);
-  allow.watchedBucket("trust");
+  allow.watchedBucket("+trust");
   allow.publish(`${mesh}.audit.${principal}.>`, `${mesh}.tap.>`, `${mesh}.ctl.domain`);
   allow.publish(`_INBOX.${mesh}.*.*.tally`); // where the calls of a budget are counted
 }

@@ -1,10 +1,23 @@
 import { PermissionViolationError } from "@nats-io/transport-node";
 import { MeshError } from "@plexus/core";
+import {
+  rightToKey,
+  rightToStream,
+  rightToSubject,
+  toOperate,
+  type MissingRight,
+} from "./missing-right.ts";
 
 /** What the broker does not let this user do. It says so apart from the request, and names nothing but the subject. */
 export interface Denial {
   readonly operation: "publish" | "subscribe";
   readonly subject: string;
+}
+
+/** The role of a process with an identity, unless it is an admin. */
+export interface HeldRole {
+  readonly name: string;
+  readonly mesh: string;
 }
 
 const API = /^\$JS\.(?:[^.]+\.)?API\./; // with or without a domain
@@ -44,6 +57,52 @@ export function unauthorized(denial: Denial, cause?: unknown): MeshError {
   const permit = patternOf(denial);
   const text = `This user of the broker may not ${meaningOf(denial)}. Allow it to ${operation} ${operation === "publish" ? "on" : "to"} ${permit}.`;
   return new MeshError("UNAUTHORIZED", text, { cause, details: { operation, subject, permit } });
+}
+
+/** {@link unauthorized} in terms of a role: `details.add` holds the lines of which the role needs one. */
+export function beyondRole(
+  denial: Denial,
+  { name: role, mesh }: HeldRole,
+  cause?: unknown,
+): MeshError {
+  const { operation, subject } = denial;
+  const { lines: add = [], meaning = meaningOf(denial) } = missingRight(denial, mesh) ?? {};
+  const remedy =
+    add.length > 0
+      ? `Add to the role: ${add.join(" or ")}`
+      : `No right of a role covers ${subject} here: use an admin's credentials, or check the mesh's name.`;
+  const stream = createdBy(subject);
+  const text =
+    stream === undefined
+      ? `Role ${role} may not ${meaning}. ${remedy}`
+      : `Stream ${stream} is not provisioned, and role ${role} may not create streams. As an admin, run plexus auth push --stay, or provision(mesh, roles, { keep: true }).`;
+  const details = { operation, subject, permit: patternOf(denial), role, add };
+  return new MeshError("UNAUTHORIZED", text, { cause, details });
+}
+
+/** The stream that a request on this subject creates. */
+export function createdBy(subject: string): string | undefined {
+  return API.test(subject)
+    ? /^STREAM\.CREATE\.(.+)$/.exec(subject.replace(API, ""))?.[1]
+    : undefined;
+}
+
+function missingRight({ operation, subject }: Denial, mesh: string): MissingRight | undefined {
+  const tokens = subject.replace(API, "").split(".");
+  const [first, second = ""] = tokens;
+  const own = `${mesh}-`;
+  if (first === "$KV")
+    return second.startsWith(own)
+      ? rightToKey(second.slice(own.length), tokens.slice(2))
+      : undefined;
+  if (!API.test(subject))
+    return first === mesh ? rightToSubject(operation === "publish", tokens.slice(1)) : undefined;
+  if (second === "LIST" || second === "NAMES") return toOperate("inspect");
+  if (first === "STREAM" && ["CREATE", "UPDATE", "DELETE"].includes(second)) return undefined;
+  const stream = tokens[streamAt(tokens)] ?? "";
+  const prefix = [own, `KV_${own}`].find((one) => stream.startsWith(one));
+  if (prefix === undefined) return undefined;
+  return rightToStream(`${first}.${second}`, stream.slice(prefix.length), prefix !== own);
 }
 
 /** A process may have any prefix for its inbox, but none within a mesh. */

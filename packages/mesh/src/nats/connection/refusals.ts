@@ -1,6 +1,14 @@
 import { setImmediate as turn } from "node:timers/promises";
 import { MeshError } from "@plexus/core";
-import { denialIn, meaningOf, unauthorized } from "./denial.ts";
+import {
+  beyondRole,
+  createdBy,
+  denialIn,
+  meaningOf,
+  unauthorized,
+  type Denial,
+  type HeldRole,
+} from "./denial.ts";
 import { singleFlight } from "../../base/single-flight.ts";
 
 /** Hears of a refused publish. True: it was one of the listener's own, and its sender is told. */
@@ -36,6 +44,8 @@ export class Interest {
  * on subscriptions nothing. So who waits for something on a subject listens here, and the newest subscriptions are those over the limit.
  */
 export class Refusals {
+  /** Set: refusals name the right that this role lacks, and an admin looks after the streams. */
+  role: HeldRole | undefined;
   readonly #flush: () => Promise<void>;
   readonly #listeners = new Set<RefusalListener>();
   /** Subscriptions that the broker may yet refuse, in the order in which they were made. */
@@ -55,6 +65,11 @@ export class Refusals {
     return () => void this.#listeners.delete(listener);
   }
 
+  /** A denial as an error that says what to allow. */
+  explain(denial: Denial, cause?: unknown): MeshError {
+    return this.role ? beyondRole(denial, this.role, cause) : unauthorized(denial, cause);
+  }
+
   /** Takes an error of the connection. Returns what is left to log: nothing if a sender is told of it, or the same was logged before. */
   heard(error: Error): Error | undefined {
     if (TOO_MANY.test(error.message)) {
@@ -65,11 +80,11 @@ export class Refusals {
     }
     const denial = denialIn(error);
     if (denial === undefined) return error;
-    const refusal = unauthorized(denial, error);
+    const refusal = this.explain(denial, error);
     if (denial.operation === "publish") {
       let told = false;
       for (const listener of this.#listeners) told = listener(denial.subject, refusal) || told;
-      if (told) return undefined;
+      if (told || (this.role && createdBy(denial.subject))) return undefined; // that request fails by itself
     }
     if (denial.operation === "subscribe" && FOR_OTHERS.test(denial.subject)) return undefined;
     const meaning = meaningOf(denial);
@@ -89,7 +104,7 @@ export class Refusals {
   /** The error that nats.js hands to a subscription. */
   refuse(interest: Interest, error: Error): void {
     const denial = denialIn(error);
-    if (denial) interest.refuse(unauthorized(denial, error));
+    if (denial) interest.refuse(this.explain(denial, error));
   }
 
   /** It has ended. */

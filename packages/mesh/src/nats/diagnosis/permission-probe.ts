@@ -27,27 +27,44 @@ export async function tryPermissions(
     publish: activity === "join" ? publish.concat(first) : publish,
     subscribe,
   }));
-  const subscriptions = new Map(
-    [...new Set(wanted.flatMap(({ subscribe }) => subscribe))].map((pattern) => {
-      const options = pattern.startsWith(`${mesh}.rpc.`) ? { queue: RPC_QUEUE } : {};
-      return [pattern, link.subscribe(example(pattern), () => undefined, options)] as const;
-    }),
-  );
-  const published = new Set(wanted.flatMap(({ publish }) => publish));
-  const harmless = [...published].filter((pattern) => !EFFECTIVE.test(pattern));
-  const refused = await refusedAmong(link, harmless.map(example));
-  await link.refusals.settled();
-  for (const subscription of subscriptions.values()) subscription.unsubscribe();
+  const refused = await trySubjects(link, mesh, wanted);
   return wanted.map(({ activity, publish, subscribe }) => ({
     activity,
-    publish: publish.filter((pattern) => refused.has(example(pattern))),
-    subscribe: subscribe.filter(
-      (pattern) => subscriptions.get(pattern)?.refusal?.code === "UNAUTHORIZED",
-    ),
+    publish: publish.filter((pattern) => refused.publish.has(pattern)),
+    subscribe: subscribe.filter((pattern) => refused.subscribe.has(pattern)),
   }));
 }
 
+/** Those of these patterns of which the broker refuses an example. */
+export async function trySubjects(
+  link: Link,
+  mesh: string,
+  wanted: readonly Pick<Permission, "publish" | "subscribe">[],
+): Promise<Record<"publish" | "subscribe", ReadonlySet<string>>> {
+  const subscriptions = new Map(
+    [...new Set(wanted.flatMap(({ subscribe }) => subscribe))].map((pattern) => {
+      const options = pattern.startsWith(`${mesh}.rpc.`) ? { queue: RPC_QUEUE } : {};
+      return [pattern, link.subscribe(exampleOf(pattern), () => undefined, options)] as const;
+    }),
+  );
+  const published = new Set(wanted.flatMap(({ publish }) => publish));
+  const harmless = [...published].filter(isHarmless);
+  const refused = await refusedAmong(link, harmless.map(exampleOf));
+  await link.refusals.settled();
+  for (const subscription of subscriptions.values()) subscription.unsubscribe();
+  const unheard = [...subscriptions].filter(([, { refusal }]) => refusal?.code === "UNAUTHORIZED");
+  return {
+    publish: new Set(harmless.filter((pattern) => refused.has(exampleOf(pattern)))),
+    subscribe: new Set(unheard.map(([pattern]) => pattern)),
+  };
+}
+
+/** True if an empty message there has no effect. */
+export function isHarmless(pattern: string): boolean {
+  return !EFFECTIVE.test(pattern);
+}
+
 /** A subject that the pattern covers, and that is not in use. */
-function example(pattern: string): string {
+export function exampleOf(pattern: string): string {
   return pattern.replaceAll("*", UNUSED).replace(/>$/, `${UNUSED}.${UNUSED}`);
 }

@@ -45,6 +45,7 @@ export class Leaderless {
 
   /** No process answers for the stream: has it looked after in the background. */
   suspect(): void {
+    if (this.#link.refusals.role) return; // the admin that keeps the streams does
     if (this.#watching || !this.#link.clustered || !this.#link.connected) return;
     this.#watching = true;
     void this.#watch().finally(() => {

@@ -198,6 +198,7 @@ export class RegistryStore {
   }
 
   #missing(refusal: MeshError): MeshError {
+    if (this.#link.refusals.role) return (this.#absence = refusal);
     const { name } = this.#values;
     const text = `The mesh has no registry (stream ${name}): the broker loses it when it restarts. This user may not create it. Allow the users that host agents to publish on ${this.#link.api}.STREAM.CREATE.${name}, or start a process that may.`;
     const { details } = refusal;

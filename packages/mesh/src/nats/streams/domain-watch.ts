@@ -130,7 +130,7 @@ export class DomainWatch {
   #answer(): void {
     const { link, subjects } = this.#site;
     this.#others?.unsubscribe();
-    if (this.#closed || link.closed) return;
+    if (this.#closed || link.closed || link.refusals.role) return; // of roles, only an admin may answer
     const { keeper } = link;
     if (keeper === undefined) return;
     const tell = (_data: Uint8Array, _subject: string, reply: string | undefined): void => {

@@ -73,7 +73,7 @@ export class ReplicaKeeper {
   #propose(): void {
     const { link, subjects, client } = this.#site;
     this.#wait(PERIOD_MS);
-    if (!link.clustered || !link.connected) return;
+    if (!link.clustered || !link.connected || link.refusals.role) return;
     this.#turns ??= link.subscribe(subjects.replicas, (data) => this.#heard(data));
     link.publish(subjects.replicas, Buffer.from(client));
   }

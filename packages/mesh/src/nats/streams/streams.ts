@@ -11,6 +11,7 @@ import { MeshError, isMeshError, sleep } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { streamCount } from "./account.ts";
 import { mayPass, refusalIn, requestError } from "../jetstream/error.ts";
+import { denialIn } from "../connection/denial.ts";
 import type { Link } from "../connection/link.ts";
 import { fittingConsumer, fittingStream, refusing } from "./fitting.ts";
 import { REPLICAS, replicated } from "./replicas.ts";
@@ -72,7 +73,7 @@ export class Streams {
       const found = await this.info(name);
       if (found !== undefined) return found;
     } catch (error) {
-      if (!isMeshError(error, "UNAUTHORIZED")) throw error;
+      if (!isMeshError(error, "UNAUTHORIZED") || this.#link.refusals.role) throw error;
       blind = error;
     }
     try {
@@ -170,6 +171,8 @@ export class Streams {
 
   /** Why something could not be made, as an error of the mesh. */
   refused(what: string, cause: unknown): MeshError {
+    const denial = denialIn(cause);
+    if (denial) return this.#link.refusals.explain(denial, cause);
     return requestError(what, cause, this.#link.connection.info?.version);
   }
 

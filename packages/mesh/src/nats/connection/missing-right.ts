@@ -1,0 +1,204 @@
+import {
+  GRAPH_PREFIX,
+  GRAPH_STREAMS,
+  MODEL_BUCKETS,
+  Workspaces,
+  lineOf,
+  unescapeKey,
+  type Grant,
+  type Operation,
+  type Right,
+} from "@plexus/core";
+
+/** What a role lacks, as far as a refused subject tells it. */
+export interface MissingRight {
+  /** Lines of a role. Of several, the first is the least. */
+  readonly lines: readonly string[];
+  /** The end of "may not …", where it says more than the subject's own meaning. */
+  readonly meaning?: string;
+}
+
+// Shared streams and some subjects do not name what they are used for.
+const AGENT = "<the agent>";
+const ENTITY = "<the entity>";
+
+/** The right behind a subject of the mesh. @param tokens those behind the mesh's name */
+export function rightToSubject(
+  publishing: boolean,
+  tokens: readonly string[],
+  owner = AGENT,
+): MissingRight | undefined {
+  const [kind, name = "", part = "", next] = tokens;
+  switch (kind) {
+    case "of":
+      return rightToSubject(publishing, tokens.slice(2), name);
+    case "rpc":
+      if (!publishing) return to(name, "hosts");
+      return next === "p" ? toCommand(name) : to(name, "calls");
+    case "cmd":
+      return toCommand(name);
+    case "task":
+      return name === "halts" ? toOperate("halt") : to(name, "submits");
+    case "done":
+      return to(owner, "submits");
+    case "effect":
+      return to(owner, "hosts");
+    case "dead":
+      return to(name, "deadLetters");
+    case "log":
+    case "snap":
+      return to(name, publishing ? "hosts" : "reads");
+    case "drain":
+      return to(name, publishing ? "drains" : "hosts");
+    case "evt":
+      return toTopic(publishing, tokens.slice(1).join("."));
+    case "journal":
+    case "state":
+      return named(kind, name, kind === "state" && part === "b" ? "reads" : "writes");
+    case "stored":
+      return name === "state" ? named("state", part, "reads") : to(part, "hosts");
+    case "blob":
+      return to(Workspaces.name, "writes");
+    case "kv":
+      return toBucket(name, "reads");
+    case "lease":
+      return toLease(tokens.slice(1));
+    case "tap":
+      return toOperate("tail");
+    case "ctl":
+      if (part === "") return publishing ? toOperate("inspect") : to(owner, "hosts");
+      return part === "p" ? toCommand(name) : to(owner, "submits");
+    default:
+      return undefined;
+  }
+}
+
+/** The right to write a key. @param bucket without the mesh's name */
+export function rightToKey(bucket: string, key: readonly string[]): MissingRight | undefined {
+  const [first = ""] = key;
+  if (bucket === "registry") return first === "halts" ? toOperate("halt") : to(first, "hosts");
+  return bucket === "leases" || bucket === "journals" ? toLease(key) : toBucket(bucket, "writes");
+}
+
+/** The right behind a request about a stream. @param stream without `KV_` and the mesh's name */
+export function rightToStream(
+  verb: string,
+  stream: string,
+  bucket: boolean,
+): MissingRight | undefined {
+  // Writers look at a stream first, as readers do.
+  const looking = verb === "STREAM.INFO";
+  const rights: Right[] = looking ? ["reads", "writes"] : ["reads"];
+  if (bucket) return toBucket(stream, ...rights);
+  const [, kind, name = ""] = /^(evt-|state-|journal\+)(.+)$/.exec(stream) ?? [];
+  if (kind === "evt-") {
+    const topic = name.replaceAll("+", ".");
+    if (!looking) return meant(`read topic ${topic}`, named("topic", topic, "subscribes"));
+    return meant(`use topic ${topic}`, named("topic", topic, "subscribes", "publishes"));
+  }
+  if (kind === "state-") return meant(`use state ${name}`, named("state", name, ...rights));
+  if (kind === undefined) return toOwnStream(verb, stream);
+  if (verb === "STREAM.PURGE")
+    return meant(`compact journal ${name}`, named("journal", name, "compacts"));
+  return meant(`use journal ${name}`, named("journal", name, ...rights));
+}
+
+export function toOperate(operation: Operation): MissingRight {
+  return named("operation", operation, "operates");
+}
+
+function toOwnStream(verb: string, stream: string): MissingRight | undefined {
+  const [part, owner] = stream.split("~");
+  const of = owner === undefined ? "" : ` of ${owner}`;
+  switch (part) {
+    case "tasks":
+    case "results":
+    case "effects":
+    case "dead":
+      if (verb === "CONSUMER.MSG") return to(owner ?? AGENT, "hosts");
+      if (
+        part === "dead" ? verb !== "STREAM.INFO" : part === "results" && verb === "STREAM.PURGE"
+      ) {
+        return meant(`handle dead letters${of}`, to(owner ?? AGENT, "deadLetters"));
+      }
+      return meant(`submit or read tasks${of}`, to(owner ?? AGENT, "submits"));
+    case "journal":
+    case "commands":
+    case "snapshots": {
+      const { lines } = to(owner ?? ENTITY, "reads");
+      if (verb !== "STREAM.INFO") return { lines, meaning: `read the records${of}` };
+      return {
+        lines: [...lines, ...toCommand(owner ?? ENTITY).lines],
+        meaning: `use the records${of}`,
+      };
+    }
+    case "blobs":
+      return meant("use workspaces", to(Workspaces.name, "reads", "writes"));
+    case "audit":
+      return meant("read the audit trail", toOperate("audit"));
+    default:
+      return undefined;
+  }
+}
+
+function toTopic(publishing: boolean, topic: string): MissingRight {
+  if (topic === ">") return toOperate("tail");
+  if (topic.startsWith(GRAPH_STREAMS.slice(0, -1)))
+    return to("<the graph>", publishing ? "hosts" : "runs");
+  return named("topic", topic, publishing ? "publishes" : "subscribes");
+}
+
+function toBucket(name: string, ...rights: Right[]): MissingRight | undefined {
+  if (name === "locks") return meant("take locks", named("lock", "<its name>", "locks"));
+  if (name === "leases") return meant("read leases", toOperate("inspect"));
+  if (name === "journals") return to("<the journal or entity>", "reads");
+  if (name === "+tokens") {
+    const lines = rights.flatMap(
+      (right) => toOperate(right === "reads" ? "verify-tokens" : "tokens").lines,
+    );
+    return {
+      lines,
+      meaning: rights.includes("reads") ? "use session tokens" : "issue or revoke session tokens",
+    };
+  }
+  if (name === "registry" || name.startsWith("+")) return undefined;
+  const meaning = `${rights.includes("reads") ? "use" : "write to"} bucket ${name}`;
+  const { lines } = named("bucket", name, ...rights);
+  const ofModels = MODEL_BUCKETS.some((one) => one.name === name);
+  return { meaning, lines: ofModels ? ["models: true", ...lines] : lines };
+}
+
+/** Followers have the same key among the leases as among the positions. */
+function toLease([first = "", second]: readonly string[]): MissingRight {
+  if (first === "halts") return toOperate("halt");
+  if (second !== undefined && first === "shards") return to(second, "hosts");
+  const key = unescapeKey(second ?? first) ?? "<its name>";
+  if (second !== undefined)
+    return meant(`take lock ${JSON.stringify(key)}`, named("lock", key, "locks"));
+  const [, what, name, follower] = /^([fpcb])\.[je]\.([\w-]+)(?:\.([\w-]+))?$/.exec(key) ?? [];
+  if (name === undefined)
+    return meant(`take lease ${JSON.stringify(key)}`, named("lease", key, "leases"));
+  if (what === "b" || follower === undefined)
+    return meant(`compact journal ${name}`, named("journal", name, "compacts"));
+  const line = lineOf({ right: "follows", kind: "journal", name, follower });
+  return { lines: [line], meaning: `follow ${name} as ${follower}` };
+}
+
+function toCommand(name: string): MissingRight {
+  if (name === Workspaces.name) return to(name, "writes");
+  return to(name, name.startsWith(GRAPH_PREFIX) ? "runs" : "commands");
+}
+
+/** Rights to something that is hosted. */
+function to(name: string, ...rights: Right[]): MissingRight {
+  if (name === Workspaces.name) return named("workspaces", name, ...rights);
+  return named(name.startsWith(GRAPH_PREFIX) ? "graph" : "agent", name, ...rights);
+}
+
+function named(kind: Grant["kind"], name: string, ...rights: Right[]): MissingRight {
+  return { lines: rights.map((right) => lineOf({ right, kind, name })) };
+}
+
+function meant(meaning: string, { lines }: MissingRight): MissingRight {
+  return { lines, meaning };
+}
