@@ -49,7 +49,7 @@ const MESH_BASE = ["runtime", "nats/stores", "nats/jetstream", "nats/connection"
  */
 const FOLDERS: Record<string, Record<string, string[]>> = {
   core: {
-    roles: ["workspace", "contracts", "base"],
+    roles: ["trust", "workspace", "contracts", "base"],
     workspace: ["contracts", "base"],
     trust: ["contracts", "wire", "base"],
     contracts: ["json", "wire", "placement", "resilience", "base"],

@@ -179,7 +179,13 @@ export { checkAuditEvent, timedEvent } from "./audit/event.ts";
 export type { AuditEvent, TimedEvent } from "./audit/event.ts";
 export { GRAPH_PREFIX, GRAPH_STREAMS, MODEL_BUCKETS, lineOf } from "./roles/grant.ts";
 export type { Grant, Operation, Right } from "./roles/grant.ts";
-export { only, type BucketReference, type GraphReference, type Only } from "./roles/resource.ts";
+export {
+  only,
+  type BucketReference,
+  type GraphReference,
+  type Only,
+  type TopicPart,
+} from "./roles/resource.ts";
 export { ADMIN, demandRole, isRole, role, type Role, type RoleSpec } from "./roles/role.ts";
 export { protectionsOf, scopesOf } from "./roles/scopes.ts";
 export { PROTECTIONS, stronger, type Protected, type Protection } from "./contracts/protection.ts";

@@ -1,4 +1,5 @@
 import type { ResolvedDurableTopic } from "../contracts/durable-topic.ts";
+import type { Protection } from "../contracts/protection.ts";
 
 /** What an operator may do to the whole mesh. */
 export const OPERATIONS = [
@@ -18,11 +19,11 @@ export const RIGHTS = {
   hosts: ["agent", "entity", "graph", "workspaces"],
   calls: ["agent"],
   submits: ["agent"],
-  commands: ["entity"],
+  commands: ["entity", "workspaces"],
   runs: ["graph"],
   publishes: ["topic"],
   subscribes: ["topic"],
-  reads: ["journal", "state", "bucket", "entity", "graph", "workspaces"],
+  reads: ["journal", "state", "bucket", "agent", "entity", "graph", "workspaces"],
   writes: ["journal", "state", "bucket", "workspaces"],
   follows: ["journal", "entity"],
   compacts: ["journal"],
@@ -39,13 +40,15 @@ export interface Resource {
   readonly kind: (typeof RIGHTS)[Right][number];
   /** As in subjects: a graph has the name of its entity. */
   readonly name: string;
-  readonly protection?: "none" | "signed" | "confidential";
+  readonly protection?: Protection;
   /** The capabilities or commands that the right is limited to. */
   readonly only?: readonly string[];
   /** The agent has durable capabilities. */
   readonly tasks?: true;
   /** A topic's subjects. */
   readonly pattern?: string;
+  /** The values that a topic's parameters are limited to. */
+  readonly where?: Readonly<Record<string, string | number>>;
   readonly durable?: ResolvedDurableTopic;
   /** How a state or bucket is stored. */
   readonly storage?: "file" | "memory";
@@ -76,13 +79,14 @@ export const MODEL_BUCKETS: readonly Resource[] = [
 ];
 
 /** A grant as a line of a role, with names in the place of contracts: `calls: [risk]`. */
-export function lineOf({ right, kind, name, only, follower }: Grant): string {
+export function lineOf({ right, kind, name, only, where, follower }: Grant): string {
   let thing = name;
   if (kind === "graph") thing = name.slice(GRAPH_PREFIX.length);
   else if (kind === "workspaces") thing = '"workspaces"';
   else if (kind === "bucket") thing = `{ bucket: "${name}" }`;
   else if (["lock", "lease", "operation"].includes(kind)) thing = JSON.stringify(name);
   if (only) thing = `only(${thing}, "${only.join('", "')}")`;
+  if (where) thing = `only(${thing}, ${JSON.stringify(where)})`;
   if (follower) thing = `{ source: ${thing}, name: "${follower}" }`;
   return `${right}: [${thing}]`;
 }

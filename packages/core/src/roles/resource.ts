@@ -17,6 +17,13 @@ export interface Only<C extends Agent | Entity> {
   readonly names: readonly string[];
 }
 
+/** The events of a topic with certain values of its parameters. */
+export interface TopicPart {
+  readonly kind: "part";
+  readonly contract: Topic;
+  readonly where: Readonly<Record<string, string | number>>;
+}
+
 /** A compiled graph, or its name. */
 export type GraphReference =
   | { readonly plan: { readonly name: string } }
@@ -41,9 +48,29 @@ export function only<C extends Agent | Entity>(
       ? C["commands"]
       : never) &
     string)[]
-): Only<C> {
+): Only<C>;
+/** Limits publishing to values of parameters: `publishes: [only(Bars, { feed: "index" })]`. */
+export function only<T extends Topic>(
+  contract: T,
+  where: { readonly [P in T["parameters"][number]]?: string | number },
+): TopicPart;
+export function only(
+  contract: Agent | Entity | Topic,
+  ...limits: unknown[]
+): Only<Agent | Entity> | TopicPart {
+  if (contract?.kind === "topic") {
+    const where = limits[0] as TopicPart["where"];
+    const values: unknown[] = typeof where === "object" && where ? Object.values(where) : [];
+    if (
+      values.length > 0 &&
+      values.every((one) => typeof one === "string" || typeof one === "number")
+    )
+      return { kind: "part", contract, where };
+    throw invalid(`only(${contract.name}) takes an object with texts or numbers for parameters.`);
+  }
+  const names = limits as string[];
   if (contract?.kind !== "agent" && contract?.kind !== "entity") {
-    throw invalid(`only() takes an agent or an entity, not ${quote(contract)}.`);
+    throw invalid(`only() takes an agent, entity or topic, not ${quote(contract)}.`);
   }
   const known = Object.keys(contract.kind === "agent" ? contract.capabilities : contract.commands);
   if (names.length === 0)
@@ -71,12 +98,16 @@ export function resourceOf(entry: unknown): Resource | undefined {
 }
 
 function contractOf(
-  contract: Agent | Entity | Topic | Journal | State | Only<Agent | Entity>,
+  contract: Agent | Entity | Topic | Journal | State | Only<Agent | Entity> | TopicPart,
 ): Resource | undefined {
   switch (contract.kind) {
     case "only": {
       const whole = resourceOf(contract.contract);
       return whole && { ...whole, only: contract.names };
+    }
+    case "part": {
+      const { contract: whole, where } = contract;
+      return { ...resourceOf(whole)!, where, pattern: topicPattern(whole, where) };
     }
     case "agent": {
       const tasks = Object.values(contract.capabilities).some(({ durable }) => durable);

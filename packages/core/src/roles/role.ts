@@ -23,6 +23,7 @@ import {
   type BucketReference,
   type GraphReference,
   type Only,
+  type TopicPart,
 } from "./resource.ts";
 
 /** What the processes of one kind may do. Plain JSON. */
@@ -48,10 +49,10 @@ export interface RoleSpec {
   readonly commands?: readonly (Entity | Only<Entity>)[];
   /** Starts, answers, cancels and reads runs. An entity is one of `graphContract()`. */
   readonly runs?: readonly (GraphReference | Entity | Only<Entity>)[];
-  readonly publishes?: readonly Topic[];
+  readonly publishes?: readonly (Topic | TopicPart)[];
   readonly subscribes?: readonly Topic[];
-  /** Reads, watches, and projects in memory. */
-  readonly reads?: readonly (Writable | Entity | GraphReference)[];
+  /** Reads, watches, and projects in memory. Of an agent: its tasks and their results. */
+  readonly reads?: readonly (Writable | Agent | Entity | GraphReference)[];
   /** Includes reading. */
   readonly writes?: readonly Writable[];
   /** Named followers and stored projections. Includes reading. */
@@ -80,7 +81,7 @@ export const ADMIN: Role = Object.freeze({
 });
 
 const NAMES = Object.keys(RIGHTS) as Right[];
-const LIMITABLE = new Set<Right>(["calls", "submits", "commands", "runs"]);
+const LIMITABLE = new Set<Right>(["calls", "submits", "commands", "runs", "publishes"]);
 
 /**
  * Declares a role. Anything malformed throws `INVALID_CONTRACT` at once.
@@ -129,7 +130,7 @@ function isGrant(grant: Grant | null): boolean {
   if (kind === "lock" || kind === "lease") return name !== "";
   if (kind === "operation") return OPERATIONS.includes(name as Operation);
   if (kind !== "topic") return isToken(name) && (right !== "follows" || isToken(follower));
-  return /^[\w.{}$-]+$/.test(name) && typeof pattern === "string" && /^[\w.*-]+$/.test(pattern);
+  return /^[\w.{}$-]+$/.test(name) && typeof pattern === "string" && /^[\w.*=-]+$/.test(pattern);
 }
 
 function takes(right: Right, { kind }: Resource): boolean {
@@ -168,9 +169,9 @@ function readContract(where: string, right: Right, entry: unknown): Resource {
     const fitting = NAMES.filter((other) => takes(other, found)).join(", ");
     throw invalid(`${where} does not take ${kind} ${name}. List it under one of: ${fitting}.`);
   }
-  if (found.only && !LIMITABLE.has(right))
+  if ((found.only || found.where) && !LIMITABLE.has(right))
     throw invalid(`${where} takes all of ${name}, without only().`);
-  if (right === "submits" || right === "deadLetters") {
+  if (right === "submits" || right === "deadLetters" || (right === "reads" && kind === "agent")) {
     const plain = found.only?.find(
       (one) => !(entry as Only<Agent>).contract.capabilities[one]?.durable,
     );

@@ -1,13 +1,11 @@
+import { PROTECTIONS, type Protection } from "../contracts/protection.ts";
+import { ACCESSES, scopeOf, type ScopeAccess } from "../trust/scope.ts";
 import { GRAPH_STREAMS, type Grant, type Operation, type Resource, type Right } from "./grant.ts";
 import { ADMIN, demandRole, type Role } from "./role.ts";
 
-const LEVELS = ["read", "write", "serve"] as const;
-const STRENGTHS = ["none", "signed", "confidential"] as const;
-type Access = (typeof LEVELS)[number];
-type Protection = (typeof STRENGTHS)[number];
-type Scopes = Record<string, Access>;
+type Scopes = Record<string, ScopeAccess>;
 
-const ACCESS: Partial<Record<Right, Access>> = {
+const ACCESS: Partial<Record<Right, ScopeAccess>> = {
   hosts: "serve",
   drains: "serve",
   calls: "write",
@@ -35,7 +33,7 @@ export function scopesOf(role: Role): Scopes {
   demandRole(role);
   if (role.name === ADMIN.name) return { "*": "serve" };
   return highest(
-    LEVELS,
+    ACCESSES,
     role.grants.flatMap((grant) => Object.entries(needs(grant))),
   );
 }
@@ -45,8 +43,8 @@ export function protectionsOf(roles: readonly Role[]): Record<string, Protection
   for (const role of roles) demandRole(role);
   const asking = roles.flatMap(({ grants }) => grants).filter(({ protection }) => protection);
   return highest(
-    STRENGTHS,
-    asking.map((grant) => [scopeOf(grant), grant.protection!]),
+    PROTECTIONS,
+    asking.map((grant) => [scopeOfResource(grant), grant.protection!]),
   );
 }
 
@@ -55,19 +53,20 @@ function needs(grant: Grant): Scopes {
   if (right === "operates") return OF_OPERATORS[name as Operation] ?? {};
   const access = ACCESS[right];
   if (access === undefined) return {};
-  const scopes = { [scopeOf(grant)]: access };
+  const scopes = { [scopeOfResource(grant)]: access };
   if (kind === "graph" && right === "hosts") scopes[`topic:${GRAPH_STREAMS}`] = "write";
   if (right === "runs" && !grant.only) scopes[`topic:${GRAPH_STREAMS}`] = "read";
-  if (kind === "workspaces" && right === "reads") scopes[scopeOf(grant)] = "write"; // a reader asks the owner
+  if (kind === "workspaces" && right === "reads") scopes[scopeOfResource(grant)] = "write"; // a reader asks the owner
   if (right === "follows" || right === "compacts") scopes["bucket:journals"] = "write";
   else if (kind === "journal" || (kind === "entity" && right === "reads"))
     scopes["bucket:journals"] = "read";
   return scopes;
 }
 
-function scopeOf({ kind, name, pattern }: Resource): string {
-  if (kind === "topic") return `topic:${pattern}`;
-  return `${kind === "journal" || kind === "state" || kind === "bucket" ? kind : "agent"}:${name}`;
+function scopeOfResource({ kind, name, durable }: Resource): string {
+  if (kind === "graph" || kind === "workspaces") return scopeOf({ kind: "entity", name });
+  const contract = { kind, name, durable };
+  return scopeOf(contract);
 }
 
 function highest<T>(order: readonly T[], entries: readonly [string, T][]): Record<string, T> {

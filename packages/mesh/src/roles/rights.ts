@@ -86,7 +86,6 @@ export const RULES: Readonly<Record<Right, Rule>> = {
   deadLetters(allow, grant) {
     const { root, stream } = allow.home(grant.name);
     submit(allow, grant);
-    allow.read(stream("dead"));
     allow.request("STREAM.PURGE", stream("dead"), stream("results"));
     allow.publish(`${root}.dead.${grant.name}.>`, `${root}.dead.barrier.*`);
   },
@@ -142,21 +141,32 @@ function answer(allow: AllowedSubjects, { name }: Grant): void {
   allow.publish(`_INBOX.${mesh}.*.*.*`, `_INBOX.${mesh}.*.*`, "_INBOX.*.*", "_INBOX.*");
 }
 
-function submit(allow: AllowedSubjects, { name, only }: Grant): void {
+function readTasks(allow: AllowedSubjects, { name }: Grant): void {
   const { root, stream } = allow.home(name);
-  for (const tasks of only?.map((one) => `${name}.${one}`) ?? [name]) {
-    allow.publish(`${root}.task.${tasks}.>`);
-    allow.request("CONSUMER.CREATE", `${stream("tasks")}.*.${root}.task.${tasks}.>`);
-  }
-  allow.read(stream("tasks"), stream("results"));
-  allow.request("STREAM.INFO", stream("effects"), stream("dead"));
+  allow.read(stream("tasks"), stream("results"), stream("dead"));
+  allow.request("STREAM.INFO", stream("effects"));
   allow.request("CONSUMER.NAMES", stream("tasks"));
   allow.request("CONSUMER.INFO", `${stream("tasks")}.*`);
-  // Cancelling records a result and removes the task. In a cluster, a lookup writes a barrier and removes it.
-  allow.request("STREAM.PURGE", stream("tasks"));
-  allow.publish(`${root}.done.>`, `${root}.task.barrier.*`);
-  allow.publish(`${root}.ctl.task.*`, `${root}.ctl.tasks.*`, `${allow.mesh}.ctl.*`);
+  allow.publish(`${root}.task.barrier.*`, `${root}.done.barrier.*`); // of a lookup in a cluster
+  allow.publish(`${root}.ctl.task.find`, `${allow.mesh}.ctl.*`);
   allow.subscribe(`${root}.ctl.tasks.*`, `${root}.ctl.results.*`, `${root}.ctl.recorded.>`);
+  allow.subscribe(`${root}.ctl.task.cancel`);
+}
+
+function submit(allow: AllowedSubjects, grant: Grant): void {
+  const { name, only } = grant;
+  const { root, stream } = allow.home(name);
+  const queues = (only?.map((one) => `${name}.${one}`) ?? [name]).map(
+    (one) => `${root}.task.${one}.>`,
+  );
+  readTasks(allow, grant);
+  allow.publish(...queues, `${root}.ctl.task.*`);
+  allow.request("STREAM.PURGE", stream("tasks")); // to cancel
+  if (root !== allow.mesh)
+    return allow.publish(`${root}.canceled.*`, `${root}.task.${name}.lane.*`);
+  // In the shared streams, a submitter creates tenants' queues, and records a cancellation as a result.
+  allow.request("CONSUMER.CREATE", ...queues.map((queue) => `${stream("tasks")}.*.${queue}`));
+  allow.publish(`${root}.done.*`, `${root}.ctl.tasks.*`);
 }
 
 function work(allow: AllowedSubjects, grant: Grant): void {
@@ -164,9 +174,14 @@ function work(allow: AllowedSubjects, grant: Grant): void {
   const { root, stream } = allow.home(name);
   submit(allow, grant); // a retry is queued like a new task
   allow.consume(stream("tasks"), `${root}.task.${name}.>`);
-  allow.read(stream("effects"), stream("dead"));
-  allow.publish(`$JS.ACK.${stream("tasks")}.>`, `${root}.ctl.results.*`, `${root}.effect.>`);
-  allow.publish(`${root}.dead.${name}.>`, `${root}.dead.barrier.*`);
+  allow.read(stream("effects"));
+  allow.publish(`$JS.ACK.${stream("tasks")}.>`, `${root}.ctl.results.*`, `${root}.ctl.tasks.*`);
+  allow.publish(
+    `${root}.done.*`,
+    `${root}.effect.>`,
+    `${root}.dead.${name}.>`,
+    `${root}.dead.barrier.*`,
+  );
   allow.subscribe(`${root}.ctl.task.*`);
 }
 
@@ -178,6 +193,7 @@ function own(allow: AllowedSubjects, { kind, name }: Grant): void {
   allow.request("STREAM.PURGE", stream("commands"));
   allow.publish(`${root}.log.${name}.>`, `${root}.snap.${name}.>`);
   allow.subscribe(`${mesh}.ctl.${name}.p.*`, `${root}.stored.cmd.${name}.*`);
+  allow.subscribe(`${mesh}.of.${name}.ctl.state.*`);
   if (kind === "graph") allow.publish(`${mesh}.evt.${GRAPH_STREAMS}`);
   if (kind !== "workspaces") return;
   allow.read(`${mesh}-blobs`);
@@ -187,6 +203,7 @@ function own(allow: AllowedSubjects, { kind, name }: Grant): void {
 function readRecords(allow: AllowedSubjects, { name }: Grant): void {
   const { root, stream } = allow.home(name);
   allow.read(stream("journal"));
+  allow.publish(`${allow.mesh}.of.${name}.ctl.state.*`);
   allow.request("STREAM.INFO", stream("commands"), stream("snapshots"));
   allow.consume(stream("journal"), `${root}.log.${name}.>`);
 }
@@ -195,6 +212,7 @@ function read(allow: AllowedSubjects, grant: Grant): void {
   const { mesh } = allow;
   const { kind, name } = grant;
   if (kind === "bucket") allow.watchedBucket(name);
+  else if (kind === "agent") readTasks(allow, grant);
   else if (kind === "state") {
     allow.read(`${mesh}-state-${name}`);
     allow.publish(`${mesh}.state.${name}.b`); // the barrier of strong reads

@@ -24,6 +24,9 @@ const API = /^\$JS\.(?:[^.]+\.)?API\./; // with or without a domain
 
 /** Subjects that go on behind a name: of an agent, a journal, a state. */
 const OF_ONE_NAME = new Set([
+  "of",
+  "drain",
+  "audit",
   "rpc",
   "task",
   "dead",
@@ -38,7 +41,7 @@ const OF_ONE_NAME = new Set([
 /** Where it is kept what is halted: no agent, lease or task is called so. */
 const HALTS = /^(?:\$KV\.[^.]+-(?:registry|leases)|[^.]+\.task)\.halts$/;
 /** Subjects that go on with ids. */
-const OF_ALL = new Set(["done", "effect", "blob", "ctl", "skip", "lease", "tap"]);
+const OF_ALL = new Set(["done", "canceled", "effect", "blob", "ctl", "skip", "lease", "tap"]);
 
 /** Reads a denial out of an error of nats.js, or of what caused it; undefined: it is another kind of error. */
 export function denialIn(error: unknown): Denial | undefined {
@@ -140,6 +143,9 @@ export function meaningOf({ operation, subject }: Denial): string {
   }
   if (HALTS.test(subject)) return "halt agents";
   const [first = "", second = "", name = "", part = "", third = ""] = subject.split(".");
+  if (second === "of")
+    return meaningOf({ operation, subject: subject.replace(/\.of(?:\.[^.]*)?/, "") });
+  if (second === "drain") return `${operation === "publish" ? "drain" : "host"} ${name}`;
   if (isInbox(first, second)) return operation === "publish" ? "answer calls" : "receive answers";
   if (first === "$JS") return `acknowledge what stream ${name} delivers`;
   if (first === "$KV") return meaningOfKey(second, name, [part, third]);
@@ -160,6 +166,10 @@ function meaningOfMessage(kind: string, name: string, part: string, rest: string
       return `submit tasks of ${name}.${part}`;
     case "done":
       return "record results of tasks";
+    case "canceled":
+      return "cancel tasks";
+    case "audit":
+      return `write to the audit trail as ${name}`;
     case "effect":
       return "record effects of tasks";
     case "dead":

@@ -39,6 +39,7 @@ export function rightToSubject(
       return toCommand(name);
     case "task":
       return name === "halts" ? toOperate("halt") : to(name, "submits");
+    case "canceled":
     case "done":
       return to(owner, "submits");
     case "effect":
@@ -66,6 +67,7 @@ export function rightToSubject(
     case "tap":
       return toOperate("tail");
     case "ctl":
+      if (name === "state") return meant(`read the state of ${owner}`, to(owner, "reads"));
       if (part === "") return publishing ? toOperate("inspect") : to(owner, "hosts");
       return part === "p" ? toCommand(name) : to(owner, "submits");
     default:
