@@ -14,7 +14,7 @@ export interface Operator {
 interface UserOptions {
   /** From now on. */
   readonly expiresInS?: number;
-  readonly permissions?: { readonly pub?: object; readonly sub?: object };
+  readonly permissions?: { readonly pub?: object; readonly sub?: object; readonly resp?: object };
 }
 
 const UNLIMITED = { subs: -1, data: -1, payload: -1 };

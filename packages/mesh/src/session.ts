@@ -12,6 +12,7 @@ import { fromEnvironment, httpFrom, nameFrom } from "./base/environment.ts";
 import { Entities } from "./entities/entities.ts";
 import type { HostedEntity } from "./partitions/partition-host.ts";
 import type { Subscription } from "./topics/subscriber.ts";
+import { keepCredentialsFresh } from "./fresh-credentials.ts";
 import { Halting } from "./halts/keeper.ts";
 import { Halts } from "./runtime/halts.ts";
 import { refreshGauges } from "./hosting/gauges.ts";
@@ -137,6 +138,7 @@ export class Session implements HostingSite {
       await session.close();
       throw error;
     }
+    keepCredentialsFresh(session, session.#runtime);
     return session;
   }
 

@@ -168,6 +168,14 @@ export class Metrics {
     "plexus_reconnects_total",
     "Connections to the broker regained",
   ).with({});
+  readonly renewals = this.#counter(
+    "plexus_credentials_renewals_total",
+    "Connections replaced by one with newer credentials",
+  ).with({});
+  readonly credentialsExpiry = this.#gauge(
+    "plexus_credentials_expiry_seconds",
+    "When the credentials in use expire, since the epoch; 0 if they do not",
+  ).with({});
   readonly connected = this.#gauge("plexus_connected", "1 while connected to the broker").with({});
 
   /** @param refresh sets the gauges, before each scrape */

@@ -71,6 +71,8 @@ export class HostedEntity implements PartitionHome {
   readonly #owned = new Map<number, Owned>();
   /** Partitions that it owns and cannot listen to. */
   readonly #silent = new Set<number>();
+  /** Requests whose callers wait. */
+  readonly unanswered = new Set<{ readonly reply: string | undefined }>();
   #running = 0;
   #control: LinkSubscription | undefined;
   #rehearsal: LinkSubscription | undefined;
@@ -328,6 +330,7 @@ export class HostedEntity implements PartitionHome {
     const answer = { id, reply, name };
     this.#runtime.metrics.requestLatency.observe(Math.max(0, nowUs() - sentAt) / 1e6);
     this.#running++;
+    this.unanswered.add(answer);
     let outcome: Outcome;
     let counts = true;
     try {
@@ -345,6 +348,7 @@ export class HostedEntity implements PartitionHome {
       outcome = { error: toMeshError(thrown).toJSON() };
     }
     this.#running--;
+    this.unanswered.delete(answer);
     if (counts && !("error" in outcome && isMoved(fromWireError(outcome.error)))) {
       const place = { key: envelope.recipient ?? "", partition: partition.partition };
       this.executed(place, name, outcome, startedMs);
@@ -369,7 +373,9 @@ export class HostedEntity implements PartitionHome {
     if (kind === KINDS.control && name === "describe") {
       sendAnswer(this.#runtime, this.instance, this.#running, { ...answer, value: this.report() });
     } else if (kind === KINDS.control && name === "state") {
-      void answerState(this, this.#maker, envelope, reply);
+      this.unanswered.add(answer);
+      const answered = () => this.unanswered.delete(answer);
+      void answerState(this, this.#maker, envelope, reply).finally(answered);
     } else if (kind === KINDS.control && name === "drain") {
       sendAnswer(this.#runtime, this.instance, this.#running, { ...answer, value: null });
       void this.drain().catch((error: unknown) =>

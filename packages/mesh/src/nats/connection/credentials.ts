@@ -13,15 +13,25 @@ export interface Login {
   readonly authenticate: Authenticator;
   /** What a person needs to know when the broker refuses it; nothing secret. */
   describe(): string;
+  /** True if a program makes the credentials, so that each login may have others. */
+  readonly changing?: boolean;
+  /** Of files: the JWT or the public key, as it was read last. */
+  mark?(): string;
 }
 
 /** What a user's JWT says (ADR-14 of NATS). */
 interface UserClaims {
   readonly name?: string;
   readonly sub?: string;
+  readonly iss?: string;
   /** Seconds since the epoch. */
   readonly exp?: number;
-  readonly nats?: { readonly type?: string; readonly bearer_token?: boolean };
+  readonly nats?: {
+    readonly type?: string;
+    readonly bearer_token?: boolean;
+    readonly issuer_account?: string;
+    readonly pub?: { readonly deny?: readonly string[] };
+  };
 }
 
 interface CredentialsFile {
@@ -53,6 +63,7 @@ export function prepareLogin(
         return { jwt, ...signed(key, nonce) };
       },
       describe: () => describeUser(file.last),
+      mark: () => file.last.jwt,
     };
   }
   if (nkey !== undefined) {
@@ -60,6 +71,7 @@ export function prepareLogin(
     return {
       authenticate: (nonce) => signed(key.renew(), nonce),
       describe: () => `nkey ${key.last.publicKey}`,
+      mark: () => key.last.publicKey,
     };
   }
   const fields = defined({ user, pass: password, auth_token: token });
@@ -82,6 +94,7 @@ function ownWay(authenticator: Authenticator, failed: (error: unknown) => void):
       }
     },
     describe: () => "what the authenticator gave",
+    changing: true,
   };
 }
 
@@ -143,7 +156,8 @@ function readCredentials(option: NonNullable<Credentials["creds"]>): Credentials
   return { jwt, claims, key, from };
 }
 
-function readClaims(jwt: string): UserClaims | undefined {
+/** Undefined: it is no JWT. */
+export function readClaims(jwt: string): UserClaims | undefined {
   try {
     const body = Buffer.from(jwt.split(".")[1] ?? "", "base64url").toString("utf8");
     const claims = JSON.parse(body) as UserClaims | null;

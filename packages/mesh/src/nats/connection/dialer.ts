@@ -1,3 +1,4 @@
+import { X509Certificate } from "node:crypto";
 import {
   AuthorizationError,
   UserAuthenticationExpiredError,
@@ -8,9 +9,10 @@ import {
 } from "@nats-io/transport-node";
 import { MeshError, isMeshError, settledWithin, sleep } from "@plexus/core";
 import { defined, withEnvironment, type AccessOptions } from "./options.ts";
-import { prepareLogin, type Login } from "./credentials.ts";
+import { prepareLogin, readClaims, type Login } from "./credentials.ts";
 import { DEFAULT_PORT, firstContact, notAdmitted, type Contact } from "./first-contact.ts";
-import type { Renewable } from "./option-file.ts";
+import { isSeed } from "./nkey.ts";
+import { stampOf, type Renewable } from "./option-file.ts";
 import { identityCheck, prepareTls, type TlsMaterial } from "./tls.ts";
 
 export interface LinkOptions extends AccessOptions {
@@ -22,6 +24,20 @@ export interface LinkOptions extends AccessOptions {
   domain?: string;
 }
 
+/** What a connection has shown to the broker at its last login. */
+interface Shown {
+  /** Tells the credentials of files apart. */
+  readonly mark: string;
+  readonly account: string | undefined;
+  /** Of the JWT or the certificate, in milliseconds since the epoch; else Infinity. */
+  readonly endsAt: number;
+  /** True if the next login may show others, although no file has changed. */
+  readonly changing: boolean;
+  /** False if an auth callout may have set another end. */
+  readonly decidesEnd: boolean;
+}
+
+const SAME_BROKER_TRIES = 8; // behind a load balancer
 const PING_INTERVAL_MS = 5_000; // a broker that hangs is left after two silent pings
 const RECONNECT_WAIT_MS = 250;
 const MAX_REFUSED_WAIT_MS = 10_000;
@@ -38,6 +54,11 @@ export class Dialer {
   readonly #tls: Renewable<TlsMaterial> | undefined;
   readonly #handshakeFirst: boolean;
   readonly #settings: ConnectionOptions;
+  readonly #files: readonly string[];
+  readonly #shown = new WeakMap<NatsConnection, () => Shown>();
+  /** Names in the certificates of servers that the cluster has told of by their addresses. */
+  readonly #tlsNames = new Map<string, string>();
+  #stamps = "";
   #refusals = 0;
 
   /**
@@ -49,6 +70,7 @@ export class Dialer {
     const told = (error: unknown): void => failed(error as Error);
     this.#options = options;
     this.#login = prepareLogin(access, told);
+    this.#files = [access.creds, access.nkey, access.tls?.cert, access.tls?.key].filter(isPath);
     const demanded =
       access.tls !== undefined || options.servers.some((server) => /^tls:/i.test(server));
     this.#tls = demanded ? prepareTls(access.tls ?? {}, told) : undefined;
@@ -61,7 +83,6 @@ export class Dialer {
       pingInterval: PING_INTERVAL_MS,
       noAsyncTraces: true,
       ignoreAuthErrorAbort: true,
-      authenticator: (nonce) => this.#login.authenticate(nonce) as never,
       reconnectDelayHandler: () => this.#pauseMs(),
       ...defined({ inboxPrefix: access.inboxPrefix }),
       ...(tls === undefined
@@ -81,7 +102,7 @@ export class Dialer {
       const leftMs = Math.ceil(giveUpAt - performance.now());
       const longest = servers.length > 1 ? ONE_OF_SEVERAL_MS : MAX_DIAL_MS;
       const timeout = Math.min(Math.max(MIN_DIAL_MS, leftMs), longest);
-      const dialing = connect({ ...this.#settings, timeout });
+      const dialing = this.#dial({ timeout });
       const early = (await settledWithin(dialing, SLOW_MS)) ? await settled(dialing) : undefined;
       if (early?.connection) return this.#keepServers(early.connection);
       const obstacle = await this.obstacle();
@@ -94,6 +115,52 @@ export class Dialer {
       }
       await sleep(RECONNECT_WAIT_MS);
     }
+  }
+
+  /** One more connection, with the credentials of now; to the same broker if possible, where both see messages in one order. */
+  async connectBeside(old: NatsConnection): Promise<NatsConnection> {
+    const known = old.getServers();
+    for (const { listen, tlsName } of known) if (tlsName) this.#tlsNames.set(listen, tlsName);
+    const servers = [...new Set([old.getServer(), ...this.#options.servers.map(hostAndPort)])];
+    for (let tries = 1; ; tries++) {
+      const next = await this.#dial({ servers, noRandomize: true, timeout: MAX_DIAL_MS }).catch(
+        async (error: unknown) => {
+          throw (await this.obstacle()) ?? error;
+        },
+      );
+      const sameAccount = this.shown(next).account === this.shown(old).account;
+      const sameBroker = next.info?.server_id === old.info?.server_id;
+      if (sameAccount && (sameBroker || tries === SAME_BROKER_TRIES))
+        return this.#keepServers(next);
+      await next.close();
+      if (sameAccount) continue;
+      const text = `The new credentials (${this.#login.describe()}) are of another account. Restart the process to move it there.`;
+      throw new MeshError("INVALID_INPUT", text);
+    }
+  }
+
+  /** True if credentials come from files. */
+  get hasFiles(): boolean {
+    return this.#files.length > 0;
+  }
+
+  /** Reads those files again if one has changed, and tells whether so. */
+  async readChangedFiles(): Promise<boolean> {
+    const stamps = (await Promise.all(this.#files.map(stampOf))).join();
+    if (stamps === this.#stamps) return false;
+    this.#stamps = stamps;
+    if (!this.#login.changing) this.#login.authenticate();
+    this.#tls?.renew();
+    return true;
+  }
+
+  /** True if the files hold other credentials than a connection has logged in with. */
+  outdated(connection: NatsConnection): boolean {
+    return this.shown(connection).mark !== this.#mark();
+  }
+
+  shown(connection: NatsConnection): Shown {
+    return this.#shown.get(connection)!();
   }
 
   /** Why no server lets this process in just now; `retryable` if one may later. Undefined: one does. */
@@ -141,6 +208,36 @@ export class Dialer {
     this.#refusals = 0;
   }
 
+  async #dial(settings: ConnectionOptions): Promise<NatsConnection> {
+    let shown: Shown;
+    const authenticator = (nonce?: string): never => {
+      const given = this.#login.authenticate(nonce);
+      shown = this.#showing(given?.jwt);
+      return given as never;
+    };
+    const connection = await connect({ ...this.#settings, ...settings, authenticator });
+    this.#shown.set(connection, () => shown);
+    return connection;
+  }
+
+  #showing(jwt: string | undefined): Shown {
+    const { exp, iss, nats } = readClaims(jwt ?? "") ?? {};
+    const cert = this.#tls?.last.cert;
+    const certEndsAt = cert ? Date.parse(new X509Certificate(cert).validTo) : Infinity;
+    const leadsToCallout = nats?.bearer_token === true || nats?.pub?.deny?.[0] === ">";
+    return {
+      mark: this.#mark(),
+      account: nats?.issuer_account ?? iss,
+      endsAt: Math.min(exp ? exp * 1_000 : Infinity, certEndsAt),
+      decidesEnd: jwt !== undefined && !leadsToCallout,
+      changing: this.#login.changing === true,
+    };
+  }
+
+  #mark(): string {
+    return `${this.#login.mark?.()} ${this.#tls?.last.cert}`;
+  }
+
   /** Until the next attempt: ever longer for as long as the broker says no. */
   #pauseMs(): number {
     const jitterMs = Math.random() * RECONNECT_WAIT_MS;
@@ -150,7 +247,7 @@ export class Dialer {
 
   /** Before each attempt: files may have been renewed, and the client compares certificates of bare addresses with "localhost". */
   #prepareTlsFor(next: Server | undefined, tls: object): null {
-    const name = next?.tlsName || next?.hostname || "";
+    const name = next ? next.tlsName || (this.#tlsNames.get(next.listen) ?? next.hostname) : "";
     Object.assign(tls, this.#tls?.renew(), { checkServerIdentity: identityCheck(name) });
     return null;
   }
@@ -185,6 +282,10 @@ function settled(dialing: Promise<NatsConnection>): Promise<Outcome> {
     (connection) => ({ connection }),
     (error: unknown) => ({ error }),
   );
+}
+
+function isPath(option: unknown): option is string {
+  return typeof option === "string" && !option.includes("-----") && !isSeed(option);
 }
 
 function hostAndPort(server: string): string {

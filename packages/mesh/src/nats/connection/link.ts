@@ -3,78 +3,33 @@ import {
   PermissionViolationError,
   type Msg,
   type NatsConnection,
-  type Subscription,
 } from "@nats-io/transport-node";
 import { MeshError } from "@plexus/core";
 import { Pacer } from "./pacer.ts";
 import { nowMs } from "../../base/clock.ts";
 import { Dialer, type LinkOptions } from "./dialer.ts";
+import { Line, type Debts, type LineSubscription } from "./line.ts";
+import { ASK_USER, Renewal, type RenewalEvents } from "./renewal.ts";
 import { Outage } from "./outage.ts";
 import { Refusals, type Interest } from "./refusals.ts";
+import type {
+  LinkEvents,
+  LinkSubscription,
+  OnMessage,
+  RawMessage,
+  SubscribeOptions,
+} from "./link-types.ts";
 
+export type * from "./link-types.ts";
 export type { LinkOptions };
-
-/** NATS headers of a message that arrived, and the status in them (0 for none). */
-export interface Headers {
-  readonly code: number;
-  /** What stands behind the status. */
-  readonly description: string;
-  get(name: string): string;
-  /** The last value: the broker's, where it adds to what the message had. */
-  last(name: string): string;
-}
-
-/** What a subscription receives: one NATS message. */
-export type OnMessage = (
-  data: Uint8Array,
-  subject: string,
-  reply: string | undefined,
-  headers: Headers | undefined,
-) => void;
-
-/** A NATS message that is read only where a process looks: its subject and its headers are seldom needed. */
-export interface RawMessage {
-  readonly subject: string;
-  readonly data: Uint8Array;
-  readonly reply?: string;
-  readonly headers?: Headers;
-}
-
-/** Options of {@link Link.subscribe}. */
-export interface SubscribeOptions {
-  readonly queue?: string;
-  /** Spread bursts over several turns of the event loop; see {@link Pacer}. Order is kept among those that are. */
-  readonly paced?: boolean;
-  /** Receives the broker's "no responders" answers; without it they are ignored. */
-  readonly onNoResponders?: (subject: string) => void;
-  /** Called when the broker refuses the subscription, at once or later: nothing comes on it. */
-  readonly onRefused?: (error: MeshError) => void;
-}
-
-export interface LinkSubscription {
-  /** Why the broker has refused it; known once {@link Refusals.settled} has resolved. */
-  readonly refusal: MeshError | undefined;
-  /** Stops new messages; resolves when everything the broker had sent before has been handed over. */
-  drain(): Promise<void>;
-  unsubscribe(): void;
-}
-
-/** Connection events. `lost` fires at once when the connection breaks, `restored` when it is back. */
-export interface LinkEvents {
-  lost(server: string): void;
-  restored(server: string): void;
-  error(error: Error): void;
-  /** The broker is there again and does not let this process in; once for each time that the connection was lost. */
-  refused?(): void;
-}
 
 const PATIENCE_MS = 5_000; // with a broker that should answer at once
 const NO_PATIENCE_MS = 500; // once it has not
+const RETIRE_MS = 6_000; // the NATS client's own requests end on the connection on which they began
 const TELL_PERIOD_MS = 60_000;
 
 /** One connection to the broker: the narrow part of the NATS client that the mesh uses on its hot path. */
 export class Link {
-  readonly connection: NatsConnection;
   /** The JetStream domain that keeps the mesh; undefined: that of the server itself. */
   readonly domain: string | undefined;
   /** The same, also if it is the server's own; "" if that has no name, undefined as long as it is not known. */
@@ -82,7 +37,7 @@ export class Link {
   /** What the subjects of the JetStream API begin with. */
   readonly api: string;
   /** What the broker refuses on this connection. */
-  readonly refusals = new Refusals(() => this.connection.flush());
+  readonly refusals = new Refusals(() => this.#line.flush());
   /** Which mesh it is for, to tell its streams from others. */
   mesh = "";
   /** Most messages that a consumer may be asked for at a time. */
@@ -95,6 +50,10 @@ export class Link {
   readonly #pacer = new Pacer();
   #patienceMs = PATIENCE_MS;
   readonly #outage: Outage;
+  readonly #dialer: Dialer;
+  readonly #line: Line;
+  readonly #retired = new Set<NatsConnection>();
+  #renewal: Renewal | undefined;
   #connected = true;
   #closing = false;
   #toldMs = -Infinity;
@@ -105,12 +64,13 @@ export class Link {
     events: LinkEvents,
     domain?: string,
   ) {
-    this.connection = connection;
+    this.#line = new Line(connection);
+    this.#dialer = dialer;
     this.domain = domain;
     this.api = domain === undefined ? "$JS.API" : `$JS.${domain}.API`;
     this.#events = events;
     this.#outage = new Outage(dialer, events);
-    void this.#follow();
+    void this.#follow(connection);
   }
 
   /**
@@ -120,6 +80,29 @@ export class Link {
   static async open(options: LinkOptions, events: LinkEvents): Promise<Link> {
     const dialer = new Dialer(options, (error) => events.error(error));
     return new Link(await dialer.connect(), dialer, events, options.domain);
+  }
+
+  /** Not to be kept: another one takes its place when credentials are renewed. */
+  get connection(): NatsConnection {
+    return this.#line.connection;
+  }
+
+  /** True while credentials are renewed: two messages that are alike in all may then be taken for one. */
+  get renewing(): boolean {
+    return this.#line.comparing;
+  }
+
+  /** From now on, moves to a new connection whenever there are newer credentials. */
+  keepFresh(debts: Debts, events: RenewalEvents): void {
+    if (!this.connection.info?.auth_required && !this.#dialer.hasFiles) return;
+    this.refusals.listen((subject) => subject === ASK_USER);
+    const error = (cause: Error): void => this.#events.error(cause);
+    const connection = () => (this.connected ? this.connection : undefined);
+    const moveTo = (next: NatsConnection): Promise<void> => {
+      const old = this.connection;
+      return this.#line.moveTo(next, debts, { error, moved: (whole) => this.#moved(old, whole) });
+    };
+    this.#renewal = new Renewal(this.#dialer, { connection, moveTo, error }, events);
   }
 
   /** Why the broker does not let this process back in; undefined while it does, or is away. */
@@ -173,12 +156,12 @@ export class Link {
   ): boolean {
     if (!this.connected) return false;
     if (headers === undefined) {
-      this.connection.publish(subject, data, reply === undefined ? undefined : { reply });
+      this.#line.publish(subject, data, reply === undefined ? undefined : { reply });
       return true;
     }
     const own = newHeaders();
     for (const name in headers) own.set(name, headers[name]!);
-    this.connection.publish(subject, data, {
+    this.#line.publish(subject, data, {
       headers: own,
       ...(reply === undefined ? {} : { reply }),
     });
@@ -194,7 +177,7 @@ export class Link {
     this.#demandOpen();
     const { refusals } = this;
     const interest = refusals.expect(options.onRefused);
-    const subscription = this.connection.subscribe(subject, {
+    const subscription = this.#line.subscribe(subject, {
       ...(options.queue === undefined ? {} : { queue: options.queue }),
       callback: (error, message) => {
         if (error) return refusals.refuse(interest, error);
@@ -213,7 +196,7 @@ export class Link {
     this.#demandOpen();
     const { refusals } = this;
     const interest = refusals.expect();
-    const subscription = this.connection.subscribe(subject, {
+    const subscription = this.#line.subscribe(subject, {
       callback: (error, message) => {
         if (error) return refusals.refuse(interest, error);
         try {
@@ -233,7 +216,7 @@ export class Link {
   async flush(): Promise<void> {
     try {
       if (!this.#connected) throw new Error("there is no connection");
-      await this.connection.flush();
+      await this.#line.flush();
     } catch (cause) {
       const why = cause instanceof Error ? cause.message : String(cause);
       throw new MeshError("NOT_CONNECTED", `The broker did not confirm: ${why}.`, { cause });
@@ -242,19 +225,22 @@ export class Link {
 
   /** Flushes, but gives up on a broker that does not answer. True: everything has arrived. */
   async settle(): Promise<boolean> {
-    return this.#connected && this.#patiently(this.connection.flush());
+    return this.#connected && this.#patiently(this.#line.flush());
   }
 
   /** Flushes and closes; gives up on a broker that does not answer. */
   async close(): Promise<void> {
     if (this.#closing) return;
     this.#closing = true;
+    this.#renewal?.close();
+    if (this.#line.moving) await this.#line.moving;
+    for (const old of this.#retired) await old.close();
     if (this.#connected) await this.#patiently(this.connection.drain());
     await this.connection.close();
     this.#connected = false;
   }
 
-  #subscribed(subscription: Subscription, interest: Interest): LinkSubscription {
+  #subscribed(subscription: LineSubscription, interest: Interest): LinkSubscription {
     const { refusals } = this;
     return {
       get refusal() {
@@ -317,18 +303,35 @@ export class Link {
     }
   }
 
-  async #follow(): Promise<void> {
+  #moved(old: NatsConnection, whole: boolean): void {
+    this.#retired.add(old);
+    void old.closed().then(() => this.#retired.delete(old));
+    setTimeout(() => void old.close(), whole ? RETIRE_MS : 0).unref();
+    void this.#follow(this.connection);
+    if (whole && this.#connected) return;
+    this.#lost(old.getServer()); // all begin again, as after any broken connection
+    this.connection.reconnect().catch(() => undefined);
+  }
+
+  #lost(server: string): void {
+    if (!this.#connected || this.#closing) return;
+    this.#connected = false;
+    this.#outage.begin();
+    this.#events.lost(server);
+  }
+
+  async #follow(connection: NatsConnection): Promise<void> {
     const events = this.#events;
-    for await (const status of this.connection.status()) {
-      if (status.type === "disconnect" || status.type === "staleConnection") {
-        if (!this.#connected || this.#closing) continue;
-        this.#connected = false;
-        this.#outage.begin();
-        events.lost("server" in status ? status.server : "");
+    for await (const status of connection.status()) {
+      if (connection !== this.connection) {
+        if (status.type === "disconnect") void connection.close();
+      } else if (status.type === "disconnect" || status.type === "staleConnection") {
+        this.#lost("server" in status ? status.server : "");
       } else if (status.type === "reconnect") {
         if (this.#connected) continue; // told once for each attempt that the broker refused
         this.#connected = true;
         this.#outage.end();
+        this.#renewal?.reconnected();
         events.restored(status.server);
       } else if (status.type === "error") {
         if (this.#closing && isTidying(status.error)) continue;
@@ -338,7 +341,7 @@ export class Link {
         if (untold) events.error(untold);
       }
     }
-    this.#outage.end();
+    if (connection === this.connection) this.#outage.end();
   }
 }
 

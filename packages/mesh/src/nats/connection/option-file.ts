@@ -1,4 +1,5 @@
 import { readFileSync } from "node:fs";
+import { stat } from "node:fs/promises";
 import { homedir } from "node:os";
 import { join } from "node:path";
 import { MeshError } from "@plexus/core";
@@ -30,7 +31,7 @@ export function readOption(
 ): OptionText {
   if (typeof option !== "string") return { text: decodeText(option), from: name };
   if (isContents(option)) return { text: option, from: name };
-  const path = option.startsWith("~/") ? join(homedir(), option.slice(2)) : option;
+  const path = pathOf(option);
   const from = `${name} ${path}`;
   if (path === "" || path.includes("\0")) throw unusable(name, "it names no file");
   let bytes: Buffer;
@@ -43,6 +44,18 @@ export function readOption(
   const text = decodeText(bytes);
   if (text.trim() === "") throw unusable(from, "the file is empty");
   return { text, from };
+}
+
+/** Changes whenever the file that an option names does: also when it is replaced, or a link leads elsewhere. */
+export function stampOf(option: string): Promise<string> {
+  return stat(pathOf(option)).then(
+    ({ ctimeMs, size, ino }) => `${ctimeMs} ${size} ${ino}`,
+    () => "",
+  );
+}
+
+function pathOf(option: string): string {
+  return option.startsWith("~/") ? join(homedir(), option.slice(2)) : option;
 }
 
 /** Of an option that cannot be used. */

@@ -1,7 +1,7 @@
 import type { NatsConnection } from "@nats-io/transport-node";
 import type { Link } from "../connection/link.ts";
+import { ASK_USER } from "../connection/renewal.ts";
 
-const ASK_USER = "$SYS.REQ.USER.INFO";
 const ASK_SERVERS = "$SYS.REQ.ACCOUNT.PING.STATZ";
 const ROUND_TRIPS = 7;
 const ANSWER_MS = 1_000;

@@ -119,6 +119,7 @@ export class Requests {
   send(request: BrokerRequest, waiting: Waiting): void {
     const { subject, data, headers, witness, timeoutMs = this.#timeoutMs } = request;
     if (this.#refusal) return waiting.fail(this.#refusal);
+    if (this.#link.renewing) this.#spare.length = 0; // no two answers are alike then
     const id = witness ?? this.#spare.pop() ?? String(this.#next++);
     this.#underWay.set(id, { subject, timeoutMs, deadlineMs: nowMs() + timeoutMs, waiting });
     this.#bytes += waiting.bytes;

@@ -39,7 +39,6 @@ const STALLING = /^2\.14\.[0-4]$/; // there, times to live can stop all writes t
  */
 export class RegistryStore {
   readonly #link: Link;
-  readonly #client: JetStreamClient;
   readonly #values: KeyValueStream;
   readonly #leaderless: Leaderless;
   #storage: StorageType = StorageType.Memory;
@@ -49,7 +48,6 @@ export class RegistryStore {
     const { link, subjects } = site;
     const bucket = `${subjects.mesh}-registry`;
     this.#link = link;
-    this.#client = jetstream(link.connection, { apiPrefix: link.api, timeout: API_TIMEOUT_MS });
     const settings = {
       name: `KV_${bucket}`,
       prefix: `$KV.${bucket}.`,
@@ -73,6 +71,10 @@ export class RegistryStore {
     const creation = `${link.api}.STREAM.CREATE.${settings.name}`;
     const deletions = `${link.api}.CONSUMER.DELETE.${settings.name}.`;
     link.refusals.listen((to) => to === creation || to.startsWith(deletions));
+  }
+
+  get #client(): JetStreamClient {
+    return jetstream(this.#link.connection, { apiPrefix: this.#link.api, timeout: API_TIMEOUT_MS });
   }
 
   /** Says that the bucket is missing, and that this user may not create it. Undefined: it was there, or was not needed. */

@@ -56,12 +56,14 @@ export class ReplicaKeeper {
 
   /** A broker has joined, or this process is at another one. */
   async #follow(): Promise<void> {
-    for await (const status of this.#site.link.connection.status()) {
+    const { connection } = this.#site.link;
+    for await (const status of connection.status()) {
       const grown = status.type === "update" && (status.added?.length ?? 0) > 0;
       if (!grown && status.type !== "reconnect") continue;
       this.#againMs = AGAIN_MS;
       this.#wait(SOON_MS);
     }
+    if (!this.#ended && connection !== this.#site.link.connection) void this.#follow();
   }
 
   #wait(ms: number): void {

@@ -37,7 +37,6 @@ export class Streams {
   readonly #link: Link;
   readonly #timeoutMs: number;
   readonly #patienceMs: number;
-  #manager: Promise<JetStreamManager> | undefined;
 
   /**
    * @param timeoutMs how long the broker may take for one request
@@ -264,7 +263,7 @@ export class Streams {
   }
 
   #managing(): Promise<JetStreamManager> {
-    return (this.#manager ??= managerOf(this.#link, this.#timeoutMs));
+    return managerOf(this.#link, this.#timeoutMs);
   }
 }
 

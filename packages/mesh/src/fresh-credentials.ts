@@ -1,0 +1,38 @@
+import type { HostedAgent } from "./calls/hosted-agent.ts";
+import type { Registry } from "./membership/registry.ts";
+import type { HostedEntity } from "./partitions/partition-host.ts";
+import type { Runtime } from "./runtime/runtime.ts";
+
+/** The parts of a session that a new connection concerns. */
+interface Site {
+  readonly hosting: { readonly agents: Iterable<HostedAgent> };
+  readonly hostedEntities: Iterable<HostedEntity>;
+  readonly registry: Registry;
+}
+
+/** Lets a session's connection renew its credentials, and tells operators how they stand. */
+export function keepCredentialsFresh(site: Site, { link, inbox, metrics, log }: Runtime): void {
+  function* replies(): Iterable<string | undefined> {
+    for (const { running } of site.hosting.agents)
+      for (const call of running.values()) yield call.reply;
+    for (const { unanswered } of site.hostedEntities)
+      for (const { reply } of unanswered) yield reply;
+  }
+  link.keepFresh(
+    { probe: `${inbox.prefix}.probe`, replies },
+    {
+      expiry: (atMs) => {
+        metrics.credentialsExpiry.value = atMs === Infinity ? 0 : Math.round(atMs / 1_000);
+      },
+      expiring: (atMs) => {
+        const expiresAt = new Date(atMs).toISOString();
+        log.warn({ expiresAt }, "the credentials expire soon: issue new ones");
+      },
+      renewed: () => {
+        metrics.renewals.value++;
+        log.info({}, "credentials renewed");
+        site.registry.reconnected(); // its watch is the NATS client's, on the old connection
+      },
+    },
+  );
+}

@@ -1,0 +1,234 @@
+import { setImmediate as turn } from "node:timers/promises";
+import type { Msg, NatsConnection, PublishOptions, Subscription } from "@nats-io/transport-node";
+import { MeshError, settledWithin, sleep } from "@plexus/core";
+import { Overlap } from "./overlap.ts";
+
+interface Listening {
+  readonly queue?: string;
+  readonly callback: (error: Error | null, message: Msg) => void;
+}
+
+/** A subscription that moves with its {@link Line}. */
+export type LineSubscription = Pick<Subscription, "drain" | "unsubscribe" | "isClosed">;
+
+/** The requests that a process has yet to answer. */
+export interface Debts {
+  /** A subject of the process's own on which an empty message means nothing. */
+  readonly probe: string;
+  /** Their reply subjects. */
+  replies(): Iterable<string | undefined>;
+}
+
+interface Entry extends Listening {
+  readonly subject: string;
+  /** On the connection in use, and on the next one. */
+  current?: Subscription | undefined;
+  next?: Subscription | undefined;
+  overlap?: Overlap | undefined;
+}
+
+interface Move {
+  readonly to: NatsConnection;
+  readonly ended: PromiseWithResolvers<void>;
+  readonly replies: Set<string | undefined>;
+  /** What was published since the old connection was given up; undefined until then. */
+  held?: [subject: string, data: Uint8Array, options: PublishOptions | undefined][];
+}
+
+const NOTHING = new Uint8Array(0);
+const OVERLAP_MS = 50; // for messages whose receivers the broker has chosen already
+const SPREAD_MS = 250; // until all brokers of a cluster know of a subscription
+const LATE_TWIN_MS = 500;
+const PATIENCE_MS = 5_000;
+
+/** Subscriptions and publishing on a connection that another one can replace, so that no message is lost or comes twice. */
+export class Line {
+  #connection: NatsConnection;
+  readonly #entries = new Set<Entry>();
+  #move: Move | undefined;
+  #comparing = false;
+
+  constructor(connection: NatsConnection) {
+    this.#connection = connection;
+  }
+
+  get connection(): NatsConnection {
+    return this.#connection;
+  }
+
+  /** True while two messages that are alike in all may be taken for one. */
+  get comparing(): boolean {
+    return this.#comparing;
+  }
+
+  /** Resolves when the move that is under way has ended; undefined without one. */
+  get moving(): Promise<void> | undefined {
+    return this.#move?.ended.promise;
+  }
+
+  publish(subject: string, data: Uint8Array, options?: PublishOptions): void {
+    const held = this.#move?.held;
+    if (held === undefined) this.#connection.publish(subject, data, options);
+    else held.push([subject, new Uint8Array(data), options]);
+  }
+
+  flush(): Promise<void> {
+    return this.#move?.held ? this.moving!.then(() => this.flush()) : this.#connection.flush();
+  }
+
+  subscribe(subject: string, listening: Listening): LineSubscription {
+    const entry: Entry = { subject, ...listening };
+    const move = this.#move;
+    if (move?.held) entry.next = this.#listen(entry, move.to);
+    else {
+      entry.current = this.#listen(entry, this.#connection);
+      if (move) this.#double(entry, move);
+    }
+    this.#entries.add(entry);
+    return {
+      isClosed: () => !this.#entries.has(entry),
+      unsubscribe: () => this.#end(entry),
+      drain: async () => {
+        if (this.#move) await this.moving;
+        if (this.#entries.delete(entry)) await entry.current?.drain();
+      },
+    };
+  }
+
+  /**
+   * Moves to another connection, one move at a time. Rejects, and stays where it is, if the broker refuses a subscription there; the
+   * caller then closes that connection.
+   * @param on.moved is called in the moment in which it is in use; not `whole`: a connection broke, and messages may be lost
+   */
+  async moveTo(
+    to: NatsConnection,
+    debts: Debts,
+    on: { moved(whole: boolean): void; error(error: Error): void },
+  ): Promise<void> {
+    const move: Move = { to, ended: Promise.withResolvers(), replies: new Set(debts.replies()) };
+    this.#move = move;
+    this.#comparing = true;
+    try {
+      await this.#listenOnBoth(move);
+      for (const reply of debts.replies()) move.replies.add(reply);
+      move.held = [];
+      const whole = await this.#leaveOld(move).then(
+        () => true,
+        () => false,
+      );
+      this.#takeOver(move, debts.probe, (error) => on.error(error));
+      on.moved(whole);
+      await new Promise((resolve) => setTimeout(resolve, LATE_TWIN_MS).unref());
+    } finally {
+      for (const entry of this.#entries) {
+        entry.next?.unsubscribe();
+        entry.next = entry.overlap = undefined;
+      }
+      this.#move = undefined;
+      this.#comparing = false;
+      move.ended.resolve();
+    }
+  }
+
+  async #listenOnBoth(move: Move): Promise<void> {
+    let refusal: Error | undefined;
+    void (async () => {
+      for await (const status of move.to.status()) {
+        if (status.type === "error") refusal ??= status.error;
+      }
+    })();
+    for (const entry of this.#entries) this.#double(entry, move);
+    await confirmed(move.to.flush());
+    await sleep(this.#sameBroker(move) ? OVERLAP_MS : SPREAD_MS);
+    await confirmed(this.#connection.flush());
+    if (refusal) throw refusal;
+  }
+
+  /** Ends when the broker has all that was published on the old connection, and has sent its last message there. */
+  async #leaveOld(move: Move): Promise<void> {
+    // A group's message goes to one connection only: so both are members for as short a time as can be.
+    for (const entry of this.#entries) entry.next ??= this.#listen(entry, move.to);
+    await confirmed(move.to.flush());
+    const leaving = [...this.#entries].flatMap(({ current }) => current?.drain() ?? []);
+    await confirmed(Promise.all([...leaving, this.#connection.flush()]));
+    if (!this.#sameBroker(move)) await sleep(OVERLAP_MS); // what it has passed on is not overtaken
+    await confirmed(move.to.flush());
+    await turn(); // the client has told what the broker refused
+  }
+
+  #takeOver(
+    { to, replies, held = [], ended }: Move,
+    probe: string,
+    failed: (error: Error) => void,
+  ) {
+    this.#connection = to;
+    this.#move = undefined;
+    const send = (subject: string, data: Uint8Array, options?: PublishOptions): void => {
+      try {
+        to.publish(subject, data, options);
+      } catch (error) {
+        failed(error as Error);
+      }
+    };
+    // Under `allow_responses` only a connection that has received a request may answer it: so open ones are forwarded to the new one.
+    for (const reply of replies)
+      if (reply && !reply.startsWith("$")) send(probe, NOTHING, { reply });
+    for (const message of held) send(...message);
+    for (const entry of this.#entries) {
+      if (entry.current?.isClosed() === false) entry.current.unsubscribe();
+      entry.current = entry.next;
+      entry.next = undefined;
+    }
+    for (const { overlap } of this.#entries) overlap?.oldEnded();
+    ended.resolve();
+  }
+
+  #sameBroker({ to }: Move): boolean {
+    return to.info?.server_id === this.#connection.info?.server_id;
+  }
+
+  #double(entry: Entry, { to }: Move): void {
+    if (entry.queue !== undefined) return;
+    entry.overlap = new Overlap((message) => {
+      if (entry.current) entry.callback(null, message);
+    });
+    entry.next = this.#listen(entry, to);
+  }
+
+  #listen(entry: Entry, connection: NatsConnection): Subscription {
+    return connection.subscribe(entry.subject, {
+      ...(entry.queue === undefined ? {} : { queue: entry.queue }),
+      callback: (error, message) => {
+        if (error) this.#refused(entry, connection, error, message);
+        else if (this.#comparing) this.#compare(entry, connection, message);
+        else entry.callback(null, message);
+      },
+    });
+  }
+
+  #compare({ overlap, callback }: Entry, connection: NatsConnection, message: Msg): void {
+    const old = this.#move !== undefined && connection !== this.#move.to;
+    if (old) this.#move!.replies.add(message.reply);
+    if (overlap === undefined) callback(null, message);
+    else if (old) overlap.fromOld(message);
+    else overlap.fromNew(message);
+  }
+
+  #refused(entry: Entry, connection: NatsConnection, error: Error, message: Msg): void {
+    if (connection !== this.#connection && !this.#move?.held) return; // the move is called off
+    this.#end(entry);
+    entry.callback(error, message);
+  }
+
+  #end(entry: Entry): void {
+    this.#entries.delete(entry);
+    entry.current?.unsubscribe();
+    entry.next?.unsubscribe();
+    entry.current = entry.next = undefined;
+  }
+}
+
+async function confirmed(work: Promise<unknown>): Promise<void> {
+  if (await settledWithin(work, PATIENCE_MS)) await work;
+  else throw new MeshError("NOT_CONNECTED", "The broker does not answer.");
+}

@@ -1,0 +1,67 @@
+import { createHash } from "node:crypto";
+import type { Msg } from "@nats-io/transport-node";
+
+interface Held {
+  readonly mark: string;
+  readonly message: Msg;
+}
+
+/**
+ * One subscription while two connections have it. The broker sends most messages to both, the first ones only to the old connection
+ * and the last ones only to the new one: this hands on each of them once, and in order.
+ */
+export class Overlap {
+  readonly #deliver: (message: Msg) => void;
+  /** How often the old connection has brought a message more than the new one. */
+  readonly #ahead = new Map<string, number>();
+  /** What only the new connection has brought; undefined once the old one has ended. */
+  #held: Held[] | undefined = [];
+
+  constructor(deliver: (message: Msg) => void) {
+    this.#deliver = deliver;
+  }
+
+  fromOld(message: Msg): void {
+    const mark = markOf(message);
+    const twin = this.#held?.findIndex((held) => held.mark === mark) ?? -1;
+    if (twin >= 0) this.#held!.splice(twin, 1);
+    else this.#ahead.set(mark, (this.#ahead.get(mark) ?? 0) + 1);
+    this.#deliver(message);
+  }
+
+  fromNew(message: Msg): void {
+    // Statuses and wake-up calls are all alike: once the old connection is silent, one too many is better than one too few.
+    if (this.#held === undefined && (this.#ahead.size === 0 || isSignal(message))) {
+      return this.#deliver(message);
+    }
+    const mark = markOf(message);
+    const ahead = this.#ahead.get(mark) ?? 0;
+    if (ahead > 1) this.#ahead.set(mark, ahead - 1);
+    else if (ahead === 1) this.#ahead.delete(mark);
+    else if (this.#held) this.#held.push({ mark, message });
+    else this.#deliver(message);
+  }
+
+  /** Nothing more comes on the old connection. */
+  oldEnded(): void {
+    const held = this.#held ?? [];
+    this.#held = undefined;
+    for (const { message } of held) this.#deliver(message);
+  }
+}
+
+function isSignal({ data, reply }: Msg): boolean {
+  return data.length === 0 && !reply;
+}
+
+function markOf(message: Msg): string {
+  const { subject, reply, data } = message;
+  const hash = createHash("sha256").update(`${subject} ${reply} ${data.length} `).update(data);
+  try {
+    const { headers } = message;
+    if (headers) hash.update(JSON.stringify([headers.code, ...headers]));
+  } catch {
+    // Headers that cannot be read are the receiver's to report.
+  }
+  return hash.digest("base64");
+}

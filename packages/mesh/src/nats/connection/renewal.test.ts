@@ -1,0 +1,191 @@
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { credsAuthenticator } from "@nats-io/transport-node";
+import { agent, sleep, topic } from "@plexus/core";
+import { startBroker, startCluster, type Broker } from "@plexus/testing";
+import { afterAll, beforeAll, describe, test } from "vitest";
+import { z } from "zod";
+import { PatientAccount, hostAccounts } from "../../../../../test/support/account.ts";
+import { gate, meshName, metric, silent } from "../../../../../test/support/mesh.ts";
+import { createOperator } from "../../../../../test/support/operator.ts";
+import type { ConnectOptions } from "../../connect-options.ts";
+import { connect, type Mesh } from "../../mesh.ts";
+
+const number = { input: z.number(), output: z.number() };
+const Desk = agent("desk", {
+  capabilities: {
+    book: number,
+    settle: { ...number, durable: true },
+    count: { input: z.void(), output: z.void(), stream: z.number() },
+  },
+});
+const Slow = agent("slow", { capabilities: { wait: number } });
+const Ticks = topic("ticks", { schema: z.number() });
+
+const operator = createOperator();
+const folder = mkdtempSync(join(tmpdir(), "plexus-renewal-"));
+let broker: Broker;
+beforeAll(async () => {
+  broker = await startBroker({ config: operator.config });
+});
+afterAll(async () => {
+  await broker[Symbol.asyncDispose]();
+  rmSync(folder, { recursive: true });
+});
+
+const renewals = (mesh: Mesh) => metric(mesh, "plexus_credentials_renewals_total");
+const reconnects = (mesh: Mesh) => metric(mesh, "plexus_reconnects_total");
+const counted = (length: number) => Array.from({ length }, (_, n) => n);
+
+/** May answer only what it was asked. */
+const user = (mesh: string, expiresInS = 3_600): string =>
+  operator.user("member", {
+    expiresInS,
+    permissions: {
+      pub: { allow: [`${mesh}.>`, "$JS.>", "$KV.>", `_INBOX.${mesh}.*.probe`] },
+      resp: { max: -1, ttl: 600e9 },
+    },
+  });
+
+async function member(name: string, options: ConnectOptions = {}, expiresInS?: number) {
+  const file = join(folder, meshName());
+  const write = (text = user(name)) => writeFileSync(file, text);
+  write(user(name, expiresInS));
+  const lines: string[] = [];
+  const note = ({ err }: { err?: Error }, text?: string) => void lines.push(err?.message ?? text!);
+  const log = { ...silent, warn: note, error: note };
+  const login = options.authenticator ? {} : { creds: file };
+  const mesh = await connect({
+    servers: broker.url,
+    mesh: name,
+    http: false,
+    log,
+    ...login,
+    ...options,
+  });
+  return { mesh, write, lines, [Symbol.asyncDispose]: () => mesh.close() };
+}
+
+describe.concurrent("new credentials", () => {
+  test.for(["one broker", "a cluster"])(
+    "lose and repeat nothing under load, on %s",
+    async (where, { expect }) => {
+      await using cluster =
+        where === "a cluster" ? await startCluster({ config: operator.config }) : undefined;
+      const name = meshName();
+      await using host = await member(name, { servers: cluster?.url ?? broker.url });
+      await using caller = await member(name, { servers: cluster?.urls[1] ?? broker.url });
+      const [booked, settled, heard, shared, streamed] = [[], [], [], [], []] as [
+        number[],
+        number[],
+        number[],
+        number[],
+        number[],
+      ];
+      const stop = new AbortController();
+      await host.mesh.host(Desk, {
+        book: (n) => booked.push(n),
+        settle: (n) => settled.push(n),
+        async *count() {
+          for (let n = 0; !stop.signal.aborted; await sleep(2)) yield n++;
+        },
+      });
+      await host.mesh.subscribe(Ticks, (n) => void heard.push(n));
+      await host.mesh.subscribe(Ticks, (n) => void shared.push(n), { group: "all" });
+      const desk = caller.mesh.get(Desk);
+      await (await caller.mesh.submit(Desk, "settle", -1)).result();
+      const bucket = caller.mesh.bucket("same");
+      await bucket.put("answer", 1);
+      const repeat = async (work: (n: number) => unknown): Promise<number> => {
+        let n = 0;
+        while (!stop.signal.aborted) await work(n++);
+        return n;
+      };
+      const renew = async (): Promise<void> => {
+        for (const round of [1, 2, 3]) {
+          for (const one of [host, caller]) one.write();
+          for (const one of [host, caller]) await expect.poll(() => renewals(one.mesh)).toBe(round);
+        }
+      };
+      const [calls, tasks, events] = await Promise.all([
+        repeat((n) => desk.book(n)),
+        repeat(async (n) => (await caller.mesh.submit(Desk, "settle", n)).result()),
+        repeat((n) => Promise.all([caller.mesh.publish(Ticks, n), sleep(1)])),
+        repeat(() => bucket.get("answer")),
+        Array.fromAsync(desk.count.stream(), (n) => streamed.push(n)),
+        renew().finally(() => stop.abort()),
+      ]);
+      expect(booked).toEqual(counted(calls));
+      expect(settled).toEqual([-1, ...counted(tasks)]);
+      expect(streamed).toEqual(counted(Math.max(10, streamed.length)));
+      await expect.poll(() => heard).toEqual(counted(events));
+      await expect.poll(() => shared.toSorted((a, b) => a - b)).toEqual(counted(events));
+      expect([await reconnects(host.mesh), await reconnects(caller.mesh)]).toEqual([0, 0]);
+    },
+  );
+
+  test("let calls and commands outlast the old ones", async ({ expect }) => {
+    const name = meshName();
+    await using caller = await member(name);
+    await using host = await member(name, {}, 6);
+    const expired = sleep(6_200);
+    const [called, commanded] = [gate(), gate()];
+    await host.mesh.host(Slow, { wait: (n) => (called.open(), expired.then(() => n)) });
+    await hostAccounts(
+      host.mesh,
+      { deposit: () => (commanded.open(), expired.then(() => 2)) },
+      {},
+      PatientAccount,
+    );
+    const answers = Promise.all([
+      caller.mesh.get(Slow).wait(1),
+      caller.mesh.get(PatientAccount, "a").deposit({ cents: 2, note: "" }),
+    ]);
+    await Promise.all([called.opened, commanded.opened]);
+    host.write();
+    expect(await answers).toEqual([1, 2]);
+    const Late = agent("late", { capabilities: { echo: number } });
+    await caller.mesh.host(Late, { echo: (n) => n });
+    await expect.poll(() => host.mesh.agents(Late).length).toBe(1);
+    expect(await reconnects(host.mesh)).toBe(0);
+  });
+
+  test("that are bad are logged, and the old connection stays", async ({ expect }) => {
+    await using one = await member(meshName());
+    await one.mesh.host(Slow, { wait: (n) => n });
+    const deaf = operator.user("deaf", { permissions: { sub: { allow: ["nothing"] } } });
+    for (const [text, why] of [
+      ["half a fi", /it holds no credentials/],
+      [operator.user("old", { expiresInS: -60 }), /not renewed.*user old .*expired at/],
+      [deaf, /not renewed.*subscribe/],
+    ] as const) {
+      one.write(text);
+      await expect.poll(() => one.lines.at(-1)).toMatch(why);
+      expect(await one.mesh.get(Slow).wait(1)).toBe(1);
+    }
+    expect(await renewals(one.mesh)).toBe(0);
+    one.write();
+    await expect.poll(() => renewals(one.mesh)).toBe(1);
+    expect(await reconnects(one.mesh)).toBe(0);
+  });
+
+  test("are asked of an authenticator before its JWT expires", async ({ expect }) => {
+    const name = meshName();
+    let asked = 0;
+    const authenticator = (nonce?: string) =>
+      credsAuthenticator(Buffer.from(user(name, ++asked > 2 ? 3_600 : 6)))(nonce) as object;
+    await using one = await member(name, { authenticator });
+    await expect.poll(() => renewals(one.mesh)).toBe(1);
+    expect(await reconnects(one.mesh)).toBe(0);
+  });
+
+  test("are asked for by a warning and a metric", async ({ expect }) => {
+    const beforeS = Math.floor(Date.now() / 1_000);
+    await using one = await member(meshName(), {}, 6);
+    const afterS = Date.now() / 1_000;
+    await expect.poll(() => one.lines.join()).toMatch(/expire soon/);
+    const expiry = await metric(one.mesh, "plexus_credentials_expiry_seconds");
+    expect(expiry).toSatisfy((s: number) => s >= beforeS + 6 && s <= afterS + 6);
+  });
+});
