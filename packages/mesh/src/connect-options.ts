@@ -1,7 +1,7 @@
 import { randomInt } from "node:crypto";
 import { MeshError } from "@plexus/core";
 import { quote } from "@plexus/core";
-import { type Duration } from "@plexus/core";
+import { type Duration, type Isolation } from "@plexus/core";
 import { type AccessOptions } from "./nats/connection/options.ts";
 import { fromEnvironment } from "./base/environment.ts";
 import { nameFrom } from "./base/environment.ts";
@@ -31,6 +31,11 @@ export interface ConnectOptions extends AccessOptions {
   readonly absent?: (meshes: readonly string[]) => void;
   /** What the broker keeps for the mesh. */
   readonly streams?: StreamOptions;
+  /**
+   * Gives each agent and entity streams and subjects of its own, so that the broker's permissions can keep them apart. All processes
+   * must agree. PLEXUS_ISOLATED (`1`, `0`, `except:a,b`), else what the identity says, else false.
+   */
+  readonly isolated?: Isolation;
   /** How long results and dead letters of tasks are kept. */
   readonly tasks?: TaskOptions;
   /**

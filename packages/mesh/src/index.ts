@@ -45,6 +45,8 @@ export type { TaskHandle, WaitOptions } from "./tasks/handle.ts";
 export type { TaskStatus } from "./tasks/status.ts";
 export type { TaskOptions } from "./tasks/tasks.ts";
 export type { ListTasksOptions } from "./tasks/list.ts";
+export type { IsolateOptions } from "./isolation/isolate.ts";
+export type { Moved } from "./isolation/move.ts";
 export type { DeadLetters } from "./tasks/dead-letters.ts";
 export type { DeadLetter, DeadLetterReport } from "./tasks/dead-letter.ts";
 export type { ListOptions } from "./tasks/list-options.ts";

@@ -57,6 +57,8 @@ import type { TaskHandle } from "./tasks/handle.ts";
 import type { SubmitOptions } from "./tasks/submitter.ts";
 import { ThreadStore } from "./threads/threads.ts";
 import { MeshEntities } from "./api/entities.ts";
+import type { Moved } from "./isolation/move.ts";
+import { isolate, type IsolateOptions } from "./isolation/isolate.ts";
 
 const sessions = new WeakMap<Mesh, Session>();
 
@@ -125,6 +127,14 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
   /** Makes further metrics, served with the mesh's own. */
   get meter(): Meter {
     return (this.#meter ??= createMeter(this.#session.metrics.registry));
+  }
+
+  /**
+   * Makes the streams of agents and entities, and moves there what the isolated ones have in the shared streams. Can be repeated.
+   * Rejects with `INVALID_CONTRACT` while a host uses the shared streams, and for entities that must stay there (`details.except`).
+   */
+  isolate(options: IsolateOptions): Promise<Moved> {
+    return isolate(this.#session, options);
   }
 
   /** What the budgets of the requests that the running handler belongs to allow for models: `@plexus/llm` asks before each call. */
@@ -320,7 +330,7 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
 
   /** What is recorded of threads, read without asking their owners. */
   threads(contract: Entity): ThreadStore {
-    return new ThreadStore(this.#session.entities.services, contract);
+    return new ThreadStore(this.#session.entities.servicesOf(contract.name), contract);
   }
 
   /**

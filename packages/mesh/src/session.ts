@@ -41,7 +41,9 @@ import { States } from "./state/states.ts";
 import { endStray } from "./calls/stream-call.ts";
 import { untilAdmitted } from "./runtime/retry-until-decided.ts";
 import { TapListeners } from "./runtime/tap.ts";
-import { Tasks, type TaskOptions } from "./tasks/tasks.ts";
+import { TaskRouter } from "./isolation/task-router.ts";
+import { isolationFrom } from "./runtime/isolation.ts";
+import type { TaskOptions } from "./tasks/tasks.ts";
 import { Topics } from "./topics/topics.ts";
 import { Watchdog } from "./calls/watchdog.ts";
 import { WorkspaceStore } from "./workspace/workspace-store.ts";
@@ -74,7 +76,7 @@ export class Session implements HostingSite {
   readonly #domains: DomainWatch;
   readonly #waitingForConnection = new Set<() => void>();
   readonly #dropped: DroppedMessages;
-  #tasks: Tasks | undefined;
+  #tasks: TaskRouter | undefined;
   #topics: Topics | undefined;
   #entities: Entities | undefined;
   #buckets: Buckets | undefined;
@@ -101,6 +103,7 @@ export class Session implements HostingSite {
         : nameFrom("JetStream domain", options.domain, "PLEXUS_DOMAIN");
     const maxBytes = streamBytes(options.streams);
     const maxHops = hopsFrom(options.maxHops);
+    const isolated = isolationFrom(options.isolated);
     const link = await Link.open(
       {
         ...chooseCredentials(options, inUrl),
@@ -124,7 +127,11 @@ export class Session implements HostingSite {
     );
     link.mesh = identity.mesh;
     link.streamBytes = maxBytes;
-    const session: Session = new Session(identity, link, subjects, { ...options, maxHops });
+    const session: Session = new Session(identity, link, subjects, {
+      ...options,
+      maxHops,
+      isolated,
+    });
     try {
       const joined = session.registry.start(
         options.absent === undefined,
@@ -169,6 +176,7 @@ export class Session implements HostingSite {
       client,
       name,
       subjects,
+      isolated: options.isolated ?? false,
       link,
       quorum: new Quorum(link),
       outbox,
@@ -271,9 +279,9 @@ export class Session implements HostingSite {
     }
   }
 
-  get tasks(): Tasks {
+  get tasks(): TaskRouter {
     const runtime = this.requireOpen();
-    return (this.#tasks ??= new Tasks(runtime, this.#taskOptions));
+    return (this.#tasks ??= new TaskRouter(runtime, this.#taskOptions));
   }
 
   get topics(): Topics {
@@ -349,7 +357,7 @@ export class Session implements HostingSite {
   }
 
   /** What has been needed so far. */
-  #parts(): (Tasks | Topics | Entities | Buckets | Journals | States | WorkspaceStore)[] {
+  #parts(): (TaskRouter | Topics | Entities | Buckets | Journals | States | WorkspaceStore)[] {
     const parts = [
       this.#tasks,
       this.#topics,

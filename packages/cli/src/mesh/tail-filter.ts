@@ -2,6 +2,7 @@ import { inspect } from "node:util";
 import type { InstanceInfo, TappedMessage } from "@plexus/mesh";
 import { toLine } from "../terminal/output.ts";
 import { visible } from "../terminal/terminal.ts";
+import { sharedForm } from "@plexus/core";
 
 /** Who takes part in a mesh of this name. */
 interface Members {
@@ -24,7 +25,7 @@ export interface TailFilter {
 export function localSubject(mesh: string, subject: string): string {
   const inbox = `_INBOX.${mesh}.`;
   if (subject.startsWith(inbox)) return `inbox.${subject.slice(inbox.length)}`;
-  return subject.startsWith(`${mesh}.`) ? subject.slice(mesh.length + 1) : subject;
+  return subject.startsWith(`${mesh}.`) ? sharedForm(subject).slice(mesh.length + 1) : subject;
 }
 
 /** Makes the test that a message must pass. */

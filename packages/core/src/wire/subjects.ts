@@ -4,6 +4,16 @@ import { token } from "../base/token.ts";
 /** The subjects of one mesh (the wire contract's table). Arguments are tokens already. */
 export interface Subjects {
   readonly mesh: string;
+  /** The agent or entity whose tasks and records these are alone; undefined: they are of all that share streams. */
+  readonly owner: string | undefined;
+  /** What the subjects of tasks and of entities' records begin with. */
+  readonly root: string;
+  /** The subjects of an agent or entity that is isolated. */
+  of(name: string): Subjects;
+  /** The name of a stream of tasks or of entities. */
+  stream(
+    kind: "tasks" | "results" | "effects" | "dead" | "journal" | "commands" | "snapshots",
+  ): string;
   /** Call any instance (queue group {@link RPC_QUEUE}). */
   rpc(agent: string, capability: string): string;
   /** Call the instance that placement chose. */
@@ -28,14 +38,22 @@ export interface Subjects {
   event(topic: string): string;
   /** Notes on the events of a durable topic that a named subscription has given up; `topic` is one token. */
   skipped(topic: string, subscription: string): string;
-  /** Control messages to one instance: cancel, credit, drain, describe, ping. */
+  /** Control messages to one instance: cancel, credit, describe, ping. */
   control(instance: string): string;
+  /** Asks an instance to drain. */
+  drain(agent: string, instance: string): string;
+  /** Asks an instance of an entity for the state of a key. */
+  entityState(entity: string, instance: string): string;
   /** Prefix of the reply subjects of one client. */
   inbox(client: string): string;
   /** A task that waits or is worked on; `priority` is `retry` for one that is due later. */
   task(agent: string, capability: string, priority: string, tenant: string, id: string): string;
   /** The recorded result of a task. */
   done(task: string): string;
+  /** Says that a task of an isolated agent is canceled: its submitters may not write to {@link done}. */
+  canceled(task: string): string;
+  /** Asks the hosts of an isolated agent to make a lane: its submitters may make no consumer. */
+  lane(agent: string, lane: string): string;
   /** A dead letter. */
   dead(agent: string, capability: string, task: string): string;
   /** The recorded value of one effect of a task. */
@@ -66,6 +84,7 @@ export interface Subjects {
 
 /** The queue group in which all instances of an agent share the calls addressed to none in particular. */
 export const RPC_QUEUE = "rpc";
+const OF = ".of.";
 
 /**
  * Builds the subjects of mesh `name`. Throws `INVALID_CONTRACT` unless it is one token other than `_INBOX`.
@@ -86,33 +105,62 @@ export function createSubjects(name: string, inboxPrefix = `_INBOX.${name}`): Su
       `Inbox prefix "${inboxPrefix}" lies among the subjects of mesh ${mesh}. Begin it otherwise, as in _INBOX_${mesh}.`,
     );
   }
+  return subjectsOf(mesh, inboxPrefix, undefined);
+}
+
+/** Which agents and entities have streams and subjects of their own: all, none, or all but some. */
+export type Isolation = boolean | { readonly except: readonly string[] };
+
+/** True if the agent or entity of this name has streams and subjects of its own. */
+export function isIsolated(isolation: Isolation, name: string): boolean {
+  return typeof isolation === "boolean" ? isolation : !isolation.except.includes(name);
+}
+
+/** A subject as it would be without isolation: `plexus.of.risk.done.1` is `plexus.done.1`. */
+export function sharedForm(subject: string): string {
+  const dot = subject.indexOf(".");
+  if (!subject.startsWith(OF, dot)) return subject;
+  const rest = subject.indexOf(".", dot + OF.length);
+  return rest < 0 ? subject : subject.slice(0, dot) + subject.slice(rest);
+}
+
+function subjectsOf(mesh: string, inboxPrefix: string, owner: string | undefined): Subjects {
+  const root = owner === undefined ? mesh : `${mesh}${OF}${owner}`;
   return {
     mesh,
+    owner,
+    root,
+    of: (name) => subjectsOf(mesh, inboxPrefix, name),
+    stream: (kind) => (owner === undefined ? `${mesh}-${kind}` : `${mesh}-${kind}~${owner}`),
     rpc: (agent, capability) => `${mesh}.rpc.${agent}.${capability}`,
     rpcInstance: (agent, capability, instance) =>
       `${mesh}.rpc.${agent}.${capability}.i.${instance}`,
     rpcPartition: (entity, command, partition) => `${mesh}.rpc.${entity}.${command}.p.${partition}`,
-    command: (entity, partition) => `${mesh}.cmd.${entity}.${partition}`,
-    commandStored: (entity, partition) => `${mesh}.stored.cmd.${entity}.${partition}`,
-    log: (entity, partition, key) => `${mesh}.log.${entity}.${partition}.${key}`,
-    logOf: (entity) => `${mesh}.log.${entity}.*.*`,
+    command: (entity, partition) => `${root}.cmd.${entity}.${partition}`,
+    commandStored: (entity, partition) => `${root}.stored.cmd.${entity}.${partition}`,
+    log: (entity, partition, key) => `${root}.log.${entity}.${partition}.${key}`,
+    logOf: (entity) => `${root}.log.${entity}.*.*`,
     journal: (journal, key) => `${mesh}.journal.${journal}.${key}`,
-    snapshot: (entity, partition, key) => `${mesh}.snap.${entity}.${partition}.${key}`,
+    snapshot: (entity, partition, key) => `${root}.snap.${entity}.${partition}.${key}`,
     blob: (hash, part) => `${mesh}.blob.${hash}.${part}`,
     event: (topic) => `${mesh}.evt.${topic}`,
     skipped: (topic, subscription) => `${mesh}.skip.${topic}.${subscription}`,
     control: (instance) => `${mesh}.ctl.${instance}`,
+    drain: (agent, instance) => `${mesh}.drain.${agent}.${instance}`,
+    entityState: (entity, instance) => `${mesh}${OF}${entity}.ctl.state.${instance}`,
     inbox: (client) => `${inboxPrefix}.${client}`,
     task: (agent, capability, priority, tenant, id) =>
-      `${mesh}.task.${agent}.${capability}.${priority}.${tenant}.${id}`,
-    done: (task) => `${mesh}.done.${task}`,
-    dead: (agent, capability, task) => `${mesh}.dead.${agent}.${capability}.${task}`,
-    effect: (task, effect) => `${mesh}.effect.${task}.${effect}`,
-    taskEvents: (client) => `${mesh}.ctl.tasks.${client}`,
-    taskResults: (client) => `${mesh}.ctl.results.${client}`,
+      `${root}.task.${agent}.${capability}.${priority}.${tenant}.${id}`,
+    done: (task) => `${root}.done.${task}`,
+    canceled: (task) => `${root}.canceled.${task}`,
+    lane: (agent, lane) => `${root}.task.${agent}.lane.${lane}`,
+    dead: (agent, capability, task) => `${root}.dead.${agent}.${capability}.${task}`,
+    effect: (task, effect) => `${root}.effect.${task}.${effect}`,
+    taskEvents: (client) => `${root}.ctl.tasks.${client}`,
+    taskResults: (client) => `${root}.ctl.results.${client}`,
     recorded: (client, host, task, sentAt) =>
-      `${mesh}.ctl.recorded.${client}.${host}.${task}.${sentAt}`,
-    taskControl: (verb) => `${mesh}.ctl.task.${verb}`,
+      `${root}.ctl.recorded.${client}.${host}.${task}.${sentAt}`,
+    taskControl: (verb) => `${root}.ctl.task.${verb}`,
     bucket: (bucket, key) => `${mesh}.kv.${bucket}.${key}`,
     state: (state, part) => `${mesh}.state.${state}.${part}`,
     stateStored: (state, part) => `${mesh}.stored.state.${state}.${part}`,

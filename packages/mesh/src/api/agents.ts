@@ -11,6 +11,7 @@ import { ask } from "../runtime/control-request.ts";
 import type { InstanceInfo, MembershipChange } from "../runtime/directory.ts";
 import type { Session } from "../session.ts";
 import type { Balance } from "../tasks/balance.ts";
+import { askGuarded } from "../runtime/guarded-verbs.ts";
 
 /** A contract, or its name. */
 export type Named = Agent | Entity | string;
@@ -90,7 +91,7 @@ export function createAgents(session: Session, access: Access): MeshAgents {
     },
 
     async drain(instance: string, { timeout = "2s" }: { timeout?: Duration } = {}) {
-      await ask(session.requireOpen(), instance, "drain", toMs(timeout));
+      await askGuarded(session.requireOpen(), instance, "drain", toMs(timeout));
     },
 
     shards: (contract?: Entity | string) =>

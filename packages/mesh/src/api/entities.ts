@@ -16,9 +16,10 @@ import type { EntityState } from "../entities/history.ts";
 import { readRecords, type Asking } from "../journals/record-reader.ts";
 import { readCommand } from "../partitions/record.ts";
 import { layoutKey } from "../partitions/shard-record.ts";
-import { ask } from "../runtime/control-request.ts";
+import { askGuarded } from "../runtime/guarded-verbs.ts";
 import { demandKey } from "../runtime/key.ts";
 import type { Session } from "../session.ts";
+import { partitionsIn } from "../partitions/layout.ts";
 
 /** An event of an entity as it was recorded: not brought up to the version that the contract has now. */
 export interface RecordedEntityEvent {
@@ -88,7 +89,7 @@ export class MeshEntities {
         `No process hosts entity ${name}: its history can be read, its state cannot.`,
       );
     }
-    const asked = ask(this.#session.requireOpen(), newest.instance, "state", toMs(timeout), [
+    const asked = askGuarded(this.#session.requireOpen(), newest.instance, "state", toMs(timeout), [
       key,
       at,
     ]);
@@ -103,7 +104,7 @@ export class MeshEntities {
   ): AsyncGenerator<RecordedEntityEvent> {
     demandKey(key);
     const partition = partitionOf(key, await this.#partitions(name));
-    const { services } = this.#session.entities;
+    const services = this.#session.entities.servicesOf(name);
     const { js, store, runtime } = services;
     const asking: Asking = {
       js,
@@ -136,6 +137,6 @@ export class MeshEntities {
         `No process has ever hosted entity ${name} in mesh ${mesh}.${hint}`,
       );
     }
-    return (JSON.parse(Buffer.from(found.value).toString()) as { partitions: number }).partitions;
+    return partitionsIn(this.#session.requireOpen(), name, found.value);
   }
 }

@@ -13,9 +13,9 @@ export class MeshTasks {
     this.#session = session;
   }
 
-  /** A task by its id. */
-  get(id: string): TaskHandle {
-    return this.#session.tasks.open(id);
+  /** A task by its id. Where agents are isolated, naming its `agent` saves the search. */
+  get(id: string, { agent }: { readonly agent?: string } = {}): TaskHandle {
+    return this.#session.tasks.open(id, agent);
   }
 
   /** The newest tasks: queued, running, and ended as long as their results are kept. Those that changed last come last. */

@@ -28,6 +28,8 @@ import type { LinkSubscription } from "../nats/connection/link.ts";
 import { OwnFaults } from "../membership/own-faults.ts";
 import { noteBadMessage, type Runtime } from "../runtime/runtime.ts";
 import { ServedCall, type AnyHandler, type CallOwner, type Served } from "./served-call.ts";
+import { GuardedVerbs } from "../runtime/guarded-verbs.ts";
+import { isolationInfo } from "../runtime/isolation.ts";
 
 const CLUSTER_LINGER_MS = 300;
 
@@ -58,6 +60,7 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
   readonly #unknown: Cell;
   #subscriptions: LinkSubscription[] = [];
   #control: LinkSubscription | undefined;
+  #guarded: GuardedVerbs | undefined;
   #draining: Promise<void> | undefined;
   /** The broker does not let it listen. */
   #pausing: Promise<void> | undefined;
@@ -99,7 +102,7 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
 
   /** Why the broker does not let this instance listen. */
   get refusal(): MeshError | undefined {
-    const all = [...this.#subscriptions, this.#control];
+    const all = [...this.#subscriptions, this.#control, this.#guarded];
     return all.find((subscription) => subscription?.refusal)?.refusal;
   }
 
@@ -123,9 +126,12 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
       ),
       subscribeLastingly(link, subjects.rpc(name, "*"), receive, { ...options, queue: RPC_QUEUE }),
     ];
+    const obey = this.#command.bind(this);
+    const guarded = new GuardedVerbs(this.runtime, this.info, ["drain"], obey);
+    this.#guarded = guarded;
     const control = (data: Uint8Array, subject: string, reply: string | undefined): void => {
       if (data.length === 0) return; // a caller's liveness probe: that it arrived is the answer
-      this.#guard(data, subject, reply, (envelope) => this.#command(envelope, reply));
+      this.#guard(data, subject, reply, (one) => guarded.refuses(one, reply) || obey(one, reply));
     };
     // As paced as requests, or a cancel would overtake the request that it is for.
     this.#control = link.subscribe(subjects.control(this.info.instance), control, { paced: true });
@@ -212,6 +218,7 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
     this.runtime.outbox.flushTurn();
     await this.runtime.link.settle();
     this.#control?.unsubscribe();
+    this.#guarded?.close();
   }
 
   #receive(data: Uint8Array, subject: string, reply: string | undefined): void {
@@ -361,6 +368,7 @@ export function instanceInfo(
     pid: process.pid,
     startedAt: Date.now(),
     obeysHalts: true,
+    ...isolationInfo(runtime, contract.name),
     ...(place.http === undefined ? {} : { http: place.http }),
   };
 }

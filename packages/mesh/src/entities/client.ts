@@ -22,6 +22,7 @@ import { pastOf, type EntityHistory } from "./history.ts";
 import type { EntityServices } from "../partitions/services.ts";
 import { newId } from "../runtime/runtime.ts";
 import { envelopeBytes } from "../runtime/stored-envelope.ts";
+import { demandAgreement } from "../runtime/isolation.ts";
 
 /** Options of one durable command. */
 export interface SendOptions {
@@ -193,6 +194,7 @@ export class EntityCaller {
     const { js, store, runtime } = this.#services;
     const { name: entity } = this.#entity;
     const partition = this.#partition(key);
+    demandAgreement(runtime, entity, runtime.directory.candidates(entity, sent.name).slice(0, 1));
     const envelopeId = newId();
     const bytes = Buffer.from(
       envelopeBytes({

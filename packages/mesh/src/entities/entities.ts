@@ -14,6 +14,8 @@ import { demandPublishing } from "../nats/connection/rehearsal.ts";
 import type { Runtime } from "../runtime/runtime.ts";
 import { layoutKey } from "../partitions/shard-record.ts";
 import { listShards, type ShardInfo } from "../partitions/shards.ts";
+import { layoutOf, partitionsIn } from "../partitions/layout.ts";
+import { ownerOf, runtimeOf } from "../runtime/isolation.ts";
 
 const UNUSED = "none"; // key
 const WRITE_TIMEOUT_MS = 2_000;
@@ -23,8 +25,9 @@ const START_TIMEOUT_MS = 15_000; // a cluster that has lost a node answers when 
 export class Entities {
   readonly #runtime: Runtime;
   readonly #leases: LeaseStore;
-  /** What else stands on partitions uses the same. */
-  readonly services: EntityServices;
+  readonly #js: JetStream;
+  /** By the name of what is isolated; undefined: of all others. */
+  readonly #services = new Map<string | undefined, EntityServices>();
   readonly #hosts = new Set<HostedEntity>();
   readonly #callers = new WeakMap<Entity, EntityCaller>();
 
@@ -32,11 +35,20 @@ export class Entities {
     this.#runtime = runtime;
     this.#leases = leases;
     const { link, subjects, client } = runtime;
-    const js = new JetStream(link, `${subjects.inbox(client)}.ejs`);
-    const store = new EntityStore(link, subjects);
-    this.services = new StoreClient(runtime, js, store, {
-      reopen: () => store.reopen(),
-    });
+    this.#js = new JetStream(link, `${subjects.inbox(client)}.ejs`);
+  }
+
+  /** The streams of an entity, or of what else stands on partitions. */
+  servicesOf(name: string): EntityServices {
+    const owner = ownerOf(this.#runtime, name);
+    let services = this.#services.get(owner);
+    if (services === undefined) {
+      const runtime = runtimeOf(this.#runtime, owner);
+      const store = new EntityStore(runtime.link, runtime.subjects);
+      services = new StoreClient(runtime, this.#js, store, { reopen: () => store.reopen() });
+      this.#services.set(owner, services);
+    }
+    return services;
   }
 
   get hosts(): Iterable<HostedEntity> {
@@ -51,8 +63,9 @@ export class Entities {
     info: InstanceInfo,
     leave: (host: HostedEntity) => Promise<void>,
   ): Promise<HostedEntity> {
+    const services = this.servicesOf(contract.name);
     const host: HostedEntity = new HostedEntity(
-      this.services,
+      services,
       this.#leases,
       contract,
       maker,
@@ -64,9 +77,9 @@ export class Entities {
       },
     );
     const untilMs = nowMs() + START_TIMEOUT_MS;
-    const { store } = this.services;
-    await this.services.retryUntilDecided(() => store.open(), { untilMs });
-    await this.services.retryUntilDecided(() => this.#agreeOnLayout(contract), { untilMs });
+    const { store } = services;
+    await services.retryUntilDecided(() => store.open(), { untilMs });
+    await services.retryUntilDecided(() => this.#agreeOnLayout(contract), { untilMs });
     await this.#demandRecording(contract);
     await this.#leases.demand(layoutKey(contract.name));
     this.#hosts.add(host);
@@ -78,7 +91,7 @@ export class Entities {
   client(contract: Entity, key: string): Record<string, unknown> {
     let caller = this.#callers.get(contract);
     if (caller === undefined) {
-      caller = new EntityCaller(this.services, contract);
+      caller = new EntityCaller(this.servicesOf(contract.name), contract);
       this.#callers.set(contract, caller);
     }
     return caller.of(key);
@@ -90,7 +103,7 @@ export class Entities {
   }
 
   connectionLost(): void {
-    this.services.js.connectionLost();
+    this.#js.connectionLost();
     for (const host of this.#hosts) host.connectionLost();
   }
 
@@ -99,14 +112,15 @@ export class Entities {
   }
 
   close(): void {
-    this.services.close();
-    this.services.js.close();
+    for (const services of this.#services.values()) services.close();
+    this.#js.close();
   }
 
   /** Who could not record what keys come to would take their partitions from others, and fail in all of them. */
   async #demandRecording({ name }: Entity): Promise<void> {
-    const { link, subjects } = this.#runtime;
-    const { journal, commands } = this.services.store;
+    const { runtime, store } = this.servicesOf(name);
+    const { link, subjects } = runtime;
+    const { journal, commands } = store;
     await demandPublishing(link, [
       subjects.log(name, 0, UNUSED),
       subjects.snapshot(name, 0, UNUSED),
@@ -118,16 +132,16 @@ export class Entities {
   }
 
   /** The first host of an entity decides how many partitions it has; keys would move if another had another number. */
-  async #agreeOnLayout({ name, partitions }: Entity): Promise<void> {
+  async #agreeOnLayout(contract: Entity): Promise<void> {
+    const { name, partitions } = contract;
     const key = layoutKey(name);
-    const layout = Buffer.from(JSON.stringify({ partitions }));
+    const layout = layoutOf(this.#runtime, contract);
     try {
       await this.#leases.write(key, layout, 0, WRITE_TIMEOUT_MS);
     } catch (error) {
       if (!isMeshError(error, "CONFLICT")) throw error;
       const found = await this.#leases.read(key);
-      const there: unknown = found && JSON.parse(Buffer.from(found.value).toString("utf8"));
-      const number = (there as { partitions?: unknown } | undefined)?.partitions;
+      const number = found && partitionsIn(this.#runtime, name, found.value);
       if (number === partitions) return;
       throw new MeshError(
         "INVALID_CONTRACT",

@@ -4,6 +4,7 @@ import { nowMs } from "../base/clock.ts";
 import type { EntityServices } from "../partitions/services.ts";
 import { entitySource, type EntityEvent, type EventSource } from "../journals/event-source.ts";
 import { checkPlace, readRecords, type Asking, type Range } from "../journals/record-reader.ts";
+import { demandAgreement } from "../runtime/isolation.ts";
 
 /** A state as it was. */
 export interface EntityState<E extends Entity = Entity> {
@@ -38,8 +39,10 @@ export function pastOf(services: EntityServices, entity: Entity, key: string): E
   const subject = runtime.subjects.log(entity.name, partition, escapeKey(key));
   const asking: Asking = {
     js,
-    retryUntilDecided: (ask, options) =>
-      services.retryUntilDecided(ask, { ...options, untilMs: nowMs() + PATIENCE_MS }),
+    retryUntilDecided: async (ask, options) => {
+      demandAgreement(runtime, entity.name);
+      return services.retryUntilDecided(ask, { ...options, untilMs: nowMs() + PATIENCE_MS });
+    },
   };
   const source = entitySource(store, entity, subject);
   return {

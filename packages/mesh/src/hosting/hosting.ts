@@ -21,7 +21,8 @@ import type { Metrics } from "../base/metrics.ts";
 import { demandFit, type Registry } from "../membership/registry.ts";
 import type { Runtime } from "../runtime/runtime.ts";
 import { TaskWorker } from "../tasks/worker.ts";
-import type { Tasks } from "../tasks/tasks.ts";
+import type { TaskRouter } from "../isolation/task-router.ts";
+import { demandAgreement } from "../runtime/isolation.ts";
 
 /** What hosting needs of the connection that it belongs to. */
 export interface HostingSite {
@@ -30,7 +31,7 @@ export interface HostingSite {
   readonly closing: boolean;
   readonly metrics: Metrics;
   readonly registry: Registry;
-  readonly tasks: Tasks;
+  readonly tasks: TaskRouter;
   readonly entities: Entities;
   /** Entities hosted so far. */
   readonly hostedEntities: Iterable<HostedEntity>;
@@ -84,6 +85,7 @@ export class Hosting {
     const info = instanceInfo(runtime, contract, options, await this.#place(contract.name));
     site.requireNotClosing();
     demandFit(info, runtime.link.maxPayload);
+    if (TaskWorker.needed({ contract })) demandAgreement(runtime, contract.name);
     const host = new HostedAgent(runtime, contract, handlers, options, info, {
       leave: async () => {
         await site.registry.leave(info);
@@ -109,7 +111,7 @@ export class Hosting {
     const { served, faults, drainTimeoutMs } = host;
     const slots = options.taskConcurrency ?? info.concurrency;
     const work = { contract, instance: info.instance, served, faults, slots, drainTimeoutMs };
-    const tasks = TaskWorker.needed(work) ? site.tasks : undefined;
+    const tasks = TaskWorker.needed(work) ? site.tasks.of(contract.name) : undefined;
     tasks?.listen();
     const begin = async (): Promise<void> => {
       host.entered = true;
@@ -136,7 +138,7 @@ export class Hosting {
     options: EntityHostOptions,
   ): Promise<Hosted> {
     this.#site.requireNotClosing();
-    const store = new ThreadStore(this.#site.entities.services, contract);
+    const store = new ThreadStore(this.#site.entities.servicesOf(contract.name), contract);
     const keeper = keep(store);
     const maker: PartitionMaker = {
       lasting: true,

@@ -1,6 +1,12 @@
-import { MeshError, type Journal } from "@plexus/core";
+import { MeshError, type Journal, type Entity } from "@plexus/core";
 import type { Bucket } from "../state/bucket.ts";
-import { demandSource, entitySource, journalSource, type SourceContract } from "./event-source.ts";
+import {
+  demandSource,
+  entitySource,
+  journalSource,
+  type SourceContract,
+  type EventSource,
+} from "./event-source.ts";
 import { OpenJournal, demandName } from "./client.ts";
 import { Compactions } from "./compactions.ts";
 import type { JournalSubscription } from "./follower.ts";
@@ -17,6 +23,7 @@ import { BucketProjection } from "./bucket-projection.ts";
 import { MemoryProjection } from "./memory-projection.ts";
 import type { Projection, ProjectionSpec } from "./projection.ts";
 import type { Runtime } from "../runtime/runtime.ts";
+import { demandAgreement, runtimeOf } from "../runtime/isolation.ts";
 
 const PATIENCE_MS = 30_000; // with a broker that is away, or a cluster without a leader
 
@@ -26,7 +33,7 @@ export class Journals implements JournalHome {
   readonly leases: Leases;
   readonly compactions: Compactions;
   readonly catalog: JournalCatalog;
-  readonly #entities: EntityStore;
+  readonly #entities = new Map<string, EntityStore>();
   /** One for each name, whatever contracts of it there are: so what the process appends has one order. */
   readonly #writers = new Map<string, JournalWriter>();
   readonly #clients = new WeakMap<Journal, OpenJournal>();
@@ -45,7 +52,6 @@ export class Journals implements JournalHome {
     this.leases = leases;
     this.catalog = new JournalTransfer(this.services);
     this.compactions = new Compactions(this.services, bucket);
-    this.#entities = new EntityStore(link, subjects);
   }
 
   client(journal: Journal): OpenJournal {
@@ -85,11 +91,19 @@ export class Journals implements JournalHome {
     const source =
       contract.kind === "journal"
         ? journalSource(services, contract)
-        : entitySource(this.#entities, contract, services.runtime.subjects.logOf(contract.name));
+        : this.#entitySource(contract);
     const spec = { home: this, source, name, version, on, initial: first };
     const projection = store === "memory" ? new MemoryProjection(spec) : new BucketProjection(spec);
     await projection.open(onProgress);
     return this.keep(projection);
+  }
+
+  #entitySource(entity: Entity): EventSource {
+    demandAgreement(this.services.runtime, entity.name);
+    const { link, subjects } = runtimeOf(this.services.runtime, entity.name);
+    const store = this.#entities.get(subjects.root) ?? new EntityStore(link, subjects);
+    this.#entities.set(subjects.root, store);
+    return entitySource(store, entity, subjects.logOf(entity.name));
   }
 
   async keep<F extends Pick<JournalSubscription, "stop" | "ended">>(following: F): Promise<F> {
@@ -116,7 +130,7 @@ export class Journals implements JournalHome {
 
   connectionRestored(): void {
     this.services.store.forget();
-    this.#entities.forget();
+    for (const store of this.#entities.values()) store.forget();
   }
 
   close(): void {

@@ -38,6 +38,7 @@ import { noteBadMessage, type Runtime } from "../runtime/runtime.ts";
 import { ShardDriver, type ShardWork } from "./shard-driver.ts";
 import { visitFrame } from "../runtime/visit-frame.ts";
 import { answerState } from "./state-answer.ts";
+import { GuardedVerbs } from "../runtime/guarded-verbs.ts";
 
 interface Owned {
   partition: HostedPartition;
@@ -75,6 +76,7 @@ export class HostedEntity implements PartitionHome {
   readonly unanswered = new Set<{ readonly reply: string | undefined }>();
   #running = 0;
   #control: LinkSubscription | undefined;
+  #guarded: GuardedVerbs | undefined;
   #rehearsal: LinkSubscription | undefined;
   #draining: Promise<void> | undefined;
 
@@ -139,7 +141,7 @@ export class HostedEntity implements PartitionHome {
 
   /** Why the broker does not let this instance listen. */
   get refusal(): MeshError | undefined {
-    return this.#rehearsal?.refusal ?? this.#control?.refusal;
+    return this.#rehearsal?.refusal ?? this.#control?.refusal ?? this.#guarded?.refusal;
   }
 
   /** Can be reached, but owns nothing yet. */
@@ -150,9 +152,12 @@ export class HostedEntity implements PartitionHome {
       subjects.rpcPartition(this.contract.name, "*", UNUSED),
       () => undefined,
     );
+    const obey = this.#obey.bind(this);
+    const guarded = new GuardedVerbs(this.#runtime, this.info, ["drain", "state"], obey);
+    this.#guarded = guarded;
     this.#control = link.subscribe(
       subjects.control(this.instance),
-      this.#reading((envelope, reply) => this.#obey(envelope, reply)),
+      this.#reading((envelope, reply) => guarded.refuses(envelope, reply) || obey(envelope, reply)),
     );
   }
 
@@ -284,6 +289,7 @@ export class HostedEntity implements PartitionHome {
     this.#runtime.outbox.flushTurn();
     await this.#runtime.link.settle();
     this.#control?.unsubscribe();
+    this.#guarded?.close();
   }
 
   #start(partition: number, epoch: number): void {

@@ -5,10 +5,8 @@ import { JetStream } from "../nats/jetstream/jetstream.ts";
 import { AuditStore } from "../nats/stores/audit-store.ts";
 import { BlobStore } from "../nats/stores/blob-store.ts";
 import { openBucket } from "../nats/stores/bucket-store.ts";
-import { EntityStore } from "../nats/stores/entity-store.ts";
 import { JournalStore } from "../nats/stores/journal-store.ts";
 import { StateStore } from "../nats/stores/state-store.ts";
-import { TaskStore } from "../nats/stores/task-store.ts";
 import { TopicStore } from "../nats/stores/topic-store.ts";
 import { newId } from "../runtime/runtime.ts";
 import type { Session } from "../session.ts";
@@ -39,6 +37,12 @@ export async function provision(
   const session = sessionOf(mesh);
   const signal = AbortSignal.any([session.ended, ...(options.signal ? [options.signal] : [])]);
   const stores = storesOf(roles);
+  const named = (kind: Store["kind"]): string[] =>
+    stores.filter((store) => store.kind === kind).map(({ name }) => name);
+  await raceSignal(
+    mesh.isolate({ agents: named("tasks"), entities: named("records"), signal }),
+    signal,
+  );
   await raceSignal(createAll(session, stores, signal), signal);
   if (!options.keep) return;
   const keeper = new AbortController();
@@ -96,12 +100,8 @@ function create(session: Session, js: JetStream, store: Store): Promise<unknown>
   const schema = z.never();
   switch (store.kind) {
     case "tasks":
-      return new TaskStore(link, js, subjects, {
-        resultsMs: 86_400_000,
-        deadLettersMs: 14 * 86_400_000,
-      }).open();
     case "records":
-      return new EntityStore(link, subjects).open();
+      return Promise.resolve(); // all at once, by isolate()
     case "blobs":
       return new BlobStore(js, link, subjects).open();
     case "leases":

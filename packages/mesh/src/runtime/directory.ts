@@ -20,6 +20,10 @@ export interface InstanceInfo {
   readonly http?: string;
   /** It obeys `plexus halt`; instances of versions before that do not. */
   readonly obeysHalts?: true;
+  /** Its tasks or records are in streams of their own. */
+  readonly isolated?: true;
+  /** It drains, and tells the state of a key, only when asked on the subjects for that. */
+  readonly guarded?: true;
   /** The capabilities that it fails, as it says itself: others are asked instead. */
   readonly failing?: Readonly<Record<string, Failing>>;
 }

@@ -1,4 +1,10 @@
-import { createUlid, isMeshError, type MeshError, type Subjects } from "@plexus/core";
+import {
+  createUlid,
+  isMeshError,
+  type MeshError,
+  type Subjects,
+  type Isolation,
+} from "@plexus/core";
 import type { Auditor } from "./auditor.ts";
 import type { Directory } from "./directory.ts";
 import type { Halts } from "./halts.ts";
@@ -45,6 +51,7 @@ export interface Runtime {
   /** As given to `connect`. */
   readonly name: string;
   readonly subjects: Subjects;
+  readonly isolated: Isolation;
   readonly link: Link;
   readonly quorum: Quorum;
   readonly outbox: Outbox;

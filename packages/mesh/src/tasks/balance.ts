@@ -37,12 +37,14 @@ export interface Balance {
 
 /** Puts together what the instances say of themselves and what the broker says of their queues. */
 export async function balanceOf(
-  store: TaskStore,
+  storeOf: (agent: string) => TaskStore,
   agents: readonly string[],
   reports: readonly InstanceReport[],
 ): Promise<Balance> {
-  const lanes = (await Promise.all(agents.map((agent) => lanesOf(store, agent)))).flat();
-  const loads = await Promise.all(lanes.map((lane) => store.laneLoad(laneName(lane))));
+  const lanes = (await Promise.all(agents.map((agent) => lanesOf(storeOf(agent), agent)))).flat();
+  const loads = await Promise.all(
+    lanes.map((lane) => storeOf(lane.agent).laneLoad(laneName(lane))),
+  );
   const placed = new Map<string, number>();
   const alive = new Set(reports.map(({ instance }) => instance));
   const shared: LaneLoad[] = [];
@@ -72,12 +74,13 @@ export async function balanceOf(
   };
 }
 
-/** None where no task was ever submitted. */
+/** None where no task was ever submitted, and of an isolated agent that this user may not read. */
 async function lanesOf(store: TaskStore, agent: string): Promise<TaskLane[]> {
   try {
     return await store.lanes(agent);
   } catch (error) {
     if (isMeshError(error, "NOT_CONNECTED")) return [];
+    if (store.isolated && isMeshError(error, "UNAUTHORIZED")) return [];
     throw error;
   }
 }

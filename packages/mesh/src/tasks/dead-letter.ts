@@ -1,4 +1,4 @@
-import { DEFAULT_TENANT, unescapeKey } from "@plexus/core";
+import { DEFAULT_TENANT, unescapeKey, sharedForm } from "@plexus/core";
 import type { StoredMessage } from "../nats/jetstream/stored-message.ts";
 import {
   HISTORY,
@@ -53,7 +53,7 @@ export interface DeadLetterReport extends DeadLetter {
 
 /** What a stored letter tells without its contents being read. */
 export function summarize(message: StoredMessage): DeadLetter {
-  const [, , agent = "", capability = "", id = ""] = message.subject.split(".");
+  const [, , agent = "", capability = "", id = ""] = sharedForm(message.subject).split(".");
   const last = parseHistory(message.header(HISTORY)).at(-1);
   return {
     id,
@@ -69,7 +69,7 @@ export function summarize(message: StoredMessage): DeadLetter {
 /** Everything that a stored letter tells. */
 export function describeLetter(message: StoredMessage): DeadLetterReport {
   const subject = originOf(message);
-  const [, , , , priority = "", tenant = ""] = subject.split(".");
+  const [, , , , priority = "", tenant = ""] = sharedForm(subject).split(".");
   return {
     ...summarize(message),
     history: parseHistory(message.header(HISTORY)),
@@ -84,7 +84,8 @@ export function describeLetter(message: StoredMessage): DeadLetterReport {
 /** The subject that the task goes back to: the one it was queued on, unless that was the lane of one instance alone. */
 export function originOf(message: StoredMessage): string {
   const parts = (message.header(ORIGIN) ?? "").split(".");
-  if (parts[5]?.startsWith(OWN_LANE)) parts[5] = DEFAULT_TENANT; // the instance may be gone, and its lane with it
+  const tenant = parts.length - 2;
+  if (parts[tenant]?.startsWith(OWN_LANE)) parts[tenant] = DEFAULT_TENANT; // the instance may be gone, and its lane with it
   return parts.join(".");
 }
 

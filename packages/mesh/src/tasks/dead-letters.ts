@@ -15,8 +15,7 @@ import type { StoredMessage } from "../nats/jetstream/stored-message.ts";
 import { newest } from "../nats/jetstream/newest-messages.ts";
 import { newId } from "../runtime/runtime.ts";
 import type { TaskHandle } from "./handle.ts";
-import { INPUT, RECHECK, RETRY, finalState } from "./message.ts";
-import { readEnvelope } from "../runtime/stored-envelope.ts";
+import { INPUT, RECHECK, RETRY, finalState, readResult } from "./message.ts";
 import type { TaskServices } from "./services.ts";
 import { noneWithoutStream } from "../nats/jetstream/error.ts";
 
@@ -25,7 +24,10 @@ const LOOK_AGAIN_MS = 20;
 const QUEUE_MS = 30_000; // for the broker to take a task back
 
 /** The tasks that have failed for good, until a person decides on them. */
-export class DeadLetters {
+export type DeadLetters = Pick<StoredLetters, keyof StoredLetters>;
+
+/** The dead letters in one stream. */
+export class StoredLetters {
   readonly #services: TaskServices;
   readonly #open: (id: string) => TaskHandle;
 
@@ -79,7 +81,7 @@ export class DeadLetters {
     const own = runtime.subjects.dead(agent, capability, id);
     if (await this.#stillQueued(id)) throw queuedAlready(id);
     const result = await store.result(id);
-    const state = result && finalState(readEnvelope(result.data));
+    const state = result && finalState(readResult(result));
     if (state === "completed" || state === "canceled") {
       await this.discard(id);
       const text = `Task ${id} has ended as ${state} meanwhile; its dead letter is removed.`;
@@ -158,7 +160,7 @@ export class DeadLetters {
   }
 }
 
-function noLetter(id: string): MeshError {
+export function noLetter(id: string): MeshError {
   return new MeshError("NO_TASK", `There is no dead letter ${id}.`);
 }
 

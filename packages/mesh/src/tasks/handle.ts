@@ -7,6 +7,7 @@ import {
   isMeshError,
   type Duration,
   type Capability,
+  sharedForm,
 } from "@plexus/core";
 import { TaskEvents, type TaskEvent, type TaskListener } from "./events.ts";
 import { endedStatus, isDueLater, queuedStatus, type TaskStatus } from "./status.ts";
@@ -46,8 +47,14 @@ export interface HandleOwner {
   readonly stalled: StalledHosts;
 }
 
-const DEFAULT_WAIT_MS = 300_000;
+export const DEFAULT_WAIT_MS = 300_000;
 const CANCEL_TIMEOUT_MS = 30_000;
+
+/** Returns `id` if it can be that of a task, and so has no wildcards in it. Throws `NO_TASK`. */
+export function demandTaskId(id: string): string {
+  if (/^[0-9A-HJKMNP-TV-Z]{26}$/.test(id)) return id;
+  throw new MeshError("NO_TASK", `${JSON.stringify(id)} is not the id of a task.`);
+}
 
 export class Handle implements TaskHandle {
   readonly id: string;
@@ -72,7 +79,7 @@ export class Handle implements TaskHandle {
     if ("result" in found) return endedStatus(found.result);
     const { queued } = found;
     if (isDueLater(queued)) return queuedStatus(queued, undefined);
-    const [, , agent = "", capability = ""] = queued.subject.split(".");
+    const [, , agent = "", capability = ""] = sharedForm(queued.subject).split(".");
     const [run, stalled] = await Promise.all([
       this.#find(),
       this.#owner.stalled.reason(agent, capability),
@@ -90,7 +97,7 @@ export class Handle implements TaskHandle {
     if (found === undefined) throw noTask(id);
     if ("result" in found) return false;
     const { queued } = found;
-    const [, , agent = "", capability = ""] = queued.subject.split(".");
+    const [, , agent = "", capability = ""] = sharedForm(queued.subject).split(".");
     const task = readEnvelope(queued.data);
     const sender = submitterOf(task);
     const about = { id, client: sender ?? "unknown", name: `${agent}.${capability}` };
@@ -99,20 +106,21 @@ export class Handle implements TaskHandle {
     const bytes = Uint8Array.from(envelopeBytes(fields));
     const print = queued.header(INPUT);
     const { subjects } = runtime;
+    const subject = store.isolated ? subjects.canceled(id) : subjects.done(id);
+    const options = { ...store.unended(id), ...(print ? { headers: { [INPUT]: print } } : {}) };
     try {
-      await this.#owner.services.retryUntilDecided(
-        () => js.publish(subjects.done(id), bytes, print ? { headers: { [INPUT]: print } } : {}),
-        { untilMs: nowMs() + CANCEL_TIMEOUT_MS },
-      );
+      await this.#owner.services.retryUntilDecided(() => js.publish(subject, bytes, options), {
+        untilMs: nowMs() + CANCEL_TIMEOUT_MS,
+      });
     } catch (error) {
       if (!isMeshError(error, "CONFLICT")) throw error;
-      const recorded = await store.certainly(store.results, subjects.done(id));
+      const recorded = await store.certainResult(id);
       if (recorded === undefined) return this.cancel(); // refused for an attempt that was never stored
       if (!Buffer.from(recorded.data).equals(bytes)) return false;
     }
     const control = { ...fields, kind: KINDS.control, name: "cancel", payload: new Uint8Array(0) };
     runtime.outbox.add(subjects.taskControl("cancel"), control);
-    if (sender !== undefined) {
+    if (sender !== undefined && !store.isolated) {
       const { payload } = readEnvelope(bytes);
       runtime.outbox.add(subjects.taskEvents(sender), { ...fields, payload });
     }
@@ -122,7 +130,7 @@ export class Handle implements TaskHandle {
 
   result(options: WaitOptions = {}): Promise<unknown> {
     return new Promise((resolve, reject) => {
-      this.#follow(options, {
+      this.follow(options, {
         news: () => {},
         ended: (result) => {
           try {
@@ -138,7 +146,7 @@ export class Handle implements TaskHandle {
   }
 
   events(options: WaitOptions = {}): AsyncGenerator<TaskEvent, void, void> {
-    return new TaskEvents((listener) => this.#follow(options, listener));
+    return new TaskEvents((listener) => this.follow(options, listener));
   }
 
   /** Asks all processes which of them works on it; undefined if none says so. */
@@ -158,7 +166,8 @@ export class Handle implements TaskHandle {
     throw outsideSchema("The recorded result", parsed.error, "INVALID_OUTPUT");
   }
 
-  #follow({ timeout, signal }: WaitOptions, listener: TaskListener): () => void {
+  /** Tells `listener` what happens, until the returned function is called. */
+  follow({ timeout, signal }: WaitOptions, listener: TaskListener): () => void {
     const waitMs = timeout === undefined ? DEFAULT_WAIT_MS : toTimerMs(timeout);
     const { quorum } = this.#owner.services.runtime;
     const checking = quorum.watch(waitMs, this.#owner.services.store.tasks);

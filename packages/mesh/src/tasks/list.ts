@@ -36,7 +36,7 @@ const STATES: Record<TaskState, "queued" | "ended"> = {
 
 /** The newest tasks, those that changed last at the end: by what the streams hold, without taking any from their hosts. */
 export async function listTasks(
-  { runtime, js, store }: TaskServices,
+  everywhere: (list: (services: TaskServices) => Promise<Entry[]>) => Promise<Entry[]>,
   { state, ...options }: ListTasksOptions,
 ): Promise<TaskStatus[]> {
   const where = state === undefined ? undefined : STATES[state];
@@ -57,7 +57,7 @@ export async function listTasks(
     return status && matches(status) ? ([message.time, status] as const) : undefined;
   };
 
-  const findQueued = async (): Promise<Entry[]> => {
+  const findQueued = async ({ runtime, js, store }: TaskServices): Promise<Entry[]> => {
     const runs = new Map<string, Survey>();
     await survey(runtime, null, (run) => runs.set((run as Survey).task, run as Survey));
     const pick = picking((message) => queuedStatus(message, runs.get(taskId(message))));
@@ -71,11 +71,15 @@ export async function listTasks(
     return newest(js, store.tasks, { subject, limit, signal, pick });
   };
 
-  // Queued ones first: what ends between the two is then found twice, not overlooked.
-  const queued = where === "ended" ? [] : await findQueued();
-  const done = { subject: runtime.subjects.done("*"), limit, signal, pick: picking(endedStatus) };
-  const ended = where === "queued" ? [] : await newest(js, store.results, done);
-  const entries = new Map([...queued, ...ended].map((entry) => [entry[1].id, entry]));
+  const found = await everywhere(async (services) => {
+    const { js, store } = services;
+    // Queued ones first: what ends between the two is then found twice, not overlooked.
+    const queued = where === "ended" ? [] : await findQueued(services);
+    const done = { subject: store.endOf("*"), limit, signal, pick: picking(endedStatus) };
+    const ended = where === "queued" ? [] : await newest(js, store.results, done);
+    return [...queued, ...ended.toReversed()]; // of two ends, the first counts
+  });
+  const entries = new Map(found.map((entry) => [entry[1].id, entry]));
   return [...entries.values()]
     .toSorted(([a], [b]) => (a < b ? -1 : a > b ? 1 : 0))
     .slice(-limit)
@@ -90,7 +94,7 @@ export async function searchIds(
   // In the order in which a task passes them: one that ends meanwhile is not overlooked.
   const places = [
     [store.tasks, subjects.task("*", "*", "*", "*", "*")],
-    [store.results, subjects.done("*")],
+    [store.results, store.endOf("*")],
     [store.dead, subjects.dead("*", "*", "*")],
   ] as const;
   const found = new Set<string>();

@@ -9,7 +9,9 @@ import {
   type Kind,
   type TaskState,
 } from "@plexus/core";
+import type { StoredMessage } from "../nats/jetstream/stored-message.ts";
 import { nowUs } from "../base/clock.ts";
+import { envelopeBytes, readEnvelope } from "../runtime/stored-envelope.ts";
 
 // NATS headers of what lies in the streams of tasks.
 export const HISTORY = "Plexus-History"; // JSON of the attempts that failed
@@ -82,6 +84,20 @@ export function resultFields(
     seq: attempt,
     load,
   };
+}
+
+/** The envelope of a recorded end. What lies where submitters may write is a cancellation of that task, whatever it says. */
+export function readResult({ subject, data }: StoredMessage): Envelope {
+  const [, , agent, kind, id = ""] = subject.split(".");
+  if (kind !== "canceled") return readEnvelope(data);
+  const sound = ifReadable(() => {
+    const said = readEnvelope(data);
+    return said.id === id && said.kind === KINDS.error && finalState(said) === "canceled" && said;
+  });
+  if (sound) return sound;
+  const task = { id, client: "unknown", name: `${agent}.` };
+  const error = new MeshError("CANCELED", "Canceled.");
+  return readEnvelope(Uint8Array.from(envelopeBytes(resultFields(task, "unknown", { error }, 1))));
 }
 
 /** Failed attempts for a header: the last ones, as many as fit. */

@@ -36,13 +36,16 @@ export class Offers {
   }
 
   /** The agent to give a task to. Undefined: the one that `otherwise` names. Throws `NO_AGENT` if it names none. */
-  async pick({ capability, needs = {}, otherwise }: Wanted): Promise<string | undefined> {
+  async pick(
+    { capability, needs = {}, otherwise }: Wanted,
+    random = Math.random,
+  ): Promise<string | undefined> {
     token("Capability", capability);
     demandNeeds(needs);
     const offers = await this.#of(capability);
     const fit = offers.filter((offer) => meets(offer, needs));
     const there = fit.filter(({ away }) => !away);
-    const picked = pickOffer(there.length > 0 ? there : fit, Math.random);
+    const picked = pickOffer(there.length > 0 ? there : fit, random);
     if (picked || otherwise) return picked?.agent;
     const { directory, subjects } = this.#runtime;
     const offered = directory.agents().flatMap((agent) => directory.offeredBy(agent));
@@ -63,7 +66,7 @@ export class Offers {
   }
 
   async #ask(capability: string): Promise<Offer[]> {
-    const agents = this.#runtime.directory.agents();
+    const agents = this.#runtime.directory.agents().toSorted();
     const offers = await Promise.all(agents.map((agent) => this.#offer(agent, capability)));
     return offers.filter((offer) => offer !== undefined);
   }

@@ -189,7 +189,11 @@ export class TaskOutcome {
     try {
       const stored = this.#run.record(services.store.results, () => {
         attempts++;
-        return js.publish(subjects.done(id), bytes, { witness, ...about });
+        return js.publish(subjects.done(id), bytes, {
+          witness,
+          ...about,
+          ...services.store.unended(id),
+        });
       });
       const { connected, maxPayload } = runtime.link;
       if (connected && bytes.length <= maxPayload) {
@@ -203,9 +207,7 @@ export class TaskOutcome {
       }
       if (!isMeshError(error, "CONFLICT")) throw error;
       // A leader that has lost its followers also refuses what it was sent before and will never store.
-      const recorded = await services.retryUntilDecided(() =>
-        services.store.certainly(services.store.results, subjects.done(id)),
-      );
+      const recorded = await services.retryUntilDecided(() => services.store.certainResult(id));
       if (recorded === undefined) {
         await this.record(outcome);
         return;

@@ -9,6 +9,7 @@ import {
   type Kind,
   type ResolvedDurability,
   type WireError,
+  sharedForm,
 } from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
 import { isThenable, orCanceled, runInScope } from "../runtime/handler-context.ts";
@@ -85,7 +86,9 @@ export class TaskRun implements Execution, EndingRun {
     this.owner = owner;
     this.#delivered = delivered;
     this.instance = owner.instance;
-    const [, , , capability = "", priority = "", tenant = ""] = delivered.subject.split(".");
+    const [, , , capability = "", priority = "", tenant = ""] = sharedForm(delivered.subject).split(
+      ".",
+    );
     const id = taskId(delivered);
     this.address = { capability, priority, tenant, id };
     this.id = id;

@@ -1,6 +1,6 @@
-import { KINDS, fromWireError, type TaskState, type WireError } from "@plexus/core";
+import { KINDS, fromWireError, type TaskState, type WireError, sharedForm } from "@plexus/core";
 import type { StoredMessage } from "../nats/jetstream/stored-message.ts";
-import { HISTORY, finalState, parseHistory } from "./message.ts";
+import { HISTORY, finalState, parseHistory, readResult } from "./message.ts";
 import { readEnvelope } from "../runtime/stored-envelope.ts";
 import type { RunReport } from "./run.ts";
 
@@ -30,7 +30,7 @@ export interface TaskStatus {
 
 /** What a recorded result tells of a task. Throws `BAD_MESSAGE` if it cannot be read. */
 export function endedStatus(result: StoredMessage): TaskStatus {
-  const envelope = readEnvelope(result.data);
+  const envelope = readResult(result);
   const [agent = "", capability = ""] = envelope.name.split(".");
   const failed = envelope.kind === KINDS.error;
   return {
@@ -48,7 +48,7 @@ export function endedStatus(result: StoredMessage): TaskStatus {
 
 /** True if a queued message waits for the time of its next attempt. */
 export function isDueLater({ subject }: StoredMessage): boolean {
-  return subject.split(".", 5)[4] === "retry";
+  return sharedForm(subject).split(".", 5)[4] === "retry";
 }
 
 /** True if a queued message is put off until a person has answered. */
@@ -58,7 +58,7 @@ export function awaitsInput(message: StoredMessage): boolean {
 
 /** What a queued message, and its host, tell of a task. Throws `BAD_MESSAGE` if it cannot be read. */
 export function queuedStatus(message: StoredMessage, run: RunReport | undefined): TaskStatus {
-  const [, , agent = "", capability = "", , , id = ""] = message.subject.split(".");
+  const [, , agent = "", capability = "", , , id = ""] = sharedForm(message.subject).split(".");
   const envelope = readEnvelope(message.data);
   const known = {
     id,

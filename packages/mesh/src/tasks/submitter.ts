@@ -38,6 +38,7 @@ import { TaskWatch } from "./watch.ts";
 import { Unhosted } from "./unhosted.ts";
 import { Handle, type HandleOwner } from "./handle.ts";
 import { outsideSchema } from "../base/schema-issues.ts";
+import { demandAgreement } from "../runtime/isolation.ts";
 
 /** Options of `mesh.submit`. */
 export interface SubmitOptions {
@@ -163,6 +164,12 @@ export class TaskSubmitter implements HandleOwner {
     };
 
     if (runtime.domains.split) throw runtime.domains.split;
+    // Hosts agree with each other.
+    demandAgreement(
+      runtime,
+      contract.name,
+      runtime.directory.candidates(contract.name, name).slice(0, 1),
+    );
     await runtime.chains.charge(lineage);
     await services.retryUntilDecided(() => store.open(), { untilMs });
     const recorded =

@@ -11,24 +11,18 @@ import {
 } from "@plexus/core";
 import { z } from "zod";
 import { nowUs } from "../base/clock.ts";
-import { balanceOf, type Balance } from "./balance.ts";
 import type { HostedAgent } from "../calls/hosted-agent.ts";
-import type { InstanceReport } from "../membership/instance-report.ts";
-import { DeadLetters } from "./dead-letters.ts";
-import { Offers, type Wanted } from "./offers.ts";
 import { JetStream } from "../nats/jetstream/jetstream.ts";
 import type { LinkSubscription } from "../nats/connection/link.ts";
 import { laneTenant } from "../nats/stores/task-lane.ts";
 import { TaskStore } from "../nats/stores/task-store.ts";
 import type { Runtime } from "../runtime/runtime.ts";
-import { Handle } from "./handle.ts";
-import { listTasks, searchIds, type ListTasksOptions, type Survey } from "./list.ts";
+import { Handle, demandTaskId } from "./handle.ts";
+import type { Survey } from "./list.ts";
 import { StoreClient } from "../runtime/store-client.ts";
 import type { TaskServices } from "./services.ts";
 import type { STALLED, StalledHost } from "./stalled.ts";
-import type { TaskStatus } from "./status.ts";
-import { durableCapability, TaskSubmitter, type Asked, type SubmitOptions } from "./submitter.ts";
-import { wake } from "./wake.ts";
+import { TaskSubmitter, type Asked, type SubmitOptions } from "./submitter.ts";
 import { TaskWorker, type TaskHost } from "./worker.ts";
 import { visitFrame } from "../runtime/visit-frame.ts";
 
@@ -40,33 +34,40 @@ export interface TaskOptions {
   readonly deadLetters?: Duration;
 }
 
-/** Durable work in one process: submitting, executing, and being asked about it. */
+let made = 0; // one connection may have several, each with reply subjects of its own
+
+/** Access to the streams that the runtime's subjects name. */
+export function taskServices(
+  runtime: Runtime,
+  js: JetStream,
+  { results = "1d", deadLetters = "14d" }: TaskOptions,
+): TaskServices {
+  const store = new TaskStore(runtime.link, js, runtime.subjects, {
+    resultsMs: toMs(results),
+    deadLettersMs: toMs(deadLetters),
+  });
+  const reopen = (): Promise<void> => {
+    store.forget();
+    return store.open();
+  };
+  return new StoreClient(runtime, js, store, { reopen });
+}
+
+/** Durable work of one isolated agent, or of all that share streams: submitting, executing, and being asked about it. */
 export class Tasks {
-  readonly deadLetters: DeadLetters;
+  readonly services: TaskServices;
   readonly #runtime: Runtime;
-  readonly #services: TaskServices;
   readonly #submitter: TaskSubmitter;
-  readonly #offers: Offers;
   readonly #workers = new Set<TaskWorker>();
   #control: LinkSubscription | undefined;
 
-  constructor(runtime: Runtime, { results = "1d", deadLetters = "14d" }: TaskOptions) {
+  constructor(runtime: Runtime, options: TaskOptions) {
     this.#runtime = runtime;
     const { link, subjects, client } = runtime;
     const witnessed = subjects.recorded("*", client, "*", "*");
-    const js = new JetStream(link, `${subjects.inbox(client)}.js`, witnessed);
-    const store = new TaskStore(link, js, subjects, {
-      resultsMs: toMs(results),
-      deadLettersMs: toMs(deadLetters),
-    });
-    const reopen = (): Promise<void> => {
-      store.forget();
-      return store.open();
-    };
-    this.#services = new StoreClient(runtime, js, store, { reopen });
-    this.#submitter = new TaskSubmitter(this.#services);
-    this.#offers = new Offers(runtime);
-    this.deadLetters = new DeadLetters(this.#services, (id) => this.open(id));
+    const inbox = `${subjects.inbox(client)}.js${subjects.owner === undefined ? "" : made++}`;
+    this.services = taskServices(runtime, new JetStream(link, inbox, witnessed), options);
+    this.#submitter = new TaskSubmitter(this.services);
   }
 
   /** Tasks being worked on, by agent, and how many of them have ended and cannot be recorded. */
@@ -76,20 +77,6 @@ export class Tasks {
 
   submit(contract: Agent, name: string, input: unknown, options: SubmitOptions): Promise<Handle> {
     return this.#submitter.submit(contract, name, input, options);
-  }
-
-  /** Submits to whichever agent does it best. */
-  async submitWanted(wanted: Wanted, input: unknown, options: SubmitOptions = {}): Promise<Handle> {
-    const { capability, otherwise } = wanted;
-    if (typeof otherwise?.agent === "object") {
-      durableCapability(otherwise.agent, otherwise.capability);
-    }
-    const agent = await this.#offers.pick(wanted);
-    const asked = { capability, input };
-    if (agent !== undefined) return this.submitByName(agent, capability, input, options, asked);
-    const { agent: other, capability: any } = otherwise!;
-    const name = typeof other === "string" ? other : other.name;
-    return this.submitByName(name, any, asked, options, asked);
   }
 
   /** Submits without the contract. Only the contract tells how a tenant's lane is to be made, so that must exist. */
@@ -103,11 +90,11 @@ export class Tasks {
     const spec = { input: z.unknown(), output: z.unknown(), durable: true } as const;
     const contract = makeContract(agent, { capabilities: { [name]: spec } });
     const { tenant = DEFAULT_TENANT, priority = "normal" } = options;
-    if (tenant !== DEFAULT_TENANT) {
+    if (tenant !== DEFAULT_TENANT && !this.services.store.isolated) {
       const shared = { agent, capability: name, priority };
       const lane = { ...shared, tenant: laneTenant(shared, tenant) };
-      await this.#services.store.open();
-      if (!(await this.#services.store.adoptLane(lane))) {
+      await this.services.store.open();
+      if (!(await this.services.store.adoptLane(lane))) {
         throw new MeshError(
           "INVALID_INPUT",
           `Tenant ${tenant} has no ${priority} queue for ${agent}.${name} yet: let its first task be submitted with the contract.`,
@@ -119,27 +106,7 @@ export class Tasks {
 
   /** A task submitted by anyone, any time. */
   open(id: string): Handle {
-    if (!/^[0-9A-HJKMNP-TV-Z]{26}$/.test(id)) {
-      throw new MeshError("NO_TASK", `${JSON.stringify(id)} is not the id of a task.`);
-    }
-    return new Handle(this.#submitter, id, false);
-  }
-
-  wake(id: string): Promise<boolean> {
-    return wake(this.#services, this.open(id).id);
-  }
-
-  list(options: ListTasksOptions): Promise<TaskStatus[]> {
-    return listTasks(this.#services, options);
-  }
-
-  ids(matches: (id: string) => boolean): Promise<string[]> {
-    return searchIds(this.#services, matches);
-  }
-
-  /** How the work of agents is spread. */
-  balance(agents: readonly string[], reports: readonly InstanceReport[]): Promise<Balance> {
-    return balanceOf(this.#services.store, agents, reports);
+    return new Handle(this.#submitter, demandTaskId(id), false);
   }
 
   /** Begins to hear what is said to all hosts of tasks; before anybody learns that this is one. */
@@ -153,7 +120,7 @@ export class Tasks {
 
   /** Begins to execute the tasks of a hosted agent. */
   async work(host: TaskHost): Promise<NonNullable<HostedAgent["tasks"]>> {
-    const worker = new TaskWorker(this.#services, host);
+    const worker = new TaskWorker(this.services, host);
     await worker.open();
     this.#workers.add(worker);
     const ignoreHalts = this.#runtime.halts.watch(() => worker.obeyHalts());
@@ -173,14 +140,14 @@ export class Tasks {
   }
 
   connectionLost(): void {
-    this.#services.js.connectionLost();
+    this.services.js.connectionLost();
   }
 
   connectionRestored(): void {
-    this.#services.store.forget();
+    this.services.store.forget();
     this.#submitter.watch.restored();
     for (const worker of this.#workers) {
-      void this.#services
+      void this.services
         .retryUntilDecided(() => worker.restart())
         .catch((error: unknown) =>
           this.#runtime.log.error(
@@ -192,11 +159,10 @@ export class Tasks {
   }
 
   close(): void {
-    this.#services.close();
-    this.#offers.close();
+    this.services.close();
     this.#submitter.close();
     this.#control?.unsubscribe();
-    this.#services.js.close();
+    this.services.js.close();
   }
 
   #answer(envelope: Envelope, reply: string | undefined): void {
@@ -208,8 +174,13 @@ export class Tasks {
     if (envelope.name === "lost") {
       const { instance } = envelope.value as { instance: string };
       const own = [...this.#workers].some((worker) => worker.instance === instance);
+      const {
+        directory,
+        subjects: { owner },
+      } = this.#runtime;
+      const foreign = owner !== undefined && directory.get(instance)?.info.agent !== owner;
       // If it is alive after all, its next renewal brings it back.
-      if (!own) this.#runtime.directory.remove(instance);
+      if (!own && !foreign) directory.remove(instance);
       for (const worker of this.#workers) void worker.refresh().catch(() => undefined);
       return;
     }

@@ -1,14 +1,23 @@
-import { KINDS, MeshError, fromWireError, type Envelope } from "@plexus/core";
+import {
+  KINDS,
+  MeshError,
+  fromWireError,
+  type Envelope,
+  sharedForm,
+  isMeshError,
+} from "@plexus/core";
+import type { LinkSubscription } from "../nats/connection/link.ts";
 import { nowMs } from "../base/clock.ts";
 import { deadlineOf } from "./outcome.ts";
 import type { TaskListener } from "./events.ts";
-import { UNRECORDED, ifReadable } from "./message.ts";
+import { UNRECORDED, ifReadable, readResult } from "./message.ts";
 import { readEnvelope, submitterOf } from "../runtime/stored-envelope.ts";
 import { TaskNewsFeed } from "./notifications.ts";
 import type { TaskServices } from "./services.ts";
 import type { StalledHosts } from "./stalled.ts";
 import { isDueLater } from "./status.ts";
 import { dropOldest } from "../base/drop-oldest.ts";
+import { visitFrame } from "../runtime/visit-frame.ts";
 
 interface Watched {
   readonly listeners: Set<TaskListener>;
@@ -36,10 +45,11 @@ const MAX_EARLY_BYTES = 16 * 1024;
 export class TaskWatch {
   readonly #services: TaskServices;
   readonly #stalled: StalledHosts;
-  readonly #onEnd: (id: string, result: Envelope) => void;
+  readonly #onEnd: (id: string, result?: Envelope) => void;
   readonly #watched = new Map<string, Watched>();
   readonly #early = new Map<string, Envelope | undefined>();
   readonly #feeds = new Map<string, Feed>();
+  readonly #cancels: LinkSubscription | undefined;
   #timer: NodeJS.Timeout | undefined;
   #checks = 0;
   #closed = false;
@@ -48,12 +58,17 @@ export class TaskWatch {
   constructor(
     services: TaskServices,
     stalled: StalledHosts,
-    onEnd: (id: string, result: Envelope) => void,
+    onEnd: (id: string, result?: Envelope) => void,
   ) {
     this.#services = services;
     this.#stalled = stalled;
     this.#onEnd = onEnd;
-    this.#follow(services.runtime.client);
+    const { runtime, store } = services;
+    this.#follow(runtime.client);
+    if (!store.isolated) return;
+    this.#cancels = runtime.link.subscribe(runtime.subjects.taskControl("cancel"), (data) =>
+      visitFrame(runtime, data, ({ id }) => this.#canceled(id)),
+    );
   }
 
   /** After a reconnection: news may have been missed. */
@@ -65,6 +80,7 @@ export class TaskWatch {
   close(): void {
     this.#closed = true;
     clearInterval(this.#timer);
+    this.#cancels?.unsubscribe();
     const error = closing();
     for (const { listeners } of this.#watched.values()) {
       for (const listener of listeners) listener.unknown(error);
@@ -163,6 +179,14 @@ export class TaskWatch {
     }
   }
 
+  /** Only the hosts of an isolated agent may tell of results. So what a canceler says is a reason to ask the store. */
+  #canceled(id: string): void {
+    this.#early.delete(id);
+    this.#onEnd(id);
+    const watched = this.#watched.get(id);
+    if (watched) void this.#check(id, watched);
+  }
+
   /** The store knows better. */
   #doubt(id: string): void {
     const watched = this.#watched.get(id);
@@ -206,19 +230,26 @@ export class TaskWatch {
         return;
       }
       if ("result" in found) {
-        this.#end(id, watched, readEnvelope(found.result.data));
+        this.#end(id, watched, readResult(found.result));
         return;
       }
       const { queued } = found;
       watched.untilMs = deadlineOf(readEnvelope(queued.data)) + GRACE_MS;
-      const [, , agent = "", capability = ""] = queued.subject.split(".");
+      const [, , agent = "", capability = ""] = sharedForm(queued.subject).split(".");
       const why = isDueLater(queued) ? undefined : await this.#stalled.reason(agent, capability);
       if (this.#watched.get(id) !== watched) return;
       if (why) {
         this.#giveUp(id, watched, new MeshError(why.code, `Task ${id} is queued. ${why.message}`));
         return;
       }
-    } catch {
+    } catch (error) {
+      if (
+        store.isolated &&
+        (isMeshError(error, "UNAUTHORIZED") || isMeshError(error, "INVALID_CONTRACT"))
+      ) {
+        if (this.#watched.get(id) === watched) this.#giveUp(id, watched, error);
+        return;
+      }
       // The broker is away or not ready; it is asked again soon, unless it does not let this process back in.
       watched.pauseMs = FIRST_CHECK_MS;
       const { refusal } = this.#services.runtime.link;

@@ -87,7 +87,7 @@ export class TaskWorker implements RunOwner {
   }
 
   /** True if the agent has something that can be submitted. */
-  static needed({ contract }: TaskHost): boolean {
+  static needed({ contract }: Pick<TaskHost, "contract">): boolean {
     return Object.values(contract.capabilities).some(({ durable }) => durable !== undefined);
   }
 
@@ -151,6 +151,7 @@ export class TaskWorker implements RunOwner {
   /** Looks for lanes that another process has opened: those of tenants, its own, and of instances that are gone. */
   async refresh(): Promise<void> {
     const { store } = this.services;
+    if (store.isolated) await store.grantLanes(this.agent, (lane) => this.#grant(lane));
     const listed = await store.lanes(this.agent);
     const lanes = listed.filter((lane) => this.#concerned(lane));
     const unsettled: TaskLane[] = [];
@@ -172,6 +173,18 @@ export class TaskWorker implements RunOwner {
     }
     void this.#settle(unsettled).catch(() => undefined); // seen again by who finds a consumer missing
     await this.#clearAway(lanes);
+  }
+
+  /** Makes a lane that a submitter has asked for. False: not now, or not here. */
+  async #grant(lane: TaskLane): Promise<boolean> {
+    if (!this.#durable.has(lane.capability)) return false;
+    try {
+      await this.#settle([lane]);
+      return true;
+    } catch (err) {
+      this.services.runtime.log.warn({ err, ...lane }, "tasks wait: their lane cannot be made");
+      return false;
+    }
   }
 
   /** True if it empties the lane of an instance that was taken for lost. */

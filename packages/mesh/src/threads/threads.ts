@@ -7,6 +7,7 @@ import {
   type ReadRange,
   type StoredThread,
   type ThreadState,
+  sharedForm,
 } from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
 import type { EntityServices } from "../partitions/services.ts";
@@ -16,6 +17,7 @@ import { readStored } from "./reader.ts";
 import { maxPartBytes, readThreadMessage, recordsPlace, snapshotsPlace } from "./record.ts";
 import type { LastMessages } from "./writer.ts";
 import type { SubjectSource } from "../nats/jetstream/subject-source.ts";
+import { demandAgreement } from "../runtime/isolation.ts";
 
 /** A thread, as its last record tells. */
 export interface ThreadSummary {
@@ -91,13 +93,13 @@ export class ThreadStore implements Checkpointer, PartitionTable {
   /** How all threads stand, in no particular order. */
   async *summaries(): AsyncGenerator<ThreadSummary> {
     const { js, store, runtime } = this.#services;
-    await this.#ask(() => store.open());
+    await this.#open();
     const subjects = await this.#ask(() =>
       js.subjects(store.journal, `${runtime.subjects.logOf(this.#contract.name).slice(0, -1)}>`),
     );
     const tokens = new Map<string, string>(); // of a thread: a subject of its records, if there are any
     for (const subject of subjects) {
-      const [, , , , token = "", kind] = subject.split(".");
+      const [, , , , token = "", kind] = sharedForm(subject).split(".");
       if (token === "=e" || token === "=o") continue;
       if (kind === undefined || !tokens.has(token)) tokens.set(token, subject);
     }
@@ -106,7 +108,7 @@ export class ThreadStore implements Checkpointer, PartitionTable {
       const some = all.slice(from, from + SUBJECTS);
       const last = await this.#ask(() => js.lastOf(store.journal, some));
       for (const message of last) {
-        const token = message.subject.split(".")[4]!;
+        const token = sharedForm(message.subject).split(".")[4]!;
         const at = message.storedAt;
         if (message.subject.endsWith(".s")) {
           const thread = unescapeKey(token) ?? token;
@@ -124,10 +126,16 @@ export class ThreadStore implements Checkpointer, PartitionTable {
     const here = this.#partitions.get(partitionOf(thread, this.#contract.partitions));
     if (here !== undefined) return here.last(thread);
     const { js, store } = this.#services;
-    await this.#ask(() => store.open());
+    await this.#open();
     const last = (place: string) =>
       this.#ask(() => js.last(store.journal, this.#subject(thread, place)));
     return [await last(recordsPlace(thread)), await last(snapshotsPlace(thread))];
+  }
+
+  #open(): Promise<void> {
+    const { runtime, store } = this.#services;
+    demandAgreement(runtime, this.#contract.name);
+    return this.#ask(() => store.open());
   }
 
   #subject(thread: string, place: string): string {

@@ -15,6 +15,8 @@ import { BlobStore } from "../nats/stores/blob-store.ts";
 import { readCommand } from "../partitions/record.ts";
 import type { Runtime } from "../runtime/runtime.ts";
 import { StoreClient } from "../runtime/store-client.ts";
+import { demandAgreement, runtimeOf } from "../runtime/isolation.ts";
+import { EntityStore } from "../nats/stores/entity-store.ts";
 
 const TIMEOUT_MS = 30_000;
 const BATCH = 256; // records
@@ -32,7 +34,7 @@ export class WorkspaceStore extends StoreClient<BlobStore> implements WorkspaceM
       store.forget();
       return store.open();
     };
-    super(runtime, js, store, { reopen, patienceMs: TIMEOUT_MS });
+    super(runtimeOf(runtime, Workspaces.name), js, store, { reopen, patienceMs: TIMEOUT_MS });
   }
 
   get log(): Logger {
@@ -59,7 +61,7 @@ export class WorkspaceStore extends StoreClient<BlobStore> implements WorkspaceM
     const { link, subjects } = this.runtime;
     const partition = partitionOf(workspace, Workspaces.partitions);
     const subject = subjects.log(Workspaces.name, partition, escapeKey(workspace));
-    const stream = `${subjects.mesh}-journal`;
+    const stream = subjects.stream("journal");
     return {
       batch: async (from) => {
         const found = await this.#ask(() => js.batch(stream, subject, from, BATCH));
@@ -94,11 +96,13 @@ export class WorkspaceStore extends StoreClient<BlobStore> implements WorkspaceM
   /** What the journal answers; undefined: no process has ever hosted an entity, so there is none. */
   #ask<T>(ask: () => Promise<T>): Promise<T | undefined> {
     return this.retryUntilDecided(async () => {
+      demandAgreement(this.runtime, Workspaces.name);
       try {
         return await ask();
       } catch (error) {
-        if (isNoStream(error)) return undefined;
-        throw error;
+        if (!isNoStream(error)) throw error;
+        await new EntityStore(this.runtime.link, this.runtime.subjects).demandUnshared();
+        return undefined;
       }
     });
   }

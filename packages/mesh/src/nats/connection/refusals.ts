@@ -17,7 +17,7 @@ export type RefusalListener = (subject: string, error: MeshError) => boolean;
 const TOO_MANY = /maximum subscriptions exceeded/i;
 const MAX_LOGGED = 1_000;
 /** Subscriptions by which others look on, or settle who looks after streams: a process that may not have them does its work all the same. */
-const FOR_OTHERS = /^\$SRV\.|^[^.]+\.(?:tap|ctl\.(?:domain|replicas))$/;
+const FOR_OTHERS = /^\$SRV\.|^[^.]+\.(?:tap|drain\..+|ctl\.(?:domain|replicas))$/;
 
 /** What becomes of one subscription. */
 export class Interest {

@@ -1,7 +1,7 @@
 import { DiscardPolicy, RetentionPolicy } from "@nats-io/jetstream";
-import type { Subjects } from "@plexus/core";
+import { MeshError, createSubjects, type Isolation, type Subjects } from "@plexus/core";
 import type { Link } from "../connection/link.ts";
-import { LazyStore } from "./lazy-store.ts";
+import { LazyStore, unlessUnprovided } from "./lazy-store.ts";
 import { singleFlight } from "../../base/single-flight.ts";
 
 const NS_PER_MS = 1_000_000;
@@ -19,19 +19,43 @@ export class EntityStore extends LazyStore {
 
   constructor(link: Link, subjects: Subjects) {
     super(link);
-    const { mesh } = subjects;
-    this.journal = `${mesh}-journal`;
-    this.commands = `${mesh}-commands`;
-    this.snapshots = `${mesh}-snapshots`;
+    this.journal = subjects.stream("journal");
+    this.commands = subjects.stream("commands");
+    this.snapshots = subjects.stream("snapshots");
     this.#subjects = subjects;
   }
 
   /** Makes sure of them once more, as the broker may have lost them. Meanwhile they count as being there. */
   readonly reopen = singleFlight(() => this.make());
 
+  /** True if the entity is isolated, and a shared stream holds something of it. */
+  async hasShared(kind: "journal" | "commands"): Promise<boolean> {
+    const { mesh, owner } = this.#subjects;
+    if (owner === undefined) return false;
+    const subject = `${mesh}.${kind === "journal" ? "log" : "cmd"}.${owner}.>`;
+    return this.streams.holds(createSubjects(mesh).stream(kind), subject);
+  }
+
+  /** Throws `INVALID_CONTRACT` if a journal of its own would hide what the entity has in the shared one. */
+  async demandUnshared(): Promise<void> {
+    const { owner } = this.#subjects;
+    if (owner === undefined || (await this.streams.info(this.journal))) return;
+    if (await unlessUnprovided(this.journal, this.hasShared("journal")))
+      throw sharedHistory([owner]);
+    if (!(await this.hasShared("commands"))) return;
+    const text = `Commands for ${owner} wait in the shared stream. Move them with mesh.isolate({ entities: ["${owner}"] }).`;
+    throw new MeshError("INVALID_CONTRACT", text);
+  }
+
   protected async make(): Promise<void> {
-    const { mesh } = this.#subjects;
     this.streams.demandJetStream();
+    await this.demandUnshared();
+    await this.create();
+  }
+
+  /** Makes the streams, whatever the shared ones hold. */
+  async create(): Promise<void> {
+    const { root } = this.#subjects;
     // Should a process delete a stream, sequences must not begin at 1 again: what has been executed and what a snapshot holds is
     // told by sequences of before. The clock is far ahead of any of them: that would take a thousand writes a second all the time.
     const first_seq = Date.now();
@@ -39,7 +63,7 @@ export class EntityStore extends LazyStore {
       this.streams.make({
         name: this.journal,
         description: "Plexus entities: every command that was executed, with its events",
-        subjects: [`${mesh}.log.>`],
+        subjects: [`${root}.log.>`],
         retention: RetentionPolicy.Limits,
         deny_delete: true,
         allow_atomic: true,
@@ -48,22 +72,29 @@ export class EntityStore extends LazyStore {
       this.streams.make({
         name: this.commands,
         description: "Plexus entities: durable commands; purged once the journal has them",
-        subjects: [`${mesh}.cmd.>`],
+        subjects: [`${root}.cmd.>`],
         retention: RetentionPolicy.Limits,
         discard: DiscardPolicy.New,
         duplicate_window: DEDUPE_MS * NS_PER_MS,
         first_seq,
-        republish: { src: `${mesh}.cmd.>`, dest: `${mesh}.stored.cmd.>` },
+        republish: { src: `${root}.cmd.>`, dest: `${root}.stored.cmd.>` },
       }),
       this.streams.make({
         name: this.snapshots,
         description:
           "Plexus entities: folded states, made again from the journal whenever they are missing",
-        subjects: [`${mesh}.snap.>`],
+        subjects: [`${root}.snap.>`],
         retention: RetentionPolicy.Limits,
         max_msgs_per_subject: 1,
         discard: DiscardPolicy.Old,
       }),
     ]);
   }
+}
+
+/** Why entities cannot be isolated: versions, snapshots and projections name the sequences of the journal that they began in. */
+export function sharedHistory(names: readonly string[], isolated: Isolation = true): MeshError {
+  const except = [...(typeof isolated === "object" ? isolated.except : []), ...names];
+  const text = `The history of ${names.join(", ")} is in the shared streams, and must stay there. Give every process isolated: { except: ${JSON.stringify(except)} } (PLEXUS_ISOLATED=except:${except.join(",")}).`;
+  return new MeshError("INVALID_CONTRACT", text, { details: { except } });
 }

@@ -3,6 +3,7 @@ import type { JetStream } from "../jetstream/jetstream.ts";
 import type { Link } from "../connection/link.ts";
 import { Streams } from "../streams/streams.ts";
 import { queueConfig } from "./task-store.ts";
+import { createSubjects } from "@plexus/core";
 
 /** What a stream on disk knows of what is halted. */
 export interface ArchivedHalts {
@@ -30,7 +31,7 @@ export class HaltArchive {
     this.#link = link;
     this.#mesh = mesh;
     this.#js = js;
-    this.#tasks = queueConfig(mesh).name;
+    this.#tasks = queueConfig(createSubjects(mesh)).name;
   }
 
   /** What each of the streams that exist holds. Throws `NOT_CONNECTED`, `TIMEOUT`, `UNAUTHORIZED`. */
@@ -44,7 +45,7 @@ export class HaltArchive {
 
   /** Makes the stream of tasks, in a mesh that has stored nothing yet. */
   async make(): Promise<void> {
-    await new Streams(this.#link, API_TIMEOUT_MS, 0).make(queueConfig(this.#mesh));
+    await new Streams(this.#link, API_TIMEOUT_MS, 0).make(queueConfig(createSubjects(this.#mesh)));
   }
 
   /** Replaces what {@link read} has returned. Throws `CONFLICT` if another process was faster. */

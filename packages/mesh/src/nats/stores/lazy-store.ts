@@ -1,5 +1,6 @@
 import type { Link } from "../connection/link.ts";
 import { Streams } from "../streams/streams.ts";
+import { MeshError, isMeshError } from "@plexus/core";
 
 /** A store whose streams are made when they are first needed. */
 export abstract class LazyStore {
@@ -24,4 +25,15 @@ export abstract class LazyStore {
   }
 
   protected abstract make(): Promise<void>;
+}
+
+/** A look at the shared streams, before `stream` is made. A user that may not look needs that stream, not a right on the shared ones. */
+export async function unlessUnprovided<T>(stream: string, look: Promise<T>): Promise<T> {
+  try {
+    return await look;
+  } catch (cause) {
+    if (!isMeshError(cause, "UNAUTHORIZED")) throw cause;
+    const text = `Stream ${stream} does not exist, and this user may not make it. Let an administrator provision the roles, or call mesh.isolate().`;
+    throw new MeshError("UNAUTHORIZED", text, { cause });
+  }
 }

@@ -7,15 +7,21 @@ import {
   type ConsumerConfig,
   type StreamConfig,
 } from "@nats-io/jetstream";
-import { MeshError, type ResolvedDurability, type Subjects } from "@plexus/core";
+import {
+  MeshError,
+  type ResolvedDurability,
+  type Subjects,
+  createSubjects,
+  isMeshError,
+} from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import type { JetStream } from "../jetstream/jetstream.ts";
+import type { Expectation, JetStream } from "../jetstream/jetstream.ts";
 import type { StoredMessage } from "../jetstream/stored-message.ts";
 import type { Link } from "../connection/link.ts";
 import { QueueRoom } from "../streams/queue-room.ts";
 import { laneName, laneOf, type TaskLane } from "./task-lane.ts";
-import { LazyStore } from "./lazy-store.ts";
-import { noneWithoutStream } from "../jetstream/error.ts";
+import { LazyStore, unlessUnprovided } from "./lazy-store.ts";
+import { isUndecided, noneWithoutStream } from "../jetstream/error.ts";
 
 const NS_PER_MS = 1_000_000;
 const SILENCE = 0.9; // of the ackWait: the rest is for what it takes to give the task to another process
@@ -26,6 +32,7 @@ const CLEARING_MS = 60_000; // an election takes 4 to 9 s, several on a busy mac
 const CLEAR_AGAIN_MS = 500;
 /** After a subject's first token: lies in a stream of tasks, on no subject that any task has. */
 const BARRIER = "barrier";
+const EXPIRING = { headers: { "Nats-TTL": "15s" } };
 const NOTHING = new Uint8Array(0);
 
 /** What the broker holds of a task: its result once it has one, until then the queued message. */
@@ -43,6 +50,8 @@ export class TaskStore extends LazyStore {
   readonly results: string;
   readonly dead: string;
   readonly effects: string;
+  /** The streams are of one agent. */
+  readonly isolated: boolean;
   readonly #link: Link;
   readonly #js: JetStream;
   readonly #subjects: Subjects;
@@ -53,11 +62,11 @@ export class TaskStore extends LazyStore {
 
   constructor(link: Link, js: JetStream, subjects: Subjects, retention: Retention) {
     super(link);
-    const { mesh } = subjects;
-    this.tasks = queueConfig(mesh).name;
-    this.results = `${mesh}-results`;
-    this.dead = `${mesh}-dead`;
-    this.effects = `${mesh}-effects`;
+    this.tasks = subjects.stream("tasks");
+    this.results = subjects.stream("results");
+    this.dead = subjects.stream("dead");
+    this.effects = subjects.stream("effects");
+    this.isolated = subjects.owner !== undefined;
     this.#link = link;
     this.#js = js;
     this.#subjects = subjects;
@@ -75,13 +84,34 @@ export class TaskStore extends LazyStore {
       await known;
       return false;
     }
-    const made = this.streams
-      .addConsumer(this.tasks, this.#consumer(lane, durability))
-      .then(() => undefined);
+    const made = this.isolated
+      ? this.requestLane(lane)
+      : this.streams
+          .addConsumer(this.tasks, this.#consumer(lane, durability))
+          .then(() => undefined);
     this.#consumers.set(name, made);
     made.catch(() => this.#consumers.delete(name));
     await made;
     return true;
+  }
+
+  /** Leaves it to the agent's hosts to make a lane: a user that may make consumers can take tasks. */
+  async requestLane(lane: TaskLane): Promise<void> {
+    const subject = this.#subjects.lane(lane.agent, laneName(lane));
+    await this.#js
+      .publish(subject, NOTHING, { expect: { sequence: 0 } })
+      .catch((error: unknown) => {
+        if (!isMeshError(error, "CONFLICT") || isUndecided(error)) throw error;
+      });
+  }
+
+  /** Has `make` make each lane that was requested. Where it says false, the request stays for another host. */
+  async grantLanes(agent: string, make: (lane: TaskLane) => Promise<boolean>): Promise<void> {
+    for (const subject of await this.#js.subjects(this.tasks, this.#subjects.lane(agent, "*"))) {
+      const lane = laneOf(subject.slice(subject.lastIndexOf(".") + 1));
+      const sound = lane?.agent === agent && /^[^*>/\\]+$/.test(lane.tenant);
+      if (!sound || (await make(lane))) await this.#js.purge(this.tasks, subject);
+    }
   }
 
   /** Makes the shared consumer of a lane, or makes it as who executes its tasks needs it. */
@@ -144,7 +174,6 @@ export class TaskStore extends LazyStore {
   async find(task: string): Promise<FoundTask | undefined> {
     const seen = await Promise.all([this.result(task), this.queued(task)]);
     const queuedAt = this.#queuedAt(task);
-    const done = this.#subjects.done(task);
     // A task leaves the queue after its result is recorded, and after its next attempt is queued: so a process that sees it in neither
     // place looks at both once more, in that order, and twice for the sake of an attempt that was queued meanwhile.
     for (let [result, queued] = seen, rounds = 0; ; rounds++) {
@@ -153,13 +182,31 @@ export class TaskStore extends LazyStore {
       if (rounds === 2) return undefined;
       // Only if there seems to be nothing.
       queued = await noneWithoutStream(this.certainly(this.tasks, queuedAt));
-      result = await noneWithoutStream(this.certainly(this.results, done));
+      result = await noneWithoutStream(this.certainResult(task));
     }
   }
 
   /** The recorded result of a task, as far as a broker knows that leads or believes to. */
   result(task: string): Promise<StoredMessage | undefined> {
-    return noneWithoutStream(this.#js.last(this.results, this.#subjects.done(task)));
+    const subject = this.endOf(task);
+    if (!this.isolated) return noneWithoutStream(this.#js.last(this.results, subject));
+    return noneWithoutStream(this.#js.next(this.results, subject, 1));
+  }
+
+  /** The recorded result of a task, as {@link certainly} knows it. */
+  async certainResult(task: string): Promise<StoredMessage | undefined> {
+    const last = await this.certainly(this.results, this.endOf(task));
+    return last && this.isolated ? ((await this.result(task)) ?? last) : last;
+  }
+
+  /** Where the end of a task is recorded. An isolated agent has two subjects for it, and the first message on either counts. */
+  endOf(task: string): string {
+    return this.isolated ? `${this.#subjects.root}.*.${task}` : this.#subjects.done(task);
+  }
+
+  /** What makes the broker refuse a second end of a task, where the stream's limit of one for each subject does not. */
+  unended(task: string): { expect: Expectation } | undefined {
+    return this.isolated ? { expect: { sequence: 0, subject: this.endOf(task) } } : undefined;
   }
 
   /** The queued message of a task, due now or later, as far as a broker knows that leads or believes to. */
@@ -176,8 +223,9 @@ export class TaskStore extends LazyStore {
     const { config } = await this.#js.api(`STREAM.INFO.${stream}`, {});
     const [covered = ""] = (config as StreamConfig).subjects;
     const barrier = covered.replace(">", `${BARRIER}.${randomUUID()}`);
+    const expires = this.isolated && stream === this.tasks; // a mere reader may not purge
     try {
-      const sequence = await this.#js.publish(barrier, NOTHING);
+      const sequence = await this.#js.publish(barrier, NOTHING, expires ? EXPIRING : {});
       for (const giveUpAt = nowMs() + LAGGING_MS; nowMs() < giveUpAt;) {
         // Again only if who answers is behind.
         const found = await this.#js.lastOf(stream, [subject, barrier]);
@@ -188,7 +236,7 @@ export class TaskStore extends LazyStore {
       }
       throw new MeshError("TIMEOUT", `No broker has caught up with stream ${stream}.`);
     } finally {
-      if (stream === this.tasks) void this.#clear(barrier); // from the others it goes with age
+      if (stream === this.tasks && !expires) void this.#clear(barrier); // from the others it goes with age
     }
   }
 
@@ -218,9 +266,33 @@ export class TaskStore extends LazyStore {
     return this.#subjects.task("*", "*", "*", "*", task);
   }
 
+  /** True if the agent is isolated, and the shared streams hold something of it. Where it has results, it has lanes. */
+  async isShared(): Promise<boolean> {
+    const { mesh, owner } = this.#subjects;
+    if (owner === undefined) return false;
+    const shared = new TaskStore(this.#link, this.#js, createSubjects(mesh), this.#retention);
+    if (!(await this.streams.info(shared.tasks))) return false;
+    return (
+      (await shared.lanes(owner)).length > 0 ||
+      (await this.streams.holds(shared.tasks, `${mesh}.task.${owner}.*.*.*.*`)) ||
+      this.streams.holds(shared.dead, `${mesh}.dead.${owner}.>`)
+    );
+  }
+
   protected async make(): Promise<void> {
     this.streams.demandJetStream();
-    const { mesh } = this.#subjects;
+    const { owner } = this.#subjects;
+    const isNew = this.isolated && !(await this.streams.info(this.tasks));
+    if (isNew && (await unlessUnprovided(this.tasks, this.isShared()))) {
+      const text = `The tasks of ${owner} are in the shared streams. Stop its hosts and move them with mesh.isolate({ agents: ["${owner}"] }), or connect with isolated: { except: ["${owner}"] }.`;
+      throw new MeshError("INVALID_CONTRACT", text);
+    }
+    await this.create();
+  }
+
+  /** Makes the streams, whatever the shared ones hold. */
+  async create(): Promise<void> {
+    const { root } = this.#subjects;
     const { resultsMs, deadLettersMs } = this.#retention;
     const limits = { retention: RetentionPolicy.Limits };
     // The first message on a subject stays, and every further one is refused: cheaper for the broker than an expectation
@@ -231,23 +303,23 @@ export class TaskStore extends LazyStore {
       discard_new_per_subject: true,
     };
     const [{ config }] = await Promise.all([
-      this.streams.make(queueConfig(mesh)),
+      this.streams.make(queueConfig(this.#subjects)),
       this.#makeAs(firstOnly, {
         ...limits,
         name: this.results,
-        subjects: [`${mesh}.done.>`],
+        subjects: [`${root}.done.>`, ...(this.isolated ? [this.#subjects.canceled("*")] : [])],
         max_age: resultsMs * NS_PER_MS,
       }),
       this.#makeAs(firstOnly, {
         ...limits,
         name: this.effects,
-        subjects: [`${mesh}.effect.>`],
+        subjects: [`${root}.effect.>`],
         max_age: resultsMs * NS_PER_MS,
       }),
       this.streams.make({
         ...limits,
         name: this.dead,
-        subjects: [`${mesh}.dead.>`],
+        subjects: [`${root}.dead.>`],
         max_age: deadLettersMs * NS_PER_MS,
       }),
     ]);
@@ -281,11 +353,12 @@ export class TaskStore extends LazyStore {
 }
 
 /** The stream in which a mesh's tasks wait. */
-export function queueConfig(mesh: string): Partial<StreamConfig> & { name: string } {
+export function queueConfig(subjects: Subjects): Partial<StreamConfig> & { name: string } {
   return {
-    name: `${mesh}-tasks`,
-    subjects: [`${mesh}.task.>`],
+    name: subjects.stream("tasks"),
+    subjects: [`${subjects.root}.task.>`],
     retention: RetentionPolicy.Workqueue,
     allow_msg_schedules: true,
+    ...(subjects.owner === undefined ? {} : { allow_msg_ttl: true }),
   };
 }

@@ -108,6 +108,17 @@ export class Streams {
     }
   }
 
+  /** True if there is such a stream, with a message on a subject, which may hold wildcards. */
+  async holds(name: string, subject: string): Promise<boolean> {
+    try {
+      const query = { last_by_subj: subject };
+      return (await this.#ask(({ streams }) => streams.getMessage(name, query))) !== null;
+    } catch (cause) {
+      if (codeOf(cause) === STREAM_NOT_FOUND) return false;
+      throw this.refused(`stream ${name}`, cause);
+    }
+  }
+
   /** The streams that have a subject in common with this one. */
   list(subject: string): Promise<StreamInfo[]> {
     return this.#askAbout("list of streams", ({ streams }) =>

@@ -1,0 +1,56 @@
+import { token } from "@plexus/core";
+import type { Entities } from "../entities/entities.ts";
+import { sharedHistory } from "../nats/stores/entity-store.ts";
+import { demandAgreement } from "../runtime/isolation.ts";
+import type { Runtime } from "../runtime/runtime.ts";
+import type { TaskServices } from "../tasks/services.ts";
+import { Move, type Moved } from "./move.ts";
+import type { TaskRouter } from "./task-router.ts";
+
+/** What `mesh.isolate` makes streams for. */
+export interface IsolateOptions {
+  /** Names of agents that take tasks. */
+  readonly agents?: readonly string[];
+  /** Names of entities and graphs; `workspace` for workspaces. */
+  readonly entities?: readonly string[];
+  readonly signal?: AbortSignal;
+}
+
+interface Site {
+  readonly tasks: TaskRouter;
+  readonly entities: Entities;
+  requireOpen(): Runtime;
+}
+
+/** See `mesh.isolate`. Everything that speaks against it is found before anything is changed. */
+export async function isolate(
+  site: Site,
+  { agents = [], entities = [], signal }: IsolateOptions,
+): Promise<Moved> {
+  const runtime = site.requireOpen();
+  for (const name of [...agents, ...entities]) token("Agent", name);
+  const shared = site.tasks.services(undefined);
+  const bound: string[] = [];
+  for (const name of entities) {
+    if (await site.entities.servicesOf(name).store.hasShared("journal")) bound.push(name);
+  }
+  if (bound.length > 0) throw sharedHistory(bound, runtime.isolated);
+  for (const name of [...agents, ...entities]) demandAgreement(runtime, name);
+
+  const move = new Move(shared, signal);
+  const moving = new Map<string, TaskServices>();
+  for (const name of agents) {
+    signal?.throwIfAborted();
+    const own = site.tasks.services(name);
+    await own.store.create();
+    if (await own.store.isShared()) moving.set(name, own);
+  }
+  if (moving.size > 0) await move.tasks(moving);
+  for (const name of entities) {
+    signal?.throwIfAborted();
+    const { store } = site.entities.servicesOf(name);
+    await store.create();
+    if (await store.hasShared("commands")) await move.commands(name);
+  }
+  return move.moved;
+}

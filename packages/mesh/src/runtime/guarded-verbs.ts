@@ -1,0 +1,94 @@
+// Every caller may write to an instance's control subject. So what only some may ask has subjects of its own.
+import { KINDS, MeshError, isMeshError, isToken, type Envelope } from "@plexus/core";
+import { subscribeLastingly } from "../nats/connection/lasting-subscription.ts";
+import type { LinkSubscription, OnMessage } from "../nats/connection/link.ts";
+import { ask, askAt } from "./control-request.ts";
+import type { InstanceInfo } from "./directory.ts";
+import { sendAnswer } from "./reply.ts";
+import { noteBadMessage, type Runtime } from "./runtime.ts";
+import { visitFrame } from "./visit-frame.ts";
+
+type Verb = "drain" | "state";
+type Obey = (envelope: Envelope, reply: string | undefined) => void;
+
+function subjectOf({ subjects }: Runtime, verb: Verb, agent: string, instance: string): string {
+  return verb === "drain" ? subjects.drain(agent, instance) : subjects.entityState(agent, instance);
+}
+
+/** The verbs that one instance takes on subjects of their own. */
+export class GuardedVerbs {
+  readonly #runtime: Runtime;
+  readonly #info: InstanceInfo;
+  readonly #subscriptions: LinkSubscription[];
+
+  /** Begins to listen. */
+  constructor(runtime: Runtime, info: InstanceInfo, verbs: readonly Verb[], obey: Obey) {
+    this.#runtime = runtime;
+    this.#info = info;
+    const own = verbs.filter((verb) => info.guarded || verb === "drain");
+    this.#subscriptions = own.map((verb) => {
+      const subject = subjectOf(runtime, verb, info.agent, info.instance);
+      const receive: OnMessage = (data, _subject, reply) => {
+        if (data.length === 0) return; // a process tries its permissions
+        visitFrame(runtime, data, (envelope) => {
+          if (envelope.name === verb) obey(envelope, reply);
+          else noteBadMessage(runtime, new MeshError("BAD_MESSAGE", `Not ${verb}.`), subject);
+        });
+      };
+      return info.guarded
+        ? subscribeLastingly(runtime.link, subject, receive, { onRestored: () => undefined })
+        : runtime.link.subscribe(subject, receive);
+    });
+  }
+
+  /** Why the instance cannot be asked at all. */
+  get refusal(): MeshError | undefined {
+    if (!this.#info.guarded) return undefined;
+    return this.#subscriptions.find(({ refusal }) => refusal)?.refusal;
+  }
+
+  /** True if a message that came on the control subject must not be obeyed; its sender is told why. */
+  refuses({ id, name }: Envelope, reply: string | undefined): boolean {
+    const { guarded, agent, instance } = this.#info;
+    if (!guarded || (name !== "drain" && name !== "state")) return false;
+    const permit = subjectOf(this.#runtime, name, agent, "*");
+    const text = `Instance ${instance} takes ${name} only on ${permit}. Ask with a current version of Plexus, as a user that may publish there.`;
+    const value = new MeshError("UNAUTHORIZED", text, { details: { agent, permit } }).toJSON();
+    sendAnswer(this.#runtime, instance, 0, { id, name, reply, kind: KINDS.error, value });
+    return true;
+  }
+
+  close(): void {
+    for (const subscription of this.#subscriptions) subscription.unsubscribe();
+  }
+}
+
+/** Asks an instance where it listens for the verb. One that is not guarded may be of a version that has its control subject only. */
+export async function askGuarded(
+  runtime: Runtime,
+  instance: string,
+  verb: Verb,
+  timeoutMs: number,
+  details?: unknown,
+): Promise<unknown> {
+  const info = runtime.directory.get(instance)?.info;
+  const askApart = (agent: string): Promise<unknown> =>
+    askAt(
+      runtime,
+      { subject: subjectOf(runtime, verb, agent, instance), instance },
+      verb,
+      timeoutMs,
+      details,
+    );
+  if (info?.guarded) return askApart(info.agent);
+  try {
+    return await ask(runtime, instance, verb, timeoutMs, details);
+  } catch (error) {
+    if (!isMeshError(error, "UNAUTHORIZED") || verb !== "drain") throw error;
+    // Refused by a guarded instance that the directory does not have, or by the broker: this user may only drain.
+    if (info) return askApart(info.agent).catch(() => Promise.reject(error));
+    const agent = (error.details as { agent?: unknown } | undefined)?.agent;
+    if (isToken(agent)) return askApart(agent);
+    throw error;
+  }
+}
