@@ -97,6 +97,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     state: MESH_BASE,
     membership: ["halts", ...MESH_BASE],
     halts: MESH_BASE,
+    trust: ["tasks", ...MESH_BASE],
     chains: ["runtime", "base"],
     runtime: ["nats/stores", "nats/jetstream", "nats/connection", "base"],
     "nats/diagnosis": ["nats/streams", "nats/jetstream", "nats/connection", "base"],

@@ -190,7 +190,7 @@ export { ADMIN, demandRole, isRole, role, type Role, type RoleSpec } from "./rol
 export { protectionsOf, scopesOf } from "./roles/scopes.ts";
 export { PROTECTIONS, stronger, type Protected, type Protection } from "./contracts/protection.ts";
 export { TrustAuthority, type TrustAuthorityState, type TrustSettings } from "./trust/authority.ts";
-export { principalNameOf, type Principal } from "./trust/certificate.ts";
+export { type Principal } from "./trust/certificate.ts";
 export { TRUST_BUCKET, replyScope, scopedReply, type Channel } from "./trust/channel.ts";
 export { ruleOf, type KeyDirectory } from "./trust/directory.ts";
 export { Identity } from "./trust/identity.ts";
@@ -200,4 +200,4 @@ export { scopeOf, type ScopeAccess } from "./trust/scope.ts";
 export { SEAL_BYTES, type Contents } from "./trust/seal.ts";
 export { Sealer, type Arrival } from "./trust/sealer.ts";
 export { Verifier } from "./trust/verifier.ts";
-export { demandUnsealed, refusedBytes } from "./wire/sealed.ts";
+export { refusedBytes } from "./wire/sealed.ts";

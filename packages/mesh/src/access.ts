@@ -8,6 +8,7 @@ import {
   type Subscription,
 } from "./topics/subscriber.ts";
 import { Publisher } from "./topics/publisher.ts";
+import { demandProtection } from "./trust/demand.ts";
 import type { Route } from "./calls/route.ts";
 import type { Session } from "./session.ts";
 import {
@@ -56,6 +57,7 @@ export class Access {
     let publisher = this.#publishers.get(topic);
     if (publisher === undefined) {
       const runtime = this.#session.requireOpen();
+      demandProtection(this.#session, topic);
       publisher =
         topic.durable === undefined
           ? new Publisher(runtime, topic)
@@ -72,6 +74,7 @@ export class Access {
     options: NamedSubscribeOptions | ReplayOptions | SubscribeOptions,
   ): Promise<Subscription> {
     const runtime = this.#session.requireNotClosing();
+    demandProtection(this.#session, topic);
     const { subscriptions } = this.#session;
     if (readsStore(options)) {
       const stored = await this.#session.topics.subscribe(topic, handler, options, (ended) =>

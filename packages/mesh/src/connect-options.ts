@@ -1,8 +1,8 @@
 import { randomInt } from "node:crypto";
-import { MeshError } from "@plexus/core";
+import { MeshError, type Identity as Certified } from "@plexus/core";
 import { quote } from "@plexus/core";
 import { type Duration, type Isolation } from "@plexus/core";
-import { type AccessOptions } from "./nats/connection/options.ts";
+import { type AccessOptions, type FileOption } from "./nats/connection/options.ts";
 import { fromEnvironment } from "./base/environment.ts";
 import { nameFrom } from "./base/environment.ts";
 import { createLogger } from "./base/log.ts";
@@ -18,6 +18,8 @@ export interface ConnectOptions extends AccessOptions {
   readonly mesh?: string;
   /** What this process is called in lists and logs; one token. PLEXUS_NAME, else `agent`. */
   readonly name?: string;
+  /** Signing keys from `plexus auth issue`: a path, or the contents. PLEXUS_IDENTITY, else those in `creds`, if any. */
+  readonly identity?: FileOption;
   /** How long to try to connect. Default 5 s, and 30 s for a cluster that is electing a leader; that one gets 5 s at least. */
   readonly timeout?: Duration;
   /** The JetStream domain that keeps the mesh, for processes behind a leaf node. PLEXUS_DOMAIN, else (or if empty) that of their server. */
@@ -63,14 +65,20 @@ export interface Identity {
   readonly log: Logger;
 }
 
-export function identify(options: ConnectOptions): Identity {
-  const mesh = nameFrom("Mesh name", options.mesh, "PLEXUS_MESH") ?? "plexus";
-  const name = nameFrom("Process name", options.name, "PLEXUS_NAME") ?? "agent";
+export function identify(options: ConnectOptions, certified?: Certified): Identity {
+  const home = certified?.directory.mesh;
+  const principal = certified?.certificate.principal.name;
+  const mesh = nameFrom("Mesh name", options.mesh, "PLEXUS_MESH") ?? home ?? "plexus";
+  if (home !== undefined && home !== mesh) {
+    const text = `The identity of ${principal} is for mesh ${home}, not ${mesh}. Name that mesh (PLEXUS_MESH, --mesh).`;
+    throw new MeshError("INVALID_INPUT", text);
+  }
+  const name = nameFrom("Process name", options.name, "PLEXUS_NAME") ?? principal ?? "agent";
   const suffix = randomInt(36 ** 6)
     .toString(36)
     .padStart(6, "0");
   const log = options.log ?? createLogger({ mesh, name });
-  return { mesh, name, client: `${name.slice(0, 48)}-${suffix}`, log };
+  return { mesh, name, client: `${principal ?? name.slice(0, 48)}-${suffix}`, log };
 }
 
 export function streamBytes({ maxBytes }: StreamOptions = {}): number | undefined {

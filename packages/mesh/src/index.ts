@@ -145,3 +145,4 @@ export { checkRole } from "./roles/check-role.ts";
 export type { CheckRoleOptions, RightCheck, RoleCheck } from "./roles/check-role.ts";
 export { permissionsOf, type RolePermissions, type RoleScope } from "./roles/permissions-of.ts";
 export { provision, type ProvisionOptions } from "./roles/provision.ts";
+export { publishKeyrings } from "./publish-keyrings.ts";

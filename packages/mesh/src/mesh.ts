@@ -6,6 +6,7 @@ import {
   type Entity,
   type Journal,
   MeshError,
+  type Principal,
   type State,
   type ThreadKeeper,
   type Topic,
@@ -44,6 +45,7 @@ import type { Wanted } from "./tasks/offers.ts";
 import type { Projection, ProjectionSpec } from "./journals/projection.ts";
 import { nowMs } from "./base/clock.ts";
 import { allowancesOf, type Allowance } from "./chains/budget.ts";
+import { demandProtection } from "./trust/demand.ts";
 import { Session } from "./session.ts";
 import { type ConnectOptions } from "./connect-options.ts";
 import type { SharedState } from "./state/shared-state.ts";
@@ -119,6 +121,11 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
     return this.#session.connected;
   }
 
+  /** Who this process is by its identity; undefined: it has none. */
+  get principal(): Principal | undefined {
+    return this.#session.trust?.principal;
+  }
+
   /** prom-client's registry with this connection's metrics. */
   get metrics(): MetricsRegistry {
     return this.#session.metrics.registry;
@@ -164,6 +171,7 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
     handlers: object,
     options: HostOptions & EntityHostOptions = {},
   ): Promise<Hosted> {
+    demandProtection(this.#session, contract);
     const { hosting } = this.#session;
     if (contract?.kind === "entity") {
       return hosting.entity(contract, handlers as Record<string, CommandHandler>, options);
@@ -175,6 +183,7 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
   get<A extends Agent>(contract: A, options?: ClientOptions): Client<A>;
   get<E extends Entity>(contract: E, key: string): EntityClient<E>;
   get(contract: Agent | Entity, option?: ClientOptions | string): unknown {
+    demandProtection(this.#session, contract);
     if (contract?.kind === "entity") {
       return this.#session.entities.client(contract, option as string);
     }
@@ -204,6 +213,7 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
   ): Promise<TaskHandle> {
     const { tasks } = this.#session;
     if ("kind" in target) {
+      demandProtection(this.#session, target);
       return tasks.submit(target, capabilityOrInput as string, inputOrOptions, options);
     }
     return tasks.submitWanted(target, capabilityOrInput, inputOrOptions as SubmitOptions);
@@ -248,6 +258,7 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
 
   /** A journal: typed events by key, appended with optimistic concurrency, read and followed from any position. */
   journal<J extends Journal>(contract: J): JournalClient<J> {
+    demandProtection(this.#session, contract);
     return this.#session.journals.client(contract) as unknown as JournalClient<J>;
   }
 
@@ -262,6 +273,7 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
     spec: ProjectionSpec<S, Folded>,
   ): Promise<Projection<Folded>> {
     this.#session.requireNotClosing();
+    demandProtection(this.#session, source);
     const projection = await this.#session.journals.project(source, spec as never);
     return projection as Projection<Folded>;
   }
@@ -302,6 +314,7 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
 
   /** A shared state: small values by key that any process reads and changes, with compare-and-swap. */
   state<S extends z.ZodType>(contract: State<S>): SharedState<S> {
+    demandProtection(this.#session, contract);
     return this.#session.states.open(contract);
   }
 
@@ -325,6 +338,7 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
     keep: (store: Checkpointer) => ThreadKeeper,
     options: EntityHostOptions = {},
   ): Promise<Hosted> {
+    demandProtection(this.#session, contract);
     return this.#session.hosting.threads(contract, keep, options);
   }
 

@@ -1,14 +1,14 @@
-import { type ConnectOptions, type Identity, identify, streamBytes } from "./connect-options.ts";
-import { MeshError, createSubjects, isMeshError, toMs, type Subjects } from "@plexus/core";
+import type { ConnectOptions } from "./connect-options.ts";
+import { openLink, type OpenLink } from "./open-link.ts";
+import { MeshError, isMeshError, toMs } from "@plexus/core";
 import type { LocalWorkspaces } from "@plexus/workspace";
 import { FailureDetector } from "./membership/failure-detector.ts";
 import { Buckets } from "./state/bucket.ts";
 import { nowMs } from "./base/clock.ts";
 import { MessageChains, hopsFrom } from "./chains/chain-rules.ts";
-import { chooseCredentials } from "./nats/connection/options.ts";
 import { Directory } from "./runtime/directory.ts";
 import { DroppedMessages } from "./runtime/dropped-messages.ts";
-import { fromEnvironment, httpFrom, nameFrom } from "./base/environment.ts";
+import { httpFrom } from "./base/environment.ts";
 import { Entities } from "./entities/entities.ts";
 import type { HostedEntity } from "./partitions/partition-host.ts";
 import type { Subscription } from "./topics/subscriber.ts";
@@ -30,13 +30,11 @@ import { knownMeshes } from "./nats/streams/known-meshes.ts";
 import { LeaseStore } from "./nats/stores/lease-store.ts";
 import { JetStream } from "./nats/jetstream/jetstream.ts";
 import { Quorum } from "./nats/jetstream/quorum.ts";
-import { Link } from "./nats/connection/link.ts";
 import { ReplicaKeeper } from "./nats/streams/replica-keeper.ts";
 import { RegistryStore } from "./nats/stores/registry-store.ts";
 import { Outbox } from "./runtime/outbox.ts";
 import { Registry } from "./membership/registry.ts";
 import { noteBadMessage, type Runtime } from "./runtime/runtime.ts";
-import { DEFAULT_SERVER, parseServers } from "./nats/connection/servers.ts";
 import { States } from "./state/states.ts";
 import { endStray } from "./calls/stream-call.ts";
 import { untilAdmitted } from "./runtime/retry-until-decided.ts";
@@ -60,6 +58,7 @@ export class Session implements HostingSite {
   readonly client: string;
   readonly log: Logger;
   readonly metrics: Metrics;
+  readonly trust: OpenLink["trust"];
   readonly directory = new Directory(nowMs);
   readonly subscriptions = new Set<Subscription>();
   readonly hosting: Hosting;
@@ -90,48 +89,20 @@ export class Session implements HostingSite {
   /** Connects and waits until the registry is known. Throws as `connect` does. */
   static async open(given: ConnectOptions): Promise<Session> {
     const options = { ...withDevMesh(given), http: given.http ?? httpFrom("PLEXUS_HTTP_PORT") };
-    const identity = identify(options);
-    const { servers, ...inUrl } =
-      options.servers === undefined
-        ? parseServers(fromEnvironment("PLEXUS_SERVERS") ?? DEFAULT_SERVER, "PLEXUS_SERVERS")
-        : parseServers(options.servers);
-    const inboxPrefix = options.inboxPrefix ?? fromEnvironment("PLEXUS_INBOX_PREFIX");
-    const subjects = createSubjects(identity.mesh, inboxPrefix);
-    const domain =
-      options.domain === ""
-        ? undefined
-        : nameFrom("JetStream domain", options.domain, "PLEXUS_DOMAIN");
-    const maxBytes = streamBytes(options.streams);
     const maxHops = hopsFrom(options.maxHops);
-    const isolated = isolationFrom(options.isolated);
-    const link = await Link.open(
-      {
-        ...chooseCredentials(options, inUrl),
-        ...(options.tls === undefined ? {} : { tls: options.tls }),
-        inboxPrefix: `${subjects.inbox(identity.client)}.nats`,
-        servers,
-        name: identity.client,
-        timeoutMs: toMs(options.timeout ?? "5s"),
-        ...(domain === undefined ? {} : { domain }),
+    isolationFrom(options.isolated); // refused before there is a connection to close
+    let made: Session | undefined;
+    const opened = await openLink(options, {
+      lost: (server) => made && made.#connectionLost(server),
+      restored: (server) => made && made.#connectionRestored(server),
+      error: (error) => {
+        // Another domain has stored a message: perhaps processes keep the mesh there, too.
+        if (made && isMeshError(error, "INCOMPATIBLE_BROKER")) made.#domains.again(0);
       },
-      {
-        lost: (server) => session.#connectionLost(server),
-        restored: (server) => session.#connectionRestored(server),
-        error: (error) => {
-          identity.log.error({ err: error }, "error on the connection to the broker");
-          // Another domain has stored a message: perhaps processes keep the mesh there, too.
-          if (isMeshError(error, "INCOMPATIBLE_BROKER")) session.#domains.again(0);
-        },
-        refused: () => session.#resumeWaiting(),
-      },
-    );
-    link.mesh = identity.mesh;
-    link.streamBytes = maxBytes;
-    const session: Session = new Session(identity, link, subjects, {
-      ...options,
-      maxHops,
-      isolated,
+      refused: () => made && made.#resumeWaiting(),
     });
+    const { link } = opened;
+    const session = (made = new Session(opened, { ...options, maxHops }));
     try {
       const joined = session.registry.start(
         options.absent === undefined,
@@ -149,13 +120,9 @@ export class Session implements HostingSite {
     return session;
   }
 
-  private constructor(
-    identity: Identity,
-    link: Link,
-    subjects: Subjects,
-    options: ConnectOptions & { readonly maxHops: number },
-  ) {
-    const { mesh, name, client, log } = identity;
+  private constructor(opened: OpenLink, options: ConnectOptions & { readonly maxHops: number }) {
+    const { mesh, name, client, log, link, subjects, trust } = opened;
+    this.trust = trust;
     this.mesh = mesh;
     this.name = name;
     this.client = client;
@@ -163,6 +130,7 @@ export class Session implements HostingSite {
     this.#taskOptions = options.tasks ?? {};
     const metrics = new Metrics(() => this.#refresh());
     this.metrics = metrics;
+    trust?.onRejected(({ reason }) => metrics.untrusted.with({ reason }).value++);
     const outbox = new Outbox(link, {
       sent: (subject, envelopes, bytes) => {
         metrics.frames.value++;
@@ -176,8 +144,9 @@ export class Session implements HostingSite {
       client,
       name,
       subjects,
-      isolated: options.isolated ?? false,
+      isolated: isolationFrom(options.isolated, trust?.directory.isolated),
       link,
+      trust,
       quorum: new Quorum(link),
       outbox,
       inbox: new Inbox(
@@ -349,6 +318,7 @@ export class Session implements HostingSite {
     this.registry.close();
     this.#detector.close();
     this.#js.close();
+    this.trust?.close();
     this.#runtime.inbox.close();
     this.#runtime.outbox.flushTurn();
     await this.#runtime.link.close();
@@ -383,6 +353,7 @@ export class Session implements HostingSite {
     this.log.warn({ server, dropped }, "connection to the broker restored");
     this.metrics.connected.value = 1;
     this.metrics.reconnects.value++;
+    this.trust?.connectionRestored();
     this.#domains.moved();
     this.#detector.connectionRestored();
     this.#resumeWaiting();

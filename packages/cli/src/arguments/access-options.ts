@@ -7,6 +7,7 @@ interface AccessFlags {
   readonly password?: string;
   readonly creds?: string;
   readonly nkey?: string;
+  readonly identity?: string;
   readonly tlsca?: string;
   readonly tlscert?: string;
   readonly tlskey?: string;
@@ -23,6 +24,7 @@ export function accessOptions(): Option[] {
     new Option("--password <text>", "others may see it here: better PLEXUS_PASSWORD"),
     new Option("--creds <file>", "credentials as nsc writes them (PLEXUS_CREDS)"),
     new Option("--nkey <file>", "seed of a user's nkey (PLEXUS_NKEY)"),
+    new Option("--identity <file>", "signing keys, unless they are in --creds (PLEXUS_IDENTITY)"),
     new Option("--tlsca <file>", "authorities to trust, instead of the system's (PLEXUS_TLS_CA)"),
     new Option("--tlscert <file>", "client certificate (PLEXUS_TLS_CERT)"),
     new Option("--tlskey <file>", "its key (PLEXUS_TLS_KEY)"),
@@ -55,6 +57,7 @@ export function exportAccess(flags: AccessFlags, command: Command): void {
     PLEXUS_PASSWORD: password,
     PLEXUS_CREDS: creds,
     PLEXUS_NKEY: nkey,
+    PLEXUS_IDENTITY: flags.identity,
     PLEXUS_TLS_CA: tlsca,
     PLEXUS_TLS_CERT: tlscert,
     PLEXUS_TLS_KEY: tlskey,

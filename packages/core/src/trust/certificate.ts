@@ -47,8 +47,3 @@ export function readCertificate(
   const expiresAt = expiry === "-" ? undefined : Number(expiry);
   return { principal: { name, role, expiresAt }, publicKey, keyId: keyIdOf(publicKey), rootId };
 }
-
-/** The principal that a client or an instance claims to be of: `risk-k3x9a0-1` is of `risk`. */
-export function principalNameOf(sender: string): string {
-  return sender.replace(/-[0-9a-z]{6}(?:-\d{1,5})?$/, "");
-}

@@ -114,8 +114,9 @@ export class Channels {
         return rest.length < 5 ? undefined : ["task", agent, "write"];
       case "cmd":
         return ["command", agent, "write"];
-      case "done": // a submitter records that it has canceled
+      case "canceled":
         return ["record", owner ?? MESH_SCOPE, "write"];
+      case "done":
       case "effect":
         return ["record", owner ?? MESH_SCOPE, "serve"];
       case "dead":

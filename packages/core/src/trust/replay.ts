@@ -1,23 +1,30 @@
 const MAX_SESSIONS = 100_000;
 const MAX_STORED = 50_000;
 
-/**
- * What one subscription has had of each sender. NATS keeps the order of a connection, so the highest number is all there is to
- * remember, and only until a message's time refuses it.
- */
+/** The highest numbers that one subscription has had of each sender, for as long as their time would not refuse them. */
 export class ReplayWindow {
-  #recent = new Map<string, number>();
-  #older = new Map<string, number>();
+  readonly #size: number;
+  #recent = new Map<string, number[]>();
+  #older = new Map<string, number[]>();
   #turnedMs = -Infinity;
 
-  /** False: it, or a later one, was here. A window that is full refuses new senders rather than forget. */
+  /** @param size 1, as NATS keeps the order of a connection: nothing may come behind a later message */
+  constructor(size = 1) {
+    this.#size = size;
+  }
+
+  /** False: it was here, or lies before the window. A window that is full refuses new senders rather than forget. */
   admit(session: string, sequence: number, nowMs: number, skewMs: number): boolean {
     if (nowMs - this.#turnedMs > 2 * skewMs) {
       [this.#older, this.#recent, this.#turnedMs] = [this.#recent, new Map(), nowMs];
     }
-    const last = this.#recent.get(session) ?? this.#older.get(session);
-    if (last === undefined ? this.#recent.size >= MAX_SESSIONS : sequence <= last) return false;
-    this.#recent.set(session, sequence);
+    const seen = this.#recent.get(session) ?? this.#older.get(session) ?? [];
+    if (seen.length === 0 && this.#recent.size >= MAX_SESSIONS) return false;
+    const before = seen.findLastIndex((one) => one <= sequence);
+    if (before < 0 ? seen.length === this.#size : seen[before] === sequence) return false;
+    seen.splice(before + 1, 0, sequence);
+    if (seen.length > this.#size) seen.shift();
+    this.#recent.set(session, seen);
     return true;
   }
 }

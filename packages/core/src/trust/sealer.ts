@@ -1,7 +1,7 @@
 import { randomBytes } from "node:crypto";
 import { readFrame, type Envelope } from "../wire/envelope.ts";
-import { isSealed } from "../wire/sealed.ts";
-import { principalNameOf, type Certificate } from "./certificate.ts";
+import { isSealed, principalNameOf, proven } from "../wire/sealed.ts";
+import type { Certificate } from "./certificate.ts";
 import { Channels, type Channel } from "./channel.ts";
 import { allowedUntil } from "./directory.ts";
 import type { Identity } from "./identity.ts";
@@ -157,7 +157,7 @@ export class Sealer {
 
   /** Those who serve an agent queue its tasks again, in their submitters' names. */
   #impersonation(
-    { kind, scope }: Channel,
+    { kind, scope, rule }: Channel,
     signer: Certificate,
     seal: Seal,
     frame: Uint8Array,
@@ -167,19 +167,21 @@ export class Sealer {
     let checked: string | undefined;
     const foreign = ({ sender }: Envelope): boolean =>
       sender !== checked && principalNameOf((checked = sender)) !== name;
-    if (!someEnvelope(frame, foreign)) return undefined;
+    if (!someEnvelope(frame, foreign)) return void proven.add(frame);
     const { directory } = this.#identity;
     const serves = seal.sealedAt - directory.skewMs < allowedUntil(directory, role, scope, "serve");
-    return kind === "task" && serves ? undefined : new Rejection("impersonated", name);
+    if (kind !== "task" || !serves) return new Rejection("impersonated", name);
+    if (!someEnvelope(frame, ({ sentAt }) => sentAt / 1_000 < rule.since)) proven.add(frame);
+    return undefined;
   }
 
-  /** An envelope from the rule's time on counts as proof of its sender, so no unsigned one may claim such a time. */
+  /** A task from the rule's time on counts as signed when it is queued again, so no unsigned one may claim such a time. */
   #unsealed({ kind, rule }: Channel, data: Uint8Array, arrival: Arrival): Rejection | undefined {
     if (rule.protection === "none") return undefined;
     const atMs = "window" in arrival ? this.#now() : arrival.storedAt;
     const later = ({ sentAt }: Envelope): boolean => sentAt / 1_000 >= rule.since;
     const early = rule.since > 0 && atMs < rule.since;
-    if (early && !(NAMING_SENDERS.has(kind) && someEnvelope(data, later))) return undefined;
+    if (early && !(kind === "task" && someEnvelope(data, later))) return undefined;
     const rejection = new Rejection("unsigned");
     rejection.requests = data;
     return rejection;

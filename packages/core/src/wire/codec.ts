@@ -10,6 +10,7 @@ import {
 import { MeshError, quote } from "../base/errors.ts";
 import { NOT_PLAIN, decodePlain } from "./plain-decoder.ts";
 import { alteration, encodePlain } from "./plain-encoder.ts";
+import { demandUnsealed } from "./sealed.ts";
 import { skim } from "./skim.ts";
 
 // MessagePack extension types. −1 is the specification's timestamp; the others are ours and never change.
@@ -119,6 +120,7 @@ function decodeAs(bytes: Uint8Array, from: number, to: number, view: View): unkn
   if (from === to) return undefined;
   const plain = decodePlain(bytes, from, to);
   if (plain !== NOT_PLAIN) return plain;
+  demandUnsealed(bytes);
   const level = decoding;
   try {
     return decode(view(bytes.buffer as ArrayBuffer, bytes.byteOffset + from, to - from), level);

@@ -1,7 +1,7 @@
 import { decodePayload } from "./codec.ts";
 import { MeshError } from "../base/errors.ts";
 import type { Heritage } from "./lineage.ts";
-import { demandUnsealed } from "./sealed.ts";
+import { demandUnsealed, principalNameOf, proven } from "./sealed.ts";
 import { skim } from "./skim.ts";
 
 /** The version of the wire contract this code speaks. */
@@ -47,7 +47,7 @@ export function kindName(kind: number): KindName | undefined {
  *  7 deadline    uint 64 or nil, microseconds since the epoch, sender's clock: deadline − sentAt is the time left
  *  8 parents     array of str or nil, ids of the messages that caused this one
  *  9 trace       str or nil, W3C traceparent; nil in a request: the id is the trace's root
- * 10 auth        array or nil, reserved for [key id, nonce, signature]
+ * 10 auth        reserved; signatures enclose whole frames (trust/seal.ts)
  * 11 contentType str or nil; nil is this codec's MessagePack
  * 12 payload     bin, encoded once and routed without being decoded
  * 13 seq         uint; chunk: its number; response to a stream: number of chunks; request: credit, 0 for no stream;
@@ -148,6 +148,11 @@ export class Envelope implements EnvelopeFields {
 
   get sender(): string {
     return textAt(this.#bytes, this.#sender) ?? "";
+  }
+
+  /** Who has sent it, if a signature has proven that. */
+  get principal(): string | undefined {
+    return proven.has(this.#bytes) ? principalNameOf(this.sender) : undefined;
   }
 
   get recipient(): string | undefined {

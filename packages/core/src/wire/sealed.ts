@@ -31,3 +31,11 @@ export function demandUnsealed(bytes: Uint8Array): void {
 function begins(bytes: Uint8Array, mark: Uint8Array): boolean {
   return bytes[0] === mark[0] && mark.every((byte, i) => bytes[i] === byte);
 }
+
+/** The principal that a client or an instance claims to be of: `risk-k3x9a0-1` is of `risk`. */
+export function principalNameOf(sender: string): string {
+  return sender.replace(/-[0-9a-z]{6}(?:-\d{1,5})?$/, "");
+}
+
+/** Frames whose signatures have proven the senders that their envelopes name. */
+export const proven = new WeakSet<Uint8Array>();

@@ -112,6 +112,11 @@ export class Metrics {
   readonly badMessages = this.#counter("plexus_bad_messages_total", "Messages refused, by code", [
     "code",
   ]);
+  readonly untrusted = this.#counter(
+    "plexus_untrusted_messages_total",
+    "Messages refused for their signature, by reason",
+    ["reason"],
+  );
   readonly published = this.#counter("plexus_events_published_total", "Events published", [
     "topic",
   ]);

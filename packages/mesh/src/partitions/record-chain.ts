@@ -32,8 +32,8 @@ export async function readTrail<T extends Linked>(
     if (previous <= after) break;
     if (trail.length === MAX_RECORDS || bytes > MAX_BYTES) return [];
     // Backwards, one after the other.
-    const found = await ask(() => js.at(stream, previous));
-    if (found?.subject !== subject) return [];
+    const found = await ask(() => js.at(stream, subject, previous));
+    if (found === undefined) return [];
     message = found;
   }
   return trail.toReversed();

@@ -18,6 +18,8 @@ export interface Context {
   readonly id: string;
   /** The instance or client that sent it. */
   readonly sender: string;
+  /** The name in the sender's identity, proven by its signature; undefined: the message had none. */
+  readonly principal?: string | undefined;
   /** Fires on the caller's timeout or cancel, and at shutdown. Pass it on to whatever takes one. */
   readonly signal: AbortSignal;
   /** Milliseconds left, or undefined when there is no deadline. */
@@ -48,7 +50,8 @@ export interface TaskContext extends Context {
 const TRACEPARENT_LENGTH = 55;
 
 /** What a scope needs to know of the message or event that is handled. */
-export type Handled = Pick<Envelope, "id" | "sender" | "trace" | "lineage" | "depth">;
+export type Handled = Pick<Envelope, "id" | "sender" | "trace" | "lineage" | "depth"> &
+  Pick<Context, "principal">;
 
 /** A chain of fewer hops is short, however quick it is: its time is not measured. */
 export const FREE_HOPS = 32;
@@ -78,6 +81,10 @@ export class Scope implements TaskContext {
 
   get sender(): string {
     return this.#envelope.sender;
+  }
+
+  get principal(): string | undefined {
+    return this.#envelope.principal;
   }
 
   get signal(): AbortSignal {

@@ -45,6 +45,9 @@ export class Inbox {
   readonly #onBadMessage: (error: unknown) => void;
   readonly #ignoreRefusals: () => void;
   readonly #onStray: (envelope: Envelope) => void;
+  readonly #link: Link;
+  /** Subject of the frame that is being read. */
+  #arrivedOn = "";
   #nextFrame = 0;
   /** When the timer goes off. */
   #dueMs = Infinity;
@@ -55,12 +58,16 @@ export class Inbox {
       return;
     }
     const pending = this.#pending.get(envelope.id);
+    if (pending && this.#link.guard?.answers(this.#arrivedOn, pending.frame) === false) return;
     if (pending) pending.answer(envelope);
     else if (envelope.kind === KINDS.control) this.#onStray(envelope);
   };
 
   /** Makes the reply subject of the next frame. */
-  readonly nextReply = (): string => `${this.prefix}.${this.#nextFrame++}`;
+  readonly nextReply = (subject: string): string => {
+    const reply = `${this.prefix}.${this.#nextFrame++}`;
+    return this.#link.guard?.reply(subject, reply) ?? reply;
+  };
 
   /** @param onStray told of heartbeats of streams that this process does not read */
   constructor(
@@ -69,13 +76,14 @@ export class Inbox {
     onBadMessage: (error: unknown) => void,
     onStray: (envelope: Envelope) => void,
   ) {
+    this.#link = link;
     this.#onStray = onStray;
     this.prefix = prefix;
     this.#onBadMessage = onBadMessage;
     this.#subscription = subscribeLastingly(
       link,
       `${this.prefix}.*`,
-      (data) => this.#receive(data),
+      (data, subject) => this.#receive(data, subject),
       {
         paced: true,
         onNoResponders: (subject) => this.#noResponders(subject),
@@ -172,8 +180,9 @@ export class Inbox {
     this.#ignoreRefusals();
   }
 
-  #receive(data: Uint8Array): void {
+  #receive(data: Uint8Array, subject: string): void {
     if (data.length === 0) return; // a peer's liveness probe: that it arrived is the answer
+    this.#arrivedOn = subject;
     try {
       readFrame(data, this.#visit);
     } catch (error) {

@@ -73,7 +73,7 @@ export class Outbox {
   add(
     subject: string,
     fields: EnvelopeFields,
-    reply?: () => string,
+    reply?: (subject: string) => string,
     numbered = false,
   ): string | undefined {
     const slot = this.#slots.get(subject) ?? this.#begin(subject);
@@ -96,7 +96,7 @@ export class Outbox {
     this.#added++;
     this.#held += writer.length - length;
     if (numbered) this.#numbers.set(subject, number);
-    slot.reply ??= reply?.(); // not of the first alone: a control message that wants no answer may be before it
+    slot.reply ??= reply?.(subject); // not of the first alone: a control message that wants no answer may be before it
     const frameReply = slot.reply;
     const limit = numbered ? MAX_EVENTS_IN_FRAME : MAX_CALLS_IN_FRAME;
     if (writer.count >= limit || writer.length >= MAX_FRAME_BYTES) this.#send(slot);

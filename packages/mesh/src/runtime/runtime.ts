@@ -15,6 +15,7 @@ import type { Chains } from "./message-chains.ts";
 import type { Metrics } from "../base/metrics.ts";
 import type { Link } from "../nats/connection/link.ts";
 import type { Quorum } from "../nats/jetstream/quorum.ts";
+import type { Trust } from "./trust.ts";
 import type { Outbox } from "./outbox.ts";
 
 /** The subject on which a process listens, and what hears that no process does any more. */
@@ -53,6 +54,8 @@ export interface Runtime {
   readonly subjects: Subjects;
   readonly isolated: Isolation;
   readonly link: Link;
+  /** Undefined without an identity. */
+  readonly trust?: Trust | undefined;
   readonly quorum: Quorum;
   readonly outbox: Outbox;
   readonly inbox: Inbox;

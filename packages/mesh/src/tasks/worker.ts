@@ -159,7 +159,13 @@ export class TaskWorker implements RunOwner {
       const consumer = laneName(lane);
       if (this.#lanes.has(consumer)) continue;
       this.#lanes.set(consumer, lane);
-      this.#puller?.add({ stream: store.tasks, consumer, weight: PRIORITIES[lane.priority] });
+      const filter = store.filter(lane);
+      this.#puller?.add({
+        stream: store.tasks,
+        consumer,
+        filter,
+        weight: PRIORITIES[lane.priority],
+      });
       if (lane.tenant !== DEFAULT_TENANT) unsettled.push(lane);
     }
     const names = new Set(listed.map(laneName));

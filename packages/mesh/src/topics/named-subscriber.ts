@@ -14,6 +14,7 @@ import { Gate } from "../base/gate.ts";
 import type { Cell } from "../base/histogram.ts";
 import { demandFetching } from "../nats/connection/rehearsal.ts";
 import type { Delivery } from "../nats/jetstream/delivery.ts";
+import type { ConsumerAddress } from "../nats/jetstream/pull-requests.ts";
 import { StandingPull } from "../nats/jetstream/standing-pull.ts";
 import type { From } from "../nats/stores/cursor-store.ts";
 import { noteBadMessage, type Runtime } from "../runtime/runtime.ts";
@@ -228,7 +229,7 @@ export class NamedSubscriber implements Subscription, LaneOwner {
   }
 
   /** Makes the consumers, or finds them. */
-  async #make(): Promise<{ stream: string; consumer: string }[]> {
+  async #make(): Promise<ConsumerAddress[]> {
     const { store } = this.#services;
     await store.open(this.#topic);
     const addresses = await store.subscription(

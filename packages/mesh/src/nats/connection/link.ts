@@ -5,6 +5,7 @@ import {
   type NatsConnection,
 } from "@nats-io/transport-node";
 import { MeshError } from "@plexus/core";
+import type { Guard } from "./guard.ts";
 import { Pacer } from "./pacer.ts";
 import { nowMs } from "../../base/clock.ts";
 import { Dialer, type LinkOptions } from "./dialer.ts";
@@ -38,6 +39,9 @@ export class Link {
   readonly api: string;
   /** What the broker refuses on this connection. */
   readonly refusals = new Refusals(() => this.#line.flush());
+  readonly refusals = new Refusals(() => this.connection.flush());
+  /** Undefined without an identity. */
+  guard: Guard | undefined;
   /** Which mesh it is for, to tell its streams from others. */
   mesh = "";
   /** Most messages that a consumer may be asked for at a time. */
@@ -144,7 +148,7 @@ export class Link {
 
   /** The largest message the broker takes, in bytes. */
   get maxPayload(): number {
-    return this.connection.info?.max_payload ?? 1_048_576;
+    return (this.connection.info?.max_payload ?? 1_048_576) - (this.guard?.overhead ?? 0);
   }
 
   /** Hands a message to the client. False: not connected, the message is dropped. */
@@ -155,6 +159,11 @@ export class Link {
     headers?: Readonly<Record<string, string>>,
   ): boolean {
     if (!this.connected) return false;
+    if (this.guard !== undefined) {
+      const sealed = this.guard.outgoing(subject, data, reply, headers);
+      if (sealed === undefined) return true; // as if the broker had refused it
+      ({ data, headers } = sealed);
+    }
     if (headers === undefined) {
       this.#line.publish(subject, data, reply === undefined ? undefined : { reply });
       return true;
@@ -174,6 +183,7 @@ export class Link {
     options: SubscribeOptions = {},
   ): LinkSubscription {
     const { onNoResponders, paced = false } = options;
+    onMessage = this.guard?.incoming(subject, onMessage, options.queue !== undefined) ?? onMessage;
     this.#demandOpen();
     const { refusals } = this;
     const interest = refusals.expect(options.onRefused);

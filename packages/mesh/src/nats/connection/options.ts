@@ -61,6 +61,7 @@ type Environment = Readonly<Record<string, string | undefined>>;
 export const OPTION_NAMES = {
   creds: "creds (PLEXUS_CREDS, --creds)",
   nkey: "nkey (PLEXUS_NKEY, --nkey)",
+  identity: "identity (PLEXUS_IDENTITY, --identity)",
   ca: "tls.ca (PLEXUS_TLS_CA, --tlsca)",
   cert: "tls.cert (PLEXUS_TLS_CERT, --tlscert)",
   key: "tls.key (PLEXUS_TLS_KEY, --tlskey)",
@@ -76,6 +77,7 @@ export const CONNECTION_VARIABLES = [
   "PLEXUS_TOKEN",
   "PLEXUS_CREDS",
   "PLEXUS_NKEY",
+  "PLEXUS_IDENTITY",
   "PLEXUS_TLS_CA",
   "PLEXUS_TLS_CERT",
   "PLEXUS_TLS_KEY",

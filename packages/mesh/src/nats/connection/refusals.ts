@@ -80,7 +80,16 @@ export class Refusals {
     }
     const denial = denialIn(error);
     if (denial === undefined) return error;
-    const refusal = this.explain(denial, error);
+    return this.#denied(denial, this.explain(denial, error));
+  }
+
+  /** Like {@link heard}, for a message that this process has not sent, as no receiver would believe it. */
+  withheld(subject: string, why: MeshError | undefined): MeshError | undefined {
+    const denial = { operation: "publish", subject } as const;
+    return this.#denied(denial, why ?? this.explain(denial));
+  }
+
+  #denied(denial: Denial, refusal: MeshError): MeshError | undefined {
     if (denial.operation === "publish") {
       let told = false;
       for (const listener of this.#listeners) told = listener(denial.subject, refusal) || told;

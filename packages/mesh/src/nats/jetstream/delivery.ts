@@ -49,6 +49,10 @@ export class Delivery {
     return this.#message.subject;
   }
 
+  header(name: string): string | undefined {
+    return this.#message.headers?.get(name) || undefined;
+  }
+
   get headers(): Headers | undefined {
     return this.#message.headers;
   }

@@ -4,7 +4,7 @@ import { apiError, isNoMessage } from "./error.ts";
 import type { Link } from "../connection/link.ts";
 import { ReplicaReads } from "./replica-reads.ts";
 import { Requests, type BrokerRequest, type Waiting } from "./requests.ts";
-import { direct, stored, type ApiMessage, type StoredMessage } from "./stored-message.ts";
+import { direct, opened, stored, type ApiMessage, type StoredMessage } from "./stored-message.ts";
 
 /** What a stream must look like for a message to be stored. */
 export interface Expectation {
@@ -135,17 +135,18 @@ export class JetStream {
     subject: string,
     timeoutMs?: number,
   ): Promise<StoredMessage | undefined> {
-    return this.#get(stream, { last_by_subj: subject }, timeoutMs);
+    return this.#one(subject, await this.#get(stream, { last_by_subj: subject }, timeoutMs));
   }
 
   /** The first message on a subject, wildcards allowed, from a sequence on. */
   async next(stream: string, subject: string, from: number): Promise<StoredMessage | undefined> {
-    return this.#get(stream, { seq: from, next_by_subj: subject });
+    return this.#one(subject, await this.#get(stream, { seq: from, next_by_subj: subject }));
   }
 
   /** The first message on a subject, wildcards allowed, that was stored at a time or later. */
   async since(stream: string, subject: string, time: Date): Promise<StoredMessage | undefined> {
-    return this.#get(stream, { start_time: brokerTime(time), next_by_subj: subject });
+    const query = { start_time: brokerTime(time), next_by_subj: subject };
+    return this.#one(subject, await this.#get(stream, query));
   }
 
   /**
@@ -154,19 +155,20 @@ export class JetStream {
    */
   batch(stream: string, subject: string, from: number, count: number): Promise<StoredMessage[]> {
     const query = { seq: from, next_by_subj: subject, batch: count, max_bytes: MAX_BATCH_BYTES };
-    return this.#several(stream, query);
+    return this.#several(stream, query, [subject]);
   }
 
-  /** The message of a sequence, as one of the stream's replicas knows it; undefined: that one has none. */
-  at(stream: string, sequence: number): Promise<StoredMessage | undefined> {
+  /** The message of a sequence, as one of the stream's replicas knows it; undefined: that one has none on this subject. */
+  async at(stream: string, subject: string, sequence: number): Promise<StoredMessage | undefined> {
     const replica = (): Promise<StoredMessage | undefined> => this.#at(stream, sequence);
-    if (!this.#link.clustered) return replica();
-    return this.#replicas.read(replica, () => this.#get(stream, { seq: sequence }));
+    const leader = (): Promise<StoredMessage | undefined> => this.#get(stream, { seq: sequence });
+    const found = await (this.#link.clustered ? this.#replicas.read(replica, leader) : replica());
+    return found?.subject === subject ? this.#one(subject, found) : undefined;
   }
 
   /** The last messages on some subjects, as one of the stream's replicas knows them at one moment. */
   lastOf(stream: string, subjects: readonly string[]): Promise<StoredMessage[]> {
-    return this.#several(stream, { multi_last: subjects });
+    return this.#several(stream, { multi_last: subjects }, subjects);
   }
 
   /** The subjects on which a stream holds something, of those that match. */
@@ -201,9 +203,20 @@ export class JetStream {
     });
   }
 
-  #several(stream: string, query: object): Promise<StoredMessage[]> {
+  #one(subject: string, message: StoredMessage | undefined): StoredMessage | undefined {
+    const { guard } = this.#link;
+    return guard && message ? opened(guard, message, [subject]) : message;
+  }
+
+  async #several(
+    stream: string,
+    query: object,
+    asked: readonly string[],
+  ): Promise<StoredMessage[]> {
     const read = (): Promise<StoredMessage[]> => this.#directly(stream, query);
-    return this.#link.clustered ? this.#replicas.read(read) : read();
+    const { guard, clustered } = this.#link;
+    const found = await (clustered ? this.#replicas.read(read) : read());
+    return guard ? found.map((message) => opened(guard, message, asked)) : found;
   }
 
   #directly(stream: string, query: object): Promise<StoredMessage[]> {

@@ -1,3 +1,4 @@
+import { headersOf } from "../connection/guard.ts";
 import type { Headers, Link, LinkSubscription } from "../connection/link.ts";
 import { Delivery } from "./delivery.ts";
 
@@ -5,6 +6,8 @@ import { Delivery } from "./delivery.ts";
 export interface ConsumerAddress {
   readonly stream: string;
   readonly consumer: string;
+  /** The subjects that it delivers. */
+  readonly filter: string;
 }
 
 /** What comes of {@link PullRequests}. */
@@ -44,7 +47,12 @@ export class PullRequests {
     this.#subscription = link.stream(inbox, (message) => {
       if (!message.reply) return this.#status(message.headers);
       if (this.asked > 0) this.asked--; // else it was given up
-      on.take(new Delivery(message));
+      const delivery = new Delivery(message);
+      const opened = link.guard?.stored(delivery, [address.filter]);
+      if (opened === undefined) return on.take(delivery);
+      if (opened instanceof Error) return; // as if it were lost on its way: it comes again
+      const { subject, reply } = message;
+      on.take(new Delivery({ subject, reply, data: opened.data, headers: headersOf(opened) }));
     });
   }
 

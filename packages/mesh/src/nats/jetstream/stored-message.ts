@@ -1,3 +1,4 @@
+import type { Guard } from "../connection/guard.ts";
 import type { Headers } from "../connection/link.ts";
 
 /** A message as a stream holds it. */
@@ -52,6 +53,17 @@ export function direct(data: Uint8Array, headers: Headers): StoredMessage {
     },
     header: (name) => headers.get(name) || undefined,
   };
+}
+
+/** What is inside a message's seal. Throws `UNTRUSTED` if that cannot be told now. */
+export function opened(
+  guard: Guard,
+  message: StoredMessage,
+  asked: readonly string[],
+): StoredMessage {
+  const inside = guard.stored(message, asked);
+  if (inside instanceof Error) throw inside;
+  return inside === message ? message : { ...message, ...inside };
 }
 
 /** Gives a broker's time, which is in UTC and without trailing zeros, all nine digits of its fraction. */

@@ -57,7 +57,13 @@ export class CursorStore {
     if (made === undefined) throw new MeshError("CONFLICT", `Cursor ${name} exists.`);
     const { opt_start_seq: sequence } = made.config;
     const begins = sequence === undefined ? from : { sequence };
-    return { stream, consumer: made.name, from: begins, pending: made.num_pending };
+    return {
+      stream,
+      consumer: made.name,
+      filter: subject,
+      from: begins,
+      pending: made.num_pending,
+    };
   }
 
   async endCursor({ stream, consumer }: ConsumerAddress): Promise<void> {

@@ -146,6 +146,11 @@ export class TaskStore extends LazyStore {
     }
   }
 
+  /** The subjects of a lane's tasks. */
+  filter({ agent, capability, priority, tenant }: TaskLane): string {
+    return this.#subjects.task(agent, capability, priority, tenant, "*");
+  }
+
   /** How many tasks of a lane wait, and how many are being worked on. */
   async laneLoad(consumer: string): Promise<{ waiting: number; working: number }> {
     const info = await this.#js.api(`CONSUMER.INFO.${this.tasks}.${consumer}`, {});
@@ -339,10 +344,9 @@ export class TaskStore extends LazyStore {
   }
 
   #consumer(lane: TaskLane, { ackWaitMs, tenantConcurrency }: ResolvedDurability) {
-    const { agent, capability, priority, tenant } = lane;
     return {
       durable_name: laneName(lane),
-      filter_subject: this.#subjects.task(agent, capability, priority, tenant, "*"),
+      filter_subject: this.filter(lane),
       ack_policy: AckPolicy.Explicit,
       ack_wait: Math.floor(ackWaitMs * SILENCE) * NS_PER_MS,
       max_deliver: -1, // counted by who takes it: then the reason can be told

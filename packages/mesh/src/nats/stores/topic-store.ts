@@ -133,7 +133,11 @@ export class TopicStore extends CursorStore {
     };
     const others = Array.from({ length: partitions - 1 }, (_, i) => make(i + 1, start));
     const all = [first, ...(await Promise.all(others))];
-    return all.map((info) => ({ stream, consumer: info.name }));
+    return all.map((info) => ({
+      stream,
+      consumer: info.name,
+      filter: info.config.filter_subject!,
+    }));
   }
 
   async #open(topic: Topic, durable: ResolvedDurableTopic): Promise<void> {

@@ -1,0 +1,63 @@
+import { createSubjects, toMs, type Subjects } from "@plexus/core";
+import { fromEnvironment, nameFrom } from "./base/environment.ts";
+import { identify, streamBytes, type ConnectOptions, type Identity } from "./connect-options.ts";
+import { Link, type LinkEvents } from "./nats/connection/link.ts";
+import { chooseCredentials } from "./nats/connection/options.ts";
+import { DEFAULT_SERVER, parseServers } from "./nats/connection/servers.ts";
+import { openIdentity } from "./trust/identity-file.ts";
+import { Member } from "./trust/member.ts";
+
+/** A connection to the broker, and who this process is on it. */
+export interface OpenLink extends Identity {
+  readonly link: Link;
+  readonly subjects: Subjects;
+  readonly trust: Member | undefined;
+}
+
+/** Connects as the options and the environment say. Throws as `connect` does. */
+export async function openLink(options: ConnectOptions, events: LinkEvents): Promise<OpenLink> {
+  const file = openIdentity(options);
+  const identity = identify(options, file?.first);
+  const { servers, ...inUrl } =
+    options.servers === undefined
+      ? parseServers(fromEnvironment("PLEXUS_SERVERS") ?? DEFAULT_SERVER, "PLEXUS_SERVERS")
+      : parseServers(options.servers);
+  const own = file && `_INBOX.${identity.mesh}.${file.first.certificate.principal.name}`;
+  const inboxPrefix = options.inboxPrefix ?? fromEnvironment("PLEXUS_INBOX_PREFIX") ?? own;
+  const subjects = createSubjects(identity.mesh, inboxPrefix);
+  const domain =
+    options.domain === ""
+      ? undefined
+      : nameFrom("JetStream domain", options.domain, "PLEXUS_DOMAIN");
+  const maxBytes = streamBytes(options.streams);
+  const link = await Link.open(
+    {
+      ...chooseCredentials(options, inUrl),
+      ...(options.tls === undefined ? {} : { tls: options.tls }),
+      inboxPrefix: `${subjects.inbox(identity.client)}.nats`,
+      servers,
+      name: identity.client,
+      timeoutMs: toMs(options.timeout ?? "5s"),
+      ...(domain === undefined ? {} : { domain }),
+    },
+    {
+      ...events,
+      error: (error) => {
+        identity.log.error({ err: error }, "error on the connection to the broker");
+        events.error(error);
+      },
+    },
+  );
+  link.mesh = identity.mesh;
+  link.streamBytes = maxBytes;
+  const site = { ...identity, link, subjects };
+  const trust = file && new Member(site, file);
+  try {
+    await trust?.join(toMs(options.timeout ?? (link.clustered ? "30s" : "5s")));
+  } catch (error) {
+    trust?.close();
+    await link.close();
+    throw error;
+  }
+  return { ...site, trust };
+}
