@@ -1,4 +1,5 @@
-import type { ContenderName } from "./contenders/contender.ts";
+import { TrustAuthority } from "@plexus/core";
+import type { ContenderName, Place } from "./contenders/contender.ts";
 import { Remote } from "./remote.ts";
 import type { Caller } from "./roles/caller.ts";
 import type { Responder } from "./roles/responder.ts";
@@ -18,7 +19,15 @@ const p99 = (calls: number): string => `p99, ${calls} outstanding`;
 
 /** Request and reply: one caller process keeps N calls open to one responder process. */
 export const rpc: Bench<ContenderName> = {
-  contenders: ["nats", "nats-no-traces", "moleculer", "moleculer-guarded", "plexus"],
+  contenders: [
+    "nats",
+    "nats-no-traces",
+    "moleculer",
+    "moleculer-guarded",
+    "plexus",
+    "signed",
+    "confidential",
+  ],
   rounds: { full: 5, quick: 1 },
   bars: [
     {
@@ -45,6 +54,18 @@ export const rpc: Bench<ContenderName> = {
       bar: 1.3,
       of: (value) => value("plexus", p99(1)) / value("nats", p99(1)),
     },
+    {
+      name: "calls/s at 64: signed ÷ plexus",
+      is: "at least",
+      bar: 0.5,
+      of: (value) => value("signed", throughput(64)) / value("plexus", throughput(64)),
+    },
+    {
+      name: "calls/s at 64: confidential ÷ plexus",
+      is: "at least",
+      bar: 0.4,
+      of: (value) => value("confidential", throughput(64)) / value("plexus", throughput(64)),
+    },
   ],
   sample,
 };
@@ -52,8 +73,9 @@ export const rpc: Bench<ContenderName> = {
 async function sample(contender: ContenderName, site: Site): Promise<Measurement[]> {
   await using responder = Remote.start<Responder>("responder");
   await using caller = Remote.start<Caller>("caller");
-  await responder.ask("respond", contender, site, { kind: "echo", ms: 0 }, 1024);
-  await caller.ask("connect", contender, site, { replicas: 1 });
+  const place = placeOf(contender, site);
+  await responder.ask("respond", contender, place, { kind: "echo", ms: 0 }, 1024);
+  await caller.ask("connect", contender, place, { replicas: 1 });
 
   const measurements: Measurement[] = [];
   for (const { calls, warmUp } of loads) {
@@ -66,4 +88,11 @@ async function sample(contender: ContenderName, site: Site): Promise<Measurement
     );
   }
   return measurements;
+}
+
+function placeOf(protection: ContenderName, site: Site): Place {
+  if (protection !== "signed" && protection !== "confidential") return site;
+  const roles = { echo: { "agent:echo": "serve" } } as const;
+  const authority = TrustAuthority.create(site.namespace, { protection, roles });
+  return { ...site, identity: authority.issue("bench", "echo") };
 }

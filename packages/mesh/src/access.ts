@@ -7,7 +7,7 @@ import {
   type SubscribeOptions,
   type Subscription,
 } from "./topics/subscriber.ts";
-import { Publisher } from "./topics/publisher.ts";
+import { Publisher, type PublishOptions } from "./topics/publisher.ts";
 import { demandProtection } from "./trust/demand.ts";
 import type { Route } from "./calls/route.ts";
 import type { Session } from "./session.ts";
@@ -53,11 +53,16 @@ export class Access {
     return route;
   }
 
+  /** Publishes on a topic that declares its protection. */
+  async publishProtected(topic: Topic, value: unknown, options?: PublishOptions): Promise<void> {
+    demandProtection(this.#session, topic);
+    return this.publisher(topic).publish(value, options);
+  }
+
   publisher(topic: Topic): Publisher | DurablePublisher {
     let publisher = this.#publishers.get(topic);
     if (publisher === undefined) {
       const runtime = this.#session.requireOpen();
-      demandProtection(this.#session, topic);
       publisher =
         topic.durable === undefined
           ? new Publisher(runtime, topic)

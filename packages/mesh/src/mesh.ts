@@ -229,6 +229,7 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
     value: z.input<T["schema"]>,
     options?: PublishOptions,
   ): Promise<void> {
+    if (topic.protection !== undefined) return this.#access.publishProtected(topic, value, options);
     return this.#access.publisher(topic).publish(value, options);
   }
 

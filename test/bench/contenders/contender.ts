@@ -4,6 +4,8 @@ import type { Message } from "../message.ts";
 export interface Place {
   readonly servers: string;
   readonly namespace: string;
+  /** Of a Plexus process whose messages are protected. */
+  readonly identity?: string;
 }
 
 /** How a caller picks among replicas; `broker` leaves it to the NATS queue group. */
@@ -46,6 +48,8 @@ export const CONTENDERS = {
   "moleculer-guarded":
     "the same with circuit breaker, bulkhead, metrics and a timeout: like for like",
   plexus: "Plexus: MessagePack, zod on both sides, metrics on",
+  signed: "Plexus, each frame signed",
+  confidential: "Plexus, each frame signed and encrypted",
 } as const;
 
 export type ContenderName = keyof typeof CONTENDERS;
@@ -59,6 +63,8 @@ const openers: Record<ContenderName, (place: Place) => Promise<Link>> = {
   "moleculer-guarded": async (place) =>
     (await import("./moleculer.ts")).open(place, { guarded: true }),
   plexus: async (place) => (await import("./plexus.ts")).open(place),
+  signed: (place) => openers.plexus(place),
+  confidential: (place) => openers.plexus(place),
 };
 
 /** Connects this process through a contender. */

@@ -10,8 +10,8 @@ const Echo = agent("echo", {
   capabilities: { call: { input: Message, output: Message, idempotent: true } },
 });
 
-export async function open(place: Place): Promise<Link> {
-  const mesh = await connect({ servers: place.servers, mesh: place.namespace });
+export async function open({ servers, namespace, identity }: Place): Promise<Link> {
+  const mesh = await connect({ servers, mesh: namespace, ...(identity && { identity }) });
 
   return {
     async respond({ work, concurrency }) {

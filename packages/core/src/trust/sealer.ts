@@ -55,17 +55,17 @@ export class Sealer {
     this.#session = randomBytes(SESSION_BYTES);
   }
 
-  /** Why receivers would refuse what this process sends; undefined: they would not. */
-  objection(channel: Channel): Rejection | undefined {
-    return this.#standing(this.#identity.certificate, channel, channel.scope, this.#now());
-  }
-
+  /** A rejection: receivers would refuse it. */
   seal(channel: Channel, contents: Contents, reply?: string): Uint8Array | Rejection {
-    const objection = this.objection(channel);
-    if (objection) return objection;
     const identity = this.#identity;
-    const { scope, rule } = channel;
+    const { certificate } = identity;
+    const { kind, scope, rule } = channel;
     const sealedAt = this.#now();
+    const objection =
+      this.#standing(certificate, channel, scope, sealedAt) ??
+      (kind === "task" &&
+        this.#impersonation(channel, certificate, sealedAt, contents.data.subarray()));
+    if (objection) return objection;
     const begun = (from: number): boolean => from <= sealedAt;
     const epoch =
       rule.protection === "confidential"
@@ -98,7 +98,7 @@ export class Sealer {
     const contents = seal.contents(this.#identity, name);
     const rejection = this.#timely(channel, signer, seal, arrival);
     if (contents instanceof Rejection) return rejection ?? contents;
-    const final = rejection ?? this.#impersonation(channel, signer, seal, contents.data);
+    const final = rejection ?? this.#impersonation(channel, signer, seal.sealedAt, contents.data);
     if (final) final.requests = contents.data;
     return final ?? contents;
   }
@@ -159,7 +159,7 @@ export class Sealer {
   #impersonation(
     { kind, scope, rule }: Channel,
     signer: Certificate,
-    seal: Seal,
+    sealedAt: number,
     frame: Uint8Array,
   ): Rejection | undefined {
     if (!NAMING_SENDERS.has(kind)) return undefined;
@@ -169,7 +169,7 @@ export class Sealer {
       sender !== checked && principalNameOf((checked = sender)) !== name;
     if (!someEnvelope(frame, foreign)) return void proven.add(frame);
     const { directory } = this.#identity;
-    const serves = seal.sealedAt - directory.skewMs < allowedUntil(directory, role, scope, "serve");
+    const serves = sealedAt - directory.skewMs < allowedUntil(directory, role, scope, "serve");
     if (kind !== "task" || !serves) return new Rejection("impersonated", name);
     if (!someEnvelope(frame, ({ sentAt }) => sentAt / 1_000 < rule.since)) proven.add(frame);
     return undefined;

@@ -3,15 +3,14 @@ import { MeshError } from "../base/errors.ts";
 /** MessagePack never uses the first byte, so no frame or record begins like this. */
 export const SEALED = Buffer.from("\xc1PXS\x01", "latin1");
 const REFUSED = Buffer.from("\xc1PXR\x01", "latin1");
-const MAX_REASON = 2_000;
 
 export function isSealed(bytes: Uint8Array): boolean {
   return begins(bytes, SEALED);
 }
 
-/** What takes the place of a stored message that is not believed. Its readers move on as from any that they cannot read. */
-export function refusedBytes(error: MeshError): Uint8Array {
-  return Buffer.concat([REFUSED, Buffer.from(error.message)]);
+/** What takes the place of a stored message that is not believed. No reader can decode it; a dead letter keeps the original in it. */
+export function refusedBytes(error: MeshError, original: Uint8Array): Uint8Array {
+  return Buffer.concat([REFUSED, Buffer.from(`${error.message}\0`), original]);
 }
 
 /** Throws `UNTRUSTED` for bytes that were refused, or that are still sealed. */
@@ -19,7 +18,7 @@ export function demandUnsealed(bytes: Uint8Array): void {
   if (begins(bytes, REFUSED)) {
     throw new MeshError(
       "UNTRUSTED",
-      Buffer.from(bytes.subarray(REFUSED.length, MAX_REASON)).toString(),
+      Buffer.from(bytes.subarray(REFUSED.length, bytes.indexOf(0))).toString(),
     );
   }
   if (!isSealed(bytes)) return;

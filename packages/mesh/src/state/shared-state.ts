@@ -268,6 +268,7 @@ export class StateAccess implements SharedState<z.ZodType> {
   }
 
   #entry({ record: { key, value, by }, revision }: StoredState): StateEntry<unknown> {
+    if (value instanceof MeshError) throw value; // see readState()
     if (value === undefined) return { key, value, by, revision };
     const parsed = this.#contract.schema.safeParse(value);
     if (parsed.success) return { key, value: parsed.data, by, revision };

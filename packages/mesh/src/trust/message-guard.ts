@@ -110,7 +110,7 @@ export class MessageGuard implements Guard {
     this.#on.rejected(subject, opened);
     const error = opened.toError(`The message stored on ${subject} at ${sequence}`);
     if (this.#undecided(opened)) return error;
-    return { data: refusedBytes(error), header: joinHeaders(undefined, message) };
+    return { data: refusedBytes(error, data), header: joinHeaders(undefined, message) };
   }
 
   reply(subject: string, inbox: string): string {

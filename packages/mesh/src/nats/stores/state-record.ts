@@ -1,4 +1,4 @@
-import { MeshError, decodePayload, encodePayload } from "@plexus/core";
+import { MeshError, decodePayload, encodePayload, isMeshError } from "@plexus/core";
 
 /** The last write of a process to a key, before the one that stands there. */
 export interface PastWrite {
@@ -82,4 +82,15 @@ export function decodeState(data: Uint8Array): StateRecord {
   ];
   const past = writes.map(([who, what, revision]) => ({ by: who, op: what, revision }));
   return { key, value: kept[0], by, op, fence, ttlMs, past };
+}
+
+/** Like {@link decodeState}. A record that is not trusted has the error as its value, so that it never passes for a missing one. */
+export function readState(data: Uint8Array, keyOf: () => string | undefined): StateRecord {
+  try {
+    return decodeState(data);
+  } catch (error) {
+    const key = keyOf();
+    if (key === undefined || !isMeshError(error, "UNTRUSTED")) throw error;
+    return { key, value: error, by: "", op: 0, fence: 0, ttlMs: 0, past: [] };
+  }
 }

@@ -1,10 +1,10 @@
 import { StorageType } from "@nats-io/jetstream";
-import { MeshError, escapeKey, type State } from "@plexus/core";
+import { MeshError, escapeKey, unescapeKey, type State } from "@plexus/core";
 import type { LinkSubscription } from "../connection/link.ts";
 import { JetStream } from "../jetstream/jetstream.ts";
 import type { KeyValueStream, StoredValue } from "./key-value-stream.ts";
 import { openValues } from "./leaderless-stream.ts";
-import { decodeState, encodeState, type StateRecord, type StoredState } from "./state-record.ts";
+import { encodeState, readState, type StateRecord, type StoredState } from "./state-record.ts";
 import type { StoreSite } from "./store-site.ts";
 
 /** What was read of a state's stream, in its order. */
@@ -60,7 +60,7 @@ export class StateStore {
     const found = await this.#values.read(this.#key(key));
     if (found === undefined) return undefined;
     const { value, revision, storedAt } = found;
-    return { record: decodeState(value), revision, storedAt };
+    return { record: readState(value, () => key), revision, storedAt };
   }
 
   /**
@@ -110,7 +110,8 @@ export class StateStore {
   #decode({ key, value, revision, storedAt }: StoredValue): StoredState | undefined {
     if (key === BARRIER) return undefined;
     try {
-      return { record: decodeState(value), revision, storedAt };
+      const record = readState(value, () => unescapeKey(key.slice(KEYS.length)));
+      return { record, revision, storedAt };
     } catch (error) {
       this.#site.metrics.badMessages.with({ code: "BAD_MESSAGE" }).value++;
       this.#site.log.debug({ err: error, part: key }, "unreadable record of a state");
