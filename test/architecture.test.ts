@@ -58,12 +58,13 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     wire: ["base"],
     resilience: ["base"],
     json: ["base"],
-    audit: ["base"],
+    audit: ["trust", "contracts", "base"],
     base: [],
   },
   mesh: {
     api: [
       ".",
+      "audit",
       "calls",
       "tasks",
       "topics",
@@ -98,6 +99,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     membership: ["halts", ...MESH_BASE],
     halts: MESH_BASE,
     trust: ["tasks", ...MESH_BASE],
+    audit: ["trust", ...MESH_BASE],
     chains: ["runtime", "base"],
     runtime: ["nats/stores", "nats/jetstream", "nats/connection", "base"],
     "nats/diagnosis": ["nats/streams", "nats/jetstream", "nats/connection", "base"],
@@ -126,6 +128,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
   cli: {
     // A folder for each family of commands.
     agents: ["arguments", "terminal"],
+    audit: ["arguments", "terminal"],
     "dead-letters": ["arguments", "terminal"],
     demo: ["arguments", "processes", "terminal"],
     dev: ["arguments", "processes", "terminal"],

@@ -7,6 +7,7 @@ const root = join(import.meta.dirname, "..", "..");
 
 /** How many programs each page has at least. */
 const PAGES = {
+  "security/audit": 1,
   "guides/calls": 1,
   "guides/topics": 1,
   "guides/tasks": 2,

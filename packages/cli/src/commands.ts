@@ -64,6 +64,10 @@ export const GROUPS: Readonly<Record<string, Readonly<Record<string, Entry>>>> =
       "list, export, import and verify journals",
       async () => (await import("./journals/journal.ts")).journalCommand(),
     ],
+    audit: [
+      "show who did what; verify and export the record",
+      async () => (await import("./audit/audit.ts")).auditCommand(),
+    ],
     workspace: [
       "show shared files, their history and conflicts",
       async () => (await import("./workspace/workspace.ts")).workspaceCommand(),

@@ -52,7 +52,7 @@ export type {
 } from "./contracts/task.ts";
 export { decodePayload, decodeRecorded, encodePayload } from "./wire/codec.ts";
 export { asArriving, asRecorded, encodeChecked } from "./wire/recorded.ts";
-export { refusalOf } from "./contracts/approval.ts";
+export { approvalIn, refusalOf } from "./contracts/approval.ts";
 export type {
   ApprovalAnswer,
   ApprovalRequest,
@@ -175,8 +175,8 @@ export {
 } from "./deprecated.ts";
 export { runningHandler } from "./base/running-handler.ts";
 export { rejectAtCaller } from "./base/caller-stack.ts";
-export { checkAuditEvent, timedEvent } from "./audit/event.ts";
-export type { AuditEvent, TimedEvent } from "./audit/event.ts";
+export { checkAuditEvent, timedEvent } from "./contracts/audit-event.ts";
+export type { AuditEvent, TimedEvent } from "./contracts/audit-event.ts";
 export { GRAPH_PREFIX, GRAPH_STREAMS, MODEL_BUCKETS, lineOf } from "./roles/grant.ts";
 export type { Grant, Operation, Right } from "./roles/grant.ts";
 export {
@@ -200,4 +200,14 @@ export { scopeOf, type ScopeAccess } from "./trust/scope.ts";
 export { SEAL_BYTES, type Contents } from "./trust/seal.ts";
 export { Sealer, type Arrival } from "./trust/sealer.ts";
 export { Verifier } from "./trust/verifier.ts";
-export { refusedBytes } from "./wire/sealed.ts";
+export { demandUnsealed, refusedBytes } from "./wire/sealed.ts";
+export { AuditChain } from "./audit/batch.ts";
+export { proofCheckOf } from "./audit/proof-check.ts";
+export type { AuditBatch, AuditSigner, ProofCheck } from "./audit/batch.ts";
+export { auditEntriesOf } from "./audit/record.ts";
+export type { AuditEntry, AuditProblem, AuditRecord } from "./audit/record.ts";
+export { readAuditCheckpoint, signAuditCheckpoint } from "./audit/checkpoint.ts";
+export type { AuditCheckpoint } from "./audit/checkpoint.ts";
+export { AuditVerification } from "./audit/verification.ts";
+export type { AuditReport } from "./audit/verification.ts";
+export { auditArchive, verifyAuditArchive } from "./audit/archive.ts";

@@ -206,9 +206,10 @@ class OpenModels implements Models {
   run(role: string, ask: LoopAsk, options: LoopOptions = {}): Promise<LoopAnswer> {
     // No tool runs for a handler that has ended, however late a person allows it.
     const handling = this.#fleet.handling?.();
-    if (handling === undefined) return runTools(this, role, ask, options);
+    const { audit } = this.#fleet;
+    if (handling === undefined) return runTools(this, role, ask, options, audit);
     const signals = [handling.signal, ...(options.signal ? [options.signal] : [])];
-    return runTools(this, role, ask, { ...options, signal: AbortSignal.any(signals) });
+    return runTools(this, role, ask, { ...options, signal: AbortSignal.any(signals) }, audit);
   }
 
   async [Symbol.asyncDispose](): Promise<void> {

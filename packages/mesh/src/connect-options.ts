@@ -3,6 +3,7 @@ import { MeshError, type Identity as Certified } from "@plexus/core";
 import { quote } from "@plexus/core";
 import { type Duration, type Isolation } from "@plexus/core";
 import { type AccessOptions, type FileOption } from "./nats/connection/options.ts";
+import type { AuditOptions } from "./audit/policy.ts";
 import { fromEnvironment } from "./base/environment.ts";
 import { nameFrom } from "./base/environment.ts";
 import { createLogger } from "./base/log.ts";
@@ -31,6 +32,8 @@ export interface ConnectOptions extends AccessOptions {
    * only when it is needed. Without it, joining makes the mesh.
    */
   readonly absent?: (meshes: readonly string[]) => void;
+  /** Whether this process writes to the audit trail, and which calls. PLEXUS_AUDIT, else it does if it has an identity. */
+  readonly audit?: boolean | AuditOptions;
   /** What the broker keeps for the mesh. */
   readonly streams?: StreamOptions;
   /**

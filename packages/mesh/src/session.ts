@@ -3,6 +3,8 @@ import { openLink, type OpenLink } from "./open-link.ts";
 import { MeshError, isMeshError, toMs } from "@plexus/core";
 import type { LocalWorkspaces } from "@plexus/workspace";
 import { FailureDetector } from "./membership/failure-detector.ts";
+import { auditPolicy } from "./audit/policy.ts";
+import { AuditTrail } from "./audit/trail.ts";
 import { Buckets } from "./state/bucket.ts";
 import { nowMs } from "./base/clock.ts";
 import { MessageChains, hopsFrom } from "./chains/chain-rules.ts";
@@ -65,6 +67,7 @@ export class Session implements HostingSite {
   readonly leases: Leases;
   readonly registry: Registry;
   readonly halting: Halting;
+  readonly audit: AuditTrail | undefined;
   readonly #runtime: Runtime;
   /** For the registry, the leases and what is halted. */
   readonly #js: JetStream;
@@ -91,6 +94,7 @@ export class Session implements HostingSite {
     const options = { ...withDevMesh(given), http: given.http ?? httpFrom("PLEXUS_HTTP_PORT") };
     const maxHops = hopsFrom(options.maxHops);
     isolationFrom(options.isolated); // refused before there is a connection to close
+    auditPolicy(options.audit, true); // likewise
     let made: Session | undefined;
     const opened = await openLink(options, {
       lost: (server) => made && made.#connectionLost(server),
@@ -147,6 +151,7 @@ export class Session implements HostingSite {
       isolated: isolationFrom(options.isolated, trust?.directory.isolated),
       link,
       trust,
+      audit: undefined,
       quorum: new Quorum(link),
       outbox,
       inbox: new Inbox(
@@ -174,6 +179,8 @@ export class Session implements HostingSite {
         return () => this.#waitingForConnection.delete(resume);
       },
     };
+    const policy = auditPolicy(options.audit, trust !== undefined);
+    this.audit = runtime.audit = policy && new AuditTrail(runtime, policy);
     const detector = new FailureDetector(runtime, (instance) => this.registry.expel(instance));
     this.#detector = detector;
     const chains = new MessageChains(runtime, options.maxHops);
@@ -309,6 +316,7 @@ export class Session implements HostingSite {
     await this.#topics?.settled();
     await this.#journals?.drain();
     await this.leases.close(); // only now: handlers that were finishing may have needed them
+    if (this.audit) await this.audit.close();
     const text = `This connection to mesh ${this.mesh} is closed.`;
     this.#ended.abort(new MeshError("NOT_CONNECTED", text));
     for (const part of this.#parts()) part.close();

@@ -73,6 +73,13 @@ export async function refusalOf(
   return `A person has refused this call${answer.reason ? `: ${answer.reason}` : "."}`;
 }
 
+/** Whether an answer approves; undefined: it is no yes and no no. */
+export function approvalIn(answer: unknown): boolean | undefined {
+  const { data } = Answer.safeParse(answer);
+  if (typeof data === "object") return data.approved;
+  return typeof data === "string" ? data === "yes" : data;
+}
+
 function read(tool: string, answer: unknown): ApprovalAnswer {
   const parsed = Answer.safeParse(answer);
   if (parsed.success) return parsed.data;

@@ -1,3 +1,5 @@
+import type { AuditEvent } from "./audit-event.ts";
+
 /** A command to a thread. */
 export interface ThreadCall {
   readonly thread: string;
@@ -7,6 +9,8 @@ export interface ThreadCall {
   readonly signal: AbortSignal;
   /** Fires when this process stops owning the thread, also after the answer. */
   readonly owned: AbortSignal;
+  /** Records in the audit trail what the caller has done by it; undefined: there is none. */
+  readonly audit?: ((event: Omit<AuditEvent, "target">) => void) | undefined;
 }
 
 /** What executes the threads that a process owns. Which these are, and what is kept of them, is the mesh's part. */

@@ -16,11 +16,15 @@ export class Verifier {
     this.directory = directory;
   }
 
-  /** Who has signed these bytes for this purpose, with a key that was valid at the time it names. Throws `UNTRUSTED`. */
+  /**
+   * Who has signed these bytes for this purpose, with a key that was valid at the time it names. Throws `UNTRUSTED`.
+   * @param storedAt the key must have been valid then, too: the holder of a revoked one can name any time
+   */
   verify(
     purpose: string,
     bytes: Uint8Array,
     proof: Uint8Array,
+    storedAt = 0,
   ): Principal & { readonly signedAt: number } {
     const { mesh, skewMs } = this.directory;
     const head = asBuffer(proof).subarray(0, -SIGNATURE_BYTES);
@@ -28,7 +32,7 @@ export class Verifier {
     const signer = this.signer(head.subarray(TIME_BYTES), signed, proof.subarray(-SIGNATURE_BYTES));
     if (signer instanceof Rejection) throw signer.toError("A record");
     const signedAt = head.readUIntBE(0, TIME_BYTES);
-    const lapse = this.lapse(signer, signedAt - skewMs);
+    const lapse = this.lapse(signer, Math.max(signedAt, storedAt) - skewMs);
     if (lapse) throw lapse.toError("A record");
     return { ...signer.principal, signedAt };
   }

@@ -1,4 +1,4 @@
-import type { Duration } from "@plexus/core";
+import type { AuditEvent, Duration } from "@plexus/core";
 import type { Allowance } from "./allowance.ts";
 import type { Log } from "./log.ts";
 
@@ -11,6 +11,8 @@ export interface Fleet {
   readonly client: string;
   bucket(name: string, options?: BucketOptions): Bucket;
   readonly meter: Meter;
+  /** Where approvals and changes of budgets are recorded. */
+  readonly audit?: { record(event: AuditEvent): void };
   /** Where models write unless they have a log of their own. */
   readonly log?: Log;
   /** What the requests that the running handler belongs to allow it to spend. Absent: there is no such limit. */

@@ -15,6 +15,9 @@ import { fold, newBudget, type BudgetRecord, type HolderRecord } from "./budget.
 import { checkNumber } from "../base/check-number.ts";
 import type { Bucket, Fleet } from "../base/fleet.ts";
 
+/** The audit trail of the fleet that a bucket of budgets belongs to. */
+const trails = new WeakMap<Bucket, Fleet["audit"]>();
+
 /** Limits by what they are for; each agent, tenant and run has its own budget. */
 export interface BudgetOptions {
   readonly mesh?: BudgetLimit;
@@ -83,8 +86,10 @@ function limitOf({ usd, tokens }: BudgetLimit): Amount {
 }
 
 /** The bucket of the budgets, which survives everything that the broker does. */
-export function budgetBucket(fleet: Pick<Fleet, "bucket">): Bucket {
-  return fleet.bucket("budgets", { storage: "file" });
+export function budgetBucket(fleet: Pick<Fleet, "bucket" | "audit">): Bucket {
+  const bucket = fleet.bucket("budgets", { storage: "file" });
+  trails.set(bucket, fleet.audit);
+  return bucket;
 }
 
 /** The budgets that one process's calls are charged to. */
@@ -235,6 +240,8 @@ export async function setBudget(bucket: Bucket, name: string, limit: BudgetLimit
     limit: limitOf(limit),
     alerted: 0,
   }));
+  const { usd, tokens } = limit;
+  trails.get(bucket)?.record({ action: "budget.set", target: name, details: { usd, tokens } });
 }
 
 /**
@@ -248,6 +255,7 @@ export async function releaseBudget(bucket: Bucket, name: string): Promise<void>
     const { spent } = await seal(bucket, holderKey(name, holder));
     await change(bucket, name, (record) => record && fold(record, holder, spent));
   }
+  if (found) trails.get(bucket)?.record({ action: "budget.release", target: name });
 }
 
 async function seal(bucket: Bucket, key: string): Promise<HolderRecord> {

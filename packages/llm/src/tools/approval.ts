@@ -1,5 +1,6 @@
 import {
   MeshError,
+  approvalIn,
   quote,
   raceSignal,
   refusalOf,
@@ -8,6 +9,7 @@ import {
   type ApprovalSite,
 } from "@plexus/core";
 import type { z } from "zod";
+import type { Fleet } from "../base/fleet.ts";
 import type { ToolCall } from "../base/model.ts";
 import type { Tool } from "./tool.ts";
 
@@ -36,6 +38,7 @@ export class Approvals {
     effects: Recorder,
     onApproval: OnApproval | undefined,
     signal: AbortSignal | undefined,
+    audit: Fleet["audit"],
   ) {
     const guarded = tools.find(({ approve = false }) => approve !== false);
     if (guarded !== undefined && onApproval === undefined && effects.interrupt === undefined) {
@@ -49,7 +52,10 @@ export class Approvals {
           ? effects.interrupt!(request, schema, { name })
           : effects.effect(name, async (key) => {
               signal?.throwIfAborted();
-              return raceSignal(onApproval({ ...request, key, signal }), signal);
+              const answer = await raceSignal(onApproval({ ...request, key, signal }), signal);
+              const details = { approved: approvalIn(answer) ?? false };
+              audit?.record({ action: "tool.approval", target: request.tool, details });
+              return answer;
             }),
     };
   }

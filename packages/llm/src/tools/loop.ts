@@ -1,5 +1,6 @@
 import { MeshError, quote, raceSignal, toJson, toTimerMs, type Duration } from "@plexus/core";
 import type { Answer, Ask, CallOptions } from "../answers/answer.ts";
+import type { Fleet } from "../base/fleet.ts";
 import { checkNumber } from "../base/check-number.ts";
 import type { FinishReason, Message, ToolCall, ToolResult, Usage } from "../base/model.ts";
 import { NO_USAGE, addUsage } from "../base/usage.ts";
@@ -68,6 +69,7 @@ export async function runTools(
   role: string,
   ask: LoopAsk,
   options: LoopOptions,
+  audit: Fleet["audit"],
 ): Promise<LoopAnswer> {
   const { maxSteps = 10, maxCostUsd = Infinity, effects = direct, name = "llm", onStep } = options;
   const { tools, prompt, system, messages: given = [], ...rest } = ask;
@@ -79,7 +81,7 @@ export async function runTools(
     const text = `Two tools are called ${quote(twice.name)}: give one of them another name.`;
     throw new MeshError("INVALID_CONTRACT", text);
   }
-  const approvals = new Approvals(tools, effects, options.onApproval, options.signal);
+  const approvals = new Approvals(tools, effects, options.onApproval, options.signal, audit);
   const messages: Message[] = [
     ...given,
     ...(prompt === undefined ? [] : [{ role: "user" as const, text: prompt }]),

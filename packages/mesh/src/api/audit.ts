@@ -1,19 +1,115 @@
-import { checkAuditEvent, type AuditEvent } from "@plexus/core";
+import {
+  AuditVerification,
+  MeshError,
+  auditArchive,
+  auditEntriesOf,
+  checkAuditEvent,
+  raceSignal,
+  signAuditCheckpoint,
+  type AuditCheckpoint,
+  type AuditEntry,
+  type AuditEvent,
+  type AuditReport,
+} from "@plexus/core";
+import { matches, type AuditFilter } from "../audit/filter.ts";
+import { checkFor, signerFor } from "../audit/proofs.ts";
+import { readRecords, trailEnd } from "../audit/reader.ts";
+import { AuditServices } from "../audit/services.ts";
 import type { Session } from "../session.ts";
 
-/** The audit trail of a mesh. */
+interface Abortable {
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** Options of {@link MeshAudit.read}. */
+export interface ReadAuditOptions extends AuditFilter, Abortable {
+  /** Waits for further entries at the end. */
+  readonly follow?: boolean | undefined;
+}
+
+/** Options of {@link MeshAudit.verify}. */
+export interface VerifyAuditOptions extends Abortable {
+  /** One made earlier: the trail must still begin with all that it had then. */
+  readonly checkpoint?: AuditCheckpoint | undefined;
+}
+
+/** The audit trail of a mesh. Reading rejects with `NO_JOURNAL` if the mesh has none. */
 export class MeshAudit {
   readonly #session: Session;
+  #opened: AuditServices | undefined;
 
   constructor(session: Session) {
     this.#session = session;
   }
 
-  /** Adds an entry, if this process audits. It is stored a moment later, at the latest by `close()`. Throws `INVALID_INPUT`. */
+  /** Adds an entry, if this process audits. It is stored a moment later, at the latest by `close()`. Throws `INVALID_INPUT`, `NOT_CONNECTED`. */
   record(event: AuditEvent): void {
     checkAuditEvent(event);
-    const { audit } = this.#session.requireOpen();
-    if (event.outcome === "refused") audit?.refuse(event);
-    else audit?.record(event);
+    const { audit } = this.#session;
+    if (audit === undefined) return;
+    this.#session.requireOpen();
+    if (event.outcome === "refused") audit.refuse(event);
+    else audit.record(event);
+  }
+
+  /** Resolves when the broker has what this process has recorded. Rejects if it refuses that, or is away for 30 s. */
+  async flush({ signal }: Abortable = {}): Promise<void> {
+    await raceSignal(this.#session.audit?.flush(), signal);
+  }
+
+  /** The entries in the order in which they were stored. Each says whether its signature holds; only `verify` finds what is missing. */
+  async *read(options: ReadAuditOptions = {}): AsyncGenerator<AuditEntry, void, undefined> {
+    const { since, until, follow } = options;
+    const { services, signal, last } = await this.#open(options);
+    const check = checkFor(services.runtime);
+    const from = since === undefined ? "all" : { time: since };
+    for await (const record of readRecords(services, from, follow ? Infinity : last, signal)) {
+      if (until !== undefined && record.storedAt > until.getTime()) return;
+      yield* auditEntriesOf(record, check).filter((entry) => matches(entry, options));
+    }
+  }
+
+  /** Checks every hash, every signature, and that nothing is missing. */
+  async verify(options: VerifyAuditOptions = {}): Promise<AuditReport> {
+    const { services, signal, last } = await this.#open(options);
+    const verification = new AuditVerification(checkFor(services.runtime), options.checkpoint);
+    for await (const record of readRecords(services, "all", last, signal)) verification.add(record);
+    verification.reach(last);
+    return verification.finish();
+  }
+
+  /**
+   * Signs the state of the trail that `verify` has reported, to be kept where the broker's operators cannot write. Throws `CONFLICT` if
+   * the report has problems, unless they are accepted: then a verification with this checkpoint passes over them.
+   */
+  checkpoint(report: AuditReport, { accept = false } = {}): AuditCheckpoint {
+    const { sequence, digest, problems, problemCount } = report;
+    if (!report.intact && !accept) {
+      const text = `The audit trail is not intact. ${problems[0]?.message ?? "Its signatures need an identity to be checked."}`;
+      throw new MeshError("CONFLICT", text, { retryable: false });
+    }
+    const { mesh } = this.#session;
+    const details = { sequence, digest, accepted: report.accepted + problemCount };
+    this.record({ action: "audit.checkpoint", target: mesh, details });
+    const sign = signerFor(this.#session.requireOpen());
+    return signAuditCheckpoint({ mesh, at: Date.now(), ...details }, sign);
+  }
+
+  /** The whole trail as lines of JSON, which `plexus audit verify --file` checks without a broker. */
+  async *export(options: Abortable = {}): AsyncGenerator<string, void, undefined> {
+    const { services, signal, last } = await this.#open(options);
+    const { mesh } = this.#session;
+    this.record({ action: "audit.export", target: mesh, details: { sequence: last } });
+    const records = readRecords(services, "all", last, signal);
+    yield* auditArchive(mesh, records, signerFor(services.runtime));
+  }
+
+  async #open(options: Abortable) {
+    const runtime = this.#session.requireOpen();
+    const { ended } = this.#session;
+    if (!this.#opened) ended.addEventListener("abort", () => this.#opened?.close());
+    const services = (this.#opened ??= new AuditServices(runtime));
+    const signal = options.signal ? AbortSignal.any([ended, options.signal]) : ended;
+    return { services, signal, last: await raceSignal(trailEnd(services), signal) };
   }
 }

@@ -169,6 +169,10 @@ export class Metrics {
     "plexus_frame_envelopes_total",
     "Envelopes sent in them",
   ).with({});
+  readonly auditLost = this.#counter(
+    "plexus_audit_lost_total",
+    "Entries of the audit trail for which this process had no room",
+  ).with({});
   readonly reconnects = this.#counter(
     "plexus_reconnects_total",
     "Connections to the broker regained",

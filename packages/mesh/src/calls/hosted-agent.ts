@@ -28,7 +28,7 @@ import type { LinkSubscription } from "../nats/connection/link.ts";
 import { OwnFaults } from "../membership/own-faults.ts";
 import { noteBadMessage, type Runtime } from "../runtime/runtime.ts";
 import { ServedCall, type AnyHandler, type CallOwner, type Served } from "./served-call.ts";
-import { GuardedVerbs } from "../runtime/guarded-verbs.ts";
+import { GuardedVerbs, recordDrain } from "../runtime/guarded-verbs.ts";
 import { isolationInfo } from "../runtime/isolation.ts";
 
 const CLUSTER_LINGER_MS = 300;
@@ -280,6 +280,7 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
   }
 
   #refuse(envelope: Envelope, reply: string | undefined, error: MeshError): void {
+    this.runtime.audit?.served(this.contract.name, envelope.name, envelope, error.code);
     this.respond({ id: envelope.id, reply, name: envelope.name }, KINDS.error, error.toJSON());
   }
 
@@ -322,6 +323,7 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
         this.respond(answer, KINDS.response, null);
         return;
       case "drain":
+        recordDrain(this.runtime, this.info, envelope);
         this.respond(answer, KINDS.response, null);
         void this.drain().catch((error: unknown) =>
           this.runtime.log.error({ err: error }, "drain failed"),

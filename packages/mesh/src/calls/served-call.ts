@@ -242,6 +242,7 @@ export class ServedCall implements WaitingCall {
     const failure = this.#host.respond(this, KINDS.response, value, chunks);
     if (failure) metrics.failed(failure.code).value++;
     else metrics.ok.value++;
+    this.#audit(failure);
     if (!this.#late) {
       const { faults } = this.#host;
       if (failure) faults.note(this.name, failure, this.arrivedMs);
@@ -262,6 +263,7 @@ export class ServedCall implements WaitingCall {
     const host = this.#host;
     const { metrics } = this.#served;
     metrics.failed(error.code).value++;
+    this.#audit(error);
     if (!this.#late) host.faults.note(this.name, error, this.arrivedMs);
     metrics.duration.observe((nowMs() - this.arrivedMs) / 1_000);
     if (error.code === "AGENT_FAILED") {
@@ -272,6 +274,11 @@ export class ServedCall implements WaitingCall {
     }
     host.respond(this, KINDS.error, error.toJSON());
     return true;
+  }
+
+  #audit(error: MeshError | undefined): void {
+    const host = this.#host;
+    host.runtime.audit?.served(host.contract.name, this.name, this.#envelope, error?.code ?? "ok");
   }
 
   #end(): boolean {

@@ -151,7 +151,7 @@ export class DurableCommands {
       await journal.append(escapeKey(key), record, envelope.trace);
     }
     if (journal.cursor < sequence) journal.pass(sequence); // a direct command of its id was first
-    home.executed({ key, partition }, name, outcome, startedMs);
+    home.executed({ key, partition }, envelope, outcome, startedMs);
   }
 
   /** Begins when it is not halted, and anew if it is halted while it runs. */

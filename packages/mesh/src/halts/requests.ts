@@ -2,6 +2,7 @@ import { hostname } from "node:os";
 import { MeshError, type Agent, type Entity } from "@plexus/core";
 import { demandText, parseTarget } from "./record.ts";
 import type { Halting } from "./keeper.ts";
+import type { Auditor } from "../runtime/auditor.ts";
 import type { Halt, HaltTarget } from "../runtime/halts.ts";
 import type { Logger } from "../base/log.ts";
 
@@ -23,11 +24,12 @@ interface Operator {
   readonly name: string;
   readonly log: Logger;
   readonly halting: Halting;
+  readonly audit: Auditor | undefined;
 }
 
 /** See `mesh.halt()`. */
 export async function halt(
-  { name, log, halting }: Operator,
+  { name, log, halting, audit }: Operator,
   subject: HaltSubject,
   { reason, finish = false, by = `${name}@${hostname()}` }: HaltOptions,
 ): Promise<Halt> {
@@ -40,13 +42,14 @@ export async function halt(
     ...(finish ? { finish } : {}),
   };
   await halting.change((now) => [...now.filter((one) => !isSame(one, target)), made]);
+  audit?.record({ action: "agent.halt", target: nameOf(target), details: { finish } });
   await keep(halting, log, "a restart of the broker may end this halt");
   return made;
 }
 
 /** See `mesh.resume()`. */
 export async function resume(
-  { log, halting }: Operator,
+  { log, halting, audit }: Operator,
   subject: HaltSubject,
 ): Promise<Halt | undefined> {
   const target = targetOf(subject);
@@ -55,6 +58,7 @@ export async function resume(
     ended = now.find((one) => isSame(one, target));
     return ended === undefined ? now : now.filter((one) => one !== ended);
   });
+  if (ended) audit?.record({ action: "agent.resume", target: nameOf(target) });
   if (ended) await keep(halting, log, "a restart of the broker may bring this halt back");
   return ended;
 }
@@ -72,6 +76,10 @@ function targetOf(subject: HaltSubject): HaltTarget {
   const text =
     'Name what is meant: a contract, "agent", "agent.capability", or "*" for everything.';
   throw new MeshError("INVALID_INPUT", text);
+}
+
+function nameOf({ agent = "*", capability }: HaltTarget): string {
+  return capability === undefined ? agent : `${agent}.${capability}`;
 }
 
 function isSame(one: HaltTarget, other: HaltTarget): boolean {

@@ -101,7 +101,7 @@ export interface PartitionHome {
   /** Another process has written: what is in memory counts no more. It begins nothing any more. */
   failed(partition: HostedPartition): void;
   /** A durable command has ended. */
-  executed(place: KeyPlace, command: string, outcome: Outcome, startedMs: number): void;
+  executed(place: KeyPlace, request: Envelope, outcome: Outcome, startedMs: number): void;
   /** A handler has failed. Returns true if the partition is about to go to an owner that does not fail this command. */
   failedAt(place: KeyPlace, command: string, error: MeshError, startedMs: number): boolean;
 }

@@ -38,7 +38,7 @@ import { noteBadMessage, type Runtime } from "../runtime/runtime.ts";
 import { ShardDriver, type ShardWork } from "./shard-driver.ts";
 import { visitFrame } from "../runtime/visit-frame.ts";
 import { answerState } from "./state-answer.ts";
-import { GuardedVerbs } from "../runtime/guarded-verbs.ts";
+import { GuardedVerbs, recordDrain } from "../runtime/guarded-verbs.ts";
 
 interface Owned {
   partition: HostedPartition;
@@ -244,12 +244,14 @@ export class HostedEntity implements PartitionHome {
     }, REOPEN_PAUSE_MS);
   }
 
-  executed(place: KeyPlace, command: string, outcome: Outcome, startedMs: number): void {
+  executed(place: KeyPlace, request: Envelope, outcome: Outcome, startedMs: number): void {
+    const command = request.name;
     const served = this.served.get(command);
     if (served === undefined) return;
     const { metrics, capability } = served;
     const error = "error" in outcome ? fromWireError(outcome.error) : undefined;
     (error === undefined ? metrics.ok : metrics.failed(error.code)).value++;
+    this.#runtime.audit?.served(this.contract.name, command, request, error?.code ?? "ok");
     if ("error" in outcome) this.#standing.failed(command, error!, startedMs, place);
     else this.#standing.answered(command, capability, outcome.output, startedMs, place);
     metrics.duration.observe((nowMs() - startedMs) / 1_000);
@@ -357,7 +359,7 @@ export class HostedEntity implements PartitionHome {
     this.unanswered.delete(answer);
     if (counts && !("error" in outcome && isMoved(fromWireError(outcome.error)))) {
       const place = { key: envelope.recipient ?? "", partition: partition.partition };
-      this.executed(place, name, outcome, startedMs);
+      this.executed(place, envelope, outcome, startedMs);
     }
     const told =
       "error" in outcome
@@ -383,6 +385,7 @@ export class HostedEntity implements PartitionHome {
       const answered = () => this.unanswered.delete(answer);
       void answerState(this, this.#maker, envelope, reply).finally(answered);
     } else if (kind === KINDS.control && name === "drain") {
+      recordDrain(this.#runtime, this.info, envelope);
       sendAnswer(this.#runtime, this.instance, this.#running, { ...answer, value: null });
       void this.drain().catch((error: unknown) =>
         this.#runtime.log.error({ err: error }, "drain failed"),

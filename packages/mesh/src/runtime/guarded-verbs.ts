@@ -48,9 +48,11 @@ export class GuardedVerbs {
   }
 
   /** True if a message that came on the control subject must not be obeyed; its sender is told why. */
-  refuses({ id, name }: Envelope, reply: string | undefined): boolean {
+  refuses(order: Envelope, reply: string | undefined): boolean {
+    const { id, name } = order;
     const { guarded, agent, instance } = this.#info;
     if (!guarded || (name !== "drain" && name !== "state")) return false;
+    if (name === "drain") recordDrain(this.#runtime, this.#info, order, "refused");
     const permit = subjectOf(this.#runtime, name, agent, "*");
     const text = `Instance ${instance} takes ${name} only on ${permit}. Ask with a current version of Plexus, as a user that may publish there.`;
     const value = new MeshError("UNAUTHORIZED", text, { details: { agent, permit } }).toJSON();
@@ -91,4 +93,14 @@ export async function askGuarded(
     if (isToken(agent)) return askApart(agent);
     throw error;
   }
+}
+
+/** Notes in the audit trail who has told an instance to drain. */
+export function recordDrain(
+  { audit }: Runtime,
+  { agent, instance }: InstanceInfo,
+  order: Envelope,
+  outcome = "ok",
+): void {
+  audit?.received(order, { action: "agent.drain", target: agent, outcome, details: { instance } });
 }

@@ -65,7 +65,7 @@ export interface Runtime {
   readonly chains: Chains;
   readonly domains: Domains;
   /** Undefined: this process keeps no audit trail. */
-  readonly audit?: Auditor | undefined;
+  audit: Auditor | undefined;
   readonly health: Health;
   readonly metrics: Metrics;
   readonly log: Logger;

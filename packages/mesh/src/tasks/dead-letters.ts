@@ -107,6 +107,11 @@ export class StoredLetters {
       throw takenAlready(id);
     }
     await this.#queue(id, origin, letter); // 4
+    runtime.audit?.record({
+      action: "task.retry",
+      target: `${agent}.${capability}`,
+      details: { id },
+    });
     await js.purge(store.dead, `${own}.*`, copied); // 5
     return handle;
   }
@@ -119,6 +124,7 @@ export class StoredLetters {
     const purge = (subject: string) => noneWithoutStream(js.purge(store.dead, subject));
     const aside = await purge(`${own}.*`);
     if (!(await purge(own)) && !aside) throw noLetter(id);
+    runtime.audit?.record({ action: "task.discard", target: id, details: { id } });
   }
 
   /** The letter itself; else the copy that a retry has left behind. */

@@ -118,6 +118,7 @@ export class Handle implements TaskHandle {
       if (recorded === undefined) return this.cancel(); // refused for an attempt that was never stored
       if (!Buffer.from(recorded.data).equals(bytes)) return false;
     }
+    runtime.audit?.record({ action: "task.cancel", target: about.name, details: { id } });
     const control = { ...fields, kind: KINDS.control, name: "cancel", payload: new Uint8Array(0) };
     runtime.outbox.add(subjects.taskControl("cancel"), control);
     if (sender !== undefined && !store.isolated) {

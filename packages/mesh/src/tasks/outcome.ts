@@ -221,6 +221,12 @@ export class TaskOutcome {
     const metrics = owner.metrics(capability);
     const ended = "error" in outcome ? metrics.failed(outcome.error.code) : metrics.ok;
     ended.value++;
+    runtime.audit?.record({
+      action: "task.end",
+      target: task.name,
+      outcome: "error" in outcome ? outcome.error.code : "ok",
+      details: { id, attempt: this.#run.attempt, submitter: client },
+    });
     metrics.duration.observe((nowMs() - this.#run.startedMs) / 1_000);
     // What the broker confirmed is known to the client, too, unless one of the two messages may have been lost.
     if (attempts > 1 && runtime.link.connected) {

@@ -155,7 +155,15 @@ export class TaskSubmitter implements HandleOwner {
       );
     }
     /** @param fresh this call may have stored it, rather than found it there */
-    const submitted = (fresh: boolean) => new Handle(this, id, fresh, capability);
+    const submitted = (fresh: boolean) => {
+      runtime.audit?.record({
+        action: "task.submit",
+        target: `${contract.name}.${name}`,
+        outcome: fresh ? "ok" : "DUPLICATE",
+        details: { id },
+      });
+      return new Handle(this, id, fresh, capability);
+    };
     const given = wanted ? ([wanted.input, wanted.input] as const) : ([input, made] as const);
     const print = key === undefined || anyInput ? undefined : fingerprint(...given);
     const demandSame = (found: StoredMessage): void => {

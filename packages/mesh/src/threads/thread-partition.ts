@@ -5,6 +5,7 @@ import {
   isMeshError,
   toMeshError,
   type OwnedThread,
+  type ThreadCall,
   type ThreadKeeper,
   type ThreadState,
 } from "@plexus/core";
@@ -236,11 +237,14 @@ export class ThreadPartition extends HostedPartition implements WriterHome {
       }
       const parsed = spec.input.safeParse(command.input && decodePayload(command.input));
       if (!parsed.success) throw outsideSchema(`${this.entity}.${name}`, parsed.error);
-      const call = {
+      const { audit } = this.home.services.runtime;
+      const target = this.entity;
+      const call: ThreadCall = {
         thread: key,
         id: command.id,
         signal: canceled.signal,
         owned: this.#gone.signal,
+        audit: audit && ((event) => audit.received(envelope, { ...event, target })),
       };
       // What a run sends belongs to the request that began it, but outlives it.
       const scope = new Scope(envelope, Infinity, this.log);

@@ -1,5 +1,6 @@
 import {
   MeshError,
+  approvalIn,
   encodePayload,
   onAbort,
   type Checkpointer,
@@ -7,6 +8,7 @@ import {
   type ThreadKeeper,
 } from "@plexus/core";
 import type { BreakpointOptions } from "../model/breakpoint.ts";
+import { audited } from "./audited.ts";
 import { Broadcast } from "./broadcast.ts";
 import { Command } from "../model/command.ts";
 import type { CompiledGraph } from "../graph/compiled-graph.ts";
@@ -83,12 +85,27 @@ class GraphKeeper implements ThreadKeeper {
         return this.#follow(call, waits, begin, input);
       },
       answer: ({ value, interrupt, ...waits }, call) =>
-        this.#continue(call, waits, (told) => {
-          const command = new Command({ resume: value, ...(interrupt && { interrupt }) });
-          return this.#graph.invoke(command, { ...told, ...breakpoints(waits) });
-        }),
+        this.#continue(
+          call,
+          waits,
+          audited(
+            call,
+            "workflow.answer",
+            { approved: approvalIn(value), question: interrupt },
+            (told) => {
+              const command = new Command({ resume: value, ...(interrupt && { interrupt }) });
+              return this.#graph.invoke(command, { ...told, ...breakpoints(waits) });
+            },
+          ),
+        ),
       signal: ({ name, value, ...waits }, call) =>
-        this.#continue(call, waits, (told) => this.#graph.signal(call.thread, name, value, told)),
+        this.#continue(
+          call,
+          waits,
+          audited(call, "workflow.signal", { name }, (told) =>
+            this.#graph.signal(call.thread, name, value, told),
+          ),
+        ),
       goOn: (waits, call) =>
         this.#continue(call, waits, (told) =>
           this.#graph.invoke(null, { ...told, ...breakpoints(waits) }).finally(() => {
@@ -102,7 +119,7 @@ class GraphKeeper implements ThreadKeeper {
           const told = { ...(run && { id: run }), ...(listener && { listener }) };
           return this.#graph.resume(call.thread, told);
         }),
-      cancel: ({ reason, run }, { thread, id }) => {
+      cancel: ({ reason, run }, { thread, id, audit }) => {
         const waiting = run === undefined ? undefined : this.#pending.get(keyOf(thread, run));
         if (waiting?.run === "") {
           waiting.abandon.abort(new MeshError("CANCELED", "The caller gave up."));
@@ -110,10 +127,15 @@ class GraphKeeper implements ThreadKeeper {
         }
         return this.#graph
           .cancel(thread, reason, { id, ...(run && { run }) })
+          .then((canceled) => {
+            if (canceled) audit?.({ action: "workflow.cancel", details: { id: run, command: id } });
+            return canceled;
+          })
           .finally(() => wakeTask(mesh, thread));
       },
-      update: async ({ update }, { thread, id }) => {
+      update: async ({ update }, { thread, id, audit }) => {
         await this.#graph.updateState(thread, update as object, { id });
+        audit?.({ action: "workflow.update", details: { command: id } });
         return null;
       },
       fork: ({ from, checkpoint }, { thread }) =>

@@ -18,6 +18,8 @@ const TOO_MANY = /maximum subscriptions exceeded/i;
 const MAX_LOGGED = 1_000;
 /** Subscriptions by which others look on, or settle who looks after streams: a process that may not have them does its work all the same. */
 const FOR_OTHERS = /^\$SRV\.|^[^.]+\.(?:tap|drain\..+|ctl\.(?:domain|replicas))$/;
+/** What a process tries by itself, and does without. */
+const OPTIONAL = /^\$SRV\.|^[^.]+\.(?:tap(?:\.[^>]*)?|ctl\.(?:domain|replicas))$/;
 
 /** What becomes of one subscription. */
 export class Interest {
@@ -46,6 +48,8 @@ export class Interest {
 export class Refusals {
   /** Set: refusals name the right that this role lacks, and an admin looks after the streams. */
   role: HeldRole | undefined;
+  /** Hears of each permission that this process has needed and does not have. */
+  onDenied: ((denial: Denial) => void) | undefined;
   readonly #flush: () => Promise<void>;
   readonly #listeners = new Set<RefusalListener>();
   /** Subscriptions that the broker may yet refuse, in the order in which they were made. */
@@ -90,6 +94,7 @@ export class Refusals {
   }
 
   #denied(denial: Denial, refusal: MeshError): MeshError | undefined {
+    if (!OPTIONAL.test(denial.subject)) this.onDenied?.(denial);
     if (denial.operation === "publish") {
       let told = false;
       for (const listener of this.#listeners) told = listener(denial.subject, refusal) || told;

@@ -62,7 +62,7 @@ export function timedEvent(event: AuditEvent, at: number): TimedEvent {
 }
 
 function cut(value: unknown): string {
-  const text = String(value);
+  const text = isDetail(value) ? String(value) : "?"; // from a message, it may be anything
   // By way of bytes, as a slice would keep the whole text in memory.
   return text.length <= MAX_TEXT ? text : `${Buffer.from(text.slice(0, MAX_TEXT - 1)).toString()}…`;
 }

@@ -1,0 +1,88 @@
+import { z } from "zod";
+import { MeshError } from "../base/errors.ts";
+import { Time, decodeBatch, type AuditSigner, type ProofCheck } from "./batch.ts";
+import {
+  Checkpoint,
+  digestWith,
+  signAuditCheckpoint,
+  signerOf,
+  type AuditCheckpoint,
+} from "./checkpoint.ts";
+import type { AuditRecord } from "./record.ts";
+import { AuditVerification, type AuditReport } from "./verification.ts";
+
+const PLACE = { sequence: z.int().min(1), storedAt: Time, subject: z.string() };
+const Line = z.union([
+  z.strictObject({ ...PLACE, batch: z.record(z.string(), z.unknown()) }),
+  z.strictObject({ ...PLACE, raw: z.string() }),
+  Checkpoint,
+]);
+
+/** A trail as lines of JSON in ASCII: one for each record, and a checkpoint at the end. */
+export async function* auditArchive(
+  mesh: string,
+  records: AsyncIterable<AuditRecord> | Iterable<AuditRecord>,
+  sign: AuditSigner | undefined,
+): AsyncGenerator<string, void, undefined> {
+  const end = { sequence: 0, digest: "", accepted: 0 };
+  for await (const record of records) {
+    const { sequence, storedAt, subject, data } = record;
+    const batch = decodeBatch(data);
+    const content = batch ? { batch } : { raw: Buffer.from(data).toString("base64") };
+    yield JSON.stringify({ sequence, storedAt, subject, ...content }).replaceAll(
+      /[^ -~]/g,
+      (char) => `\\u${char.charCodeAt(0).toString(16).padStart(4, "0")}`,
+    );
+    end.sequence = sequence;
+    end.digest = digestWith(end.digest, record);
+  }
+  yield JSON.stringify(signAuditCheckpoint({ mesh, at: Date.now(), ...end }, sign));
+}
+
+/** Verifies what {@link auditArchive} has made. Throws `INVALID_INPUT` if not one line is of that kind. */
+export async function verifyAuditArchive(
+  lines: AsyncIterable<string> | Iterable<string>,
+  check: ProofCheck | undefined,
+  checkpoint?: AuditCheckpoint,
+): Promise<AuditReport> {
+  const verification = new AuditVerification(check, checkpoint);
+  let end: AuditCheckpoint | undefined;
+  let number = 0;
+  let recognised = false;
+  for await (const text of lines) {
+    number++;
+    if (text === "") continue;
+    const line = readLine(text);
+    recognised ||= line !== undefined;
+    if (line === undefined) verification.note("unreadable", `Line ${number} is no record.`);
+    else if (end) verification.note("forged", `Line ${number} stands behind the export's end.`);
+    else if ("data" in line) verification.add(line);
+    else end = line;
+  }
+  if (!recognised) {
+    throw new MeshError(
+      "INVALID_INPUT",
+      "This is no audit trail. Make one with plexus audit export.",
+    );
+  }
+  const exportedBy = end && check && signerOf(end, check);
+  if (end === undefined) verification.note("removed", "The end of the export is missing.");
+  else if (check && !exportedBy) verification.note("forged", "The export has no valid signature.");
+  else if (end.digest !== verification.digest) {
+    verification.reach(end.sequence);
+    verification.note("edited", "The records are not those that were exported.", end.sequence);
+  }
+  return { ...verification.finish(), ...(exportedBy && { exportedBy }) };
+}
+
+function readLine(text: string): AuditRecord | AuditCheckpoint | undefined {
+  try {
+    const line = Line.parse(JSON.parse(text));
+    if ("digest" in line) return line;
+    const data =
+      "raw" in line ? Buffer.from(line.raw, "base64") : Buffer.from(JSON.stringify(line.batch));
+    return { sequence: line.sequence, storedAt: line.storedAt, subject: line.subject, data };
+  } catch {
+    return undefined;
+  }
+}

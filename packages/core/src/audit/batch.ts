@@ -1,0 +1,106 @@
+import { hash } from "node:crypto";
+import { z } from "zod";
+import type { TimedEvent } from "../contracts/audit-event.ts";
+
+/** Signs in the name of a process. */
+export type AuditSigner = (purpose: string, bytes: Uint8Array) => Uint8Array;
+
+/** The name of the principal that has made a proof. Throws unless its key was valid at that time. */
+export type ProofCheck = (
+  purpose: string,
+  bytes: Uint8Array,
+  proof: Uint8Array,
+  at: number,
+) => string;
+
+/** Milliseconds since the epoch that a `Date` can hold. */
+export const Time = z.int().min(0).max(8.64e15);
+export const Hash = z.string().regex(/^(?:[\w-]{43})?$/);
+
+const Entry = z.strictObject({
+  n: z.int().min(1),
+  at: Time,
+  action: z.string(),
+  target: z.string(),
+  outcome: z.string(),
+  actor: z.string().optional(),
+  from: z.string().optional(),
+  details: z.record(z.string(), z.union([z.string(), z.number(), z.boolean()])).optional(),
+  hash: Hash,
+});
+
+const Batch = z.strictObject({
+  v: z.literal(1),
+  host: z.string(),
+  pid: z.int(),
+  first: z.int().min(1),
+  last: z.int().min(1),
+  previous: Hash,
+  head: Hash,
+  entries: z.array(Entry),
+  proof: z.string().optional(),
+});
+
+/** Entries `first` to `last` of one process's chain. The proof covers `head`, and so each entry since the chain began. */
+export type AuditBatch = z.infer<typeof Batch>;
+
+export const BATCH_PURPOSE = "audit";
+const LINK_BYTES = 80; // of an entry's number and hash
+
+/** The writing end of a hash chain. */
+export class AuditChain {
+  readonly #subject: string;
+  readonly #origin: Pick<AuditBatch, "host" | "pid">;
+  #last = 0;
+  #head = "";
+
+  /** @param subject `<mesh>.audit.<principal>.<connection>` */
+  constructor(subject: string, origin: Pick<AuditBatch, "host" | "pid">) {
+    this.#subject = subject;
+    this.#origin = origin;
+  }
+
+  /** The most that an event takes in a batch. */
+  static bytesOf(event: TimedEvent): number {
+    return Buffer.byteLength(JSON.stringify(event)) + LINK_BYTES;
+  }
+
+  /** Links events to the chain. The batch has to be stored before the next one. */
+  append(events: readonly TimedEvent[]): AuditBatch {
+    const first = this.#last + 1;
+    const previous = this.#head;
+    const entries = events.map((event) => {
+      const entry = { n: ++this.#last, ...event };
+      this.#head = linkHash(this.#head, entry);
+      return { ...entry, hash: this.#head } as z.infer<typeof Entry>;
+    });
+    return { v: 1, ...this.#origin, first, last: this.#last, previous, head: this.#head, entries };
+  }
+
+  /** A batch as it is stored. */
+  encode(batch: AuditBatch, sign: AuditSigner | undefined): Uint8Array {
+    const signed = sign?.(BATCH_PURPOSE, signedPart(this.#subject, batch));
+    const proof = signed && Buffer.from(signed).toString("base64url");
+    return Buffer.from(JSON.stringify({ ...batch, proof }));
+  }
+}
+
+export function linkHash(previous: string, entry: object): string {
+  return hash("sha256", `${previous}\n${JSON.stringify(entry)}`, "base64url");
+}
+
+export function signedPart(subject: string, batch: AuditBatch): Uint8Array {
+  const { v, host, pid, first, last, previous, head } = batch;
+  return Buffer.from(JSON.stringify([v, subject, host, pid, first, last, previous, head]));
+}
+
+/** Undefined for anything but a batch in the one spelling that writers use: no two readers can understand it differently. */
+export function decodeBatch(data: Uint8Array): AuditBatch | undefined {
+  try {
+    const value: unknown = JSON.parse(Buffer.from(data).toString());
+    const sound = Batch.safeParse(value).success && Buffer.from(JSON.stringify(value)).equals(data);
+    return sound ? (value as AuditBatch) : undefined;
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,57 @@
+import { createHash } from "node:crypto";
+import { z } from "zod";
+import { MeshError } from "../base/errors.ts";
+import { Hash, Time, type AuditSigner, type ProofCheck } from "./batch.ts";
+import type { AuditRecord } from "./record.ts";
+
+export const Checkpoint = z.strictObject({
+  mesh: z.string(),
+  at: Time,
+  sequence: z.int().min(0),
+  digest: Hash,
+  accepted: z.int().min(0),
+  proof: z.string().optional(),
+});
+
+/** The hash of all records up to `sequence`, and how many problems its maker has accepted in them. Plain JSON. */
+export type AuditCheckpoint = z.infer<typeof Checkpoint>;
+
+const PURPOSE = "audit-checkpoint";
+
+/** The hash of a stream with one more record. That of an empty one is "". */
+export function digestWith(digest: string, record: AuditRecord): string {
+  const { sequence, storedAt, subject, data } = record;
+  const about = JSON.stringify([digest, sequence, storedAt, subject]);
+  return createHash("sha256").update(about).update(data).digest("base64url");
+}
+
+export function signAuditCheckpoint(
+  checkpoint: AuditCheckpoint,
+  sign: AuditSigner | undefined,
+): AuditCheckpoint {
+  if (sign === undefined) return checkpoint;
+  const proof = Buffer.from(sign(PURPOSE, signedPart(checkpoint))).toString("base64url");
+  return { ...checkpoint, proof };
+}
+
+/** Throws `INVALID_INPUT` for what is none. */
+export function readAuditCheckpoint(value: unknown): AuditCheckpoint {
+  const parsed = Checkpoint.safeParse(value);
+  if (parsed.success) return parsed.data;
+  const text = "This is no checkpoint of an audit trail. Make one with plexus audit verify --save.";
+  throw new MeshError("INVALID_INPUT", text);
+}
+
+/** Undefined: it has no valid signature. */
+export function signerOf(checkpoint: AuditCheckpoint, check: ProofCheck): string | undefined {
+  try {
+    const proof = Buffer.from(checkpoint.proof ?? "", "base64url");
+    return check(PURPOSE, signedPart(checkpoint), proof, checkpoint.at);
+  } catch {
+    return undefined;
+  }
+}
+
+function signedPart({ mesh, at, sequence, digest, accepted }: AuditCheckpoint): Uint8Array {
+  return Buffer.from(JSON.stringify([mesh, at, sequence, digest, accepted]));
+}

@@ -1,0 +1,133 @@
+import { isToken } from "../base/token.ts";
+import {
+  BATCH_PURPOSE,
+  decodeBatch,
+  linkHash,
+  signedPart,
+  type AuditBatch,
+  type ProofCheck,
+} from "./batch.ts";
+import type { TimedEvent } from "../contracts/audit-event.ts";
+
+/** A message of the trail's stream: a batch, or whatever else a member has put there. */
+export interface AuditRecord {
+  readonly sequence: number;
+  /** By the broker's clock. */
+  readonly storedAt: number;
+  readonly subject: string;
+  readonly data: Uint8Array;
+}
+
+/** Something that is wrong with a trail. */
+export interface AuditProblem {
+  readonly kind: "edited" | "removed" | "reordered" | "forged" | "unreadable";
+  /** Of the record at which it shows. */
+  readonly sequence: number;
+  /** The connection whose chain it is in, and the first entry of that chain that it may concern. */
+  readonly chain?: string;
+  readonly entry?: number;
+  readonly message: string;
+}
+
+/** An entry as it is read. */
+export interface AuditEntry extends TimedEvent {
+  readonly actor: string;
+  readonly from: string;
+  /** The principal that says all this, and where it ran. */
+  readonly recordedBy: string;
+  readonly host?: string;
+  readonly pid?: number;
+  /** The connection that has recorded it, and its number among that one's entries. */
+  readonly chain: string;
+  readonly entry: number;
+  readonly sequence: number;
+  readonly storedAt: number;
+  /** `unchecked`: the reader has no identity. `invalid`: it is forged or edited. */
+  readonly signature: "valid" | "invalid" | "none" | "unchecked";
+}
+
+/** What can be told of a record without the others. */
+interface Examined {
+  readonly principal: string;
+  readonly chain: string;
+  readonly batch: AuditBatch | undefined;
+  readonly problem: AuditProblem | undefined;
+}
+
+type Flaw = readonly [kind: AuditProblem["kind"], entry: number, text: string];
+
+export function examine(record: AuditRecord, check: ProofCheck | undefined): Examined {
+  const { sequence, subject, data } = record;
+  const tokens = subject.split(".", 5);
+  const [, , principal = "", chain = ""] = tokens.map((one) => (isToken(one) ? one : "?"));
+  const batch = tokens.length === 4 && tokens.every(isToken) ? decodeBatch(data) : undefined;
+  if (batch === undefined) {
+    const message = `Record ${sequence}, on a subject of ${principal}, is no batch of entries.`;
+    return { principal, chain, batch, problem: { kind: "unreadable", sequence, message } };
+  }
+  const flaw = (check && forgery(record, batch, principal, check)) ?? brokenLink(batch);
+  return { principal, chain, batch, problem: flaw && problemIn(chain, sequence, flaw) };
+}
+
+export function problemIn(chain: string, sequence: number, flaw: Flaw): AuditProblem {
+  const [kind, entry, text] = flaw;
+  const message = `Entry ${entry} of ${chain} ${text} (record ${sequence}).`;
+  return { kind, sequence, chain, entry, message };
+}
+
+/** The entries of a record. What is no batch stands as one entry `audit.unreadable`. */
+export function auditEntriesOf(record: AuditRecord, check: ProofCheck | undefined): AuditEntry[] {
+  const { principal, chain, batch, problem } = examine(record, check);
+  const { sequence, storedAt } = record;
+  const place = { recordedBy: principal, chain, sequence, storedAt };
+  if (batch === undefined) {
+    const what = {
+      action: "audit.unreadable",
+      target: `record ${sequence}`,
+      outcome: "BAD_MESSAGE",
+    };
+    const who = { actor: principal, from: chain };
+    return [{ at: storedAt, ...what, ...who, ...place, entry: 0, signature: "invalid" }];
+  }
+  const { host, pid, proof } = batch;
+  let signature: AuditEntry["signature"] = check ? "valid" : "unchecked";
+  if (proof === undefined) signature = "none";
+  else if (problem) signature = "invalid";
+  return batch.entries.map(({ n, hash: _, actor = principal, from = chain, ...event }) =>
+    Object.assign(event, { actor, from, ...place, entry: n, host, pid, signature }),
+  );
+}
+
+function forgery(
+  { subject, storedAt }: AuditRecord,
+  batch: AuditBatch,
+  principal: string,
+  check: ProofCheck,
+): Flaw | undefined {
+  if (batch.proof === undefined) return ["forged", batch.first, "is not signed"];
+  try {
+    const proof = Buffer.from(batch.proof, "base64url");
+    const signer = check(BATCH_PURPOSE, signedPart(subject, batch), proof, storedAt);
+    if (signer === principal) return undefined;
+    return ["forged", batch.first, `is signed by ${signer} in the name of ${principal}`];
+  } catch (error) {
+    const why = (error as Error).message.replace(/\.$/, "");
+    return ["forged", batch.first, `has no valid signature: ${why}`];
+  }
+}
+
+function brokenLink({ first, last, previous, head, entries }: AuditBatch): Flaw | undefined {
+  let link = previous;
+  for (const [i, { hash, ...entry }] of entries.entries()) {
+    const due = first + i;
+    if (due > last) return ["forged", due, "was added"];
+    if (entry.n !== due) {
+      const moved = entries.some(({ n }) => n === due);
+      return moved ? ["reordered", due, "is out of its place"] : ["removed", due, "is missing"];
+    }
+    link = linkHash(link, entry);
+    if (link !== hash) return ["edited", due, "was changed"];
+  }
+  if (first + entries.length <= last) return ["removed", first + entries.length, "is missing"];
+  return link === head ? undefined : ["edited", first, `or one up to ${last} was changed`];
+}

@@ -1,0 +1,174 @@
+import type { AuditBatch, ProofCheck } from "./batch.ts";
+import { digestWith, readAuditCheckpoint, signerOf, type AuditCheckpoint } from "./checkpoint.ts";
+import { examine, problemIn, type AuditProblem, type AuditRecord } from "./record.ts";
+
+/** What a verification has found. */
+export interface AuditReport {
+  /** There is no problem but those that the checkpoint accepts, and no signature is left unchecked. */
+  readonly intact: boolean;
+  /** `unchecked`: there are some, and no identity to check them with. */
+  readonly signatures: "checked" | "unchecked" | "none";
+  /** Entries that are as they were written. */
+  readonly entries: number;
+  readonly chains: number;
+  /** Entries of which their processes say that they could not store them. */
+  readonly lost: number;
+  /** Batches that could not be held against the one before, as more chains lay between them than are remembered. */
+  readonly unlinked: number;
+  /** Of the last record, and the hash of all. */
+  readonly sequence: number;
+  readonly digest: string;
+  /** The first hundred. */
+  readonly problems: readonly AuditProblem[];
+  readonly problemCount: number;
+  readonly accepted: number;
+  /** Who has signed the checkpoint, and the exported file. */
+  readonly checkpointBy?: string | undefined;
+  readonly exportedBy?: string | undefined;
+}
+
+const MAX_PROBLEMS = 100;
+const MAX_CHAINS = 250_000;
+
+/** Takes the records of a trail in their order. A record without a valid signature has no effect on any chain. */
+export class AuditVerification {
+  readonly #check: ProofCheck | undefined;
+  readonly #maxChains: number;
+  readonly #checkpointBy: string | undefined;
+  /** By subject; the one that was written last at the end. */
+  readonly #ends = new Map<string, Pick<AuditBatch, "last" | "head">>();
+  readonly #counts = { entries: 0, chains: 0, lost: 0, unlinked: 0, problemCount: 0, accepted: 0 };
+  #problems: AuditProblem[] = [];
+  /** Until it is reached. */
+  #checkpoint: AuditCheckpoint | undefined;
+  #sequence = 0;
+  #digest = "";
+  #signed = false;
+
+  constructor(check: ProofCheck | undefined, checkpoint?: AuditCheckpoint, maxChains = MAX_CHAINS) {
+    this.#check = check;
+    this.#maxChains = maxChains;
+    if (checkpoint === undefined) return;
+    const read = readAuditCheckpoint(checkpoint);
+    this.#checkpointBy = check && signerOf(read, check);
+    if (check && this.#checkpointBy === undefined) {
+      this.note("forged", "The checkpoint has no valid signature.", read.sequence);
+    } else if (read.sequence > 0) this.#checkpoint = read;
+  }
+
+  get digest(): string {
+    return this.#digest;
+  }
+
+  add(record: AuditRecord): void {
+    const { chain, batch, problem } = examine(record, this.#check);
+    if (batch?.proof !== undefined) this.#signed = true;
+    const fresh = batch && problem?.kind !== "forged" && this.#link(record, chain, batch);
+    if (problem) this.#found(problem);
+    else if (fresh) this.#count(batch);
+    this.#place(record.sequence);
+    this.#digest = digestWith(this.#digest, record);
+    if (this.#checkpoint && record.sequence >= this.#checkpoint.sequence) {
+      this.#compare(this.#checkpoint);
+    }
+  }
+
+  /** Notes a problem that belongs to no chain. */
+  note(kind: AuditProblem["kind"], message: string, sequence = this.#sequence + 1): void {
+    this.#found({ kind, sequence, message });
+  }
+
+  /** No record follows, and the trail is known to have reached this sequence. */
+  reach(last: number): void {
+    this.#missing(Math.max(last, this.#checkpoint?.sequence ?? 0));
+    this.#checkpoint = undefined;
+  }
+
+  finish(): AuditReport {
+    this.reach(0);
+    const withoutCheck = this.#signed ? "unchecked" : "none";
+    const signatures = this.#check ? "checked" : withoutCheck;
+    return {
+      intact: this.#counts.problemCount === 0 && signatures !== "unchecked",
+      signatures,
+      ...this.#counts,
+      sequence: this.#sequence,
+      digest: this.#digest,
+      problems: this.#problems,
+      ...(this.#checkpointBy && { checkpointBy: this.#checkpointBy }),
+    };
+  }
+
+  /** False: the chain was that far already. */
+  #link({ subject, sequence }: AuditRecord, chain: string, batch: AuditBatch): boolean {
+    const { first, last, previous, head } = batch;
+    const known = this.#ends.get(subject);
+    if (known?.head === head) return false; // sent again, as the broker's answer was lost
+    const due = (known?.last ?? 0) + 1;
+    if (first < due) {
+      const late = problemIn(chain, sequence, ["reordered", first, "stands behind later ones"]);
+      this.#turnedUp(late, (one) => one.chain === chain && one.entry === first);
+      return false;
+    }
+    if (first > due && known === undefined && this.#counts.chains > this.#maxChains) {
+      this.#counts.unlinked++;
+    } else if (first > due) {
+      const text = first - 1 > due ? `and all up to ${first - 1} are missing` : "is missing";
+      this.#found(problemIn(chain, sequence, ["removed", due, text]));
+    } else if (previous !== (known?.head ?? "")) {
+      this.#found(problemIn(chain, sequence, ["edited", first, "follows one that was changed"]));
+    }
+    if (!this.#ends.delete(subject)) this.#counts.chains++;
+    this.#ends.set(subject, { last, head });
+    if (this.#ends.size > this.#maxChains) this.#ends.delete(this.#ends.keys().next().value!);
+    return true;
+  }
+
+  #count({ entries }: AuditBatch): void {
+    this.#counts.entries += entries.length;
+    for (const { action, details } of entries) {
+      const lost = action === "audit.lost" && details?.["count"];
+      if (typeof lost === "number" && lost > 0) this.#counts.lost += lost;
+    }
+  }
+
+  #place(sequence: number): void {
+    if (sequence > this.#sequence) {
+      this.#missing(sequence - 1);
+      this.#sequence = sequence;
+      return;
+    }
+    const message = `Record ${sequence} stands behind record ${this.#sequence}.`;
+    const isIt = (one: AuditProblem) => one.chain === undefined && one.sequence === sequence;
+    this.#turnedUp({ kind: "reordered", sequence, message }, isIt);
+  }
+
+  #missing(upTo: number): void {
+    const due = this.#sequence + 1;
+    if (upTo === due) this.note("removed", `Record ${due} is missing.`);
+    else if (upTo > due) this.note("removed", `Records ${due} to ${upTo} are missing.`);
+  }
+
+  #compare({ sequence, digest, accepted, mesh }: AuditCheckpoint): void {
+    this.#checkpoint = undefined;
+    if (digest !== this.#digest) {
+      const text = `Records 1 to ${sequence} are not those that the checkpoint of mesh ${mesh} was made of.`;
+      this.note("edited", text, sequence);
+    } else if (this.#counts.problemCount <= accepted) {
+      this.#counts.accepted = this.#counts.problemCount;
+      this.#counts.problemCount = 0;
+      this.#problems = [];
+    }
+  }
+
+  /** What was taken for removed is only late. */
+  #turnedUp(problem: AuditProblem, isIt: (missing: AuditProblem) => boolean): void {
+    const at = this.#problems.findIndex((one) => one.kind === "removed" && isIt(one));
+    if (at < 0) this.#found(problem);
+    else this.#problems[at] = problem;
+  }
+
+  #found(problem: AuditProblem): void {
+    if (this.#counts.problemCount++ < MAX_PROBLEMS) this.#problems.push(problem);
+  }
+}

@@ -1,0 +1,140 @@
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { agent } from "@plexus/core";
+import { budgetBucket, releaseBudget, setBudget, tool } from "@plexus/llm";
+import type { Mesh } from "@plexus/mesh";
+import { Command, END, START, StateGraph, append, hostGraph, remoteGraph } from "@plexus/workflow";
+import { expect, onTestFinished, test } from "vitest";
+import { z } from "zod";
+import { plexus } from "../support/cli.ts";
+import { gate, useMeshes } from "../support/mesh.ts";
+import { deployment, useModels } from "../support/models.ts";
+import { TrustedMesh, rejections } from "../support/trusted.ts";
+
+const meshes = useMeshes();
+const models = useModels();
+const Echo = agent("echo", { capabilities: { say: { input: z.unknown(), output: z.unknown() } } });
+
+async function read(mesh: Mesh, action?: string) {
+  await mesh.audit.flush();
+  return Array.fromAsync(mesh.audit.read({ action }));
+}
+
+test("a host records who has called and drained it, and what it has not believed", async () => {
+  await using trusted = new TrustedMesh(meshes.broker.url);
+  const identity = trusted.authority.issue("host", "all");
+  const host = await trusted.connect({ identity, audit: { calls: "all" } });
+  await host.host(Echo, { say: () => 1 });
+  const ada = await trusted.join("ada");
+  await ada.get(Echo).say(1);
+  const nats = await meshes.nats();
+  for (let n = 0; n < 500; n++) nats.publish(`${trusted.name}.rpc.echo.say`, "{}");
+  await expect.poll(() => rejections(host), { timeout: 5_000 }).toEqual({ unsigned: 500 });
+  await ada.agents.drain(ada.agents(Echo)[0]!.instance);
+  await host.close();
+  trusted.authority.revoke("host");
+  await trusted.push();
+  const byAda = { actor: "ada", from: ada.client, recordedBy: "host", signature: "valid" };
+  expect(await read(ada)).toMatchObject([
+    { ...byAda, action: "call", target: "echo.say" },
+    { action: "message.reject", outcome: "refused", details: { reason: "unsigned" } },
+    { ...byAda, action: "agent.drain", target: "echo" },
+    { action: "message.reject", details: { repeated: 499 } },
+  ]);
+  expect(await ada.audit.verify()).toMatchObject({ intact: true, signatures: "checked" });
+});
+
+test("an approval is recorded with its principal before the approved work has ended", async () => {
+  await using trusted = new TrustedMesh(meshes.broker.url);
+  const [host, ada] = [await trusted.join("host"), await trusted.join("ada")];
+  const [begun, shipped] = [gate(), gate()];
+  const ship = new StateGraph({ log: append(z.string()) }, { name: "ship" })
+    .addNode("ask", async (_, ctx) => {
+      ctx.interrupt("secret?", z.boolean());
+      begun.open();
+      await shipped.opened;
+      return {};
+    })
+    .addEdge(START, "ask")
+    .addEdge("ask", END)
+    .compile();
+  await hostGraph(host, ship);
+  const graph = remoteGraph(ada, ship);
+  const answer = (resume: unknown) => graph.invoke(new Command({ resume }), { thread: "secret" });
+  await expect(answer(false)).rejects.toMatchObject({ code: "NO_RUN" });
+  const { run } = await graph.invoke({}, { thread: "secret" });
+  await expect(answer("secret")).rejects.toMatchObject({ code: "INVALID_INPUT" });
+  const answered = answer(true);
+  await begun.opened;
+  const entries = await read(host, "workflow.answer");
+  shipped.open();
+  await answered;
+  expect(entries).toMatchObject([
+    { actor: "ada", outcome: "NO_RUN" },
+    { outcome: "ok" },
+    { outcome: "INVALID_INPUT" },
+    { actor: "ada", target: "workflow-ship", outcome: "ok", details: { id: run, approved: true } },
+  ]);
+  expect(JSON.stringify(entries)).not.toContain("secret");
+  await graph.invoke({}, { thread: "other" });
+  await graph.cancel("other");
+  expect(await read(host, "workflow.cancel")).toMatchObject([{ actor: "ada" }]);
+});
+
+test("changes of budgets and decisions on tools are recorded", async () => {
+  const [fleet, server] = [await meshes.join({ audit: true }), await models.server()];
+  await setBudget(budgetBucket(fleet), "agent:a", { usd: 5 });
+  await releaseBudget(budgetBucket(fleet), "agent:a");
+  await using llm = await models.open({
+    fleet,
+    groups: { desk: { deployments: [deployment(server)] } },
+  });
+  server.always(({ messages }) =>
+    messages.some(({ role }) => role === "tool")
+      ? { kind: "reply", text: "Done" }
+      : { kind: "reply", toolCalls: [{ name: "pay", input: {} }] },
+  );
+  const pay = tool("pay", {
+    description: "Pays",
+    input: z.object({}),
+    approve: true,
+    run: () => 1,
+  });
+  await llm.run("desk", { prompt: "Pay", tools: [pay] }, { onApproval: () => "no" });
+  expect(await read(fleet)).toMatchObject([
+    { action: "budget.set", target: "agent:a", details: { usd: 5 } },
+    { action: "budget.release" },
+    { action: "tool.approval", target: "pay", details: { approved: false } },
+  ]);
+});
+
+test("plexus audit shows what a short command did, and finds an edit in an export without a broker", async () => {
+  await using trusted = new TrustedMesh(meshes.broker.url);
+  const cwd = mkdtempSync(join(tmpdir(), "plexus-audit-"));
+  onTestFinished(() => rmSync(cwd, { recursive: true }));
+  writeFileSync(join(cwd, "ada"), trusted.authority.issue("ada", "all"), { mode: 0o600 });
+  const offline = (line: string) => plexus(line.split(" "), { cwd });
+  const online = (line: string) => offline(`${line} --identity ada --server ${meshes.broker.url}`);
+  const bob = await trusted.join("bob");
+  bob.audit.record({ action: "note", target: "a\n\u001B[2Jb", actor: "ada" });
+  await bob.close();
+  await online("llm budget set mesh --usd 5");
+  const { stdout } = await online("audit log --actor ada --since 10m");
+  expect(stdout).toMatch(
+    /^\S+ {2}ada \(says bob\) [ -~]+\n\S+ {2}ada +budget.set +mesh +ok {2}usd=5 from=ada-\w+\n$/,
+  );
+  expect(await online("audit verify --save point")).toMatchObject({ code: 0 });
+  const { stdout: exported } = await online("audit export");
+  writeFileSync(join(cwd, "good"), exported);
+  writeFileSync(join(cwd, "bad"), exported.replace('"usd":5', '"usd":1'));
+  expect(JSON.parse(readFileSync(join(cwd, "point"), "utf8"))).toMatchObject({ sequence: 2 });
+  const checks = ["good --identity ada --checkpoint point", "bad --identity ada", "good"];
+  expect(
+    await Promise.all(checks.map((one) => offline(`audit verify --file ${one}`))),
+  ).toMatchObject([
+    { code: 0, stdout: expect.stringContaining("checkpoint is signed by ada") },
+    { code: 1, stdout: expect.stringMatching(/edited: Entry 1 of ada-\w+ was changed/) },
+    { code: 2, stderr: expect.stringContaining("--identity") },
+  ]);
+});
