@@ -9,6 +9,7 @@ const root = join(import.meta.dirname, "..", "..");
 const PAGES = {
   "security/audit": 1,
   "guides/calls": 1,
+  "security/tokens": 1,
   "guides/topics": 1,
   "guides/tasks": 2,
   "guides/entities": 1,

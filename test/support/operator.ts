@@ -26,10 +26,10 @@ export function createOperator(limits: object = {}): Operator {
   const own = { ...UNLIMITED, imports: -1, exports: -1, wildcards: true, conn: -1, leaf: -1 };
   const storage = { mem_storage: -1, disk_storage: -1, streams: -1, consumer: -1 };
   const accountJwt = (key: KeyPair, name: string, all: object): string =>
-    sign(operator, key, name, { type: "account", limits: all });
+    signJwt(operator, key, name, { type: "account", limits: all });
   return {
     config: {
-      operator: sign(operator, operator, "synthetic", { type: "operator" }),
+      operator: signJwt(operator, operator, "synthetic", { type: "operator" }),
       system_account: system.getPublicKey(),
       resolver: "MEMORY",
       resolver_preload: {
@@ -40,7 +40,7 @@ export function createOperator(limits: object = {}): Operator {
     user(name, { expiresInS, permissions = {} } = {}) {
       const user = nkeys.createUser();
       const claims = { type: "user", pub: {}, sub: {}, ...permissions, ...UNLIMITED };
-      const jwt = sign(account, user, name, claims, expiresInS);
+      const jwt = signJwt(account, user, name, claims, expiresInS);
       const seed = new TextDecoder().decode(user.getSeed());
       return `-----BEGIN NATS USER JWT-----\n${jwt}\n------END NATS USER JWT------\n
 ************************* IMPORTANT *************************
@@ -52,17 +52,19 @@ NKEY Seed printed below can be used to sign and prove identity.
 }
 
 /** A JWT as ADR-14 of NATS describes it. */
-function sign(
+export function signJwt(
   issuer: KeyPair,
   subject: KeyPair,
   name: string,
   nats: object,
   expiresInS?: number,
+  aud?: string,
 ): string {
   const now = Math.floor(Date.now() / 1_000);
   const claims = {
     jti: randomUUID(),
     iat: now,
+    aud,
     iss: issuer.getPublicKey(),
     sub: subject.getPublicKey(),
     name,

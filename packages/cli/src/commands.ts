@@ -87,6 +87,10 @@ export const GROUPS: Readonly<Record<string, Readonly<Record<string, Entry>>>> =
       async () => (await import("./agents/halt.ts")).haltCommand(),
     ],
     resume: ["end a halt", async () => (await import("./agents/halt.ts")).resumeCommand()],
+    token: [
+      "issue and revoke session tokens",
+      async () => (await import("./tokens/token.ts")).tokenCommand(),
+    ],
     shards: [
       "show who owns the partitions of entities",
       async () => (await import("./mesh/shards.ts")).shardsCommand(),

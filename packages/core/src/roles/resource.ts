@@ -37,7 +37,7 @@ export interface BucketReference {
   readonly maxBytes?: number;
 }
 
-const OWN_BUCKETS = new Set(["registry", "leases", "locks", "journals", "tokens"]);
+const OWN_BUCKETS = new Set(["registry", "leases", "locks", "journals"]);
 
 /** Limits a right to some capabilities or commands: `calls: [only(Risk, "check")]`. */
 export function only<C extends Agent | Entity>(

@@ -23,8 +23,8 @@ const ACCESS: Partial<Record<Right, ScopeAccess>> = {
 
 const OF_OPERATORS: Partial<Record<Operation, Scopes>> = {
   drain: { "agent:*": "serve" },
-  tokens: { "bucket:tokens": "write" },
-  "verify-tokens": { "bucket:tokens": "read" },
+  tokens: { "bucket:+tokens": "write" },
+  "verify-tokens": { "bucket:+tokens": "read" },
   tail: { "agent:*": "read", "topic:*": "read" },
 };
 

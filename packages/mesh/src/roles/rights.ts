@@ -113,8 +113,8 @@ const OPERATIONS: Readonly<Record<Operation, (allow: AllowedSubjects, mesh: stri
     allow.read(`${mesh}-audit`);
     allow.consume(`${mesh}-audit`, `${mesh}.audit.>`);
   },
-  tokens: (allow) => allow.bucket("tokens", "*"),
-  "verify-tokens": (allow) => allow.bucket("tokens"),
+  tokens: (allow) => allow.bucket("+tokens", "*"),
+  "verify-tokens": (allow) => allow.bucket("+tokens"),
   forget: () => undefined,
 };
 

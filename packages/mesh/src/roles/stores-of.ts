@@ -75,6 +75,6 @@ function needs(grant: Grant): Store[] {
       return [];
     case "operation":
       if (name === "inspect") return [LOCKS];
-      return name.endsWith("tokens") ? [{ kind: "bucket", name: "tokens" }] : [];
+      return name.endsWith("tokens") ? [{ kind: "bucket", name: "+tokens" }] : [];
   }
 }

@@ -167,6 +167,11 @@ export class StoredBucket implements Bucket {
     this.#markerTtlMs = own.storage === "memory" ? MARKER_TTL_MS : undefined;
   }
 
+  /** For readers that decode values themselves. */
+  get stream(): Pick<KeyValueStream, "read" | "keys"> {
+    return this.#store;
+  }
+
   async get(key: string): Promise<Entry | undefined> {
     const found = await this.#store.read(checkedKey(key));
     if (found === undefined || found.removed) return undefined;

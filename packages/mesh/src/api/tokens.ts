@@ -1,0 +1,251 @@
+import { MeshError, toMs, type Duration } from "@plexus/core";
+import type { Session } from "../session.ts";
+import { checkedScopes, missingScope } from "../tokens/scopes.ts";
+import { hashOf, matches, newSecret, readToken, writeToken } from "../tokens/secrets.ts";
+import { SessionTable, type SessionRecord } from "../tokens/session-table.ts";
+
+/** What a token stands for. Times are milliseconds since the epoch. */
+export interface TokenSession {
+  /** No secret. It stays the same when the token is refreshed. */
+  readonly id: string;
+  readonly subject: string;
+  readonly scopes: readonly string[];
+  readonly issuedAt: number;
+  /** Of the newest token. */
+  readonly expiresAt: number;
+  /** No refresh reaches beyond it. */
+  readonly endsAt: number;
+}
+
+/** A session with its secrets, which cannot be looked up later. */
+export interface IssuedToken extends TokenSession {
+  readonly token: string;
+  /** Works once. */
+  readonly refreshToken: string;
+}
+
+/** Options of {@link MeshTokens.issue}. */
+export interface IssueTokenOptions {
+  /** The person or program that it is for. */
+  readonly subject: string;
+  /** What it allows, in words of your own: `call:analyst.score`, `call:analyst.*`. */
+  readonly scopes: readonly string[];
+  /** How long each token holds. Default 15 minutes. */
+  readonly ttl?: Duration | undefined;
+  /** How long the session can be refreshed. Default 24 hours, or `ttl` if that is longer. */
+  readonly lifetime?: Duration | undefined;
+  readonly signal?: AbortSignal;
+}
+
+interface ScopeOptions {
+  readonly scopes?: readonly string[] | undefined;
+  readonly signal?: AbortSignal;
+}
+
+const REFUSALS = {
+  invalid: "The token is unknown, revoked, replaced or of the wrong kind. Sign in again.",
+  expired: "The token has expired. Refresh it.",
+  ended: "The token's session has ended. Sign in again.",
+  reused: "The refresh token was used before, so its session is revoked. Sign in again.",
+  scope: "The token lacks the scope",
+};
+const DAY_MS = 86_400_000;
+const MAX_DAYS = 366;
+const ID = /^[0-9a-f]{20}$/;
+const SUBJECT = /^[^\p{Cc}\p{Cs}\p{Bidi_Control}]{1,256}$/u;
+
+/**
+ * Session tokens for people and outside callers. A token that is refused rejects with `UNAUTHORIZED`, and `details.token` says why:
+ * `invalid`, `expired`, `ended`, `reused` or `scope`.
+ */
+export class MeshTokens {
+  readonly #session: Session;
+
+  constructor(session: Session) {
+    this.#session = session;
+  }
+
+  /** Begins a session. Rejects with `INVALID_INPUT`, or `LIMIT_EXCEEDED` if the mesh has too many. */
+  async issue(options: IssueTokenOptions): Promise<IssuedToken> {
+    const subject = checkedSubject(options.subject);
+    const scopes = checkedScopes(options.scopes);
+    const ttlMs = checkedMs("ttl", options.ttl ?? "15m");
+    const lifetimeMs = checkedMs("lifetime", options.lifetime ?? Math.max(ttlMs, DAY_MS));
+    const issuedAt = Date.now();
+    const endsAt = issuedAt + lifetimeMs;
+    const { fields, issued } = nextTokens(newSecret(), ttlMs, endsAt);
+    const record = await this.#table(options).add({
+      subject,
+      scopes,
+      issuedAt,
+      endsAt,
+      ttlMs,
+      ...fields,
+    });
+    this.#granted("token.issue", record);
+    return issued(record);
+  }
+
+  /** The session of a token that holds now and has all of `scopes`. Asks the broker each time. */
+  async verify(token: string, options: ScopeOptions = {}): Promise<TokenSession> {
+    const action = "token.verify";
+    const wanted = options.scopes === undefined ? [] : checkedScopes(options.scopes);
+    const shown = readToken(token);
+    if (shown === undefined || shown.family !== undefined) throw this.#refusal(action, "invalid");
+    const { record } = await this.#table(options).find(shown.id);
+    if (!record || !matches(shown.secret, record.hashes.access))
+      throw this.#refusal(action, "invalid", record);
+    this.#demand(action, record, record.expiresAt, wanted);
+    return sessionOf(record);
+  }
+
+  /** Replaces both tokens; `scopes` may narrow the session for good. A refresh token that comes a second time revokes its session. */
+  async refresh(refreshToken: string, options: ScopeOptions = {}): Promise<IssuedToken> {
+    const action = "token.refresh";
+    const wanted = options.scopes === undefined ? undefined : checkedScopes(options.scopes);
+    const shown = readToken(refreshToken);
+    if (shown?.family === undefined) throw this.#refusal(action, "invalid");
+    const table = this.#table(options);
+    for (;;) {
+      const { record, revision } = await table.find(shown.id);
+      if (!record || !matches(shown.family, record.hashes.family))
+        throw this.#refusal(action, "invalid", record);
+      if (!matches(shown.secret, record.hashes.refresh)) {
+        await this.#remove(table, record.id, "reused");
+        throw this.#refusal(action, "reused", record);
+      }
+      const scopes = wanted ?? record.scopes;
+      this.#demand(action, record, record.endsAt, scopes);
+      const { fields, issued } = nextTokens(shown.family, record.ttlMs, record.endsAt);
+      const next = { ...record, scopes, ...fields };
+      if (!(await table.replace(record.id, next, revision))) continue;
+      this.#granted(action, next);
+      return issued(next);
+    }
+  }
+
+  /** Ends a session by its id, or all of a subject, and removes what is stored of them. Resolves with their ids. */
+  async revoke(
+    which: string | { readonly subject: string },
+    options: { readonly signal?: AbortSignal } = {},
+  ): Promise<string[]> {
+    const table = this.#table(options);
+    const revoked: string[] = [];
+    for (const id of await idsOf(which, table, options.signal)) {
+      if (await this.#remove(table, id, "asked")) revoked.push(id);
+    }
+    return revoked;
+  }
+
+  /** The sessions that have not ended, the oldest first. */
+  async list(
+    options: { readonly subject?: string | undefined; readonly signal?: AbortSignal } = {},
+  ): Promise<TokenSession[]> {
+    return (await this.#table(options).all(options.signal))
+      .filter(
+        ({ subject, endsAt }) => endsAt > Date.now() && subject === (options.subject ?? subject),
+      )
+      .map(sessionOf)
+      .toSorted((a, b) => a.issuedAt - b.issuedAt);
+  }
+
+  #table({ signal }: { readonly signal?: AbortSignal }): SessionTable {
+    signal?.throwIfAborted();
+    return new SessionTable(this.#session.buckets);
+  }
+
+  #demand(action: string, record: SessionRecord, until: number, scopes: readonly string[]): void {
+    if (Date.now() >= record.endsAt) throw this.#refusal(action, "ended", record);
+    if (Date.now() >= until) throw this.#refusal(action, "expired", record);
+    const missing = missingScope(record.scopes, scopes);
+    if (missing !== undefined) throw this.#refusal(action, "scope", record, ` ${missing}.`);
+  }
+
+  async #remove(table: SessionTable, target: string, reason: string): Promise<boolean> {
+    if (!(await table.remove(target))) return false;
+    this.#session
+      .requireOpen()
+      .audit?.record({ action: "token.revoke", target, details: { reason } });
+    return true;
+  }
+
+  #granted(action: string, { id: target, scopes, expiresAt }: SessionRecord): void {
+    const details = { scopes: scopes.join(" "), expiresAt: new Date(expiresAt).toISOString() };
+    this.#session.requireOpen().audit?.record({ action, target, details });
+  }
+
+  #refusal(
+    action: string,
+    reason: keyof typeof REFUSALS,
+    record?: SessionRecord,
+    more = "",
+  ): MeshError {
+    const target = record?.id ?? "unknown";
+    this.#session
+      .requireOpen()
+      .audit?.refuse({ action, target, outcome: "refused", details: { reason } });
+    return new MeshError("UNAUTHORIZED", REFUSALS[reason] + more, { details: { token: reason } });
+  }
+}
+
+/** A new pair of tokens: what is stored of it, and what is handed out once it is. */
+function nextTokens(family: string, ttlMs: number, endsAt: number) {
+  const [access, refresh] = [newSecret(), newSecret()];
+  return {
+    fields: {
+      expiresAt: Math.min(Date.now() + ttlMs, endsAt),
+      hashes: { access: hashOf(access), refresh: hashOf(refresh), family: hashOf(family) },
+    },
+    issued: (record: SessionRecord): IssuedToken => ({
+      ...sessionOf(record),
+      token: writeToken({ id: record.id, secret: access, family: undefined }),
+      refreshToken: writeToken({ id: record.id, secret: refresh, family }),
+    }),
+  };
+}
+
+async function idsOf(
+  which: string | { readonly subject: string },
+  table: SessionTable,
+  signal: AbortSignal | undefined,
+): Promise<string[]> {
+  if (typeof which === "string") {
+    if (ID.test(which)) return [which];
+    const text =
+      "That is no id of a session: an id has 20 hexadecimal digits, and stands between the first two _ of a token.";
+    throw new MeshError("INVALID_INPUT", text);
+  }
+  const subject = checkedSubject(which?.subject);
+  return (await table.all(signal)).filter((one) => one.subject === subject).map(({ id }) => id);
+}
+
+function sessionOf({
+  id,
+  subject,
+  scopes,
+  issuedAt,
+  expiresAt,
+  endsAt,
+}: SessionRecord): TokenSession {
+  return { id, subject, scopes, issuedAt, expiresAt, endsAt };
+}
+
+function checkedSubject(subject: unknown): string {
+  if (typeof subject === "string" && SUBJECT.test(subject)) return subject;
+  throw new MeshError(
+    "INVALID_INPUT",
+    "The subject of a token is a text of 1 to 256 characters, without control characters.",
+  );
+}
+
+function checkedMs(name: string, duration: Duration): number {
+  const text = `The ${name} of a token is a duration such as "15m", above 0 and at most ${MAX_DAYS} days.`;
+  let ms: number;
+  try {
+    ms = toMs(duration);
+  } catch (cause) {
+    throw new MeshError("INVALID_INPUT", text, { cause });
+  }
+  if (ms > 0 && ms <= MAX_DAYS * DAY_MS) return ms;
+  throw new MeshError("INVALID_INPUT", text);
+}
