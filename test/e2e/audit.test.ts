@@ -64,7 +64,7 @@ test("an approval is recorded with its principal before the approved work has en
   const answer = (resume: unknown) => graph.invoke(new Command({ resume }), { thread: "secret" });
   await expect(answer(false)).rejects.toMatchObject({ code: "NO_RUN" });
   const { run } = await graph.invoke({}, { thread: "secret" });
-  await expect(answer("secret")).rejects.toMatchObject({ code: "INVALID_INPUT" });
+  expect(await answer("secret")).toMatchObject({ status: "waiting" });
   const answered = answer(true);
   await begun.opened;
   const entries = await read(host, "workflow.answer");

@@ -93,7 +93,7 @@ export function auditEntriesOf(record: AuditRecord, check: ProofCheck | undefine
   let signature: AuditEntry["signature"] = check ? "valid" : "unchecked";
   if (proof === undefined) signature = "none";
   else if (problem) signature = "invalid";
-  return batch.entries.map(({ n, hash: _, actor = principal, from = chain, ...event }) =>
+  return batch.entries.map(({ n, hash: _hash, actor = principal, from = chain, ...event }) =>
     Object.assign(event, { actor, from, ...place, entry: n, host, pid, signature }),
   );
 }

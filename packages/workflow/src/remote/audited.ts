@@ -1,12 +1,11 @@
 import { toMeshError, type AuditEvent, type ThreadCall } from "@plexus/core";
-import { isFailure } from "../runner/failure.ts";
-import type { InvokeOptions } from "../runner/graph-options.ts";
+import type { InvokeOptions, RunResult } from "../runner/graph-options.ts";
 
 /**
  * Has the audit trail record what a caller tells a run: at the moment when the run takes it in, as what follows may take days, and
  * with its error if it is turned down.
  */
-export function audited<T>(
+export function audited<T extends RunResult<unknown>>(
   { audit, id: command }: ThreadCall,
   action: string,
   about: AuditEvent["details"],
@@ -23,10 +22,14 @@ export function audited<T>(
       told.begun?.(run);
     };
     try {
-      return await tell({ ...told, begun });
+      const result = await tell({ ...told, begun });
+      const askedAgain = result.interrupts.some(
+        (one) => one.problem !== undefined && one.id === (about?.["question"] ?? one.id),
+      );
+      if (askedAgain && action === "workflow.answer") record("INVALID_INPUT");
+      return result;
     } catch (error) {
-      const { code } = toMeshError(error);
-      if (id === undefined || (code === "INVALID_INPUT" && !isFailure(error))) record(code);
+      if (id === undefined) record(toMeshError(error).code);
       throw error;
     }
   };
