@@ -1,6 +1,6 @@
-import { connect, nkeys } from "@nats-io/transport-node";
+import { connect } from "@nats-io/transport-node";
 import { startBroker } from "@plexus/testing";
-import { signJwt } from "./operator.ts";
+import { createSeed, readSeed, signJwt } from "@plexus/mesh/accounts";
 
 interface Request {
   readonly user_nkey: string;
@@ -14,14 +14,14 @@ interface Request {
  */
 export async function startCallout(admit: (token: string | undefined) => number | undefined) {
   await using stack = new AsyncDisposableStack();
-  const issuer = nkeys.createAccount();
+  const issuer = readSeed(createSeed("account"), "account");
   const config = {
     accounts: {
       AUTH: { users: [{ user: "callout", password: "secret" }] },
       APP: { jetstream: "enabled" },
     },
     authorization: {
-      auth_callout: { issuer: issuer.getPublicKey(), account: "AUTH", auth_users: ["callout"] },
+      auth_callout: { issuer: issuer.publicKey, account: "AUTH", auth_users: ["callout"] },
     },
   };
   const { url } = stack.use(await startBroker({ config }));
@@ -31,15 +31,21 @@ export async function startCallout(admit: (token: string | undefined) => number 
     callback: (_error, message) => {
       const body = Buffer.from(message.string().split(".")[1]!, "base64url").toString();
       const request = (JSON.parse(body) as { nats: Request }).nats;
-      const user = nkeys.fromPublic(request.user_nkey);
+      const sub = request.user_nkey;
       const seconds = admit(request.connect_opts.auth_token);
       const claims = { type: "user", subs: -1, data: -1, payload: -1 };
       const verdict =
         seconds === undefined
           ? { error: "unknown token" }
-          : { jwt: signJwt(issuer, user, "guest", claims, seconds, "APP") };
+          : {
+              jwt: signJwt(
+                issuer,
+                { sub, name: "guest", aud: "APP", exp: Math.floor(Date.now() / 1_000) + seconds },
+                claims,
+              ),
+            };
       const answer = { type: "authorization_response", ...verdict };
-      message.respond(signJwt(issuer, user, "", answer, undefined, request.server_id.id));
+      message.respond(signJwt(issuer, { sub, name: "", aud: request.server_id.id }, answer));
     },
   });
   await service.flush();

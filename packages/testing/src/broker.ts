@@ -50,10 +50,14 @@ export type Broker = AsyncDisposable & {
   resume(): void;
   /**
    * Brings the server down if it is up (default SIGTERM), waits `downMs` (default 0) and starts it on the same ports and
-   * store; also starts one that was killed, stopped or crashed.
+   * store; also starts one that was killed, stopped or crashed. A `config` takes the place of the one that it was started with.
    * @throws Error with the log's tail when it does not come up
    */
-  restart(options?: { signal?: "SIGTERM" | "SIGKILL"; downMs?: number }): Promise<void>;
+  restart(options?: {
+    signal?: "SIGTERM" | "SIGKILL";
+    downMs?: number;
+    config?: BrokerConfig | string;
+  }): Promise<void>;
 };
 
 /**
@@ -104,9 +108,13 @@ export async function startBroker(options: BrokerOptions = {}): Promise<Broker> 
     stop: () => server.end("SIGTERM"),
     pause: () => server.pause(),
     resume: () => server.signal("SIGCONT"),
-    restart: async ({ signal = "SIGTERM", downMs = 0 } = {}) => {
+    restart: async ({ signal = "SIGTERM", downMs = 0, config } = {}) => {
       await server.end(signal);
       if (downMs > 0) await sleep(downMs);
+      if (config !== undefined)
+        server.configure(
+          configText({ ...options, config }, { directory, host, port, monitorPort }),
+        );
       await server.start();
     },
     [Symbol.asyncDispose]: () => (disposed ??= dispose()),
@@ -122,22 +130,7 @@ async function startOnFreePorts(
   for (let attempt = 1; ; attempt += 1) {
     const port = options.port ?? pickPort();
     const monitorPort = pickPort();
-    const base: BrokerConfig = {
-      listen: `${host}:${port}`,
-      http: `${host}:${monitorPort}`,
-      server_name: options.serverName,
-      max_payload: options.maxPayload,
-      // nats-server creates its own "jetstream" directory in there
-      ...(options.jetstream !== false && {
-        jetstream: { store_dir: options.storeDir ?? directory },
-      }),
-    };
-    const { config = {} } = options;
-    server.configure(
-      typeof config === "string"
-        ? `${renderConfig(base)}${config}\n`
-        : renderConfig(mergeConfig(base, config)),
-    );
+    server.configure(configText(options, { directory, host, port, monitorPort }));
     try {
       // Another port only after this one proved to be taken.
       await server.start();
@@ -146,4 +139,23 @@ async function startOnFreePorts(
       if (!(error instanceof PortTaken) || attempt === 10) throw error;
     }
   }
+}
+
+type Place = { directory: string; host: string; port: number; monitorPort: number };
+
+function configText(options: BrokerOptions, { directory, host, port, monitorPort }: Place): string {
+  const base: BrokerConfig = {
+    listen: `${host}:${port}`,
+    http: `${host}:${monitorPort}`,
+    server_name: options.serverName,
+    max_payload: options.maxPayload,
+    // nats-server creates its own "jetstream" directory in there
+    ...(options.jetstream !== false && {
+      jetstream: { store_dir: options.storeDir ?? directory },
+    }),
+  };
+  const { config = {} } = options;
+  return typeof config === "string"
+    ? `${renderConfig(base)}${config}\n`
+    : renderConfig(mergeConfig(base, config));
 }

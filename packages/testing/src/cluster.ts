@@ -12,8 +12,8 @@ export type ClusterOptions = Pick<BrokerOptions, "host" | "maxPayload" | "binary
   size?: number;
   /** Name of the cluster; its servers are `<name>-1`, `<name>-2`, … Default "plexus". */
   name?: string;
-  /** Merged into the configuration of each server. */
-  config?: BrokerConfig;
+  /** Merged into the configuration of each server; a function gives that of each, by its index. */
+  config?: BrokerConfig | ((index: number) => BrokerConfig);
   /** Lets its servers talk to each other through proxies, so that they can be isolated. Default false. */
   isolatable?: boolean;
 };
@@ -80,7 +80,10 @@ async function startOnce(options: ClusterOptions): Promise<Cluster> {
         ...rest,
         host,
         serverName: serverName(index),
-        config: mergeConfig({ cluster: { name, listen, ...clusterConfig(index) } }, config),
+        config: mergeConfig(
+          { cluster: { name, listen, ...clusterConfig(index) } },
+          typeof config === "function" ? config(index) : config,
+        ),
       }),
     ),
   );

@@ -1,4 +1,5 @@
 export { startBroker } from "./broker.ts";
+export { renderConfig } from "./broker-config.ts";
 export { startCluster } from "./cluster.ts";
 export { findBroker } from "./find-broker.ts";
 export { checkLinearizability } from "./linearizability.ts";

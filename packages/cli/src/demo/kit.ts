@@ -3,6 +3,7 @@
 export { Command, InvalidArgumentError } from "commander";
 export { withAccess } from "../arguments/access-options.ts";
 export { joinMesh } from "../arguments/mesh-options.ts";
+export { type Secured, type SecuredOptions, startSecured } from "../authority/secured.ts";
 export { Supervisor } from "../processes/supervisor.ts";
 export { EXIT, type ExitCode, UsageError } from "../terminal/exit-codes.ts";
 export { interruptible } from "../terminal/interrupt.ts";

@@ -1,37 +1,28 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { tryLock } from "../processes/file-lock.ts";
 
 /** Written by nats-server while it runs on a store. */
 export const PID_FILE = "nats-server.pid";
 export const LOCK_FILE = "lock";
 
-const SQLITE_BUSY = 5;
 const GONE_MS = 5_000;
 const LOOK_MS = 20;
 
 /**
- * Takes a store for this process: two brokers on one store would destroy it. The lock is one of the system on a file, which ends with this
- * process however that ends. Undefined: another process has it.
+ * Takes a store for this process: two brokers on one store would destroy it. Undefined: another process has it.
  * @throws Error if the folder cannot be locked at all
  */
 export async function lockStore(folder: string): Promise<Disposable | undefined> {
-  const { DatabaseSync } = await import("node:sqlite");
-  const database = new DatabaseSync(join(folder, LOCK_FILE), { timeout: 0 });
+  const lock = await tryLock(join(folder, LOCK_FILE));
   try {
-    database.exec("BEGIN EXCLUSIVE");
+    if (lock) await lastBrokerGone(folder);
   } catch (error) {
-    database.close();
-    if ((error as { errcode?: number }).errcode === SQLITE_BUSY) return undefined;
+    lock?.[Symbol.dispose]();
     throw error;
   }
-  try {
-    await lastBrokerGone(folder);
-  } catch (error) {
-    database.close();
-    throw error;
-  }
-  return { [Symbol.dispose]: () => database.close() };
+  return lock;
 }
 
 /** The broker of a process that was killed ends a moment after it. */

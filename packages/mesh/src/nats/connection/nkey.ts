@@ -1,4 +1,4 @@
-import { createPrivateKey, createPublicKey, sign } from "node:crypto";
+import { createPrivateKey, createPublicKey, randomBytes, sign } from "node:crypto";
 
 /** A key pair that signs the broker's challenge. */
 export interface Nkey {
@@ -9,8 +9,13 @@ export interface Nkey {
 
 const ALPHABET = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
 const SEED = 18 << 3; // the first five bits of every seed: "S"
-const USER = 20 << 3; // "U"
-const KINDS: Record<string, string> = { O: "an operator", A: "an account", N: "a server" };
+const PREFIXES = { user: 20 << 3, account: 0, operator: 14 << 3 }; // "U", "A", "O"
+const KINDS: Record<string, string> = {
+  O: "an operator",
+  A: "an account",
+  N: "a server",
+  U: "a user",
+};
 const PKCS8 = Buffer.from("302e020100300506032b657004220420", "hex"); // header of a raw Ed25519 key (RFC 8410)
 
 /** True for what looks like a seed of any kind, whole or damaged: never to be repeated in a message. */
@@ -18,20 +23,29 @@ export function isSeed(text: string): boolean {
   return /^S[A-Z2-7]{40,}$/i.test(text.trim());
 }
 
+/** The seed of a new key. */
+export function createSeed(kind: keyof typeof PREFIXES): string {
+  const prefix = PREFIXES[kind];
+  return encode([SEED | (prefix >> 5), (prefix & 31) << 3], randomBytes(32));
+}
+
 /**
- * Reads the seed of a user's nkey (ADR-14 of NATS). Signs by `node:crypto`, which takes microseconds where
+ * Reads the seed of an nkey (ADR-14 of NATS). Signs by `node:crypto`, which takes microseconds where
  * `@nats-io/nkeys` takes milliseconds. Throws an `Error` whose message says what is wrong and holds nothing of the seed.
  */
-export function readSeed(seed: string): Nkey {
+export function readSeed(seed: string, wanted: keyof typeof PREFIXES = "user"): Nkey {
   const bytes = decodeBase32(seed);
   if (bytes?.length !== 36 || (bytes[0]! & 0xf8) !== SEED) throw new Error("it is no nkey seed");
   if (crc16(bytes.subarray(0, 34)) !== bytes.readUInt16LE(34)) {
     throw new Error("the nkey seed is damaged: its checksum is wrong");
   }
   const prefix = ((bytes[0]! & 0x07) << 5) | ((bytes[1]! & 0xf8) >> 3);
-  if (prefix !== USER) {
+  if (prefix !== PREFIXES[wanted]) {
+    const letter = ALPHABET[PREFIXES[wanted] >> 3]!;
     const kind = KINDS[ALPHABET[prefix >> 3]!] ?? "something else";
-    throw new Error(`it is the seed of ${kind}, not of a user (those begin with SU)`);
+    throw new Error(
+      `it is the seed of ${kind}, not of ${KINDS[letter]} (those begin with S${letter})`,
+    );
   }
   const key = createPrivateKey({
     key: Buffer.concat([PKCS8, bytes.subarray(2, 34)]),
@@ -40,16 +54,14 @@ export function readSeed(seed: string): Nkey {
   });
   const { x = "" } = createPublicKey(key).export({ format: "jwk" });
   return {
-    publicKey: encodePublic(Buffer.from(x, "base64url")),
+    publicKey: encode([prefix], Buffer.from(x, "base64url")),
     sign: (nonce) => sign(null, Buffer.from(nonce), key).toString("base64url"),
   };
 }
 
-function encodePublic(key: Uint8Array): string {
-  const bytes = Buffer.alloc(35);
-  bytes[0] = USER;
-  bytes.set(key, 1);
-  bytes.writeUInt16LE(crc16(bytes.subarray(0, 33)), 33);
+function encode(prefix: readonly number[], key: Uint8Array): string {
+  const bytes = Buffer.from([...prefix, ...key, 0, 0]);
+  bytes.writeUInt16LE(crc16(bytes.subarray(0, -2)), bytes.length - 2);
   return encodeBase32(bytes);
 }
 

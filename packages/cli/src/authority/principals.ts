@@ -1,0 +1,73 @@
+import { readFileSync, statSync } from "node:fs";
+import { newUser, publicKeyOf } from "./claims.ts";
+import type { Folder } from "./folder.ts";
+import {
+  hasExpired,
+  invalid,
+  roleIn,
+  type Login,
+  type PrincipalEntry,
+  type State,
+} from "./state.ts";
+
+/** A broker whose clock is behind still takes a login that has expired here. */
+const KEEP_EXPIRED_MS = 24 * 3_600_000;
+
+/** Gives a principal new keys beside those it has. The state is saved first: what exists can be revoked. */
+export function writeCredentials(folder: Folder, state: State, principal: PrincipalEntry): void {
+  const { name, role, expiresAt, file } = principal;
+  const { operator, trust } = state;
+  demandReplaceable(folder.pathOf(file));
+  const user = newUser(roleIn(state, role).seeds.at(-1)!, name, expiresAt, {
+    issuer_account: operator?.account,
+  });
+  const identity = trust.issue(name, role, expiresAt);
+  principal.logins = [...principal.logins.filter(isRecent), user.login];
+  principal.due = false;
+  folder.write(file, operator ? `${user.text}\n${identity}` : identity, {
+    before: () => folder.save(state),
+  });
+}
+
+/** Those whose newest credentials still hold. */
+export function renewable(principals: readonly PrincipalEntry[]): PrincipalEntry[] {
+  return principals.filter((one) => one.logins.length > 0 && !hasExpired(one));
+}
+
+export function revoke(state: State, principal: PrincipalEntry): void {
+  refuse(state, principal.logins.splice(0));
+  state.trust.revoke(principal.name);
+  state.epochDue = true;
+}
+
+/** Ends all keys of a principal but the newest. Those may have decrypted, so an epoch begins. */
+export function retire(state: State, principal: PrincipalEntry): void {
+  const old = principal.logins.splice(0, principal.logins.length - 1);
+  refuse(state, old);
+  if (hasExpired(principal)) state.trust.revoke(principal.name);
+  else state.trust.retireKeys(principal.name);
+  state.epochDue ||= old.length > 0;
+}
+
+/** The list holds only what the broker would otherwise admit. */
+function refuse(state: State, logins: readonly Login[]): void {
+  const signers = new Set(
+    state.roles.flatMap(({ seeds }) => seeds.map((seed) => publicKeyOf(seed))),
+  );
+  state.revoked = [...state.revoked, ...logins].filter(
+    (one) => signers.has(one.signer) && isRecent(one),
+  );
+}
+
+function isRecent({ expiresAt = Infinity }: Login): boolean {
+  return expiresAt + KEEP_EXPIRED_MS > Date.now();
+}
+
+function demandReplaceable(path: string): void {
+  const found = statSync(path, { throwIfNoEntry: false });
+  if (found === undefined) return;
+  if (found.isFile() && /^$|-BEGIN PLEXUS IDENTITY-/.test(readFileSync(path, "utf8"))) return;
+  throw invalid(
+    `${path} exists and holds no credentials of Plexus. Remove it, or name another file.`,
+  );
+}

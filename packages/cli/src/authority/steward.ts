@@ -1,0 +1,177 @@
+import { isDeepStrictEqual } from "node:util";
+import { MeshError, sleep } from "@plexus/core";
+import {
+  connect,
+  parseServers,
+  provision,
+  publishKeyrings,
+  type ConnectOptions,
+  type Mesh,
+} from "@plexus/mesh";
+import { SystemAccount, issuedAt } from "@plexus/mesh/accounts";
+import type { Authority } from "./authority.ts";
+import { accountJwt, laterThan, publicKeyOf, systemCredentials, systemJwt } from "./claims.ts";
+import { renewable, writeCredentials } from "./principals.ts";
+import { holdersOf, type Key } from "./rotation.ts";
+import { OWN_PRINCIPAL, type Operator, type State } from "./state.ts";
+
+export interface StewardOptions extends Pick<ConnectOptions, "log" | "tls"> {
+  readonly servers: string;
+  /** For each answer of the broker. Default 5 s. */
+  readonly timeoutMs?: number;
+  /** From the push of an epoch until senders use it. Default 10 s. */
+  readonly overlapMs?: number;
+}
+
+/** What a push has done. */
+export interface Pushed {
+  /** The names of those that have confirmed the account. */
+  readonly servers: readonly string[];
+  /** The credentials that were written again. */
+  readonly files: readonly string[];
+}
+
+const TIMEOUT_MS = 5_000;
+const LOOK_MS = 200;
+/** For processes to hear of a new root, before they meet its certificates. */
+const SPREAD_MS = 500;
+
+/** Puts an authority's changes in force on a broker. While it is open, it creates again the streams that a broker loses. */
+export class Steward implements AsyncDisposable {
+  readonly #authority: Authority;
+  readonly #options: StewardOptions;
+  #joined: { mesh: Mesh; isolated: unknown } | undefined;
+
+  constructor(authority: Authority, options: StewardOptions) {
+    this.#authority = authority;
+    this.#options = options;
+  }
+
+  /**
+   * Sends the account and the key directory, creates the roles' streams, and records the changes. It may be repeated.
+   * @param force also over what another copy of the authority has pushed
+   */
+  async push({ force = false } = {}): Promise<Pushed> {
+    const { folder } = this.#authority;
+    using _ = await folder.lock();
+    const state = folder.load();
+    const servers = state.operator ? await this.#sendAccounts(state, state.operator, force) : [];
+    const mesh = await this.#join(state);
+    if (state.epochDue) {
+      state.trust.rotateEpoch(this.#options.overlapMs);
+      state.epochDue = false;
+      folder.save(state);
+    }
+    await publishKeyrings(mesh, state.trust.keyrings());
+    await provision(
+      mesh,
+      state.roles.map(({ role }) => role),
+      { keep: true },
+    );
+    for (const change of state.changes.splice(0)) mesh.audit.record(change);
+    const due = renewable(state.principals).filter((one) => one.due);
+    if (due.length > 0) await sleep(SPREAD_MS);
+    for (const principal of due) writeCredentials(folder, state, principal);
+    folder.save({
+      ...state,
+      inForce: true,
+      servers: parseServers(this.#options.servers).servers.join(","),
+    });
+    return { servers, files: due.map(({ file }) => folder.pathOf(file)) };
+  }
+
+  /** Waits until no connection and no server depends on the old keys. Throws `CONFLICT`, and names those that still do. */
+  async untilUnused(key: Key, patienceMs: number, signal?: AbortSignal): Promise<void> {
+    const state = this.#authority.folder.load();
+    if (!state.operator) return;
+    await using system = await this.#system(state.operator);
+    const deadline = performance.now() + patienceMs;
+    for (;;) {
+      const obstacle = await (key.kind === "operator"
+        ? serversBehind(system, state.operator)
+        : usersBehind(system, state, key));
+      if (obstacle === undefined) return;
+      if (performance.now() >= deadline) throw new MeshError("CONFLICT", obstacle);
+      await sleep(LOOK_MS, signal);
+    }
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#joined?.mesh.close();
+    this.#joined = undefined;
+  }
+
+  async #sendAccounts(state: State, operator: Operator, force: boolean): Promise<string[]> {
+    await using system = await this.#system(operator);
+    const stored = await system.stored(operator.account);
+    if (issuedAt(stored) > operator.sentAt && !force) {
+      const text =
+        "Another copy of this authority has changed the broker since. Use that copy; `plexus auth push --force` undoes its changes, revocations included.";
+      throw new MeshError("CONFLICT", text, { retryable: false });
+    }
+    if (stored !== accountJwt(state, operator)) {
+      operator.sentAt = Math.max(laterThan(stored), operator.sentAt + 1);
+      this.#authority.folder.save(state);
+    }
+    await system.update(systemJwt(operator));
+    return await system.update(accountJwt(state, operator));
+  }
+
+  #system(operator: Operator): Promise<SystemAccount> {
+    const { servers, tls, timeoutMs = TIMEOUT_MS } = this.#options;
+    return SystemAccount.open({
+      servers: parseServers(servers).servers,
+      name: "plexus-auth",
+      creds: systemCredentials(operator),
+      timeoutMs,
+      ...(tls && { tls }),
+    });
+  }
+
+  async #join({ trust, operator, domain = "" }: State): Promise<Mesh> {
+    const { isolated, mesh: name } = trust.directory;
+    if (this.#joined && isDeepStrictEqual(this.#joined.isolated, isolated))
+      return this.#joined.mesh;
+    await this[Symbol.asyncDispose]();
+    const { servers, tls, log, timeoutMs } = this.#options;
+    const identity = this.#authority.fileOf(OWN_PRINCIPAL);
+    const mesh = await connect({
+      servers,
+      mesh: name,
+      name: OWN_PRINCIPAL,
+      domain,
+      identity,
+      http: false,
+      isolated,
+      ...(operator && { creds: identity }),
+      ...(tls && { tls }),
+      ...(log && { log }),
+      ...(timeoutMs && { timeout: timeoutMs }),
+    });
+    this.#joined = { mesh, isolated };
+    return mesh;
+  }
+}
+
+async function serversBehind(
+  system: SystemAccount,
+  { keys }: Operator,
+): Promise<string | undefined> {
+  const newest = publicKeyOf(keys.at(-1)!.operator, "operator");
+  const behind = [...(await system.operatorKeys())].filter(([, known]) => !known.includes(newest));
+  if (behind.length === 0) return undefined;
+  return `These servers do not know the new key: ${behind.map(([name]) => name).join(", ")}. Restart them with the new broker.conf.`;
+}
+
+async function usersBehind(
+  system: SystemAccount,
+  state: State,
+  key: Key,
+): Promise<string | undefined> {
+  const connected = await system.users(state.operator!.account);
+  const behind = holdersOf(state, key).filter(({ logins }) =>
+    logins.slice(0, -1).some((login) => connected.has(login.key)),
+  );
+  if (behind.length === 0) return undefined;
+  return `Still connected with old credentials: ${behind.map(({ name }) => name).join(", ")}. Give them their new files, or cut them off with --force.`;
+}

@@ -1,0 +1,62 @@
+import { hash } from "node:crypto";
+import type { Nkey } from "../connection/nkey.ts";
+
+/** What every JWT of NATS says. Times are seconds since the epoch. */
+interface Claims {
+  /** The public key that it is about. */
+  readonly sub: string;
+  readonly name: string;
+  readonly aud?: string;
+  readonly iat?: number;
+  readonly exp?: number | undefined;
+}
+
+const user = { subs: -1, data: -1, payload: -1 };
+
+/** The broker takes a limit that a JWT leaves out for zero. */
+export const NO_LIMITS = {
+  user,
+  account: { ...user, imports: -1, exports: -1, wildcards: true, conn: -1, leaf: -1 },
+  storage: { mem_storage: -1, disk_storage: -1, streams: -1, consumer: -1 },
+};
+
+/** A JWT as ADR-14 of NATS describes it. The same claims give the same text. */
+export function signJwt(issuer: Nkey, claims: Claims, nats: object): string {
+  const body = {
+    iat: Math.floor(Date.now() / 1_000),
+    ...claims,
+    iss: issuer.publicKey,
+    nats: { version: 2, ...nats },
+  };
+  const jti = hash("sha256", JSON.stringify(body));
+  const text = [
+    { typ: "JWT", alg: "ed25519-nkey" },
+    { jti, ...body },
+  ]
+    .map((part) => Buffer.from(JSON.stringify(part)).toString("base64url"))
+    .join(".");
+  return `${text}.${issuer.sign(text)}`;
+}
+
+/** When a JWT says that it was issued; 0 for what is none. */
+export function issuedAt(jwt: string): number {
+  try {
+    return (JSON.parse(Buffer.from(jwt.split(".")[1]!, "base64url").toString()) as Claims).iat ?? 0;
+  } catch {
+    return 0;
+  }
+}
+
+/** A `.creds` file that every NATS client reads. */
+export function credentialsText(jwt: string, seed: string): string {
+  return `-----BEGIN NATS USER JWT-----
+${jwt}
+------END NATS USER JWT------
+
+What follows is secret: it lets a process log in as this user.
+
+-----BEGIN USER NKEY SEED-----
+${seed}
+------END USER NKEY SEED------
+`;
+}
