@@ -1,8 +1,6 @@
-import { MeshError, didYouMean, settledWithin } from "@plexus/core";
-import { refusedAmong } from "../nats/connection/rehearsal.ts";
+import { MeshError, didYouMean } from "@plexus/core";
+import { lackingRight } from "../nats/connection/rehearsal.ts";
 import type { Route } from "./route.ts";
-
-const REFUSAL_MS = 1_000; // a broker that is slow to answer is not waited for
 
 /** Of a request whose instance, or connection, went away before it was answered. */
 export function lostError(
@@ -29,16 +27,10 @@ export function whyUnsent(
   tell: (why: MeshError) => void,
 ): void {
   const { link, subjects } = route.runtime;
-  let why = last ?? noInstance(route);
+  const why = last ?? noInstance(route);
   if (last || !link.refusals.role) return tell(why);
   const subject = subjects.rpcInstance(route.agent, route.name, "none");
-  const asked = refusedAmong(link, [subject]).then(
-    (refused) => (why = refused.get(subject) ?? why),
-  );
-  void settledWithin(asked, REFUSAL_MS).then(
-    () => tell(why),
-    () => tell(why),
-  );
+  void lackingRight(link, subject).then((refusal) => tell(refusal ?? why));
 }
 
 /** Why there is no instance to send to. */

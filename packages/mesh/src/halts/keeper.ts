@@ -101,7 +101,7 @@ export class Halting {
 
   /** The registry has been read: what it lacks is written again by those who may write there. */
   async read(hosts: boolean): Promise<void> {
-    if (!hosts || this.#stored.version >= this.#known.version) return;
+    if (!hosts || this.#store.limited || this.#stored.version >= this.#known.version) return;
     await sleep(Math.random() * SPREAD_MS);
     const { version, revision } = this.#stored;
     if (this.#closed || version >= this.#known.version) return;

@@ -44,6 +44,8 @@ export class BucketProjection extends RunningProjection implements Projection<un
   }
 
   async open(onProgress: Tell): Promise<void> {
+    const { leases } = this.spec.home;
+    await leases.store.demandRight(leases.view(this.#key).key);
     const target = await lastSequence(this.#services, this.#source);
     const there = await this.#compactions.get<ProjectionRecord>(this.#key);
     if (there?.value?.version !== this.spec.version) await this.#reset();

@@ -83,6 +83,8 @@ export class Leases implements LeaseHome {
   ): Promise<Lease> {
     const ttlMs = parseTtl(options.ttl);
     const waitMs = options.wait === undefined ? DEFAULT_WAIT_MS : toMs(options.wait);
+    const right = this.store.demandRight(view.key);
+    if (right) await right;
     const { signal } = options;
     const ended = new AbortController();
     const ignore = onAbort(signal, () => ended.abort(noLongerWaiting(name, signal?.reason)));

@@ -165,6 +165,8 @@ export class Registry {
     const peer = this.#directory.get(instance);
     if (peer === undefined || this.#own.has(registryKey(peer.info))) return;
     this.#directory.remove(instance);
+    const fellow = ({ key }: Registration): boolean => key.startsWith(`${peer.info.agent}.`);
+    if (this.#store.limited && ![...this.#own.values()].some(fellow)) return; // the record expires
     this.#store.remove(registryKey(peer.info)).catch((error: unknown) => {
       this.#log.debug({ err: error, instance }, "registry record left to expire");
     });

@@ -8,7 +8,8 @@ import { openBucket } from "../nats/stores/bucket-store.ts";
 import { JournalStore } from "../nats/stores/journal-store.ts";
 import { StateStore } from "../nats/stores/state-store.ts";
 import { TopicStore } from "../nats/stores/topic-store.ts";
-import { newId } from "../runtime/runtime.ts";
+import type { KeyValueStream } from "../nats/stores/key-value-stream.ts";
+import { newId, type Runtime } from "../runtime/runtime.ts";
 import type { Session } from "../session.ts";
 import { storesOf, type Store } from "./stores-of.ts";
 
@@ -49,31 +50,54 @@ export async function provision(
   keepers.get(session)?.abort();
   keepers.set(session, keeper);
   const inMemory = stores.filter(({ storage }) => storage === "memory");
-  void keep(session, inMemory, AbortSignal.any([signal, keeper.signal]));
+  void keep(session.requireOpen(), inMemory, AbortSignal.any([signal, keeper.signal]));
 }
 
-/** The session itself creates the registry again. */
+/** Reading a stream creates it again if it is gone, or has no leader for good. The session itself keeps the registry. */
 async function keep(
-  session: Session,
+  runtime: Runtime,
   stores: readonly Store[],
   signal: AbortSignal,
 ): Promise<void> {
-  for (let failing = false; !signal.aborted;) {
-    const { promise: due, resolve } = Promise.withResolvers<void>();
-    const timer = setTimeout(resolve, LOOK_EVERY_MS).unref();
-    const stop = session.requireOpen().whenConnected(resolve);
-    await due;
-    clearTimeout(timer);
-    stop();
-    try {
-      if (session.connected) await createAll(session, stores, signal);
-      failing = false;
-    } catch (error) {
-      if (!failing && !signal.aborted)
-        session.log.warn({ err: error }, "streams not provisioned yet, trying again");
-      failing = true;
-    }
+  const js = ownRequests(runtime);
+  const kept = stores.map((store) =>
+    store.kind === "state" ? stateOf(runtime, store) : bucketOf(runtime, js, store),
+  );
+  for (let failing = false; ;) {
+    await nextLook(runtime);
+    if (signal.aborted) break;
+    if (!runtime.link.connected) continue;
+    const looks = await Promise.allSettled(kept.map((one) => one.read("none")));
+    const failed = looks.find((look) => look.status === "rejected");
+    if (failed && !failing && !signal.aborted)
+      runtime.log.warn({ err: failed.reason }, "streams not provisioned yet, trying again");
+    failing = failed !== undefined;
   }
+  for (const one of kept) if (one instanceof StateStore) one.close();
+  js.close();
+}
+
+async function nextLook(runtime: Runtime): Promise<void> {
+  const { promise: due, resolve } = Promise.withResolvers<void>();
+  const timer = setTimeout(resolve, LOOK_EVERY_MS).unref();
+  const stop = runtime.whenConnected(resolve);
+  await due;
+  clearTimeout(timer);
+  stop();
+}
+
+function ownRequests({ link, subjects, client }: Runtime): JetStream {
+  return new JetStream(link, `${subjects.inbox(client)}.${newId()}`, undefined, LOOK_EVERY_MS);
+}
+
+function bucketOf(runtime: Runtime, js: JetStream, store: Store): KeyValueStream {
+  const { name, storage = "file", ttlMs, maxBytes } = store;
+  return openBucket(runtime, js, name, { storage, ttlMs, maxBytes });
+}
+
+function stateOf(runtime: Runtime, { name, storage = "file" }: Store): StateStore {
+  const site = { ...runtime, client: `${runtime.client}.${newId()}` }; // not the inbox of a state in use
+  return new StateStore(site, state(name, { schema: z.never(), storage }));
 }
 
 async function createAll(
@@ -81,8 +105,7 @@ async function createAll(
   stores: readonly Store[],
   signal: AbortSignal,
 ): Promise<void> {
-  const { link, subjects, client } = session.requireOpen();
-  const js = new JetStream(link, `${subjects.inbox(client)}.provision.${newId()}`);
+  const js = ownRequests(session.requireOpen());
   try {
     for (const store of stores) {
       signal.throwIfAborted();
@@ -96,7 +119,7 @@ async function createAll(
 function create(session: Session, js: JetStream, store: Store): Promise<unknown> {
   const runtime = session.requireOpen();
   const { link, subjects } = runtime;
-  const { name, storage = "file", ttlMs, maxBytes } = store;
+  const { name } = store;
   const schema = z.never();
   switch (store.kind) {
     case "tasks":
@@ -116,10 +139,9 @@ function create(session: Session, js: JetStream, store: Store): Promise<unknown>
     case "journal":
       return new JournalStore(link, subjects).open(name);
     case "bucket":
-      return openBucket(runtime, js, name, { storage, ttlMs, maxBytes }).make();
+      return bucketOf(runtime, js, store).make();
     case "state": {
-      const site = { ...runtime, client: `${runtime.client}.provision` }; // not the inbox of a state in use
-      const values = new StateStore(site, state(name, { schema, storage }));
+      const values = stateOf(runtime, store);
       return values.make().finally(() => values.close());
     }
   }

@@ -16,6 +16,7 @@ export function join(allow: AllowedSubjects, principal: string): void {
   allow.request("CONSUMER.CREATE", `${registry}.*.$KV.${mesh}-registry.>`);
   for (const verb of ["INFO", "DELETE"]) allow.request(`CONSUMER.${verb}`, `${registry}.*`);
   allow.watchedBucket("+trust");
+  allow.bucket("leases"); // how many partitions an entity has, and which instances own them
   allow.publish(`${mesh}.audit.${principal}.>`, `${mesh}.tap.>`, `${mesh}.ctl.domain`);
   allow.publish(`_INBOX.${mesh}.*.*.tally`); // where the calls of a budget are counted
 }
@@ -97,7 +98,6 @@ const OPERATIONS: Readonly<Record<Operation, (allow: AllowedSubjects, mesh: stri
     allow.publish(`${mesh}.ctl.*`, "$JS.API.STREAM.LIST", "$JS.API.STREAM.NAMES");
     for (const verb of ["STREAM.INFO", "CONSUMER.LIST", "CONSUMER.NAMES"]) allow.request(verb, "*");
     allow.request("CONSUMER.INFO", "*.*");
-    allow.bucket("leases");
     allow.bucket("locks");
   },
   drain: (allow) => drain(allow, "*"),

@@ -83,6 +83,13 @@ export function beyondRole(
   return new MeshError("UNAUTHORIZED", text, { cause, details });
 }
 
+/** True if a process with a role needs a stream that does not exist. */
+export function isUnprovisioned(error: unknown): error is MeshError {
+  if (!(error instanceof MeshError)) return false;
+  const { role, subject = "" } = (error.details ?? {}) as { role?: string; subject?: string };
+  return role !== undefined && createdBy(subject) !== undefined;
+}
+
 /** The stream that a request on this subject creates. */
 export function createdBy(subject: string): string | undefined {
   return API.test(subject)

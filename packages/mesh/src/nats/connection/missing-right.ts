@@ -152,9 +152,8 @@ function toTopic(publishing: boolean, topic: string): MissingRight {
 
 function toBucket(name: string, ...rights: Right[]): MissingRight | undefined {
   if (name === "locks") return meant("take locks", named("lock", "<its name>", "locks"));
-  if (name === "leases") return meant("read leases", toOperate("inspect"));
   if (name === "journals") return to("<the journal or entity>", "reads");
-  if (name === "+tokens") {
+  if (name === "session-tokens") {
     const lines = rights.flatMap(
       (right) => toOperate(right === "reads" ? "verify-tokens" : "tokens").lines,
     );
@@ -163,7 +162,7 @@ function toBucket(name: string, ...rights: Right[]): MissingRight | undefined {
       meaning: rights.includes("reads") ? "use session tokens" : "issue or revoke session tokens",
     };
   }
-  if (name === "registry" || name.startsWith("+")) return undefined;
+  if (name === "registry" || name === "leases" || name.startsWith("+")) return undefined;
   const meaning = `${rights.includes("reads") ? "use" : "write to"} bucket ${name}`;
   const { lines } = named("bucket", name, ...rights);
   const ofModels = MODEL_BUCKETS.some((one) => one.name === name);

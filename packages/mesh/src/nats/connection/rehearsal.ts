@@ -1,7 +1,8 @@
 import { setImmediate as turn } from "node:timers/promises";
-import type { MeshError } from "@plexus/core";
+import { settledWithin, type MeshError } from "@plexus/core";
 import type { Link } from "./link.ts";
 
+const REFUSAL_MS = 1_000;
 const NOTHING = new Uint8Array(0);
 /** What is sent is for a stream that does not exist: those that do refuse it, so that nothing is stored. */
 const NOWHERE = { "Nats-Expected-Stream": "nowhere" };
@@ -44,4 +45,18 @@ export function demandFetching(
     ...(acknowledged ? [`$JS.ACK.${stream}.none`] : []),
   ]);
   return demandPublishing(link, subjects);
+}
+
+/**
+ * Why the role of this process may not publish there, for operations whose own first failure would not name the missing right.
+ * Undefined: it may, or the broker is slow to tell.
+ */
+export async function lackingRight(link: Link, subject: string): Promise<MeshError | undefined> {
+  let refusal: MeshError | undefined;
+  const asked = refusedAmong(link, [subject]).then((found) => (refusal = found.get(subject)));
+  await settledWithin(
+    asked.catch(() => undefined),
+    REFUSAL_MS,
+  );
+  return refusal;
 }

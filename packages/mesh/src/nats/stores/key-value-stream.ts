@@ -5,7 +5,8 @@ import {
   type StreamConfig,
   type StreamInfo,
 } from "@nats-io/jetstream";
-import { isMeshError, sleep } from "@plexus/core";
+import { isUnprovisioned } from "../connection/denial.ts";
+import { MeshError, isMeshError, sleep } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import type { JetStream } from "../jetstream/jetstream.ts";
 import { direct, type StoredMessage } from "../jetstream/stored-message.ts";
@@ -72,6 +73,7 @@ export class KeyValueStream {
   readonly #streams: Streams;
   readonly #onSilence: (() => void) | undefined;
   #made: Promise<unknown> | undefined;
+  #existed = false;
 
   /** @param onSilence is called when the stream has not answered */
   constructor(link: Link, js: JetStream, settings: KeyValueSettings, onSilence?: () => void) {
@@ -204,9 +206,12 @@ export class KeyValueStream {
     const made = (this.#made ??= this.make());
     try {
       await made;
+      this.#existed = true;
     } catch (error) {
       if (this.#made === made) this.#made = undefined;
-      throw error;
+      if (!this.#existed || !isUnprovisioned(error)) throw error;
+      // The broker has lost it, and the admin that keeps it may be a moment behind.
+      throw new MeshError("NOT_CONNECTED", error.message, { cause: error });
     }
   }
 

@@ -2,16 +2,19 @@ import { isMeshError, type MeshError } from "@plexus/core";
 import { outageAsNotConnected } from "../jetstream/error.ts";
 import type { JetStream } from "../jetstream/jetstream.ts";
 import type { Link } from "../connection/link.ts";
-import { demandPublishing } from "../connection/rehearsal.ts";
+import { demandPublishing, lackingRight } from "../connection/rehearsal.ts";
 import { KeyValueStream, type StoredValue } from "./key-value-stream.ts";
 
 /** What stands under a key, and the stream sequence of the write that put it there. */
 export type LeaseEntry = Pick<StoredValue, "revision" | "value">;
 
+const MAX_GRANTED = 1_000;
+
 /** The bucket of the leases: on disk, one record per key, no time to live. Callers that wait for a key hear of each write. */
 export class LeaseStore {
   readonly #link: Link;
   readonly #values: KeyValueStream;
+  readonly #granted = new Set<string>();
 
   /** @param js the callers' clocks are running: one that gives up soon, as they read again */
   constructor(link: Link, js: JetStream, mesh: string) {
@@ -29,6 +32,17 @@ export class LeaseStore {
   /** True if a subscription is known to some brokers a moment later than to others. */
   get clustered(): boolean {
     return this.#link.clustered;
+  }
+
+  /** Throws `UNAUTHORIZED` for a key that the role may not take, before the process waits for it. Undefined: nothing to ask. */
+  demandRight(key: string): Promise<void> | undefined {
+    const link = this.#link;
+    if (!link.refusals.role || this.#granted.has(key)) return undefined;
+    return lackingRight(link, link.toBucket(this.#values.subject(key))).then((refusal) => {
+      if (refusal) throw refusal;
+      if (this.#granted.size >= MAX_GRANTED) this.#granted.clear();
+      return void this.#granted.add(key);
+    });
   }
 
   /** Creates the stream, unless it exists. */

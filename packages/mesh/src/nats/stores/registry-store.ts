@@ -82,6 +82,11 @@ export class RegistryStore {
     return this.#absence;
   }
 
+  /** True if this process may write only the records of the agents that it hosts. */
+  get limited(): boolean {
+    return this.#link.refusals.role !== undefined;
+  }
+
   /** The bucket survives a restart of the broker. */
   get lasting(): boolean {
     return this.#storage === StorageType.File;
