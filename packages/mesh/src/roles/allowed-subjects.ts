@@ -1,33 +1,21 @@
-/** Which agents and entities have streams of their own. */
-export type Isolated = boolean | { readonly except: readonly string[] };
-
-/** Where the tasks and records of one agent or entity lie. */
-export interface Home {
-  /** Begins their subjects. */
-  readonly root: string;
-  stream(part: string): string;
-}
+import { createSubjects, isIsolated, type Isolation, type Subjects } from "@plexus/core";
 
 /** Collects the subjects of one role. */
 export class AllowedSubjects {
   readonly mesh: string;
   readonly published = new Set<string>();
   readonly subscribed = new Set<string>();
-  readonly #isolated: Isolated;
+  readonly #isolated: Isolation;
 
-  constructor(mesh: string, isolated: Isolated) {
+  constructor(mesh: string, isolated: Isolation) {
     this.mesh = mesh;
     this.#isolated = isolated;
   }
 
-  home(name: string): Home {
-    const { mesh } = this;
-    const isolated = this.#isolated;
-    const own = typeof isolated === "boolean" ? isolated : !isolated.except.includes(name);
-    return {
-      root: own ? `${mesh}.of.${name}` : mesh,
-      stream: (part) => `${mesh}-${part}${own ? `~${name}` : ""}`,
-    };
+  /** Where the tasks and records of an agent or entity lie. */
+  home(name: string): Subjects {
+    const shared = createSubjects(this.mesh);
+    return isIsolated(this.#isolated, name) ? shared.of(name) : shared;
   }
 
   publish(...subjects: string[]): void {

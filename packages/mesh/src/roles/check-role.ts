@@ -45,8 +45,13 @@ export async function checkRole(
   role: Role,
   options: CheckRoleOptions = {},
 ): Promise<RoleCheck> {
-  const { link } = sessionOf(mesh).requireOpen();
-  const { others = [], principal = mesh.name, isolated = false, signal } = options;
+  const { link, isolated: usual } = sessionOf(mesh).requireOpen();
+  const {
+    others = [],
+    principal = mesh.principal?.name ?? mesh.name,
+    isolated = usual,
+    signal,
+  } = options;
   const { domain } = link;
   const own = permissionsOf(role, { mesh: mesh.mesh, principal, isolated, domain });
   for (const other of others) demandRole(other);

@@ -1,6 +1,7 @@
-import { ADMIN, demandRole, token, type Role } from "@plexus/core";
+import { ADMIN, demandRole, token, type Isolation, type Role } from "@plexus/core";
 import { inDomain } from "../nats/connection/permissions.ts";
-import { AllowedSubjects, type Isolated } from "./allowed-subjects.ts";
+import { isolationFrom } from "../runtime/isolation.ts";
+import { AllowedSubjects } from "./allowed-subjects.ts";
 import { RULES, join } from "./rights.ts";
 
 /** Where a role is used, and by which process. */
@@ -10,7 +11,7 @@ export interface RoleScope {
   /** The name of the process's identity, or `{{name()}}` in the template of a signing key. */
   readonly principal: string;
   /** As in `connect()`. Default false. */
-  readonly isolated?: Isolated | undefined;
+  readonly isolated?: Isolation | undefined;
   /** The JetStream domain that keeps the mesh. Default: that of the server. */
   readonly domain?: string | undefined;
 }
@@ -27,7 +28,7 @@ export function permissionsOf(role: Role, scope: RoleScope): RolePermissions {
   const { mesh = "plexus", principal, isolated = false, domain } = scope ?? {};
   if (principal !== "{{name()}}") token("Principal", principal);
   if (domain !== undefined) token("JetStream domain", domain);
-  const allow = new AllowedSubjects(token("Mesh name", mesh), isolated);
+  const allow = new AllowedSubjects(token("Mesh name", mesh), isolationFrom(isolated));
   if (role.name === ADMIN.name) return { publish: [">"], subscribe: [">"] };
   join(allow, principal);
   for (const grant of role.grants) RULES[grant.right](allow, grant);

@@ -71,6 +71,7 @@ export class Link {
     this.#line = new Line(connection);
     this.#dialer = dialer;
     this.domain = domain;
+    this.refusals.domain = this.domain;
     this.api = domain === undefined ? "$JS.API" : `$JS.${domain}.API`;
     this.#events = events;
     this.#outage = new Outage(dialer, events);

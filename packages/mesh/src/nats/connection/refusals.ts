@@ -9,6 +9,7 @@ import {
   type Denial,
   type HeldRole,
 } from "./denial.ts";
+import { inDomain } from "./permissions.ts";
 import { singleFlight } from "../../base/single-flight.ts";
 
 /** Hears of a refused publish. True: it was one of the listener's own, and its sender is told. */
@@ -50,6 +51,8 @@ export class Refusals {
   role: HeldRole | undefined;
   /** Hears of each permission that this process has needed and does not have. */
   onDenied: ((denial: Denial) => void) | undefined;
+  /** The JetStream domain that the process has chosen. Its own server names refused subjects without it. */
+  domain: string | undefined;
   readonly #flush: () => Promise<void>;
   readonly #listeners = new Set<RefusalListener>();
   /** Subscriptions that the broker may yet refuse, in the order in which they were made. */
@@ -67,6 +70,17 @@ export class Refusals {
   listen(listener: RefusalListener): () => void {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
+  }
+
+  /** A request of nats.js, which does not recognize its refusal when the server has taken the domain out of the subject. */
+  unlessRefused<T>(subject: string, request: Promise<T>): Promise<T> {
+    if (this.domain === undefined) return request;
+    const { promise: refused, reject } = Promise.withResolvers<never>();
+    const stop = this.listen((to, error) => {
+      if (to === subject) reject(error);
+      return to === subject;
+    });
+    return Promise.race([request, refused]).finally(stop);
   }
 
   /** A denial as an error that says what to allow. */
@@ -97,7 +111,8 @@ export class Refusals {
     if (!OPTIONAL.test(denial.subject)) this.onDenied?.(denial);
     if (denial.operation === "publish") {
       let told = false;
-      for (const listener of this.#listeners) told = listener(denial.subject, refusal) || told;
+      const sent = inDomain(denial.subject, this.domain);
+      for (const listener of this.#listeners) told = listener(sent, refusal) || told;
       if (told || (this.role && createdBy(denial.subject))) return undefined; // that request fails by itself
     }
     if (denial.operation === "subscribe" && FOR_OTHERS.test(denial.subject)) return undefined;

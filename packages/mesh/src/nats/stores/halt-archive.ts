@@ -38,7 +38,8 @@ export class HaltArchive {
   async read(): Promise<ArchivedHalts[]> {
     const found = await Promise.all([
       this.#last(`KV_${this.#mesh}-leases`, `$KV.${this.#mesh}-leases.halts`),
-      this.#last(this.#tasks, `${this.#mesh}.task.halts`),
+      // Where there are roles, the leases are provisioned, and halting gives no right to read tasks.
+      this.#link.refusals.role ? undefined : this.#last(this.#tasks, `${this.#mesh}.task.halts`),
     ]);
     return found.filter((one) => one !== undefined);
   }

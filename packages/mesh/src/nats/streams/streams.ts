@@ -101,7 +101,9 @@ export class Streams {
   async info(name: string, subjects?: string): Promise<StreamInfo | undefined> {
     const options = subjects === undefined ? {} : { subjects_filter: subjects };
     try {
-      return await this.#ask((manager) => manager.streams.info(name, options));
+      return await this.#ask((manager) =>
+        this.#unlessRefused(`INFO.${name}`, manager.streams.info(name, options)),
+      );
     } catch (cause) {
       if (codeOf(cause) === STREAM_NOT_FOUND) return undefined;
       throw this.refused(`stream ${name}`, cause);
@@ -220,7 +222,9 @@ export class Streams {
           ...whole,
           ...(clustered ? replicated(num_replicas, config.metadata) : { num_replicas }),
         };
-        return await this.#ask((manager) => manager.streams.add(asked));
+        return await this.#ask((manager) =>
+          this.#unlessRefused(`CREATE.${config.name}`, manager.streams.add(asked)),
+        );
       } catch (cause) {
         if (num_replicas > 1 && tooFewNodes(cause)) num_replicas = 1;
         else {
@@ -271,6 +275,10 @@ export class Streams {
         await sleep(PAUSE_MS);
       }
     }
+  }
+
+  #unlessRefused<T>(about: string, request: Promise<T>): Promise<T> {
+    return this.#link.refusals.unlessRefused(`${this.#link.api}.STREAM.${about}`, request);
   }
 
   #managing(): Promise<JetStreamManager> {
