@@ -153,7 +153,7 @@ function toTopic(publishing: boolean, topic: string): MissingRight {
 function toBucket(name: string, ...rights: Right[]): MissingRight | undefined {
   if (name === "locks") return meant("take locks", named("lock", "<its name>", "locks"));
   if (name === "journals") return to("<the journal or entity>", "reads");
-  if (name === "session-tokens") {
+  if (name === "+tokens") {
     const lines = rights.flatMap(
       (right) => toOperate(right === "reads" ? "verify-tokens" : "tokens").lines,
     );
