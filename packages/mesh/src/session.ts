@@ -1,6 +1,6 @@
 import type { ConnectOptions } from "./connect-options.ts";
 import { openLink, type OpenLink } from "./open-link.ts";
-import { MeshError, isMeshError, toMs } from "@plexus/core";
+import { ADMIN, MeshError, isMeshError, toMs } from "@plexus/core";
 import type { LocalWorkspaces } from "@plexus/workspace";
 import { FailureDetector } from "./membership/failure-detector.ts";
 import { auditPolicy } from "./audit/policy.ts";
@@ -127,6 +127,8 @@ export class Session implements HostingSite {
   private constructor(opened: OpenLink, options: ConnectOptions & { readonly maxHops: number }) {
     const { mesh, name, client, log, link, subjects, trust } = opened;
     this.trust = trust;
+    const role = trust?.principal.role ?? ADMIN.name;
+    if (role !== ADMIN.name) link.refusals.role = { name: role, mesh };
     this.mesh = mesh;
     this.name = name;
     this.client = client;

@@ -39,7 +39,6 @@ export class Link {
   readonly api: string;
   /** What the broker refuses on this connection. */
   readonly refusals = new Refusals(() => this.#line.flush());
-  readonly refusals = new Refusals(() => this.connection.flush());
   /** Undefined without an identity. */
   guard: Guard | undefined;
   /** Which mesh it is for, to tell its streams from others. */
