@@ -39,6 +39,7 @@ export class NamedFollower implements JournalSubscription {
 
   async open(): Promise<void> {
     const { home, key } = this.#site;
+    await home.leases.store.demandRight(home.leases.view(key).key);
     await this.#begin();
     await home.leases.demand(key);
     this.#election = home.leases.elect(key, {

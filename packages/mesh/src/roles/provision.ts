@@ -36,6 +36,12 @@ export async function provision(
     throw new MeshError("INVALID_CONTRACT", "provision() takes a list of roles.");
   for (const role of roles) demandRole(role);
   const session = sessionOf(mesh);
+  const { role: held } = session.requireOpen().link.refusals;
+  if (held)
+    throw new MeshError(
+      "UNAUTHORIZED",
+      `Role ${held.name} may not provision streams. Use an admin's credentials.`,
+    );
   const signal = AbortSignal.any([session.ended, ...(options.signal ? [options.signal] : [])]);
   const stores = storesOf(roles);
   const named = (kind: Store["kind"]): string[] =>

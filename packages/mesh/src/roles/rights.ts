@@ -1,10 +1,8 @@
 import { GRAPH_STREAMS, escapeKey, type Grant, type Operation, type Right } from "@plexus/core";
+import { WORKSPACE_QUERIES } from "../nats/connection/missing-right.ts";
 import type { AllowedSubjects } from "./allowed-subjects.ts";
 
 type Rule = (allow: AllowedSubjects, grant: Grant) => void;
-
-/** The commands that change nothing in a workspace. */
-const WORKSPACE_QUERIES = ["stat", "list", "conflicts", "conflict"];
 
 /** What every process needs: its inbox, the registry, the key directory, its part of the audit trail. */
 export function join(allow: AllowedSubjects, principal: string): void {
@@ -145,6 +143,7 @@ function readTasks(allow: AllowedSubjects, { name }: Grant): void {
   const { root, stream } = allow.home(name);
   allow.read(stream("tasks"), stream("results"), stream("dead"));
   allow.request("STREAM.INFO", stream("effects"));
+  allow.publish("$JS.API.STREAM.NAMES"); // a task's id does not tell its agent
   allow.request("CONSUMER.NAMES", stream("tasks"));
   allow.request("CONSUMER.INFO", `${stream("tasks")}.*`);
   allow.publish(`${root}.task.barrier.*`, `${root}.done.barrier.*`); // of a lookup in a cluster
@@ -194,6 +193,7 @@ function own(allow: AllowedSubjects, { kind, name }: Grant): void {
   allow.publish(`${root}.log.${name}.>`, `${root}.snap.${name}.>`);
   allow.subscribe(`${mesh}.ctl.${name}.p.*`, `${root}.stored.cmd.${name}.*`);
   allow.subscribe(`${mesh}.of.${name}.ctl.state.*`);
+  allow.publish(`${mesh}.of.${name}.ctl.state.*`);
   if (kind === "graph") allow.publish(`${mesh}.evt.${GRAPH_STREAMS}`);
   if (kind !== "workspaces") return;
   allow.read(`${mesh}-blobs`);

@@ -91,7 +91,7 @@ export function isUnprovisioned(error: unknown): error is MeshError {
 }
 
 /** The stream that a request on this subject creates. */
-export function createdBy(subject: string): string | undefined {
+function createdBy(subject: string): string | undefined {
   return API.test(subject)
     ? /^STREAM\.CREATE\.(.+)$/.exec(subject.replace(API, ""))?.[1]
     : undefined;

@@ -18,6 +18,9 @@ export interface MissingRight {
   readonly meaning?: string;
 }
 
+/** The commands that change nothing in a workspace. */
+export const WORKSPACE_QUERIES = ["stat", "list", "conflicts", "conflict"];
+
 // Shared streams and some subjects do not name what they are used for.
 const AGENT = "<the agent>";
 const ENTITY = "<the entity>";
@@ -34,6 +37,8 @@ export function rightToSubject(
       return rightToSubject(publishing, tokens.slice(2), name);
     case "rpc":
       if (!publishing) return to(name, "hosts");
+      if (name === Workspaces.name && WORKSPACE_QUERIES.includes(part))
+        return meant("use workspaces", to(name, "reads", "writes"));
       return next === "p" ? toCommand(name) : to(name, "calls");
     case "cmd":
       return toCommand(name);
@@ -65,7 +70,7 @@ export function rightToSubject(
     case "lease":
       return toLease(tokens.slice(1));
     case "tap":
-      return toOperate("tail");
+      return meant("see the messages of others", toOperate("tail"));
     case "ctl":
       if (name === "state") return meant(`read the state of ${owner}`, to(owner, "reads"));
       if (part === "") return publishing ? toOperate("inspect") : to(owner, "hosts");
@@ -98,7 +103,7 @@ export function rightToStream(
     if (!looking) return meant(`read topic ${topic}`, named("topic", topic, "subscribes"));
     return meant(`use topic ${topic}`, named("topic", topic, "subscribes", "publishes"));
   }
-  if (kind === "state-") return meant(`use state ${name}`, named("state", name, ...rights));
+  if (kind === "state-") return meant(`use state ${name}`, named("state", name, "reads", "writes"));
   if (kind === undefined) return toOwnStream(verb, stream);
   if (verb === "STREAM.PURGE")
     return meant(`compact journal ${name}`, named("journal", name, "compacts"));
@@ -144,7 +149,7 @@ function toOwnStream(verb: string, stream: string): MissingRight | undefined {
 }
 
 function toTopic(publishing: boolean, topic: string): MissingRight {
-  if (topic === ">") return toOperate("tail");
+  if (topic === ">") return meant("see the messages of others", toOperate("tail"));
   if (topic.startsWith(GRAPH_STREAMS.slice(0, -1)))
     return to("<the graph>", publishing ? "hosts" : "runs");
   return named("topic", topic, publishing ? "publishes" : "subscribes");

@@ -2,7 +2,6 @@ import { setImmediate as turn } from "node:timers/promises";
 import { MeshError } from "@plexus/core";
 import {
   beyondRole,
-  createdBy,
   denialIn,
   meaningOf,
   unauthorized,
@@ -16,6 +15,8 @@ import { singleFlight } from "../../base/single-flight.ts";
 export type RefusalListener = (subject: string, error: MeshError) => boolean;
 
 const TOO_MANY = /maximum subscriptions exceeded/i;
+/** Requests by way of nats.js, which tells their sender. */
+const AWAITED = /\.API\.(?:STREAM\.(?:CREATE|INFO|LIST)|CONSUMER\.CREATE)\b/;
 const MAX_LOGGED = 1_000;
 /** Subscriptions by which others look on, or settle who looks after streams: a process that may not have them does its work all the same. */
 const FOR_OTHERS = /^\$SRV\.|^[^.]+\.(?:tap|drain\..+|ctl\.(?:domain|replicas))$/;
@@ -113,7 +114,7 @@ export class Refusals {
       let told = false;
       const sent = inDomain(denial.subject, this.domain);
       for (const listener of this.#listeners) told = listener(sent, refusal) || told;
-      if (told || (this.role && createdBy(denial.subject))) return undefined; // that request fails by itself
+      if (told || (this.role && AWAITED.test(denial.subject))) return undefined;
     }
     if (denial.operation === "subscribe" && FOR_OTHERS.test(denial.subject)) return undefined;
     const meaning = meaningOf(denial);
