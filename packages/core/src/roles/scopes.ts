@@ -54,6 +54,8 @@ function needs(grant: Grant): Scopes {
   const access = ACCESS[right];
   if (access === undefined) return {};
   const scopes = { [scopeOfResource(grant)]: access };
+  // Protects no message: it tells a process in which agents' streams it may look for a task.
+  if (grant.tasks && right !== "calls" && right !== "drains") scopes[`tasks:${name}`] = "read";
   if (kind === "graph" && right === "hosts") scopes[`topic:${GRAPH_STREAMS}`] = "write";
   if (right === "runs" && !grant.only) scopes[`topic:${GRAPH_STREAMS}`] = "read";
   if (kind === "workspaces" && right === "reads") scopes[scopeOfResource(grant)] = "write"; // a reader asks the owner
