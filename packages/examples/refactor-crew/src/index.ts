@@ -12,3 +12,4 @@ export { agentsOf, CrewPlan, MAX_AGENTS, MIN_AGENTS } from "./plan/plan.ts";
 export { score, type Loss, type Score } from "./plan/score.ts";
 export { uniform } from "./code/random.ts";
 export type { Workplace } from "./places/workplace.ts";
+export { roles } from "./plan/roles.ts";

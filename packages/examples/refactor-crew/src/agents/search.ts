@@ -5,6 +5,7 @@ import * as z from "zod";
 import type { TestResult } from "../code/run-tests.ts";
 import type { Tree } from "../code/tree.ts";
 import type { Commit, History } from "../places/workplace.ts";
+import { SEARCH } from "../plan/roles.ts";
 
 /** What the search for a bad commit needs of the integrator. */
 export interface Searcher {
@@ -47,7 +48,7 @@ export async function openSearch(mesh: Mesh, searcher: Searcher): Promise<Search
       failures: z.array(z.string()),
       found: z.boolean(),
     },
-    { name: "crew-search" },
+    { name: SEARCH.graph },
   )
     .addNode(
       "look",

@@ -1,7 +1,6 @@
-import { agent } from "@plexus/core";
 import type { Hosted, Mesh } from "@plexus/mesh";
 import { setTimeout as sleep } from "node:timers/promises";
-import * as z from "zod";
+import { Adviser } from "../contracts/contracts.ts";
 
 /** What a model of medium size takes to answer. */
 const THINKING_MS = 50;
@@ -9,12 +8,6 @@ const AT_ONCE = 8;
 const REPLICAS = 3;
 const WARM_UP_MS = 300;
 const MEASURED_MS = 1_000;
-
-/** An agent that waits nearly all the time, as those do that ask models. */
-const Adviser = agent("adviser", {
-  description: "Waits as long as a model would take",
-  capabilities: { advise: { input: z.number(), output: z.number(), idempotent: true } },
-});
 
 export function hostAdviser(mesh: Mesh): Promise<Hosted> {
   return mesh.host(

@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import type { Mesh } from "@plexus/mesh";
 import { type Command, Commands, Statuses } from "../contracts/desk-topics.ts";
-import { loadRole } from "./roles.ts";
+import { loadRole } from "./load-role.ts";
 import { type Seat, seatName, Station } from "./station.ts";
 
 const STATUS_EVERY_MS = 500;

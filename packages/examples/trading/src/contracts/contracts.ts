@@ -123,3 +123,12 @@ export const agents = {
 
 /** The strategies are roles of the same names. */
 export const strategyRoles: readonly StrategyName[] = StrategyName.options;
+
+/** An agent that waits nearly all the time, as those do that ask models. */
+export const Adviser = agent("adviser", {
+  description: "Waits as long as a model would take",
+  capabilities: { advise: { input: z.number(), output: z.number(), idempotent: true } },
+});
+
+/** Name of the graph that large orders pass. */
+export const LARGE_ORDER = "large-order";

@@ -12,7 +12,7 @@ import {
   type StateSnapshot,
 } from "@plexus/workflow";
 import * as z from "zod";
-import { OrderAnswer } from "./contracts.ts";
+import { LARGE_ORDER, OrderAnswer } from "./contracts.ts";
 import { Order } from "../strategies/decision.ts";
 import {
   Analyst,
@@ -56,7 +56,7 @@ export function largeOrderGraph(
       answer: OrderAnswer,
     },
     {
-      name: "large-order",
+      name: LARGE_ORDER,
       version: "1.0.0",
       input: Case,
       output: z.object({ answer: OrderAnswer }),

@@ -1,0 +1,65 @@
+import { only, role, type Role, type RoleSpec } from "@plexus/core";
+import {
+  Adviser,
+  agents,
+  entities,
+  LARGE_ORDER,
+  OrderDesk,
+  Portfolio,
+  Risk,
+  strategyRoles,
+} from "./contracts.ts";
+import { ApprovalRequests, Approvals, Commands, Statuses } from "./desk-topics.ts";
+import { Bars, Commentary, FundamentalViews, Months, SentimentViews, Signals } from "./topics.ts";
+
+const hosted = { ...agents, ...entities };
+const views = [FundamentalViews, SentimentViews];
+const largeOrders = { graph: LARGE_ORDER };
+
+/** What each process may do. Only `order` can have a fill booked, and only `approver` can approve a large order. */
+export const roles: readonly Role[] = [
+  seat("index", { publishes: [only(Bars, { feed: "index" })] }),
+  seat("stocks", { publishes: [only(Bars, { feed: "stocks" })] }),
+  seat("macro", { publishes: [Months] }),
+  seat("technical", { subscribes: [Bars], publishes: [Signals] }),
+  seat("fundamental", { subscribes: [Months], publishes: [FundamentalViews] }),
+  seat("sentiment", { subscribes: [Months], publishes: [SentimentViews], models: true }),
+  seat("commentary", { subscribes: views, publishes: [Commentary], models: true }),
+  ...strategyRoles.map((name) =>
+    seat(name, { subscribes: [Signals, ...views], submits: [OrderDesk] }),
+  ),
+  seat("order", {
+    hosts: [largeOrders],
+    runs: [largeOrders],
+    commands: [only(Risk, "assess", "refuse"), only(Portfolio, "record")],
+    publishes: [ApprovalRequests],
+    subscribes: [Approvals],
+  }),
+  seat("risk", {}),
+  seat("portfolio", {}),
+  role("adviser", { hosts: [Adviser] }),
+  role("desk", {
+    description: "Conducts a run, and reports what is stored",
+    publishes: [Commands],
+    subscribes: [Statuses, Bars, SentimentViews, Commentary],
+    commands: [only(Portfolio, "fills")],
+    calls: [Adviser],
+  }),
+  role("approver", {
+    description: "A person who decides about large orders",
+    subscribes: [ApprovalRequests],
+    publishes: [Approvals],
+  }),
+];
+
+/** Every seat hosts the agent of its name, obeys the desk and reports to it. After a restart it reads what it has published. */
+function seat(name: keyof typeof hosted, own: RoleSpec): Role {
+  const { hosts = [], publishes = [], subscribes = [] } = own;
+  const published = publishes.map((one) => (one.kind === "part" ? one.contract : one));
+  return role(name, {
+    ...own,
+    hosts: [hosted[name], ...hosts],
+    publishes: [Statuses, ...publishes],
+    subscribes: [Commands, Statuses, ...published, ...subscribes],
+  });
+}
