@@ -89,6 +89,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     ],
     workspace: ["partitions", ...MESH_BASE],
     entities: ["journals", "partitions", ...MESH_BASE],
+    forgetting: ["journals", "threads", "partitions", "nats/streams", ...MESH_BASE],
     threads: ["partitions", ...MESH_BASE],
     journals: ["partitions", "leases", "state", ...MESH_BASE],
     topics: ["chains", ...MESH_BASE],

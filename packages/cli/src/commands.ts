@@ -91,6 +91,10 @@ export const GROUPS: Readonly<Record<string, Readonly<Record<string, Entry>>>> =
       "issue and revoke session tokens",
       async () => (await import("./tokens/token.ts")).tokenCommand(),
     ],
+    forget: [
+      "make what is stored about a person unreadable",
+      async () => (await import("./mesh/forget.ts")).forgetCommand(),
+    ],
     shards: [
       "show who owns the partitions of entities",
       async () => (await import("./mesh/shards.ts")).shardsCommand(),

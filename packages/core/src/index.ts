@@ -211,3 +211,4 @@ export type { AuditCheckpoint } from "./audit/checkpoint.ts";
 export { AuditVerification } from "./audit/verification.ts";
 export type { AuditReport } from "./audit/verification.ts";
 export { auditArchive, verifyAuditArchive } from "./audit/archive.ts";
+export { forgettableOf, keyBucket, type Forgettable } from "./contracts/forgettable.ts";

@@ -149,3 +149,4 @@ export type { CheckRoleOptions, RightCheck, RoleCheck } from "./roles/check-role
 export { permissionsOf, type RolePermissions, type RoleScope } from "./roles/permissions-of.ts";
 export { provision, type ProvisionOptions } from "./roles/provision.ts";
 export { publishKeyrings } from "./publish-keyrings.ts";
+export type { ForgetOptions, ForgetPlace, ForgetReport } from "./forgetting/forget.ts";

@@ -62,6 +62,7 @@ import { ThreadStore } from "./threads/threads.ts";
 import { MeshEntities } from "./api/entities.ts";
 import type { Moved } from "./isolation/move.ts";
 import { isolate, type IsolateOptions } from "./isolation/isolate.ts";
+import { forget, type ForgetOptions, type ForgetReport } from "./forgetting/forget.ts";
 
 const sessions = new WeakMap<Mesh, Session>();
 
@@ -369,6 +370,14 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
   async resume(subject: HaltSubject): Promise<Halt | undefined> {
     this.#session.requireNotClosing();
     return resume(this.#session, subject);
+  }
+
+  /**
+   * Destroys the keys that an id has in `forgettable` contracts, for good. May be repeated. Rejects with `STILL_READABLE`, whose
+   * details are the report, if records of the id stay readable all the same.
+   */
+  async forget(id: string, options: ForgetOptions = {}): Promise<ForgetReport> {
+    return forget(this.#session.requireNotClosing(), this.#session.personalKeys, id, options);
   }
 
   /** What is halted in the mesh. */

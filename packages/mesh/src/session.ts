@@ -48,6 +48,7 @@ import { Topics } from "./topics/topics.ts";
 import { Watchdog } from "./calls/watchdog.ts";
 import { WorkspaceStore } from "./workspace/workspace-store.ts";
 import { withDevMesh } from "./dev-mesh.ts";
+import { KeyCache } from "./forgetting/key-cache.ts";
 
 const CONFIRM_MS = 10_000; // without a broker
 const CONFIRM_PAUSE_MS = 100;
@@ -66,6 +67,7 @@ export class Session implements HostingSite {
   readonly hosting: Hosting;
   readonly leases: Leases;
   readonly registry: Registry;
+  readonly personalKeys: KeyCache;
   readonly halting: Halting;
   readonly audit: AuditTrail | undefined;
   readonly #runtime: Runtime;
@@ -167,6 +169,9 @@ export class Session implements HostingSite {
       get liveness() {
         return detector;
       },
+      get personalKeys() {
+        return personalKeys;
+      },
       get chains() {
         return chains;
       },
@@ -186,6 +191,8 @@ export class Session implements HostingSite {
     const detector = new FailureDetector(runtime, (instance) => this.registry.expel(instance));
     this.#detector = detector;
     const chains = new MessageChains(runtime, options.maxHops);
+    const personalKeys = new KeyCache(runtime);
+    this.personalKeys = personalKeys;
     const tapListeners = new TapListeners(runtime);
     this.#runtime = runtime;
     this.#dropped = new DroppedMessages(runtime);
@@ -337,7 +344,16 @@ export class Session implements HostingSite {
   }
 
   /** What has been needed so far. */
-  #parts(): (TaskRouter | Topics | Entities | Buckets | Journals | States | WorkspaceStore)[] {
+  #parts(): (
+    | TaskRouter
+    | Topics
+    | Entities
+    | Buckets
+    | Journals
+    | States
+    | KeyCache
+    | WorkspaceStore
+  )[] {
     const parts = [
       this.#tasks,
       this.#topics,
@@ -345,6 +361,7 @@ export class Session implements HostingSite {
       this.#buckets,
       this.#journals,
       this.#states,
+      this.personalKeys,
       this.#workspaces,
     ];
     return parts.filter((part) => part !== undefined);

@@ -11,6 +11,7 @@ import { note } from "../terminal/output.ts";
 
 interface ExportOptions extends MeshOptions {
   readonly out?: string;
+  readonly decrypt?: true;
 }
 
 /** `plexus journal export` */
@@ -18,6 +19,7 @@ export function journalExportCommand(): Command {
   return meshCommand("export", "write all events of a journal as NDJSON")
     .argument("<journal>", "its name", nameArgument)
     .option("-o, --out <file>", "write there, at the end in one step; default: standard output")
+    .option("--decrypt", "of a forgettable journal: write the events in the clear")
     .addHelpText(
       "after",
       "\nOne line per event, as it was recorded; the last line has first and last sequence, counts and a hash chain. Progress goes to stderr.",
@@ -25,10 +27,25 @@ export function journalExportCommand(): Command {
     .action((journal: string, options: ExportOptions) =>
       inspectMesh(options, async (mesh, signal) => {
         const onProgress = progressNote("export", options.json);
-        const lines = mesh.journals.export(journal, { signal, onProgress });
+        const lines = warned(
+          mesh.journals.export(journal, { signal, onProgress, decrypt: options.decrypt }),
+        );
         if (options.out === undefined) return printLines(lines);
         await saveLines(lines, options.out);
         if (!options.json) note(`Journal ${journal} is in ${options.out}.`);
       }),
+    );
+}
+
+/** The same lines, with a note if they are no backup by themselves. */
+async function* warned(lines: AsyncIterable<string>): AsyncGenerator<string, void, undefined> {
+  let encrypted = false;
+  for await (const line of lines) {
+    encrypted ||= line.includes('"type":"=encrypted"');
+    yield line;
+  }
+  if (encrypted)
+    note(
+      "Events are encrypted, and their keys are not in the export. For another mesh, add --decrypt.",
     );
 }

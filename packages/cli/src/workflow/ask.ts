@@ -1,8 +1,7 @@
-import { createInterface } from "node:readline/promises";
 import { Command } from "@plexus/workflow";
 import { oneLine, toText } from "../terminal/output.ts";
 import { answerTo, answersOf, schemaOf } from "./answers.ts";
-import { shownAt } from "../terminal/terminal.ts";
+import { askLine } from "../terminal/question.ts";
 import { follow, showResult, type Running } from "./outcome.ts";
 import type { OutcomeOptions } from "./outcome-options.ts";
 import { SHOWN } from "./progress.ts";
@@ -24,7 +23,10 @@ export async function settle(running: Running, options: OutcomeOptions): Promise
     const { thread } = result;
     const schema = await schemaOf(id, options);
     const takes = `  takes ${answersOf(schema)}; Enter alone leaves it open`;
-    const text = await ask(`${why}${oneLine(node)} asks: ${toText(value)}\n${takes}\n> `, options);
+    const text = await askLine(
+      `${why}${oneLine(node)} asks: ${toText(value)}\n${takes}\n> `,
+      options,
+    );
     if (text === undefined) break; // it stays open
     const command = new Command({ resume: answerTo(schema, text), interrupt: id });
     answered = true;
@@ -32,25 +34,4 @@ export async function settle(running: Running, options: OutcomeOptions): Promise
     result = await follow({ progress, result: progress.result }, options);
   }
   await showResult(result, { ...options, answered });
-}
-
-/** What is typed; undefined for nothing. */
-async function ask(
-  question: string,
-  { signal, out: output }: OutcomeOptions,
-): Promise<string | undefined> {
-  const terminal = createInterface({ input: process.stdin, output });
-  const { promise: closed, resolve } = Promise.withResolvers<undefined>();
-  terminal.on("SIGINT", () => process.kill(process.pid, "SIGINT")); // a second one may end all
-  terminal.on("close", () => resolve(undefined));
-  try {
-    const text = await Promise.race([
-      terminal.question(shownAt(output, question), { signal }),
-      closed,
-    ]);
-    if (text === undefined) output.write("\n"); // Ctrl-D leaves the cursor behind the question
-    return text?.trim() || undefined;
-  } finally {
-    terminal.close();
-  }
 }

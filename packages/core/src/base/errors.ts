@@ -55,6 +55,12 @@ export const ERROR_CODES = {
     retryable: false,
     meaning: "Events that this needs were purged when the journal was compacted.",
   },
+  FORGOTTEN: { retryable: false, meaning: "The id is forgotten: its key was destroyed for good." },
+  KEY_MISSING: {
+    retryable: false,
+    meaning: "The key of a record is not there, and was not forgotten.",
+  },
+  STILL_READABLE: { retryable: false, meaning: "Forgetting has left records of the id readable." },
   STREAM_GAP: { retryable: false, meaning: "A chunk of a stream was lost." },
   CONFLICT: { retryable: true, meaning: "Another process changed the same thing first." },
   FENCED: { retryable: false, meaning: "A newer owner exists; this one may no longer write." },

@@ -7,6 +7,7 @@ import { toJsonSchema } from "../json/json-schema.ts";
 import { isSchema, notSchema } from "./schema.ts";
 import { resolveDurability, type Durability } from "./task.ts";
 import { token } from "../base/token.ts";
+import { forgettableOf, type Forgettable } from "./forgettable.ts";
 
 /** What one capability takes and gives. */
 export interface Capability {
@@ -27,9 +28,8 @@ export interface Capability {
 }
 
 /** An agent's contract: what callers and hosts share. A value, never an implementation. */
-export interface Agent<
-  Capabilities extends Record<string, Capability> = Record<string, Capability>,
-> extends Protected {
+export interface Agent<Capabilities extends Record<string, Capability> = Record<string, Capability>>
+  extends Protected, Forgettable {
   readonly kind: "agent";
   readonly name: string;
   readonly description: string;
@@ -48,7 +48,8 @@ export interface Agent<
  */
 export function agent<const Capabilities extends Record<string, Capability>>(
   name: string,
-  spec: Protected & { description?: string; version?: string; capabilities: Capabilities },
+  spec: Protected &
+    Forgettable & { description?: string; version?: string; capabilities: Capabilities },
 ): Agent<Capabilities> {
   token("Agent name", name);
   assertParts(`Agent ${name}`, spec, ["capabilities"]);
@@ -93,6 +94,7 @@ export function agent<const Capabilities extends Record<string, Capability>>(
     description: spec.description ?? "",
     version,
     capabilities: spec.capabilities,
+    ...forgettableOf(`Agent ${name}`, spec),
     ...protectionIn(`Agent ${name}`, spec),
   };
 }

@@ -8,6 +8,7 @@ import { DEFAULT_PARTITIONS } from "../placement/partition.ts";
 import { schemasOf, type EventSchemas } from "./journal.ts";
 import { isSchema, notSchema } from "./schema.ts";
 import { EventTypes, type EventSpec } from "./versioned-event.ts";
+import { forgettableOf, type Forgettable } from "./forgettable.ts";
 
 /** What one command of an entity takes and gives. */
 export interface Command {
@@ -36,7 +37,8 @@ export interface Entity<
   State extends z.ZodType = z.ZodType,
   Events extends Schemas = Schemas,
   Commands extends Record<string, Command> = Record<string, Command>,
-> extends Protected {
+>
+  extends Protected, Forgettable {
   readonly kind: "entity";
   readonly name: string;
   readonly description: string;
@@ -77,20 +79,21 @@ export function entity<
   const Commands extends Record<string, Command>,
 >(
   name: string,
-  spec: Protected & {
-    description?: string;
-    version?: string;
-    /** Default 64. */
-    partitions?: number;
-    /** How long an owner that is not heard of keeps its partitions; at least 500 ms. Default 5 s. */
-    lease?: Duration;
-    state: State;
-    initial: z.input<State> | ((key: string) => z.input<State>);
-    /** The schema of each event; `{ version, schema, upcast }` for one whose shape has changed since it was first recorded. */
-    events: Events;
-    fold: Folds<State, EventSchemas<Events>>;
-    commands: Commands;
-  },
+  spec: Protected &
+    Forgettable & {
+      description?: string;
+      version?: string;
+      /** Default 64. */
+      partitions?: number;
+      /** How long an owner that is not heard of keeps its partitions; at least 500 ms. Default 5 s. */
+      lease?: Duration;
+      state: State;
+      initial: z.input<State> | ((key: string) => z.input<State>);
+      /** The schema of each event; `{ version, schema, upcast }` for one whose shape has changed since it was first recorded. */
+      events: Events;
+      fold: Folds<State, EventSchemas<Events>>;
+      commands: Commands;
+    },
 ): Entity<State, EventSchemas<Events>, Commands> {
   assertParts(`Entity ${quote(name)}`, spec, ["events", "fold", "commands"]);
   const { state, events, commands, fold, initial } = spec;
@@ -134,6 +137,7 @@ export function entity<
     commands,
     fold,
     initial: first,
+    ...forgettableOf(`Entity ${name}`, spec),
     ...protectionIn(`Entity ${name}`, spec),
   };
 }

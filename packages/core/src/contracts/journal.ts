@@ -4,6 +4,7 @@ import { protectionIn, type Protected } from "./protection.ts";
 import { MeshError } from "../base/errors.ts";
 import { token } from "../base/token.ts";
 import { EventTypes, type EventSpec, type SchemaOf } from "./versioned-event.ts";
+import { forgettableOf, type Forgettable } from "./forgettable.ts";
 
 type Specs = Readonly<Record<string, EventSpec>>;
 
@@ -15,7 +16,8 @@ export type EventSchemas<Events extends Specs> = {
 /** A journal's contract: its name and the kinds of events that are recorded in it, by key and in order. */
 export interface Journal<
   Events extends Readonly<Record<string, z.ZodType>> = Readonly<Record<string, z.ZodType>>,
-> extends Protected {
+>
+  extends Protected, Forgettable {
   readonly kind: "journal";
   readonly name: string;
   readonly description: string;
@@ -39,7 +41,7 @@ export interface Journal<
  */
 export function journal<const Events extends Specs>(
   name: string,
-  spec: Protected & { description?: string; events: Events },
+  spec: Protected & Forgettable & { description?: string; events: Events },
 ): Journal<EventSchemas<Events>> {
   token("Journal name", name);
   assertParts(`Journal ${name}`, spec, ["events"]);
@@ -55,6 +57,7 @@ export function journal<const Events extends Specs>(
     events: schemasOf(events),
     types,
     ...protectionIn(`Journal ${name}`, spec),
+    ...forgettableOf(`Journal ${name}`, spec),
   };
 }
 

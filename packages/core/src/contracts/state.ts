@@ -5,9 +5,10 @@ import { protectionIn, type Protected } from "./protection.ts";
 import { MeshError, quote } from "../base/errors.ts";
 import { isSchema, notSchema } from "./schema.ts";
 import { token } from "../base/token.ts";
+import { forgettableOf, type Forgettable } from "./forgettable.ts";
 
 /** A shared state's contract: small values by key, all of one schema, that any process of the mesh may read and change. */
-export interface State<Schema extends z.ZodType = z.ZodType> extends Protected {
+export interface State<Schema extends z.ZodType = z.ZodType> extends Protected, Forgettable {
   readonly kind: "state";
   readonly name: string;
   readonly description: string;
@@ -19,7 +20,7 @@ export interface State<Schema extends z.ZodType = z.ZodType> extends Protected {
 }
 
 /** What a shared state is declared with. */
-export interface StateSpec<Schema extends z.ZodType> extends Protected {
+export interface StateSpec<Schema extends z.ZodType> extends Protected, Forgettable {
   readonly schema: Schema;
   readonly description?: string;
   /** Default `file`. */
@@ -62,5 +63,6 @@ export function state<Schema extends z.ZodType>(
     storage,
     ttlMs,
     ...protectionIn(`State ${name}`, spec),
+    ...forgettableOf(`State ${name}`, spec),
   };
 }

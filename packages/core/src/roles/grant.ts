@@ -10,7 +10,6 @@ export const OPERATIONS = [
   "audit",
   "tokens",
   "verify-tokens",
-  "forget",
 ] as const;
 export type Operation = (typeof OPERATIONS)[number];
 
@@ -41,6 +40,7 @@ export interface Resource {
   /** As in subjects: a graph has the name of its entity. */
   readonly name: string;
   readonly protection?: Protection;
+  readonly forgettable?: boolean;
   /** The capabilities or commands that the right is limited to. */
   readonly only?: readonly string[];
   /** The agent has durable capabilities. */

@@ -9,6 +9,7 @@ import type { State } from "../contracts/state.ts";
 import { topicPattern, type Topic } from "../contracts/topic.ts";
 import { Workspaces } from "../workspace/contract.ts";
 import { GRAPH_PREFIX, type Resource } from "./grant.ts";
+import { forgettableOf, type Forgettable } from "../contracts/forgettable.ts";
 
 /** Some capabilities of an agent, or some commands of an entity. */
 export interface Only<C extends Agent | Entity> {
@@ -26,8 +27,8 @@ export interface TopicPart {
 
 /** A compiled graph, or its name. */
 export type GraphReference =
-  | { readonly plan: { readonly name: string } }
-  | { readonly graph: string };
+  | { readonly plan: Forgettable & { readonly name: string } }
+  | (Forgettable & { readonly graph: string });
 
 /** A bucket's name, and the options of `mesh.bucket()` with which it is provisioned. */
 export interface BucketReference {
@@ -90,11 +91,17 @@ export function resourceOf(entry: unknown): Resource | undefined {
   if ("plan" in entry || "graph" in entry) {
     const graph = entry as GraphReference;
     const name = token("Graph", "plan" in graph ? graph.plan?.name : graph.graph);
-    return { kind: "graph", name: GRAPH_PREFIX + name };
+    return {
+      kind: "graph",
+      name: GRAPH_PREFIX + name,
+      ...forgettableOf(`Graph ${name}`, "plan" in graph ? graph.plan : graph),
+    };
   }
   const found = contractOf(entry as Agent);
-  const { protection } = entry as Pick<Resource, "protection">;
-  return found && protection ? { ...found, protection } : found;
+  const { protection, forgettable } = entry as Partial<Resource>;
+  return (
+    found && { ...found, ...(protection && { protection }), ...(forgettable && { forgettable }) }
+  );
 }
 
 function contractOf(

@@ -145,7 +145,9 @@ export class Channels {
     const [, address, bucket = ""] = BUCKET.exec(subject) ?? [];
     const name = bucket.slice(this.#prefix.length);
     if (address === undefined || PLAIN_BUCKETS.has(name)) return undefined;
-    return this.#channel(["record", `bucket:${name}`, "write"], address);
+    // The keys of a forgettable contract are protected as the contract is.
+    const [, kind = "bucket", owner = name] = /^keys~(\w+)~(.+)$/.exec(name) ?? [];
+    return this.#channel(["record", `${kind}:${owner}`, "write"], address);
   }
 
   #channel([kind, scope, access]: Use, address: string): Channel {

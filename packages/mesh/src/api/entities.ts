@@ -14,7 +14,7 @@ import { nowMs } from "../base/clock.ts";
 import type { CommandOptions } from "../entities/command-call.ts";
 import type { EntityState } from "../entities/history.ts";
 import { readRecords, type Asking } from "../journals/record-reader.ts";
-import { readCommand } from "../partitions/record.ts";
+import { clearCommand, readCommand } from "../partitions/record.ts";
 import { layoutKey } from "../partitions/shard-record.ts";
 import { askGuarded } from "../runtime/guarded-verbs.ts";
 import { demandKey } from "../runtime/key.ts";
@@ -114,7 +114,11 @@ export class MeshEntities {
     const subject = runtime.subjects.log(name, partition, escapeKey(key));
     const source = { stream: store.journal, subject, open: () => store.open() };
     for await (const record of readRecords(asking, source, { signal })) {
-      const { command, events } = readCommand(record.data);
+      const { command, events } = await clearCommand(
+        runtime.personalKeys,
+        name,
+        readCommand(record.data),
+      );
       for (const [type, data, version = 1] of events) {
         yield { sequence: record.sequence, at: record.storedAt, command, type, version, data };
       }

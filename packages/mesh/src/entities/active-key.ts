@@ -10,13 +10,21 @@ import {
   type RecordedEvent,
 } from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
-import { foldRecorded, readCommand, type CommandRecord } from "../partitions/record.ts";
+import {
+  clearCommand,
+  encryptCommand,
+  foldRecorded,
+  readCommand,
+  type CommandRecord,
+} from "../partitions/record.ts";
 import type { EntityServices } from "../partitions/services.ts";
 import { MAX_SINCE_FENCE, type PartitionLog } from "../partitions/partition-log.ts";
 import { readTrail } from "../partitions/record-chain.ts";
 import type { HostedPartition } from "../partitions/hosted-partition.ts";
 import { nextMessage } from "../nats/jetstream/subject-source.ts";
 import { dropOldest } from "../base/drop-oldest.ts";
+import { isEncrypted, type PersonalKey } from "../base/personal-key.ts";
+import { ciphertextOf } from "../partitions/encrypted-event.ts";
 
 /** The fold of a key up to one of its records. */
 interface Snapshot {
@@ -58,6 +66,10 @@ export class ActiveKey {
   readonly #services: EntityServices;
   readonly #contract: Entity;
   readonly #partition: number;
+  /** Once a record of the key is encrypted, all behind it are, whatever this owner's contract says. */
+  #encrypts: boolean;
+  /** What the last record was encrypted with. */
+  #personal: PersonalKey | undefined;
   #records = 0; // since the last snapshot
   #snapshotAt = spread(SNAPSHOT_EVERY.least); // records
   #turn: Promise<void> = Promise.resolve();
@@ -65,6 +77,7 @@ export class ActiveKey {
   constructor({ home, journal, partition }: HostedPartition, key: string) {
     this.#services = home.services;
     this.#contract = home.contract;
+    this.#encrypts = home.contract.forgettable === true;
     this.log = journal;
     this.#partition = partition;
     this.key = key;
@@ -79,10 +92,12 @@ export class ActiveKey {
     return this.#remembered.size;
   }
 
-  /** Runs `work` when everything before it has ended; rejects if the key could not be loaded. */
+  /** Runs `work` when everything before it has ended; rejects if the key could not be loaded, or is forgotten. */
   async inTurn<T>(work: () => Promise<T>): Promise<T> {
     this.pending++;
-    const result = this.#turn.then(() => this.loaded).then(work);
+    const result = this.#turn
+      .then(() => this.loaded)
+      .then(() => (this.#encrypts ? this.log.personalKey("find", this.token).then(work) : work()));
     this.#turn = result.then(nothing, nothing);
     try {
       return await result;
@@ -104,12 +119,21 @@ export class ActiveKey {
     for (let lags = 0; lags < MAX_LAGS; lags++) {
       // Again only if who answers is behind.
       const found = await nextMessage(source, sequence);
-      if (found?.sequence === sequence) return readCommand(found.data);
+      if (found?.sequence === sequence) return this.#clear(readCommand(found.data));
       if (found) break;
       await sleep(LAG_MS);
     }
     const text = `Command ${id} of ${this.#contract.name} ${this.key} was executed, but its record is gone.`;
     throw new MeshError("NO_TASK", text);
+  }
+
+  /** Appends a record of this key; see {@link PartitionLog.append}. */
+  append(record: Omit<CommandRecord, "epoch">, trace: string | undefined): Promise<number> {
+    if (!this.#encrypts) return this.log.append(this.token, record, trace);
+    return this.log.personalKey("ensure", this.token).then((personal) => {
+      this.#personal = personal;
+      return this.log.append(this.token, encryptCommand(personal, record), trace);
+    });
   }
 
   /** A command has been recorded, and the state is this one now. */
@@ -147,18 +171,40 @@ export class ActiveKey {
       this.log.retryUntilDecided(() => js.last(store.snapshots, this.#snapshotSubject)),
     ]);
     if (last === undefined) return;
+    if (snapshot && isEncrypted(snapshot.data)) {
+      this.#encrypts = true;
+      this.#personal = await this.log.personalKey("demand", this.token);
+    }
     if (snapshot) this.#restore(snapshot.data);
     const source = this.log.source(this.token);
     const trail = await readTrail(source, last, this.version, ({ data }) => readCommand(data));
-    for (const { sequence, record } of trail) this.#replay(sequence, record);
+    await this.#replayAll(trail);
     while (this.version < last.sequence) {
       this.log.demand();
       const from = this.version + 1;
       // Each batch begins where the one before ended.
       const records = await source.ask(() => js.batch(source.stream, source.subject, from, BATCH));
-      for (const { sequence, data } of records) this.#replay(sequence, readCommand(data));
+      await this.#replayAll(
+        records.map(({ sequence, data }) => ({ sequence, record: readCommand(data) })),
+      );
       if (records.length === 0) await sleep(LAG_MS);
     }
+  }
+
+  async #replayAll(records: readonly { sequence: number; record: CommandRecord }[]): Promise<void> {
+    for (const { sequence, record } of records) {
+      const clear = this.#clear(record);
+      this.#replay(sequence, clear instanceof Promise ? await clear : clear);
+    }
+  }
+
+  #clear(record: CommandRecord): CommandRecord | Promise<CommandRecord> {
+    if (ciphertextOf(record.events[0]) === undefined) return record;
+    this.#encrypts = true;
+    const { personalKeys } = this.#services.runtime;
+    return this.log.retryUntilDecided(async () =>
+      clearCommand(personalKeys, this.#contract.name, record, { untilMs: 0 }),
+    );
   }
 
   #replay(sequence: number, { id, events }: CommandRecord): void {
@@ -176,7 +222,7 @@ export class ActiveKey {
 
   #restore(data: Uint8Array): void {
     try {
-      const snapshot = decodePayload(data) as Snapshot;
+      const snapshot = decodePayload(this.#personal?.decrypt(data) ?? data) as Snapshot;
       const state = this.#contract.state.safeParse(snapshot.state);
       if (snapshot.contract !== this.#contract.version || !state.success) return;
       this.state = state.data;
@@ -196,7 +242,7 @@ export class ActiveKey {
     const remembered = [...this.#remembered];
     try {
       const snapshot: Snapshot = { contract: this.#contract.version, version, state, remembered };
-      const bytes = Buffer.from(encodePayload(snapshot));
+      const bytes = this.#personal?.encryptValue(snapshot) ?? Buffer.from(encodePayload(snapshot));
       const { least, most, bytesPerRecord } = SNAPSHOT_EVERY;
       this.#snapshotAt = spread(Math.min(most, Math.max(least, bytes.length / bytesPerRecord)));
       js.publish(this.#snapshotSubject, bytes).catch((error: unknown) =>

@@ -41,6 +41,11 @@ export class ActiveKeys {
     }
   }
 
+  /** Lets go of a key that is forgotten. Nothing of it is recorded any more, so what still runs there does no harm. */
+  drop(token: string): void {
+    for (const [key, active] of this.#keys) if (active.token === token) this.#keys.delete(key);
+  }
+
   #load(key: string): ActiveKey {
     if (this.#keys.size >= MAX_KEYS) this.#makeRoom();
     const active = new ActiveKey(this.#partition, key);

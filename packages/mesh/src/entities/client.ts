@@ -5,6 +5,7 @@ import {
   escapeKey,
   fingerprint,
   isMeshError,
+  keyBucket,
   partitionOf,
   toMs,
   type Command,
@@ -16,7 +17,13 @@ import type { z } from "zod";
 import { nowMs, nowUs } from "../base/clock.ts";
 import { currentScope } from "../runtime/handler-context.ts";
 import { EntityCall, rootTrace, type CommandOptions, type EntityRoute } from "./command-call.ts";
-import { commandPayload, demandCommandId, encodeInput } from "../partitions/command.ts";
+import {
+  commandPayload,
+  demandCommandId,
+  encodeInput,
+  encryptSent,
+  type SentCommand,
+} from "../partitions/command.ts";
 import { demandKey } from "../runtime/key.ts";
 import { pastOf, type EntityHistory } from "./history.ts";
 import type { EntityServices } from "../partitions/services.ts";
@@ -159,13 +166,12 @@ export class EntityCaller {
     const print = this.#print(name, input, options);
     const command = { id: demandCommandId(id), after: 0, input: encodeInput(input), print };
     const lineage = this.#services.runtime.chains.inherit(currentScope(), this.#entity.name, name);
-    const payload = commandPayload(command);
     if (this.#sending >= MAX_SENDING) {
       throw new MeshError("OVERLOADED", `${MAX_SENDING} commands wait to be stored. Await them.`);
     }
     const allowed = this.#services.runtime.chains.charge(lineage);
     if (allowed !== undefined) await allowed;
-    const fields = { name, payload, lineage };
+    const fields = { name, command, lineage };
     const storing = this.#store(fields, key, id, untilMs, this.#storing.get(key));
     this.#storing.set(key, storing);
     this.#sending++;
@@ -184,7 +190,7 @@ export class EntityCaller {
 
   /** Stores a command behind the one before of its key, whether that could be stored or not. */
   async #store(
-    sent: { name: string; payload: Uint8Array; lineage: Heritage | undefined },
+    { command, ...sent }: { name: string; command: SentCommand; lineage: Heritage | undefined },
     key: string,
     id: string,
     untilMs: number,
@@ -195,6 +201,9 @@ export class EntityCaller {
     const { name: entity } = this.#entity;
     const partition = this.#partition(key);
     demandAgreement(runtime, entity, runtime.directory.candidates(entity, sent.name).slice(0, 1));
+    const personal = this.#entity.forgettable
+      ? await runtime.personalKeys.ensure(keyBucket("agent", entity), escapeKey(key), { untilMs })
+      : undefined;
     const envelopeId = newId();
     const bytes = Buffer.from(
       envelopeBytes({
@@ -204,6 +213,7 @@ export class EntityCaller {
         recipient: key,
         sentAt: nowUs(),
         trace: currentScope()?.traceparent ?? rootTrace(envelopeId),
+        payload: commandPayload(personal ? encryptSent(personal, command) : command),
         ...sent,
       }),
     );

@@ -143,7 +143,7 @@ async function record(
     else await append(active, arrived, scope.state, scope.events, outcome);
     return outcome;
   } catch (cause) {
-    if (isMoved(cause)) throw cause;
+    if (isMoved(cause) || isMeshError(cause, "FORGOTTEN")) throw cause;
     const { code, message } = toMeshError(cause); // it cannot travel, or is too large: nothing is recorded
     const error = new MeshError(code, `It cannot be recorded: ${message}`);
     return durable ? recordFailure(active, arrived, error) : { error: error.toJSON() };
@@ -170,6 +170,6 @@ async function append(
 ): Promise<void> {
   const { key, version: previous } = active;
   const what = { id, key, command, durable, print, previous, events, outcome };
-  const version = await active.log.append(active.token, what, envelope.trace);
+  const version = await active.append(what, envelope.trace);
   active.advance(id, version, state);
 }

@@ -4,12 +4,13 @@ import { nowMs } from "../base/clock.ts";
 import { executeOnce, recordFailure, type ExecutionSite } from "./command-execution.ts";
 import { type Arrived } from "../partitions/hosted-partition.ts";
 import { CommandFeed, type StoredCommand } from "./command-feed.ts";
-import { executionOf, readSentCommand } from "../partitions/command.ts";
-import type { Outcome } from "../partitions/record.ts";
+import { decryptSent, executionOf, readSentCommand } from "../partitions/command.ts";
+import { NOT_BEGUN, type Outcome } from "../partitions/record.ts";
 import type { EntityServices } from "../partitions/services.ts";
 import { isMoved } from "../partitions/partition-log.ts";
 import { readEnvelope } from "../runtime/stored-envelope.ts";
 import type { Execution } from "../partitions/in-flight.ts";
+import { isEncrypted } from "../base/personal-key.ts";
 
 /** The partition whose durable commands are executed. */
 export interface LaneSite extends ExecutionSite {
@@ -141,12 +142,21 @@ export class DurableCommands {
         journal.pass(sequence);
         return;
       }
-      outcome = await this.#executeUnhalted(arrived, await this.#meet(sequence));
+      const clear = isEncrypted(command.input)
+        ? {
+            ...arrived,
+            command: decryptSent(await journal.personalKey("demand", escapeKey(key)), command),
+          }
+        : arrived;
+      outcome = await this.#executeUnhalted(clear, await this.#meet(sequence));
     } catch (error) {
       if (isMoved(error) || this.#site.stopping.aborted) throw error;
+      if (isMeshError(error, "FORGOTTEN")) return journal.pass(sequence);
       // Its key cannot be loaded, for example. That is how it ends, or it would hold up all others for ever.
       const { code, message } = toMeshError(error);
-      outcome = { error: new MeshError(code, message).toJSON() };
+      const { forgettable } = home.contract;
+      if (forgettable) this.#site.log.error({ err: error, sequence }, "a command could not begin");
+      outcome = { error: new MeshError(code, forgettable ? NOT_BEGUN : message).toJSON() };
       const record = { id: command.id, key, command: name, durable: sequence, events: [], outcome };
       await journal.append(escapeKey(key), record, envelope.trace);
     }

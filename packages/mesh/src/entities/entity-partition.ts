@@ -93,6 +93,7 @@ export class EntityPartition extends HostedPartition implements LaneSite {
   protected begin(): void {
     if (this.phase !== "opening") return;
     this.phase = "open";
+    this.onForgotten(this.stopping, (token) => this.keys.drop(token));
     this.#lane = new DurableCommands(this);
     this.#lane.ended.catch((error: unknown) => this.#fail(error));
     this.home.opened(this);

@@ -44,7 +44,7 @@ export function pastOf(services: EntityServices, entity: Entity, key: string): E
       return services.retryUntilDecided(ask, { ...options, untilMs: nowMs() + PATIENCE_MS });
     },
   };
-  const source = entitySource(store, entity, subject);
+  const source = entitySource(runtime.personalKeys, store, entity, subject);
   return {
     async at(when, { signal } = {}) {
       const to = typeof when === "number" ? { sequence: when } : { time: when };
@@ -52,7 +52,7 @@ export function pastOf(services: EntityServices, entity: Entity, key: string): E
       let state: unknown = entity.initial(key);
       let sequence = 0;
       for await (const record of readRecords(asking, source, { to, signal })) {
-        for (const { type, data } of source.events(record)) {
+        for (const { type, data } of await source.events(record)) {
           state = entity.fold[type]!(state, data); // there is one for each event that can be read
         }
         ({ sequence } = record);
@@ -73,7 +73,7 @@ async function* history(
   checkPlace("to", to);
   let left = limit;
   for await (const record of readRecords(asking, source, { from, to, signal })) {
-    for (const event of source.events(record)) {
+    for (const event of await source.events(record)) {
       if (left-- <= 0) return;
       yield event;
     }

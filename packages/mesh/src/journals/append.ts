@@ -13,6 +13,7 @@ import { demandKey } from "../runtime/key.ts";
 import type { EventId } from "./record.ts";
 import { DEDUPE_MS } from "../nats/stores/journal-store.ts";
 import { newId } from "../runtime/runtime.ts";
+import { ENCRYPTION_BYTES } from "../base/personal-key.ts";
 
 /** What must be the last append of a key: the one of this sequence, none at all, or whatever there is. */
 export type Expected = number | "none" | "any";
@@ -63,6 +64,8 @@ export interface Append {
   readonly parents: readonly EventId[] | undefined;
   /** Its events, encoded. */
   readonly payload: Uint8Array;
+  /** They are encrypted when they are written. */
+  readonly forgettable: boolean;
   /** How many bytes it takes, or a few more. */
   readonly bytes: number;
 }
@@ -73,7 +76,7 @@ const OVERHEAD = 1_024; // envelope and headers, without key, id and parents
 
 /** Checks and encodes an append. Throws `INVALID_INPUT`, `INVALID_CONTRACT`, `UNENCODABLE` or `MESSAGE_TOO_LARGE`. */
 export function prepareAppend(
-  { name, types }: Journal,
+  { name, types, forgettable = false }: Journal,
   maxPayload: number,
   {
     key,
@@ -106,7 +109,9 @@ export function prepareAppend(
   };
   const payload = Buffer.from(encodeChecked(packed, check)); // the encoder's own bytes do not outlast the next call
   const extra = [...(parents ?? []), id, id, key, key, key];
-  const bytes = payload.length + OVERHEAD + extra.reduce((sum, text) => sum + text.length + 4, 0);
+  const encryption = forgettable ? list.length * ENCRYPTION_BYTES : 0;
+  const bytes =
+    payload.length + encryption + OVERHEAD + extra.reduce((sum, text) => sum + text.length + 4, 0);
   if (bytes > maxPayload) {
     throw new MeshError(
       "MESSAGE_TOO_LARGE",
@@ -115,7 +120,17 @@ export function prepareAppend(
   }
   const sequence = expected === "none" ? 0 : expected === "any" ? undefined : expected;
   const token = escapeKey(key);
-  return { key, token, id, count: list.length, expected: sequence, parents, payload, bytes };
+  return {
+    key,
+    token,
+    id,
+    count: list.length,
+    expected: sequence,
+    parents,
+    payload,
+    forgettable,
+    bytes,
+  };
 }
 
 /** Until when an append may be repeated: not longer than the broker knows its id. Monotonic. */

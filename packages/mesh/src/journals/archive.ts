@@ -1,6 +1,7 @@
 import { createHash } from "node:crypto";
 import { MeshError, fromTaggedJson, toTaggedJson, type RecordedEvent } from "@plexus/core";
-import { eventsOf, type StoredRecord, type EventFacts } from "./record.ts";
+import { clearEventsOf, eventsOf, type StoredRecord, type EventFacts } from "./record.ts";
+import { unlessForgotten, type PersonalKeys } from "../runtime/personal-keys.ts";
 
 /** One event as a line of an archive has it: as it was recorded, whatever any contract says now. */
 export interface ArchivedEvent extends EventFacts {
@@ -29,9 +30,19 @@ export interface ArchivedRecord extends Pick<EventFacts, "id" | "key" | "by" | "
   readonly chain: string;
 }
 
+const AS_RECORDED = { read: ([, data]: RecordedEvent) => toTaggedJson(data) };
+
 /** The events of a record as they were recorded. Throws `BAD_MESSAGE`. */
 export function archivedEvents(record: StoredRecord): ArchivedEvent[] {
-  return eventsOf({ read: ([, data]) => toTaggedJson(data) }, record);
+  return eventsOf(AS_RECORDED, record);
+}
+
+/** {@link archivedEvents}, decrypted; none if their key is forgotten. */
+export async function decryptedEvents(
+  keys: PersonalKeys,
+  record: StoredRecord,
+): Promise<ArchivedEvent[]> {
+  return (await unlessForgotten(Promise.resolve(clearEventsOf(keys, AS_RECORDED, record)))) ?? [];
 }
 
 /**

@@ -3,7 +3,7 @@ import type { Entry } from "../state/bucket.ts";
 import type { Election, Leadership } from "../leases/election.ts";
 import type { ProjectionRecord } from "./compactions.ts";
 import type { Projection } from "./projection.ts";
-import { StreamCursor } from "../runtime/stream-cursor.ts";
+import { EventCursor } from "./event-cursor.ts";
 import { RunningProjection, ProgressReport, type Tell } from "./running-projection.ts";
 import { lastSequence } from "./record-reader.ts";
 import { milestone } from "./milestone.ts";
@@ -178,22 +178,16 @@ export class BucketProjection extends RunningProjection implements Projection<un
         });
     };
     this.#show(found, entry.revision);
-    const cursor: StreamCursor = new StreamCursor(
+    const cursor = new EventCursor(
       this.#services,
       this.#source,
       { sequence: sequence + 1 },
       {
-        take: (record) => {
-          try {
-            if (failure !== undefined) return;
-            state = this.fold(state, record, this.#report);
-            ({ sequence } = record);
-            begin();
-          } catch (error) {
-            failed(error);
-          } finally {
-            cursor.release(record);
-          }
+        take: (events, at) => {
+          if (failure !== undefined) return;
+          state = this.fold(state, events, this.#report);
+          sequence = at;
+          begin();
         },
         reborn: () => void this.#beginAnew().catch(failed),
         failed,

@@ -19,11 +19,12 @@ import { compactJournal, type CompactOptions, type Compacted } from "./compact.t
 import { demandKey } from "../runtime/key.ts";
 import type { JournalSubscription, FollowHandler, Position } from "./follower.ts";
 import { Follower } from "./follower.ts";
-import { eventsOf, type JournalEvent, type NewEvent } from "./record.ts";
+import { type JournalEvent, type NewEvent } from "./record.ts";
 import type { JournalHome } from "./home.ts";
 import { MAX_BATCH, JournalWriter } from "./writer.ts";
 import { NamedFollower } from "./named-follower.ts";
 import { checkPlace, readRecords, lastSequence, sequenceAt, type Place } from "./record-reader.ts";
+import { forgotten, unlessForgotten } from "../runtime/personal-keys.ts";
 
 /** Options of {@link JournalClient.read}. */
 export interface ReadOptions {
@@ -66,7 +67,10 @@ export interface JournalClient<J extends Journal = Journal> {
     appends: readonly AppendOf<NewEvent<J>>[],
     options?: Pick<AppendOptions, "timeout" | "signal">,
   ): Promise<Appended[]>;
-  /** The events in order, as far as they were stored when the reading began. Throws `INCOMPATIBLE_EVENT`. */
+  /**
+   * The events in order, as far as they were stored when the reading began, without those of forgotten keys.
+   * Throws `INCOMPATIBLE_EVENT`; `FORGOTTEN` if `key` is forgotten.
+   */
   read(options?: ReadOptions): AsyncIterable<JournalEvent<J>>;
   /**
    * Calls `handler` with each event from some point on, one after the other, then as they come. Survives reconnections without a gap
@@ -134,9 +138,15 @@ export class OpenJournal implements JournalClient {
     checkPlace("from", from, "all");
     checkPlace("to", to);
     let left = limit;
+    const patience = { unneeded: () => signal?.aborted === true };
     const source = this.#source(key);
     for await (const record of readRecords(this.#home.services, source, { from, to, signal })) {
-      const events = eventsOf(this.#journal.types, record);
+      const read = source.events(record, patience);
+      const events = read instanceof Promise ? await unlessForgotten(read) : read;
+      if (events === undefined) {
+        if (key === undefined) continue;
+        throw forgotten();
+      }
       const { key: own, id } = events.at(-1)!;
       this.#writer.seen.note(escapeKey(own), record.sequence, id);
       for (const event of events) {

@@ -1,9 +1,9 @@
 import { KINDS, MeshError, type Entity, type Journal } from "@plexus/core";
 import type { z } from "zod";
 import type { EntityStore } from "../nats/stores/entity-store.ts";
-import { readCommand } from "../partitions/record.ts";
+import { clearCommand, readCommand, type CommandRecord } from "../partitions/record.ts";
 import {
-  eventsOf,
+  clearEventsOf,
   spellOut,
   type EventFacts,
   type JournalEvent,
@@ -12,6 +12,7 @@ import {
 import type { JournalServices } from "./services.ts";
 import type { CursorSource } from "../runtime/stream-cursor.ts";
 import { readEnvelope } from "../runtime/stored-envelope.ts";
+import type { KeyPatience, PersonalKeys } from "../runtime/personal-keys.ts";
 
 /** An event of an entity as its contract has it: `key` tells whose, `id` is that of the command that decided it. */
 export type EntityEvent<E extends Entity = Entity> = {
@@ -40,8 +41,14 @@ export interface EventSource extends CursorSource {
   readonly title: string;
   /** Part of the keys under which is noted what was made of them. */
   readonly id: string;
-  /** The events of a record; none for one that has none. Throws `BAD_MESSAGE` or `INCOMPATIBLE_EVENT`. */
-  events(record: StoredRecord): readonly AnyEvent[];
+  /**
+   * The events of a record; none for one that has none. Throws `BAD_MESSAGE` or `INCOMPATIBLE_EVENT`. A promise only if they are
+   * encrypted: it rejects with `FORGOTTEN` or `KEY_MISSING`, too.
+   */
+  events(
+    record: StoredRecord,
+    patience?: KeyPatience,
+  ): readonly AnyEvent[] | Promise<readonly AnyEvent[]>;
 }
 
 /** The events of a journal: of all keys, or of one. */
@@ -56,12 +63,17 @@ export function journalSource(
     stream: store.stream(name),
     subject: runtime.subjects.journal(name, keyToken),
     open: () => store.open(name),
-    events: (record) => eventsOf(types, record),
+    events: (record, patience) => clearEventsOf(runtime.personalKeys, types, record, patience),
   };
 }
 
 /** The events of all keys of an entity, or of one: `subject` says which. */
-export function entitySource(store: EntityStore, entity: Entity, subject: string): EventSource {
+export function entitySource(
+  keys: PersonalKeys,
+  store: EntityStore,
+  entity: Entity,
+  subject: string,
+): EventSource {
   const { name, types } = entity;
   return {
     title: `Entity ${name}`,
@@ -69,12 +81,15 @@ export function entitySource(store: EntityStore, entity: Entity, subject: string
     stream: store.journal,
     subject,
     open: () => store.open(),
-    events({ data, sequence, storedAt }) {
+    events({ data, sequence, storedAt }, patience) {
       const envelope = readEnvelope(data);
       if (envelope.kind === KINDS.control) return NONE; // a fence
-      const { id, key, events } = readCommand(data);
-      const origin = { id, recipient: key, sender: envelope.sender, parents: [] };
-      return spellOut(types, origin, events, sequence, storedAt);
+      const spell = ({ id, key, events }: CommandRecord): AnyEvent[] => {
+        const origin = { id, recipient: key, sender: envelope.sender, parents: [] };
+        return spellOut(types, origin, events, sequence, storedAt);
+      };
+      const record = clearCommand(keys, name, readCommand(data), patience);
+      return record instanceof Promise ? record.then(spell) : spell(record);
     },
   };
 }

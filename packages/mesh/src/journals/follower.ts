@@ -8,12 +8,13 @@ import {
   type Journal,
 } from "@plexus/core";
 import { Scope, runInScope, type Context, type Handled } from "../runtime/handler-context.ts";
-import { eventsOf, type JournalEvent } from "./record.ts";
+import { clearEventsOf, type JournalEvent } from "./record.ts";
 import type { JournalServices } from "./services.ts";
 import type { Delivery } from "../nats/jetstream/delivery.ts";
 import { StreamCursor, type CursorSource } from "../runtime/stream-cursor.ts";
 import { readEnvelope } from "../runtime/stored-envelope.ts";
 import { milestone } from "./milestone.ts";
+import { unlessForgotten } from "../runtime/personal-keys.ts";
 
 /** Where a reader is in a journal: behind this event. */
 export interface Position {
@@ -54,6 +55,7 @@ export class Follower implements JournalSubscription {
   readonly #cursor: StreamCursor;
   readonly #queue: (Delivery | typeof REBORN)[] = [];
   readonly #stopping = new AbortController();
+  readonly #patience = { untilMs: Infinity, unneeded: () => this.#stopping.signal.aborted };
   readonly #caughtUp = milestone();
   readonly #ended = milestone();
   readonly caughtUp = this.#caughtUp.promise;
@@ -146,7 +148,7 @@ export class Follower implements JournalSubscription {
       }
       this.#queue.length = 0;
     } catch (error) {
-      this.#fail(toMeshError(error));
+      if (!this.#stopping.signal.aborted) this.#fail(toMeshError(error));
     } finally {
       this.#working = undefined;
     }
@@ -157,7 +159,14 @@ export class Follower implements JournalSubscription {
     const { sequence: at, index: behind } = this.#position;
     if (sequence < at) return;
     const envelope = readEnvelope(record.data);
-    for (const event of eventsOf(this.#journal.types, record)) {
+    const { personalKeys } = this.#services.runtime;
+    const read = clearEventsOf(personalKeys, this.#journal.types, record, this.#patience);
+    const events = read instanceof Promise ? await unlessForgotten(read) : read;
+    if (events === undefined) {
+      this.#position = { sequence, index: envelope.seq - 1 };
+      this.#handled(this.#position);
+    }
+    for (const event of events ?? []) {
       if (sequence === at && event.index <= behind) continue;
       const { id, by: sender } = event;
       const facts = { id, sender, trace: envelope.trace, lineage: undefined, depth: 0 };

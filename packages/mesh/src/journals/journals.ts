@@ -103,7 +103,12 @@ export class Journals implements JournalHome {
     const { link, subjects } = runtimeOf(this.services.runtime, entity.name);
     const store = this.#entities.get(subjects.root) ?? new EntityStore(link, subjects);
     this.#entities.set(subjects.root, store);
-    return entitySource(store, entity, subjects.logOf(entity.name));
+    return entitySource(
+      this.services.runtime.personalKeys,
+      store,
+      entity,
+      subjects.logOf(entity.name),
+    );
   }
 
   async keep<F extends Pick<JournalSubscription, "stop" | "ended">>(following: F): Promise<F> {

@@ -1,7 +1,7 @@
-import { MeshError, toMeshError } from "@plexus/core";
-import type { Delivery } from "../nats/jetstream/delivery.ts";
+import type { MeshError } from "@plexus/core";
 import type { Projection } from "./projection.ts";
-import { StreamCursor, type CursorSource } from "../runtime/stream-cursor.ts";
+import { EventCursor } from "./event-cursor.ts";
+import type { EventSource } from "./event-source.ts";
 import { RunningProjection, ProgressReport, type Tell } from "./running-projection.ts";
 import { lastSequence } from "./record-reader.ts";
 
@@ -13,7 +13,7 @@ export class MemoryProjection extends RunningProjection implements Projection<un
   #caughtUp = Promise.resolve();
   #state = this.spec.initial();
   #sequence = 0;
-  #cursor: StreamCursor | undefined;
+  #cursor: EventCursor | undefined;
   #unwatch: (() => void) | undefined;
 
   get state(): unknown {
@@ -51,12 +51,10 @@ export class MemoryProjection extends RunningProjection implements Projection<un
   }
 
   async #build(onProgress: Tell): Promise<void> {
-    const { stream, subject } = this.#source;
     const last = await lastSequence(this.#services, this.#source);
     // Asked whenever the cursor begins, again after a broken connection, too: then it may not have been told.
-    const source: CursorSource = {
-      stream,
-      subject,
+    const source: EventSource = {
+      ...this.#source,
       open: async () => {
         await this.#source.open();
         const gone = await this.#compactions.gone(this.#source);
@@ -64,11 +62,14 @@ export class MemoryProjection extends RunningProjection implements Projection<un
       },
     };
     const report = new ProgressReport(last, onProgress);
-    const cursor: StreamCursor = new StreamCursor(this.#services, source, "all", {
-      take: (record) => {
-        if (cursor === this.#cursor) this.#fold(record, report);
-        cursor.release(record);
-        report.at(record.sequence);
+    const cursor: EventCursor = new EventCursor(this.#services, source, "all", {
+      take: (events, sequence) => {
+        if (cursor === this.#cursor) {
+          this.#state = this.fold(this.#state, events, report);
+          this.#sequence = sequence;
+          this.reach(sequence);
+        }
+        report.at(sequence);
       },
       reborn: () => {
         if (cursor !== this.#cursor) return;
@@ -91,16 +92,6 @@ export class MemoryProjection extends RunningProjection implements Projection<un
 
   #missing(gone: number): MeshError {
     return this.#compactions.missing(this.spec.name, gone);
-  }
-
-  #fold(record: Delivery, report: ProgressReport): void {
-    try {
-      this.#state = this.fold(this.#state, record, report);
-      this.#sequence = record.sequence;
-      this.reach(record.sequence);
-    } catch (error) {
-      this.fail(toMeshError(error));
-    }
   }
 
   protected async release(): Promise<void> {

@@ -1,6 +1,10 @@
 import {
   KINDS,
   MeshError,
+  decodePayload,
+  encodePayload,
+  escapeKey,
+  keyBucket,
   unpackEvent,
   type Envelope,
   type EnvelopeFields,
@@ -12,6 +16,9 @@ import type { z } from "zod";
 import { nowUs } from "../base/clock.ts";
 import { currentScope } from "../runtime/handler-context.ts";
 import { readEnvelope } from "../runtime/stored-envelope.ts";
+import type { KeyPatience, PersonalKeys } from "../runtime/personal-keys.ts";
+import { labelOf, type PersonalKey } from "../base/personal-key.ts";
+import { ciphertextOf, encryptedEvent } from "../partitions/encrypted-event.ts";
 
 /** Of an event: that of its append and, behind the first of several, its number there. */
 export type EventId = string;
@@ -106,6 +113,37 @@ function recordedAt(envelope: Envelope, storedAt: number): number {
 export function eventsOf(types: Pick<EventTypes, "read">, record: StoredRecord): JournalEvent[] {
   const { envelope, events } = readRecord(record.data);
   return spellOut(types, envelope, events, record.sequence, recordedAt(envelope, record.storedAt));
+}
+
+/** {@link eventsOf}, decrypted: a promise only if that takes a key. It rejects with `FORGOTTEN` or `KEY_MISSING`, too. */
+export function clearEventsOf(
+  keys: PersonalKeys,
+  types: Pick<EventTypes, "read">,
+  record: StoredRecord,
+  patience?: KeyPatience,
+): JournalEvent[] | Promise<JournalEvent[]> {
+  const { envelope, events } = readRecord(record.data);
+  const at = recordedAt(envelope, record.storedAt);
+  const first = ciphertextOf(events[0]);
+  if (first === undefined) return spellOut(types, envelope, events, record.sequence, at);
+  // What was imported keeps the keys of the journal that it came from.
+  const { bucket } = labelOf(first);
+  if (!bucket.startsWith(keyBucket("journal", ""))) {
+    throw new MeshError("BAD_MESSAGE", "Not a record of a journal.");
+  }
+  return keys.demand(bucket, escapeKey(envelope.recipient ?? ""), patience).then((key) => {
+    const clear = events.map((event) => {
+      const encrypted = ciphertextOf(event);
+      return unpackEvent(encrypted && key.decryptValue(encrypted));
+    });
+    return spellOut(types, envelope, clear, record.sequence, at);
+  });
+}
+
+/** The payload of an append with each event encrypted by itself, its type included: an archive has a line for each. */
+export function encryptEvents(key: PersonalKey, payload: Uint8Array): Uint8Array {
+  const packed = decodePayload(payload) as unknown[];
+  return encodePayload(packed.map((event) => encryptedEvent(key, event)));
 }
 
 /** Gives each event of one record what is known of it. */

@@ -2,9 +2,8 @@ import { MeshError, onAbort, toTimerMs } from "@plexus/core";
 import type { DeadlineOptions } from "../runtime/deadline.ts";
 import type { JournalHome } from "./home.ts";
 import type { ProjectionProgress } from "./projection.ts";
-import type { StoredRecord } from "./record.ts";
 import { milestone } from "./milestone.ts";
-import type { EventSource } from "./event-source.ts";
+import type { AnyEvent, EventSource } from "./event-source.ts";
 
 /** Hears how far a projection is in building its state. */
 export type Tell = ((progress: ProjectionProgress) => void) | undefined;
@@ -69,10 +68,9 @@ export abstract class RunningProjection {
     return this.#stopped !== undefined;
   }
 
-  /** Adds a record's events to a state. Throws `INCOMPATIBLE_EVENT`, or `AGENT_FAILED` if a handler threw. */
-  protected fold(state: unknown, record: StoredRecord, report: ProgressReport): unknown {
+  /** Adds a record's events to a state. Throws `AGENT_FAILED` if a handler threw. */
+  protected fold(state: unknown, events: readonly AnyEvent[], report: ProgressReport): unknown {
     const { source, on, name } = this.#spec;
-    const events = source.events(record);
     let next = state;
     for (const event of events) {
       const fold = on[event.type];

@@ -11,6 +11,7 @@ import {
   ArchiveCheck,
   archivedEvents,
   archivedRecords,
+  decryptedEvents,
   linesOfArchive,
   type ArchiveSummary,
   type ArchivedRecord,
@@ -36,6 +37,12 @@ export interface TransferOptions {
   readonly signal?: AbortSignal;
 }
 
+/** Options of an export. */
+interface ExportOptions extends TransferOptions {
+  /** Of a forgettable journal: the events in the clear, which no later `forget` reaches, without those that are forgotten. Default false. */
+  readonly decrypt?: boolean | undefined;
+}
+
 /** Journals without their contracts: what there is, and how it gets out and in. */
 export interface JournalCatalog {
   list(): Promise<JournalInfo[]>;
@@ -43,7 +50,7 @@ export interface JournalCatalog {
    * The lines of an archive: one event each, as it was recorded, then one about all of them. The same journal gives the same lines.
    * Rejects with `NO_JOURNAL`.
    */
-  export(journal: string, options?: TransferOptions): AsyncIterable<string>;
+  export(journal: string, options?: ExportOptions): AsyncIterable<string>;
   /**
    * Puts what an archive has into a journal that is empty or was imported from the beginning of the same archive: repeated, it goes on where
    * it stopped. `lines` is called twice. Rejects with `CONFLICT` if something else is there or is appended meanwhile, `BAD_MESSAGE` if the
@@ -79,7 +86,7 @@ export class JournalTransfer implements JournalCatalog {
 
   async *export(
     journal: string,
-    { onProgress, signal }: TransferOptions = {},
+    { onProgress, signal, decrypt }: ExportOptions = {},
   ): AsyncGenerator<string, void, undefined> {
     const info = await this.#info(journal);
     const check = new ArchiveCheck();
@@ -87,7 +94,10 @@ export class JournalTransfer implements JournalCatalog {
     const tell = (sequence: number): void =>
       onProgress?.({ events, done: sequence, of: info.lastSequence });
     for await (const record of readRecords(this.#services, this.#source(journal), { signal })) {
-      for (const event of archivedEvents(record)) {
+      const archived = decrypt
+        ? await decryptedEvents(this.#services.runtime.personalKeys, record)
+        : archivedEvents(record);
+      for (const event of archived) {
         const line = JSON.stringify(event);
         check.take(line);
         yield line;

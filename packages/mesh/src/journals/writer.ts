@@ -1,9 +1,9 @@
-import { MeshError, isMeshError, toMeshError, type Journal } from "@plexus/core";
+import { MeshError, isMeshError, keyBucket, toMeshError, type Journal } from "@plexus/core";
 import type { Append, Appended } from "./append.ts";
 import { JournalConflict } from "./conflict.ts";
 import { KeyedQueue } from "./key-queue.ts";
 import { LastSeen } from "./last-seen.ts";
-import { eventId, recordFields } from "./record.ts";
+import { encryptEvents, eventId, recordFields } from "./record.ts";
 import type { JournalServices } from "./services.ts";
 import { isRepeated } from "../nats/jetstream/error.ts";
 import type { Outgoing } from "../nats/jetstream/jetstream.ts";
@@ -273,13 +273,18 @@ export class JournalWriter {
 
   /** @param before last event of each key, by the messages made so far */
   async #message({ append, causes }: Part, before: Map<string, string>): Promise<Outgoing> {
-    const { key, token, id, count, expected, payload } = append;
+    const { key, token, id, count, expected } = append;
     const { name } = this.#journal;
-    const { subjects, client } = this.#services.runtime;
-    let { parents } = append;
+    const { subjects, client, personalKeys } = this.#services.runtime;
+    let { parents, payload } = append;
     if (parents === undefined) {
       const previous = before.get(token) ?? (await this.#previous(append));
       parents = previous === undefined ? causes : [previous, ...causes];
+    }
+    if (append.forgettable) {
+      const once = { untilMs: 0 }; // the whole write is repeated
+      const personal = await personalKeys.ensure(keyBucket("journal", name), token, once);
+      payload = encryptEvents(personal, payload);
     }
     before.set(token, eventId(id, count - 1));
     const fields = recordFields(name, client, { id, key, count }, parents, payload);

@@ -1,4 +1,5 @@
 import { MeshError, encodePayload, type Envelope } from "@plexus/core";
+import type { PersonalKey } from "../base/personal-key.ts";
 
 /** A command on its way: as a request to the owner of its partition, or stored until it is executed. */
 export interface SentCommand {
@@ -25,6 +26,16 @@ export function commandPayload({ id, after, input, print }: SentCommand): Uint8A
   return Buffer.from(encodePayload(input === undefined ? [id, after] : [id, after, input]));
 }
 
+/** A durable command whose input and fingerprint are encrypted. */
+export function encryptSent(key: PersonalKey, command: SentCommand): SentCommand {
+  return { id: command.id, after: command.after, input: key.encrypt(commandPayload(command)) };
+}
+
+/** The inverse of {@link encryptSent}. */
+export function decryptSent(key: PersonalKey, { input }: SentCommand): SentCommand {
+  return readSentCommand({ value: input && key.decryptValue(input) });
+}
+
 /** Names what is executed once for all who ask for it: another input is another command until the first one has been recorded. */
 export function executionOf({ id, input, print }: SentCommand): string {
   const named = print === undefined ? id : `${id}\0${print}`;
@@ -32,7 +43,7 @@ export function executionOf({ id, input, print }: SentCommand): string {
 }
 
 /** Throws `BAD_MESSAGE`. */
-export function readSentCommand(envelope: Envelope): SentCommand {
+export function readSentCommand(envelope: Pick<Envelope, "value">): SentCommand {
   const { value } = envelope;
   if (Array.isArray(value)) {
     const [id, after, input, given] = value as unknown[];

@@ -1,4 +1,11 @@
-import { MeshError, sleep, type Envelope, type CommandPlace } from "@plexus/core";
+import {
+  MeshError,
+  keyBucket,
+  onAbort,
+  sleep,
+  type Envelope,
+  type CommandPlace,
+} from "@plexus/core";
 import { type SentCommand } from "./command.ts";
 
 import type { Outcome } from "./record.ts";
@@ -82,6 +89,12 @@ export abstract class HostedPartition implements LogOwner {
     this.phase = begun ? "quiescing" : "ended";
     if (begun) void this.quieten(quiet);
     else quiet();
+  }
+
+  /** Tells of ids that are forgotten, as tokens, until the signal fires. */
+  protected onForgotten(until: AbortSignal, listener: (token: string) => void): void {
+    const { personalKeys } = this.home.services.runtime;
+    onAbort(until, personalKeys.onForgotten(keyBucket("agent", this.entity), listener));
   }
 
   protected demandOpen(): void {

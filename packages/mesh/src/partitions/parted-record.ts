@@ -88,7 +88,8 @@ async function wholeOf(source: SubjectSource, last: Part): Promise<Uint8Array[]>
   return parts;
 }
 
-function readPart({ data, sequence, subject }: StoredMessage): Part {
+/** Throws `BAD_MESSAGE`. */
+export function readPart({ data, sequence, subject }: StoredMessage): Part {
   const value = decodePayload(data);
   if (!Array.isArray(value) || value[0] !== VERSION || value.length < 7) throw unreadable(subject);
   const [, previous, first, index, count, meta, bytes] = value as [

@@ -1,4 +1,4 @@
-import { MeshError, isMeshError, sleep, type EnvelopeFields } from "@plexus/core";
+import { MeshError, isMeshError, keyBucket, sleep, type EnvelopeFields } from "@plexus/core";
 import {
   FENCE,
   commandFields,
@@ -14,6 +14,7 @@ import { newId } from "../runtime/runtime.ts";
 import { isPassing, remade, untilConnected } from "../runtime/retry-until-decided.ts";
 import { envelopeBytes } from "../runtime/stored-envelope.ts";
 import type { SubjectSource } from "../nats/jetstream/subject-source.ts";
+import type { PersonalKeys } from "../runtime/personal-keys.ts";
 
 /** Which partition a log is of, and who writes it. */
 export interface LogOwner {
@@ -213,6 +214,17 @@ export class PartitionLog {
       if (isPassing(error)) this.demand();
       throw error;
     }
+  }
+
+  /** The key with which the records of an id are encrypted, asked for as long as this process is the owner. */
+  personalKey<How extends "find" | "ensure" | "demand">(
+    how: How,
+    token: string,
+  ): ReturnType<PersonalKeys[How]> {
+    const { personalKeys } = this.#services.runtime;
+    const bucket = keyBucket("agent", this.#owner.entity);
+    const asked = this.retryUntilDecided(() => personalKeys[how](bucket, token, { untilMs: 0 }));
+    return asked as ReturnType<PersonalKeys[How]>;
   }
 
   /** Throws {@link moved} if this process is not the owner any more. */

@@ -2,7 +2,9 @@ import {
   KINDS,
   MeshError,
   encodePayload,
+  escapeKey,
   fromWireError,
+  keyBucket,
   packEvent,
   unpackEvent,
   type Entity,
@@ -13,6 +15,9 @@ import {
 } from "@plexus/core";
 import { nowUs } from "../base/clock.ts";
 import { readEnvelope } from "../runtime/stored-envelope.ts";
+import type { PersonalKey } from "../base/personal-key.ts";
+import type { KeyPatience, PersonalKeys } from "../runtime/personal-keys.ts";
+import { ciphertextOf, encryptedEvent } from "./encrypted-event.ts";
 
 /** How a command ended. */
 export type Outcome = { readonly output: unknown } | { readonly error: WireError };
@@ -106,6 +111,42 @@ export function readCommand(data: Uint8Array): CommandRecord {
   const recorded = events.map(unpackEvent);
   return { epoch, id, key, command, durable, print, previous, events: recorded, outcome };
 }
+
+/** A record whose events, outcome and fingerprint are one encrypted event. What chains and fences it stays readable. */
+export function encryptCommand(
+  key: PersonalKey,
+  { print, events, outcome, ...rest }: Omit<CommandRecord, "epoch">,
+): Omit<CommandRecord, "epoch"> {
+  const hidden: Hidden = { print, events: events.map(packEvent), ...outcome };
+  return { ...rest, events: [encryptedEvent(key, hidden)], outcome: { output: undefined } };
+}
+
+interface Hidden {
+  readonly print: string | undefined;
+  readonly events: readonly unknown[];
+  readonly output?: unknown;
+  readonly error?: WireError;
+}
+
+/** The inverse of {@link encryptCommand}: a promise only if that takes a key. It rejects with `FORGOTTEN` or `KEY_MISSING`. */
+export function clearCommand(
+  keys: PersonalKeys,
+  entity: string,
+  record: CommandRecord,
+  patience?: KeyPatience,
+): CommandRecord | Promise<CommandRecord> {
+  const encrypted = ciphertextOf(record.events[0]);
+  if (encrypted === undefined) return record;
+  return keys.demand(keyBucket("agent", entity), escapeKey(record.key), patience).then((key) => {
+    const { print, events, output, error } = (key.decryptValue(encrypted) ?? {}) as Hidden;
+    demand(Array.isArray(events));
+    const outcome = error === undefined ? { output } : { error: fromWireError(error).toJSON() };
+    return { ...record, print, events: events.map(unpackEvent), outcome };
+  });
+}
+
+/** All that a forgettable entity records in the clear, of a durable command that could not begin: the reason may quote its data. */
+export const NOT_BEGUN = "The command could not begin; the log of its owner says why.";
 
 /** Throws `BAD_MESSAGE`. */
 export function readFence(data: Uint8Array): FenceRecord {

@@ -4,7 +4,7 @@ import { inDomain } from "../nats/connection/permissions.ts";
 import { exampleOf, isHarmless, trySubjects } from "../nats/diagnosis/permission-probe.ts";
 import { AllowedSubjects } from "./allowed-subjects.ts";
 import { permissionsOf, type RoleScope } from "./permissions-of.ts";
-import { RULES, join } from "./rights.ts";
+import { permit, join } from "./rights.ts";
 
 /** Options of {@link checkRole}. `principal` and `isolated` default to those of the connection. */
 export interface CheckRoleOptions extends Partial<Pick<RoleScope, "principal" | "isolated">> {
@@ -58,7 +58,7 @@ export async function checkRole(
   const rules = new Map<string, (allow: AllowedSubjects) => void>();
   rules.set("join the mesh", (allow) => join(allow, principal));
   for (const grant of [role, ...others].flatMap(({ grants }) => grants)) {
-    rules.set(lineOf(grant), (allow) => RULES[grant.right](allow, grant));
+    rules.set(lineOf(grant), (allow) => permit(allow, grant));
   }
   rules.set("create streams", (allow) => allow.request("STREAM.CREATE", "*"));
   rules.set("read the answers to others", (allow) => allow.subscribe(`_INBOX.${mesh.mesh}.*.>`));

@@ -2,7 +2,7 @@ import { ADMIN, demandRole, token, type Isolation, type Role } from "@plexus/cor
 import { inDomain } from "../nats/connection/permissions.ts";
 import { isolationFrom } from "../runtime/isolation.ts";
 import { AllowedSubjects } from "./allowed-subjects.ts";
-import { RULES, join } from "./rights.ts";
+import { permit, join } from "./rights.ts";
 
 /** Where a role is used, and by which process. */
 export interface RoleScope {
@@ -31,7 +31,7 @@ export function permissionsOf(role: Role, scope: RoleScope): RolePermissions {
   const allow = new AllowedSubjects(token("Mesh name", mesh), isolationFrom(isolated));
   if (role.name === ADMIN.name) return { publish: [">"], subscribe: [">"] };
   join(allow, principal);
-  for (const grant of role.grants) RULES[grant.right](allow, grant);
+  for (const grant of role.grants) permit(allow, grant);
   // The server of the domain itself checks a subject after it has taken the domain out.
   const published = [...allow.published].flatMap((subject) => [subject, inDomain(subject, domain)]);
   return {

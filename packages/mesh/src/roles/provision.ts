@@ -12,6 +12,7 @@ import type { KeyValueStream } from "../nats/stores/key-value-stream.ts";
 import { newId, type Runtime } from "../runtime/runtime.ts";
 import type { Session } from "../session.ts";
 import { storesOf, type Store } from "./stores-of.ts";
+import { KeyStore } from "../nats/stores/key-store.ts";
 
 /** Options of {@link provision}. */
 export interface ProvisionOptions {
@@ -146,6 +147,8 @@ function create(session: Session, js: JetStream, store: Store): Promise<unknown>
       return new JournalStore(link, subjects).open(name);
     case "bucket":
       return bucketOf(runtime, js, store).make();
+    case "keys":
+      return new KeyStore(runtime, js, name).make();
     case "state": {
       const values = stateOf(runtime, store);
       return values.make().finally(() => values.close());

@@ -1,4 +1,11 @@
-import { GRAPH_STREAMS, escapeKey, type Grant, type Operation, type Right } from "@plexus/core";
+import {
+  GRAPH_STREAMS,
+  escapeKey,
+  keyBucket,
+  type Grant,
+  type Operation,
+  type Right,
+} from "@plexus/core";
 import { WORKSPACE_QUERIES } from "../nats/connection/missing-right.ts";
 import type { AllowedSubjects } from "./allowed-subjects.ts";
 
@@ -19,8 +26,21 @@ export function join(allow: AllowedSubjects, principal: string): void {
   allow.publish(`_INBOX.${mesh}.*.*.tally`); // where the calls of a budget are counted
 }
 
-/** The subjects that each right takes. */
-export const RULES: Readonly<Record<Right, Rule>> = {
+/** Adds the subjects that a right takes. */
+export function permit(allow: AllowedSubjects, grant: Grant): void {
+  RULES[grant.right](allow, grant);
+  const { right, kind, name, forgettable, only } = grant;
+  const onlyAsks = right === "calls" || right === "drains" || (only && right !== "submits");
+  if (!forgettable || onlyAsks) return;
+  // Marks, and erasing keys, are the admin's.
+  const bucket = keyBucket(kind, name);
+  allow.bucket(bucket, ...(STORING.has(right) ? ["key.*"] : []));
+  allow.subscribe(`${allow.mesh}.kv.${bucket}.gone.*`);
+}
+
+const STORING = new Set<Right>(["hosts", "submits", "deadLetters", "commands", "writes"]);
+
+const RULES: Readonly<Record<Right, Rule>> = {
   hosts(allow, grant) {
     answer(allow, grant);
     if (grant.kind !== "agent") own(allow, grant);
@@ -113,7 +133,6 @@ const OPERATIONS: Readonly<Record<Operation, (allow: AllowedSubjects, mesh: stri
   },
   tokens: (allow) => allow.bucket("+tokens", "*"),
   "verify-tokens": (allow) => allow.bucket("+tokens"),
-  forget: () => undefined,
 };
 
 function call(allow: AllowedSubjects, { kind, name, only }: Grant): void {

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
-import { MeshError, type Grant, type Role } from "@plexus/core";
+import { MeshError, keyBucket, type Grant, type Role } from "@plexus/core";
 
 const SETTINGS = ["storage", "ttlMs", "maxBytes", "durable"] as const;
 
@@ -14,6 +14,7 @@ export interface Store extends Pick<Grant, "name" | (typeof SETTINGS)[number]> {
     | "topic"
     | "journal"
     | "bucket"
+    | "keys"
     | "state";
 }
 
@@ -27,7 +28,10 @@ const LOCKS: Store = { kind: "bucket", name: "locks", storage: "memory" };
 /** What these roles need of the broker, each once. Throws `INVALID_CONTRACT` if two disagree on how it is stored. */
 export function storesOf(roles: readonly Role[]): Store[] {
   const found = new Map<string, Store>();
-  for (const store of roles.flatMap(({ grants }) => grants.flatMap(needs))) {
+  for (const store of roles.flatMap(({ grants }) => [
+    ...grants.flatMap(needs),
+    ...grants.flatMap(keysOf),
+  ])) {
     const what = `${store.kind} ${store.name}`;
     const known = found.get(what);
     const other = SETTINGS.find(
@@ -42,6 +46,10 @@ export function storesOf(roles: readonly Role[]): Store[] {
     found.set(what, { ...known, ...store });
   }
   return [...ALWAYS, ...found.values()];
+}
+
+function keysOf({ kind, name, forgettable }: Grant): Store[] {
+  return forgettable ? [{ kind: "keys", name: keyBucket(kind, name) }] : [];
 }
 
 function needs(grant: Grant): Store[] {

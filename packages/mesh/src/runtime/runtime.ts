@@ -17,6 +17,7 @@ import type { Link } from "../nats/connection/link.ts";
 import type { Quorum } from "../nats/jetstream/quorum.ts";
 import type { Trust } from "./trust.ts";
 import type { Outbox } from "./outbox.ts";
+import type { PersonalKeys } from "./personal-keys.ts";
 
 /** The subject on which a process listens, and what hears that no process does any more. */
 export type AwaitedProcess = readonly [subject: string, gone: () => void];
@@ -66,6 +67,7 @@ export interface Runtime {
   readonly domains: Domains;
   /** Undefined: this process keeps no audit trail. */
   audit: Auditor | undefined;
+  readonly personalKeys: PersonalKeys;
   readonly health: Health;
   readonly metrics: Metrics;
   readonly log: Logger;

@@ -9,10 +9,11 @@ import {
 } from "@plexus/core";
 import type { z } from "zod";
 import { Deadline, type DeadlineOptions } from "../runtime/deadline.ts";
-import type { StoredState } from "../nats/stores/state-record.ts";
+import { ciphertextIn, encryptedValue, type StoredState } from "../nats/stores/state-record.ts";
 import { StateReads, type ReadStateOptions } from "./reads.ts";
 import type { StateParts } from "./parts.ts";
 import type { Attempt, Change, StateWriter } from "./writer.ts";
+import type { PersonalKey } from "../base/personal-key.ts";
 
 /** What stands under a key of a shared state. */
 export interface StateEntry<Value> {
@@ -92,8 +93,11 @@ export class StateAccess implements SharedState<z.ZodType> {
   readonly #contract: State;
   readonly #parts: StateParts;
   readonly #reads: StateReads;
+  readonly #personal: PersonalKey | undefined;
 
-  constructor(contract: State, parts: StateParts) {
+  /** @param personal of a forgettable state: encrypts the values of the one key that this is used for */
+  constructor(contract: State, parts: StateParts, personal?: PersonalKey) {
+    this.#personal = personal;
     this.#contract = contract;
     this.#parts = parts;
     this.#reads = new StateReads(contract.name, parts);
@@ -101,7 +105,7 @@ export class StateAccess implements SharedState<z.ZodType> {
 
   async get(key: string, options: ReadStateOptions = {}): Promise<StateEntry<unknown> | undefined> {
     const found = await this.#reads.get(key, options);
-    return found?.record.value === undefined ? undefined : this.#entry(found);
+    return found?.record.value === undefined ? undefined : this.entry(found);
   }
 
   async set(
@@ -130,7 +134,7 @@ export class StateAccess implements SharedState<z.ZodType> {
         presentRevision(base) === revision
           ? await writer.put(key, base, change, deadline)
           : ({ kind: "conflict", found: base } as const);
-      if (attempt.kind === "stored") return this.#entry(attempt.stored);
+      if (attempt.kind === "stored") return this.entry(attempt.stored);
       throw this.#conflict(key, revision, attempt.found);
     });
   }
@@ -147,7 +151,7 @@ export class StateAccess implements SharedState<z.ZodType> {
         let made: Change | undefined;
         let failure: unknown;
         try {
-          const value = change(base && this.#entry(base).value);
+          const value = change(base && this.entry(base).value);
           made = this.#change(value, options);
         } catch (error) {
           failure = error;
@@ -155,7 +159,7 @@ export class StateAccess implements SharedState<z.ZodType> {
         if (made !== undefined && (made.value !== undefined || base?.record.value !== undefined)) {
           const outcome: Attempt = await writer.put(key, base, made, deadline);
           if (outcome.kind === "stored") {
-            return made.value === undefined ? undefined : this.#entry(outcome.stored);
+            return made.value === undefined ? undefined : this.entry(outcome.stored);
           }
           base = outcome.found;
           await writer.backOff(attempt, deadline);
@@ -195,7 +199,7 @@ export class StateAccess implements SharedState<z.ZodType> {
     const stop = replica.watch((found) => {
       if (key !== undefined && found.record.key !== key) return;
       try {
-        listener(this.#entry(found));
+        listener(this.entry(found));
       } catch (error) {
         log.error({ err: error, state: this.#contract.name }, "a listener of a state failed");
       }
@@ -257,7 +261,11 @@ export class StateAccess implements SharedState<z.ZodType> {
     };
     // As others will read it, who parse it: parsing twice would apply transforms twice.
     const sent = decodePayload(encodeChecked(value, check).slice());
-    return { value: sent, ttlMs: kept, fence };
+    return {
+      value: this.#personal ? encryptedValue(this.#personal, sent) : sent,
+      ttlMs: kept,
+      fence,
+    };
   }
 
   /** An `undefined` is a misspelt field more often than the wish to remove something. */
@@ -267,7 +275,15 @@ export class StateAccess implements SharedState<z.ZodType> {
     throw new MeshError("INVALID_INPUT", text);
   }
 
-  #entry({ record: { key, value, by }, revision }: StoredState): StateEntry<unknown> {
+  /** A record as the contract has it. */
+  entry({ record, revision }: StoredState): StateEntry<unknown> {
+    const { key, by } = record;
+    const encrypted = ciphertextIn(record);
+    if (encrypted && this.#personal === undefined) {
+      const text = `State ${this.#contract.name} has encrypted values: declare it \`forgettable: true\` in this process, too.`;
+      throw new MeshError("INVALID_CONTRACT", text);
+    }
+    const value = encrypted ? this.#personal?.decryptValue(encrypted) : record.value;
     if (value instanceof MeshError) throw value; // see readState()
     if (value === undefined) return { key, value, by, revision };
     const parsed = this.#contract.schema.safeParse(value);

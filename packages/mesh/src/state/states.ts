@@ -9,13 +9,17 @@ import { StateAccess, type SharedState } from "./shared-state.ts";
 import { StateBarrier } from "./barrier.ts";
 import { StateReplica } from "./replica.ts";
 import { StateWriter, type Attempt } from "./writer.ts";
+import { ForgettableState } from "./forgettable-state.ts";
 
 /** The shared states that one process uses. */
 export class States {
   readonly #runtime: Runtime;
   readonly #writes: CellFamily;
   readonly #barriers: CellFamily;
-  readonly #open = new Map<string, { contract: State; parts: StateParts; access: StateAccess }>();
+  readonly #open = new Map<
+    string,
+    { contract: State; parts: StateParts; access: SharedState<z.ZodType> }
+  >();
 
   constructor(runtime: Runtime) {
     this.#runtime = runtime;
@@ -33,11 +37,11 @@ export class States {
     let own = this.#open.get(contract.name);
     if (own === undefined) {
       const parts = this.#parts(contract);
-      own = { contract, parts, access: new StateAccess(contract, parts) };
+      own = { contract, parts, access: this.#access(contract, parts) };
       this.#open.set(contract.name, own);
     } else if (own.contract !== contract) {
       // One copy and one order of writes, whichever schema reads them.
-      return new StateAccess(contract, own.parts) as unknown as SharedState<S>;
+      return this.#access(contract, own.parts) as unknown as SharedState<S>;
     }
     return own.access as unknown as SharedState<S>;
   }
@@ -56,6 +60,11 @@ export class States {
       parts.replica.close();
       parts.store.close();
     }
+  }
+
+  #access(contract: State, parts: StateParts): SharedState<z.ZodType> {
+    if (!contract.forgettable) return new StateAccess(contract, parts);
+    return new ForgettableState(contract, parts, this.#runtime.personalKeys);
   }
 
   #parts(contract: State): StateParts {

@@ -1,12 +1,13 @@
 import { MeshError, type ReadRange, type StoredThread } from "@plexus/core";
 import type { StoredMessage } from "../nats/jetstream/stored-message.ts";
-import { readParts } from "../partitions/parted-record.ts";
+import { readPart, readParts } from "../partitions/parted-record.ts";
 import { readThreadMessage, recordsOf, type ThreadMessage } from "./record.ts";
 import { readTrail } from "../partitions/record-chain.ts";
 import { nextBatch, type SubjectSource } from "../nats/jetstream/subject-source.ts";
+import type { PersonalKey } from "../base/personal-key.ts";
 
 /** Position of the record whose state a snapshot holds, and sequence of a message behind which the records after it are. */
-export type SnapshotMeta = readonly [position: number, after: number];
+export type SnapshotMeta = readonly [position: number, after: number, encrypted?: true];
 
 /** Where a thread is read, and where that ends. */
 export interface ThreadSource {
@@ -15,6 +16,8 @@ export interface ThreadSource {
   /** The last messages on both subjects. */
   readonly lastRecord: StoredMessage | undefined;
   readonly lastSnapshot: StoredMessage | undefined;
+  /** Asked only if something is encrypted. */
+  key(): Promise<PersonalKey>;
 }
 
 const BATCH = 256;
@@ -24,12 +27,18 @@ export async function readStored(source: ThreadSource, range: ReadRange): Promis
   const { upTo = Infinity, whole = false, behind = Infinity } = range;
   const wanted = ([at]: SnapshotMeta): boolean => (whole ? at === 0 : at <= upTo && at < behind);
   const found = await readParts(source.snapshots, source.lastSnapshot, wanted);
-  const [position, after] = found?.meta ?? [0, 0];
+  const [position, after, encrypted] = found?.meta ?? [0, 0];
   const messages = await messagesAfter(source, after, position, upTo);
-  const records = [...recordsOf(messages)].filter(
+  const key = encrypted || messages.some((one) => one.encrypted) ? await source.key() : undefined;
+  const clear = (message: ThreadMessage): ThreadMessage =>
+    key && message.encrypted
+      ? { ...message, records: key.decryptValue(message.records[0]!) as Uint8Array[] }
+      : message;
+  const parts = key && encrypted ? found?.parts.map((part) => key.decrypt(part)) : found?.parts;
+  const records = [...recordsOf(messages.map(clear))].filter(
     (record) => record.position > position && record.position <= upTo,
   );
-  return { snapshot: found && { position, parts: found.parts }, records };
+  return { snapshot: parts && { position, parts }, records };
 }
 
 async function messagesAfter(
@@ -62,4 +71,17 @@ async function messagesAfter(
 /** Not the same as nothing: to take it for that would be to begin anew what has happened already. */
 function gone(subject: string): MeshError {
   return new MeshError("BAD_MESSAGE", `What was stored on ${subject} is there no more.`);
+}
+
+/** What is encrypted in a message of a thread's records or snapshots; undefined: it is in the clear. Throws `BAD_MESSAGE`. */
+export function threadCiphertext(
+  message: StoredMessage,
+  isSnapshot: boolean,
+): Uint8Array | undefined {
+  if (isSnapshot) {
+    const { meta, bytes } = readPart(message);
+    return (meta as SnapshotMeta)[2] ? bytes : undefined;
+  }
+  const { encrypted, records } = readThreadMessage(message);
+  return encrypted ? records[0] : undefined;
 }

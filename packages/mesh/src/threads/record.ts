@@ -22,6 +22,8 @@ export interface ThreadMessage {
   readonly records: readonly Uint8Array[];
   /** Sequence of the thread's message before this one, 0 for its first; undefined: it does not say. */
   readonly previous?: number | undefined;
+  /** Then `records` has one entry: the list of them, encrypted. */
+  readonly encrypted?: boolean;
 }
 
 const VERSION = 1;
@@ -76,7 +78,7 @@ export function groupRecords(records: readonly Uint8Array[], maxPayload: number)
 export function encodeThreadMessage(message: ThreadMessage): Uint8Array {
   const { thread, base, index, end, state, records, previous } = message;
   const value = [VERSION, thread, base, index, end, stateCode(state), records, previous];
-  return Buffer.from(encodePayload(value));
+  return Buffer.from(encodePayload(message.encrypted ? [...value, true] : value));
 }
 
 /** Throws `BAD_MESSAGE`. */
@@ -96,7 +98,7 @@ export function readThreadMessage({ data, subject }: StoredMessage): ThreadMessa
     number | undefined,
   ];
   const state = STATES[code] ?? { until: code };
-  return { thread, base, index, end, state, records, previous };
+  return { thread, base, index, end, state, records, previous, encrypted: value[8] === true };
 }
 
 /** A time is greater than any other code. */

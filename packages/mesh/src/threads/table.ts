@@ -2,7 +2,13 @@ import { MeshError, decodePayload, encodePayload, type ThreadState } from "@plex
 import { FENCE } from "../partitions/record.ts";
 import { lastComplete, readParts, writeParts } from "../partitions/parted-record.ts";
 import type { PartitionLog } from "../partitions/partition-log.ts";
-import { TABLE, maxPartBytes, readThreadMessage, type ThreadMessage } from "./record.ts";
+import {
+  TABLE,
+  maxPartBytes,
+  readThreadMessage,
+  recordsPlace,
+  type ThreadMessage,
+} from "./record.ts";
 import { nextBatch } from "../nats/jetstream/subject-source.ts";
 import { singleFlight } from "../base/single-flight.ts";
 
@@ -90,6 +96,16 @@ export class ThreadTable {
   untake(thread: string): void {
     this.#told.delete(thread);
     this.#nextMs = -Infinity;
+  }
+
+  /** Nothing is to happen any more with the thread whose records are in this place. */
+  drop(place: string): void {
+    for (const thread of this.#open.keys()) {
+      if (recordsPlace(thread) !== place) continue;
+      this.#open.delete(thread);
+      this.#told.delete(thread);
+      this.#tail++;
+    }
   }
 
   /** A message has been stored by this process. */

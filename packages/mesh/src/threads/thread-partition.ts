@@ -20,6 +20,8 @@ import { ThreadTable } from "./table.ts";
 import { ThreadWriter, type LastMessages, type WriterHome } from "./writer.ts";
 import type { Execution } from "../partitions/in-flight.ts";
 import { outsideSchema } from "../base/schema-issues.ts";
+import { forgotten } from "../runtime/personal-keys.ts";
+import { threadCiphertext } from "./reader.ts";
 
 /** Before a thread that could not go on is tried again: twice as long each time, and so long at most. */
 const RESUME_PAUSE_MS = 10_000;
@@ -90,11 +92,16 @@ export class ThreadPartition extends HostedPartition implements WriterHome {
     this.#taking.add(thread);
     try {
       const last = await this.last(thread);
+      // Once something of a thread is encrypted, all behind it is, whatever this owner's contract says.
+      const encrypts =
+        this.home.contract.forgettable === true ||
+        last.some((message, at) => message && threadCiphertext(message, at === 1));
+      if (encrypts) await this.journal.personalKey("find", recordsPlace(thread));
       this.demandOpen();
       signal?.throwIfAborted();
       const halted = this.halts.refusal(this.entity);
       if (halted) throw halted;
-      const writer = new ThreadWriter(this, thread, last);
+      const writer = new ThreadWriter(this, thread, last, encrypts);
       this.#writers.set(thread, writer);
       return writer;
     } catch (error) {
@@ -187,6 +194,7 @@ export class ThreadPartition extends HostedPartition implements WriterHome {
       if (due < Infinity) this.#untake(thread, due > Date.now() ? 0 : WAKE_PAUSE_MS);
     } catch (error) {
       if (isMoved(error) || this.phase !== "open") return;
+      if (isMeshError(error, "FORGOTTEN")) return this.#forget(recordsPlace(thread));
       if (isMeshError(error, "HALTED") && this.halts.of(this.entity)) {
         this.#table.untake(thread);
         return;
@@ -198,6 +206,14 @@ export class ThreadPartition extends HostedPartition implements WriterHome {
       clearTimeout(timer);
       this.#resuming.delete(thread);
       this.#started(thread);
+    }
+  }
+
+  /** Stops what runs on a thread that is forgotten, and never wakes it. */
+  #forget(place: string): void {
+    this.#table.drop(place);
+    for (const [thread, writer] of this.#writers) {
+      if (recordsPlace(thread) === place) writer.lose(forgotten());
     }
   }
 
@@ -217,6 +233,7 @@ export class ThreadPartition extends HostedPartition implements WriterHome {
     await this.#table.load();
     if (this.phase !== "opening") return;
     this.phase = "open";
+    this.onForgotten(this.#gone.signal, (token) => this.#forget(token));
     this.#registry.add(this);
     this.home.opened(this);
     this.#resumeDue();

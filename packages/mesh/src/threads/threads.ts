@@ -1,4 +1,5 @@
 import {
+  keyBucket,
   partitionOf,
   unescapeKey,
   type Checkpointer,
@@ -13,11 +14,12 @@ import { nowMs } from "../base/clock.ts";
 import type { EntityServices } from "../partitions/services.ts";
 import { moved } from "../partitions/partition-log.ts";
 import type { PartitionTable, ThreadPartition } from "./thread-partition.ts";
-import { readStored } from "./reader.ts";
+import { readStored, threadCiphertext } from "./reader.ts";
 import { maxPartBytes, readThreadMessage, recordsPlace, snapshotsPlace } from "./record.ts";
 import type { LastMessages } from "./writer.ts";
 import type { SubjectSource } from "../nats/jetstream/subject-source.ts";
 import { demandAgreement } from "../runtime/isolation.ts";
+import { unlessForgotten } from "../runtime/personal-keys.ts";
 
 /** A thread, as its last record tells. */
 export interface ThreadSummary {
@@ -83,14 +85,16 @@ export class ThreadStore implements Checkpointer, PartitionTable {
     });
     const records = source(recordsPlace(thread));
     const snapshots = source(snapshotsPlace(thread));
-    return readStored({ records, snapshots, lastRecord, lastSnapshot }, range);
+    const key = () =>
+      this.#services.runtime.personalKeys.demand(this.#bucket, recordsPlace(thread));
+    return readStored({ records, snapshots, lastRecord, lastSnapshot, key }, range);
   }
 
   async *list(): AsyncIterable<string> {
     for await (const { thread } of this.summaries()) yield thread;
   }
 
-  /** How all threads stand, in no particular order. */
+  /** How all threads stand, in no particular order, without those that are forgotten. */
   async *summaries(): AsyncGenerator<ThreadSummary> {
     const { js, store, runtime } = this.#services;
     await this.#open();
@@ -110,7 +114,9 @@ export class ThreadStore implements Checkpointer, PartitionTable {
       for (const message of last) {
         const token = sharedForm(message.subject).split(".")[4]!;
         const at = message.storedAt;
-        if (message.subject.endsWith(".s")) {
+        const isSnapshot = message.subject.endsWith(`.${token}.s`);
+        if (threadCiphertext(message, isSnapshot) && (await this.#isForgotten(token))) continue;
+        if (isSnapshot) {
           const thread = unescapeKey(token) ?? token;
           yield { thread, state: "over", position: 0, at };
         } else {
@@ -136,6 +142,15 @@ export class ThreadStore implements Checkpointer, PartitionTable {
     const { runtime, store } = this.#services;
     demandAgreement(runtime, this.#contract.name);
     return this.#ask(() => store.open());
+  }
+
+  get #bucket(): string {
+    return keyBucket("agent", this.#contract.name);
+  }
+
+  async #isForgotten(token: string): Promise<boolean> {
+    const found = this.#services.runtime.personalKeys.find(this.#bucket, token);
+    return (await unlessForgotten(found.then(() => false))) ?? true;
   }
 
   #subject(thread: string, place: string): string {

@@ -12,6 +12,7 @@ import {
   snapshotsPlace,
 } from "./record.ts";
 import type { SnapshotMeta } from "./reader.ts";
+import type { PersonalKey } from "../base/personal-key.ts";
 
 /** The last messages of a thread: of its records, and of its snapshots. */
 export type LastMessages = readonly [StoredMessage | undefined, StoredMessage | undefined];
@@ -33,6 +34,7 @@ export class ThreadWriter implements OwnedThread {
   readonly #lost = new AbortController();
   /** The last messages of the thread, as long as it has written none: of its records, and of its snapshots. */
   last: LastMessages | undefined;
+  readonly #encrypts: boolean;
   #position: number;
   /** Of the last message of its records. */
   #sequence: number;
@@ -43,7 +45,8 @@ export class ThreadWriter implements OwnedThread {
   #writing: Promise<unknown> = Promise.resolve();
   #returned: Promise<void> | undefined;
 
-  constructor(home: WriterHome, thread: string, last: LastMessages) {
+  constructor(home: WriterHome, thread: string, last: LastMessages, encrypts: boolean) {
+    this.#encrypts = encrypts;
     const [record, snapshot] = last;
     this.last = last;
     this.#home = home;
@@ -75,7 +78,7 @@ export class ThreadWriter implements OwnedThread {
     return this.#begin(() => this.#snapshotAt(position, parts));
   }
 
-  /** It is another process's. */
+  /** It is another process's, or forgotten. */
   lose(reason: MeshError): void {
     this.#lost.abort(reason);
   }
@@ -106,12 +109,15 @@ export class ThreadWriter implements OwnedThread {
     const { thread } = this;
     const base = this.#position;
     const groups = groupRecords(records, maxPayload);
+    const key = this.#encrypts ? await this.#key() : undefined;
     let bytes = 0;
     for (const [index, group] of groups.entries()) {
       const end = index === groups.length - 1 ? base + records.length : 0;
       const previous = this.#sequence;
       const said = { thread, base, index, end, state, records: group, previous };
-      const message = encodeThreadMessage(said);
+      const message = encodeThreadMessage(
+        key ? { ...said, records: [key.encryptValue(group)], encrypted: true } : said,
+      );
       this.#sequence = await this.#write(() => journal.write(recordsPlace(thread), message));
       bytes += message.length;
     }
@@ -125,13 +131,20 @@ export class ThreadWriter implements OwnedThread {
     if (parts.some(({ length }) => length > most)) {
       throw new MeshError("MESSAGE_TOO_LARGE", `A part of a snapshot has more than ${most} bytes.`);
     }
+    const key = this.#encrypts ? await this.#key() : undefined;
     const mark = this.#marks.findLastIndex(({ end }) => end <= position);
-    const meta: SnapshotMeta = [position, this.#marks[mark]?.sequence ?? 0];
+    const after = this.#marks[mark]?.sequence ?? 0;
+    const meta: SnapshotMeta = key ? [position, after, true] : [position, after];
+    const stored = key ? parts.map((part) => key.encrypt(part)) : parts;
     const place = snapshotsPlace(this.thread);
     this.#snapshot = await this.#write(() =>
-      writeParts(this.#home.journal, place, this.#snapshot, meta, parts),
+      writeParts(this.#home.journal, place, this.#snapshot, meta, stored),
     );
     this.#marks = this.#marks.slice(Math.max(0, mark));
+  }
+
+  #key(): Promise<PersonalKey> {
+    return this.#write(() => this.#home.journal.personalKey("ensure", recordsPlace(this.thread)));
   }
 
   async #write<T>(write: () => Promise<T>): Promise<T> {

@@ -1,4 +1,4 @@
-import { MeshError, notSchema, token } from "@plexus/core";
+import { MeshError, forgettableOf, notSchema, token, type Forgettable } from "@plexus/core";
 import type { z } from "zod";
 import {
   isChannel,
@@ -31,7 +31,10 @@ import {
 } from "../model/plan.ts";
 
 /** What a graph may say of itself. */
-export interface GraphOptions<Input extends z.ZodType, Output extends z.ZodType> {
+export interface GraphOptions<
+  Input extends z.ZodType,
+  Output extends z.ZodType,
+> extends Forgettable {
   /** Default: "graph". */
   readonly name?: string;
   /** Is recorded with every run; raise it when the meaning of recorded states changes. Default: "0.0.0". */
@@ -203,7 +206,7 @@ export class StateGraph<
     const joined = new Set(this.#joins.flatMap(({ from }) => from));
     const sources = [...this.#edges, ...this.#routes].map(({ from }) => from);
     checkPlan(plan, [...joined, ...sources]);
-    return { ...plan, hash: hashOf(plan) };
+    return { ...plan, hash: hashOf(plan), ...forgettableOf(`Graph ${name}`, this.#options) };
   }
 
   #exits(node: string): Pick<NodePlan, "next" | "joins" | "routes"> {

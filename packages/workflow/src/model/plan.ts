@@ -8,6 +8,8 @@ import type { NodeContext, RouteContext } from "./context.ts";
 export interface Plan {
   readonly name: string;
   readonly version: string;
+  /** On a mesh, each thread is encrypted with a key of its own. */
+  readonly forgettable?: boolean;
   /** Of everything that a recorded run depends on; equal graphs have equal hashes in every process. */
   readonly hash: string;
   /** By key: a public channel's name, or `<node>.<name>` for a private one. */

@@ -70,10 +70,11 @@ const anything = { input: z.unknown(), output: z.unknown() };
 const command = (description: string) => ({ description, ...anything });
 
 /** The threads of a graph as a contract: each has one owner at a time, who is told these commands. */
-export function graphContract(graph: string, lease: Duration = "5s"): Entity {
+export function graphContract(graph: string, lease: Duration = "5s", forgettable = false): Entity {
   return entity(`${PREFIX}${graph}`, {
     description: `Threads of graph ${graph}`,
     lease,
+    forgettable,
     state: z.null(),
     initial: null,
     events: {},

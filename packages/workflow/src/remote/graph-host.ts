@@ -47,7 +47,11 @@ export function hostGraph(
   const { lease, ...rest } = options;
   const keep = (store: Checkpointer): ThreadKeeper =>
     new GraphKeeper(mesh, graph.with({ checkpointer: store }), store.maxPartBytes);
-  return mesh.hostThreads(graphContract(graph.plan.name, lease), keep, rest);
+  return mesh.hostThreads(
+    graphContract(graph.plan.name, lease, graph.plan.forgettable),
+    keep,
+    rest,
+  );
 }
 
 type Handler<K extends keyof GraphCommands> = (

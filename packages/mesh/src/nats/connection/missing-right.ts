@@ -156,6 +156,11 @@ function toTopic(publishing: boolean, topic: string): MissingRight {
 }
 
 function toBucket(name: string, ...rights: Right[]): MissingRight | undefined {
+  if (name.startsWith("keys~")) {
+    const owner = name.split("~")[2];
+    const lines = [`${owner}, declared with forgettable: true`];
+    return { lines, meaning: `use the keys of ${owner} (only an admin destroys them)` };
+  }
   if (name === "locks") return meant("take locks", named("lock", "<its name>", "locks"));
   if (name === "journals") return to("<the journal or entity>", "reads");
   if (name === "+tokens") {

@@ -1,4 +1,5 @@
 import { MeshError, decodePayload, encodePayload, isMeshError } from "@plexus/core";
+import type { PersonalKey } from "../../base/personal-key.ts";
 
 /** The last write of a process to a key, before the one that stands there. */
 export interface PastWrite {
@@ -93,4 +94,17 @@ export function readState(data: Uint8Array, keyOf: () => string | undefined): St
     if (key === undefined || !isMeshError(error, "UNTRUSTED")) throw error;
     return { key, value: error, by: "", op: 0, fence: 0, ttlMs: 0, past: [] };
   }
+}
+
+const ENCRYPTED = "=encrypted";
+
+/** What stands in the record of a forgettable state instead of its value. */
+export function encryptedValue(key: PersonalKey, value: unknown): unknown {
+  return { [ENCRYPTED]: key.encryptValue(value) };
+}
+
+/** The bytes of an {@link encryptedValue}; undefined if the record has another value. */
+export function ciphertextIn({ value }: StateRecord): Uint8Array | undefined {
+  const bytes = (value as Record<string, unknown> | null | undefined)?.[ENCRYPTED];
+  return bytes instanceof Uint8Array ? bytes : undefined;
 }

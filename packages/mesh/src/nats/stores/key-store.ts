@@ -1,0 +1,99 @@
+import { MeshError, decodePayload, encodePayload, isMeshError } from "@plexus/core";
+import type { LinkSubscription } from "../connection/link.ts";
+import { isUndecided, noneWithoutStream } from "../jetstream/error.ts";
+import type { JetStream } from "../jetstream/jetstream.ts";
+import { KeyValueStream } from "./key-value-stream.ts";
+import type { StoreSite } from "./store-site.ts";
+import type { StoredMessage } from "../jetstream/stored-message.ts";
+
+const KEY = "key.";
+const GONE = "gone.";
+
+/**
+ * The bucket with the keys of one forgettable contract: `key.<id>` until it is erased, `gone.<id>` from then on. The broker lets
+ * nothing be replaced or purged, because that would leave the old bytes in its files; and it tells of marks only, never of keys.
+ */
+export class KeyStore {
+  readonly #js: JetStream;
+  readonly #values: KeyValueStream;
+
+  constructor(site: Pick<StoreSite, "link" | "subjects">, js: JetStream, bucket: string) {
+    const name = `${site.subjects.mesh}-${bucket}`;
+    const prefix = `$KV.${name}.`;
+    const told = site.subjects.bucket(bucket, "");
+    this.#js = js;
+    this.#values = new KeyValueStream(site.link, js, {
+      name: `KV_${name}`,
+      prefix,
+      told,
+      storage: "file",
+      madeByUse: false,
+      config: {
+        description: "Plexus: a key for each id; without it, what is stored cannot be read",
+        discard_new_per_subject: true,
+        deny_delete: false,
+        republish: { src: `${prefix}${GONE}*`, dest: `${told}${GONE}{{wildcard(1)}}` },
+      },
+    });
+  }
+
+  async make(): Promise<void> {
+    await this.#values.make();
+  }
+
+  key(token: string): Promise<StoredMessage | undefined> {
+    return this.#read(KEY + token);
+  }
+
+  /** The mark that an id is forgotten. */
+  mark(token: string): Promise<StoredMessage | undefined> {
+    return this.#read(GONE + token);
+  }
+
+  /** Does nothing if the id has one. */
+  addKey(token: string, key: Uint8Array): Promise<void> {
+    return this.#add(KEY + token, key);
+  }
+
+  addMark(token: string, keyId: string): Promise<void> {
+    return this.#add(GONE + token, Buffer.from(keyId, "hex"));
+  }
+
+  /** Has the broker overwrite the key in the files of the stream. */
+  async erase(token: string): Promise<void> {
+    const found = await this.key(token);
+    if (found === undefined) return;
+    const { name } = this.#values;
+    let failure: unknown;
+    await this.#js
+      .api(`STREAM.MSG.DELETE.${name}`, { seq: found.sequence, no_erase: false })
+      .catch((error: unknown) => (failure = error)); // another process may have been faster
+    if ((await this.key(token)) === undefined) return;
+    throw failure ?? new MeshError("TIMEOUT", `Stream ${name} still has the key.`);
+  }
+
+  /** Tells of each mark that is stored from now on. */
+  follow(listener: (token: string) => void): LinkSubscription {
+    return this.#values.follow(`${GONE}*`, ({ key }) => listener(key.slice(GONE.length)));
+  }
+
+  #read(key: string): Promise<StoredMessage | undefined> {
+    const values = this.#values;
+    return noneWithoutStream(this.#js.last(values.name, values.subject(key)));
+  }
+
+  async #add(key: string, value: Uint8Array): Promise<void> {
+    try {
+      await this.#values.write(key, Uint8Array.from(encodePayload(value)), { revision: 0 });
+    } catch (error) {
+      if (!isMeshError(error, "CONFLICT") || isUndecided(error)) throw error;
+    }
+  }
+}
+
+/** What a key or a mark holds. Throws `UNTRUSTED` or `BAD_MESSAGE`. */
+export function bytesOf({ data, subject }: StoredMessage): Uint8Array {
+  const value = decodePayload(data);
+  if (value instanceof Uint8Array) return value;
+  throw new MeshError("BAD_MESSAGE", `What is stored on ${subject} is no key and no mark.`);
+}
