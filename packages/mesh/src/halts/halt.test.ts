@@ -329,7 +329,7 @@ describe("while an agent is halted, the events of its process", () => {
     await expect.poll(() => host.halts().length, soon).toBe(0);
     await client.publish(Ticks, 2);
     await expect.poll(() => seen, soon).toEqual([2]);
-    expect(elsewhere).toEqual([1, 2]);
+    await expect.poll(() => elsewhere, soon).toEqual([1, 2]);
   });
 });
 
