@@ -1,15 +1,21 @@
 const MAX_SESSIONS = 100_000;
+const MAX_MIXED = 16_384;
 const MAX_STORED = 50_000;
 
 /** The highest numbers that one subscription has had of each sender, for as long as their time would not refuse them. */
 export class ReplayWindow {
   readonly #size: number;
+  readonly #mixed: (() => boolean) | undefined;
   #recent = new Map<string, number[]>();
   #older = new Map<string, number[]>();
   #turnedMs = -Infinity;
 
-  /** @param size 1, as NATS keeps the order of a connection: nothing may come behind a later message */
-  constructor(size = 1) {
+  /**
+   * @param size 1, as NATS keeps the order of a connection: nothing may come behind a later message
+   * @param mixed true while whole bursts may overtake each other: the window grows instead of moving on
+   */
+  constructor(size = 1, mixed?: () => boolean) {
+    this.#mixed = mixed;
     this.#size = size;
   }
 
@@ -21,9 +27,10 @@ export class ReplayWindow {
     const seen = this.#recent.get(session) ?? this.#older.get(session) ?? [];
     if (seen.length === 0 && this.#recent.size >= MAX_SESSIONS) return false;
     const before = seen.findLastIndex((one) => one <= sequence);
-    if (before < 0 ? seen.length === this.#size : seen[before] === sequence) return false;
+    if (before < 0 ? seen.length >= this.#size : seen[before] === sequence) return false;
     seen.splice(before + 1, 0, sequence);
-    if (seen.length > this.#size) seen.shift();
+    const kept = this.#mixed?.() ? MAX_MIXED : this.#size;
+    while (seen.length > kept) seen.shift();
     this.#recent.set(session, seen);
     return true;
   }

@@ -66,8 +66,8 @@ export class MessageGuard implements Guard {
     return undefined;
   }
 
-  incoming(pattern: string, onMessage: OnMessage, queued: boolean): OnMessage {
-    const window = new ReplayWindow(queued ? QUEUE_WINDOW : 1);
+  incoming(pattern: string, onMessage: OnMessage, mixed?: () => boolean): OnMessage {
+    const window = new ReplayWindow(mixed ? QUEUE_WINDOW : 1, mixed);
     return (data, subject, reply, headers) => {
       const { channels } = this.#sealer;
       // A consumer delivers under a message's first subject, wherever it is told to deliver.

@@ -23,8 +23,8 @@ export interface Guard {
     reply: string | undefined,
     headers: OutgoingHeaders,
   ): { readonly data: Uint8Array; readonly headers: OutgoingHeaders } | undefined;
-  /** Hands on what it believes, opened. */
-  incoming(pattern: string, onMessage: OnMessage, queued: boolean): OnMessage;
+  /** Hands on what it believes, opened. @param mixed of a queue: true while two connections share its messages */
+  incoming(pattern: string, onMessage: OnMessage, mixed?: () => boolean): OnMessage;
   /**
    * The message opened, or with data that no reader can decode. An error: it cannot be judged now, and must not be passed over.
    * @param asked the subjects that it should be of

@@ -82,7 +82,7 @@ export class Line {
     if (move?.held) entry.next = this.#listen(entry, move.to);
     else {
       entry.current = this.#listen(entry, this.#connection);
-      if (move) this.#double(entry, move);
+      if (move) void this.#doubleLate(entry, move).catch(() => undefined); // the move fails, too
     }
     this.#entries.add(entry);
     return {
@@ -137,7 +137,9 @@ export class Line {
         if (status.type === "error") refusal ??= status.error;
       }
     })();
-    for (const entry of this.#entries) this.#double(entry, move);
+    for (const entry of this.#entries) {
+      if (this.#expectTwins(entry)) entry.next = this.#listen(entry, move.to);
+    }
     await confirmed(move.to.flush());
     await sleep(this.#sameBroker(move) ? OVERLAP_MS : SPREAD_MS);
     await confirmed(this.#connection.flush());
@@ -187,12 +189,20 @@ export class Line {
     return to.info?.server_id === this.#connection.info?.server_id;
   }
 
-  #double(entry: Entry, { to }: Move): void {
-    if (entry.queue !== undefined) return;
+  /** The old connection must have it first, or the new one would bring earlier messages last. */
+  async #doubleLate(entry: Entry, move: Move): Promise<void> {
+    if (!this.#expectTwins(entry)) return;
+    await this.#connection.flush();
+    if (this.#move === move && entry.current) entry.next ??= this.#listen(entry, move.to);
+  }
+
+  /** False for a member of a group, which has none. */
+  #expectTwins(entry: Entry): boolean {
+    if (entry.queue !== undefined) return false;
     entry.overlap = new Overlap((message) => {
       if (entry.current) entry.callback(null, message);
     });
-    entry.next = this.#listen(entry, to);
+    return true;
   }
 
   #listen(entry: Entry, connection: NatsConnection): Subscription {

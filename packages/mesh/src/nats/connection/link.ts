@@ -183,7 +183,8 @@ export class Link {
     options: SubscribeOptions = {},
   ): LinkSubscription {
     const { onNoResponders, paced = false } = options;
-    onMessage = this.guard?.incoming(subject, onMessage, options.queue !== undefined) ?? onMessage;
+    const mixed = options.queue === undefined ? undefined : () => this.renewing;
+    onMessage = this.guard?.incoming(subject, onMessage, mixed) ?? onMessage;
     this.#demandOpen();
     const { refusals } = this;
     const interest = refusals.expect(options.onRefused);

@@ -1,16 +1,18 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { setImmediate as turn } from "node:timers/promises";
 import { credsAuthenticator } from "@nats-io/transport-node";
-import { agent, sleep, topic } from "@plexus/core";
+import { TrustAuthority, agent, sleep, topic } from "@plexus/core";
 import { startBroker, startCluster, type Broker } from "@plexus/testing";
 import { afterAll, beforeAll, describe, test } from "vitest";
 import { z } from "zod";
 import { PatientAccount, hostAccounts } from "../../../../../test/support/account.ts";
 import { gate, meshName, metric, silent } from "../../../../../test/support/mesh.ts";
 import { createOperator } from "../../../../../test/support/operator.ts";
+import { rejections } from "../../../../../test/support/trusted.ts";
 import type { ConnectOptions } from "../../connect-options.ts";
-import { connect, type Mesh } from "../../mesh.ts";
+import { connect, sessionOf, type Mesh } from "../../mesh.ts";
 
 const number = { input: z.number(), output: z.number() };
 const Desk = agent("desk", {
@@ -36,6 +38,7 @@ afterAll(async () => {
 
 const renewals = (mesh: Mesh) => metric(mesh, "plexus_credentials_renewals_total");
 const reconnects = (mesh: Mesh) => metric(mesh, "plexus_reconnects_total");
+const moving = (mesh: Mesh) => sessionOf(mesh).requireOpen().link.renewing;
 const counted = (length: number) => Array.from({ length }, (_, n) => n);
 
 /** May answer only what it was asked. */
@@ -149,6 +152,44 @@ describe.concurrent("new credentials", () => {
     await caller.mesh.host(Late, { echo: (n) => n });
     await expect.poll(() => host.mesh.agents(Late).length).toBe(1);
     expect(await reconnects(host.mesh)).toBe(0);
+  });
+
+  test("make no signed event of a burst look like a replay", async ({ expect }) => {
+    const name = meshName();
+    const trust = TrustAuthority.create(name, {
+      protection: "signed",
+      roles: { all: { "*": "serve" } },
+    });
+    await using source = await member(name, { identity: trust.issue("source", "all") });
+    await using sink = await member(name, { identity: trust.issue("sink", "all") });
+    const Bars = topic("bars.{n}", { schema: z.object({ n: z.number() }) }); // a message for each
+    let [sent, heard] = [0, 0];
+    await sink.mesh.subscribe(Bars, () => void heard++, { group: "all" });
+    const { link } = sessionOf(sink.mesh).requireOpen();
+    const old = link.connection;
+    sink.write();
+    await expect.poll(() => moving(sink.mesh), { interval: 1 }).toBe(true);
+    for (; link.connection === old; await turn()) {
+      await Promise.all(counted(300).map(() => source.mesh.publish(Bars, { n: sent++ })));
+    }
+    await expect.poll(async () => [heard, await rejections(sink.mesh)]).toEqual([sent, {}]);
+  });
+
+  test("are in use after a broker has died during the move", async ({ expect }) => {
+    await using own = await startBroker({ config: operator.config });
+    await using one = await member(meshName(), { servers: own.url });
+    const heard: number[] = [];
+    await one.mesh.subscribe(Ticks, (n) => void heard.push(n));
+    one.write(user(one.mesh.mesh, 86_400));
+    await expect.poll(() => moving(one.mesh), { interval: 1 }).toBe(true);
+    await own.kill();
+    await own.restart();
+    await expect.poll(() => reconnects(one.mesh)).toBeGreaterThan(0);
+    await expect
+      .poll(() => metric(one.mesh, "plexus_credentials_expiry_seconds"))
+      .toBeGreaterThan(Date.now() / 1_000 + 80_000);
+    for (const n of [1, 2]) await one.mesh.publish(Ticks, n);
+    await expect.poll(() => heard).toEqual([1, 2]);
   });
 
   test("that are bad are logged, and the old connection stays", async ({ expect }) => {
