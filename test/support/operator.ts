@@ -11,7 +11,7 @@ export interface Operator {
 interface UserOptions {
   /** From now on. */
   readonly expiresInS?: number;
-  readonly permissions?: { readonly pub?: object; readonly sub?: object; readonly resp?: object; readonly resp?: object };
+  readonly permissions?: { readonly pub?: object; readonly sub?: object; readonly resp?: object };
 }
 
 /** Makes an operator that is not Plexus' own, and an account that may use JetStream. @param limits of that account */

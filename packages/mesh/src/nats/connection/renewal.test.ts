@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { setImmediate as turn } from "node:timers/promises";
 import { credsAuthenticator } from "@nats-io/transport-node";
 import { TrustAuthority, agent, sleep, topic } from "@plexus/core";
-import { startBroker, startCluster, type Broker } from "@plexus/testing";
+import { startBroker, startCluster, startProxy, type Broker } from "@plexus/testing";
 import { afterAll, beforeAll, describe, test } from "vitest";
 import { z } from "zod";
 import { PatientAccount, hostAccounts } from "../../../../../test/support/account.ts";
@@ -161,7 +161,11 @@ describe.concurrent("new credentials", () => {
       roles: { all: { "*": "serve" } },
     });
     await using source = await member(name, { identity: trust.issue("source", "all") });
-    await using sink = await member(name, { identity: trust.issue("sink", "all") });
+    await using far = await startProxy({ target: broker.url }); // so that the move spans bursts
+    await using sink = await member(name, {
+      servers: far.url,
+      identity: trust.issue("sink", "all"),
+    });
     const Bars = topic("bars.{n}", { schema: z.object({ n: z.number() }) }); // a message for each
     let [sent, heard] = [0, 0];
     await sink.mesh.subscribe(Bars, () => void heard++, { group: "all" });
