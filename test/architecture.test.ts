@@ -133,6 +133,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     // A folder for each family of commands.
     agents: ["arguments", "terminal"],
     audit: ["arguments", "terminal"],
+    auth: ["authority", "arguments", "terminal"],
     "dead-letters": ["arguments", "terminal"],
     demo: ["authority", "arguments", "processes", "terminal"],
     dev: ["authority", "arguments", "processes", "terminal"],

@@ -78,6 +78,10 @@ export const GROUPS: Readonly<Record<string, Readonly<Record<string, Entry>>>> =
       "check this machine and the broker",
       async () => (await import("./doctor/doctor.ts")).doctorCommand(),
     ],
+    auth: [
+      "give processes roles and credentials; rotate keys",
+      async () => (await import("./auth/auth.ts")).authCommand(),
+    ],
     dlq: [
       "retry or discard tasks that have failed for good",
       async () => (await import("./dead-letters/dlq.ts")).dlqCommand(),

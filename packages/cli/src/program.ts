@@ -15,7 +15,8 @@ const COMMANDS = Object.fromEntries(
   ),
 );
 
-const WITH_OWN_BROKER = /^plexus (?:dev|demo)\b/;
+/** An authority remembers its broker. */
+const WITH_OWN_BROKER = /^plexus (?:dev|demo|auth)\b/;
 
 /** Former names of commands. They still work, and no help lists them. */
 const FORMER_NAMES: Record<string, string> = { balancer: "load" };

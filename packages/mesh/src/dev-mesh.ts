@@ -2,12 +2,15 @@ import { mkdirSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync }
 import { dirname, join } from "node:path";
 import { fromEnvironment } from "./base/environment.ts";
 import type { ConnectOptions } from "./connect-options.ts";
+import { withEnvironment } from "./nats/connection/options.ts";
 
-/** Where a `plexus dev` runs its agents. Never with credentials. */
+/** Where a `plexus dev` runs its agents. It holds no secret. */
 export interface DevMesh {
   readonly servers: string;
   readonly mesh: string;
   readonly domain?: string;
+  /** With `--secure`: the path of the credentials for processes that have none. */
+  readonly creds?: string;
 }
 
 interface Notice extends DevMesh {
@@ -51,8 +54,11 @@ export function withDevMesh(options: ConnectOptions): ConnectOptions {
   const named = options.servers ?? fromEnvironment("PLEXUS_SERVERS");
   const dev = named === undefined ? findDevMesh() : undefined;
   if (dev === undefined) return options;
+  const { user, token, creds, nkey, authenticator } = withEnvironment(options);
+  const hasLogin = (user ?? token ?? creds ?? nkey ?? authenticator) !== undefined;
   return {
     ...options,
+    ...(dev.creds && !hasLogin && { creds: dev.creds }),
     servers: dev.servers,
     mesh: options.mesh ?? fromEnvironment("PLEXUS_MESH") ?? dev.mesh,
     domain: options.domain ?? fromEnvironment("PLEXUS_DOMAIN") ?? dev.domain ?? "",

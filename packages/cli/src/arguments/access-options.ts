@@ -67,6 +67,11 @@ export function exportAccess(flags: AccessFlags, command: Command): void {
   for (const [name, value] of Object.entries(given)) if (value !== undefined) env[name] = value;
 }
 
+/** Logs in with these credentials, unless a variable or, later, a flag names others. */
+export function defaultCredentials(file: string): void {
+  if (WAYS.every((name) => !process.env[name])) process.env["PLEXUS_CREDS"] = file;
+}
+
 /** For a broker of this process's own, which knows no users: nothing of the environment is meant for it. */
 export function forgetAccess(): void {
   for (const name of CONNECTION_VARIABLES) delete process.env[name];

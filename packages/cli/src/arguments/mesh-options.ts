@@ -9,7 +9,7 @@ import {
   type ServerOptions,
 } from "@plexus/mesh";
 import { Command, InvalidArgumentError, Option } from "commander";
-import { accessOptions } from "./access-options.ts";
+import { accessOptions, defaultCredentials } from "./access-options.ts";
 import { UsageError } from "../terminal/exit-codes.ts";
 import { fired, interruptible } from "../terminal/interrupt.ts";
 import { note, oneLine } from "../terminal/output.ts";
@@ -64,6 +64,7 @@ export function meshCommand(name: string, description: string): Command {
 export function defaultToDevMesh(command: Command): void {
   const dev = command.getOptionValue("server") === undefined ? findDevMesh() : undefined;
   if (dev === undefined) return;
+  if (dev.creds !== undefined) defaultCredentials(dev.creds);
   for (const [name, value] of Object.entries({
     server: dev.servers,
     mesh: dev.mesh,
@@ -187,7 +188,7 @@ export async function joinMesh(
 }
 
 /** What the runtime has to say, for a person at a terminal. */
-function readableLog(say: (line: string) => void): Logger {
+export function readableLog(say: (line: string) => void): Logger {
   const log: Logger = {
     debug: () => undefined,
     info: () => undefined,

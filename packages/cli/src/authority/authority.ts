@@ -1,5 +1,5 @@
 import { hostname } from "node:os";
-import { join, resolve } from "node:path";
+import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import {
   ADMIN,
@@ -38,6 +38,13 @@ export interface IssueOptions {
   readonly ttl?: Duration | undefined;
   /** Default: where the principal's last credentials went, or the authority's folder. */
   readonly out?: string | undefined;
+}
+
+/** How a role differs from before, in lines such as `calls: [risk]`. */
+export interface RoleChange {
+  readonly role: string;
+  readonly gained: readonly string[];
+  readonly lost: readonly string[];
 }
 
 /** The keys of a mesh, in a folder. It needs no broker: a `Steward` puts its changes in force. */
@@ -92,8 +99,8 @@ export class Authority {
     return this.folder.pathOf(principalIn(this.folder.load(), name).file);
   }
 
-  /** Adds roles, and replaces those of their names. @returns the names of those that differ from before */
-  setRoles(roles: readonly Role[]): Promise<string[]> {
+  /** Adds roles, and replaces those of their names. */
+  setRoles(roles: readonly Role[]): Promise<RoleChange[]> {
     return this.#change((state) => putRoles(state, roles));
   }
 
@@ -185,7 +192,7 @@ function admit(
     throw invalid(`${name} has the role ${known.role}. Revoke it first, or choose another name.`);
   }
   const usual = join(FILES.credentials, `${name}.${state.operator ? "creds" : "identity"}`);
-  const file = out === undefined ? (known?.file ?? usual) : resolve(out);
+  const file = out === undefined ? (known?.file ?? usual) : folder.nameOf(out);
   const path = folder.pathOf(file);
   const others = state.principals.filter((one) => one !== known);
   // Some file systems do not tell capitals from small letters.
@@ -205,9 +212,12 @@ function admit(
   return path;
 }
 
-function putRoles(state: State, roles: readonly Role[]): string[] {
-  const changed: string[] = [];
+function putRoles(state: State, roles: readonly Role[]): RoleChange[] {
+  const changed: RoleChange[] = [];
   for (const role of roles) {
+    if (roles.some((other) => other.name === role.name && !isDeepStrictEqual(other, role))) {
+      throw invalid(`Two different roles have the name ${role.name}. Rename one of them.`);
+    }
     const known = state.roles.find((one) => one.role.name === role.name);
     if (isDeepStrictEqual(known?.role, role)) continue;
     const [before, now] = [known?.role.grants.map(lineOf) ?? [], role.grants.map(lineOf)];
@@ -217,7 +227,7 @@ function putRoles(state: State, roles: readonly Role[]): string[] {
     else state.roles.push({ role, seeds: [createSeed("account")] });
     state.epochDue ||= lost.length > 0;
     record(state, "role", role.name, { gained: gained.join(", "), lost: lost.join(", ") });
-    changed.push(role.name);
+    changed.push({ role: role.name, gained, lost });
   }
   if (changed.length > 0) configureRoles(state);
   return changed;

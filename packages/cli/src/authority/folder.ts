@@ -9,7 +9,7 @@ import {
   rmSync,
   writeFileSync,
 } from "node:fs";
-import { dirname, join, resolve } from "node:path";
+import { dirname, join, relative, resolve, sep } from "node:path";
 import { MeshError, TrustAuthority, sleep } from "@plexus/core";
 import { tryLock } from "../processes/file-lock.ts";
 import { invalid, type State } from "./state.ts";
@@ -40,6 +40,12 @@ export class Folder {
 
   pathOf(file: string): string {
     return resolve(this.path, file);
+  }
+
+  /** How a file is remembered: one in the folder moves with it. */
+  nameOf(file: string): string {
+    const path = resolve(file);
+    return path.startsWith(this.path + sep) ? relative(this.path, path) : path;
   }
 
   /** Makes the folder, closed to other users and to git. */

@@ -12,21 +12,29 @@ import {
 
 /** A broker whose clock is behind still takes a login that has expired here. */
 const KEEP_EXPIRED_MS = 24 * 3_600_000;
+const PASSING_MS = 600_000;
 
 /** Gives a principal new keys beside those it has. The state is saved first: what exists can be revoked. */
 export function writeCredentials(folder: Folder, state: State, principal: PrincipalEntry): void {
   const { name, role, expiresAt, file } = principal;
-  const { operator, trust } = state;
   demandReplaceable(folder.pathOf(file));
-  const user = newUser(roleIn(state, role).seeds.at(-1)!, name, expiresAt, {
-    issuer_account: operator?.account,
-  });
-  const identity = trust.issue(name, role, expiresAt);
-  principal.logins = [...principal.logins.filter(isRecent), user.login];
+  const { login, text } = newCredentials(state, name, role, expiresAt);
+  principal.logins = [...principal.logins.filter(isRecent), login];
   principal.due = false;
-  folder.write(file, operator ? `${user.text}\n${identity}` : identity, {
-    before: () => folder.save(state),
-  });
+  folder.write(file, text, { before: () => folder.save(state) });
+}
+
+/** Credentials that never leave this process. */
+export function passingCredentials(state: State, name: string, role: string): string {
+  return newCredentials(state, name, role, Date.now() + PASSING_MS).text;
+}
+
+function newCredentials(state: State, name: string, role: string, expiresAt: number | undefined) {
+  const { operator, trust } = state;
+  const signer = roleIn(state, role).seeds.at(-1)!;
+  const { login, text } = newUser(signer, name, expiresAt, { issuer_account: operator?.account });
+  const identity = trust.issue(name, role, expiresAt);
+  return { login, text: operator ? `${text}\n${identity}` : identity };
 }
 
 /** Those whose newest credentials still hold. */

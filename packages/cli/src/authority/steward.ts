@@ -9,7 +9,7 @@ import {
   type Mesh,
 } from "@plexus/mesh";
 import { SystemAccount, issuedAt } from "@plexus/mesh/accounts";
-import type { Authority } from "./authority.ts";
+import type { Authority, Policy } from "./authority.ts";
 import { accountJwt, laterThan, publicKeyOf, systemCredentials, systemJwt } from "./claims.ts";
 import { renewable, writeCredentials } from "./principals.ts";
 import { holdersOf, type Key } from "./rotation.ts";
@@ -32,6 +32,7 @@ export interface Pushed {
 }
 
 const TIMEOUT_MS = 5_000;
+const AUDIT_MS = 30_000;
 const LOOK_MS = 200;
 /** For processes to hear of a new root, before they meet its certificates. */
 const SPREAD_MS = 500;
@@ -69,6 +70,7 @@ export class Steward implements AsyncDisposable {
       { keep: true },
     );
     for (const change of state.changes.splice(0)) mesh.audit.record(change);
+    await mesh.audit.flush({ signal: AbortSignal.timeout(AUDIT_MS) });
     const due = renewable(state.principals).filter((one) => one.due);
     if (due.length > 0) await sleep(SPREAD_MS);
     for (const principal of due) writeCredentials(folder, state, principal);
@@ -78,6 +80,16 @@ export class Steward implements AsyncDisposable {
       servers: parseServers(this.#options.servers).servers.join(","),
     });
     return { servers, files: due.map(({ file }) => folder.pathOf(file)) };
+  }
+
+  /** Moves what is stored as this policy needs it, and changes no permission. Throws as `mesh.isolate` does. */
+  async prepare(policy: Policy): Promise<void> {
+    const state = this.#authority.folder.load();
+    state.trust.configure(policy);
+    await provision(
+      await this.#join(state),
+      state.roles.map(({ role }) => role),
+    );
   }
 
   /** Waits until no connection and no server depends on the old keys. Throws `CONFLICT`, and names those that still do. */

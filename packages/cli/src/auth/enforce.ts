@@ -1,0 +1,78 @@
+import { isMeshError } from "@plexus/core";
+import type { Authority } from "../authority/authority.ts";
+import { FILES } from "../authority/folder.ts";
+import type { Pushed } from "../authority/steward.ts";
+import { withFacts, withHints, withRemedy } from "../terminal/failure.ts";
+import { oneLine, print, printJson } from "../terminal/output.ts";
+import { knownServers, stewardOf, type AuthOptions } from "./options.ts";
+
+/** What a command has changed in the folder. */
+export interface Outcome {
+  /** For `--json`. */
+  readonly facts: object;
+  readonly said: string;
+  /** What is left to do once it is in force. */
+  readonly next?: string | undefined;
+  /** The same, where the broker's users are managed elsewhere. */
+  readonly elsewhere?: string | undefined;
+}
+
+export const NOT_IN_FORCE = "Saved, but not in force yet: `plexus auth push` tells the broker.";
+
+/** Pushes a change, and says whether it is in force. A broker that cannot be told fails the command. */
+export async function enforce(
+  authority: Authority,
+  options: AuthOptions,
+  outcome: Outcome,
+): Promise<void> {
+  let pushed: Pushed | undefined;
+  if (knownServers(authority, options) !== undefined) {
+    await using steward = stewardOf(authority, options);
+    pushed = await steward.push().catch((error: unknown) => {
+      throw withHints(
+        withFacts(explained(authority, error), { ...outcome.facts, inForce: false }),
+        [NOT_IN_FORCE],
+      );
+    });
+  }
+  report(authority, options, outcome, pushed);
+}
+
+export function report(
+  authority: Authority,
+  { json }: AuthOptions,
+  outcome: Outcome,
+  pushed: Pushed | undefined,
+): void {
+  const { operator, servers, inForce } = authority.folder.load();
+  const next = [operator ? undefined : outcome.elsewhere, outcome.next].filter(
+    (line) => line !== undefined,
+  );
+  if (json) return printJson({ ...outcome.facts, inForce, ...pushed, next });
+  print(outcome.said);
+  if (pushed) {
+    const count = pushed.servers.length;
+    print(
+      operator
+        ? `In force on ${count} ${count === 1 ? "server" : "servers"} at ${servers}.`
+        : `The key directory is published at ${servers}.`,
+    );
+    for (const file of pushed.files) print(`New credentials: ${oneLine(file)}`);
+  } else if (!inForce) print(NOT_IN_FORCE);
+  for (const line of next) print(line);
+}
+
+/** The failure of a push, with the remedy that fits it. */
+export function explained({ folder }: Authority, error: unknown): unknown {
+  if (!isMeshError(error)) return error;
+  const { except } = (error.details ?? {}) as { except?: string[] };
+  if (except)
+    return withRemedy(error, `Run \`plexus auth policy --isolated except:${except.join(",")}\`.`);
+  const isStranger =
+    error.code === "UNAUTHORIZED" || error.message.includes("does not answer $SYS");
+  if (!isStranger || !folder.load().operator) return error;
+  return withRemedy(
+    error,
+    `Does the broker's configuration include ${folder.pathOf(FILES.config)}?`,
+  );
+}

@@ -1,0 +1,130 @@
+import { toMs, type Duration } from "@plexus/core";
+import { InvalidArgumentError, Option, type Command } from "commander";
+import { durationArgument, nameArgument } from "../arguments/mesh-options.ts";
+import { timeArgument } from "../arguments/time-argument.ts";
+import type { Policy } from "../authority/authority.ts";
+import type { State } from "../authority/state.ts";
+import { withHints } from "../terminal/failure.ts";
+import { print, printJson } from "../terminal/output.ts";
+import { enforce, explained } from "./enforce.ts";
+import {
+  changeCommand,
+  knownServers,
+  openAuthority,
+  stewardOf,
+  type AuthOptions,
+} from "./options.ts";
+
+export interface PolicyOptions extends AuthOptions, Omit<Policy, "skewMs"> {
+  readonly clockSkew?: Duration;
+}
+
+/** `plexus auth policy` */
+export function policyCommand(): Command {
+  return withPolicy(changeCommand("policy", "show or change how the mesh is protected")).action(
+    async (options: PolicyOptions) => {
+      const authority = openAuthority(options);
+      const policy = policyFrom(options);
+      const before = authority.folder.load();
+      if (Object.keys(policy).length === 0) {
+        return options.json
+          ? printJson({ ...policyFacts(before), inForce: before.inForce })
+          : print(policyText(before));
+      }
+      const moves = policy.isolated !== undefined;
+      if (moves && before.servers && knownServers(authority, options)) {
+        await using steward = stewardOf(authority, options);
+        await steward.prepare(policy).catch((error: unknown) => {
+          throw withHints(explained(authority, error), ["The policy is as it was."]);
+        });
+      }
+      await authority.setPolicy(policy);
+      const state = authority.folder.load();
+      await enforce(authority, options, {
+        facts: policyFacts(state),
+        said: policyText(state),
+        ...(moves && {
+          elsewhere: "Give the broker's users what `plexus auth permissions` prints now.",
+          next: "Start all processes again, with their new credentials.",
+        }),
+      });
+    },
+  );
+}
+
+export function withPolicy(command: Command): Command {
+  return command
+    .addOption(
+      new Option("--protection <level>", "of all messages; at first: signed").choices([
+        "none",
+        "signed",
+        "confidential",
+      ]),
+    )
+    .option(
+      "--isolated <how>",
+      "streams of its own for each agent: true, false or except:a,b; at first: true",
+      isolationArgument,
+    )
+    .option("--clock-skew <duration>", "how far clocks may differ; at first: 30s", durationArgument)
+    .option(
+      "--unsigned-until <time>",
+      "what was stored before needs no signature: now, never, or a time",
+      untilArgument,
+    );
+}
+
+export function policyFrom({
+  protection,
+  isolated,
+  clockSkew,
+  unsignedUntil,
+}: PolicyOptions): Policy {
+  const skewMs = clockSkew === undefined ? undefined : toMs(clockSkew);
+  const all = Object.entries({ protection, isolated, skewMs, unsignedUntil });
+  return Object.fromEntries(all.filter(([, value]) => value !== undefined));
+}
+
+export function policyFacts({ trust }: State) {
+  const { mesh, isolated, skewMs, epochs, rules } = trust.directory;
+  const { protection, scopes } = trust.policy;
+  return {
+    mesh,
+    protection,
+    scopes,
+    isolated,
+    skewMs,
+    unsignedUntil: rules["*"]!.since,
+    epoch: epochs.length - 1,
+  };
+}
+
+export function policyText(state: State): string {
+  const { mesh, protection, scopes, isolated, skewMs, unsignedUntil, epoch } = policyFacts(state);
+  const streams =
+    typeof isolated === "object"
+      ? `isolated except ${isolated.except.join(", ")}`
+      : `${isolated ? "" : "not "}isolated`;
+  return [
+    `Mesh ${mesh}: protection ${protection}, ${streams}, clock skew ${skewMs / 1_000} s, epoch ${epoch}.`,
+    ...Object.entries(scopes).map(
+      ([scope, level]) => `The contract of ${scope} asks for ${level}.`,
+    ),
+    ...(unsignedUntil > 0
+      ? [`What is stored before ${new Date(unsignedUntil).toISOString()} needs no signature.`]
+      : []),
+  ].join("\n");
+}
+
+function isolationArgument(text: string): Policy["isolated"] {
+  if (text === "true" || text === "false") return text === "true";
+  const names = /^except:(.+)$/.exec(text)?.[1];
+  if (names === undefined)
+    throw new InvalidArgumentError("Use true, false, or except:account,order.");
+  return { except: names.split(",").map(nameArgument) };
+}
+
+function untilArgument(text: string): number {
+  if (text === "never") return 0;
+  return text === "now" ? Date.now() : timeArgument(text).time.getTime();
+}

@@ -1,0 +1,86 @@
+import { sleep } from "@plexus/core";
+import { provision } from "@plexus/mesh";
+import type { Command } from "commander";
+import { meshCommand, withMesh, type MeshOptions } from "../arguments/mesh-options.ts";
+import type { Authority } from "../authority/authority.ts";
+import type { Steward } from "../authority/steward.ts";
+import { withFacts, withHints } from "../terminal/failure.ts";
+import { fired, interruptible } from "../terminal/interrupt.ts";
+import { note, oneLine, print, printJson } from "../terminal/output.ts";
+import { NOT_IN_FORCE, explained, report } from "./enforce.ts";
+import { folderCommand, openAuthority, stewardOf, type AuthOptions } from "./options.ts";
+import { loadRoles } from "./roles-file.ts";
+
+const STAY = "keep running, and create again the streams that a restart of the broker loses";
+const LOOK_MS = 2_000;
+
+/** `plexus auth push` */
+export function pushCommand(): Command {
+  return folderCommand("push", "put roles, keys and policy in force, and create the roles' streams")
+    .option("--stay", `${STAY}; push what changes in the folder`)
+    .option("--force", "also over what another copy of the folder has pushed")
+    .action(async (options: AuthOptions & { stay?: true; force?: true }) => {
+      const authority = openAuthority(options);
+      await using steward = stewardOf(authority, options);
+      const { trust, inForce } = authority.folder.load();
+      const { mesh, version } = trust.directory;
+      const pushed = await steward.push(options).catch((error: unknown) => {
+        throw withHints(
+          withFacts(explained(authority, error), { inForce }),
+          inForce ? [] : [NOT_IN_FORCE],
+        );
+      });
+      report(
+        authority,
+        options,
+        { facts: { mesh }, said: `Mesh ${mesh} has its keys and streams.` },
+        pushed,
+      );
+      if (options.stay)
+        await interruptible((signal) => follow(authority, steward, version, signal));
+    });
+}
+
+/** @param version of the key directory that was pushed */
+async function follow(
+  { folder }: Authority,
+  steward: Steward,
+  version: number,
+  signal: AbortSignal,
+): Promise<void> {
+  let told = "";
+  for (let pushed = version; ;) {
+    await sleep(LOOK_MS, signal);
+    try {
+      const { trust, changes } = folder.load();
+      if (changes.length > 0 || trust.directory.version !== pushed) await steward.push();
+      pushed = trust.directory.version;
+      told = "";
+    } catch (error) {
+      const { message } = error as Error;
+      if (message !== told)
+        note(oneLine(`plexus: a change is not in force yet, trying on: ${message}`));
+      told = message;
+    }
+  }
+}
+
+/** `plexus auth provision` */
+export function provisionCommand(): Command {
+  return meshCommand(
+    "provision",
+    "create the streams of roles, with an admin's credentials and no folder",
+  )
+    .argument("<file>", "a module that exports roles, or a mesh file")
+    .option("--stay", STAY)
+    .action(async (file: string, options: MeshOptions & { stay?: true }) => {
+      const { roles } = await loadRoles(file);
+      const names = roles.map(({ name }) => name);
+      await withMesh(options, async (mesh, signal) => {
+        await provision(mesh, roles, { keep: options.stay === true, signal });
+        if (options.json) printJson({ mesh: mesh.mesh, roles: names });
+        else print(`Mesh ${mesh.mesh} has the streams of ${names.join(", ")}.`);
+        if (options.stay) await fired(signal);
+      });
+    });
+}

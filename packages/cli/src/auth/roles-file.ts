@@ -1,0 +1,22 @@
+import { isRole, type Role } from "@plexus/core";
+import { fileExists, loadModule } from "../arguments/load-module.ts";
+import { UsageError } from "../terminal/exit-codes.ts";
+
+/** The roles that a module exports, alone or in a list or object; of a mesh file, those of its agents, and the mesh's name. */
+export async function loadRoles(
+  path: string,
+): Promise<{ roles: Role[]; mesh: string | undefined }> {
+  if (!(await fileExists(path))) throw new UsageError(`There is no file ${path}.`);
+  const exported = await loadModule(path);
+  const { agents, mesh } = (exported["default"] ?? {}) as { agents?: unknown; mesh?: unknown };
+  const values = [...membersOf(exported), ...membersOf(agents)];
+  const roles = [...new Set([...values, ...values.flatMap(membersOf)].filter(isRole))];
+  if (roles.length > 0) return { roles, mesh: typeof mesh === "string" ? mesh : undefined };
+  throw new UsageError(
+    `${path} exports no role. Write: export const desk = role("desk", { calls: [ … ] })`,
+  );
+}
+
+function membersOf(value: unknown): unknown[] {
+  return typeof value === "object" && value !== null ? Object.values(value) : [];
+}
