@@ -1,9 +1,10 @@
 import { defineMesh } from "plexus/cli";
+import * as roles from "./roles.ts";
 
 // What `plexus dev` runs: each replica is a process.
 export default defineMesh({
   agents: {
-    triage: { module: "./agents/triage.ts", replicas: 2 },
-    desk: { module: "./agents/desk.ts" },
+    triage: { module: "./agents/triage.ts", role: roles.triage, replicas: 2 },
+    desk: { module: "./agents/desk.ts", role: roles.desk },
   },
 });

@@ -1,5 +1,6 @@
-import { startBroker, type Broker } from "@plexus/testing";
+import { startBroker, type Broker, type BrokerConfig } from "@plexus/testing";
 import { forgetAccess } from "../arguments/access-options.ts";
+import { DevSecurity, devAuthority } from "./security.ts";
 import { openStore, startOnStore, type Store, type StoreChoice } from "./store.ts";
 import { serverOptions } from "../arguments/mesh-options.ts";
 import { note } from "../terminal/output.ts";
@@ -13,6 +14,8 @@ export interface BrokerFacts {
   readonly store?: string;
   /** Nothing was in that store. */
   readonly fresh?: boolean;
+  /** With `--secure`: the folder of the keys. */
+  readonly authority?: string;
 }
 
 /** The broker that `plexus dev` runs its agents on. */
@@ -21,6 +24,7 @@ export interface DevBroker extends AsyncDisposable {
   readonly url: string;
   /** For who looks on. */
   readonly facts: BrokerFacts;
+  readonly security?: DevSecurity | undefined;
 }
 
 const DEFAULT_PORT = 4222;
@@ -33,6 +37,7 @@ export async function devBroker(
   server: string | undefined,
   port: number | undefined,
   choice?: StoreChoice,
+  mesh = "plexus",
 ): Promise<DevBroker> {
   if (server !== undefined) {
     const facts = { url: serverOptions(server).servers.join(","), embedded: false };
@@ -41,21 +46,35 @@ export async function devBroker(
   forgetAccess();
   await using opened = new AsyncDisposableStack();
   const store = choice && opened.use(await openStore(choice));
-  const broker = opened.use(await embedded(port, store));
+  const authority = choice?.secure ? await devAuthority(store, mesh) : undefined;
+  const config = authority?.brokerConfig(authority.folder.pathOf("accounts"));
+  const broker = opened.use(await embedded(port, store, config));
   const { url, version } = broker;
   opened.defer(reviveBroker(broker, (line) => note(`plexus: ${line}`)));
   const kept = store && { store: store.folder, fresh: store.isNew };
+  const security = authority && opened.use(new DevSecurity(authority, url));
   const all = opened.move();
   return {
     url,
-    facts: { url, embedded: true, version, ...kept },
+    facts: {
+      url,
+      embedded: true,
+      version,
+      ...kept,
+      ...(authority && { authority: authority.folder.path }),
+    },
+    security,
     [Symbol.asyncDispose]: () => all.disposeAsync(),
   };
 }
 
-async function embedded(port: number | undefined, store: Store | undefined): Promise<Broker> {
+async function embedded(
+  port: number | undefined,
+  store: Store | undefined,
+  config: BrokerConfig | undefined,
+): Promise<Broker> {
   const start = (at?: number): Promise<Broker> => {
-    if (store !== undefined) return startOnStore(store, at);
+    if (store !== undefined) return startOnStore(store, at, config);
     return startBroker(at === undefined ? {} : { port: at });
   };
   if (port === 0) return start();

@@ -8,6 +8,7 @@ import {
   type Mesh,
 } from "@plexus/mesh";
 import { InvalidArgumentError, type Command } from "commander";
+import { defaultCredentials } from "../arguments/access-options.ts";
 import { devBroker } from "./broker.ts";
 import { devView } from "./view.ts";
 import { UsageError } from "../terminal/exit-codes.ts";
@@ -24,6 +25,7 @@ interface DevOptions extends MeshOptions {
   readonly watch: boolean;
   readonly store?: string;
   readonly fresh?: true;
+  readonly secure?: true;
 }
 
 /** A process may host several agents, one after the other. */
@@ -49,6 +51,7 @@ export function devCommand(): Command {
       "where the embedded broker keeps tasks, answers that people owe, state (default: .plexus/dev beside the mesh file)",
     )
     .option("--fresh", "remove what an earlier run has stored there")
+    .option("--secure", "sign messages, and allow each agent only what its role says")
     .option("--no-agents", "run only the broker, and look for no mesh file")
     .option("--no-watch", "do not reload agents when their sources change")
     .addHelpText(
@@ -67,6 +70,11 @@ Ctrl-C drains everything; a second one kills. What the embedded broker stores is
           "--store and --fresh are about the embedded broker: leave out --server.",
         );
       }
+      if (given === options && options.secure) {
+        throw new UsageError(
+          "--secure is about the embedded broker. `plexus auth` secures one of your own.",
+        );
+      }
       if (!options.agents && file !== undefined)
         throw new UsageError("--no-agents runs no mesh file: leave out one of them.");
       const found = options.agents ? (file ?? findMeshFile()) : undefined;
@@ -79,17 +87,24 @@ async function dev(
   options: DevOptions,
   signal: AbortSignal,
 ): Promise<void> {
-  const definition = file === undefined ? { agents: {} } : await loadMeshFile(file);
+  const stamps = new Map<string, string>();
+  const definition = file === undefined ? { agents: {} } : await loadMeshFile(file, stamps);
   const view = devView([...processSpecs(definition).keys()], options.json === true);
   const meshName = options.mesh ?? definition.mesh ?? "plexus";
-  await using broker = await devBroker(options.server, options.port, {
-    file,
-    folder: options.store,
-    fresh: options.fresh,
-  });
+  const store = { file, folder: options.store, fresh: options.fresh, secure: options.secure };
+  await using broker = await devBroker(options.server, options.port, store, meshName);
+  const { security } = broker;
+  await security?.apply(definition);
+  const creds = security?.admin;
+  if (creds) defaultCredentials(creds);
   await using mesh = await joinMesh({ ...options, server: broker.url, mesh: meshName });
   const { jsDomain: domain = "", watch, json } = options;
-  const where = { servers: broker.facts.url, mesh: meshName, ...(domain && { domain }) };
+  const where = {
+    servers: broker.facts.url,
+    mesh: meshName,
+    ...(domain && { domain }),
+    ...(creds && { creds }),
+  };
   await using running = new AsyncDisposableStack();
   for (const folder of new Set([process.cwd(), resolve(dirname(file ?? "."))]))
     running.use(announce(folder, where));
@@ -98,7 +113,7 @@ async function dev(
   if (file !== undefined) {
     const env = { PLEXUS_SERVERS: broker.url, PLEXUS_MESH: meshName, PLEXUS_DOMAIN: domain };
     const project = running.use(
-      new Project({ file: resolve(file), definition, mesh, view, env, watch }),
+      new Project({ file: resolve(file), definition, stamps, security, mesh, view, env, watch }),
     );
     if (!json) await Promise.race([introduce(project, mesh, where, signal), fired(signal)]);
   } else if (options.agents && !json) {
@@ -139,7 +154,15 @@ async function introduce(
   const lines = await nextSteps(
     mesh,
     own(),
-    isFound ? [] : ["--server", where.servers, "--mesh", where.mesh],
+    isFound
+      ? []
+      : [
+          "--server",
+          where.servers,
+          "--mesh",
+          where.mesh,
+          ...(where.creds ? ["--creds", where.creds] : []),
+        ],
   );
   if (!signal.aborted) print(lines.join("\n"));
 }

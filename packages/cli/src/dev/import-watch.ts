@@ -38,6 +38,11 @@ export class ImportWatch implements Disposable {
     this.#loaded.set(name, new Map([[file, stampOf(file)]]));
   }
 
+  /** This process itself has loaded these files, which had these stamps. */
+  add(name: string, stamps: ReadonlyMap<string, string>): void {
+    for (const [file, stamp] of stamps) this.#loaded.get(name)?.set(file, stamp);
+  }
+
   /** A process is about to be started again, or is not needed any more. */
   forget(name: string): void {
     rmSync(join(this.#records, name), { force: true });

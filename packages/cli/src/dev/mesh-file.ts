@@ -1,8 +1,10 @@
 import { existsSync, readFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
+import { isRole, type Role } from "@plexus/core";
 import { z } from "zod";
 import { UsageError } from "../terminal/exit-codes.ts";
-import { fileExists, loadModule } from "../arguments/load-module.ts";
+import { fileExists } from "../arguments/load-module.ts";
+import { loadAfresh } from "./load-afresh.ts";
 
 /** One agent of a mesh file. */
 export interface AgentEntry {
@@ -10,6 +12,8 @@ export interface AgentEntry {
   readonly module: string;
   /** The module exports graphs: `plexus workflow serve` hosts them. */
   readonly graphs?: boolean;
+  /** All that its processes may do under `plexus dev --secure`. */
+  readonly role?: Role;
   /** How many processes. Default 1. */
   readonly replicas?: number;
   /** Added to the environment. */
@@ -48,6 +52,7 @@ const schema = z.strictObject({
       z.strictObject({
         module: z.string().min(1),
         graphs: z.boolean().optional(),
+        role: z.custom<Role>(isRole, 'must be made by role("name", { … })').optional(),
         replicas: z.int().min(1).max(MAX_REPLICAS).default(1),
         env: z.record(z.string(), z.string()).default({}),
         args: z.array(z.string()).default([]),
@@ -77,11 +82,18 @@ function isBelowPackage(folder: string): boolean {
   return existsSync(join(above, "package.json")) || isBelowPackage(above);
 }
 
-/** Loads and checks a mesh file. @throws UsageError that names the field */
-export async function loadMeshFile(path: string, { again = false } = {}): Promise<LoadedMesh> {
+/**
+ * Loads and checks a mesh file.
+ * @param stamps gets the files that it imports, also if it fails
+ * @throws UsageError that names the field
+ */
+export async function loadMeshFile(
+  path: string,
+  stamps = new Map<string, string>(),
+): Promise<LoadedMesh> {
   const file = resolve(path);
   if (!(await fileExists(file))) throw new UsageError(`There is no mesh file ${file}.`);
-  const loaded = await loadModule(path, { again });
+  const loaded = await loadAfresh(path, stamps);
   if (loaded["default"] === undefined) {
     throw new UsageError(`${path} has no default export. Write: export default defineMesh({ … })`);
   }

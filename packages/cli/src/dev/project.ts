@@ -1,12 +1,13 @@
 import { hostname } from "node:os";
 import { dirname } from "node:path";
 import { isDeepStrictEqual } from "node:util";
-import { settledWithin } from "@plexus/core";
+import { settledWithin, type Role } from "@plexus/core";
 import type { InstanceInfo, Mesh } from "@plexus/mesh";
 import { Supervisor, type ProcessEvent, type ProcessSpec } from "../processes/supervisor.ts";
 import { ImportWatch, type Changes } from "./import-watch.ts";
 import { loadMeshFile, type LoadedMesh } from "./mesh-file.ts";
 import { Reloader } from "./reloader.ts";
+import type { DevSecurity } from "./security.ts";
 import type { DevView } from "./view.ts";
 
 /** How long a process has to join the mesh before things go on without it. */
@@ -17,11 +18,16 @@ const MESH_FILE = "mesh file";
 /** A process, and the file that it is about. */
 interface ModuleProcess extends ProcessSpec {
   readonly module: string;
+  /** With another role it starts again: what it was refused may have been part of its start. */
+  readonly role?: Role | undefined;
 }
 
 interface ProjectOptions {
   readonly file: string;
   readonly definition: LoadedMesh;
+  /** Of the files that the mesh file has imported. */
+  readonly stamps: ReadonlyMap<string, string>;
+  readonly security: DevSecurity | undefined;
   readonly mesh: Mesh;
   readonly view: DevView;
   /** Tells the processes where the mesh is. */
@@ -50,9 +56,10 @@ export class Project implements AsyncDisposable {
   constructor(options: ProjectOptions) {
     const { file, definition, mesh, watch } = options;
     this.#options = options;
-    this.#specs = processSpecs(definition);
+    this.#specs = processSpecs(definition, options.security);
     this.#imports = watch ? new ImportWatch((changes) => this.#changed(changes)) : undefined;
     this.#imports?.begin(MESH_FILE, file);
+    this.#imports?.add(MESH_FILE, options.stamps);
     this.#stopListening = mesh.watch(({ type, instance }) => {
       if (type === "joined") this.#joined(instance);
     });
@@ -96,27 +103,33 @@ export class Project implements AsyncDisposable {
     this.#starting.get(process)?.();
   }
 
+  /** A role is in force before the process that needs it starts. */
   #changed(changes: Changes): void {
-    if (changes.has(MESH_FILE)) this.#applied = this.#applied.then(() => this.#applyMeshFile());
-    const touched = [...this.#specs.values()].filter(({ name }) => changes.has(name));
-    const files = new Set(touched.flatMap(({ name }) => Array.from(changes.get(name)!)));
-    this.#reload([...files], touched);
+    const files = new Set([...changes.values()].flatMap((some) => Array.from(some)));
+    const apply = async (): Promise<void> => {
+      const before = this.#specs;
+      if (changes.has(MESH_FILE)) await this.#applyMeshFile();
+      const now = this.#specs;
+      const touched = [...new Map([...before, ...now]).values()].filter(
+        ({ name }) => changes.has(name) || !isDeepStrictEqual(before.get(name), now.get(name)),
+      );
+      this.#reload([...files], touched);
+    };
+    this.#applied = this.#applied.then(apply);
   }
 
   async #applyMeshFile(): Promise<void> {
-    const { file, view, definition } = this.#options;
+    const { file, view, definition, security } = this.#options;
+    const stamps = new Map<string, string>();
     try {
-      const loaded = await loadMeshFile(file, { again: true });
+      const loaded = await loadMeshFile(file, stamps).finally(() =>
+        this.#imports?.add(MESH_FILE, stamps),
+      );
       if (loaded.mesh !== definition.mesh)
         throw new Error("Another name of the mesh needs a new plexus dev.");
-      const [before, now] = [this.#specs, processSpecs(loaded)];
-      this.#specs = now;
+      await security?.apply(loaded);
+      this.#specs = processSpecs(loaded, security);
       view.show({ event: "mesh-file-changed", file });
-      const all = [...new Map([...before, ...now]).values()];
-      this.#reload(
-        [file],
-        all.filter(({ name }) => !isDeepStrictEqual(before.get(name), now.get(name))),
-      );
     } catch (error) {
       view.show({ event: "mesh-file-changed", file, problem: (error as Error).message });
     }
@@ -155,16 +168,21 @@ export class Project implements AsyncDisposable {
 }
 
 /** One process for every replica of every agent, by name: `greeter`, or `greeter-1`, `greeter-2`. */
-export function processSpecs({ agents }: LoadedMesh): Map<string, ModuleProcess> {
-  const specs = Object.entries(agents).flatMap(([agent, { module, graphs, replicas, env, args }]) =>
-    Array.from({ length: replicas }, (_, index) => ({
-      name: replicas === 1 ? agent : `${agent}-${index + 1}`,
-      module,
-      script: graphs ? process.argv[1]! : module,
-      env,
-      args: graphs ? ["workflow", "serve", module, ...args] : args,
-      cwd: dirname(module),
-    })),
+export function processSpecs(
+  { agents }: LoadedMesh,
+  security?: DevSecurity,
+): Map<string, ModuleProcess> {
+  const specs = Object.entries(agents).flatMap(
+    ([agent, { module, graphs, replicas, env, args, role }]) =>
+      Array.from({ length: replicas }, (_, index) => ({
+        name: replicas === 1 ? agent : `${agent}-${index + 1}`,
+        module,
+        script: graphs ? process.argv[1]! : module,
+        env: security ? { ...env, PLEXUS_CREDS: security.fileOf(agent) } : env,
+        role: security && role,
+        args: graphs ? ["workflow", "serve", module, ...args] : args,
+        cwd: dirname(module),
+      })),
   );
   return new Map(specs.map((spec) => [spec.name, spec]));
 }

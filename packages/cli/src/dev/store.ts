@@ -1,7 +1,7 @@
 import { existsSync } from "node:fs";
 import { mkdir, rm, writeFile } from "node:fs/promises";
 import { basename, dirname, extname, join, relative, resolve } from "node:path";
-import { startBroker, type Broker } from "@plexus/testing";
+import { startBroker, type Broker, type BrokerConfig } from "@plexus/testing";
 import { UsageError } from "../terminal/exit-codes.ts";
 import { note } from "../terminal/output.ts";
 import { LOCK_FILE, PID_FILE, lockStore } from "./store-lock.ts";
@@ -12,6 +12,8 @@ export interface StoreChoice {
   readonly file?: string | undefined;
   /** A folder that was named instead. */
   readonly folder?: string | undefined;
+  /** A secured mesh cannot read what an open one has stored: it has a store of its own. */
+  readonly secure?: boolean | undefined;
   /** Remove what is in it. */
   readonly fresh?: boolean | undefined;
 }
@@ -25,6 +27,8 @@ export interface Store extends Disposable {
 
 /** Beside the mesh file. Tools that watch or list a project leave out hidden folders. */
 const HOME = join(".plexus", "dev");
+/** In a store: the keys of `--secure`. */
+export const AUTHORITY = "dev-authority";
 const MAX_AT_ONCE = 16;
 /** What a loss of power may cost; nats-server's default is two minutes. */
 const SYNC_INTERVAL = "1s";
@@ -35,7 +39,10 @@ export async function openStore(choice: StoreChoice): Promise<Store | undefined>
   const { folder: named, file, fresh = false } = choice;
   const project = file === undefined ? process.cwd() : dirname(resolve(file));
   const name = file === undefined ? "broker" : basename(file, extname(file));
-  const wanted = named === undefined ? join(project, HOME, name) : resolve(named);
+  const wanted =
+    named === undefined
+      ? join(project, HOME, choice.secure ? `${name}-secure` : name)
+      : resolve(named);
   try {
     await mkdir(wanted, { recursive: true });
     if (named === undefined) await writeFile(join(project, HOME, ".gitignore"), "*\n");
@@ -56,7 +63,8 @@ export async function openStore(choice: StoreChoice): Promise<Store | undefined>
   const [folder, lock] = await lockOne(wanted, named !== undefined);
   const stored = join(folder, "jetstream");
   try {
-    if (fresh) await rm(stored, { recursive: true, force: true });
+    for (const path of fresh ? [stored, join(folder, AUTHORITY)] : [])
+      await rm(path, { recursive: true, force: true });
   } catch (error) {
     lock[Symbol.dispose]();
     throw error;
@@ -82,11 +90,19 @@ async function lockOne(wanted: string, isNamed: boolean): Promise<[string, Dispo
 }
 
 /** Starts a broker on a store. */
-export async function startOnStore({ folder }: Store, port: number | undefined): Promise<Broker> {
+export async function startOnStore(
+  { folder }: Store,
+  port: number | undefined,
+  config?: BrokerConfig,
+): Promise<Broker> {
   const broker = await startBroker({
     ...(port === undefined ? {} : { port }),
     storeDir: folder,
-    config: { pid_file: join(folder, PID_FILE), jetstream: { sync_interval: SYNC_INTERVAL } },
+    config: {
+      ...config,
+      pid_file: join(folder, PID_FILE),
+      jetstream: { sync_interval: SYNC_INTERVAL },
+    },
   });
   for (const line of broker.log(1_000).split("\n")) {
     const damage = /\[(?:WRN|ERR)\]\s+(.*metafile.*)/.exec(line)?.[1];

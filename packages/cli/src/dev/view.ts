@@ -30,6 +30,9 @@ export interface DevView {
 
 const HOLD_MS = 1_000; // a stack is written in the last moment of a process
 
+const SECURED =
+  "secured: each agent may do what its role says; your commands and scripts here are admin";
+
 const COLORS = ["cyan", "magenta", "yellow", "blue", "green", "redBright"] as const;
 
 /** Prefixed, coloured lines, or one JSON document per line. */
@@ -68,7 +71,8 @@ function linesOf(
   later: (line: string) => void,
 ): string[] {
   const line = describe(event);
-  if (event.event === "broker" && event.embedded) return [line, aboutStore(event)];
+  if (event.event === "broker" && event.embedded)
+    return [line, aboutStore(event), ...(event.authority ? [SECURED] : [])];
   if (words === undefined) return [line];
   if (event.event === "line" && event.stream === "stderr") {
     const held = words.holding;

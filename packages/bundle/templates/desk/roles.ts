@@ -1,0 +1,11 @@
+// What each agent may do. With `plexus dev --secure`, the broker refuses all else.
+import { role } from "plexus";
+import { Desk, Triage } from "./contracts.ts";
+
+export const triage = role("triage", { hosts: [Triage] });
+
+export const desk = role("desk", {
+  hosts: [Desk, { graph: "ticket" }],
+  runs: [{ graph: "ticket" }],
+  calls: [Triage],
+});

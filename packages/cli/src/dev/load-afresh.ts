@@ -1,0 +1,29 @@
+import module from "node:module";
+import { fileURLToPath } from "node:url";
+import { loadModule } from "../arguments/load-module.ts";
+import { stampOf } from "./file-stamp.ts";
+
+/**
+ * Loads a module as it is now, and so the files that it imports by their paths, such as roles and contracts.
+ * @param stamps gets those files
+ */
+export async function loadAfresh(
+  path: string,
+  stamps: Map<string, string>,
+): Promise<Record<string, unknown>> {
+  const hooks = module.registerHooks({
+    resolve(specifier, context, next) {
+      const query = /\?\d+$/.exec(context.parentURL ?? "")?.[0]; // as loadModule adds it
+      if (query === undefined || !specifier.startsWith(".")) return next(specifier, context);
+      const file = fileURLToPath(new URL(specifier, context.parentURL));
+      stamps.set(file, stampOf(file));
+      const found = next(specifier, context);
+      return { ...found, url: found.url + query };
+    },
+  });
+  try {
+    return await loadModule(path, { again: true });
+  } finally {
+    hooks.deregister();
+  }
+}

@@ -1,0 +1,89 @@
+import { existsSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { ADMIN, role as declareRole, type Role } from "@plexus/core";
+import { readableLog } from "../arguments/mesh-options.ts";
+import { Authority } from "../authority/authority.ts";
+import { Folder } from "../authority/folder.ts";
+import { renewable } from "../authority/principals.ts";
+import { OWN_PRINCIPAL, type PrincipalEntry } from "../authority/state.ts";
+import { Steward } from "../authority/steward.ts";
+import { UsageError } from "../terminal/exit-codes.ts";
+import { note } from "../terminal/output.ts";
+import type { LoadedMesh } from "./mesh-file.ts";
+import { AUTHORITY, shown, type Store } from "./store.ts";
+
+/** In the authority's folder: the credentials that follow the mesh file. Those that a person has issued stay as they are. */
+const AGENTS = "agents";
+
+/** The keys of a store, made at its first use. */
+export async function devAuthority(store: Store | undefined, mesh: string): Promise<Authority> {
+  if (store === undefined)
+    throw new UsageError("--secure needs a folder for its keys: name one with --store.");
+  const folder = new Folder(join(store.folder, AUTHORITY));
+  if (!folder.hasAuthority) return Authority.init(folder.path, { mesh });
+  const stored = folder.load().trust.directory.mesh;
+  if (stored === mesh) return new Authority(folder.path);
+  throw new UsageError(
+    `${shown(store.folder)} belongs to mesh ${stored}. --fresh empties it; --store names another folder.`,
+  );
+}
+
+/** Keeps the broker's users as the mesh file has them: one principal for each entry. */
+export class DevSecurity implements AsyncDisposable {
+  readonly #authority: Authority;
+  readonly #steward: Steward;
+
+  constructor(authority: Authority, servers: string) {
+    this.#authority = authority;
+    this.#steward = new Steward(authority, { servers, log: readableLog(note) });
+  }
+
+  /** The credentials of the developer's commands and scripts. */
+  get admin(): string {
+    return this.#authority.fileOf(ADMIN.name);
+  }
+
+  fileOf(agent: string): string {
+    return this.#authority.folder.pathOf(join(AGENTS, `${agent}.creds`));
+  }
+
+  async apply({ agents }: LoadedMesh): Promise<void> {
+    const wanted = new Map(
+      Object.entries(agents).map(([name, { role }]) => [name, roleOf(name, role)]),
+    );
+    await this.#authority.setRoles([...wanted.values()]);
+    const gone = this.#valid().filter(
+      ({ name, role, file }) => dirname(file) === AGENTS && wanted.get(name)?.name !== role,
+    );
+    for (const { name } of gone) await this.#authority.revoke(name);
+    const admitted = new Set(this.#valid().map(({ name }) => name));
+    for (const [name, role] of wanted) {
+      const out = this.fileOf(name);
+      if (!admitted.has(name) || !existsSync(out))
+        await this.#authority.issue(name, role.name, { out });
+    }
+    for (const role of new Set(gone.map((one) => one.role))) {
+      if (this.#valid().every((one) => one.role !== role)) await this.#authority.removeRole(role);
+    }
+    await this.#steward.push();
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.#steward[Symbol.asyncDispose]();
+  }
+
+  #valid(): PrincipalEntry[] {
+    return renewable(this.#authority.folder.load().principals);
+  }
+}
+
+function roleOf(agent: string, declared: Role | undefined): Role {
+  if (agent === ADMIN.name || agent === OWN_PRINCIPAL) {
+    throw new UsageError(`agents.${agent}: with --secure, that name is taken. Rename the entry.`);
+  }
+  if (declared !== undefined) return declared;
+  note(
+    `plexus: ${agent} has no role, so it may only join the mesh. Add to its entry: role: role("${agent}", { hosts: [ … ] })`,
+  );
+  return declareRole(agent, {});
+}
