@@ -1,15 +1,16 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { agent } from "@plexus/core";
+import { agent, role } from "@plexus/core";
 import { budgetBucket, releaseBudget, setBudget, tool } from "@plexus/llm";
 import type { Mesh } from "@plexus/mesh";
 import { Command, END, START, StateGraph, append, hostGraph, remoteGraph } from "@plexus/workflow";
 import { expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
 import { plexus } from "../support/cli.ts";
-import { gate, useMeshes } from "../support/mesh.ts";
+import { gate, silent, useMeshes } from "../support/mesh.ts";
 import { deployment, useModels } from "../support/models.ts";
+import { startSecured } from "../support/secured.ts";
 import { TrustedMesh, rejections } from "../support/trusted.ts";
 
 const meshes = useMeshes();
@@ -91,7 +92,7 @@ test("changes of budgets and decisions on tools are recorded", async () => {
     groups: { desk: { deployments: [deployment(server)] } },
   });
   server.always(({ messages }) =>
-    messages.some(({ role }) => role === "tool")
+    messages.some((one) => one.role === "tool")
       ? { kind: "reply", text: "Done" }
       : { kind: "reply", toolCalls: [{ name: "pay", input: {} }] },
   );
@@ -137,4 +138,40 @@ test("plexus audit shows what a short command did, and finds an edit in an expor
     { code: 1, stdout: expect.stringMatching(/edited: Entry 1 of ada-\w+ was changed/) },
     { code: 2, stderr: expect.stringContaining("--identity") },
   ]);
+});
+
+test("every role records what it is refused, and only an auditor reads it", async () => {
+  const Worker = agent("worker", {
+    capabilities: { work: { ...Echo.capabilities.say, durable: true } },
+  });
+  const roles = [
+    role("host", { hosts: [Echo, Worker] }),
+    role("desk", { submits: [Worker] }),
+    role("auditor", { operates: ["audit"] }),
+  ];
+  await using secured = await startSecured(roles, { log: silent });
+  const host = await secured.join("host", "host");
+  await host.host(Echo, { say: () => 1 });
+  await host.host(Worker, { work: () => 1 });
+  const [ada, eve] = [await secured.join("ada", "desk"), await secured.join("eve", "auditor")];
+  await (await ada.submit(Worker, "work", 1)).result();
+  const refused = { code: "UNAUTHORIZED" };
+  await expect(ada.get(Echo).say(1)).rejects.toMatchObject(refused);
+  await expect(ada.halt(Echo)).rejects.toMatchObject(refused);
+  await expect(read(ada)).rejects.toMatchObject(refused);
+  await Promise.all([ada.close(), host.close()]);
+  const { mesh } = secured;
+  const entries = (await read(eve)).filter(({ actor }) => actor !== "authority");
+  expect(
+    new Set(entries.map(({ actor, action, target }) => `${actor} ${action} ${target}`)),
+  ).toEqual(
+    new Set([
+      "ada task.submit worker.work",
+      "host task.end worker.work",
+      `ada broker.publish ${mesh}.rpc.echo.say.>`,
+      `ada broker.publish $KV.${mesh}-registry.halts`,
+      `ada broker.publish $JS.API.CONSUMER.CREATE.${mesh}-audit.>`,
+    ]),
+  );
+  expect(await eve.audit.verify()).toMatchObject({ intact: true, signatures: "checked" });
 });

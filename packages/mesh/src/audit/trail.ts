@@ -84,5 +84,5 @@ function originOf({ principal, sender }: Envelope): Pick<AuditEvent, "actor" | "
 
 function withoutKeys(subject: string): string {
   const [kept] = WITHOUT_KEYS.exec(subject)!;
-  return kept === subject ? subject : `${kept}.>`;
+  return kept === subject || subject === `${kept}.halts` ? subject : `${kept}.>`;
 }
