@@ -76,7 +76,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
       ...MESH_BASE,
     ],
     roles: [".", "nats/diagnosis", ...MESH_BASE],
-    isolation: ["tasks", "entities", "membership", ...MESH_BASE],
+    isolation: ["nats/streams", "tasks", "entities", "membership", ...MESH_BASE],
     hosting: [
       "isolation",
       "calls",

@@ -45,15 +45,19 @@ test("the page lists the permissions that each activity takes", () => {
 });
 
 test("the page lists every subject of a mesh", () => {
+  const subjects = createSubjects("plexus");
+  const { canceled, lane } = subjects.of("x"); // only isolated agents have these
   const documented = [...page.matchAll(/^((?:plexus\.|_INBOX)\S*) {2}/gm)].map((row) =>
     row[1]!.replaceAll(/<\w+>/g, "x"),
   );
-  const existing = Object.entries(createSubjects("plexus"))
-    .filter(([name]) => name !== "mesh" && name !== "logOf") // a name, and a pattern
-    .map(([, subject]: [string, string | ((...parts: never[]) => string)]) =>
+  const existing = Object.entries({ ...subjects, canceled, lane })
+    .filter(([name]) => !["mesh", "owner", "root", "of", "stream", "logOf"].includes(name)) // no subjects
+    .map(([, subject]: [string, unknown]) =>
       typeof subject === "string"
         ? subject
-        : subject(...(Array.from({ length: subject.length }, () => "x") as never[])),
+        : (subject as (...parts: string[]) => string)(
+            ...Array.from({ length: (subject as () => string).length }, () => "x"),
+          ),
     );
   expect(new Set(documented)).toEqual(new Set(existing));
 });

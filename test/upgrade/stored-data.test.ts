@@ -1,19 +1,44 @@
-import { beforeAll, expect, test } from "vitest";
+import { beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { useMeshes } from "../support/mesh.ts";
 import { outcome, start, startHost } from "./processes.ts";
+import { Account } from "./programs/contracts.ts";
 import { hasRelease, releasedBuild } from "./released-build.ts";
 
 const meshes = useMeshes();
 
 beforeAll(() => void (hasRelease && releasedBuild()), 300_000);
 
-test.skipIf(!hasRelease)(
-  "what the last release has stored is there after an upgrade, and can be worked on with",
-  async () => {
+/** Moves the tasks, and has the processes that follow start isolated. */
+async function isolate(): Promise<void> {
+  const names = { agents: ["desk", "archive"], entities: ["account", "review", "workspace"] };
+  const hasty = await meshes.join({ isolated: true });
+  await expect(hasty.isolate(names)).rejects.toMatchObject({ details: { except: names.entities } });
+  vi.stubEnv("PLEXUS_ISOLATED", `except:${names.entities.join()}`);
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const admin = await meshes.join();
+  expect(await admin.isolate(names)).toMatchObject({ results: 3, effects: 2, dead: 1 });
+}
+
+test.skipIf(!hasRelease)("the last release does not host an entity that is isolated", async () => {
+  const mesh = await meshes.join({ isolated: true });
+  await (await mesh.host(Account, { move: () => 0, read: () => 0 })).drain();
+  await using old = start(meshes, "released", "host", "old");
+  expect((await old.exited).code).toBe(1);
+  expect(old.stderr()).toMatch(/account has \d+ isolated partitions/);
+});
+
+test.skipIf(!hasRelease).each(["shared", "isolated"])(
+  "what the last release has stored is there after an upgrade, and can be worked on with: %s",
+  async (streams) => {
     const before = await startHost(meshes, "released", "old");
     const left = await outcome(start(meshes, "released", "write"), "written");
+    const operator = await meshes.join({ isolated: streams === "isolated" });
+    await operator.agents.drain(operator.agents.list("desk")[0]!.instance);
+    await expect.poll(() => operator.agents.list("desk")).toEqual([]);
+    await operator.close();
     await before.kill("SIGTERM");
     await meshes.broker.restart();
+    if (streams === "isolated") await isolate();
 
     await using after = await startHost(meshes, "current", "new", "archive");
     const seen = JSON.parse(await outcome(start(meshes, "current", "read", left), "seen"));

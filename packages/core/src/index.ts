@@ -212,3 +212,4 @@ export { AuditVerification } from "./audit/verification.ts";
 export type { AuditReport } from "./audit/verification.ts";
 export { auditArchive, verifyAuditArchive } from "./audit/archive.ts";
 export { forgettableOf, keyBucket, type Forgettable } from "./contracts/forgettable.ts";
+export { allowedUntil } from "./trust/directory.ts";

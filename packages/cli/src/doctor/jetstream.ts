@@ -36,6 +36,13 @@ export async function jetstreamChecks(
     feature("atomic batches", jetstream.atomicBatch, upgrade, "2.12"),
     feature("message schedules", jetstream.messageSchedules, upgrade, "2.12"),
     ...accountChecks(jetstream, mesh),
+    ...(jetstream.strays ?? []).map((name): Check => ({
+      check: "isolation",
+      status: "fail",
+      detail: `${name} has streams of its own, but work for it waits in the shared ones`,
+      remedy:
+        "Give all processes the same PLEXUS_ISOLATED. Then provision the roles again, or call mesh.isolate().",
+    })),
     ...(report.cluster === undefined ? [] : [replicaCheck(jetstream.servers, short)]),
     skewCheck(jetstream),
     await durabilityCheck(report, jetstream, monitor),

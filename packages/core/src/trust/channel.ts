@@ -99,6 +99,8 @@ export class Channels {
         if (rest[1] === "p" && rest.length === 3) return ["request", agent, "read"];
         if (PLAIN_CONTROL.has(name)) return undefined;
         if (name === "results") return ["answer", owner ?? MESH_SCOPE, "serve"];
+        if (owner && name === "tasks") return ["request", owner, "serve"]; // may hold a result
+        if (owner && name === "task" && rest[1] !== "find") return ["request", owner, "write"];
         return ["request", owner ?? MESH_SCOPE, "read"];
       case "evt":
         return ["event", this.#topic(rest) ?? OTHER_TOPICS, "write"];

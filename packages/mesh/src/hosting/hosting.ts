@@ -23,6 +23,7 @@ import type { Runtime } from "../runtime/runtime.ts";
 import { TaskWorker } from "../tasks/worker.ts";
 import type { TaskRouter } from "../isolation/task-router.ts";
 import { demandAgreement } from "../runtime/isolation.ts";
+import { watchStrays } from "../isolation/stray-watch.ts";
 
 /** What hosting needs of the connection that it belongs to. */
 export interface HostingSite {
@@ -113,6 +114,7 @@ export class Hosting {
     const work = { contract, instance: info.instance, served, faults, slots, drainTimeoutMs };
     const tasks = TaskWorker.needed(work) ? site.tasks.of(contract.name) : undefined;
     tasks?.listen();
+    if (tasks) void watchStrays(runtime, host, "tasks");
     const begin = async (): Promise<void> => {
       host.entered = true;
       if (tasks === undefined) return;
@@ -165,6 +167,7 @@ export class Hosting {
       this.#micro.remove(host);
     };
     const host = await site.entities.host(contract, maker, options, info, leave);
+    void watchStrays(runtime, host, "commands");
     this.#micro.add(host);
     return this.#entered(
       info,

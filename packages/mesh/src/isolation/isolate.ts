@@ -32,7 +32,12 @@ export async function isolate(
   const shared = site.tasks.services(undefined);
   const bound: string[] = [];
   for (const name of entities) {
-    if (await site.entities.servicesOf(name).store.hasShared("journal")) bound.push(name);
+    const { store } = site.entities.servicesOf(name);
+    if (await store.hasShared("journal")) bound.push(name);
+    else if (runtime.trust && (await store.hasShared("commands"))) {
+      const text = `Commands for ${name} wait in the shared stream, and only their senders may sign them anew. Name ${name} in isolated.except; or send them again, and purge ${runtime.subjects.mesh}.cmd.${name}.* there.`;
+      throw new MeshError("INVALID_CONTRACT", text);
+    }
   }
   if (bound.length > 0) throw sharedHistory(bound, runtime.isolated);
   for (const name of [...agents, ...entities]) demandAgreement(runtime, name);

@@ -1,4 +1,11 @@
-import { DEFAULT_TENANT, isMeshError, type Priority } from "@plexus/core";
+import {
+  DEFAULT_TENANT,
+  isMeshError,
+  type Priority,
+  MeshError,
+  demandUnsealed,
+  toMeshError,
+} from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
 import { isUndecided, noneWithoutStream } from "../nats/jetstream/error.ts";
 import type { JetStream } from "../nats/jetstream/jetstream.ts";
@@ -114,7 +121,15 @@ export class Move {
     const stream = runtime.subjects.stream(kind);
     const next = (from: number) =>
       this.#ask(() => noneWithoutStream(js.next(stream, subject, from)));
-    for (let one = await next(1); one; one = await next(one.sequence + 1)) yield one;
+    for (let one = await next(1); one; one = await next(one.sequence + 1)) {
+      try {
+        demandUnsealed(one.data); // moving it would destroy it, or sign what a stranger wrote
+      } catch (cause) {
+        const text = `Message ${one.sequence} of stream ${stream} cannot be moved. ${toMeshError(cause).message} If it is from before the mesh had identities, set unsignedUntil; otherwise delete it. Then try again.`;
+        throw new MeshError("UNTRUSTED", text, { cause });
+      }
+      yield one;
+    }
   }
 
   async #move(

@@ -1,9 +1,9 @@
-import { MeshError, isIsolated, isMeshError, isToken } from "@plexus/core";
+import { MeshError, isMeshError, isToken } from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
 import { dropOldest } from "../base/drop-oldest.ts";
 import { noneWithoutStream } from "../nats/jetstream/error.ts";
 import { JetStream } from "../nats/jetstream/jetstream.ts";
-import { runtimeOf } from "../runtime/isolation.ts";
+import { ownerOf, runtimeOf } from "../runtime/isolation.ts";
 import type { Runtime } from "../runtime/runtime.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { taskServices, type TaskOptions } from "../tasks/tasks.ts";
@@ -21,6 +21,7 @@ interface Places {
 const REFUSED_MS = 10_000; // each refusal is a line in the broker's log
 const MAX_REFUSED = 1_024;
 const AT_ONCE = 32;
+const AGENT = "agent:";
 
 /** Reads the tasks of all agents that this user may read: the id of a task does not tell whose it is. */
 export class TaskSearch {
@@ -72,12 +73,13 @@ export class TaskSearch {
     }
     if (complete) throw noTask(id);
     const text = `Task ${id} does not exist, or this user may not read it: it may read the tasks of ${named(owners) || "no agent"}. ${this.#remedy()}`;
-    throw new MeshError("UNAUTHORIZED", text);
+    throw new MeshError("UNAUTHORIZED", text, { details: { task: id } });
   }
 
   #remedy(): string {
     const results = this.#runtime.subjects.of("<agent>").stream("results");
-    return `Its role needs the task's agent in \`reads\` or \`submits\` (stream ${results}).`;
+    const role = this.#runtime.trust?.principal.role;
+    return `${role ? `Role "${role}"` : "Its role"} needs the task's agent in \`reads\` or \`submits\` (stream ${results}).`;
   }
 
   /** Tells, too, which of the places could be read. */
@@ -116,11 +118,16 @@ export class TaskSearch {
   }
 
   async #places(): Promise<Places> {
-    const { isolated, directory } = this.#runtime;
+    const { isolated, directory, trust } = this.#runtime;
     const among = (names: Owner[], complete: boolean): Places => {
-      const owners = names.map((name) => (name && isIsolated(isolated, name) ? name : undefined));
+      const owners = names.map((name) => name && ownerOf(this.#runtime, name));
       return { owners: [...new Set(owners)], complete };
     };
+    const scopes = Object.keys(trust?.directory.roles[trust.principal.role] ?? {});
+    if (trust && !scopes.includes("*") && !scopes.includes(`${AGENT}*`)) {
+      const agents = scopes.filter((scope) => scope.startsWith(AGENT));
+      return among(agents.map((scope) => scope.slice(AGENT.length)).filter(isToken), false);
+    }
     try {
       return among(await this.#listed(), true);
     } catch (error) {

@@ -44,7 +44,7 @@ export function isolationInfo(
   name: string,
 ): Pick<InstanceInfo, "isolated" | "guarded"> {
   if (isIsolated(runtime.isolated, name)) return { isolated: true, guarded: true };
-  return runtime.isolated !== false ? { guarded: true } : {};
+  return runtime.isolated !== false || runtime.trust ? { guarded: true } : {};
 }
 
 /** Throws `INVALID_CONTRACT` if one of these instances of `name` keeps its work in other streams than this process would. */

@@ -49,8 +49,16 @@ export function graphTask<Input, Output>(
       throw new MeshError(code, message, { details, cause, retryable: false });
     });
     if (run.status === "completed") return run.output;
-    if (!(await isAbandoned(mesh, id)))
-      throw inputRequired(remote.name, await remote.getState(thread));
+    const abandoned = await isAbandoned(mesh, id).catch((error: unknown) => {
+      // A host may read its agent's tasks: one that it does not find among those that it may read was a call.
+      if (
+        isMeshError(error, "UNAUTHORIZED") &&
+        (error.details as { task?: string } | undefined)?.task === id
+      )
+        return true;
+      throw error;
+    });
+    if (!abandoned) throw inputRequired(remote.name, await remote.getState(thread));
     const text = `Graph ${remote.name} asks a person, and only a task can wait for that. Submit it instead of calling it.`;
     await remote.cancel(thread, text);
     throw new MeshError("INVALID_INPUT", text);

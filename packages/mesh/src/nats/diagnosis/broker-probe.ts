@@ -19,6 +19,7 @@ import { Link, type LinkOptions } from "../connection/link.ts";
 import { tryPermissions } from "./permission-probe.ts";
 import type { Permission } from "../connection/permissions.ts";
 import { managerOf } from "../streams/streams.ts";
+import { withStrays } from "../streams/strays.ts";
 
 /** What a broker offers to one of its users. */
 export interface BrokerReport {
@@ -75,6 +76,8 @@ export interface JetStreamReport {
   readonly streams: readonly string[];
   /** Those of them that have no room for a message of the largest size. */
   readonly fullStreams: readonly FullStream[];
+  /** Isolated agents and entities whose work waits in a shared stream, as far as this user may know it. */
+  readonly strays?: readonly string[];
 }
 
 const deaf = { lost: () => undefined, restored: () => undefined, error: () => undefined };
@@ -173,6 +176,7 @@ async function probeJetStream(
         account: readAccount(info, link.clustered),
         streams,
         fullStreams: await fullStreams(link, streams),
+        strays: await withStrays(link, streams).catch(() => []),
       };
     } catch (error) {
       if (!mayPass(error)) {

@@ -1,0 +1,114 @@
+import { MeshError, agent, entity, role } from "@plexus/core";
+import type { Mesh } from "@plexus/mesh";
+import { afterAll, beforeAll, expect, test } from "vitest";
+import { z } from "zod";
+import { gate, upTo } from "../support/mesh.ts";
+import { startSecured } from "../support/secured.ts";
+
+const work = { input: z.string(), output: z.string(), durable: true } as const;
+const Risk = agent("risk", { capabilities: { work } });
+const Pay = agent("pay", { capabilities: { work } });
+const Account = entity("account", {
+  partitions: 2,
+  state: z.number(),
+  initial: 0,
+  events: { moved: z.number() },
+  fold: { moved: (now, cents) => now + cents },
+  commands: { move: { input: z.number(), output: z.number() } },
+});
+const hostAccount = (mesh: Mesh) =>
+  mesh.host(Account, {
+    move: (cents, context) => {
+      context.emit("moved", cents);
+      return context.state;
+    },
+  });
+const picky = {
+  work(text: string): string {
+    if (text === "bad") throw new MeshError("AGENT_FAILED", "Bad.", { retryable: false });
+    return `did ${text}`;
+  },
+};
+const refusal = (code: string, text: string) => ({ code, message: expect.stringContaining(text) });
+
+const roles = [
+  role("risk", { hosts: [Risk, Account], submits: [Pay] }),
+  role("pay", { hosts: [Pay] }),
+  role("desk", { submits: [Risk], commands: [Account] }),
+  role("operator", { deadLetters: [Risk], drains: [Pay] }),
+];
+const go = gate();
+let secured: Awaited<ReturnType<typeof startSecured>>;
+let risk: Mesh, pay: Mesh, desk: Mesh, operator: Mesh;
+
+beforeAll(async () => {
+  secured = await startSecured(roles, { cluster: true });
+  const join = (name: string) => secured.join(name, name);
+  [risk, pay, desk, operator] = await Promise.all([
+    join("risk"),
+    join("pay"),
+    join("desk"),
+    join("operator"),
+  ]);
+  await pay.host(Pay, picky);
+  await hostAccount(risk);
+  await risk.host(Risk, {
+    async work(text) {
+      if (text === "slow") await go.opened;
+      return text === "child" ? (await risk.submit(Pay, "work", text)).result() : picky.work(text);
+    },
+  });
+}, 90_000);
+afterAll(() => secured[Symbol.asyncDispose]());
+
+test("a role sees the tasks of its agents, and is told which right it lacks for others", async () => {
+  const task = await desk.submit(Risk, "work", "child", { tenant: "ada" });
+  expect(await task.result()).toBe("did child");
+  expect(await desk.tasks.list()).toMatchObject([{ agent: "risk" }]);
+  expect(await pay.tasks.list()).toMatchObject([{ agent: "pay" }]);
+  expect(await secured.admin.tasks.list()).toHaveLength(2);
+  expect((await desk.agents.balance()).instances).toHaveLength(3);
+  await expect(pay.tasks.get(task.id).result()).rejects.toMatchObject(
+    refusal("UNAUTHORIZED", 'Role "pay" needs'),
+  );
+  const refused = refusal("UNAUTHORIZED", "risk");
+  await expect(pay.tasks.get(task.id, { agent: "risk" }).result()).rejects.toMatchObject(refused);
+  await expect(pay.tasks.deadLetters.list({ agent: "risk" })).rejects.toMatchObject(refused);
+  await expect(pay.submit(Risk, "work", "")).rejects.toMatchObject(refused);
+  await expect(desk.host(Risk, picky)).rejects.toMatchObject(refused);
+});
+
+test("a submitter cancels without the right to record results, and each task ends once", async () => {
+  const tasks = await Promise.all(upTo(20).map(() => desk.submit(Risk, "work", "slow")));
+  const ends = tasks.map((task) => task.result().catch((error: MeshError) => error.code));
+  expect(await tasks[0]!.cancel()).toBe(true);
+  const canceling = tasks.slice(1).map((task) => task.cancel());
+  go.open();
+  const canceled = [true, ...(await Promise.all(canceling))];
+  expect(await Promise.all(ends)).toEqual(canceled.map((did) => (did ? "CANCELED" : "did slow")));
+});
+
+test("only a role with the right retries a dead letter", async () => {
+  const task = await desk.submit(Risk, "work", "bad");
+  await expect(task.result()).rejects.toThrow("Bad.");
+  await expect(desk.tasks.deadLetters.retry(task.id)).rejects.toMatchObject({
+    code: "UNAUTHORIZED",
+  });
+  await expect((await operator.tasks.deadLetters.retry(task.id)).result()).rejects.toThrow("Bad.");
+});
+
+test("only a role with a right on an entity reads its history and state", async () => {
+  await (await desk.get(Account, "a").move.send(4)).result();
+  expect(await desk.entities.state("account", "a")).toMatchObject({ state: 4 });
+  await expect(pay.get(Account, "a").at(new Date())).rejects.toMatchObject(
+    refusal("UNAUTHORIZED", "account"),
+  );
+  await expect(pay.entities.state("account", "a")).rejects.toMatchObject({ code: "UNAUTHORIZED" });
+});
+
+test("only a role with the right drains an instance", async () => {
+  const { instance } = desk.agents.list(Pay)[0]!;
+  await expect(risk.agents.drain(instance)).rejects.toMatchObject(refusal("UNAUTHORIZED", "drain"));
+  await operator.agents.drain(instance);
+  await expect.poll(() => desk.agents.list(Pay)).toEqual([]);
+});
