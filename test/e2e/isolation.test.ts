@@ -4,6 +4,17 @@ import { afterAll, beforeAll, expect, test } from "vitest";
 import { z } from "zod";
 import { gate, upTo } from "../support/mesh.ts";
 import { startSecured } from "../support/secured.ts";
+import { plexus } from "../support/cli.ts";
+import {
+  Command,
+  END,
+  START,
+  StateGraph,
+  graphTask,
+  hostGraph,
+  remoteGraph,
+  taskThread,
+} from "@plexus/workflow";
 
 const work = { input: z.string(), output: z.string(), durable: true } as const;
 const Risk = agent("risk", { capabilities: { work } });
@@ -31,7 +42,19 @@ const picky = {
 };
 const refusal = (code: string, text: string) => ({ code, message: expect.stringContaining(text) });
 
+const Refund = agent("refund", {
+  capabilities: {
+    ask: { input: z.object({}), output: z.object({ paid: z.boolean() }), durable: true },
+  },
+});
+const graph = new StateGraph({ paid: z.boolean() }, { name: "refund" })
+  .addNode("ask", (_, context) => ({ paid: context.interrupt("Pay?", z.boolean()) }))
+  .addEdge(START, "ask")
+  .addEdge("ask", END)
+  .compile();
+
 const roles = [
+  role("refund", { hosts: [Refund, graph], runs: [graph], calls: [Refund] }),
   role("risk", { hosts: [Risk, Account], submits: [Pay] }),
   role("pay", { hosts: [Pay] }),
   role("desk", { submits: [Risk], commands: [Account] }),
@@ -104,6 +127,34 @@ test("only a role with a right on an entity reads its history and state", async 
     refusal("UNAUTHORIZED", "account"),
   );
   await expect(pay.entities.state("account", "a")).rejects.toMatchObject({ code: "UNAUTHORIZED" });
+});
+
+test("an answer wakes the task of a graph, and a call of it is told to submit", async () => {
+  const mesh = await secured.join("refund", "refund");
+  await hostGraph(mesh, graph);
+  await mesh.host(Refund, { ask: graphTask(mesh, graph) });
+  const task = await secured.admin.submit(Refund, "ask", {});
+  await expect.poll(() => task.status()).toMatchObject({ state: "input_required" });
+  await remoteGraph(mesh, graph).invoke(new Command({ resume: true }), {
+    thread: taskThread(task.id),
+  });
+  expect(await task.result()).toEqual({ paid: true });
+  await expect(mesh.get(Refund).ask({})).rejects.toThrow("Submit it instead");
+});
+
+test("the command line shows a task to its role, and names the right to another", async () => {
+  const task = await desk.submit(Risk, "work", "this");
+  await task.result();
+  const show = async (name: string) =>
+    plexus(["task", "show", task.id.slice(-8)], {
+      env: {
+        PLEXUS_SERVERS: secured.url,
+        PLEXUS_MESH: secured.mesh,
+        PLEXUS_CREDS: await secured.issue(`${name}-cli`, name),
+      },
+    });
+  expect((await show("desk")).stdout).toContain("did this");
+  expect((await show("pay")).stderr).toContain('role "pay" may not read it');
 });
 
 test("only a role with the right drains an instance", async () => {

@@ -10,7 +10,7 @@ beforeAll(() => void (hasRelease && releasedBuild()), 300_000);
 
 /** Moves the tasks, and has the processes that follow start isolated. */
 async function isolate(): Promise<void> {
-  const names = { agents: ["desk", "archive"], entities: ["account", "review", "workspace"] };
+  const names = { agents: ["desk", "archive"], entities: ["account", "graph-review", "workspace"] };
   const hasty = await meshes.join({ isolated: true });
   await expect(hasty.isolate(names)).rejects.toMatchObject({ details: { except: names.entities } });
   vi.stubEnv("PLEXUS_ISOLATED", `except:${names.entities.join()}`);

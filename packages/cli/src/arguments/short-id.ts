@@ -1,6 +1,7 @@
 import type { Mesh } from "@plexus/mesh";
 import { UsageError } from "../terminal/exit-codes.ts";
 import { isWide } from "../terminal/table.ts";
+import { ADMIN, MeshError } from "@plexus/core";
 
 /** An id that Plexus has made: a ULID, also in the thread of a task. It begins with its time, so it is its end that tells it from its neighbours. */
 const MADE = /^(?:task@)?[0-9A-HJKMNP-TV-Z]{26}$/;
@@ -41,6 +42,10 @@ export async function wholeId(
 }
 
 /** {@link wholeId} of a task or a dead letter. */
-export function wholeTaskId(mesh: Mesh, typed: string): Promise<string> {
-  return wholeId(typed, (matches) => mesh.tasks.ids(matches));
+export async function wholeTaskId(mesh: Mesh, typed: string): Promise<string> {
+  const id = await wholeId(typed, (matches) => mesh.tasks.ids(matches));
+  const role = mesh.principal?.role ?? ADMIN.name;
+  if (role === ADMIN.name || !PART.test(id)) return id;
+  const text = `Task ${id} does not exist, or role "${role}" may not read it: that takes the task's agent in \`reads\` or \`submits\`.`;
+  throw new MeshError("UNAUTHORIZED", text);
 }

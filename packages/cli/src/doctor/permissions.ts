@@ -3,6 +3,20 @@ import type { Check } from "./check.ts";
 
 /** What the user may do: one line for all that is allowed, one for each activity that is not. */
 export function permissionChecks({ permissions, user }: BrokerReport): Check[] {
+  // The activities name the shared streams, and to allow those would undo the isolation.
+  if (user?.publish?.some((subject) => subject.split(".")[1] === "of")) {
+    const detail = "the user has rights on isolated agents or entities";
+    const unmet = permissions.filter((one) => one.activity === "join" && denials(one).length > 0);
+    return [
+      {
+        check: "permissions",
+        status: "unknown",
+        detail,
+        remedy: "Try its role with `plexus auth check`.",
+      },
+      ...unmet.map((one) => denied(one, user)),
+    ];
+  }
   const allowed = permissions.filter((one) => denials(one).length === 0);
   const checks = permissions
     .filter((one) => !allowed.includes(one))

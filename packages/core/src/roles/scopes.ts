@@ -10,7 +10,7 @@ const ACCESS: Partial<Record<Right, ScopeAccess>> = {
   drains: "serve",
   calls: "write",
   submits: "write",
-  deadLetters: "write",
+  deadLetters: "serve", // a retry queues the task in its submitter's name
   commands: "write",
   runs: "write",
   publishes: "write",

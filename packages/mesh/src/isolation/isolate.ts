@@ -1,4 +1,4 @@
-import { token } from "@plexus/core";
+import { token, MeshError } from "@plexus/core";
 import type { Entities } from "../entities/entities.ts";
 import { sharedHistory } from "../nats/stores/entity-store.ts";
 import { demandAgreement } from "../runtime/isolation.ts";
@@ -11,7 +11,7 @@ import type { TaskRouter } from "./task-router.ts";
 export interface IsolateOptions {
   /** Names of agents that take tasks. */
   readonly agents?: readonly string[];
-  /** Names of entities and graphs; `workspace` for workspaces. */
+  /** Names of entities; `graph-<name>` for a graph, `workspace` for workspaces. */
   readonly entities?: readonly string[];
   readonly signal?: AbortSignal;
 }

@@ -61,7 +61,7 @@ describe("tasks of isolated agents", () => {
     expect(await (await other.tasks.deadLetters.retry(bad.id)).result()).toBe("mended");
     await mesh.host(Pay, picky);
     expect((await Array.fromAsync(other.tasks.get(waiting.id).events())).at(-1)).toMatchObject({
-      type: "completed",
+      type: "finished",
     });
     await expect(other.tasks.get("0".repeat(26)).result()).rejects.toMatchObject({
       code: "NO_TASK",

@@ -21,7 +21,7 @@ interface Places {
 const REFUSED_MS = 10_000; // each refusal is a line in the broker's log
 const MAX_REFUSED = 1_024;
 const AT_ONCE = 32;
-const AGENT = "agent:";
+const TASKS = "tasks:"; // the scopes of a role that name the agents whose tasks it may read
 
 /** Reads the tasks of all agents that this user may read: the id of a task does not tell whose it is. */
 export class TaskSearch {
@@ -124,9 +124,9 @@ export class TaskSearch {
       return { owners: [...new Set(owners)], complete };
     };
     const scopes = Object.keys(trust?.directory.roles[trust.principal.role] ?? {});
-    if (trust && !scopes.includes("*") && !scopes.includes(`${AGENT}*`)) {
-      const agents = scopes.filter((scope) => scope.startsWith(AGENT));
-      return among(agents.map((scope) => scope.slice(AGENT.length)).filter(isToken), false);
+    const agents = scopes.filter((scope) => scope.startsWith(TASKS));
+    if (agents.length > 0) {
+      return among(agents.map((scope) => scope.slice(TASKS.length)).filter(isToken), false);
     }
     try {
       return among(await this.#listed(), true);
