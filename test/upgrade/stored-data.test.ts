@@ -10,7 +10,10 @@ beforeAll(() => void (hasRelease && releasedBuild()), 300_000);
 
 /** Moves the tasks, and has the processes that follow start isolated. */
 async function isolate(): Promise<void> {
-  const names = { agents: ["desk", "archive"], entities: ["account", "graph-review", "workspace"] };
+  const names = {
+    agents: ["desk", "archive"],
+    entities: ["account", "workflow-review", "workspace"],
+  };
   const hasty = await meshes.join({ isolated: true });
   await expect(hasty.isolate(names)).rejects.toMatchObject({ details: { except: names.entities } });
   vi.stubEnv("PLEXUS_ISOLATED", `except:${names.entities.join()}`);

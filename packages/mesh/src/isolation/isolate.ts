@@ -11,7 +11,7 @@ import type { TaskRouter } from "./task-router.ts";
 export interface IsolateOptions {
   /** Names of agents that take tasks. */
   readonly agents?: readonly string[];
-  /** Names of entities; `graph-<name>` for a graph, `workspace` for workspaces. */
+  /** Names of entities; `workflow-<name>` for a graph, `workspace` for workspaces. */
   readonly entities?: readonly string[];
   readonly signal?: AbortSignal;
 }

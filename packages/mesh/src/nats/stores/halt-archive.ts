@@ -3,7 +3,7 @@ import type { JetStream } from "../jetstream/jetstream.ts";
 import type { Link } from "../connection/link.ts";
 import { Streams } from "../streams/streams.ts";
 import { queueConfig } from "./task-store.ts";
-import { createSubjects, isMeshError } from "@plexus/core";
+import { createSubjects } from "@plexus/core";
 
 /** What a stream on disk knows of what is halted. */
 export interface ArchivedHalts {
