@@ -24,9 +24,13 @@ const LAYERS: Record<string, { internal: string[]; external: RegExp }> = {
     external: /^(zod|opossum|@ai-sdk\/[\w-]+|@pydantic\/genai-prices)$/,
   },
   workflow: { internal: ["core"], external: /^zod$/ },
+  gateway: {
+    internal: ["core", "mesh", "workflow"],
+    external: /^(zod|hono|jose|@(hono|modelcontextprotocol|a2a-js|grpc|bufbuild)\/[\w-]+)$/,
+  },
   testing: { internal: ["core", "mesh"], external: /^@nats-io\/[\w-]+$/ },
   cli: {
-    internal: ["core", "mesh", "llm", "testing", "workflow"],
+    internal: ["core", "mesh", "llm", "testing", "workflow", "gateway"],
     external: /^(?!@nats-io\/).+$/,
   },
   bundle: { internal: ["core", "mesh", "cli"], external: /^rolldown$/ },
@@ -42,6 +46,9 @@ const LAYERS: Record<string, { internal: string[]; external: RegExp }> = {
 
 /** What all parts of mesh stand on. */
 const MESH_BASE = ["runtime", "nats/stores", "nats/jetstream", "nats/connection", "base"];
+
+/** What all protocols of the gateway stand on. */
+const EDGE = ["server", "facade", "base"];
 
 /**
  * Which folders of its package each folder may import; "." is `src` itself, whose files may import all of them. A package
@@ -127,6 +134,12 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     providers: ["base"],
     spending: ["base"],
     resilience: ["base"],
+    base: [],
+  },
+  gateway: {
+    callers: EDGE,
+    server: ["facade", "base"],
+    facade: ["base"],
     base: [],
   },
   cli: {

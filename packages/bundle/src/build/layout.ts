@@ -19,6 +19,7 @@ export const LIBRARIES = {
   workflow: "workflow/dist/index",
   "workflow-langgraph": "workflow/dist/langgraph",
   llm: "llm/dist/index",
+  gateway: "gateway/dist/index",
   testing: "testing/dist/index",
   cli: "cli/dist/index",
 };

@@ -12,6 +12,7 @@ export function shareOwnCopy(): void {
     ["plexus/core", core],
     ["plexus/mesh", mesh],
     ["plexus/workflow", import.meta.resolve("@plexus/workflow")],
+    ["plexus/gateway", import.meta.resolve("@plexus/gateway")],
     ["plexus/llm", import.meta.resolve("@plexus/llm")],
   ]);
   module.registerHooks({

@@ -110,6 +110,12 @@ export interface CapabilityDescription {
   /** JSON Schema (draft 2020-12) of the input a caller sends. */
   readonly input: unknown;
   readonly output: unknown;
+  /** Of each chunk, if it streams. */
+  readonly chunk?: unknown;
+  /** If its contract names one. */
+  readonly timeoutMs?: number;
+  /** What the queue of a tenant is made with, if its contract says so. */
+  readonly queue?: Pick<Durability, "ackWait" | "tenantConcurrency">;
 }
 
 /** An agent's contract as JSON. */
@@ -132,10 +138,18 @@ export function describeAgent(contract: Agent): AgentDescription {
       ...(capability.price === undefined ? {} : { price: capability.price }),
       input: jsonSchema(capability.input, "input"),
       output: jsonSchema(capability.output, "output"),
+      ...(capability.stream && { chunk: jsonSchema(capability.stream, "output") }),
+      ...(capability.timeout !== undefined && { timeoutMs: toMs(capability.timeout) }),
+      ...(typeof capability.durable === "object" && { queue: queueOf(capability.durable) }),
     };
   }
   const { name, description, version } = contract;
   return { name, description, version, capabilities };
+}
+
+function queueOf(durable: Durability): Durability {
+  const { ackWaitMs: ackWait, tenantConcurrency } = resolveDurability(durable);
+  return { ackWait, ...(tenantConcurrency < Infinity && { tenantConcurrency }) };
 }
 
 function jsonSchema(schema: z.ZodType, io: "input" | "output"): unknown {

@@ -1,0 +1,46 @@
+import { createPrivateKey, hkdfSync, randomBytes, type KeyObject } from "node:crypto";
+import { isMeshError } from "@plexus/core";
+import type { Mesh } from "@plexus/mesh";
+
+/** Keeps the secret of gateways that were given none. */
+export const SECRET_BUCKET = "gateway";
+const ED25519_PKCS8 = Buffer.from("302e020100300506032b657004220420", "hex");
+
+/** Keys that all replicas have alike, another one for each purpose. */
+export class Secrets {
+  /** The operator has named a secret, so no key needs the broker. */
+  readonly given: boolean;
+  readonly #mesh: Mesh;
+  #root: string | undefined;
+
+  constructor(mesh: Mesh, secret: string | undefined) {
+    this.#mesh = mesh;
+    this.#root = secret;
+    this.given = secret !== undefined;
+  }
+
+  /** 32 bytes. */
+  async key(purpose: string): Promise<Buffer> {
+    this.#root ??= await this.#stored();
+    return Buffer.from(hkdfSync("sha256", this.#root, this.#mesh.mesh, purpose, 32));
+  }
+
+  /** A private key of Ed25519. */
+  async signingKey(purpose: string): Promise<KeyObject> {
+    const key = Buffer.concat([ED25519_PKCS8, await this.key(`ed25519 ${purpose}`)]);
+    return createPrivateKey({ key, format: "der", type: "pkcs8" });
+  }
+
+  async #stored(): Promise<string> {
+    const bucket = this.#mesh.bucket(SECRET_BUCKET);
+    for (;;) {
+      const found = await bucket.get("secret");
+      if (found) return found.value as string;
+      await bucket
+        .put("secret", randomBytes(32).toString("base64url"), { revision: 0 })
+        .catch((error: unknown) => {
+          if (!isMeshError(error, "CONFLICT")) throw error;
+        });
+    }
+  }
+}

@@ -1,0 +1,150 @@
+import { toTimerMs, type Duration, type State, type Topic } from "@plexus/core";
+import { z } from "zod";
+
+/** An option that is a duration; it comes out in milliseconds. */
+export const duration = z
+  .custom<Duration>((value) => {
+    try {
+      return toTimerMs(value as Duration) > 0;
+    } catch {
+      return false;
+    }
+  }, 'expected a duration above 0, such as "30s"')
+  .transform((value) => toTimerMs(value));
+
+const count = z.int().positive();
+const name = z.string().regex(/^[\w-]{1,63}$/, "expected up to 63 letters, digits, _ and -");
+const origin = z
+  .string()
+  .refine(
+    (text) => URL.parse(text)?.origin === text,
+    'expected an origin such as "https://example.com", without a path',
+  );
+const secureUrl = z
+  .url()
+  .regex(
+    /^(https:|http:\/\/(localhost|127\.0\.0\.1|\[::1\])(:\d+)?(\/|$))/,
+    "expected an https address",
+  );
+const agents = z.array(
+  z.string().regex(/^(\*|[\w-]+(\.([\w-]+|\*))?)$/, 'expected "agent", "agent.capability" or "*"'),
+);
+const contract = <T extends { kind: string }>(kind: T["kind"]) =>
+  z.custom<T>(
+    (value) => (value as T | null)?.kind === kind,
+    `expected a contract made by ${kind}()`,
+  );
+
+/** What a caller may do, however it proves who it is. */
+export const rights = z.strictObject({
+  /** `"analyst"`, `"analyst.score"` or `"*"`. */
+  agents,
+  /** Names without their parameters, or `"*"`. Default: none. */
+  topics: z.array(z.string()).default([]),
+  states: z.array(z.string()).default([]),
+  /** Whose queue its tasks wait in. */
+  tenant: name.optional(),
+  /** Requests at each gateway. */
+  rate: z.strictObject({ requests: count, per: duration.prefault("1s") }).optional(),
+  /** What all that follows from one call or task may use up. */
+  budget: z
+    .strictObject({
+      hops: z.int().nonnegative().exactOptional(),
+      calls: z.int().nonnegative().exactOptional(),
+      usd: z.number().nonnegative().exactOptional(),
+      tokens: z.int().nonnegative().exactOptional(),
+      time: duration.exactOptional(),
+    })
+    .optional(),
+});
+export type Rights = z.output<typeof rights>;
+
+const callers = z.strictObject({
+  /** Made by `plexus gateway key`. Keys of one name are one caller. */
+  keys: z
+    .array(
+      rights.extend({
+        name,
+        hash: z
+          .string()
+          .regex(
+            /^sha256:[0-9a-f]{64}$/,
+            "expected the hash that `plexus gateway key` prints, not the key",
+          ),
+        expires: z.union([z.iso.date(), z.iso.datetime({ offset: true })]).optional(),
+      }),
+    )
+    .default([]),
+  /** Accepts tokens of `mesh.tokens`: each may do what both its scopes and these rights allow. */
+  tokens: rights.optional(),
+  /** Accepts JWTs of these issuers. */
+  issuers: z
+    .array(
+      rights.extend({
+        issuer: secureUrl,
+        /** Default: what the issuer's metadata name. */
+        jwks: secureUrl.optional(),
+        /** Default: the gateway's `url`, or an address below it that covers the request. */
+        audience: z.string().min(1).optional(),
+        /** A token needs all of them. */
+        scopes: z.array(z.string().regex(/^[!#-[\]-~]+$/)).default([]),
+        /** A token may do only what scopes such as `call:analyst.*` name. */
+        scoped: z.boolean().default(false),
+        /** The claim that names the tenant. */
+        tenantClaim: z.string().optional(),
+      }),
+    )
+    .default([]),
+  /** Accepts client certificates of `tls.ca`, by their common name. */
+  certificates: z.array(rights.extend({ name: z.string().min(1) })).default([]),
+});
+
+/** The options that all protocols share. */
+export const settings = z.strictObject({
+  /** Any other than loopback needs `callers` and `url`. */
+  host: z.string().min(1).default("127.0.0.1"),
+  /** 0: any that is free. */
+  port: z.int().min(0).max(65_535).default(4280),
+  /** Where callers reach it, the same for all replicas. */
+  url: origin.optional(),
+  /** Further names that the Host header may have. */
+  hosts: z.array(z.string().toLowerCase()).default([]),
+  /** The origins of the web pages that may call. */
+  cors: z.array(origin).default([]),
+  /** Paths of PEM files. */
+  tls: z.strictObject({ cert: z.string(), key: z.string(), ca: z.string().optional() }).optional(),
+  /** What is offered. `"*"` stands for all agents; entities and graphs must be named. */
+  agents: agents.default(["*"]),
+  topics: z.array(contract<Topic>("topic")).default([]),
+  states: z.array(contract<State>("state")).default([]),
+  /** Sets of agents, each with an address of its own. */
+  views: z.record(name, agents).default({}),
+  /** Default: every program on this machine may do everything. */
+  callers: callers.optional(),
+  /** What replicas sign with. Default: `PLEXUS_GATEWAY_SECRET`, else a random one that the broker keeps. */
+  secret: z.string().min(32).optional(),
+  /** For addresses that callers choose. */
+  outgoing: z
+    .strictObject({
+      /** Only these hosts: `"hooks.example.com"`, `"*.example.com"`. Default: all public ones. */
+      allow: z.array(z.string().toLowerCase()).optional(),
+      /** Origins that may be private, or without TLS. */
+      trust: z.array(origin).default([]),
+    })
+    .prefault({}),
+  limits: z
+    .strictObject({
+      bodyBytes: count.default(1_048_576),
+      connections: count.default(20_000),
+      /** Calls, streams and subscriptions that one caller has open. */
+      open: count.default(10_000),
+      /** How long a request may take to arrive. */
+      receive: duration.prefault("30s"),
+      /** The longest timeout that a caller may ask for, and the longest streamed answer. */
+      call: duration.prefault("10m"),
+      /** How long closing waits for calls. */
+      drain: duration.prefault("10s"),
+    })
+    .prefault({}),
+});
+export type Settings = z.output<typeof settings>;

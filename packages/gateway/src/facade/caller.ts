@@ -1,0 +1,178 @@
+import {
+  MeshError,
+  quote,
+  toJson,
+  toMeshError,
+  toMs,
+  type CapabilityDescription,
+  type Duration,
+} from "@plexus/core";
+import type { CallOptions as MeshCallOptions } from "@plexus/mesh";
+import { Refusal } from "../base/errors.ts";
+import type { OfferedAgent } from "./offer.ts";
+import { Pass, type Identity, type Shared } from "./pass.ts";
+import { CallerStates } from "./states.ts";
+import { CallerTasks } from "./tasks.ts";
+import { CallerTopics } from "./topics.ts";
+
+export interface CallOptions {
+  readonly signal?: AbortSignal | undefined;
+  /** Default: the contract's. At most `limits.call`. */
+  readonly timeout?: Duration | undefined;
+  /** Makes it safe to repeat: a durable capability runs as a task, a command or run once. Refused where that cannot be kept. */
+  readonly key?: string | undefined;
+}
+
+/** Chunks, then the answer. Leaving the loop cancels the handler. */
+export interface CallerStream extends AsyncIterable<unknown> {
+  readonly result: Promise<unknown>;
+}
+
+/** The mesh as one outside caller has it, and all that a protocol sees of it. Values go in and come out as JSON. */
+export class Caller {
+  readonly identity: Identity;
+  /** A subject token that stands for this caller at all gateways. */
+  readonly owner: string;
+  readonly tasks: CallerTasks;
+  readonly topics: CallerTopics;
+  readonly states: CallerStates;
+  readonly #pass: Pass;
+  readonly #views = new Map<string, Caller>();
+  #listed: { readonly version: number; readonly agents: OfferedAgent[] } | undefined;
+
+  constructor(shared: Shared, identity: Identity, view?: readonly string[]) {
+    this.#pass = new Pass(shared, identity, view);
+    this.identity = identity;
+    this.owner = this.#pass.owner;
+    this.tasks = new CallerTasks(this.#pass);
+    this.topics = new CallerTopics(this.#pass);
+    this.states = new CallerStates(this.#pass);
+  }
+
+  /** The same caller with only the agents of a view. */
+  view(name: string): Caller {
+    const { shared } = this.#pass;
+    const { views } = shared.settings;
+    if (!Object.hasOwn(views, name))
+      throw new Refusal(404, "INVALID_INPUT", `There is no view ${quote(name)}.`);
+    if (!this.#views.has(name))
+      this.#views.set(name, new Caller(shared, this.identity, views[name]));
+    return this.#views.get(name)!;
+  }
+
+  /** The live agents: the same list until the catalog changes, so a WeakMap can keep what is made of it. */
+  agents(): readonly OfferedAgent[] {
+    const { catalog } = this.#pass.shared;
+    if (this.#listed?.version !== catalog.version) {
+      this.#listed = {
+        version: catalog.version,
+        agents: catalog.list().flatMap((one) => this.#pass.sees(one) ?? []),
+      };
+    }
+    return this.#listed.agents;
+  }
+
+  /** Also one whose instances have all left. */
+  agent(name: string): OfferedAgent | undefined {
+    return this.#pass.sees(this.#pass.shared.catalog.get(name));
+  }
+
+  /** Rejects with `NO_AGENT` or `NO_CAPABILITY`. */
+  async capability(agent: string, name: string): Promise<CapabilityDescription> {
+    const offer = this.#pass.find(agent, name) ?? (await this.#pass.demand(agent, name));
+    return offer.described.capabilities[name]!;
+  }
+
+  async call(
+    agent: string,
+    capability: string,
+    input: unknown,
+    options: CallOptions = {},
+  ): Promise<unknown> {
+    const pass = this.#pass;
+    const offer = pass.find(agent, capability) ?? (await pass.demand(agent, capability));
+    const { key } = options;
+    const target = `${agent}.${capability}`;
+    if (key !== undefined && offer.agent) {
+      const { durable, idempotent } = offer.described.capabilities[capability]!;
+      if (durable) {
+        const { id } = await this.tasks.submit(agent, capability, input, { key });
+        return this.tasks.result(id, this.#bounded(options));
+      }
+      if (!idempotent) {
+        const text = `${target} is neither durable nor idempotent, so a repeated call would run twice. Call it without an idempotency key.`;
+        throw new MeshError("INVALID_INPUT", text);
+      }
+    }
+    const release = pass.hold();
+    let outcome = "ok";
+    try {
+      const id = key === undefined ? undefined : pass.ownKey(key);
+      return toJson(await offer.call(capability, input, this.#bounded(options), id)) ?? null;
+    } catch (error) {
+      outcome = toMeshError(error).code;
+      throw error;
+    } finally {
+      release();
+      pass.audit("call", target, outcome);
+    }
+  }
+
+  /** Rejects with what the gateway refuses; the agent's errors come while reading. */
+  async stream(
+    agent: string,
+    capability: string,
+    input: unknown,
+    options: Omit<CallOptions, "key"> = {},
+  ): Promise<CallerStream> {
+    const pass = this.#pass;
+    const offer = await pass.demand(agent, capability);
+    const target = `${agent}.${capability}`;
+    const { streaming, timeoutMs = pass.shared.settings.limits.call } =
+      offer.described.capabilities[capability]!;
+    if (!offer.agent || !streaming)
+      throw new MeshError("INVALID_INPUT", `${target} does not stream. Call it.`);
+    const release = pass.hold();
+    const ended = (outcome: string): void => {
+      release();
+      pass.audit("call", target, outcome);
+    };
+    try {
+      const stream = offer.agent.stream(capability, input, {
+        timeout: timeoutMs,
+        ...this.#bounded(options),
+      });
+      const result = stream.result.then((value) => toJson(value) ?? null);
+      result.then(
+        () => ended("ok"),
+        (error: unknown) => ended(toMeshError(error).code),
+      );
+      return {
+        result,
+        async *[Symbol.asyncIterator]() {
+          for await (const chunk of stream) yield toJson(chunk) ?? null;
+        },
+      };
+    } catch (error) {
+      ended(toMeshError(error).code);
+      throw error;
+    }
+  }
+
+  /** For what a protocol does itself: counts it against the rate, and audits it as `gateway.<action>`. */
+  admit(action: string, target: string): void {
+    this.#pass.count();
+    this.#pass.audit(action, target);
+  }
+
+  #bounded({ signal, timeout }: CallOptions): MeshCallOptions {
+    const options: { -readonly [K in keyof MeshCallOptions]: MeshCallOptions[K] } = {
+      detached: true,
+    };
+    if (signal) options.signal = signal;
+    if (this.identity.budget) options.budget = this.identity.budget;
+    if (timeout !== undefined)
+      options.timeout = Math.min(toMs(timeout), this.#pass.shared.settings.limits.call);
+    return options;
+  }
+}

@@ -1,0 +1,126 @@
+import { isDeepStrictEqual } from "node:util";
+import { isMeshError } from "@plexus/core";
+import type { Mesh } from "@plexus/mesh";
+import { offerOf, type Offer } from "./offer.ts";
+import { names } from "./selection.ts";
+
+const RETRY_MS = 2_000;
+const MAX_ASKED = 3;
+const MAX_ABSENT = 256;
+
+/** The agents of the mesh, each as its newest instance describes it. */
+export class Catalog {
+  /** Rises with each change. */
+  version = 0;
+  readonly #mesh: Mesh;
+  readonly #offered: readonly string[];
+  readonly #live = new Map<string, Offer>();
+  /** Agents without an instance still take tasks. */
+  readonly #absent = new Map<string, Offer>();
+  /** By agent: the instance that was asked last, or is being asked. */
+  readonly #sources = new Map<string, string>();
+  readonly #learning = new Map<string, Promise<void>>();
+  readonly #listeners = new Set<() => void>();
+  readonly #unwatch: () => void;
+  #closed = false;
+
+  constructor(mesh: Mesh, offered: readonly string[]) {
+    this.#mesh = mesh;
+    this.#offered = offered;
+    this.#unwatch = mesh.agents.watch(({ type, instance }) => {
+      if (type !== "changed") this.#refresh(instance.agent);
+    });
+    for (const agent of new Set(mesh.agents.list().map((one) => one.agent))) this.#refresh(agent);
+  }
+
+  /** The live ones, by name. */
+  list(): Offer[] {
+    return [...this.#live.keys()].toSorted().map((name) => this.#live.get(name)!);
+  }
+
+  get(agent: string): Offer | undefined {
+    return this.#live.get(agent) ?? this.#absent.get(agent);
+  }
+
+  /** Resolves when the instances that have joined, of one agent or of all, have been asked. */
+  async settled(agent?: string): Promise<void> {
+    await (agent === undefined ? Promise.all(this.#learning.values()) : this.#learning.get(agent));
+  }
+
+  /** Returns the function that ends it. */
+  watch(listener: () => void): () => void {
+    this.#listeners.add(listener);
+    return () => void this.#listeners.delete(listener);
+  }
+
+  close(): void {
+    this.#closed = true;
+    this.#unwatch();
+    this.#listeners.clear();
+  }
+
+  #refresh(agent: string): void {
+    if (this.#closed || !(this.#offered.includes("*") || names(this.#offered, agent))) return;
+    const instances = this.#mesh.agents
+      .list(agent)
+      .toSorted((a, b) => b.startedAt - a.startedAt)
+      .map(({ instance }) => instance);
+    const [newest] = instances;
+    if (newest === undefined) return this.#leave(agent);
+    if (newest === this.#sources.get(agent)) return;
+    this.#sources.set(agent, newest);
+    const learning = this.#learn(agent, instances).finally(() => {
+      if (this.#learning.get(agent) === learning) this.#learning.delete(agent);
+    });
+    this.#learning.set(agent, learning);
+  }
+
+  async #learn(agent: string, instances: readonly string[]): Promise<void> {
+    const outdated = () => this.#closed || this.#sources.get(agent) !== instances[0];
+    for (const instance of instances.slice(0, MAX_ASKED)) {
+      try {
+        const report = await this.#mesh.agents.inspect(instance);
+        if (report.description.name !== agent) continue;
+        if (report.shards && !names(this.#offered, agent)) return;
+        const offer = await offerOf(this.#mesh, report);
+        // Until a newer instance has answered, this one is better than none.
+        if (outdated() && (this.#live.has(agent) || !this.#sources.has(agent))) return;
+        if (isDeepStrictEqual(offer.described, this.#live.get(agent)?.described)) return;
+        this.#absent.delete(agent);
+        this.#live.set(agent, offer);
+        return this.#changed();
+      } catch (err) {
+        if (outdated()) return;
+        const refused = isMeshError(err, "UNAUTHORIZED");
+        this.#mesh.log[refused ? "warn" : "debug"](
+          { err, agent },
+          "the gateway cannot learn an agent's contract",
+        );
+        if (refused) return;
+      }
+    }
+    this.#sources.delete(agent);
+    setTimeout(() => this.#refresh(agent), RETRY_MS).unref();
+  }
+
+  #leave(agent: string): void {
+    this.#sources.delete(agent);
+    const offer = this.#live.get(agent);
+    if (offer === undefined) return;
+    this.#live.delete(agent);
+    this.#absent.set(agent, offer);
+    if (this.#absent.size > MAX_ABSENT) this.#absent.delete(this.#absent.keys().next().value!);
+    this.#changed();
+  }
+
+  #changed(): void {
+    this.version++;
+    for (const listener of this.#listeners) {
+      try {
+        listener();
+      } catch (err) {
+        this.#mesh.log.error({ err }, "a listener of the gateway's catalog failed");
+      }
+    }
+  }
+}

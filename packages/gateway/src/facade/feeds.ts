@@ -1,0 +1,130 @@
+import { toJson, topicPattern, type Topic } from "@plexus/core";
+import type { EventContext, Mesh, Subscription } from "@plexus/mesh";
+
+/** An event; all listeners get the same object. */
+export interface TopicEvent {
+  /** Only of a durable topic. Rises, with gaps, and is the same at all gateways. */
+  readonly position: number | undefined;
+  readonly value: unknown;
+  /** The value as text. */
+  readonly json: string;
+}
+
+/** While it catches up, the next event waits for its promise. Live events wait for nothing. */
+export type EventListener = (event: TopicEvent) => unknown;
+export type Where = Readonly<Record<string, string>>;
+
+interface Feed {
+  readonly members: Set<(event: TopicEvent) => void>;
+  readonly subscription: Promise<Subscription>;
+}
+
+/** One subscription at the broker for all callers that follow the same events. */
+export class Feeds {
+  readonly #mesh: Mesh;
+  readonly #feeds = new Map<string, Feed>();
+
+  constructor(mesh: Mesh) {
+    this.#mesh = mesh;
+  }
+
+  /** Tells new events. Resolves, once none can be missed, with the function that ends it. */
+  async follow(topic: Topic, where: Where, listener: EventListener): Promise<() => void> {
+    const key = `${topic.name} ${topicPattern(topic, where)}`;
+    const feed = this.#feeds.get(key) ?? this.#open(topic, where);
+    this.#feeds.set(key, feed);
+    const member = (event: TopicEvent): void => {
+      try {
+        const told = listener(event);
+        if (told instanceof Promise) told.catch(this.#failed);
+      } catch (error) {
+        this.#failed(error);
+      }
+    };
+    feed.members.add(member);
+    const leave = (): void => {
+      if (!feed.members.delete(member) || feed.members.size > 0) return;
+      this.#feeds.delete(key);
+      end(feed.subscription);
+    };
+    await feed.subscription.catch((error: unknown) => {
+      leave();
+      throw error;
+    });
+    return leave;
+  }
+
+  /** {@link follow} behind a position: reads alone until it has reached the others. */
+  async resume(
+    topic: Topic,
+    where: Where,
+    after: number,
+    listener: EventListener,
+  ): Promise<() => void> {
+    let [position, passed] = [after, 0];
+    let phase: "stored" | "near" | "live" | "ended" = "stored";
+    let busy = false;
+    const leave = await this.follow(topic, where, (event) => {
+      passed = event.position!;
+      return phase === "live" && passed > position ? listener(event) : undefined;
+    });
+    const join = (): void => {
+      if (phase !== "near" || busy || position < passed) return;
+      phase = "live";
+      end(replay);
+    };
+    const replay = this.#mesh.subscribe(
+      topic,
+      async (value, context) => {
+        if (phase === "live" || phase === "ended") return;
+        [position, busy] = [context.sequence, true];
+        try {
+          await listener(eventOf(value, context));
+        } finally {
+          busy = false;
+          join();
+        }
+      },
+      { where, from: { sequence: after + 1 }, drainTimeout: 1 },
+    );
+    const { caughtUp } = await replay.catch((error: unknown) => {
+      leave();
+      throw error;
+    });
+    const near = (): void => {
+      if (phase === "stored") phase = "near";
+      join();
+    };
+    caughtUp.then(near, () => undefined);
+    return () => {
+      phase = "ended";
+      leave();
+      end(replay);
+    };
+  }
+
+  #open(topic: Topic, where: Where): Feed {
+    const members: Feed["members"] = new Set();
+    const tell = (value: unknown, context: EventContext): void => {
+      const event = eventOf(value, context);
+      for (const member of members) member(event);
+    };
+    const options = { where, ...(topic.durable && { from: "new" as const }) };
+    return { members, subscription: this.#mesh.subscribe(topic, tell, options) };
+  }
+
+  readonly #failed = (err: unknown): void =>
+    this.#mesh.log.warn({ err }, "an event was not passed to a caller");
+}
+
+function eventOf(
+  given: unknown,
+  { sequence }: EventContext & { readonly sequence?: number },
+): TopicEvent {
+  const value = toJson(given) ?? null;
+  return { position: sequence, value, json: JSON.stringify(value) };
+}
+
+function end(subscription: Promise<Subscription>): void {
+  subscription.then((one) => one.unsubscribe()).catch(() => undefined); // it never began, or the mesh is closed
+}

@@ -1,0 +1,150 @@
+import { randomUUID } from "node:crypto";
+import {
+  JSON_FORM,
+  MeshError,
+  agent,
+  fromJson,
+  type Agent,
+  type AgentDescription,
+  type CapabilityDescription,
+} from "@plexus/core";
+import type { Call, CallOptions, InstanceReport, Mesh, MeshStream } from "@plexus/mesh";
+import { graphOf, remoteGraph } from "@plexus/workflow";
+import { z } from "zod";
+
+/** An agent as outside callers see it. An entity's commands take `{ key, input }`; a graph has the one capability `run`. */
+export interface OfferedAgent extends AgentDescription {
+  readonly kind: "agent" | "entity" | "graph";
+}
+
+/** How the gateway uses what an instance has described. Inputs are JSON. */
+export interface Offer {
+  readonly described: OfferedAgent;
+  /** @param id of an entity's command or a graph's run */
+  call(capability: string, input: unknown, options: CallOptions, id?: string): Promise<unknown>;
+  /** Only agents have tasks and streams. */
+  readonly agent?: {
+    readonly contract: Agent;
+    read(capability: string, input: unknown): unknown;
+    stream(capability: string, input: unknown, options: CallOptions): MeshStream<unknown, unknown>;
+  };
+}
+
+const ANY = z.unknown();
+type AnyCall = Call<{ input: typeof ANY; output: typeof ANY; stream: typeof ANY }>;
+
+export async function offerOf(mesh: Mesh, { description, shards }: InstanceReport): Promise<Offer> {
+  if (!shards) return agentOffer(mesh, description);
+  const graph = graphOf(description.name);
+  return graph === undefined
+    ? entityOffer(mesh, description)
+    : graphOffer(mesh, description, graph);
+}
+
+function each<T>(
+  { capabilities }: AgentDescription,
+  make: (one: CapabilityDescription) => T,
+): Record<string, T> {
+  return Object.fromEntries(Object.entries(capabilities).map(([name, one]) => [name, make(one)]));
+}
+
+function agentOffer(mesh: Mesh, description: AgentDescription): Offer {
+  // The host checks the values. Retries and timeouts are the caller's part, and follow the contract.
+  const contract: Agent = agent(description.name, {
+    capabilities: each(description, ({ idempotent, streaming, durable, queue, timeoutMs }) => ({
+      input: ANY,
+      output: ANY,
+      idempotent,
+      ...(streaming && { stream: ANY }),
+      ...(durable && { durable: queue ?? (true as const) }),
+      ...(timeoutMs !== undefined && { timeout: timeoutMs }),
+    })),
+  });
+  const client = mesh.get(contract) as Record<string, AnyCall>;
+  const converted = each(
+    description,
+    ({ input }) => JSON.stringify(input).includes(JSON_FORM) && input,
+  );
+  const read = (name: string, input: unknown) =>
+    converted[name] ? fromJson(converted[name], input) : input;
+  return {
+    described: { ...description, kind: "agent" },
+    call: (name, input, options) => client[name]!(read(name, input), options),
+    agent: {
+      contract,
+      read,
+      stream: (name, input, options) => client[name]!.stream(read(name, input), options),
+    },
+  };
+}
+
+function entityOffer(mesh: Mesh, description: AgentDescription): Offer {
+  const capabilities = each(description, (command) => {
+    const moved = JSON.stringify(command.input).replaceAll(
+      '"$ref":"#',
+      '"$ref":"#/properties/input',
+    );
+    const { $schema: _, ...input } = JSON.parse(moved) as Record<string, unknown>;
+    const key = { type: "string", description: `Which ${description.name}` };
+    return {
+      ...command,
+      idempotent: false,
+      durable: false,
+      input: { type: "object", properties: { key, input }, required: ["key"] },
+    };
+  });
+  return {
+    described: { ...description, capabilities, kind: "entity" },
+    call(name, given, options, id) {
+      const { key, input } = (given ?? {}) as { key?: unknown; input?: unknown };
+      if (typeof key !== "string") {
+        throw new MeshError(
+          "INVALID_INPUT",
+          `${description.name} is an entity: send { "key": "…", "input": … }.`,
+        );
+      }
+      const value = fromJson(description.capabilities[name]!.input, input);
+      return mesh.entities.invoke(description.name, key, name, value, {
+        ...options,
+        ...(id && { id }),
+      });
+    },
+  };
+}
+
+async function graphOffer(
+  mesh: Mesh,
+  { name, version }: AgentDescription,
+  graph: string,
+): Promise<Offer> {
+  const remote = remoteGraph(mesh, graph);
+  const { input = { type: "object" } } = await remote.describe();
+  const description = `Runs the workflow ${graph}`;
+  const run = {
+    description,
+    idempotent: false,
+    streaming: false,
+    durable: false,
+    input,
+    output: {},
+  };
+  return {
+    described: { name, version, description, capabilities: { run }, kind: "graph" },
+    async call(_, given, { signal, timeout = "5m" }, key) {
+      const id = key ?? randomUUID();
+      const thread = `gateway@${id}`;
+      // A caller with a key may come back for the result.
+      const ending = signal && (key === undefined ? { signal } : { detach: signal });
+      const result = await remote.invoke(fromJson(input, given ?? {}), {
+        thread,
+        id,
+        timeout,
+        ...ending,
+      });
+      if (result.status === "completed") return result.output;
+      const text = `Graph ${graph} asks a person, and only a task can wait for that. Offer it with graphTask().`;
+      await remote.cancel(thread, text);
+      throw new MeshError("INPUT_REQUIRED", text, { retryable: false });
+    },
+  };
+}

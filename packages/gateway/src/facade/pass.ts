@@ -1,0 +1,150 @@
+import { hash } from "node:crypto";
+import { didYouMean, isMeshError, quote, type AuditEvent } from "@plexus/core";
+import { missingScope, type Mesh } from "@plexus/mesh";
+import { Refusal } from "../base/errors.ts";
+import type { Rights, Settings } from "../base/settings.ts";
+import type { Catalog } from "./catalog.ts";
+import type { Feeds } from "./feeds.ts";
+import type { Offer, OfferedAgent } from "./offer.ts";
+import type { Quotas } from "./quotas.ts";
+import { covers } from "./selection.ts";
+
+/** Who a caller is and what it may do. Plain JSON. */
+export interface Identity extends Rights {
+  /** With the kind of its proof: `key:ci`, `token:ada`, `local`. */
+  readonly principal: string;
+  /** If present, it may do only what these cover as well: `call:analyst.*`, `topic:orders`, `state:flags`. */
+  readonly scopes?: readonly string[] | undefined;
+  /** When its proof ends, in milliseconds since the epoch. */
+  readonly expiresAt?: number | undefined;
+}
+
+/** What all callers of one gateway share. */
+export interface Shared {
+  readonly mesh: Mesh;
+  readonly settings: Settings;
+  readonly catalog: Catalog;
+  readonly quotas: Quotas;
+  readonly feeds: Feeds;
+}
+
+/** Decides what one caller may see and do. What it may not see does not exist for it. */
+export class Pass {
+  readonly shared: Shared;
+  readonly identity: Identity;
+  /** Stands for the principal in subjects and keys. */
+  readonly owner: string;
+  readonly #lists: readonly (readonly string[])[];
+  readonly #seen = new WeakMap<Offer, OfferedAgent | undefined>();
+  readonly #actor: string;
+
+  constructor(shared: Shared, identity: Identity, view: readonly string[] = ["*"]) {
+    const { principal, tenant, agents } = identity;
+    this.shared = shared;
+    this.identity = identity;
+    this.owner = hash("sha256", JSON.stringify([principal, tenant])).slice(0, 32);
+    this.#lists = [agents, view];
+    // The audit trail is kept for ever, so it gets no person's name.
+    this.#actor = principal.replace(/^(token|jwt):.*/s, `$1:${this.owner}`);
+  }
+
+  mayCall(agent: string, capability: string): boolean {
+    return (
+      covers(this.shared.settings.agents, agent, capability) &&
+      this.#lists.every((list) => covers(list, agent, capability)) &&
+      this.#inScope(`call:${agent}.${capability}`)
+    );
+  }
+
+  mayRead(kind: "topic" | "state", name: string): boolean {
+    const list = this.identity[`${kind}s`];
+    return (list.includes("*") || list.includes(name)) && this.#inScope(`${kind}:${name}`);
+  }
+
+  /** The part of an agent that the caller may use; undefined: none. */
+  sees(offer: Offer | undefined): OfferedAgent | undefined {
+    if (offer === undefined) return undefined;
+    if (!this.#seen.has(offer)) this.#seen.set(offer, this.#partOf(offer.described));
+    return this.#seen.get(offer);
+  }
+
+  /** The offer that has this capability for the caller. */
+  find(agent: string, capability: string): Offer | undefined {
+    const offer = this.shared.catalog.get(agent);
+    const seen = this.sees(offer);
+    return seen && Object.hasOwn(seen.capabilities, capability) ? offer : undefined;
+  }
+
+  /** {@link find}, also of an agent that has just joined. Rejects with `NO_AGENT` or `NO_CAPABILITY`. */
+  async demand(agent: string, capability: string): Promise<Offer> {
+    const { catalog } = this.shared;
+    if (!this.find(agent, capability)) await catalog.settled(agent);
+    const offer = this.find(agent, capability);
+    if (offer) return offer;
+    if (catalog.get(agent) && !this.mayCall(agent, capability))
+      this.audit("call", agent, "refused");
+    const seen = this.sees(catalog.get(agent));
+    if (seen) {
+      const known = Object.keys(seen.capabilities).join(", ");
+      throw new Refusal(
+        404,
+        "NO_CAPABILITY",
+        `${agent} offers you ${known}, and no ${quote(capability)}.`,
+      );
+    }
+    const near = didYouMean(
+      agent.slice(0, 64),
+      catalog.list().flatMap((one) => this.sees(one)?.name ?? []),
+    );
+    throw new Refusal(404, "NO_AGENT", `No agent ${quote(agent)} is offered to you.${near}`);
+  }
+
+  /** Counts a request against the caller's rate. Throws `RATE_LIMITED`. */
+  count(): void {
+    const { principal, rate } = this.identity;
+    if (rate) this.shared.quotas.take(principal, rate);
+  }
+
+  /** {@link count} for a request that stays open until the returned function is called. */
+  hold(): () => void {
+    this.count();
+    return this.shared.quotas.hold(this.identity.principal);
+  }
+
+  /** An idempotency key that no other caller can have. */
+  ownKey(key: string): string {
+    return hash("sha256", `${this.owner}${JSON.stringify(key)}`).slice(0, 40);
+  }
+
+  audit(action: string, target: string, outcome = "ok", details?: AuditEvent["details"]): void {
+    try {
+      this.shared.mesh.audit.record({
+        action: `gateway.${action}`,
+        target,
+        outcome,
+        actor: this.#actor,
+        details,
+      });
+    } catch (error) {
+      if (!isMeshError(error, "NOT_CONNECTED")) throw error; // the mesh was closed first
+    }
+  }
+
+  #partOf(described: OfferedAgent): OfferedAgent | undefined {
+    const { name, kind, capabilities } = described;
+    // Commands and runs take no budget along, so they would be a way around it.
+    if (kind !== "agent" && this.identity.budget) return undefined;
+    const named = this.shared.settings.agents.filter((one) => kind === "agent" || one !== "*");
+    const allowed = Object.entries(capabilities).filter(
+      ([one]) => covers(named, name, one) && this.mayCall(name, one),
+    );
+    return allowed.length === 0
+      ? undefined
+      : { ...described, capabilities: Object.fromEntries(allowed) };
+  }
+
+  #inScope(wanted: string): boolean {
+    const { scopes } = this.identity;
+    return scopes === undefined || missingScope(scopes, [wanted]) === undefined;
+  }
+}

@@ -1,0 +1,78 @@
+import { MeshError, fromJson, isMeshError, toJson } from "@plexus/core";
+import type { Mesh, TaskStatus } from "@plexus/mesh";
+import { Command, remoteGraph, taskThread } from "@plexus/workflow";
+
+/** What a task asks a person. */
+export interface Question {
+  readonly id: string;
+  readonly text: string;
+  /** As the workflow has asked it. */
+  readonly value: unknown;
+  /** JSON Schema of the answer; `{}`: anything. */
+  readonly schema: unknown;
+  /** Why the last answer was not taken. */
+  readonly problem?: string;
+}
+
+const ANSWER_WAIT_MS = 2_000;
+
+/** A `graphTask` that waits names its graph at the end of the reason. */
+function graphIn({ id, waitsFor }: TaskStatus): string | undefined {
+  const hint = new RegExp(`^.*plexus workflow (?:resume|show) ([\\w-]+) ${taskThread(id)}`, "s");
+  return hint.exec(waitsFor?.message ?? "")?.[1];
+}
+
+/** The open questions of a task's workflow; undefined: it waits for no workflow. */
+export async function questionsOf(mesh: Mesh, status: TaskStatus): Promise<Question[] | undefined> {
+  const graph = graphIn(status);
+  if (graph === undefined) return undefined;
+  const { interrupts, answerSchemas } = await remoteGraph(mesh, graph).getState(
+    taskThread(status.id),
+  );
+  return interrupts.map(({ id, value: asked, problem }) => {
+    const value = toJson(asked) ?? null;
+    const text = typeof value === "string" ? value : JSON.stringify(value);
+    return {
+      id,
+      text,
+      value,
+      schema: answerSchemas?.[id] ?? {},
+      ...(problem !== undefined && { problem }),
+    };
+  });
+}
+
+/** Rejects with `CONFLICT` if the question is not open, `INVALID_INPUT` if the workflow does not take the answer. */
+export async function answerQuestion(
+  mesh: Mesh,
+  status: TaskStatus,
+  answer: unknown,
+  which?: string,
+): Promise<void> {
+  const find = async (id?: string) =>
+    (await questionsOf(mesh, status))?.find((one) => one.id === (id ?? one.id));
+  const question = await find(which);
+  if (question === undefined) {
+    throw new MeshError("CONFLICT", `Task ${status.id} does not wait for this answer.`, {
+      retryable: false,
+    });
+  }
+  const command = new Command({
+    resume: fromJson(question.schema, answer) ?? null,
+    interrupt: question.id,
+  });
+  const run = await remoteGraph(mesh, graphIn(status)!)
+    .invoke(command, { thread: taskThread(status.id), timeout: ANSWER_WAIT_MS })
+    .catch(async (error: unknown) => {
+      // Once the answer is taken, the task tells how the run goes on.
+      if (
+        isMeshError(error, "CONFLICT") ||
+        isMeshError(error, "NO_RUN") ||
+        (await find(question.id))
+      )
+        throw error;
+    });
+  const problem = run?.interrupts.find(({ id }) => id === question.id)?.problem;
+  if (problem !== undefined)
+    throw new MeshError("INVALID_INPUT", `The answer is not taken: ${problem}`);
+}

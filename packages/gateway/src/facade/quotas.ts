@@ -1,0 +1,50 @@
+import { Refusal } from "../base/errors.ts";
+import type { Rights } from "../base/settings.ts";
+
+const MAX_REMEMBERED = 100_000;
+
+/** How much each caller uses of this gateway. */
+export class Quotas {
+  readonly #maxOpen: number;
+  readonly #open = new Map<string, number>();
+  /** When a caller has all of its requests again. */
+  readonly #rested = new Map<string, number>();
+
+  constructor(maxOpen: number) {
+    this.#maxOpen = maxOpen;
+  }
+
+  /** Counts a request. Throws `RATE_LIMITED`. */
+  take(principal: string, { requests, per }: NonNullable<Rights["rate"]>): void {
+    const now = performance.now();
+    const owedMs = Math.max(0, (this.#rested.get(principal) ?? 0) - now) + per / requests;
+    if (owedMs > per) {
+      const seconds = String(Math.ceil((owedMs - per) / 1_000));
+      const text = `You may send ${requests} requests in ${per / 1_000} s. Try again in ${seconds} s.`;
+      throw new Refusal(429, "RATE_LIMITED", text, { "retry-after": seconds });
+    }
+    this.#rested.set(principal, now + owedMs);
+    if (this.#rested.size > MAX_REMEMBERED) this.#rested.delete(this.#rested.keys().next().value!);
+  }
+
+  /** Counts something that stays open, until the returned function is called. Throws `RATE_LIMITED`. */
+  hold(principal: string): () => void {
+    const open = this.#open.get(principal) ?? 0;
+    if (open >= this.#maxOpen) {
+      throw new Refusal(
+        429,
+        "RATE_LIMITED",
+        `You have ${open} calls and streams open, and may have no more.`,
+      );
+    }
+    this.#open.set(principal, open + 1);
+    let held = true;
+    return () => {
+      if (!held) return;
+      held = false;
+      const left = this.#open.get(principal)! - 1;
+      if (left === 0) this.#open.delete(principal);
+      else this.#open.set(principal, left);
+    };
+  }
+}

@@ -1,0 +1,81 @@
+import { quote, toJson, toJsonSchema, type State } from "@plexus/core";
+import { Refusal } from "../base/errors.ts";
+import type { Pass } from "./pass.ts";
+import { held } from "./topics.ts";
+
+export interface OfferedState {
+  readonly name: string;
+  readonly description: string;
+  readonly schema: unknown;
+}
+
+export interface StateValue {
+  readonly key: string;
+  /** Undefined: it was removed. */
+  readonly value: unknown;
+  readonly revision: number;
+}
+
+const shown = ({ key, value, revision }: StateValue): StateValue => ({
+  key,
+  value: toJson(value),
+  revision,
+});
+
+/** The shared states that one caller may read. */
+export class CallerStates {
+  readonly #pass: Pass;
+  #listed: OfferedState[] | undefined;
+
+  constructor(pass: Pass) {
+    this.#pass = pass;
+  }
+
+  list(): readonly OfferedState[] {
+    return (this.#listed ??= this.#allowed().map(({ name, description, schema }) => ({
+      name,
+      description,
+      schema: toJsonSchema(schema, "output"),
+    })));
+  }
+
+  async keys(name: string): Promise<string[]> {
+    this.#pass.count();
+    return this.#open(name).keys();
+  }
+
+  async get(name: string, key: string): Promise<StateValue | undefined> {
+    this.#pass.count();
+    const found = await this.#open(name).get(key);
+    return found && shown(found);
+  }
+
+  /** Tells what is there, then each change. Resolves with the function that ends it. */
+  async watch(
+    name: string,
+    listener: (change: StateValue) => void,
+    {
+      key,
+      signal,
+    }: { readonly key?: string | undefined; readonly signal?: AbortSignal | undefined } = {},
+  ): Promise<() => void> {
+    const state = this.#open(name);
+    return held(this.#pass, signal, () =>
+      state.watch((change) => listener(shown(change)), key === undefined ? {} : { key }),
+    );
+  }
+
+  #open(name: string) {
+    const contract = this.#allowed().find((one) => one.name === name);
+    if (!contract)
+      throw new Refusal(404, "INVALID_INPUT", `No state ${quote(name)} is offered to you.`);
+    this.#pass.audit("state", name);
+    return this.#pass.shared.mesh.state(contract);
+  }
+
+  #allowed(): State[] {
+    return this.#pass.shared.settings.states.filter(({ name }) =>
+      this.#pass.mayRead("state", name),
+    );
+  }
+}

@@ -1,0 +1,167 @@
+import { MeshError, isMeshError, quote, toJson, type Duration } from "@plexus/core";
+import type { Pass } from "./pass.ts";
+import { answerQuestion } from "./questions.ts";
+import { TaskRecords, newestRecords, type TaskRecord } from "./task-records.ts";
+import { viewOf, viewsOf, type TaskView } from "./task-view.ts";
+
+export interface SubmitOptions {
+  /** Equal keys of one caller and capability are one task; with another input: `CONFLICT`. */
+  readonly key?: string | undefined;
+  /** What a protocol wants to keep with the task. It is stored in the clear, and for longer than the task. */
+  readonly meta?: Record<string, unknown> | undefined;
+}
+
+export interface ListOptions {
+  /** Default 50, at most 200. */
+  readonly limit?: number | undefined;
+  /** The `next` of the page before. */
+  readonly cursor?: string | undefined;
+  readonly matches?: (task: Omit<TaskRecord, "owner">) => boolean;
+}
+
+interface Abortable {
+  readonly signal?: AbortSignal | undefined;
+}
+
+const MAX_LISTED = 200;
+
+/** The tasks of one caller, through whichever gateway it has submitted them. Those of others are `NO_TASK`. */
+export class CallerTasks {
+  readonly #pass: Pass;
+
+  constructor(pass: Pass) {
+    this.#pass = pass;
+  }
+
+  async submit(
+    agent: string,
+    capability: string,
+    input: unknown,
+    { key, meta = {} }: SubmitOptions = {},
+  ): Promise<TaskView> {
+    const pass = this.#pass;
+    const { mesh } = pass.shared;
+    const { tenant, budget } = pass.identity;
+    pass.count();
+    const { described, agent: target } = await pass.demand(agent, capability);
+    if (!target || !described.capabilities[capability]!.durable) {
+      throw new MeshError(
+        "INVALID_INPUT",
+        `${agent}.${capability} is not durable, so it takes no tasks. Call it.`,
+      );
+    }
+    const { id } = await mesh.submit(target.contract, capability, target.read(capability, input), {
+      detached: true,
+      ...(key !== undefined && { key: pass.ownKey(key) }),
+      ...(tenant !== undefined && { tenant }),
+      ...(budget && { budget }),
+    });
+    pass.audit("submit", `${agent}.${capability}`, "ok", { id });
+    const earlier = key === undefined ? undefined : await this.#find(id);
+    if (earlier) return viewOf(mesh, earlier);
+    const known = { id, agent, capability, createdAt: Date.now(), meta };
+    await mesh.publish(TaskRecords, { ...known, owner: pass.owner });
+    return { ...known, state: "submitted" };
+  }
+
+  async get(id: string): Promise<TaskView> {
+    this.#pass.count();
+    return viewOf(this.#pass.shared.mesh, await this.#own(id));
+  }
+
+  /** The task as it is, then after each change, up to its end. The signal ends it with `CANCELED`. */
+  async *watch(id: string, { signal }: Abortable = {}): AsyncGenerator<TaskView, void, void> {
+    const release = this.#pass.shared.quotas.hold(this.#pass.identity.principal);
+    try {
+      yield* viewsOf(this.#pass.shared.mesh, await this.#own(id), signal);
+    } finally {
+      release();
+    }
+  }
+
+  /** Rejects with the task's error, or `TIMEOUT`: then the task goes on. */
+  async result(
+    id: string,
+    { signal, timeout }: Abortable & { readonly timeout?: Duration | undefined } = {},
+  ): Promise<unknown> {
+    const { mesh, quotas, settings } = this.#pass.shared;
+    const release = quotas.hold(this.#pass.identity.principal);
+    try {
+      const handle = mesh.tasks.get(id, await this.#own(id));
+      return (
+        toJson(
+          await handle.result({
+            timeout: timeout ?? settings.limits.call,
+            ...(signal && { signal }),
+          }),
+        ) ?? null
+      );
+    } finally {
+      release();
+    }
+  }
+
+  /** False: it has ended before. */
+  async cancel(id: string): Promise<boolean> {
+    this.#pass.count();
+    const record = await this.#own(id);
+    const canceled = await this.#pass.shared.mesh.tasks.get(id, record).cancel();
+    if (canceled) this.#pass.audit("cancel", `${record.agent}.${record.capability}`, "ok", { id });
+    return canceled;
+  }
+
+  /** Answers a question, by default the first. Rejects with `CONFLICT` if it is not open, `INVALID_INPUT` if the answer does not fit. */
+  async answer(id: string, answer: unknown, question?: string): Promise<void> {
+    const { mesh } = this.#pass.shared;
+    this.#pass.count();
+    const record = await this.#own(id);
+    await answerQuestion(mesh, await mesh.tasks.get(id, record).status(), answer, question);
+    this.#pass.audit("answer", `${record.agent}.${record.capability}`, "ok", { id });
+  }
+
+  /** The newest first. A page is shorter by the tasks that the mesh no longer keeps. */
+  async list({ limit = 50, cursor, matches }: ListOptions = {}): Promise<{
+    tasks: TaskView[];
+    next: string | undefined;
+  }> {
+    if (!Number.isInteger(limit) || limit < 1 || limit > MAX_LISTED) {
+      throw new MeshError("INVALID_INPUT", `A page has 1 to ${MAX_LISTED} tasks.`);
+    }
+    const pass = this.#pass;
+    const { mesh } = pass.shared;
+    const release = pass.hold();
+    try {
+      const before = cursor === undefined ? undefined : await this.#find(cursor);
+      if (cursor !== undefined && !before)
+        throw new MeshError("INVALID_INPUT", `${quote(cursor)} names no page of your tasks.`);
+      const wanted = (one: TaskRecord) =>
+        pass.mayCall(one.agent, one.capability) && (matches?.(one) ?? true);
+      const records = await newestRecords(mesh, pass.owner, limit + 1, before, wanted);
+      const views = records.slice(0, limit).map((record) =>
+        viewOf(mesh, record).catch((error: unknown) => {
+          if (isMeshError(error, "NO_TASK") || isMeshError(error, "FORGOTTEN")) return [];
+          throw error;
+        }),
+      );
+      return {
+        tasks: (await Promise.all(views)).flat(),
+        next: records[limit] && records[limit - 1]!.id,
+      };
+    } finally {
+      release();
+    }
+  }
+
+  async #find(id: string): Promise<TaskRecord | undefined> {
+    // Without an id, the broker would select any task.
+    if (typeof id !== "string" || !/^[0-9A-Z]{26}$/.test(id)) return undefined;
+    const { owner, shared } = this.#pass;
+    return (await shared.mesh.topics.last(TaskRecords, { where: { owner, id } }))?.value;
+  }
+
+  async #own(id: string): Promise<TaskRecord> {
+    const record = await this.#find(id);
+    if (record && this.#pass.mayCall(record.agent, record.capability)) return record;
+    throw new MeshError("NO_TASK", `You have no task ${quote(id)}.`);
+  }
+}

@@ -1,0 +1,115 @@
+import { MeshError, onAbort, quote, toJson, toJsonSchema, type Topic } from "@plexus/core";
+import type { EventListener, Where } from "./feeds.ts";
+import type { Pass } from "./pass.ts";
+
+export interface OfferedTopic {
+  /** Without its parameters: `bars` for `bars.{symbol}`. */
+  readonly name: string;
+  readonly description: string;
+  readonly parameters: readonly string[];
+  readonly durable: boolean;
+  readonly schema: unknown;
+}
+
+export interface FollowOptions {
+  readonly where?: Where | undefined;
+  /** The position of the last event that the caller has; 0: all that is stored. Ignored unless the topic is durable. */
+  readonly after?: number | undefined;
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** The name by which outside callers know a topic. */
+export function publicName({ name }: Topic): string {
+  return name
+    .split(".")
+    .filter((part) => !part.startsWith("{"))
+    .join(".");
+}
+
+/** The topics that one caller may read. */
+export class CallerTopics {
+  readonly #pass: Pass;
+  #listed: OfferedTopic[] | undefined;
+
+  constructor(pass: Pass) {
+    this.#pass = pass;
+  }
+
+  list(): readonly OfferedTopic[] {
+    return (this.#listed ??= this.#allowed().map((topic) => ({
+      name: publicName(topic),
+      description: topic.description,
+      parameters: topic.parameters,
+      durable: topic.durable !== undefined,
+      schema: toJsonSchema(topic.schema, "output"),
+    })));
+  }
+
+  /** Throws `NO_TOPIC` unless the caller may read it, and `INVALID_INPUT` for a parameter that it lacks. */
+  contract(name: string, where: Where = {}): Topic {
+    const topic = this.#allowed().find((one) => publicName(one) === name);
+    if (!topic) throw new MeshError("NO_TOPIC", `No topic ${quote(name)} is offered to you.`);
+    const unknown = Object.keys(where).find((one) => !topic.parameters.includes(one));
+    if (unknown === undefined) return topic;
+    throw new MeshError("INVALID_INPUT", `Topic ${topic.name} has no parameter ${quote(unknown)}.`);
+  }
+
+  /** The newest stored event; undefined: there is none, or the topic is not durable. */
+  async last(
+    name: string,
+    where: Where = {},
+  ): Promise<{ position: number; value: unknown } | undefined> {
+    this.#pass.count();
+    const topic = this.contract(name, where);
+    this.#pass.audit("topic", name);
+    const found = topic.durable && (await this.#pass.shared.mesh.topics.last(topic, { where }));
+    return found && { position: found.sequence, value: toJson(found.value) };
+  }
+
+  /** Resolves, once no event can be missed, with the function that ends it. The listener may be called before that. */
+  async follow(
+    name: string,
+    listener: EventListener,
+    { where = {}, after, signal }: FollowOptions = {},
+  ): Promise<() => void> {
+    const topic = this.contract(name, where);
+    if (after !== undefined && !(Number.isSafeInteger(after) && after >= 0)) {
+      throw new MeshError("INVALID_INPUT", "The position of an event is a whole number from 0.");
+    }
+    const { feeds } = this.#pass.shared;
+    this.#pass.audit("topic", name);
+    return held(this.#pass, signal, () =>
+      after !== undefined && topic.durable
+        ? feeds.resume(topic, where, after, listener)
+        : feeds.follow(topic, where, listener),
+    );
+  }
+
+  #allowed(): Topic[] {
+    return this.#pass.shared.settings.topics.filter((one) =>
+      this.#pass.mayRead("topic", publicName(one)),
+    );
+  }
+}
+
+/** Begins a subscription that counts as open until the signal fires or the returned function is called. */
+export async function held(
+  pass: Pass,
+  signal: AbortSignal | undefined,
+  begin: () => Promise<() => void>,
+): Promise<() => void> {
+  const release = pass.hold();
+  const stop = await begin().catch((error: unknown) => {
+    release();
+    throw error;
+  });
+  const end = (): void => {
+    release();
+    stop();
+  };
+  const ignore = onAbort(signal, end);
+  return () => {
+    ignore();
+    end();
+  };
+}

@@ -1,0 +1,66 @@
+import { setMaxListeners } from "node:events";
+import { MeshError } from "@plexus/core";
+import type { Mesh } from "@plexus/mesh";
+import { Callers } from "./callers/callers.ts";
+import { openFacade } from "./facade/facade.ts";
+import { checkGatewayOptions, type GatewayOptions } from "./options.ts";
+import { PROTOCOLS } from "./protocols.ts";
+import { createApp } from "./server/app.ts";
+import type { Edge } from "./server/edge.ts";
+import { Listener } from "./server/listener.ts";
+
+/** A running gateway. */
+export interface Gateway extends AsyncDisposable {
+  /** Where callers reach it: the option `url`, else {@link address}. */
+  readonly url: string;
+  /** Where this replica listens. */
+  readonly address: string;
+  /** Takes no more requests, ends event streams and waits for calls. The mesh stays open. */
+  close(): Promise<void>;
+}
+
+/** Offers the agents of a mesh to callers outside. Rejects with `INVALID_INPUT`, or `CONFLICT` if the port is taken. */
+export async function startGateway(mesh: Mesh, options: GatewayOptions = {}): Promise<Gateway> {
+  const checked = checkGatewayOptions(options);
+  const listener = new Listener(mesh, checked);
+  const address = await listener.listen();
+  const url = checked.url ?? address;
+  const closing = new AbortController();
+  setMaxListeners(0, closing.signal);
+  const closers: (() => unknown)[] = [];
+  const end = async (): Promise<void> => {
+    closing.abort(new MeshError("CANCELED", "The gateway is closing.", { retryable: true }));
+    await listener.close();
+    for (const closer of closers.toReversed()) {
+      try {
+        await closer();
+      } catch (err) {
+        mesh.log.warn({ err }, "a part of the gateway did not close");
+      }
+    }
+  };
+  let ended: Promise<void> | undefined;
+  const close = () => (ended ??= end());
+  try {
+    const facade = await openFacade(mesh, checked);
+    closers.push(() => facade.catalog.close());
+    const callers = new Callers(facade);
+    const edge: Edge = {
+      ...facade,
+      app: createApp(mesh.log),
+      url,
+      closing: closing.signal,
+      caller: (c) => callers.of(c),
+      authenticate: (proof) => callers.authenticate(proof),
+      recognize: (recognizer) => void callers.recognizers.push(recognizer),
+      onClose: (closer) => void closers.push(closer),
+    };
+    for (const mount of PROTOCOLS) await mount(edge, checked);
+    await facade.catalog.settled();
+    listener.serve(edge.app);
+  } catch (error) {
+    await close();
+    throw error;
+  }
+  return { url, address, close, [Symbol.asyncDispose]: close };
+}

@@ -1,0 +1,66 @@
+import { MeshError, didYouMean } from "@plexus/core";
+import { z } from "zod";
+import { isLoopback } from "./base/addresses.ts";
+import { settings } from "./base/settings.ts";
+import { publicName } from "./facade/topics.ts";
+
+// Each protocol's part comes from a file that imports no SDK.
+const schema = z.strictObject({
+  ...settings.shape,
+  // HTTP, webhooks and ANP
+
+  // MCP
+
+  // MCP servers as agents, and Synadia's protocol
+
+  // A2A
+});
+
+/** Options of `startGateway`, and `gateway` in a mesh file. */
+export type GatewayOptions = z.input<typeof schema>;
+export type CheckedOptions = z.output<typeof schema>;
+
+/** Fills in the defaults. Throws `INVALID_INPUT` for what is unknown, malformed or unsafe. */
+export function checkGatewayOptions(options: GatewayOptions): CheckedOptions {
+  const parsed = schema.safeParse({
+    secret: process.env["PLEXUS_GATEWAY_SECRET"] || undefined,
+    ...options,
+  });
+  const problem = parsed.success
+    ? contradiction(parsed.data)
+    : parsed.error.issues.map(inWords).join(" ");
+  if (problem !== undefined) throw new MeshError("INVALID_INPUT", problem);
+  return parsed.data!;
+}
+
+function inWords(issue: z.core.$ZodIssue): string {
+  const misspelt = issue.code === "unrecognized_keys" && issue.path.length === 0;
+  const near = misspelt ? didYouMean(issue.keys[0]!, Object.keys(schema.shape)) : "";
+  return `${["gateway", ...issue.path.map(String)].join(".")}: ${issue.message}.${near}`;
+}
+
+function contradiction({
+  host,
+  hosts,
+  url,
+  callers,
+  tls,
+  topics,
+}: CheckedOptions): string | undefined {
+  const outside = [host, ...hosts, ...(url === undefined ? [] : [new URL(url).hostname])].find(
+    (one) => !isLoopback(one),
+  );
+  if (outside !== undefined && callers === undefined) {
+    return `A gateway without callers serves only this machine, not ${outside}. Make a key: plexus gateway key <name> --agents <agents>`;
+  }
+  if (!isLoopback(host) && url === undefined) {
+    return `A gateway on ${host} needs the url at which callers reach it, such as "https://agents.example.com".`;
+  }
+  if (callers?.certificates.length && tls?.ca === undefined)
+    return "gateway.callers.certificates needs tls.ca, the authority that issues them.";
+  const names = topics.map(publicName);
+  const twice = names.find((name, at) => names.indexOf(name) !== at);
+  return twice === undefined
+    ? undefined
+    : `gateway.topics: two are named ${twice} without their parameters.`;
+}

@@ -1,0 +1,12 @@
+import type { CheckedOptions } from "./options.ts";
+import type { Edge } from "./server/edge.ts";
+
+type Mount = (edge: Edge, options: CheckedOptions) => Promise<unknown>;
+
+/** Mounted in this order. Each imports its folder only if it is switched on. */
+export const PROTOCOLS: readonly Mount[] = [
+  // HTTP, webhooks and ANP
+  // MCP
+  // MCP servers as agents, and Synadia's protocol
+  // A2A
+];

@@ -1,0 +1,106 @@
+import { isUtf8 } from "node:buffer";
+import { setMaxListeners } from "node:events";
+import type { IncomingMessage, ServerResponse } from "node:http";
+import type { Socket } from "node:net";
+import { RESPONSE_ALREADY_SENT } from "@hono/node-server/utils/response";
+import { MeshError, quote } from "@plexus/core";
+import { Refusal, headersOf, publicError, statusOf } from "../base/errors.ts";
+import type { Exchange } from "./edge.ts";
+
+/** What a route returns that has written to `c.env.outgoing` itself. */
+export const SENT: Response = RESPONSE_ALREADY_SENT;
+
+/** Hono's adapter looks for a body under this name, too. */
+export type Received = IncomingMessage & { rawBody?: Buffer };
+
+const NOTHING = Buffer.alloc(0);
+const JSON_TYPE = /^application\/(?:[\w.-]+\+)?json\s*(?:;|$)/i;
+const OTHER_CHARSET = /charset=(?!"?utf-?8)/i;
+const MAX_DEPTH = 64;
+const signals = new WeakMap<Socket, AbortSignal>();
+
+export function bodyOf(c: Exchange): Buffer {
+  return (c.env.incoming as Received).rawBody ?? NOTHING;
+}
+
+/** The body's value; undefined: it is empty. Throws a `Refusal` with 400 or 415. */
+export function readJson(c: Exchange): unknown {
+  const body = bodyOf(c);
+  if (body.length === 0) return undefined;
+  const type = c.env.incoming.headers["content-type"] ?? "";
+  if (type !== "application/json" && (!JSON_TYPE.test(type) || OTHER_CHARSET.test(type))) {
+    throw new Refusal(
+      415,
+      "INVALID_INPUT",
+      `Send JSON in UTF-8 with "Content-Type: application/json", not ${quote(type)}.`,
+    );
+  }
+  if (!isUtf8(body)) throw new Refusal(400, "INVALID_INPUT", "The body is not in UTF-8.");
+  const text = body.toString();
+  let value: unknown;
+  try {
+    value = JSON.parse(text.startsWith("\uFEFF") ? text.slice(1) : text);
+  } catch (error) {
+    throw new Refusal(400, "INVALID_INPUT", `The body is no JSON: ${(error as Error).message}.`);
+  }
+  if (text.length > 2 * MAX_DEPTH && isDeeper(value, MAX_DEPTH)) {
+    throw new Refusal(
+      400,
+      "INVALID_INPUT",
+      `The body is nested more than ${MAX_DEPTH} levels deep.`,
+    );
+  }
+  return value;
+}
+
+function isDeeper(value: unknown, levels: number): boolean {
+  if (typeof value !== "object" || value === null) return false;
+  return levels === 0 || Object.values(value).some((one) => isDeeper(one, levels - 1));
+}
+
+/** Answers at a fraction of the cost of `c.json()`. Names of headers are in lower case. */
+export function sendJson(
+  c: Exchange,
+  status: number,
+  value: unknown,
+  headers?: Record<string, string>,
+): Response {
+  writeJson(c.env.outgoing, status, value, headers);
+  return SENT;
+}
+
+export function writeJson(
+  response: ServerResponse,
+  status: number,
+  value: unknown,
+  headers?: Record<string, string>,
+): void {
+  const text = JSON.stringify(value ?? null);
+  response.writeHead(status, {
+    "content-type": "application/json",
+    "content-length": Buffer.byteLength(text),
+    ...headers,
+  });
+  response.end(text);
+}
+
+export function writeError(response: ServerResponse, error: unknown): void {
+  if (!response.headersSent)
+    writeJson(response, statusOf(error), { error: publicError(error) }, headersOf(error));
+  else if (!response.writableEnded) response.destroy();
+}
+
+/** Fires when the caller has gone. The requests of a connection share it, so remove your listeners. */
+export function signalOf(c: Exchange): AbortSignal {
+  const { socket } = c.env.incoming;
+  let signal = signals.get(socket);
+  if (signal === undefined) {
+    const controller = new AbortController();
+    const abort = () => controller.abort(new MeshError("CANCELED", "The caller has gone."));
+    signals.set(socket, (signal = controller.signal));
+    setMaxListeners(0, signal);
+    if (socket.destroyed) abort();
+    else socket.once("close", abort);
+  }
+  return signal;
+}
