@@ -150,6 +150,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     "dead-letters": ["arguments", "terminal"],
     demo: ["authority", "arguments", "processes", "terminal"],
     dev: ["authority", "arguments", "processes", "terminal"],
+    gateway: ["dev", "arguments", "terminal"],
     init: ["terminal"],
     doctor: ["arguments", "terminal"],
     journals: ["arguments", "terminal"],

@@ -78,6 +78,10 @@ export const GROUPS: Readonly<Record<string, Readonly<Record<string, Entry>>>> =
       "check this machine and the broker",
       async () => (await import("./doctor/doctor.ts")).doctorCommand(),
     ],
+    gateway: [
+      "offer the agents by HTTP, MCP and A2A",
+      async () => (await import("./gateway/gateway.ts")).gatewayCommand(),
+    ],
     auth: [
       "give processes roles and credentials; rotate keys",
       async () => (await import("./auth/auth.ts")).authCommand(),

@@ -2,6 +2,8 @@ import { setMaxListeners } from "node:events";
 import { MeshError } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import { Callers } from "./callers/callers.ts";
+import { Proofs } from "./callers/proofs.ts";
+import { mountResourceMetadata } from "./callers/resource-metadata.ts";
 import { openFacade } from "./facade/facade.ts";
 import { checkGatewayOptions, type GatewayOptions } from "./options.ts";
 import { PROTOCOLS } from "./protocols.ts";
@@ -44,17 +46,20 @@ export async function startGateway(mesh: Mesh, options: GatewayOptions = {}): Pr
   try {
     const facade = await openFacade(mesh, checked);
     closers.push(() => facade.catalog.close());
-    const callers = new Callers(facade);
+    const proofs = new Proofs(facade, url);
+    const callers = new Callers(proofs, checked.limits.recheck);
+    closers.push(() => callers.close());
     const edge: Edge = {
       ...facade,
       app: createApp(mesh.log),
       url,
       closing: closing.signal,
       caller: (c) => callers.of(c),
-      authenticate: (proof) => callers.authenticate(proof),
+      authenticate: (proof) => proofs.authenticate(proof),
       recognize: (recognizer) => void callers.recognizers.push(recognizer),
       onClose: (closer) => void closers.push(closer),
     };
+    mountResourceMetadata(edge);
     for (const mount of PROTOCOLS) await mount(edge, checked);
     await facade.catalog.settled();
     listener.serve(edge.app);

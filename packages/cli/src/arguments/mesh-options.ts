@@ -101,6 +101,12 @@ export function countArgument(text: string): number {
   return Number(text);
 }
 
+export function portArgument(text: string): number {
+  const port = Number(text);
+  if (!/^\d{1,5}$/.test(text) || port > 65_535) throw new InvalidArgumentError("Use 0 to 65535.");
+  return port;
+}
+
 /** Where and as whom to connect. Throws a `UsageError` for what is no address. */
 export function serverOptions(server: string = DEFAULT_SERVER): ServerOptions {
   try {

@@ -2,19 +2,28 @@ import { dirname, resolve } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import {
   announceDevMesh,
+  connect,
   findDevMesh,
   type DevMesh,
   type InstanceInfo,
   type Mesh,
 } from "@plexus/mesh";
-import { InvalidArgumentError, type Command } from "commander";
+import type { Command } from "commander";
 import { defaultCredentials } from "../arguments/access-options.ts";
 import { devBroker } from "./broker.ts";
+import { DevGateway } from "./gateway.ts";
 import { devView } from "./view.ts";
 import { UsageError } from "../terminal/exit-codes.ts";
 import { fired, interruptible } from "../terminal/interrupt.ts";
-import { findMeshFile, loadMeshFile } from "./mesh-file.ts";
-import { joinMesh, meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
+import { GATEWAY, findMeshFile, loadMeshFile } from "./mesh-file.ts";
+import {
+  joinMesh,
+  meshCommand,
+  portArgument,
+  readableLog,
+  serverOptions,
+  type MeshOptions,
+} from "../arguments/mesh-options.ts";
 import { note, print } from "../terminal/output.ts";
 import { nextSteps } from "./next-steps.ts";
 import { Project, processSpecs } from "./project.ts";
@@ -59,6 +68,7 @@ export function devCommand(): Command {
       `
 Brings its own broker, unless --server names one (PLEXUS_SERVERS is not read). Processes that crash are started again with
 growing delays; a change in a file that an agent imports restarts its replicas one after the other, each draining first.
+A gateway offers the agents by HTTP, MCP and A2A; with --secure or --server only if the mesh file has gateway: { … }.
 Commands and scripts in the project's folder find this mesh by themselves.
 Ctrl-C drains everything; a second one kills. What the embedded broker stores is there again the next time. With --json: one event per line.`,
     )
@@ -112,9 +122,35 @@ async function dev(
 
   if (file !== undefined) {
     const env = { PLEXUS_SERVERS: broker.url, PLEXUS_MESH: meshName, PLEXUS_DOMAIN: domain };
+    const gateway = new DevGateway({
+      view,
+      byDefault: broker.facts.embedded && !security,
+      anyPort: options.port === 0,
+      join: () =>
+        connect({
+          ...serverOptions(broker.url),
+          ...(security && { creds: security.fileOf(GATEWAY) }),
+          mesh: meshName,
+          domain,
+          name: GATEWAY,
+          http: false,
+          log: readableLog(note),
+        }),
+    });
     const project = running.use(
-      new Project({ file: resolve(file), definition, stamps, security, mesh, view, env, watch }),
+      new Project({
+        file: resolve(file),
+        definition,
+        stamps,
+        security,
+        gateway,
+        mesh,
+        view,
+        env,
+        watch,
+      }),
     );
+    await Promise.race([running.use(gateway).apply(definition), fired(signal)]);
     if (!json) await Promise.race([introduce(project, mesh, where, signal), fired(signal)]);
   } else if (options.agents && !json) {
     note(
@@ -165,10 +201,4 @@ async function introduce(
         ],
   );
   if (!signal.aborted) print(lines.join("\n"));
-}
-
-function portArgument(text: string): number {
-  const port = Number(text);
-  if (!/^\d{1,5}$/.test(text) || port > 65_535) throw new InvalidArgumentError("Use 0 to 65535.");
-  return port;
 }

@@ -1,6 +1,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { dirname, join, resolve } from "node:path";
 import { isRole, type Role } from "@plexus/core";
+import type { GatewayOptions } from "@plexus/gateway";
 import { z } from "zod";
 import { UsageError } from "../terminal/exit-codes.ts";
 import { fileExists } from "../arguments/load-module.ts";
@@ -22,12 +23,23 @@ export interface AgentEntry {
   readonly args?: readonly string[];
 }
 
+/** The gateway of a mesh file. */
+export type GatewayEntry = GatewayOptions & {
+  /** All that it may do under `plexus dev --secure`: made by `gatewayRole()`. */
+  readonly role?: Role;
+};
+
+/** The name of the gateway's connection and principal. */
+export const GATEWAY = "gateway";
+
 /** What a mesh file exports as its default. */
 export interface MeshDefinition {
   /** Name of the mesh. Default `plexus`. */
   readonly mesh?: string;
   /** Processes to run, by name. */
   readonly agents: Readonly<Record<string, AgentEntry>>;
+  /** For `plexus gateway` and `plexus dev`. False: `plexus dev` runs none. */
+  readonly gateway?: GatewayEntry | false;
 }
 
 /**
@@ -44,10 +56,10 @@ const MAX_REPLICAS = 256;
 const name = z
   .string()
   .regex(/^[A-Za-z0-9_-]{1,60}$/, "must be 1 to 60 of the characters A-Z a-z 0-9 _ -");
-const schema = z.strictObject({
-  mesh: name.optional(),
-  agents: z
-    .record(
+const schema = z
+  .strictObject({
+    mesh: name.optional(),
+    agents: z.record(
       name,
       z.strictObject({
         module: z.string().min(1),
@@ -57,9 +69,23 @@ const schema = z.strictObject({
         env: z.record(z.string(), z.string()).default({}),
         args: z.array(z.string()).default([]),
       }),
-    )
-    .refine((agents) => Object.keys(agents).length > 0, "must name at least one agent"),
-});
+    ),
+    // The gateway checks its own options.
+    gateway: z
+      .custom<GatewayEntry | false>(
+        (one) => one === false || (typeof one === "object" && one !== null),
+        "must be options, or false",
+      )
+      .refine(
+        (one) => !one || one.role === undefined || isRole(one.role),
+        "its role must be made by gatewayRole()",
+      )
+      .optional(),
+  })
+  .refine(({ agents, gateway }) => gateway || Object.keys(agents).length > 0, {
+    path: ["agents"],
+    error: "must name at least one agent",
+  });
 
 /** A mesh file as read: everything filled in, module paths absolute. */
 export type LoadedMesh = z.output<typeof schema>;
@@ -91,6 +117,23 @@ export async function loadMeshFile(
   path: string,
   stamps = new Map<string, string>(),
 ): Promise<LoadedMesh> {
+  const definition = await readMeshFile(path, stamps);
+  for (const [agent, entry] of Object.entries(definition.agents)) {
+    entry.module = resolve(dirname(path), entry.module);
+    // The first one missing is reported.
+    if (!(await fileExists(entry.module))) {
+      throw new UsageError(`${path}: agents.${agent}.module: there is no file ${entry.module}`);
+    }
+  }
+  return definition;
+}
+
+/** The gateway of a mesh file, whose agents' modules need not be on this machine. */
+export async function loadGatewayEntry(path: string): Promise<LoadedMesh["gateway"]> {
+  return (await readMeshFile(path, new Map())).gateway;
+}
+
+async function readMeshFile(path: string, stamps: Map<string, string>): Promise<LoadedMesh> {
   const file = resolve(path);
   if (!(await fileExists(file))) throw new UsageError(`There is no mesh file ${file}.`);
   const loaded = await loadAfresh(path, stamps);
@@ -103,13 +146,6 @@ export async function loadMeshFile(
       (issue) => `${issue.path.join(".") || "default export"}: ${issue.message}`,
     );
     throw new UsageError(`${path}: ${problems.join("; ")}`);
-  }
-  for (const [agent, entry] of Object.entries(parsed.data.agents)) {
-    entry.module = resolve(dirname(file), entry.module);
-    // The first one missing is reported.
-    if (!(await fileExists(entry.module))) {
-      throw new UsageError(`${path}: agents.${agent}.module: there is no file ${entry.module}`);
-    }
   }
   return parsed.data;
 }

@@ -4,6 +4,7 @@ import { isDeepStrictEqual } from "node:util";
 import { settledWithin, type Role } from "@plexus/core";
 import type { InstanceInfo, Mesh } from "@plexus/mesh";
 import { Supervisor, type ProcessEvent, type ProcessSpec } from "../processes/supervisor.ts";
+import type { DevGateway } from "./gateway.ts";
 import { ImportWatch, type Changes } from "./import-watch.ts";
 import { loadMeshFile, type LoadedMesh } from "./mesh-file.ts";
 import { Reloader } from "./reloader.ts";
@@ -28,6 +29,7 @@ interface ProjectOptions {
   /** Of the files that the mesh file has imported. */
   readonly stamps: ReadonlyMap<string, string>;
   readonly security: DevSecurity | undefined;
+  readonly gateway: DevGateway;
   readonly mesh: Mesh;
   readonly view: DevView;
   /** Tells the processes where the mesh is. */
@@ -128,6 +130,7 @@ export class Project implements AsyncDisposable {
       if (loaded.mesh !== definition.mesh)
         throw new Error("Another name of the mesh needs a new plexus dev.");
       await security?.apply(loaded);
+      void this.#options.gateway.apply(loaded);
       this.#specs = processSpecs(loaded, security);
       view.show({ event: "mesh-file-changed", file });
     } catch (error) {

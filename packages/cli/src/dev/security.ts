@@ -9,7 +9,7 @@ import { OWN_PRINCIPAL, type PrincipalEntry } from "../authority/state.ts";
 import { Steward } from "../authority/steward.ts";
 import { UsageError } from "../terminal/exit-codes.ts";
 import { note } from "../terminal/output.ts";
-import type { LoadedMesh } from "./mesh-file.ts";
+import { GATEWAY, type GatewayEntry, type LoadedMesh } from "./mesh-file.ts";
 import { AUTHORITY, shown, type Store } from "./store.ts";
 
 /** In the authority's folder: the credentials that follow the mesh file. Those that a person has issued stay as they are. */
@@ -47,10 +47,17 @@ export class DevSecurity implements AsyncDisposable {
     return this.#authority.folder.pathOf(join(AGENTS, `${agent}.creds`));
   }
 
-  async apply({ agents }: LoadedMesh): Promise<void> {
+  async apply({ agents, gateway }: LoadedMesh): Promise<void> {
     const wanted = new Map(
       Object.entries(agents).map(([name, { role }]) => [name, roleOf(name, role)]),
     );
+    if (gateway) {
+      if (wanted.has(GATEWAY))
+        throw new UsageError(
+          `agents.${GATEWAY}: with --secure, that name is the gateway's. Rename the entry.`,
+        );
+      wanted.set(GATEWAY, gateway.role ?? (await bareGatewayRole(gateway)));
+    }
     await this.#authority.setRoles([...wanted.values()]);
     const gone = this.#valid().filter(
       ({ name, role, file }) => dirname(file) === AGENTS && wanted.get(name)?.name !== role,
@@ -75,6 +82,13 @@ export class DevSecurity implements AsyncDisposable {
   #valid(): PrincipalEntry[] {
     return renewable(this.#authority.folder.load().principals);
   }
+}
+
+async function bareGatewayRole({ role: _, ...options }: GatewayEntry): Promise<Role> {
+  note(
+    'plexus: the gateway has no role, so it may call no agent. Add to it: role: gatewayRole("gateway", { calls: [ … ] })',
+  );
+  return (await import("@plexus/gateway")).gatewayRole(GATEWAY, {}, options);
 }
 
 function roleOf(agent: string, declared: Role | undefined): Role {

@@ -21,6 +21,8 @@ export type DevEvent =
       readonly processes: readonly string[];
     }
   | { readonly event: "mesh-file-changed"; readonly file: string; readonly problem?: string }
+  | { readonly event: "gateway"; readonly url: string; readonly taken: boolean }
+  | { readonly event: "gateway"; readonly problem: string }
   | { readonly event: "stopping" };
 
 /** Where the events go. */
@@ -103,6 +105,9 @@ function describe(event: DevEvent): string {
       const server = event.embedded ? `embedded nats-server ${event.version}` : "the broker";
       return `mesh ${paint("bold", event.mesh)} on ${server} at ${event.url}`;
     }
+    case "gateway":
+      if ("problem" in event) return paint("yellow", `no gateway runs: ${event.problem}`);
+      return `gateway at ${event.url} (HTTP, MCP, A2A)${event.taken ? paint("yellow", ": its own port is taken") : ""}`;
     case "started":
       return paint("dim", `started, pid ${event.pid}`);
     case "ready":

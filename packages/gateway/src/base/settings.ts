@@ -20,7 +20,7 @@ const origin = z
     (text) => URL.parse(text)?.origin === text,
     'expected an origin such as "https://example.com", without a path',
   );
-const secureUrl = z
+export const secureUrl = z
   .url()
   .regex(
     /^(https:|http:\/\/(localhost|127\.0\.0\.1|\[::1\])(:\d+)?(\/|$))/,
@@ -142,6 +142,8 @@ export const settings = z.strictObject({
       receive: duration.prefault("30s"),
       /** The longest timeout that a caller may ask for, and the longest streamed answer. */
       call: duration.prefault("10m"),
+      /** How soon a stream ends whose key or token has. */
+      recheck: duration.prefault("15s"),
       /** How long closing waits for calls. */
       drain: duration.prefault("10s"),
     })

@@ -1,42 +1,88 @@
-import { Refusal } from "../base/errors.ts";
+import type { ServerResponse } from "node:http";
+import type { TLSSocket } from "node:tls";
+import { statusOf } from "../base/errors.ts";
 import type { Caller } from "../facade/caller.ts";
-import { LOCAL, type Facade } from "../facade/facade.ts";
 import type { Exchange, Proof, Recognizer } from "../server/edge.ts";
-import { hashOf } from "./api-key.ts";
+import type { Proofs } from "./proofs.ts";
 
-/** Finds out who calls. */
+/** Finds out who sends a request, and ends its stream when its proof no longer holds. */
 export class Callers {
   readonly recognizers: Recognizer[] = [];
-  readonly #facade: Facade;
-  readonly #local: Caller | undefined;
-  readonly #keys = new Map<string, Caller>();
+  readonly #proofs: Proofs;
+  /** Answers under way to callers whose proofs can end, each with the question whether it has. */
+  readonly #open = new Map<ServerResponse, () => boolean | Promise<boolean>>();
+  readonly #timer: NodeJS.Timeout;
 
-  constructor(facade: Facade) {
-    const { callers } = facade.settings;
-    this.#facade = facade;
-    this.#local = callers ? undefined : facade.callerFor(LOCAL);
-    for (const { name, hash, ...rights } of callers?.keys ?? []) {
-      this.#keys.set(hash, facade.callerFor({ ...rights, principal: `key:${name}` }));
-    }
+  constructor(proofs: Proofs, recheckMs: number) {
+    this.#proofs = proofs;
+    this.#timer = setTimeout(() => void this.#recheck(), recheckMs).unref();
   }
 
-  async of(c: Exchange): Promise<Caller> {
+  of(c: Exchange): Caller | Promise<Caller> {
+    return this.recognizers.length === 0 ? this.#proved(c) : this.#recognized(c);
+  }
+
+  close(): void {
+    clearTimeout(this.#timer);
+  }
+
+  async #recognized(c: Exchange): Promise<Caller> {
     for (const recognize of this.recognizers) {
       const identity = await recognize(c);
-      if (identity) return this.#facade.callerFor(identity);
+      if (identity) return this.#watched(c, this.#proofs.callerFor(identity));
     }
-    return this.authenticate({
-      authorization: c.req.header("authorization"),
-      apiKey: c.req.header("x-api-key"),
-    });
+    return this.#proved(c);
   }
 
-  authenticate({ authorization = "", apiKey }: Proof): Caller {
-    const caller =
-      this.#local ?? this.#keys.get(hashOf(apiKey ?? authorization.replace(/^bearer +/i, "")));
-    if (caller) return caller;
-    throw new Refusal(401, "UNAUTHORIZED", 'Send "Authorization: Bearer <key>".', {
-      "www-authenticate": "Bearer",
-    });
+  #proved(c: Exchange): Caller | Promise<Caller> {
+    const proof = proofOf(c);
+    const found = this.#proofs.authenticate(proof);
+    return found instanceof Promise
+      ? found.then((caller) => this.#watched(c, caller, proof))
+      : this.#watched(c, found);
   }
+
+  /** @param proof one that can be revoked */
+  #watched({ env: { outgoing } }: Exchange, caller: Caller, proof?: Proof): Caller {
+    const { expiresAt } = caller.identity;
+    if (expiresAt === undefined || outgoing.destroyed) return caller;
+    this.#open.set(
+      outgoing,
+      () => Date.now() >= expiresAt || (proof !== undefined && this.#isRevoked(proof)),
+    );
+    outgoing.on("close", () => this.#open.delete(outgoing));
+    return caller;
+  }
+
+  async #isRevoked(proof: Proof): Promise<boolean> {
+    try {
+      await this.#proofs.authenticate(proof);
+      return false;
+    } catch (error) {
+      return statusOf(error) === 401;
+    }
+  }
+
+  async #recheck(): Promise<void> {
+    for (const [response, hasEnded] of this.#open) {
+      // A request that waits behind another on its connection hears of no close.
+      if (response.req.socket.destroyed) this.#open.delete(response);
+      else if (response.headersSent && (await hasEnded()) && !response.writableEnded)
+        response.destroy();
+    }
+    this.#timer.refresh();
+  }
+}
+
+function proofOf(c: Exchange): Proof {
+  const { headers } = c.env.incoming;
+  const socket = c.env.incoming.socket as TLSSocket;
+  const name: unknown = socket.authorized ? socket.getPeerCertificate()?.subject?.CN : undefined;
+  return {
+    authorization: headers.authorization,
+    apiKey: headers["x-api-key"] as string | undefined,
+    certificate: typeof name === "string" ? name : undefined,
+    path: c.req.path,
+    from: socket.remoteAddress,
+  };
 }

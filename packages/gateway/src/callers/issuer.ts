@@ -1,0 +1,144 @@
+import { isToken } from "@plexus/core";
+import type { Logger } from "@plexus/mesh";
+import type { JWTPayload, JWTVerifyGetKey } from "jose";
+import { Refusal } from "../base/errors.ts";
+import { secureUrl, type Settings } from "../base/settings.ts";
+import type { Identity } from "../facade/pass.ts";
+
+type IssuerOptions = NonNullable<Settings["callers"]>["issuers"][number];
+
+/** What a JWT says whose signature and times hold. */
+export interface Verified {
+  readonly identity: Identity;
+  readonly audiences: readonly string[];
+  readonly scopes: readonly string[];
+}
+
+/** Only those with public keys. */
+const ALGORITHMS = [
+  "EdDSA",
+  "Ed25519",
+  ...["RS", "PS", "ES"].flatMap((kind) => [256, 384, 512].map((bits) => kind + bits)),
+];
+const CLOCK_TOLERANCE_S = 5;
+const FETCH_MS = 5_000;
+/** An issuer that has failed is left alone for so long, however many requests name it. */
+const PAUSE_MS = 2_000;
+
+/** The issuer that a text names if it is a JWT. Nothing is checked. */
+export function claimedIssuer(token: string): unknown {
+  try {
+    return (JSON.parse(Buffer.from(token.split(".")[1]!, "base64url").toString()) as JWTPayload)
+      .iss;
+  } catch {
+    return undefined;
+  }
+}
+
+/** An identity provider whose access tokens the gateway accepts. */
+export class Issuer {
+  readonly options: IssuerOptions;
+  readonly #log: Logger;
+  #keys: Promise<JWTVerifyGetKey> | undefined;
+  #failedAt = -Infinity;
+
+  constructor(options: IssuerOptions, log: Logger) {
+    this.options = options;
+    this.#log = log;
+  }
+
+  /** Resolves with a text that says why, if the token does not hold. Rejects with 503 if the issuer's keys cannot be had. */
+  async verify(token: string): Promise<Verified | string> {
+    const { jwtVerify } = await import("jose");
+    const { issuer, scoped, tenantClaim, agents, topics, states, rate, budget } = this.options;
+    const rules = {
+      issuer,
+      algorithms: ALGORITHMS,
+      requiredClaims: ["exp", "sub", "aud"],
+      clockTolerance: CLOCK_TOLERANCE_S,
+    };
+    let claims: JWTPayload;
+    try {
+      claims = (await jwtVerify(token, this.#key, rules)).payload;
+    } catch (error) {
+      if (error instanceof Refusal) throw error;
+      return `The token is refused: ${(error as Error).message}.`;
+    }
+    if (typeof claims.sub !== "string" || claims.sub === "") return "The token names no subject.";
+    const tenant =
+      tenantClaim === undefined ? this.options.tenant : (claims[tenantClaim] as string);
+    if (tenantClaim !== undefined && !isToken(tenant))
+      return `The token's claim ${tenantClaim} names no tenant.`;
+    const scopes = texts(claims["scope"] ?? claims["scp"]).flatMap((one) => one.split(" "));
+    const who = {
+      principal: `jwt:${issuer} ${claims.sub}`,
+      tenant,
+      expiresAt: claims.exp! * 1_000,
+    };
+    return {
+      identity: { ...who, agents, topics, states, rate, budget, ...(scoped && { scopes }) },
+      audiences: texts(claims.aud),
+      scopes,
+    };
+  }
+
+  readonly #key: JWTVerifyGetKey = async (header, token) => {
+    try {
+      const keys = await (this.#keys ??= this.#findKeys().catch((error: unknown) => {
+        this.#keys = undefined;
+        throw error;
+      }));
+      return await keys(header, token);
+    } catch (err) {
+      if (/MATCHING_KEY/.test(String((err as { code?: unknown }).code))) throw err;
+      if (!this.#paused) {
+        this.#failedAt = performance.now();
+        this.#log.error({ err }, `the gateway cannot get the keys of ${this.options.issuer}`);
+      }
+      throw new Refusal(
+        503,
+        "OVERLOADED",
+        "The keys of the token's issuer cannot be had now. Try again.",
+      );
+    }
+  };
+
+  get #paused(): boolean {
+    return performance.now() - this.#failedAt < PAUSE_MS;
+  }
+
+  readonly #fetch = async (url: string): Promise<Response> => {
+    if (this.#paused) throw new Error("it has failed a moment ago");
+    return fetch(url, { redirect: "manual", signal: AbortSignal.timeout(FETCH_MS) });
+  };
+
+  async #findKeys(): Promise<JWTVerifyGetKey> {
+    const { createRemoteJWKSet, customFetch } = await import("jose");
+    return createRemoteJWKSet(new URL(this.options.jwks ?? (await this.#discover())), {
+      [customFetch]: this.#fetch,
+    });
+  }
+
+  /** By OpenID Connect Discovery, else by RFC 8414. */
+  async #discover(): Promise<string> {
+    const { issuer } = this.options;
+    const { origin, pathname } = new URL(issuer);
+    const path = pathname.replace(/\/$/, "");
+    for (const place of [
+      `${path}/.well-known/openid-configuration`,
+      `/.well-known/oauth-authorization-server${path}`,
+    ]) {
+      const answer = await this.#fetch(origin + place);
+      const found = (await answer.json().catch(() => null)) as {
+        issuer?: unknown;
+        jwks_uri?: unknown;
+      } | null;
+      if (answer.ok && found?.issuer === issuer) return secureUrl.parse(found.jwks_uri);
+    }
+    throw new Error("it publishes no metadata under exactly this name; name its keys in jwks");
+  }
+}
+
+function texts(claim: unknown): string[] {
+  return [claim].flat().filter((one) => typeof one === "string");
+}

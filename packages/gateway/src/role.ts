@@ -1,0 +1,41 @@
+import { role, type Role, type RoleSpec } from "@plexus/core";
+import { SECRET_BUCKET } from "./base/secrets.ts";
+import { TaskRecords } from "./facade/task-records.ts";
+import { checkGatewayOptions, type CheckedOptions, type GatewayOptions } from "./options.ts";
+
+/** What each part of the gateway needs for itself. */
+const NEEDS: readonly ((options: CheckedOptions) => RoleSpec | false | undefined)[] = [
+  ({ topics, states }) => ({ subscribes: topics, reads: states }),
+  () => ({
+    publishes: [TaskRecords],
+    subscribes: [TaskRecords],
+    writes: [{ bucket: SECRET_BUCKET }],
+  }),
+  ({ callers }) => callers?.tokens && { operates: ["verify-tokens"] },
+  // HTTP, webhooks and ANP
+
+  // MCP
+
+  // MCP servers as agents, and Synadia's protocol
+
+  // A2A
+];
+
+/**
+ * Declares the role of a gateway: what it may do for its callers, and what its options need.
+ *
+ * @example
+ * gatewayRole("gateway", { calls: [Triage], submits: [Desk], runs: [{ graph: "ticket" }] }, { topics: [Orders] });
+ */
+export function gatewayRole(name: string, spec: RoleSpec, options: GatewayOptions = {}): Role {
+  const checked = checkGatewayOptions(options);
+  const declared = role(name, spec);
+  const grants = [
+    ...declared.grants,
+    ...NEEDS.flatMap((needs) => role(name, needs(checked) || {}).grants),
+  ];
+  return {
+    ...declared,
+    grants: [...new Map(grants.map((one) => [JSON.stringify(one), one])).values()],
+  };
+}
