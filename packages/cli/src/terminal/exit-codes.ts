@@ -26,6 +26,7 @@ const EXIT_OF: Record<ErrorCode, ExitCode> = {
   NO_FILE: EXIT.notFound,
   NOT_CONNECTED: EXIT.unavailable,
   UNAUTHORIZED: EXIT.unavailable,
+  UNTRUSTED: EXIT.unavailable,
   INCOMPATIBLE_BROKER: EXIT.unavailable,
   LIMIT_EXCEEDED: EXIT.unavailable,
   TIMEOUT: EXIT.timeout,

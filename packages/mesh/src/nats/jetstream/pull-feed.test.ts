@@ -20,7 +20,7 @@ test("a message that comes after its request was given up says that there may be
   const link = await Link.open({ servers: [proxy.url], name: "feed", timeoutMs: 5_000 }, deaf);
   let [taken, answered] = [0, 0];
   const on = { take: () => (taken += 1), answered: () => (answered += 1), lost: nothing };
-  const source = { stream, consumer: "c", weight: 1 };
+  const source = { stream, consumer: "c", filter: ">", weight: 1 };
   const feed = new Feed(link, "_INBOX.feed", source, 500, on);
   await link.settle();
   nats.publish(`${meshes.name}.work`, "one");

@@ -23,10 +23,16 @@ async function reading(options: StandingPullOptions, servers = meshes.broker.url
   const link = await Link.open({ servers: [servers], name: "pull", timeoutMs: 5_000 }, deaf);
   const taken: Delivery[] = [];
   const failures: string[] = [];
-  const pull = new StandingPull(link, "_INBOX.pull", { stream, consumer: "c" }, options, {
-    take: (delivery) => void taken.push(delivery),
-    failed: (why) => void failures.push(why),
-  });
+  const pull = new StandingPull(
+    link,
+    "_INBOX.pull",
+    { stream, consumer: "c", filter: ">" },
+    options,
+    {
+      take: (delivery) => void taken.push(delivery),
+      failed: (why) => void failures.push(why),
+    },
+  );
   await link.settle(); // the broker has the request
   return {
     pull,
