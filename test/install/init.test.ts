@@ -81,6 +81,35 @@ describe("plexus init", { timeout: SLOW }, () => {
     await expect.poll(() => plexus("task", "show", id)).toContain("refunded 120");
   });
 
+  test.each([
+    [
+      "desk",
+      ["task", "submit", "desk", "resolve", '{"text":"refund 20"}', "--wait"],
+      "refunded 20",
+    ],
+    ["pipeline", ["entity", "history", "book", "ACME"], "traded"],
+    [
+      "research",
+      ["task", "submit", "editor", "report", '{"topic":"tea"}', "--wait"],
+      "risks of tea",
+    ],
+  ])("the roles of template %s suffice under dev --secure", async (template, args, said) => {
+    using project = new Project();
+    await project.init("--template", template, "--no-install");
+    symlinkSync(desk.path("node_modules"), project.path("node_modules"));
+    const bin = desk.path("node_modules/plexus/dist/lib/plexus.js");
+    const env = { PLEXUS_LLM_MODEL: undefined };
+    await using dev = spawnNode(bin, {
+      cwd: project.folder,
+      args: ["dev", "--secure", "--port", "0"],
+      env,
+    });
+    await dev.waitForLine("ready as");
+    await expect.poll(() => project.run("node", bin, ...args), { timeout: 60_000 }).toContain(said);
+    await dev.kill("SIGINT");
+    expect((await Array.fromAsync(dev.lines())).join("\n")).not.toContain("may not");
+  });
+
   test("the command runs a graph that was written for @plexus/workflow", async () => {
     await using broker = await startBroker();
     desk.write(

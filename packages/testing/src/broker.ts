@@ -50,7 +50,7 @@ export type Broker = AsyncDisposable & {
   resume(): void;
   /**
    * Brings the server down if it is up (default SIGTERM), waits `downMs` (default 0) and starts it on the same ports and
-   * store; also starts one that was killed, stopped or crashed. A `config` takes the place of the one that it was started with.
+   * store; also starts one that was killed, stopped or crashed. A `config` is merged into the one that it was started with; text replaces it.
    * @throws Error with the log's tail when it does not come up
    */
   restart(options?: {
@@ -111,10 +111,16 @@ export async function startBroker(options: BrokerOptions = {}): Promise<Broker> 
     restart: async ({ signal = "SIGTERM", downMs = 0, config } = {}) => {
       await server.end(signal);
       if (downMs > 0) await sleep(downMs);
-      if (config !== undefined)
+      if (config !== undefined) {
+        const { config: first = {} } = options;
+        const next =
+          typeof first === "string" || typeof config === "string"
+            ? config
+            : mergeConfig(first, config);
         server.configure(
-          configText({ ...options, config }, { directory, host, port, monitorPort }),
+          configText({ ...options, config: next }, { directory, host, port, monitorPort }),
         );
+      }
       await server.start();
     },
     [Symbol.asyncDispose]: () => (disposed ??= dispose()),

@@ -33,7 +33,7 @@ async function check(name: string, options: AuthOptions & { creds?: string }): P
     mesh: meshName,
     domain: state.domain ?? "",
     http: false,
-    log: readableLog(note),
+    log: readableLog(() => undefined), // refusals are what it is after
     ...(options.timeout === undefined ? {} : { timeout: options.timeout }),
     ...(state.operator && {
       creds: options.creds ?? passingCredentials(state, "auth-check", name),

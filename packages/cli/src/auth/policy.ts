@@ -1,19 +1,15 @@
+import { isDeepStrictEqual } from "node:util";
 import { toMs, type Duration } from "@plexus/core";
 import { InvalidArgumentError, Option, type Command } from "commander";
 import { durationArgument, nameArgument } from "../arguments/mesh-options.ts";
 import { timeArgument } from "../arguments/time-argument.ts";
 import type { Policy } from "../authority/authority.ts";
 import type { State } from "../authority/state.ts";
+import { UsageError } from "../terminal/exit-codes.ts";
 import { withHints } from "../terminal/failure.ts";
 import { print, printJson } from "../terminal/output.ts";
 import { enforce, explained } from "./enforce.ts";
-import {
-  changeCommand,
-  knownServers,
-  openAuthority,
-  stewardOf,
-  type AuthOptions,
-} from "./options.ts";
+import { folderCommand, openAuthority, stewardOf, type AuthOptions } from "./options.ts";
 
 export interface PolicyOptions extends AuthOptions, Omit<Policy, "skewMs"> {
   readonly clockSkew?: Duration;
@@ -21,8 +17,9 @@ export interface PolicyOptions extends AuthOptions, Omit<Policy, "skewMs"> {
 
 /** `plexus auth policy` */
 export function policyCommand(): Command {
-  return withPolicy(changeCommand("policy", "show or change how the mesh is protected")).action(
-    async (options: PolicyOptions) => {
+  return withPolicy(folderCommand("policy", "show or change how the mesh is protected"))
+    .option("--force", "end the isolation of agents, whose stored data is then out of reach")
+    .action(async (options: PolicyOptions & { force?: true }) => {
       const authority = openAuthority(options);
       const policy = policyFrom(options);
       const before = authority.folder.load();
@@ -31,8 +28,20 @@ export function policyCommand(): Command {
           ? printJson({ ...policyFacts(before), inForce: before.inForce })
           : print(policyText(before));
       }
-      const moves = policy.isolated !== undefined;
-      if (moves && before.servers && knownServers(authority, options)) {
+      const moves =
+        policy.isolated !== undefined &&
+        !isDeepStrictEqual(policy.isolated, before.trust.directory.isolated);
+      if (
+        before.servers &&
+        !options.force &&
+        endsIsolation(before.trust.directory.isolated, policy.isolated)
+      ) {
+        throw new UsageError(
+          "What isolated agents have stored does not move back to the shared streams. --force leaves it behind.",
+        );
+      }
+      // Not without the broker: processes that had not heard of it would store what readers then refuse.
+      if (before.servers) {
         await using steward = stewardOf(authority, options);
         await steward.prepare(policy).catch((error: unknown) => {
           throw withHints(explained(authority, error), ["The policy is as it was."]);
@@ -48,8 +57,7 @@ export function policyCommand(): Command {
           next: "Start all processes again, with their new credentials.",
         }),
       });
-    },
-  );
+    });
 }
 
 export function withPolicy(command: Command): Command {
@@ -114,6 +122,12 @@ export function policyText(state: State): string {
       ? [`What is stored before ${new Date(unsignedUntil).toISOString()} needs no signature.`]
       : []),
   ].join("\n");
+}
+
+function endsIsolation(before: Policy["isolated"], now = before): boolean {
+  if (before === false || now === true) return false;
+  const shared = typeof before === "object" ? before.except : [];
+  return !now || now.except.some((name) => !shared.includes(name));
 }
 
 function isolationArgument(text: string): Policy["isolated"] {

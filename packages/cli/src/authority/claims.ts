@@ -126,7 +126,8 @@ export function brokerConfig(operator: Operator, dir = operator.resolverDir): Br
   return {
     operator: operator.jwt,
     system_account: operator.system,
-    resolver: { type: "full", dir, interval: "2s" },
+    // A server that looked longer for an unknown account would seem to hang, instead of refusing.
+    resolver: { type: "full", dir, interval: "2s", timeout: "500ms" },
     resolver_preload: { [operator.system]: systemJwt(operator) },
   };
 }

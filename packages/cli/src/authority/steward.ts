@@ -142,7 +142,7 @@ export class Steward implements AsyncDisposable {
 
   async #join({ trust, operator, domain = "" }: State): Promise<Mesh> {
     const { isolated, mesh: name } = trust.directory;
-    if (this.#joined && isDeepStrictEqual(this.#joined.isolated, isolated))
+    if (this.#joined?.mesh.connected && isDeepStrictEqual(this.#joined.isolated, isolated))
       return this.#joined.mesh;
     await this[Symbol.asyncDispose]();
     const { servers, tls, log, timeoutMs } = this.#options;
