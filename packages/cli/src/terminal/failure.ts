@@ -64,7 +64,7 @@ export function reportFailure(command: string, error: unknown, json: boolean): v
   // Agents tell what they take. Of anything else, the message says it all.
   const said = code === "INVALID_INPUT" && !/^plexus (call|task submit)\b/.test(command);
   const remedies = command.startsWith("plexus workflow") ? OF_GRAPHS : REMEDIES;
-  const complete = said || isAboutCertificate(message);
+  const complete = said || isAboutToken(error) || isAboutCertificate(message);
   const usual =
     isMeshError(error) && !complete && !isOfRun(error) ? remedies[error.code] : undefined;
   const remedy = (error instanceof Error && ownRemedies.get(error)) || usual;
@@ -77,6 +77,11 @@ export function reportFailure(command: string, error: unknown, json: boolean): v
 /** The broker refuses the client's certificate, or demands one: the message says what to change, and a password would not help. */
 export function isAboutCertificate(message: string): boolean {
   return message.includes("client certificate");
+}
+
+/** A session token is refused, not this command's login. */
+function isAboutToken(error: unknown): boolean {
+  return isMeshError(error, "UNAUTHORIZED") && "token" in Object(error.details);
 }
 
 /** Whether a node has failed with it: then it is not about this command. */

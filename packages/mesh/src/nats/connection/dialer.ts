@@ -177,7 +177,7 @@ export class Dialer {
     const code = errors.every((error) => error.code === first!.code)
       ? first!.code
       : "NOT_CONNECTED";
-    const text = `No NATS server lets this process in. ${errors.map(({ message }) => message).join(" ")}`;
+    const text = `No NATS server lets this process in. ${[...new Set(errors.map(({ message }) => message))].join(" ")}`;
     return new MeshError(code, text, { cause: first, retryable: false });
   }
 

@@ -154,31 +154,6 @@ describe.concurrent("new credentials", () => {
     expect(await reconnects(host.mesh)).toBe(0);
   });
 
-  test("make no signed event of a burst look like a replay", async ({ expect }) => {
-    const name = meshName();
-    const trust = TrustAuthority.create(name, {
-      protection: "signed",
-      roles: { all: { "*": "serve" } },
-    });
-    await using source = await member(name, { identity: trust.issue("source", "all") });
-    await using far = await startProxy({ target: broker.url }); // so that the move spans bursts
-    await using sink = await member(name, {
-      servers: far.url,
-      identity: trust.issue("sink", "all"),
-    });
-    const Bars = topic("bars.{n}", { schema: z.object({ n: z.number() }) }); // a message for each
-    let [sent, heard] = [0, 0];
-    await sink.mesh.subscribe(Bars, () => void heard++, { group: "all" });
-    const { link } = sessionOf(sink.mesh).requireOpen();
-    const old = link.connection;
-    sink.write();
-    await expect.poll(() => moving(sink.mesh), { interval: 1 }).toBe(true);
-    for (; link.connection === old; await turn()) {
-      await Promise.all(counted(300).map(() => source.mesh.publish(Bars, { n: sent++ })));
-    }
-    await expect.poll(async () => [heard, await rejections(sink.mesh)]).toEqual([sent, {}]);
-  });
-
   test("are in use after a broker has died during the move", async ({ expect }) => {
     await using own = await startBroker({ config: operator.config });
     await using one = await member(meshName(), { servers: own.url });
@@ -233,4 +208,29 @@ describe.concurrent("new credentials", () => {
     const expiry = await metric(one.mesh, "plexus_credentials_expiry_seconds");
     expect(expiry).toSatisfy((s: number) => s >= beforeS + 6 && s <= afterS + 6);
   });
+});
+
+test("new credentials make no signed event of a burst look like a replay", async ({ expect }) => {
+  const name = meshName();
+  const trust = TrustAuthority.create(name, {
+    protection: "signed",
+    roles: { all: { "*": "serve" } },
+  });
+  await using source = await member(name, { identity: trust.issue("source", "all") });
+  await using far = await startProxy({ target: broker.url }); // so that the move spans bursts
+  await using sink = await member(name, {
+    servers: far.url,
+    identity: trust.issue("sink", "all"),
+  });
+  const Bars = topic("bars.{n}", { schema: z.object({ n: z.number() }) }); // a message for each
+  let [sent, heard] = [0, 0];
+  await sink.mesh.subscribe(Bars, () => void heard++, { group: "all" });
+  const { link } = sessionOf(sink.mesh).requireOpen();
+  const old = link.connection;
+  sink.write();
+  await expect.poll(() => moving(sink.mesh), { interval: 1 }).toBe(true);
+  for (; link.connection === old; await turn()) {
+    await Promise.all(counted(300).map(() => source.mesh.publish(Bars, { n: sent++ })));
+  }
+  await expect.poll(async () => [heard, await rejections(sink.mesh)]).toEqual([sent, {}]);
 });

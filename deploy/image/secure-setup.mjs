@@ -1,0 +1,45 @@
+import { spawnSync } from "node:child_process";
+import { randomBytes } from "node:crypto";
+import { chownSync, copyFileSync, existsSync, readdirSync, writeFileSync } from "node:fs";
+
+/*
+ * `node secure-setup.mjs <roles file> <broker>…`, the service `setup` of compose.secure.yaml: makes the authority in /authority, the
+ * brokers' configuration in /broker, and credentials in each /secrets/<role>. It keeps what is there, so a revocation lasts.
+ */
+const USER = 1000;
+const [rolesFile, ...brokers] = process.argv.slice(2);
+const roles = readdirSync("/secrets");
+
+// New volumes are root's.
+for (const volume of ["/authority", "/broker", ...roles.map((role) => `/secrets/${role}`)]) {
+  chownSync(volume, USER, USER);
+}
+process.setgroups([]);
+process.setgid(USER);
+process.setuid(USER);
+
+if (existsSync("/authority/authority.json")) auth("role", "add", rolesFile, "--offline");
+else auth("init", rolesFile, "--resolver-dir", "/data/accounts");
+copyFileSync("/authority/broker.conf", "/broker/broker.conf");
+
+if (!existsSync("/broker/routes.conf")) {
+  const password = randomBytes(32).toString("hex");
+  const routes = brokers.map((broker) => `nats://route:${password}@${broker}:6222`);
+  writeFileSync(
+    "/broker/routes.conf",
+    `authorization { user: route, password: "${password}" }\nroutes: ${JSON.stringify(routes)}\n`,
+  );
+}
+
+for (const role of roles) {
+  const file = `/secrets/${role}/plexus.creds`;
+  if (!existsSync(file)) auth("issue", role, "--role", role, "--out", file, "--offline");
+}
+
+function auth(...words) {
+  const { status } = spawnSync(process.execPath, ["plexus", "auth", ...words], {
+    stdio: ["ignore", "ignore", "inherit"],
+  });
+  if (status !== 0) process.exit(status ?? 1);
+  console.log(`done: plexus auth ${words.join(" ")}`);
+}
