@@ -1,3 +1,6 @@
+import { once } from "node:events";
+import { createServer } from "node:http";
+import type { AddressInfo } from "node:net";
 import { MeshError, agent, entity, role } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import { afterAll, beforeAll, expect, test } from "vitest";
@@ -155,6 +158,17 @@ test("the command line shows a task to its role, and names the right to another"
     });
   expect((await show("desk")).stdout).toContain("did this");
   expect((await show("pay")).stderr).toContain('role "pay" may not read it');
+});
+
+test("the doctor advises a role of no right on the shared streams", async () => {
+  const env = { PLEXUS_SERVERS: secured.url, PLEXUS_CREDS: await secured.issue("doctor", "desk") };
+  await using monitor = createServer((_, response) => response.end("{}")).listen(0, "127.0.0.1");
+  await once(monitor, "listening");
+  const url = `http://127.0.0.1:${(monitor.address() as AddressInfo).port}`;
+  const { stdout } = await plexus(["doctor", "--monitor", url], { env });
+  expect(stdout).toContain("those of role desk");
+  expect(stdout).toMatch(/ok +JetStream/);
+  expect(stdout).not.toContain("-results");
 });
 
 test("only a role with the right drains an instance", async () => {

@@ -25,6 +25,7 @@ export type { WaitForOptions } from "./membership/wait-for.ts";
 export { eraseMesh } from "./nats/streams/erase-mesh.ts";
 export { DEFAULT_SERVER, parseServers } from "./nats/connection/servers.ts";
 export type { ServerOptions } from "./nats/connection/servers.ts";
+export { identityInUse } from "./open-link.ts";
 export { probeBroker } from "./nats/diagnosis/broker-probe.ts";
 export type { BrokerReport, JetStreamReport, NoJetStream } from "./nats/diagnosis/broker-probe.ts";
 export type { BrokerUser } from "./nats/diagnosis/broker-questions.ts";

@@ -14,6 +14,15 @@ export interface OpenLink extends Identity {
   readonly trust: Member | undefined;
 }
 
+/** For tools that do not join: what the identity in the environment says; undefined without one. */
+export function identityInUse(): { mesh: string; role: string; inboxPrefix: string } | undefined {
+  const identity = openIdentity({})?.first;
+  if (identity === undefined) return undefined;
+  const { mesh } = identity.directory;
+  const { name, role } = identity.certificate.principal;
+  return { mesh, role, inboxPrefix: `_INBOX.${mesh}.${name}` };
+}
+
 /** Connects as the options and the environment say. Throws as `connect` does. */
 export async function openLink(options: ConnectOptions, events: LinkEvents): Promise<OpenLink> {
   const file = openIdentity(options);

@@ -1,6 +1,12 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { MeshError, createSubjects, isMeshError, toMs } from "@plexus/core";
-import { probeBroker, shortStreams, type BrokerReport, type ShortStream } from "@plexus/mesh";
+import {
+  probeBroker,
+  shortStreams,
+  type BrokerReport,
+  type ShortStream,
+  identityInUse,
+} from "@plexus/mesh";
 import { findBroker } from "@plexus/testing";
 import type { BrokerChecks, Check, DoctorOptions } from "./check.ts";
 import { feature, jetstreamChecks } from "./jetstream.ts";
@@ -20,13 +26,16 @@ const SOON_DAYS = 14;
 
 /** What the broker at `--server` is, allows and offers. */
 export async function brokerChecks(options: DoctorOptions): Promise<BrokerChecks> {
-  const { mesh = "plexus", jsDomain: domain, server, timeout, monitor } = options;
+  const identity = ownIdentity();
+  const inboxPrefix = process.env["PLEXUS_INBOX_PREFIX"] || identity?.inboxPrefix;
+  const { mesh = identity?.mesh ?? "plexus", jsDomain: domain, server, timeout, monitor } = options;
   const { servers, ...credentials } = serverOptions(server);
   const timeoutMs = timeout === undefined ? DEFAULT_TIMEOUT_MS : toMs(timeout);
   const access = {
     servers,
     timeoutMs,
     ...credentials,
+    ...(inboxPrefix === undefined ? {} : { inboxPrefix }),
     ...(domain === undefined ? {} : { domain }),
   };
   let report: BrokerReport;
@@ -62,10 +71,20 @@ export async function brokerChecks(options: DoctorOptions): Promise<BrokerChecks
       payloadCheck(report.maxPayload),
       subscriptionCheck(report.maxSubscriptions),
       feature("headers", report.headers, "Do not set headers: false in its configuration."),
-      ...permissionChecks(report),
+      ...permissionChecks(report, identity?.role),
       ...(await jetstreamChecks(report, mesh, monitor, short)),
     ],
   };
+}
+
+function ownIdentity(): ReturnType<typeof identityInUse> {
+  try {
+    return identityInUse();
+  } catch (error) {
+    throw isMeshError(error, "INVALID_INPUT")
+      ? new UsageError(error.message, { cause: error })
+      : error;
+  }
 }
 
 type Access = Omit<Parameters<typeof probeBroker>[0], "mesh">;
@@ -77,8 +96,7 @@ async function look(
 ): Promise<[BrokerReport, readonly ShortStream[] | undefined]> {
   const report = await probeBroker({ ...access, mesh });
   if (report.cluster === undefined || "why" in report.jetstream) return [report, undefined];
-  const own = process.env["PLEXUS_INBOX_PREFIX"] || undefined;
-  const inboxPrefix = createSubjects(mesh, own).inbox("doctor");
+  const inboxPrefix = createSubjects(mesh, access.inboxPrefix).inbox("doctor");
   const short = await shortStreams(mesh, { ...access, inboxPrefix }).catch(() => undefined);
   return [report, short];
 }

@@ -2,11 +2,15 @@ import type { BrokerReport, Permission } from "@plexus/mesh";
 import type { Check } from "./check.ts";
 
 /** What the user may do: one line for all that is allowed, one for each activity that is not. */
-export function permissionChecks({ permissions, user }: BrokerReport): Check[] {
+export function permissionChecks({ permissions, user }: BrokerReport, role?: string): Check[] {
   // The activities name the shared streams, and to allow those would undo the isolation.
-  if (user?.publish?.some((subject) => subject.split(".")[1] === "of")) {
-    const detail = "the user has rights on isolated agents or entities";
-    const unmet = permissions.filter((one) => one.activity === "join" && denials(one).length > 0);
+  if (role !== undefined || user?.publish?.some((subject) => subject.split(".")[1] === "of")) {
+    const detail = role
+      ? `those of role ${role}`
+      : "the user has rights on isolated agents or entities";
+    const unmet = permissions.filter(
+      (one) => !role && one.activity === "join" && denials(one).length > 0,
+    );
     return [
       {
         check: "permissions",
