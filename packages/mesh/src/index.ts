@@ -10,6 +10,7 @@ export type { MeshEntities, RecordedEntityEvent } from "./api/entities.ts";
 export type { MeshTasks } from "./api/tasks.ts";
 export type { MeshTopics } from "./api/topics.ts";
 export type { IssuedToken, IssueTokenOptions, MeshTokens, TokenSession } from "./api/tokens.ts";
+export { frontOf, type Front } from "./front.ts";
 export { missingScope } from "./tokens/scopes.ts";
 export { CONNECTION_VARIABLES } from "./nats/connection/options.ts";
 export type {

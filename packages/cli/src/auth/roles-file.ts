@@ -8,8 +8,8 @@ export async function loadRoles(
 ): Promise<{ roles: Role[]; mesh: string | undefined }> {
   if (!(await fileExists(path))) throw new UsageError(`There is no file ${path}.`);
   const exported = await loadModule(path);
-  const { agents, mesh } = (exported["default"] ?? {}) as { agents?: unknown; mesh?: unknown };
-  const values = [...membersOf(exported), ...membersOf(agents)];
+  const { agents, gateway, mesh } = (exported["default"] ?? {}) as Record<string, unknown>;
+  const values = [...membersOf(exported), ...membersOf(agents), gateway];
   const roles = [...new Set([...values, ...values.flatMap(membersOf)].filter(isRole))];
   if (roles.length > 0) return { roles, mesh: typeof mesh === "string" ? mesh : undefined };
   throw new UsageError(

@@ -128,12 +128,8 @@ export async function loadMeshFile(
   return definition;
 }
 
-/** The gateway of a mesh file, whose agents' modules need not be on this machine. */
-export async function loadGatewayEntry(path: string): Promise<LoadedMesh["gateway"]> {
-  return (await readMeshFile(path, new Map())).gateway;
-}
-
-async function readMeshFile(path: string, stamps: Map<string, string>): Promise<LoadedMesh> {
+/** {@link loadMeshFile} where the agents' modules need not be on this machine. */
+export async function readMeshFile(path: string, stamps: Map<string, string>): Promise<LoadedMesh> {
   const file = resolve(path);
   if (!(await fileExists(file))) throw new UsageError(`There is no mesh file ${file}.`);
   const loaded = await loadAfresh(path, stamps);

@@ -1,4 +1,4 @@
-import { connect } from "@plexus/mesh";
+import { connect, frontOf } from "@plexus/mesh";
 import { Command } from "commander";
 import {
   meshCommand,
@@ -10,7 +10,7 @@ import {
 import { UsageError } from "../terminal/exit-codes.ts";
 import { fired, interruptible } from "../terminal/interrupt.ts";
 import { note, print, printJson } from "../terminal/output.ts";
-import { gatewayOptions } from "./options.ts";
+import { declaredGateway } from "./options.ts";
 
 interface ServeOptions extends MeshOptions {
   readonly host?: string;
@@ -37,12 +37,13 @@ export function gatewayCommand(): Command {
 }
 
 async function serve(file: string | undefined, flags: ServeOptions): Promise<void> {
-  const { host, port, url, server, mesh: name, jsDomain, timeout, json } = flags;
-  const options = await gatewayOptions(file, {
+  const { host, port, url, server, jsDomain, timeout, json } = flags;
+  const { options, mesh: declared } = await declaredGateway(file, {
     ...(host && { host }),
     ...(port !== undefined && { port }),
     ...(url && { url }),
   });
+  const name = flags.mesh ?? declared;
   const { startGateway } = await import("@plexus/gateway");
   // Unlike other commands it is a service, with the log and the metrics of one.
   await using mesh = await connect({
@@ -54,8 +55,9 @@ async function serve(file: string | undefined, flags: ServeOptions): Promise<voi
   });
   await interruptible(async (signal) => {
     await using gateway = await startGateway(mesh, options);
+    const metrics = await frontOf(mesh).serveMetrics();
     const who = options.callers ? "known callers" : "every program on this machine";
-    if (json) printJson({ mesh: mesh.mesh, url: gateway.url, address: gateway.address });
+    if (json) printJson({ mesh: mesh.mesh, url: gateway.url, address: gateway.address, metrics });
     else print(`Gateway of mesh ${mesh.mesh} at ${gateway.address} for ${who}. Ctrl-C ends it.`);
     await fired(signal);
     if (!json) note("Waiting for open calls; Ctrl-C again ends at once.");

@@ -1,6 +1,6 @@
 import { isMeshError } from "@plexus/core";
 import type { GatewayOptions } from "@plexus/gateway";
-import { findMeshFile, loadGatewayEntry } from "../dev/mesh-file.ts";
+import { findMeshFile, readMeshFile } from "../dev/mesh-file.ts";
 import { UsageError } from "../terminal/exit-codes.ts";
 
 /**
@@ -8,11 +8,12 @@ import { UsageError } from "../terminal/exit-codes.ts";
  * @param flags take the place of the file's
  * @throws UsageError that names the field
  */
-export async function gatewayOptions(
+export async function declaredGateway(
   path = findMeshFile(),
   flags: GatewayOptions = {},
-): Promise<GatewayOptions> {
-  const { role: _, ...declared } = (path !== undefined && (await loadGatewayEntry(path))) || {};
+): Promise<{ options: GatewayOptions; mesh: string | undefined }> {
+  const file = path === undefined ? undefined : await readMeshFile(path, new Map());
+  const { role: _, ...declared } = file?.gateway || {};
   const options = { ...declared, ...flags };
   const { checkGatewayOptions } = await import("@plexus/gateway");
   try {
@@ -20,5 +21,10 @@ export async function gatewayOptions(
   } catch (error) {
     throw isMeshError(error) ? new UsageError(error.message) : error;
   }
-  return options;
+  return { options, mesh: file?.mesh };
+}
+
+/** The options of {@link declaredGateway}. */
+export async function gatewayOptions(path?: string): Promise<GatewayOptions> {
+  return (await declaredGateway(path)).options;
 }

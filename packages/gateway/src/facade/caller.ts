@@ -114,7 +114,7 @@ export class Caller {
       throw error;
     } finally {
       release();
-      pass.audit("call", target, outcome);
+      pass.sample("call", target, outcome);
     }
   }
 
@@ -135,7 +135,7 @@ export class Caller {
     const release = pass.hold();
     const ended = (outcome: string): void => {
       release();
-      pass.audit("call", target, outcome);
+      pass.sample("call", target, outcome);
     };
     try {
       const stream = offer.agent.stream(capability, input, {
@@ -163,6 +163,11 @@ export class Caller {
   admit(action: string, target: string): void {
     this.#pass.count();
     this.#pass.audit(action, target);
+  }
+
+  /** Counts what a protocol keeps open against the rate and `limits.open`, until the returned function is called. */
+  hold(): () => void {
+    return this.#pass.hold();
   }
 
   #bounded({ signal, timeout }: CallOptions): MeshCallOptions {

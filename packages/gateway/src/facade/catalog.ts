@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 import { isMeshError } from "@plexus/core";
-import type { Mesh } from "@plexus/mesh";
+import { frontOf, type Mesh } from "@plexus/mesh";
 import { offerOf, type Offer } from "./offer.ts";
 import { names } from "./selection.ts";
 
@@ -66,7 +66,7 @@ export class Catalog {
       .toSorted((a, b) => b.startedAt - a.startedAt)
       .map(({ instance }) => instance);
     const [newest] = instances;
-    if (newest === undefined) return this.#leave(agent);
+    if (newest === undefined || !frontOf(this.#mesh).reaches(agent)) return this.#leave(agent);
     if (newest === this.#sources.get(agent)) return;
     this.#sources.set(agent, newest);
     const learning = this.#learn(agent, instances).finally(() => {

@@ -1,4 +1,4 @@
-import type { Mesh } from "@plexus/mesh";
+import { frontOf, type Mesh } from "@plexus/mesh";
 import { Outgoing } from "../base/outgoing.ts";
 import { Secrets } from "../base/secrets.ts";
 import type { Settings } from "../base/settings.ts";
@@ -27,6 +27,7 @@ export interface Facade {
 export async function openFacade(mesh: Mesh, settings: Settings): Promise<Facade> {
   const catalog = new Catalog(mesh, settings.agents);
   const shared = {
+    front: frontOf(mesh),
     mesh,
     settings,
     catalog,

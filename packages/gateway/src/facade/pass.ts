@@ -1,6 +1,6 @@
 import { hash } from "node:crypto";
 import { didYouMean, isMeshError, quote, type AuditEvent } from "@plexus/core";
-import { missingScope, type Mesh } from "@plexus/mesh";
+import { missingScope, type Front, type Mesh } from "@plexus/mesh";
 import { Refusal } from "../base/errors.ts";
 import type { Rights, Settings } from "../base/settings.ts";
 import type { Catalog } from "./catalog.ts";
@@ -22,6 +22,7 @@ export interface Identity extends Rights {
 /** What all callers of one gateway share. */
 export interface Shared {
   readonly mesh: Mesh;
+  readonly front: Front;
   readonly settings: Settings;
   readonly catalog: Catalog;
   readonly quotas: Quotas;
@@ -114,6 +115,11 @@ export class Pass {
   /** An idempotency key that no other caller can have. */
   ownKey(key: string): string {
     return hash("sha256", `${this.owner}${JSON.stringify(key)}`).slice(0, 40);
+  }
+
+  /** Calls and reads are many, so the trail gets the share of them that `audit.calls` names. */
+  sample(action: string, target: string, outcome?: string): void {
+    if (this.shared.front.auditsCall()) this.audit(action, target, outcome);
   }
 
   audit(action: string, target: string, outcome = "ok", details?: AuditEvent["details"]): void {

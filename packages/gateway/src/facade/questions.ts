@@ -1,3 +1,4 @@
+import { hash } from "node:crypto";
 import { MeshError, fromJson, isMeshError, toJson } from "@plexus/core";
 import type { Mesh, TaskStatus } from "@plexus/mesh";
 import { Command, remoteGraph, taskThread } from "@plexus/workflow";
@@ -14,6 +15,7 @@ export interface Question {
   readonly problem?: string;
 }
 
+const MARK = 8;
 const ANSWER_WAIT_MS = 2_000;
 
 /** A `graphTask` that waits names its graph at the end of the reason. */
@@ -33,7 +35,8 @@ export async function questionsOf(mesh: Mesh, status: TaskStatus): Promise<Quest
     const value = toJson(asked) ?? null;
     const text = typeof value === "string" ? value : JSON.stringify(value);
     return {
-      id,
+      // The questions of one node share an id, and a repeated answer must not go to the next one.
+      id: `${id}-${hash("sha256", text).slice(0, MARK)}`,
       text,
       value,
       schema: answerSchemas?.[id] ?? {},
@@ -57,9 +60,10 @@ export async function answerQuestion(
       retryable: false,
     });
   }
+  const interrupt = question.id.slice(0, -MARK - 1);
   const command = new Command({
     resume: fromJson(question.schema, answer) ?? null,
-    interrupt: question.id,
+    interrupt,
   });
   const run = await remoteGraph(mesh, graphIn(status)!)
     .invoke(command, { thread: taskThread(status.id), timeout: ANSWER_WAIT_MS })
@@ -72,7 +76,7 @@ export async function answerQuestion(
       )
         throw error;
     });
-  const problem = run?.interrupts.find(({ id }) => id === question.id)?.problem;
+  const problem = run?.interrupts.find(({ id }) => id === interrupt)?.problem;
   if (problem !== undefined)
     throw new MeshError("INVALID_INPUT", `The answer is not taken: ${problem}`);
 }

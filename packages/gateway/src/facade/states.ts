@@ -69,7 +69,7 @@ export class CallerStates {
     const contract = this.#allowed().find((one) => one.name === name);
     if (!contract)
       throw new Refusal(404, "INVALID_INPUT", `No state ${quote(name)} is offered to you.`);
-    this.#pass.audit("state", name);
+    this.#pass.sample("state", name);
     return this.#pass.shared.mesh.state(contract);
   }
 

@@ -17,6 +17,8 @@ export interface TaskView extends Omit<TaskRecord, "owner"> {
   readonly error?: PublicError;
   /** While it is `input_required` for a workflow: the first open one. */
   readonly question?: Question;
+  /** All open ones. */
+  readonly questions?: readonly Question[];
 }
 
 /** News of a running task can be lost, so a watcher also looks. */
@@ -32,7 +34,7 @@ export async function viewOf(mesh: Mesh, { owner: _, ...known }: TaskRecord): Pr
     if (questions === undefined) return { ...known, state, note: status.waitsFor!.message };
     // An answered task sleeps on while its workflow runs.
     return questions[0]
-      ? { ...known, state, question: questions[0] }
+      ? { ...known, state, question: questions[0], questions }
       : { ...known, state: "working" };
   }
   return {

@@ -61,7 +61,7 @@ export class CallerTopics {
   ): Promise<{ position: number; value: unknown } | undefined> {
     this.#pass.count();
     const topic = this.contract(name, where);
-    this.#pass.audit("topic", name);
+    this.#pass.sample("topic", name);
     const found = topic.durable && (await this.#pass.shared.mesh.topics.last(topic, { where }));
     return found && { position: found.sequence, value: toJson(found.value) };
   }
@@ -77,7 +77,7 @@ export class CallerTopics {
       throw new MeshError("INVALID_INPUT", "The position of an event is a whole number from 0.");
     }
     const { feeds } = this.#pass.shared;
-    this.#pass.audit("topic", name);
+    this.#pass.sample("topic", name);
     return held(this.#pass, signal, () =>
       after !== undefined && topic.durable
         ? feeds.resume(topic, where, after, listener)

@@ -51,10 +51,14 @@ export class AuditTrail implements Auditor {
     else this.refuse(whole);
   }
 
+  samplesCall(): boolean {
+    return Math.random() < this.#callShare;
+  }
+
   served(agent: string, capability: string, request: Envelope, outcome: string): void {
     const share = this.#callShare;
     const refused = outcome === "UNAUTHORIZED" || outcome === "HALTED";
-    if (!refused && Math.random() >= share) return;
+    if (!refused && !this.samplesCall()) return;
     const event = {
       action: "call",
       target: `${agent}.${capability}`,

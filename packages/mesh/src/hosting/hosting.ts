@@ -259,8 +259,13 @@ export class Hosting {
     // What would be refused first otherwise does not tell that the right to host is missing.
     if (link.refusals.role)
       await demandPublishing(link, [link.toBucket(`$KV.${subjects.mesh}-registry.${name}.none`)]);
-    const http = this.#http === false ? undefined : (await this.#serve(this.#http)).url;
+    const http = await this.observable();
     return { instance: `${this.#site.client}-${++this.#count}`, host: hostname(), http };
+  }
+
+  /** Where metrics and probes are served from now on, if anywhere. */
+  async observable(): Promise<string | undefined> {
+    return this.#http === false ? undefined : (await this.#serve(this.#http)).url;
   }
 
   #serve(options: HttpOptions): Promise<ObservabilityServer> {

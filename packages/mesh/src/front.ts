@@ -1,0 +1,27 @@
+import { allowedUntil, scopeOf } from "@plexus/core";
+import { sessionOf, type Mesh } from "./mesh.ts";
+
+/** What a process needs that serves outside callers in the name of agents, as the gateway does. */
+export interface Front {
+  /** False if its role may give no work to this agent, entity or graph. */
+  reaches(agent: string): boolean;
+  /** Whether the next call belongs into the audit trail, by `audit.calls`. */
+  auditsCall(): boolean;
+  /** Serves /metrics as a host does, and resolves with the address; undefined with `http: false`. */
+  serveMetrics(): Promise<string | undefined>;
+}
+
+export function frontOf(mesh: Mesh): Front {
+  const session = sessionOf(mesh);
+  return {
+    reaches(name) {
+      const { trust } = session;
+      const scope = scopeOf({ kind: "agent", name });
+      return (
+        !trust || allowedUntil(trust.directory, trust.principal.role, scope, "write") > Date.now()
+      );
+    },
+    auditsCall: () => session.audit?.samplesCall() ?? false,
+    serveMetrics: () => session.hosting.observable(),
+  };
+}
