@@ -3,8 +3,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Readable } from "node:stream";
 import { jetstreamManager } from "@nats-io/jetstream";
-import { journal } from "@plexus/core";
-import type { Mesh } from "@plexus/mesh";
+import { MeshError, fingerprint, journal } from "@plexus/core";
+import type { Context, Mesh } from "@plexus/mesh";
 import { startProxy } from "@plexus/testing";
 import { END, START, StateGraph, graphContract, hostGraph, remoteGraph } from "@plexus/workflow";
 import { afterAll, expect, test, vi } from "vitest";
@@ -12,6 +12,7 @@ import { z } from "zod";
 import { plexus } from "../support/cli.ts";
 import {
   Addresses,
+  Mailer,
   Patient,
   Visits,
   filesWith,
@@ -246,6 +247,52 @@ test("a state's value is gone for readers and watchers", async () => {
   await expect(other.state({ ...Addresses, forgettable: false }).get("bob")).rejects.toThrow(
     "forgettable: true",
   );
+});
+
+test("of tasks about a person, inputs, results, effects and dead letters are forgotten, and none runs on", async () => {
+  const [host, mesh] = [await meshes.join(), await meshes.join()];
+  const effects: string[] = [];
+  const send = async (text: string, context: Context) => {
+    const sent = await context.effect("send", () => `${text} ${effects.push(text)}`);
+    if (text === "hang") await new Promise(() => {});
+    if (text === "b" || (text === "SECRET" && context.attempt === 2)) return sent;
+    throw new MeshError("CONFLICT", `bounced ${text}`, { retryable: context.attempt === 1 });
+  };
+  await host.host(Mailer, { send }, { concurrency: 1 });
+  const submit = (text: string, options = {}) =>
+    mesh.submit(Mailer, "send", text, { about: "ada", ...options });
+  const done = await submit("SECRET", { key: "k" });
+  expect(await done.result()).toBe("SECRET 1");
+  expect((await submit("SECRET", { key: "k" })).id).toBe(done.id);
+  await expect(submit("other", { key: "k" })).rejects.toMatchObject({ code: "CONFLICT" });
+  const dead = await mesh.tasks.submitByName("mailer", "send", "SECRET!", { about: "ada" });
+  const error = { message: "bounced SECRET!" };
+  await expect(dead.result()).rejects.toMatchObject(error);
+  const { deadLetters } = mesh.tasks;
+  expect(await deadLetters.get(dead.id)).toMatchObject({
+    input: "SECRET!",
+    history: [error, error],
+  });
+  expect(await mesh.tasks.list({ state: "failed" })).toMatchObject([{ error }]);
+  const running = await submit("hang");
+  await soon(() => expect(effects).toContain("hang"));
+  const [waiting, other] = [await submit("SECRET waits"), await submit("b", { about: "bob" })];
+  expect(await filesWith(storeDir, "SECRET")).toEqual([]);
+  expect(await filesWith(storeDir, fingerprint("SECRET"))).toEqual([]);
+
+  expect((await mesh.forget("ada")).places).toMatchObject([{ kind: "agent", name: "mailer" }]);
+  for (const task of [done, dead, running, waiting]) {
+    await expect(task.result()).rejects.toMatchObject(FORGOTTEN);
+  }
+  expect(await other.result()).toBe("b 4");
+  const gone = { message: "(not readable: FORGOTTEN)" };
+  expect(await deadLetters.list()).toMatchObject([gone]);
+  expect(await deadLetters.get(dead.id)).toMatchObject({ readable: false, history: [gone, gone] });
+  expect(await dead.status()).toMatchObject({ state: "failed", error: gone });
+  await expect(submit("x")).rejects.toMatchObject(FORGOTTEN);
+  await expect(
+    mesh.submit({ ...Mailer, forgettable: false }, "send", "x", { about: "cy" }),
+  ).rejects.toThrow("forgettable: true");
 });
 
 test("contracts that do not opt in make no keys, and what they hold is reported", async () => {

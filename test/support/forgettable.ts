@@ -1,6 +1,6 @@
 import { readFile, readdir } from "node:fs/promises";
 import { join } from "node:path";
-import { entity, journal, state } from "@plexus/core";
+import { agent, entity, journal, state } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import { z } from "zod";
 
@@ -17,6 +17,11 @@ export const Patient = entity("patient", {
     note: { input: z.string(), output: z.string() },
     read: { input: z.null(), output: z.array(z.string()) },
   },
+});
+
+export const Mailer = agent("mailer", {
+  forgettable: true,
+  capabilities: { send: { input: z.string(), output: z.string(), durable: true } },
 });
 
 export const seen = (data: string) => ({ type: "seen", data }) as const;

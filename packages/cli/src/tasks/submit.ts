@@ -32,6 +32,7 @@ interface TaskSubmitOptions extends MeshOptions {
   readonly delay?: Duration;
   readonly at?: TypedTime;
   readonly deadline?: Duration;
+  readonly about?: string;
   readonly tenant?: string;
   readonly wait?: true;
   readonly capability?: string;
@@ -67,6 +68,7 @@ export function taskSubmitCommand(): Command {
       timeArgument,
     )
     .option("--deadline <duration>", "it must have ended this long from now", durationArgument)
+    .option("--about <id>", "the person whom it is about, for `plexus forget`")
     .option("--tenant <name>", "on whose behalf")
     .option("--wait", "wait for the result, at most for --timeout")
     .addHelpText(
@@ -171,13 +173,14 @@ function sayWhen({ time, text, isLocal }: TypedTime): void {
 }
 
 function submission(options: TaskSubmitOptions): SubmitOptions {
-  const { priority, key, delay, at, deadline, tenant, timeout, wait } = options;
+  const { priority, key, delay, at, deadline, tenant, about, timeout, wait } = options;
   return {
     ...(priority === undefined ? {} : { priority }),
     ...(key === undefined ? {} : { key }),
     ...(delay === undefined ? {} : { delay }),
     ...(at === undefined ? {} : { at: at.time }),
     ...(deadline === undefined ? {} : { deadline }),
+    ...(about === undefined ? {} : { about }),
     ...(tenant === undefined ? {} : { tenant }),
     ...(timeout === undefined || wait ? {} : { timeout }),
   };

@@ -1,4 +1,4 @@
-import { DEFAULT_TENANT, unescapeKey, sharedForm } from "@plexus/core";
+import { DEFAULT_TENANT, decodePayload, unescapeKey, sharedForm } from "@plexus/core";
 import type { StoredMessage } from "../nats/jetstream/stored-message.ts";
 import {
   HISTORY,
@@ -14,6 +14,9 @@ import {
 } from "./message.ts";
 import { envelopeBytes, readEnvelope } from "../runtime/stored-envelope.ts";
 import { OWN_LANE } from "./placement.ts";
+import { clearBytes, inWords } from "../runtime/encrypted-task.ts";
+import type { PersonalKeys } from "../runtime/personal-keys.ts";
+import { isEncrypted } from "../base/personal-key.ts";
 
 /** The headers of a dead letter. */
 export const LETTER = [REASON, MESSAGE, HISTORY, ORIGIN, RETRY, INPUT];
@@ -78,6 +81,22 @@ export function describeLetter(message: StoredMessage): DeadLetterReport {
     tenant: unescapeKey(tenant) ?? tenant,
     data: message.data,
     ...contents(message),
+  };
+}
+
+/** A report with what is encrypted in it, as far as that can be read. */
+export async function clearLetter(
+  keys: PersonalKeys,
+  letter: DeadLetterReport,
+): Promise<DeadLetterReport> {
+  const { agent, data } = letter;
+  const payload = ifReadable(() => readEnvelope(data).payload);
+  if (payload === undefined || !isEncrypted(payload)) return letter;
+  const input = await clearBytes(keys, agent, payload).catch(() => undefined); // its message says why
+  return {
+    ...(await inWords(keys, agent, letter)),
+    history: await Promise.all(letter.history.map((attempt) => inWords(keys, agent, attempt))),
+    ...(input && { readable: true, input: decodePayload(input) }),
   };
 }
 

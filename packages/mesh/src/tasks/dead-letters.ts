@@ -2,6 +2,7 @@ import { MeshError, isMeshError, sleep } from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
 import {
   LETTER,
+  clearLetter,
   describeLetter,
   firstAttempt,
   headersOf,
@@ -18,6 +19,7 @@ import type { TaskHandle } from "./handle.ts";
 import { INPUT, RECHECK, RETRY, finalState, readResult } from "./message.ts";
 import type { TaskServices } from "./services.ts";
 import { noneWithoutStream } from "../nats/jetstream/error.ts";
+import { inWords } from "../runtime/encrypted-task.ts";
 
 const ACKNOWLEDGED_MS = 5_000; // if its host dies before, the next one does it after the ackWait
 const LOOK_AGAIN_MS = 20;
@@ -46,12 +48,15 @@ export class StoredLetters {
       pick: summarize,
       signal,
     });
-    return [...new Map(letters.map((letter) => [letter.id, letter])).values()];
+    const distinct = new Map(letters.map((letter) => [letter.id, letter])).values();
+    return Array.fromAsync(distinct, (letter) =>
+      inWords(runtime.personalKeys, letter.agent, letter),
+    );
   }
 
   /** One of them with its input and history. Rejects with `NO_TASK` when there is none of that id. */
   async get(id: string): Promise<DeadLetterReport> {
-    return describeLetter(await this.#find(id));
+    return clearLetter(this.#services.runtime.personalKeys, describeLetter(await this.#find(id)));
   }
 
   /**

@@ -3,14 +3,16 @@ import {
   MeshError,
   fromWireError,
   rejectAtCaller,
+  toMeshError,
   toTimerMs,
+  type Envelope,
   isMeshError,
   type Duration,
   type Capability,
   sharedForm,
 } from "@plexus/core";
 import { TaskEvents, type TaskEvent, type TaskListener } from "./events.ts";
-import { endedStatus, isDueLater, queuedStatus, type TaskStatus } from "./status.ts";
+import { clearStatus, endedStatus, isDueLater, queuedStatus, type TaskStatus } from "./status.ts";
 import { INPUT, resultFields } from "./message.ts";
 import type { RunReport } from "./run.ts";
 import type { StalledHosts } from "./stalled.ts";
@@ -20,6 +22,7 @@ import { envelopeBytes, readEnvelope, submitterOf } from "../runtime/stored-enve
 import { nowMs } from "../base/clock.ts";
 import { outsideSchema } from "../base/schema-issues.ts";
 import { survey } from "./survey.ts";
+import { clearResult } from "../runtime/encrypted-task.ts";
 
 /** Options of waiting for a task. */
 export interface WaitOptions {
@@ -72,6 +75,10 @@ export class Handle implements TaskHandle {
   }
 
   async status(): Promise<TaskStatus> {
+    return clearStatus(this.#owner.services.runtime.personalKeys, await this.#status());
+  }
+
+  async #status(): Promise<TaskStatus> {
     const { id } = this;
     const { store } = this.#owner.services;
     const found = await store.find(id);
@@ -170,7 +177,7 @@ export class Handle implements TaskHandle {
   /** Tells `listener` what happens, until the returned function is called. */
   follow({ timeout, signal }: WaitOptions, listener: TaskListener): () => void {
     const waitMs = timeout === undefined ? DEFAULT_WAIT_MS : toTimerMs(timeout);
-    const { quorum } = this.#owner.services.runtime;
+    const { quorum, personalKeys } = this.#owner.services.runtime;
     const checking = quorum.watch(waitMs, this.#owner.services.store.tasks);
     const end = (): void => {
       checking?.[Symbol.dispose]();
@@ -199,8 +206,13 @@ export class Handle implements TaskHandle {
       {
         news: (envelope) => listener.news(envelope),
         ended: (result) => {
-          end();
-          listener.ended(result);
+          const ended = (clear: Envelope): void => {
+            end();
+            listener.ended(clear);
+          };
+          const clearing = clearResult(personalKeys, result);
+          if (clearing === undefined) ended(result);
+          else clearing.then(ended).catch((error: unknown) => give(toMeshError(error)));
         },
         unknown: give,
       },

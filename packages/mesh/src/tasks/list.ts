@@ -4,7 +4,7 @@ import type { StoredMessage } from "../nats/jetstream/stored-message.ts";
 import { newest } from "../nats/jetstream/newest-messages.ts";
 import type { RunReport } from "./run.ts";
 import type { TaskServices } from "./services.ts";
-import { endedStatus, queuedStatus, type TaskStatus } from "./status.ts";
+import { clearStatus, endedStatus, queuedStatus, type TaskStatus } from "./status.ts";
 import { ifReadable } from "./message.ts";
 import { survey } from "./survey.ts";
 import { taskId } from "./negative-ack.ts";
@@ -77,7 +77,12 @@ export async function listTasks(
     const queued = where === "ended" ? [] : await findQueued(services);
     const done = { subject: store.endOf("*"), limit, signal, pick: picking(endedStatus) };
     const ended = where === "queued" ? [] : await newest(js, store.results, done);
-    return [...queued, ...ended.toReversed()]; // of two ends, the first counts
+    const all = [...queued, ...ended.toReversed()]; // of two ends, the first counts
+    const { personalKeys } = services.runtime;
+    return Array.fromAsync(
+      all,
+      async ([at, status]) => [at, await clearStatus(personalKeys, status)] as const,
+    );
   });
   const entries = new Map(found.map((entry) => [entry[1].id, entry]));
   return [...entries.values()]

@@ -12,6 +12,8 @@ import {
 import type { StoredMessage } from "../nats/jetstream/stored-message.ts";
 import { nowUs } from "../base/clock.ts";
 import { envelopeBytes, readEnvelope } from "../runtime/stored-envelope.ts";
+import type { PersonalKey } from "../base/personal-key.ts";
+import { encryptOutcome } from "../runtime/encrypted-task.ts";
 
 // NATS headers of what lies in the streams of tasks.
 export const HISTORY = "Plexus-History"; // JSON of the attempts that failed
@@ -70,6 +72,7 @@ export function resultFields(
   outcome: { readonly value: unknown } | { readonly error: MeshError },
   attempt: number,
   load = 0,
+  key?: PersonalKey,
 ): EnvelopeFields {
   const failed = "error" in outcome;
   const kind: Kind = failed ? KINDS.error : KINDS.response;
@@ -80,7 +83,9 @@ export function resultFields(
     recipient: task.client,
     name: task.name,
     sentAt: nowUs(),
-    payload: encodePayload(failed ? outcome.error.toJSON() : outcome.value),
+    payload: key
+      ? encryptOutcome(key, outcome)
+      : encodePayload(failed ? outcome.error.toJSON() : outcome.value),
     seq: attempt,
     load,
   };

@@ -29,6 +29,8 @@ import {
 import { envelopeBytes } from "../runtime/stored-envelope.ts";
 import { OWN_LANE } from "./placement.ts";
 import { nextAttempt, submittedPolicy, type NextAttempt, type Refusals } from "./retry.ts";
+import type { PersonalKey } from "../base/personal-key.ts";
+import { encryptText } from "../runtime/encrypted-task.ts";
 
 /** The parts of the subject that a task lies on. */
 export interface Address {
@@ -65,6 +67,8 @@ export interface EndingRun {
   readonly attempt: number;
   /** Who submitted the task; empty if that is not known. */
   readonly client: string;
+  /** Of the person whom the task is about. */
+  readonly key: PersonalKey | undefined;
   /** Monotonic ms. */
   readonly startedMs: number;
   announce(): void;
@@ -99,7 +103,8 @@ export class TaskOutcome {
       submittedPolicy(delivered.headers?.get(RETRY)) ?? policy,
     );
     if (next !== undefined) await this.#retry(error, envelope, next);
-    else if (error.code === "CANCELED") await this.record(outcome);
+    else if (error.code === "CANCELED" || (error.code === "FORGOTTEN" && this.#run.key))
+      await this.record(outcome);
     else await this.giveUp(error);
   }
 
@@ -145,7 +150,7 @@ export class TaskOutcome {
     const { capability, id } = this.#run.address;
     const headers = {
       [REASON]: error.code,
-      [MESSAGE]: oneLine(error.message),
+      [MESSAGE]: this.#words(error),
       [HISTORY]: formatHistory(this.#historyWith(error)),
       [ORIGIN]: this.#run.delivered.subject,
       ...this.#submitted(RETRY, INPUT),
@@ -175,7 +180,7 @@ export class TaskOutcome {
     let bytes;
     try {
       const { instance, attempt } = this.#run;
-      fields = resultFields(task, instance, outcome, attempt, owner.runs.size);
+      fields = resultFields(task, instance, outcome, attempt, owner.runs.size, this.#run.key);
       bytes = envelopeBytes(fields);
     } catch (error) {
       await this.#recordLess(outcome, error as MeshError);
@@ -246,6 +251,12 @@ export class TaskOutcome {
     await this.record({ error: new MeshError(code, message, { retryable }) });
   }
 
+  /** What a header keeps of an error's message. */
+  #words({ message }: MeshError): string {
+    const { key } = this.#run;
+    return key ? encryptText(key, oneLine(message)) : oneLine(message);
+  }
+
   #history(): FailedAttempt[] {
     return parseHistory(this.#run.delivered.headers?.get(HISTORY));
   }
@@ -259,7 +270,7 @@ export class TaskOutcome {
       at: Date.now(),
       instance: this.#run.instance,
       code: error.code,
-      message: oneLine(error.message),
+      message: this.#words(error),
       ...refusals,
     };
     return [...earlier, own];

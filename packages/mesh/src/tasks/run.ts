@@ -4,6 +4,7 @@ import {
   MeshError,
   asArriving,
   isMeshError,
+  keyBucket,
   toMeshError,
   type Envelope,
   type Kind,
@@ -29,6 +30,8 @@ import {
 import { RECHECK, UNRECORDED, resultFields, type TaskNews } from "./message.ts";
 import { readEnvelope, submitterOf } from "../runtime/stored-envelope.ts";
 import { TaskScope, type Execution } from "./scope.ts";
+import { isEncrypted, labelOf, type PersonalKey } from "../base/personal-key.ts";
+import { forgotten } from "../runtime/personal-keys.ts";
 
 /** What a run needs of the worker that it is one of. */
 export interface RunOwner extends EndingOwner {
@@ -63,6 +66,8 @@ export class TaskRun implements Execution, EndingRun {
   readonly instance: string;
   readonly owner: RunOwner;
   readonly address: Address;
+  key: PersonalKey | undefined;
+  #unwatch: (() => void) | undefined;
   /** A process may have recorded the result already. */
   readonly #recheck: boolean;
   readonly #ending = new TaskOutcome(this);
@@ -213,6 +218,7 @@ export class TaskRun implements Execution, EndingRun {
     const { served, durability } = known;
     let input: unknown;
     try {
+      if (isEncrypted(envelope.payload)) await this.#fetchKey(envelope);
       if (this.#delivered.deliveries > durability.deliveries) {
         const lost = await this.#givenUp(durability.deliveries);
         if (lost) throw lost;
@@ -220,9 +226,11 @@ export class TaskRun implements Execution, EndingRun {
       if (deadlineOf(envelope) <= nowMs()) {
         throw new MeshError("DEADLINE_EXCEEDED", "The deadline passed in the queue.");
       }
-      input = parsed(served, envelope);
+      input = parsed(served, this.key ? this.key.decryptValue(envelope.payload) : envelope.value);
     } catch (error) {
-      await ending.giveUp(toMeshError(error));
+      if (this.#released) return;
+      if (isMeshError(error, "FORGOTTEN")) await ending.record({ error });
+      else await ending.giveUp(toMeshError(error));
       return;
     }
     if (this.#released) return; // given back meanwhile
@@ -235,6 +243,18 @@ export class TaskRun implements Execution, EndingRun {
     this.owner.executed(this, "error" in outcome ? outcome.error : undefined);
     if (this.#released) return;
     await ending.conclude(outcome, envelope, durability.retry);
+  }
+
+  /** The task is about a person: it is stopped when that one is forgotten. */
+  async #fetchKey({ payload }: Envelope): Promise<void> {
+    const { personalKeys } = this.owner.services.runtime;
+    const bucket = keyBucket("agent", this.owner.agent);
+    const { token } = labelOf(payload);
+    this.#unwatch = personalKeys.onForgotten(bucket, (gone) => {
+      if (gone === token) this.cancel(forgotten());
+    });
+    const patience = { untilMs: Infinity, unneeded: () => this.#released };
+    this.key = await personalKeys.demand(bucket, token, patience);
   }
 
   /** True if there is nothing to do: the result is recorded already and only the acknowledgement was lost, or it is given back. */
@@ -318,6 +338,7 @@ export class TaskRun implements Execution, EndingRun {
   /** True the first time: from then on the delivery has its answer. */
   #release(): boolean {
     if (this.#released) return false;
+    this.#unwatch?.();
     this.#released = true;
     return true;
   }
@@ -358,8 +379,8 @@ function accepted({ name, capability }: Served, value: unknown): Outcome {
 }
 
 /** The task's input, as the contract wants it. Throws what is wrong with it. */
-function parsed(served: Served, envelope: Envelope): unknown {
-  const input = served.capability.input.safeParse(envelope.value);
+function parsed(served: Served, value: unknown): unknown {
+  const input = served.capability.input.safeParse(value);
   if (input.success) return input.data;
   throw new MeshError("INVALID_INPUT", explain(input.error));
 }

@@ -4,6 +4,7 @@ import type { Logger } from "../base/log.ts";
 import { resultFields } from "./message.ts";
 import { readEnvelope, envelopeBytes } from "../runtime/stored-envelope.ts";
 import type { TaskServices } from "./services.ts";
+import type { PersonalKey } from "../base/personal-key.ts";
 
 /** What a scope needs of the execution that it belongs to. */
 export interface Execution {
@@ -11,6 +12,8 @@ export interface Execution {
   readonly instance: string;
   /** An earlier execution may have recorded effects. */
   readonly repeated: boolean;
+  /** Of the person whom the task is about. */
+  readonly key: PersonalKey | undefined;
   progress(fraction: number, note: string | undefined): void;
   /** Stores what has happened, and tells those who wait for the task while the broker refuses that. */
   record<T>(stream: string, write: () => Promise<T>): Promise<T>;
@@ -44,34 +47,36 @@ export class TaskScope extends Scope {
   override async effect<T>(name: string, run: (key: string) => T | Promise<T>): Promise<T> {
     const own = this.effectName(name);
     const { js, store, runtime } = this.#services;
+    const { key } = this.#execution;
     const subject = runtime.subjects.effect(this.id, escapeKey(own));
     if (this.#execution.repeated) {
       const earlier = await this.#services.retryUntilDecided(() => js.last(store.effects, subject));
-      if (earlier) return valueOf(earlier.data) as T;
+      if (earlier) return valueOf(earlier.data, key) as T;
     }
     const value = await run(`${this.id}:${own}`);
     const task = { id: this.id, client: this.sender, name: own };
     // What cannot be recorded is an error here, not a silent repetition later.
     const bytes = envelopeBytes(
-      resultFields(task, this.#execution.instance, { value }, this.attempt),
+      resultFields(task, this.#execution.instance, { value }, this.attempt, 0, key),
     );
     for (;;) {
       // Again only if it was refused for an attempt that was never stored.
       try {
         await this.#execution.record(store.effects, () => js.publish(subject, bytes));
-        return valueOf(bytes) as T;
+        return valueOf(bytes, key) as T;
       } catch (error) {
         if (!isMeshError(error, "CONFLICT")) throw error;
       }
       const first = await this.#services.retryUntilDecided(() =>
         store.certainly(store.effects, subject),
       );
-      if (first) return valueOf(first.data) as T; // another execution was faster, or an answer was lost
+      if (first) return valueOf(first.data, key) as T; // another execution was faster, or an answer was lost
     }
   }
 }
 
 /** What every execution gets of a recorded effect, the one that records it included. */
-function valueOf(data: Uint8Array): unknown {
-  return decodeRecorded(readEnvelope(data).payload);
+function valueOf(data: Uint8Array, key: PersonalKey | undefined): unknown {
+  const { payload } = readEnvelope(data);
+  return decodeRecorded(key ? key.decrypt(payload) : payload);
 }

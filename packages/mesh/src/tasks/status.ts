@@ -3,6 +3,8 @@ import type { StoredMessage } from "../nats/jetstream/stored-message.ts";
 import { HISTORY, finalState, parseHistory, readResult } from "./message.ts";
 import { readEnvelope } from "../runtime/stored-envelope.ts";
 import type { RunReport } from "./run.ts";
+import { inWords } from "../runtime/encrypted-task.ts";
+import type { PersonalKeys } from "../runtime/personal-keys.ts";
 
 /** What is known of a task at one moment. */
 export interface TaskStatus {
@@ -43,6 +45,16 @@ export function endedStatus(result: StoredMessage): TaskStatus {
     client: envelope.recipient ?? "",
     endedAt: result.storedAt,
     ...(failed ? { error: fromWireError(envelope.value).toJSON() } : {}),
+  };
+}
+
+/** A status with the words of its failures, if these are encrypted. */
+export async function clearStatus(keys: PersonalKeys, status: TaskStatus): Promise<TaskStatus> {
+  const { agent, error, waitsFor } = status;
+  return {
+    ...status,
+    ...(error && { error: await inWords(keys, agent, error) }),
+    ...(waitsFor && { waitsFor: await inWords(keys, agent, waitsFor) }),
   };
 }
 

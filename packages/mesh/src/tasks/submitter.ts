@@ -6,7 +6,9 @@ import {
   encodeChecked,
   didYouMean,
   encodePayload,
+  escapeKey,
   fingerprint,
+  keyBucket,
   isMeshError,
   resolveDurability,
   resolveRetry,
@@ -39,6 +41,8 @@ import { Unhosted } from "./unhosted.ts";
 import { Handle, type HandleOwner } from "./handle.ts";
 import { outsideSchema } from "../base/schema-issues.ts";
 import { demandAgreement } from "../runtime/isolation.ts";
+import type { PersonalKey } from "../base/personal-key.ts";
+import { demandKey } from "../runtime/key.ts";
 
 /** Options of `mesh.submit`. */
 export interface SubmitOptions {
@@ -51,6 +55,8 @@ export interface SubmitOptions {
    * task's is refused with `CONFLICT`.
    */
   readonly anyInput?: boolean;
+  /** For a `forgettable` agent: the id of a person. `plexus forget` then reaches the task's input, result, effects and dead letter. */
+  readonly about?: string;
   /** Not before this long from now. The broker keeps it; no slot is held. */
   readonly delay?: Duration;
   /** Not before this time: a Date, or milliseconds since the epoch. */
@@ -131,7 +137,7 @@ export class TaskSubmitter implements HandleOwner {
       delayMs,
     });
     let made: unknown;
-    const payload = encodeChecked(input, (given) => {
+    let payload = encodeChecked(input, (given) => {
       const parsed = capability.input.safeParse(given);
       made = parsed.data;
       if (!parsed.success) throw outsideSchema(`${contract.name}.${name}`, parsed.error);
@@ -146,6 +152,15 @@ export class TaskSubmitter implements HandleOwner {
     if (options.retry !== undefined) resolveRetry(options.retry);
     const whose = wanted ? ANY : contract.name;
     const id = key === undefined ? newId() : keyedId(whose, wanted?.capability ?? name, key);
+    let personal: PersonalKey | undefined;
+    if (options.about !== undefined) {
+      const clear = Uint8Array.from(payload); // the encoder's own bytes do not outlast the next call
+      const token = aboutToken(contract, options.about);
+      personal = await runtime.personalKeys.ensure(keyBucket("agent", contract.name), token, {
+        untilMs,
+      });
+      payload = personal.encrypt(clear);
+    }
     const bytes = this.#taskBytes(contract.name, name, id, { payload, lineage }, options);
     const limit = runtime.link.maxPayload - HEADER_ROOM;
     if (bytes.length > limit) {
@@ -165,7 +180,9 @@ export class TaskSubmitter implements HandleOwner {
       return new Handle(this, id, fresh, capability);
     };
     const given = wanted ? ([wanted.input, wanted.input] as const) : ([input, made] as const);
-    const print = key === undefined || anyInput ? undefined : fingerprint(...given);
+    const plain = key === undefined || anyInput ? undefined : fingerprint(...given);
+    // A bare hash would confirm a guess of the input when the key is gone.
+    const print = personal ? plain?.replaceAll(/[^.]+/g, (part) => personal.digest(part)) : plain;
     const demandSame = (found: StoredMessage): void => {
       if (key === undefined || print === undefined) return;
       demandSameInput(found, { id, name: `${contract.name}.${name}`, key }, print);
@@ -299,6 +316,13 @@ export class TaskSubmitter implements HandleOwner {
       seq: 1,
     });
   }
+}
+
+function aboutToken({ name, forgettable }: Agent, about: string): string {
+  if (demandKey(about) === "") throw new MeshError("INVALID_INPUT", "about is empty.");
+  if (forgettable) return escapeKey(about);
+  const text = `A task of ${name} cannot be about a person: declare the agent \`forgettable: true\`.`;
+  throw new MeshError("INVALID_CONTRACT", text);
 }
 
 /** When a task is due, in milliseconds since the epoch; undefined: now. */

@@ -88,7 +88,7 @@ export class Tasks {
     wanted?: Asked,
   ): Promise<Handle> {
     const spec = { input: z.unknown(), output: z.unknown(), durable: true } as const;
-    const contract = makeContract(agent, { capabilities: { [name]: spec } });
+    const contract = makeContract(agent, { capabilities: { [name]: spec }, forgettable: true });
     const { tenant = DEFAULT_TENANT, priority = "normal" } = options;
     if (tenant !== DEFAULT_TENANT && !this.services.store.isolated) {
       const shared = { agent, capability: name, priority };

@@ -1,0 +1,94 @@
+// How a task that is `about` a person is stored. Its input, result and effects are encrypted payloads. Of an error, the code stays
+// readable, as the state of the task follows from it.
+import {
+  KINDS,
+  decodePayload,
+  encodePayload,
+  fromWireError,
+  keyBucket,
+  toMeshError,
+  type Envelope,
+  type MeshError,
+  type WireError,
+} from "@plexus/core";
+import { isEncrypted, keyMissing, labelOf, type PersonalKey } from "../base/personal-key.ts";
+import type { PersonalKeys } from "./personal-keys.ts";
+import { envelopeBytes, readEnvelope } from "./stored-envelope.ts";
+
+const TEXT = "=encrypted:";
+const HIDDEN = "What went wrong is encrypted.";
+
+/** The payload of a result or an effect. */
+export function encryptOutcome(
+  key: PersonalKey,
+  outcome: { readonly value: unknown } | { readonly error: MeshError },
+): Uint8Array {
+  if (!("error" in outcome)) return key.encryptValue(outcome.value);
+  const { code, retryable } = outcome.error;
+  const details = key.encryptValue(outcome.error.toJSON());
+  return encodePayload({ code, message: HIDDEN, retryable, details });
+}
+
+/** For a header. */
+export function encryptText(key: PersonalKey, text: string): string {
+  return TEXT + Buffer.from(key.encrypt(Buffer.from(text))).toString("base64url");
+}
+
+/** Rejects with `FORGOTTEN` or `KEY_MISSING`. Only the keys of `agent` are used: a task must not have other data decrypted. */
+export async function clearBytes(
+  keys: PersonalKeys,
+  agent: string,
+  encrypted: Uint8Array,
+): Promise<Uint8Array> {
+  const { bucket, token } = labelOf(encrypted);
+  if (bucket !== keyBucket("agent", agent)) throw keyMissing({ bucket, token });
+  return (await keys.demand(bucket, token)).decrypt(encrypted);
+}
+
+/** A result as it would be without encryption; undefined: it has none. Rejects like {@link clearBytes}. */
+export function clearResult(keys: PersonalKeys, result: Envelope): Promise<Envelope> | undefined {
+  const encrypted = result.kind === KINDS.error ? hiddenIn(() => result.value) : result.payload;
+  if (encrypted === undefined || !isEncrypted(encrypted)) return undefined;
+  const { kind, id, sender, recipient, name, sentAt, seq } = result;
+  return clearBytes(keys, name.split(".")[0]!, encrypted).then((payload) =>
+    readEnvelope(envelopeBytes({ kind, id, sender, recipient, name, sentAt, seq, payload })),
+  );
+}
+
+/** A failure with its words, for a report. Where they cannot be read, the reason stands in their place. */
+export async function inWords<T extends Pick<WireError, "message">>(
+  keys: PersonalKeys,
+  agent: string,
+  failure: T,
+): Promise<T> {
+  const { message } = failure;
+  const hidden = hiddenIn(() => failure);
+  try {
+    if (hidden) {
+      const error = fromWireError(decodePayload(await clearBytes(keys, agent, hidden))).toJSON();
+      return { ...failure, details: undefined, ...error };
+    }
+    if (typeof message !== "string" || !message.startsWith(TEXT)) return failure;
+    const clear = await clearBytes(
+      keys,
+      agent,
+      Buffer.from(message.slice(TEXT.length), "base64url"),
+    );
+    return { ...failure, message: Buffer.from(clear).toString() };
+  } catch (error) {
+    return {
+      ...failure,
+      ...(hidden && { details: undefined }),
+      message: `(not readable: ${toMeshError(error).code})`,
+    };
+  }
+}
+
+function hiddenIn(error: () => unknown): Uint8Array | undefined {
+  try {
+    const { message, details } = error() as WireError;
+    return message === HIDDEN && isEncrypted(details) ? (details as Uint8Array) : undefined;
+  } catch {
+    return undefined; // its reader says what is wrong with it
+  }
+}
