@@ -34,6 +34,7 @@ test("roles get the keys of their contracts, only an admin forgets, and the trai
   await clinic.host(Mailer, { send: (text) => text });
   const id = "ada-lovelace";
   await desk.journal(Visits).append(id, seen("a"));
+  await desk.journal(Visits).append("bob", seen("b"));
   await desk.state(Addresses).set(id, "a");
   await (await desk.get(Patient, id).note.send("a")).result();
   await remoteGraph(desk, chat).invoke({ text: "a" }, { thread: id });
@@ -63,7 +64,13 @@ test("roles get the keys of their contracts, only an admin forgets, and the trai
     await vi.waitFor(() => expect(read()).rejects.toMatchObject({ code: "FORGOTTEN" }), 10_000);
   }
   await Promise.all([desk.close(), clinic.close()]);
-  const trail = JSON.stringify(await Array.fromAsync(secured.admin.audit.log()));
+  const trail = JSON.stringify(await Array.fromAsync(secured.admin.audit.read()));
   for (const { keyId } of places) expect(trail).toContain(keyId);
   expect(trail).not.toContain(id);
+
+  // A key outlasts the credentials of its writer.
+  await secured.authority.revoke("desk");
+  await secured.push();
+  const late = await secured.join("late", "reader");
+  expect(await Array.fromAsync(late.journal(Visits).read())).toMatchObject([{ key: "bob" }]);
 });

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { Readable } from "node:stream";
 import { jetstreamManager } from "@nats-io/jetstream";
 import { MeshError, fingerprint, journal } from "@plexus/core";
-import type { Context, Mesh } from "@plexus/mesh";
+import type { Handlers, Mesh } from "@plexus/mesh";
 import { startProxy } from "@plexus/testing";
 import { END, START, StateGraph, graphContract, hostGraph, remoteGraph } from "@plexus/workflow";
 import { afterAll, expect, test, vi } from "vitest";
@@ -51,6 +51,7 @@ test("the key leaves the broker's files, which never held the events, and the ha
     expect(await filesWith(storeDir, key)).toEqual([]);
   }
   expect(await filesWith(storeDir, "PRIVATE")).toEqual([]);
+  await meshes.broker.restart({ signal: "SIGKILL" }); // the other keys in the same file are sound
   expect(await mesh.journals.verify("visits")).toEqual(before);
   expect(await visits(mesh)).toEqual(["PRIVATE bob", "bob"]);
   await expect(visits(mesh, { key: "ada" })).rejects.toMatchObject(FORGOTTEN);
@@ -252,7 +253,7 @@ test("a state's value is gone for readers and watchers", async () => {
 test("of tasks about a person, inputs, results, effects and dead letters are forgotten, and none runs on", async () => {
   const [host, mesh] = [await meshes.join(), await meshes.join()];
   const effects: string[] = [];
-  const send = async (text: string, context: Context) => {
+  const send: Handlers<typeof Mailer>["send"] = async (text, context) => {
     const sent = await context.effect("send", () => `${text} ${effects.push(text)}`);
     if (text === "hang") await new Promise(() => {});
     if (text === "b" || (text === "SECRET" && context.attempt === 2)) return sent;

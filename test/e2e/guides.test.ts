@@ -7,6 +7,7 @@ const root = join(import.meta.dirname, "..", "..");
 
 /** How many programs each page has at least. */
 const PAGES = {
+  "security/forgetting": 1,
   "security/audit": 1,
   "guides/calls": 1,
   "security/tokens": 1,

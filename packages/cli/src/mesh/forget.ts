@@ -38,7 +38,7 @@ export function forgetCommand(): Command {
     .option("--yes", "do not ask")
     .addHelpText(
       "after",
-      '\nDestroys the keys that the id has in contracts with `forgettable: true`. Repeat it if it was interrupted. Exits with 1 if records stay readable, with 3 if nothing is found. With --json: {"outcome", "dryRun", "places"}.',
+      '\nDestroys the keys that the id has in contracts with `forgettable: true`. Repeat it if it was interrupted. Exits with 1 if records stay readable, with 3 if nothing is found. With --json: {"outcome", "dryRun", "clustered", "places"}.',
     )
     .action((id: string, options: Options) =>
       inspectMesh(options, async (mesh, signal) => {
@@ -80,7 +80,7 @@ function conclude(id: string, report: ForgetReport, { json, dryRun }: Options): 
   else print(`${shellWord(id)} is forgotten where the key is destroyed.`);
 }
 
-function show({ places }: ForgetReport): void {
+function show({ places, clustered }: ForgetReport): void {
   if (places.length > 0) {
     printTable(["KIND", "NAME", "KEY", "UNREADABLE", "STILL READABLE"], places.map(rowOf));
     print("");
@@ -97,6 +97,11 @@ function show({ places }: ForgetReport): void {
         `Projection ${oneLine(projection)} of ${place} keeps what it has folded until its rebuild().`,
       );
     }
+  }
+  if (clustered && places.length > 0) {
+    print(
+      "The replication log of the cluster holds a key until the brokers compact it, after minutes.",
+    );
   }
   print(NOT_SEARCHED);
 }

@@ -39,6 +39,8 @@ export interface ForgetReport {
   /** Of the chosen places. `partial`: some records stay readable. `nothing`: there is neither a key nor a record. */
   readonly outcome: "forgotten" | "partial" | "nothing";
   readonly dryRun: boolean;
+  /** The replication log of a cluster holds a destroyed key until the brokers compact it. */
+  readonly clustered: boolean;
   readonly places: readonly ForgetPlace[];
 }
 
@@ -108,11 +110,15 @@ export async function forget(
   return conclude(runtime, [...places.values()], dryRun);
 }
 
-function conclude({ audit }: Runtime, places: readonly Place[], dryRun: boolean): ForgetReport {
+function conclude(
+  { audit, link }: Runtime,
+  places: readonly Place[],
+  dryRun: boolean,
+): ForgetReport {
   const chosen = places.filter((place) => place.chosen);
   const left = chosen.filter(({ readable }) => readable > 0);
   const outcome = left.length > 0 ? "partial" : chosen.length > 0 ? "forgotten" : "nothing";
-  const report = { outcome, dryRun, places } as const;
+  const report = { outcome, dryRun, clustered: link.clustered, places } as const;
   if (dryRun || left.length === 0) return report;
   for (const { kind, name, readable, keyId = "none" } of left) {
     const details = { kind, name, readable };

@@ -15,6 +15,9 @@ import {
 } from "./shared-state.ts";
 import { ciphertextIn, type StoredState } from "../nats/stores/state-record.ts";
 
+/** Changes that wait for their keys; beyond, a watcher hears only the last one of each. */
+const MAX_WAITING = 1_024;
+
 /** A shared state whose values are encrypted, also in this process's copy. A key that is forgotten has no value, and takes none. */
 export class ForgettableState implements SharedState<z.ZodType> {
   readonly #contract: State;
@@ -86,6 +89,8 @@ export class ForgettableState implements SharedState<z.ZodType> {
     await deadline.race(replica.start(deadline.signal));
     /** What the listener believes to be there, by token. */
     const told = new Map<string, StoredState>();
+    const latest = new Map<string, StoredState>();
+    let waiting = 0;
     let stopped = false;
     let telling = Promise.resolve();
     const tell = async (found: StoredState): Promise<void> => {
@@ -102,8 +107,19 @@ export class ForgettableState implements SharedState<z.ZodType> {
     };
     const enqueue = (found: StoredState | undefined): void => {
       if (found === undefined || (key !== undefined && found.record.key !== key)) return;
+      const { key: own } = found.record;
+      const queued = latest.has(own);
+      const merged = queued || waiting >= MAX_WAITING;
+      if (merged) latest.set(own, found);
+      if (queued) return;
+      waiting++;
       telling = telling
-        .then(() => tell(found))
+        .then(() => {
+          const change = merged ? latest.get(own)! : found;
+          if (merged) latest.delete(own);
+          waiting--;
+          return tell(change);
+        })
         .catch((err: unknown) => log.error({ err, state }, "a listener of a state failed"));
     };
     const ends = [

@@ -185,6 +185,10 @@ export class Handle implements TaskHandle {
       signal?.removeEventListener("abort", abort);
       stop();
     };
+    const ended = (clear: Envelope): void => {
+      end();
+      listener.ended(clear);
+    };
     const give = (error: MeshError): void => {
       end();
       listener.unknown(error);
@@ -206,10 +210,6 @@ export class Handle implements TaskHandle {
       {
         news: (envelope) => listener.news(envelope),
         ended: (result) => {
-          const ended = (clear: Envelope): void => {
-            end();
-            listener.ended(clear);
-          };
           const clearing = clearResult(personalKeys, result);
           if (clearing === undefined) ended(result);
           else clearing.then(ended).catch((error: unknown) => give(toMeshError(error)));
