@@ -20,16 +20,18 @@ function runTests(folder: string): string {
   });
 }
 
-test("five agents refactor one workspace, and some are killed, and the broker: no edit is lost, the project's tests pass", async () => {
+test("five agents, each in its role, refactor one workspace, and some are killed, and the broker: no edit is lost, the project's tests pass", async () => {
   const { code, stderr, result, out, actions } = await crew([
     "--seconds",
     "8",
     "--seed",
     "1",
     "--chaos",
+    "--secure",
   ]);
   expect({ code, stderr: code === 0 ? "" : stderr }).toEqual({ code: 0, stderr: "" });
   expect(result).toMatchObject({ kept: true, lostEdits: 0, lost: [], missing: [] });
+  expect(result).toMatchObject({ protection: "signed", audit: { intact: true, refused: [] } });
   expect(result.tests.failed).toBe(0);
   expect(result.edits).toBeGreaterThan(120);
   expect(result.kills!.agents).toBeGreaterThan(0);
@@ -88,6 +90,7 @@ test("options that make no sense are refused before anything starts", async () =
     ["--agents", "4"],
     ["--seconds", "0"],
     ["--seed", "x"],
+    ["--secure", "--uncoordinated"],
     ["--out", import.meta.dirname],
   ];
   const runs = await Promise.all(bad.map((args) => plexus(["demo", "crew", ...args])));

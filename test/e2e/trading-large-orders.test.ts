@@ -1,5 +1,5 @@
-import { connect, type Mesh } from "@plexus/mesh";
-import { type NodeProcess, spawnNode, startBroker } from "@plexus/testing";
+import type { Mesh } from "@plexus/mesh";
+import { type NodeProcess, spawnNode } from "@plexus/testing";
 import {
   Analyst,
   ApprovalRequests,
@@ -14,12 +14,14 @@ import {
   planRun,
   reviewOf,
   Role,
+  roles,
   simulate,
   type SimulateOptions,
   takeSeat,
 } from "@plexus/trading";
 import { expect, test } from "vitest";
 import { silent } from "../support/mesh.ts";
+import { startSecured } from "../support/secured.ts";
 
 const dataset = loadDataset();
 const largeOrders: LargeOrders = { reviewAboveCents: 4_000_000, approveAboveCents: 9_000_000 };
@@ -39,7 +41,7 @@ const refusal: SimulateOptions["refusal"] = (order, input) => {
 const run = new URL("../../packages/examples/trading/src/run.ts", import.meta.url);
 
 test("large orders are voted on and approved, executed once though their process is killed while they wait, and the rest of the ledger is untouched", async () => {
-  await using broker = await startBroker();
+  await using broker = await startSecured(roles, { protection: "confidential", log: silent });
   const plan = planRun({ symbols: 0, seed: 1, rate: 3_000, bars: 3_000, largeOrders });
   const expected = simulate({
     dataset,
@@ -55,8 +57,7 @@ test("large orders are voted on and approved, executed once though their process
   const { promise: failed, reject: fail } = Promise.withResolvers<never>();
   failed.catch(() => undefined); // unless the desk hears of it
   await using stack = new AsyncDisposableStack();
-  const common = { mesh: "large", http: false, log: silent, servers: broker.url } as const;
-  const join = async (name: string): Promise<Mesh> => stack.use(await connect({ ...common, name }));
+  const join = (role: string): Promise<Mesh> => broker.join(role, role);
   const desk = stack.use(await Desk.open(await join("desk"), plan));
   await Promise.all(
     Role.options
@@ -65,17 +66,18 @@ test("large orders are voted on and approved, executed once though their process
         stack.use(await takeSeat(await join(role), { role, index: 0, of: 1 }, fail));
       }),
   );
+  const creds = await broker.issue("order", "order");
   const startOrders = (): NodeProcess =>
     stack.use(
       spawnNode(run, {
         args: ["order"],
-        env: { PLEXUS_SERVERS: broker.url, PLEXUS_MESH: "large" },
+        env: { PLEXUS_SERVERS: broker.url, PLEXUS_CREDS: creds },
       }),
     );
   let orders = startOrders();
 
   // The first question kills who has asked it: the order is asked for again, by the process that sees it through then.
-  const human = await join("human");
+  const human = await join("approver");
   const asked: string[] = [];
   let killed = false;
   const answer = async (order: string): Promise<void> => {
@@ -111,4 +113,8 @@ test("large orders are voted on and approved, executed once though their process
     Object.fromEntries([...rejected].map(([reason, all]) => [reason, all.length])),
   );
   expect(outcome.closing).toEqual(expected.closing);
+  expect(await Array.fromAsync(broker.admin.audit.read({ outcome: "refused" }))).toEqual([]);
+  const own = { order: asked[0]!, approved: true, by: "itself" };
+  const clerk = await broker.join("clerk", "order");
+  await expect(clerk.publish(Approvals, own)).rejects.toMatchObject({ code: "UNAUTHORIZED" });
 }, 240_000);

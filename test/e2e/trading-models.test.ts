@@ -45,9 +45,10 @@ test("with a model that fails and is out for a while decisions keep flowing, deg
   expect(llm!.recoveredMs).not.toBeNull();
 }, 180_000);
 
-test("one is killed every second while the model fails: nothing is left unread or unwritten, and the ledger follows from what was said", async () => {
-  const args = ["--llm-faults", "--chaos", "--seed", "3", "--rate", "500"];
-  const { lost, ledgerMatches, sentiment, commentary } = await demo(args);
+test("with a role for each process, one is killed every second while the model fails: nothing is left unread or unwritten, and the ledger follows from what was said", async () => {
+  const args = ["--secure", "--llm-faults", "--chaos", "--seed", "3", "--rate", "500"];
+  const { lost, ledgerMatches, sentiment, commentary, ...rest } = await demo(args);
+  expect(rest).toMatchObject({ protection: "signed", audit: { intact: true, refused: [] } });
   expect({ lost, ledgerMatches }).toEqual({ lost: 0, ledgerMatches: true });
   expect(sentiment.model + sentiment.lexicon).toBe(MONTHS);
   expect(commentary.model + commentary.template).toBe(QUARTERS);

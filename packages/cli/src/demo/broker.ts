@@ -1,10 +1,12 @@
 import { randomBytes } from "node:crypto";
 import { connect } from "node:net";
-import { eraseMesh } from "@plexus/mesh";
+import { eraseMesh, type Mesh } from "@plexus/mesh";
 import { startBroker } from "@plexus/testing";
 import { forgetAccess } from "../arguments/access-options.ts";
-import { serverOptions } from "../arguments/mesh-options.ts";
+import { joinMesh, readableLog, serverOptions } from "../arguments/mesh-options.ts";
+import { startSecured, type Secured } from "../authority/secured.ts";
 import { reviveBroker } from "../processes/broker-restart.ts";
+import { reviewAudit, type DemoAudit, type DemoSecurity } from "./security.ts";
 
 /** The broker a demo runs on. */
 export interface DemoBroker extends AsyncDisposable {
@@ -17,14 +19,24 @@ export interface DemoBroker extends AsyncDisposable {
   readonly mesh: string;
   /** Kills a broker of its own with SIGKILL; it is started again, with what it had stored. Undefined: it is not ours. */
   readonly kill: (() => Promise<void>) | undefined;
+  /** The environment with which a process finds the mesh; on a secured broker, with new credentials of this name and role. */
+  accessFor(name: string, role: string): Promise<Record<string, string>>;
+  /** Connects this process; on a secured broker, in this role. */
+  join(role: string): Promise<Mesh>;
+  /** Verifies the audit trail of a secured broker, and says what it holds. */
+  audit(): Promise<DemoAudit | undefined>;
 }
 
 const ERASE_MS = 5_000;
 
-/** Brings a broker of its own, or takes the one named and leaves nothing there. `say` is told when one of its own dies. */
+/**
+ * Brings a broker of its own, or takes the one named and leaves nothing there. `say` is told when one of its own dies.
+ * @param security of a broker of its own
+ */
 export async function demoBroker(
   server: string | undefined,
   say: (line: string) => void,
+  security?: DemoSecurity,
 ): Promise<DemoBroker> {
   if (server !== undefined) {
     const { servers, ...credentials } = serverOptions(server);
@@ -36,6 +48,7 @@ export async function demoBroker(
       version: version ?? "unknown",
       mesh,
       kill: undefined,
+      ...entrance(server, mesh, say),
       async [Symbol.asyncDispose]() {
         if (version === undefined) return; // no server has answered, so nothing was left there
         await eraseMesh(mesh, { servers, ...credentials, timeoutMs: ERASE_MS }).catch(
@@ -45,17 +58,46 @@ export async function demoBroker(
     };
   }
   forgetAccess();
-  const broker = await startBroker({ jetstream: true });
+  const mesh = "demo";
+  const secured =
+    security &&
+    (await startSecured(security.roles, {
+      mesh,
+      protection: security.protection,
+      log: { ...readableLog(say), warn: () => undefined },
+    }));
+  const broker = secured?.brokers[0] ?? (await startBroker({ jetstream: true }));
   const stopReviving = reviveBroker(broker, say);
   return {
     url: broker.url,
     address: broker.url,
     version: broker.version,
-    mesh: "demo",
+    mesh,
+    ...entrance(broker.url, mesh, say, secured),
     kill: () => broker.kill(),
     async [Symbol.asyncDispose]() {
       await stopReviving();
-      await broker[Symbol.asyncDispose]();
+      await (secured ?? broker)[Symbol.asyncDispose]();
+    },
+  };
+}
+
+function entrance(
+  server: string,
+  mesh: string,
+  say: (line: string) => void,
+  secured?: Secured,
+): Pick<DemoBroker, "accessFor" | "join" | "audit"> {
+  return {
+    accessFor: async (name, role) => ({
+      PLEXUS_SERVERS: server,
+      PLEXUS_MESH: mesh,
+      ...(secured && { PLEXUS_CREDS: await secured.issue(name, role) }),
+    }),
+    audit: async () => secured && (await reviewAudit(secured.admin, say)),
+    async join(role) {
+      if (secured) process.env["PLEXUS_CREDS"] = await secured.issue(role, role); // as --creds does
+      return joinMesh({ server, mesh }, say);
     },
   };
 }

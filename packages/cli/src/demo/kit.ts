@@ -12,4 +12,5 @@ export { type DemoBroker, demoBroker } from "./broker.ts";
 export { columns } from "./columns.ts";
 export { modelInWords } from "./model.ts";
 export { positiveNumber, wholeNumber } from "./numbers.ts";
+export { type SecurityFlags, securityInWords, securityOf, withSecurity } from "./security.ts";
 export { type DemoProcesses, startProcesses } from "./processes.ts";

@@ -54,8 +54,11 @@ export function runNode(
   signal: AbortSignal,
 ): Promise<string> {
   return new Promise((resolve, reject) => {
-    // A test runner within a test runner would report to the outer one.
-    const { NODE_TEST_CONTEXT: _, NODE_OPTIONS: __, ...env } = process.env;
+    // A test runner within a test runner would report to the outer one, and the project has no use for an agent's credentials.
+    const withheld = /^(?:NODE_TEST_CONTEXT$|NODE_OPTIONS$|PLEXUS_)/;
+    const env = Object.fromEntries(
+      Object.entries(process.env).filter(([name]) => !withheld.test(name)),
+    );
     const options = { cwd: folder, signal, timeout: TIMEOUT_MS, env, maxBuffer: 2 ** 26 };
     execFile(process.execPath, [...args], options, (error, stdout, stderr) => {
       if (signal.aborted) reject(signal.reason as Error);

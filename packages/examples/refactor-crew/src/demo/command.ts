@@ -1,18 +1,22 @@
 import {
   Command,
+  type DemoBroker,
   demoBroker,
   EXIT,
   type ExitCode,
   interruptible,
   InvalidArgumentError,
-  joinMesh,
   modelInWords,
   positiveNumber,
   printJson,
+  type SecurityFlags,
+  securityInWords,
+  securityOf,
   startProcesses,
   UsageError,
   wholeNumber,
   withAccess,
+  withSecurity,
   write,
 } from "@plexus/cli/demo";
 import { mkdir, mkdtemp, readdir, rm, rmdir } from "node:fs/promises";
@@ -24,11 +28,12 @@ import { conduct, prepareFolder, prepareWorkspace } from "../crew/crew.ts";
 import type { Workplace } from "../places/workplace.ts";
 import type { Action } from "../plan/action.ts";
 import { agentsOf, CrewPlan, MAX_AGENTS, MIN_AGENTS } from "../plan/plan.ts";
+import { roleOf, roles } from "../plan/roles.ts";
 import { CrewChaos } from "./chaos.ts";
 import { crewJson, crewReport, isKept } from "./report.ts";
 import { CrewView } from "./view.ts";
 
-interface CrewOptions {
+interface CrewOptions extends SecurityFlags {
   readonly agents: number;
   readonly seed: number;
   readonly seconds: number;
@@ -44,29 +49,24 @@ const MAX_SECONDS = 600;
 
 /** `plexus demo crew`. Exit code 1 when an edit is lost, or tests fail, although the agents work in a workspace. */
 export function command(): Command {
-  return withAccess(
-    new Command("crew")
-      .description("coding agents refactor one project at once: nothing is lost, its tests pass")
-      .option("--uncoordinated", "the same agents on a plain folder: see what gets lost")
-      .option("--agents <n>", `agents, ${MIN_AGENTS} to ${MAX_AGENTS}`, agentCount, MIN_AGENTS)
-      .option("--seed <n>", "seed of the project and of who does what when", wholeNumber, 1)
-      .option("--seconds <s>", "about how long they are at work", secondCount, 15)
-      .option(
-        "--jobs <n>",
-        "changes that each makes at most; default: all there is to do",
-        jobCount,
-      )
-      .option(
-        "--chaos",
-        "kill an agent every other second, and once the broker; nothing is lost all the same",
-      )
-      .option("--out <folder>", "where the project goes, with its history; must be empty or new")
-      .option("--server <url>", "a running NATS server; default: an embedded one")
-      .option("--json", "the timeline as lines of JSON, the outcome as the last one")
-      .action(async (options: CrewOptions) => {
-        process.exitCode = await interruptible((stop) => runCrew(options, stop));
-      }),
-  );
+  const demo = new Command("crew")
+    .description("coding agents refactor one project at once: nothing is lost, its tests pass")
+    .option("--uncoordinated", "the same agents on a plain folder: see what gets lost")
+    .option("--agents <n>", `agents, ${MIN_AGENTS} to ${MAX_AGENTS}`, agentCount, MIN_AGENTS)
+    .option("--seed <n>", "seed of the project and of who does what when", wholeNumber, 1)
+    .option("--seconds <s>", "about how long they are at work", secondCount, 15)
+    .option("--jobs <n>", "changes that each makes at most; default: all there is to do", jobCount)
+    .option(
+      "--chaos",
+      "kill an agent every other second, and once the broker; nothing is lost all the same",
+    )
+    .option("--out <folder>", "where the project goes, with its history; must be empty or new")
+    .option("--server <url>", "a running NATS server; default: an embedded one")
+    .option("--json", "the timeline as lines of JSON, the outcome as the last one")
+    .action(async (options: CrewOptions) => {
+      process.exitCode = await interruptible((stop) => runCrew(options, stop));
+    });
+  return withAccess(withSecurity(demo, ["server", "uncoordinated"]));
 }
 
 async function runCrew(options: CrewOptions, stop: AbortSignal): Promise<ExitCode> {
@@ -83,26 +83,31 @@ async function runCrew(options: CrewOptions, stop: AbortSignal): Promise<ExitCod
   const say = (line: string): void =>
     void write(json ? process.stderr : process.stdout, `${line}\n`);
   const model = namesModel(process.env) ? await modelInWords() : undefined;
-  const { place, env, where, killBroker } = await found(plan, options.server, stack, say);
+  const security = securityOf(options, roles);
+  const { place, where, broker } = await found(plan, stack, () =>
+    demoBroker(options.server, say, security),
+  );
   const view = new CrewView();
   say(`Plexus crew demo: ${agents} agents refactor one project, ${where}; seed ${seed}`);
+  if (security) say(securityInWords(security));
   if (model !== undefined) say(`Changes by ${model}, or by rules where it fails.`);
   stop.addEventListener("abort", () =>
     say("Stopping: the agents leave. Press Ctrl-C again to leave at once."),
   );
   const script = fileURLToPath(import.meta.resolve("@plexus/refactor-crew/run"));
-  const own = { ...env, ...(await scratchFolder(stack)) };
-  const specs = agentsOf(plan).map((name) => ({
+  const scratch = await scratchFolder(stack);
+  const specs = agentsOf(plan).map(async (name) => ({
     name,
     script,
     args: [name, JSON.stringify(plan)],
-    env: own,
+    env: { ...scratch, ...(await broker?.accessFor(name, roleOf(name))) },
   }));
-  const processes = stack.use(startProcesses(specs, (text) => new Error(text)));
+  const processes = stack.use(startProcesses(await Promise.all(specs), (text) => new Error(text)));
   const onKill = (whom: string, at: number): void => {
     if (json) printJson({ kind: "killed", whom, at });
     else say(view.killed(whom, at));
   };
+  const killBroker = broker?.kill;
   const chaos = options.chaos && stack.use(new CrewChaos({ plan, processes, killBroker, onKill }));
   const onAction = (action: Action): void => {
     if (json) printJson(action);
@@ -118,38 +123,35 @@ async function runCrew(options: CrewOptions, stop: AbortSignal): Promise<ExitCod
     throw error;
   });
   const kills = chaos ? chaos.kills : undefined;
-  if (json) printJson(crewJson(outcome, kills));
-  else say(crewReport(outcome, kills));
+  if (!json) say(crewReport(outcome, kills));
+  const audit = await broker?.audit();
+  if (json) printJson({ ...crewJson(outcome, kills), protection: security?.protection, audit });
   return isKept(outcome) ? EXIT.ok : EXIT.failed;
 }
 
 /** Where the agents of a run meet. */
 interface Meeting {
   readonly place: Workplace;
-  /** What their processes need to find it. */
-  readonly env: Readonly<Record<string, string>>;
   /** In words. */
   readonly where: string;
-  readonly killBroker: (() => Promise<void>) | undefined;
+  readonly broker?: DemoBroker;
 }
 
 /** Founds the place where the agents of a run meet: a workspace on a broker, or a folder. */
 async function found(
   plan: CrewPlan,
-  server: string | undefined,
   stack: AsyncDisposableStack,
-  say: (line: string) => void,
+  openBroker: () => Promise<DemoBroker>,
 ): Promise<Meeting> {
   if (plan.mode === "folder") {
     const where = `all in the folder ${plan.out}`;
-    return { place: await prepareFolder(plan), env: {}, where, killBroker: undefined };
+    return { place: await prepareFolder(plan), where };
   }
-  const broker = stack.use(await demoBroker(server, say));
-  const mesh = stack.use(await joinMesh({ server: broker.url, mesh: broker.mesh }, say));
+  const broker = stack.use(await openBroker());
+  const mesh = stack.use(await broker.join("founder"));
   return {
     place: await prepareWorkspace(mesh, plan),
-    env: { PLEXUS_SERVERS: broker.url, PLEXUS_MESH: broker.mesh },
-    killBroker: broker.kill,
+    broker,
     where: `in a workspace on nats-server ${broker.version} at ${broker.address}, mesh ${broker.mesh}`,
   };
 }

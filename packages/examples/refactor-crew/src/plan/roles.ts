@@ -20,3 +20,8 @@ export const roles: readonly Role[] = [
   }),
   role("integrator", { ...author, models: true, hosts: [SEARCH], runs: [SEARCH] }),
 ];
+
+/** The role of an agent: `generator` for `generator-2`. */
+export function roleOf(agent: string): string {
+  return agent.replace(/-\d+$/, "");
+}

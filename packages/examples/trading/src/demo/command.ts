@@ -4,16 +4,19 @@ import {
   EXIT,
   type ExitCode,
   interruptible,
-  joinMesh,
   modelInWords,
   positiveNumber,
   printJson,
+  securityInWords,
+  securityOf,
   wholeNumber,
   withAccess,
+  withSecurity,
   write,
 } from "@plexus/cli/demo";
 import { namesModel } from "../agents/models.ts";
 import { measureScaling, type Scaling } from "../agents/adviser.ts";
+import { roles } from "../contracts/roles.ts";
 import { Role } from "../contracts/run-plan.ts";
 import { Desk, type Progress } from "../desk/desk.ts";
 import type { Outcome } from "../desk/outcome.ts";
@@ -29,41 +32,36 @@ import { demoView } from "./view.ts";
 
 /** `plexus demo`. Exit code 1 when anything was lost, the ledger is not what it must be, or a process cannot be kept running. */
 export function command(): Command {
-  return withAccess(
-    new Command("demo")
-      .description("run the trading mesh: a dozen agent processes on real market data")
-      .option(
-        "--rate <signals/s>",
-        "offered load, open loop, up to 200000; default 500",
-        signalRate,
-      )
-      .option("--seconds <s>", "how long to publish; default: all real bars, or 20", positiveNumber)
-      .option(
-        "--symbols <n>",
-        "synthetic symbols, up to 10000; 0: the real ones. Default 100 with --rate",
-        symbolCount,
-      )
-      .option("--seed <n>", "seed of the synthetic symbols", wholeNumber, 1)
-      .option(
-        "--replicas <role=n>",
-        "processes of a role, repeatable; default 1 of each",
-        replicaCount,
-      )
-      .option("--server <url>", "a running NATS server; default: an embedded one")
-      .option(
-        "--chaos",
-        "kill a random process every second, and once the broker; have others fail, lie and hang; end with the same ledger",
-      )
-      .option(
-        "--llm-faults",
-        "ask a stub model that fails 30 % of the time and is out in the middle of the run",
-      )
-      .option("--json", "end with one line of JSON; progress goes to stderr")
-      .addHelpText("after", `\nRoles: ${Role.options.join(", ")}.`)
-      .action(async (options: DemoOptions) => {
-        process.exitCode = await interruptible((stop) => runDemo(options, stop));
-      }),
-  );
+  const demo = new Command("demo")
+    .description("run the trading mesh: a dozen agent processes on real market data")
+    .option("--rate <signals/s>", "offered load, open loop, up to 200000; default 500", signalRate)
+    .option("--seconds <s>", "how long to publish; default: all real bars, or 20", positiveNumber)
+    .option(
+      "--symbols <n>",
+      "synthetic symbols, up to 10000; 0: the real ones. Default 100 with --rate",
+      symbolCount,
+    )
+    .option("--seed <n>", "seed of the synthetic symbols", wholeNumber, 1)
+    .option(
+      "--replicas <role=n>",
+      "processes of a role, repeatable; default 1 of each",
+      replicaCount,
+    )
+    .option("--server <url>", "a running NATS server; default: an embedded one")
+    .option(
+      "--chaos",
+      "kill a random process every second, and once the broker; have others fail, lie and hang; end with the same ledger",
+    )
+    .option(
+      "--llm-faults",
+      "ask a stub model that fails 30 % of the time and is out in the middle of the run",
+    )
+    .option("--json", "end with one line of JSON; progress goes to stderr")
+    .addHelpText("after", `\nRoles: ${Role.options.join(", ")}.`)
+    .action(async (options: DemoOptions) => {
+      process.exitCode = await interruptible((stop) => runDemo(options, stop));
+    });
+  return withAccess(withSecurity(demo, ["server"]));
 }
 
 /** One run, shown while it lasts and reported at its end; `stop` ends it early but in order. */
@@ -73,20 +71,21 @@ async function runDemo(options: DemoOptions, stop: AbortSignal): Promise<ExitCod
   const view = demoView(out, plan);
   const say = (line: string): void => view.say(line);
   const model = options.llmFaults || !namesModel(process.env) ? undefined : await modelInWords();
-  await using broker = await demoBroker(options.server, say);
-  await using mesh = await joinMesh({ server: broker.url, mesh: broker.mesh }, say);
+  const security = securityOf(options, roles);
+  await using broker = await demoBroker(options.server, say, security);
+  await using mesh = await broker.join("desk");
   await using desk = await Desk.open(mesh, plan);
   await using faults = options.llmFaults ? await LlmFaults.start(plan.seed) : undefined;
   say(
     `Plexus trading demo: ${desk.seatNames.length} agent processes, nats-server ${broker.version} at ${broker.address}, mesh ${broker.mesh}`,
   );
+  if (security) say(securityInWords(security));
   if (model !== undefined) say(`Headlines and commentary by ${model}.`);
   if (faults) say(`The model is a stub at ${faults.address}, which fails 30 % of the time.`);
   stop.addEventListener("abort", () =>
     say("Stopping: what was published is still processed. Press Ctrl-C again to leave at once."),
   );
-  const access = { PLEXUS_SERVERS: broker.url, PLEXUS_MESH: broker.mesh };
-  await using processes = startSeats(plan.replicas, { ...access, ...faults?.env });
+  await using processes = await startSeats(broker, plan.replicas, faults?.env);
   const progress = (): Progress => desk.progress();
   faults?.follow({ plan, progress, say });
   using chaos = options.chaos && new Chaos({ plan, processes, broker, desk, progress, say });
@@ -103,7 +102,7 @@ async function runDemo(options: DemoOptions, stop: AbortSignal): Promise<ExitCod
   });
   const scale = async (): Promise<Scaling> => {
     await processes[Symbol.asyncDispose]();
-    await using advisers = adviserProcesses(access);
+    await using advisers = adviserProcesses(await broker.accessFor("adviser", "adviser"));
     return await measureScaling(mesh, () => advisers.start());
   };
   // A user who has stopped the run does not want to wait, and without it there is still the report.
@@ -124,7 +123,13 @@ async function runDemo(options: DemoOptions, stop: AbortSignal): Promise<ExitCod
     ...((chaos ?? faults) && { ledgerMatches: matchesCalmRun(outcome) }),
   };
   write(out, reportText(outcome, broker.version, trials));
-  if (options.json) printJson(reportJson(outcome, broker.version, trials));
+  const audit = await broker.audit();
+  if (options.json)
+    printJson({
+      ...reportJson(outcome, broker.version, trials),
+      protection: security?.protection,
+      audit,
+    });
   const sound = outcome.lost === 0 && outcome.error === undefined && trials.ledgerMatches !== false;
   return sound ? EXIT.ok : EXIT.failed;
 }

@@ -1,8 +1,13 @@
-import { InvalidArgumentError, positiveNumber, wholeNumber } from "@plexus/cli/demo";
+import {
+  InvalidArgumentError,
+  positiveNumber,
+  type SecurityFlags,
+  wholeNumber,
+} from "@plexus/cli/demo";
 import { MAX_REPLICAS, planRun, Role, type RunPlan } from "../contracts/run-plan.ts";
 
 /** What `plexus demo` was asked for. */
-export interface DemoOptions {
+export interface DemoOptions extends SecurityFlags {
   /** Bars, and so signals, a second. */
   readonly rate?: number;
   readonly seconds?: number;

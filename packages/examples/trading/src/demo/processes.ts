@@ -1,25 +1,26 @@
 import { fileURLToPath } from "node:url";
-import { type DemoProcesses, startProcesses, Supervisor } from "@plexus/cli/demo";
+import { type DemoBroker, type DemoProcesses, startProcesses, Supervisor } from "@plexus/cli/demo";
 import { TradingError } from "../base/errors.ts";
 import { Role } from "../contracts/run-plan.ts";
 
 const LEAVE_MS = 5_000;
 
 /** Starts one process for every replica of every role of the trading mesh, all at once. */
-export function startSeats(
+export async function startSeats(
+  broker: DemoBroker,
   replicas: Readonly<Record<Role, number>>,
-  env: Readonly<Record<string, string>>,
-): DemoProcesses {
+  env: Readonly<Record<string, string>> = {},
+): Promise<DemoProcesses> {
   const script = fileURLToPath(import.meta.resolve("@plexus/trading/run"));
   const specs = Role.options.flatMap((role) =>
-    Array.from({ length: replicas[role] }, (_, index) => ({
+    Array.from({ length: replicas[role] }, async (_, index) => ({
       name: `${role}-${index}`,
       script,
       args: [role, "--index", String(index), "--of", String(replicas[role])],
-      env,
+      env: { ...env, ...(await broker.accessFor(`${role}-${index}`, role)) },
     })),
   );
-  return startProcesses(specs, (text) => new TradingError("PROCESS_DIED", text));
+  return startProcesses(await Promise.all(specs), (text) => new TradingError("PROCESS_DIED", text));
 }
 
 /** Starts processes of the agent that `measureScaling` asks, one with each call. */
