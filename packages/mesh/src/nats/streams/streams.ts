@@ -22,6 +22,7 @@ const PATIENCE_MS = 30_000;
 const PAUSE_MS = 250;
 const SILENT_MS = 1_500; // before a stream that is being made is looked for
 const APPEARING_MS = 5_000;
+const PROVISIONING_MS = 1_500; // until an admin is back at a broker that has restarted, and has made its streams in memory again
 /** The cluster has no place for another replica, or there is no cluster. */
 const TOO_FEW_NODES = new Set([10_005, 10_023, 10_074]);
 const TOO_MANY_STREAMS = 10_027;
@@ -82,7 +83,7 @@ export class Streams {
       if (blind !== undefined)
         throw taken || isMeshError(refusal, "UNAUTHORIZED") ? blind : refusal;
       // Another process may have been faster. A cluster may refuse to make it before it can tell of it.
-      const untilMs = nowMs() + (taken ? APPEARING_MS : 0);
+      const untilMs = nowMs() + (taken ? APPEARING_MS : this.#provisioningMs(config, refusal));
       for (;;) {
         const appeared = await this.info(name);
         if (appeared !== undefined) return appeared;
@@ -90,6 +91,11 @@ export class Streams {
         await sleep(PAUSE_MS);
       }
     }
+  }
+
+  #provisioningMs({ storage }: Partial<StreamConfig>, refusal: unknown): number {
+    const leftToAdmin = this.#link.refusals.role && isMeshError(refusal, "UNAUTHORIZED");
+    return leftToAdmin && storage === StorageType.Memory ? PROVISIONING_MS : 0;
   }
 
   /** Changes settings of a stream. */
