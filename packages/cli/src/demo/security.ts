@@ -58,8 +58,10 @@ export async function reviewAudit(
 ): Promise<DemoAudit> {
   const { entries, intact, problems } = await audit.verify();
   const refused = new Set<string>();
+  let early = 0; // a broker that restarts loses its buckets in memory
   for await (const { actor, action, target } of audit.read({ outcome: "refused" })) {
-    if (refused.add(`${actor} ${action} ${target}`).size === MOST_NAMED) break;
+    if (target.includes(".STREAM.CREATE.KV_")) early++;
+    else if (refused.add(`${actor} ${action} ${target}`).size === MOST_NAMED) break;
   }
   const state = intact ? "intact" : `not intact (${problems[0]?.message})`;
   say(
@@ -67,5 +69,9 @@ export async function reviewAudit(
       `Audit trail: ${entries} signed entries, ${state}; refused: ${[...refused].join(", ") || "nothing"}.`,
     ),
   );
+  if (early > 0)
+    say(
+      `Apart from that, processes asked for a bucket before the admin had created it again (${early} ×).`,
+    );
   return { entries, intact, refused: [...refused] };
 }

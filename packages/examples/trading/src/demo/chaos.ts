@@ -60,6 +60,8 @@ export class Chaos implements Disposable, ChaosCounts {
       this.#tell(elapsedMs, "nats-server");
       void broker.kill();
     }
+    // Each successor reads the whole run again: on a slow machine, further kills would keep it from ending.
+    if (this.kills >= plan.bars / plan.rate) return;
     if (this.#ticks % 2 === 1) this.#corrupt(seats, elapsedMs);
     this.#killOne(seats, elapsedMs);
   }
