@@ -1,4 +1,5 @@
 import { MeshError, isMeshError, onAbort, toMeshError } from "@plexus/core";
+import { demandFollowing } from "./home.ts";
 import type { Entry } from "../state/bucket.ts";
 import type { Election, Leadership } from "../leases/election.ts";
 import type { ProjectionRecord } from "./compactions.ts";
@@ -44,8 +45,7 @@ export class BucketProjection extends RunningProjection implements Projection<un
   }
 
   async open(onProgress: Tell): Promise<void> {
-    const { leases } = this.spec.home;
-    await leases.store.demandRight(leases.view(this.#key).key);
+    await demandFollowing(this.spec.home, this.#key);
     const target = await lastSequence(this.#services, this.#source);
     const there = await this.#compactions.get<ProjectionRecord>(this.#key);
     if (there?.value?.version !== this.spec.version) await this.#reset();

@@ -2,7 +2,7 @@ import { MeshError, isMeshError, onAbort } from "@plexus/core";
 import type { Election, Leadership } from "../leases/election.ts";
 import type { Follower, JournalSubscription, Position } from "./follower.ts";
 import { StoredPosition } from "./position.ts";
-import type { JournalHome } from "./home.ts";
+import { demandFollowing, type JournalHome } from "./home.ts";
 import { milestone } from "./milestone.ts";
 
 /** What a named subscription needs beside its handler. */
@@ -39,7 +39,7 @@ export class NamedFollower implements JournalSubscription {
 
   async open(): Promise<void> {
     const { home, key } = this.#site;
-    await home.leases.store.demandRight(home.leases.view(key).key);
+    await demandFollowing(home, key);
     await this.#begin();
     await home.leases.demand(key);
     this.#election = home.leases.elect(key, {

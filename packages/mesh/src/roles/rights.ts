@@ -22,7 +22,8 @@ export function join(allow: AllowedSubjects, principal: string): void {
   for (const verb of ["INFO", "DELETE"]) allow.request(`CONSUMER.${verb}`, `${registry}.*`);
   allow.watchedBucket("+trust");
   allow.bucket("leases"); // how many partitions an entity has, and which instances own them
-  allow.publish(`${mesh}.audit.${principal}.>`, `${mesh}.tap.>`, `${mesh}.ctl.domain`);
+  allow.publish(`${mesh}.audit.${principal}.>`, `${mesh}.tap.>`);
+  allow.publish(`${mesh}.ctl.*`); // every process pings an instance whose record has expired
   allow.publish(`_INBOX.${mesh}.*.*.tally`); // where the calls of a budget are counted
 }
 
@@ -113,7 +114,7 @@ const RULES: Readonly<Record<Right, Rule>> = {
 
 const OPERATIONS: Readonly<Record<Operation, (allow: AllowedSubjects, mesh: string) => void>> = {
   inspect(allow, mesh) {
-    allow.publish(`${mesh}.ctl.*`, "$JS.API.STREAM.LIST", "$JS.API.STREAM.NAMES");
+    allow.publish("$JS.API.STREAM.LIST", "$JS.API.STREAM.NAMES");
     for (const verb of ["STREAM.INFO", "CONSUMER.LIST", "CONSUMER.NAMES"]) allow.request(verb, "*");
     allow.request("CONSUMER.INFO", "*.*");
     allow.bucket("locks");
@@ -140,19 +141,18 @@ function call(allow: AllowedSubjects, { kind, name, only }: Grant): void {
   allow.publish(
     ...(only?.flatMap((one) => [`${calls}.${one}`, `${calls}.${one}.>`]) ?? [`${calls}.>`]),
   );
-  allow.publish(`${allow.mesh}.ctl.*`);
   if (kind !== "agent") allow.publish(`${allow.mesh}.ctl.${name}.p.*`);
 }
 
 function drain(allow: AllowedSubjects, name: string): void {
-  allow.publish(`${allow.mesh}.drain.${name}.*`, `${allow.mesh}.ctl.*`);
+  allow.publish(`${allow.mesh}.drain.${name}.*`);
 }
 
 function answer(allow: AllowedSubjects, { name }: Grant): void {
   const { mesh } = allow;
   allow.subscribe(`${mesh}.rpc.${name}.>`, `${mesh}.ctl.*`, `${mesh}.drain.${name}.*`);
   allow.subscribe("$SRV.*", `$SRV.*.${mesh}-${name}`, `$SRV.*.${mesh}-${name}.*`);
-  allow.publish(`$KV.${mesh}-registry.${name}.*`, `${mesh}.ctl.*`);
+  allow.publish(`$KV.${mesh}-registry.${name}.*`);
   // Not `allow_responses`: a host could send itself a request, and so publish on any subject that it names for the reply.
   // The broker's own answers to a principal have more tokens than these. The shorter ones are of callers without an identity.
   allow.publish(`_INBOX.${mesh}.*.*.*`, `_INBOX.${mesh}.*.*`, "_INBOX.*.*", "_INBOX.*");
@@ -166,7 +166,7 @@ function readTasks(allow: AllowedSubjects, { name }: Grant): void {
   allow.request("CONSUMER.NAMES", stream("tasks"));
   allow.request("CONSUMER.INFO", `${stream("tasks")}.*`);
   allow.publish(`${root}.task.barrier.*`, `${root}.done.barrier.*`); // of a lookup in a cluster
-  allow.publish(`${root}.ctl.task.find`, `${allow.mesh}.ctl.*`);
+  allow.publish(`${root}.ctl.task.find`);
   allow.subscribe(`${root}.ctl.tasks.*`, `${root}.ctl.results.*`, `${root}.ctl.recorded.>`);
   allow.subscribe(`${root}.ctl.task.cancel`);
 }

@@ -73,7 +73,7 @@ export function rightToSubject(
       return meant("see the messages of others", toOperate("tail"));
     case "ctl":
       if (name === "state") return meant(`read the state of ${owner}`, to(owner, "reads"));
-      if (part === "") return publishing ? toOperate("inspect") : to(owner, "hosts");
+      if (part === "") return publishing ? undefined : to(owner, "hosts");
       return part === "p" ? toCommand(name) : to(owner, "submits");
     default:
       return undefined;
