@@ -28,6 +28,10 @@ export function mapValues<T, U>(all: Record<string, T>, change: (one: T) => U): 
   return Object.fromEntries(Object.entries(all).map(([key, one]) => [key, change(one)]));
 }
 
+function openTopic(one: Topic): Topic {
+  return { ...one, schema: z.any(), ...(one.key && { key: () => "k" }) };
+}
+
 // The examples' contracts with their names, partitions and durability, but open schemas: permissions do not depend on values.
 export const AGENTS: Agent[] = Object.values<Agent>({ ...agents, Adviser }).map(
   ({ name, capabilities }) =>
@@ -45,14 +49,14 @@ export const ENTITIES: Entity[] = Object.values(entities).map(({ name, partition
 );
 export const TOPICS: Topic[] = Object.values<unknown>({ ...deskTopics, ...marketTopics, Actions })
   .filter((one): one is Topic => (one as Topic).kind === "topic")
-  .map((one) => ({ ...one, schema: z.any(), ...(one.key && { key: () => "k" }) }));
+  .map(openTopic);
 export const GRAPHS = [LARGE_ORDER, SEARCH.graph];
 export const WORKSPACES = Workspaces.name;
 
 // What the examples lack: a second one of some kinds, so that one can be refused while the other is allowed.
 export const Clearing = agent("clearing", {
   capabilities: {
-    settle: { ...anything, durable: { retry: { attempts: 2, first: "10ms" } } },
+    settle: { ...anything, durable: true },
     undo: { ...anything, durable: true },
     list: { ...anything, stream: z.any() },
   },

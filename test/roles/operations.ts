@@ -9,7 +9,7 @@ import {
   type Right,
   type Topic,
 } from "@plexus/core";
-import type { Context, Mesh } from "@plexus/mesh";
+import type { Mesh, TaskContext } from "@plexus/mesh";
 import { END, START, StateGraph, hostGraph, remoteGraph } from "@plexus/workflow";
 import { expect } from "vitest";
 import { z } from "zod";
@@ -52,10 +52,8 @@ function add(
 
 const listing = (part: string) => (grant: Grant) => grant.only!.includes(part);
 
-async function echo(input: unknown, { task }: Context): Promise<unknown> {
-  if (input === "fail") throw new Error("as asked");
-  return task ? task.effect("echo", () => input) : input;
-}
+const echo = (input: unknown): unknown => input;
+const record = (input: unknown, context: TaskContext) => context.effect("echo", () => input);
 
 async function* count(): AsyncGenerator<number> {
   for (let n = 0; n < 200; n++) yield n; // more than the first credit
@@ -63,7 +61,10 @@ async function* count(): AsyncGenerator<number> {
 
 function ofAgent(contract: Agent): void {
   const { name, capabilities } = contract;
-  const handlers = mapValues(capabilities, ({ stream }) => (stream ? count : echo));
+  const handlers = mapValues(capabilities, ({ stream, durable }) => {
+    if (stream) return count;
+    return durable ? record : echo;
+  });
   add("host", name, ["hosts"], (mesh) => mesh.host(contract, handlers as never));
   for (const [key, { durable, stream }] of Object.entries(capabilities)) {
     const call = async ({ agents }: Mesh) => {
@@ -226,28 +227,36 @@ for (const name of ["books/2026", "till"]) {
     (await mesh.lease(name, { wait: "30s" })).release(),
   );
 }
-add("host", WORKSPACES, ["hosts"], (mesh) => mesh.hostWorkspaces());
-add("edit", WORKSPACES, ["writes"], (mesh) => mesh.workspace("w").write(randomUUID(), "text"));
-add("read", WORKSPACES, ["reads", "writes"], async (mesh) =>
-  expect((await mesh.workspace("w").read("seed")).text).toBe("text"),
-);
-add(
-  "vote in",
-  WORKSPACES,
-  ["writes", "commands"],
-  async (mesh) => {
-    const answer = await mesh.entities
-      .invoke(WORKSPACES, "w", "ballot", {})
-      .catch((error: unknown) => error);
-    if (!isMeshError(answer, "INVALID_INPUT")) throw answer; // else the host has seen it
-  },
-  listing("ballot"),
-);
-add("operate", "halt", ["operates"], async (mesh) => {
-  await mesh.halt(mesh.client);
-  await mesh.resume(mesh.client);
-});
-add("operate", "inspect", ["operates"], async (mesh) => {
-  expect(await mesh.journals.list()).toHaveLength(JOURNALS.length);
-  await Promise.all([mesh.topics.list(), mesh.locks(), mesh.agents.balance(Clearing)]);
-});
+ofWorkspaces();
+ofOperators();
+
+function ofWorkspaces(): void {
+  add("host", WORKSPACES, ["hosts"], (mesh) => mesh.hostWorkspaces());
+  add("edit", WORKSPACES, ["writes"], (mesh) => mesh.workspace("w").write(randomUUID(), "text"));
+  add("read", WORKSPACES, ["reads", "writes"], async (mesh) =>
+    expect((await mesh.workspace("w").read("seed")).text).toBe("text"),
+  );
+  add(
+    "vote in",
+    WORKSPACES,
+    ["writes", "commands"],
+    async (mesh) => {
+      const answer = await mesh.entities
+        .invoke(WORKSPACES, "w", "ballot", {})
+        .catch((error: unknown) => error);
+      if (!isMeshError(answer, "INVALID_INPUT")) throw answer; // else the host has seen it
+    },
+    listing("ballot"),
+  );
+}
+
+function ofOperators(): void {
+  add("operate", "halt", ["operates"], async (mesh) => {
+    await mesh.halt(mesh.client);
+    await mesh.resume(mesh.client);
+  });
+  add("operate", "inspect", ["operates"], async (mesh) => {
+    expect(await mesh.journals.list()).toHaveLength(JOURNALS.length);
+    await Promise.all([mesh.topics.list(), mesh.locks(), mesh.agents.balance(Clearing)]);
+  });
+}

@@ -106,7 +106,8 @@ test("streams in memory come back after a restart while an admin keeps them", as
   await (await desk.lock("books", { intent: "test" })).release();
   await site.brokers[0]!.restart();
   await (await desk.lock("books", { intent: "test" })).release();
-  await desk.state(Moods).set("k", 2);
+  expect(await desk.state(Moods).get("k")).toBeUndefined();
+  expect(await desk.state(Moods).set("k", 2)).toMatchObject({ value: 2 });
 });
 
 test("a role that needs a missing stream is told how to provision it, and cannot do so itself", async () => {

@@ -113,7 +113,7 @@ const RULES: Readonly<Record<Right, Rule>> = {
 };
 
 const OPERATIONS: Readonly<Record<Operation, (allow: AllowedSubjects, mesh: string) => void>> = {
-  inspect(allow, mesh) {
+  inspect(allow) {
     allow.publish("$JS.API.STREAM.LIST", "$JS.API.STREAM.NAMES");
     for (const verb of ["STREAM.INFO", "CONSUMER.LIST", "CONSUMER.NAMES"]) allow.request(verb, "*");
     allow.request("CONSUMER.INFO", "*.*");
