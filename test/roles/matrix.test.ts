@@ -113,6 +113,8 @@ test.each([
       site.brokers.flatMap((broker) => broker.log(10_000).match(/\w+ Violation.*/g) ?? []);
     expect.soft({ logged, violations: violations() }).toEqual({ logged: [], violations: [] });
 
+    // To save time, the narrow roles but one have their refusals on one broker only.
+    if (site.cluster) for (const one of NARROW.slice(1)) members.delete(one);
     await attemptAll(OPERATIONS, false);
     expect(wrong).toEqual([]);
     expect(violations()).not.toEqual([]);

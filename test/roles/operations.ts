@@ -106,8 +106,7 @@ function ofEntity(contract: Entity): void {
     mesh.host(contract, mapValues(commands, () => note) as never),
   );
   for (const key of Object.keys(commands)) {
-    const command = async (mesh: Mesh) =>
-      expect(await mesh.entities.invoke(name, "k", key, 1)).toBe(1);
+    const command = async (mesh: Mesh) => expect(await mesh.get(contract, "k")[key]!(1)).toBe(1);
     add(`command ${key} of`, name, ["commands"], command, listing(key));
   }
   add("send to", name, ["commands"], async (mesh) => {
@@ -143,10 +142,10 @@ function ofTopic(topic: Topic): void {
   if (parameters.length > 0)
     add("publish any", name, ["publishes"], (mesh) => mesh.publish(topic, event));
   const hear = (options: (mesh: Mesh) => object) => async (mesh: Mesh, admin: Mesh) => {
-    const { promise: heard, resolve } = Promise.withResolvers<unknown>();
-    await using _ = await mesh.subscribe(topic, resolve, options(mesh));
-    await admin.publish(topic, event);
-    await heard;
+    let heard = false;
+    await using _ = await mesh.subscribe(topic, () => void (heard = true), options(mesh));
+    // Again and again: the other brokers of a cluster learn of a live subscription a moment later.
+    await expect.poll(async () => heard || admin.publish(topic, event)).toBe(true);
   };
   add(
     "listen to",
@@ -189,10 +188,10 @@ function ofJournal(journal: Journal): void {
   const { name } = journal;
   const append = (mesh: Mesh) => mesh.journal(journal).append("k", { type: "noted", data: 1 });
   const follow = async (mesh: Mesh, admin: Mesh, options: object) => {
-    const { promise: heard, resolve } = Promise.withResolvers<unknown>();
-    await using _ = await mesh.journal(journal).follow(resolve, options);
+    let heard = false;
+    await using _ = await mesh.journal(journal).follow(() => void (heard = true), options);
     await append(admin);
-    await heard;
+    await expect.poll(() => heard).toBe(true);
   };
   add("append to", name, ["writes"], append);
   add("read", name, ["reads", "writes", "follows", "compacts"], async (mesh, admin) => {

@@ -78,7 +78,8 @@ export function only(
     throw invalid(`only(${contract.name}) needs some of ${known.join(", ")}.`);
   for (const name of names) {
     if (known.includes(name)) continue;
-    throw invalid(`${contract.name} has no ${quote(name)}.${didYouMean(String(name), known)}`);
+    const near = typeof name === "string" ? didYouMean(name, known) : "";
+    throw invalid(`${contract.name} has no ${quote(name)}.${near}`);
   }
   return { kind: "only", contract, names };
 }

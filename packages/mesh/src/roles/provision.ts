@@ -129,9 +129,6 @@ function create(session: Session, js: JetStream, store: Store): Promise<unknown>
   const { name } = store;
   const schema = z.never();
   switch (store.kind) {
-    case "tasks":
-    case "records":
-      return Promise.resolve(); // all at once, by isolate()
     case "blobs":
       return new BlobStore(js, link, subjects).open();
     case "leases":
@@ -153,5 +150,7 @@ function create(session: Session, js: JetStream, store: Store): Promise<unknown>
       const values = stateOf(runtime, store);
       return values.make().finally(() => values.close());
     }
+    default:
+      return Promise.resolve(); // tasks and records: all at once, by isolate()
   }
 }

@@ -79,10 +79,10 @@ function needs(grant: Grant): Store[] {
       return [{ ...grant, kind }];
     case "lock":
       return [LOCKS];
-    case "lease":
-      return [];
     case "operation":
       if (name === "inspect") return [LOCKS];
       return name.endsWith("tokens") ? [{ kind: "bucket", name: "+tokens" }] : [];
+    default:
+      return [];
   }
 }
