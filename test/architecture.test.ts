@@ -138,6 +138,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
   },
   gateway: {
     callers: EDGE,
+    http: EDGE,
     server: ["facade", "base"],
     facade: ["base"],
     base: [],

@@ -8,6 +8,8 @@ import { publicName } from "./facade/topics.ts";
 const schema = z.strictObject({
   ...settings.shape,
   // HTTP, webhooks and ANP
+  /** The routes of plain HTTP, and those of OpenAI. */
+  http: z.boolean().default(true),
 
   // MCP
 

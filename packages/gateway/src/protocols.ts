@@ -6,6 +6,7 @@ type Mount = (edge: Edge, options: CheckedOptions) => Promise<unknown>;
 /** Mounted in this order. Each imports its folder only if it is switched on. */
 export const PROTOCOLS: readonly Mount[] = [
   // HTTP, webhooks and ANP
+  async (edge, { http }) => http && (await import("./http/mount.ts")).mountHttp(edge),
   // MCP
   // MCP servers as agents, and Synadia's protocol
   // A2A

@@ -1,0 +1,98 @@
+import { z } from "zod";
+import type { Caller } from "../facade/caller.ts";
+import type { TaskView } from "../facade/task-view.ts";
+import type { Edge, Exchange } from "../server/edge.ts";
+import { EventStream, frame, wantsEvents } from "../server/event-stream.ts";
+import { SENT, sendJson, signalOf } from "../server/exchange.ts";
+import { MeshError, onAbort } from "@plexus/core";
+import { bodyAs, preferences, wholeNumber } from "./request.ts";
+
+export const Answer = z.strictObject({
+  answer: z.unknown().refine((value) => value !== undefined, "expected the answer"),
+  question: z.string().optional().describe("The id of the question. Default: the first open one."),
+});
+
+/** A task without what other protocols keep with it. */
+export function shownTask({ meta: _, ...task }: TaskView): Omit<TaskView, "meta"> {
+  return task;
+}
+
+export function mountTasks(edge: Edge): void {
+  const { app } = edge;
+  app.get("/tasks", async (c) => {
+    const caller = await edge.caller(c);
+    const { limit, cursor } = c.req.query();
+    const { tasks, next } = await caller.tasks.list({ limit: wholeNumber("limit", limit), cursor });
+    return sendJson(c, 200, { tasks: tasks.map(shownTask), next });
+  });
+  app.get("/tasks/:id", async (c) => {
+    const caller = await edge.caller(c);
+    return sendTask(edge, c, caller, await caller.tasks.get(c.req.param("id")), 200);
+  });
+  app.post("/tasks/:id/cancel", async (c) => {
+    const { tasks } = await edge.caller(c);
+    const id = c.req.param("id");
+    const canceled = await tasks.cancel(id);
+    const task = await tasks.get(id);
+    if (canceled || task.state === "canceled") return sendJson(c, 200, shownTask(task));
+    throw new MeshError("CONFLICT", `Task ${id} has ended before: it is ${task.state}.`, {
+      retryable: false,
+    });
+  });
+  app.post("/tasks/:id/answer", async (c) => {
+    const caller = await edge.caller(c);
+    const { answer, question } = bodyAs(c, Answer);
+    const id = c.req.param("id");
+    await caller.tasks.answer(id, answer, question);
+    return sendTask(edge, c, caller, await caller.tasks.get(id), 200);
+  });
+}
+
+/** Answers with a task as the request prefers: at once, when it ends or asks, or as events. */
+export async function sendTask(
+  edge: Edge,
+  c: Exchange,
+  caller: Caller,
+  known: TaskView,
+  status: number,
+): Promise<Response> {
+  if (wantsEvents(c)) {
+    const frames = async function* () {
+      for await (const task of changes(edge, c, caller, known.id))
+        yield frame(JSON.stringify(shownTask(task)), "task");
+    };
+    await new EventStream(c).pour(frames());
+    return SENT;
+  }
+  const { waitMs } = preferences(c);
+  let task = known;
+  if (waitMs !== undefined && task.endedAt === undefined) {
+    for await (task of changes(
+      edge,
+      c,
+      caller,
+      known.id,
+      Math.min(waitMs, edge.settings.limits.call),
+    )) {
+      if (task.state === "input_required") break;
+    }
+  }
+  return sendJson(c, status, shownTask(task));
+}
+
+/** Ends quietly when the caller leaves, the gateway closes or the time is over. */
+async function* changes(edge: Edge, c: Exchange, caller: Caller, id: string, forMs?: number) {
+  const ending = new AbortController();
+  const end = () => ending.abort();
+  const timer = forMs === undefined ? undefined : setTimeout(end, forMs);
+  const listening = [onAbort(signalOf(c), end), onAbort(edge.closing, end)];
+  try {
+    yield* caller.tasks.watch(id, { signal: ending.signal });
+  } catch (error) {
+    if (!ending.signal.aborted) throw error;
+  } finally {
+    clearTimeout(timer);
+    for (const ignore of listening) ignore();
+    end();
+  }
+}
