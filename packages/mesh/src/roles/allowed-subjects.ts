@@ -1,4 +1,4 @@
-import { createSubjects, isIsolated, type Isolation } from "@plexus/core";
+import { createSubjects, isIsolated, type Isolation, type Subjects } from "@plexus/core";
 
 /** Collects the subjects of one role. */
 export class AllowedSubjects {
@@ -13,7 +13,7 @@ export class AllowedSubjects {
   }
 
   /** Where the tasks and records of an agent or entity lie. */
-  home(name: string): { root: string; stream: (part: string) => string } {
+  home(name: string): { root: string; stream: Subjects["stream"] } {
     const shared = createSubjects(this.mesh);
     return isIsolated(this.#isolated, name) ? shared.of(name) : shared;
   }
