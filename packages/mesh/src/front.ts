@@ -1,5 +1,6 @@
 import { allowedUntil, scopeOf } from "@plexus/core";
-import { sessionOf, type Mesh } from "./mesh.ts";
+import type { Mesh } from "./mesh.ts";
+import { sessionOf } from "./session-of.ts";
 
 /** What a process needs that serves outside callers in the name of agents, as the gateway does. */
 export interface Front {

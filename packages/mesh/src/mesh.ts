@@ -47,6 +47,7 @@ import type { Projection, ProjectionSpec } from "./journals/projection.ts";
 import { nowMs } from "./base/clock.ts";
 import { allowancesOf, type Allowance } from "./chains/budget.ts";
 import { demandProtection } from "./trust/demand.ts";
+import { sessions } from "./session-of.ts";
 import { Session } from "./session.ts";
 import { type ConnectOptions } from "./connect-options.ts";
 import type { SharedState } from "./state/shared-state.ts";
@@ -63,15 +64,6 @@ import { MeshEntities } from "./api/entities.ts";
 import type { Moved } from "./isolation/move.ts";
 import { isolate, type IsolateOptions } from "./isolation/isolate.ts";
 import { forget, type ForgetOptions, type ForgetReport } from "./forgetting/forget.ts";
-
-const sessions = new WeakMap<Mesh, Session>();
-
-/** For functions of this package that take a mesh. */
-export function sessionOf(mesh: Mesh): Session {
-  const session = sessions.get(mesh);
-  if (session) return session;
-  throw new MeshError("INVALID_INPUT", "Pass the mesh that connect() resolves with.");
-}
 
 /** Joins a mesh. Throws `NOT_CONNECTED`, `UNAUTHORIZED`, `INCOMPATIBLE_BROKER` or `INVALID_INPUT` when that is impossible. */
 export async function connect(options: ConnectOptions = {}): Promise<Mesh> {

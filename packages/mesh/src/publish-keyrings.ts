@@ -1,5 +1,6 @@
 import { newId } from "./runtime/runtime.ts";
-import { sessionOf, type Mesh } from "./mesh.ts";
+import type { Mesh } from "./mesh.ts";
+import { sessionOf } from "./session-of.ts";
 import { JetStream } from "./nats/jetstream/jetstream.ts";
 import { openKeyrings } from "./nats/stores/keyring-store.ts";
 

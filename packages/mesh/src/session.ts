@@ -1,18 +1,15 @@
 import type { ConnectOptions } from "./connect-options.ts";
+import { Features } from "./features.ts";
 import { openLink, type OpenLink } from "./open-link.ts";
 import { ADMIN, MeshError, isMeshError, toMs } from "@plexus/core";
-import type { LocalWorkspaces } from "@plexus/workspace";
 import { FailureDetector } from "./membership/failure-detector.ts";
 import { auditPolicy } from "./audit/policy.ts";
 import { AuditTrail } from "./audit/trail.ts";
-import { Buckets } from "./state/bucket.ts";
 import { nowMs } from "./base/clock.ts";
 import { MessageChains, hopsFrom } from "./chains/chain-rules.ts";
 import { Directory } from "./runtime/directory.ts";
 import { DroppedMessages } from "./runtime/dropped-messages.ts";
 import { httpFrom } from "./base/environment.ts";
-import { Entities } from "./entities/entities.ts";
-import type { HostedEntity } from "./partitions/partition-host.ts";
 import type { Subscription } from "./topics/subscriber.ts";
 import { keepCredentialsFresh } from "./fresh-credentials.ts";
 import { Halting } from "./halts/keeper.ts";
@@ -21,9 +18,7 @@ import { refreshGauges } from "./hosting/gauges.ts";
 import { Health } from "./runtime/health.ts";
 import { Hosting, type HostingSite } from "./hosting/hosting.ts";
 import { Inbox } from "./runtime/inbox.ts";
-import { Journals } from "./journals/journals.ts";
 import { Leases } from "./leases/leases.ts";
-import { Locks } from "./leases/locks.ts";
 import { type Logger } from "./base/log.ts";
 import { Metrics } from "./base/metrics.ts";
 import { DomainWatch } from "./nats/streams/domain-watch.ts";
@@ -37,16 +32,11 @@ import { RegistryStore } from "./nats/stores/registry-store.ts";
 import { Outbox } from "./runtime/outbox.ts";
 import { Registry } from "./membership/registry.ts";
 import { noteBadMessage, type Runtime } from "./runtime/runtime.ts";
-import { States } from "./state/states.ts";
 import { endStray } from "./calls/stream-call.ts";
 import { untilAdmitted } from "./runtime/retry-until-decided.ts";
 import { TapListeners } from "./runtime/tap.ts";
-import { TaskRouter } from "./isolation/task-router.ts";
 import { isolationFrom } from "./runtime/isolation.ts";
-import type { TaskOptions } from "./tasks/tasks.ts";
-import { Topics } from "./topics/topics.ts";
 import { Watchdog } from "./calls/watchdog.ts";
-import { WorkspaceStore } from "./workspace/workspace-store.ts";
 import { withDevMesh } from "./dev-mesh.ts";
 import { KeyCache } from "./forgetting/key-cache.ts";
 
@@ -55,7 +45,7 @@ const CONFIRM_PAUSE_MS = 100;
 const READ_TIMEOUT_MS = 1_000; // callers of the leases have a clock running, and read again
 
 /** One connection to a mesh and all that lives on it: made when it is needed, told when the connection breaks, closed in order. */
-export class Session implements HostingSite {
+export class Session extends Features implements HostingSite {
   readonly mesh: string;
   readonly name: string;
   readonly client: string;
@@ -74,20 +64,11 @@ export class Session implements HostingSite {
   /** For the registry, the leases and what is halted. */
   readonly #js: JetStream;
   readonly #detector: FailureDetector;
-  readonly #taskOptions: TaskOptions;
   readonly #watchdog: Watchdog;
   readonly #replicas: ReplicaKeeper;
   readonly #domains: DomainWatch;
   readonly #waitingForConnection = new Set<() => void>();
   readonly #dropped: DroppedMessages;
-  #tasks: TaskRouter | undefined;
-  #topics: Topics | undefined;
-  #entities: Entities | undefined;
-  #buckets: Buckets | undefined;
-  #journals: Journals | undefined;
-  #states: States | undefined;
-  #locks: Locks | undefined;
-  #workspaces: WorkspaceStore | undefined;
   #closing: Promise<void> | undefined;
   readonly #ended = new AbortController();
 
@@ -127,6 +108,7 @@ export class Session implements HostingSite {
   }
 
   private constructor(opened: OpenLink, options: ConnectOptions & { readonly maxHops: number }) {
+    super(options.tasks);
     const { mesh, name, client, log, link, subjects, trust } = opened;
     this.trust = trust;
     const role = trust?.principal.role ?? ADMIN.name;
@@ -135,7 +117,6 @@ export class Session implements HostingSite {
     this.name = name;
     this.client = client;
     this.log = log;
-    this.#taskOptions = options.tasks ?? {};
     const metrics = new Metrics(() => this.#refresh());
     this.metrics = metrics;
     trust?.onRejected(({ reason }) => metrics.untrusted.with({ reason }).value++);
@@ -264,55 +245,6 @@ export class Session implements HostingSite {
     }
   }
 
-  get tasks(): TaskRouter {
-    const runtime = this.requireOpen();
-    return (this.#tasks ??= new TaskRouter(runtime, this.#taskOptions));
-  }
-
-  get topics(): Topics {
-    const runtime = this.requireOpen();
-    return (this.#topics ??= new Topics(runtime));
-  }
-
-  get entities(): Entities {
-    const runtime = this.requireOpen();
-    return (this.#entities ??= new Entities(runtime, this.leases.store));
-  }
-
-  get hostedEntities(): Iterable<HostedEntity> {
-    return this.#entities?.hosts ?? [];
-  }
-
-  get buckets(): Buckets {
-    const runtime = this.requireOpen();
-    return (this.#buckets ??= new Buckets(runtime));
-  }
-
-  get journals(): Journals {
-    const runtime = this.requireOpen();
-    return (this.#journals ??= new Journals(
-      runtime,
-      this.leases,
-      this.buckets.own("journals", {}),
-    ));
-  }
-
-  get locks(): Locks {
-    const runtime = this.requireOpen();
-    const queue = this.buckets.own("locks", { storage: "memory" });
-    return (this.#locks ??= new Locks(runtime, this.leases, queue, this.ended));
-  }
-
-  get states(): States {
-    const runtime = this.requireOpen();
-    return (this.#states ??= new States(runtime));
-  }
-
-  get workspaces(): LocalWorkspaces {
-    const runtime = this.requireOpen();
-    return (this.#workspaces ??= new WorkspaceStore(runtime)).workspaces;
-  }
-
   /** Drains every hosted instance and subscription, releases every lease, flushes, disconnects. */
   close(): Promise<void> {
     return (this.#closing ??= this.#close());
@@ -322,13 +254,12 @@ export class Session implements HostingSite {
     this.#runtime.inbox.leave(); // first, or hosts would wait for handlers that wait for this process
     await this.hosting.drain();
     await Promise.all([...this.subscriptions].map((subscription) => subscription.unsubscribe()));
-    await this.#topics?.settled();
-    await this.#journals?.drain();
+    await this.written();
     await this.leases.close(); // only now: handlers that were finishing may have needed them
     if (this.audit) await this.audit.close();
     const text = `This connection to mesh ${this.mesh} is closed.`;
     this.#ended.abort(new MeshError("NOT_CONNECTED", text));
-    for (const part of this.#parts()) part.close();
+    for (const part of this.parts()) part.close();
     this.#watchdog.close();
     this.#replicas.close();
     this.#domains.close();
@@ -343,36 +274,12 @@ export class Session implements HostingSite {
     this.metrics.registry.clear();
   }
 
-  /** What has been needed so far. */
-  #parts(): (
-    | TaskRouter
-    | Topics
-    | Entities
-    | Buckets
-    | Journals
-    | States
-    | KeyCache
-    | WorkspaceStore
-  )[] {
-    const parts = [
-      this.#tasks,
-      this.#topics,
-      this.#entities,
-      this.#buckets,
-      this.#journals,
-      this.#states,
-      this.personalKeys,
-      this.#workspaces,
-    ];
-    return parts.filter((part) => part !== undefined);
-  }
-
   #connectionLost(server: string): void {
     this.log.warn({ server }, "connection to the broker lost, reconnecting");
     this.metrics.connected.value = 0;
     this.#runtime.inbox.connectionLost();
     this.#js.connectionLost();
-    for (const part of this.#parts()) part.connectionLost();
+    for (const part of this.parts()) part.connectionLost();
   }
 
   #connectionRestored(server: string): void {
@@ -385,7 +292,7 @@ export class Session implements HostingSite {
     this.#detector.connectionRestored();
     this.#resumeWaiting();
     this.registry.reconnected();
-    for (const part of this.#parts()) part.connectionRestored();
+    for (const part of this.parts()) part.connectionRestored();
   }
 
   /** The connection is back, or the broker refuses it: then those who wait find the reason in `link.refusal`. */
@@ -399,7 +306,7 @@ export class Session implements HostingSite {
     refreshGauges(this.metrics, {
       agents: this.hosting.agents,
       entities: this.hostedEntities,
-      tasks: this.#tasks?.running() ?? [],
+      tasks: this.runningTasks(),
       directory: this.directory,
     });
   }

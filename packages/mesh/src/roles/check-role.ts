@@ -1,5 +1,6 @@
 import { demandRole, lineOf, raceSignal, MeshError, type Role } from "@plexus/core";
-import { sessionOf, type Mesh } from "../mesh.ts";
+import type { Mesh } from "../mesh.ts";
+import { sessionOf } from "../session-of.ts";
 import { inDomain } from "../nats/connection/permissions.ts";
 import { exampleOf, isHarmless, trySubjects } from "../nats/diagnosis/permission-probe.ts";
 import { AllowedSubjects } from "./allowed-subjects.ts";

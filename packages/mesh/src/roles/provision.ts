@@ -1,6 +1,7 @@
 import { MeshError, demandRole, raceSignal, state, topic, type Role } from "@plexus/core";
 import { z } from "zod";
-import { sessionOf, type Mesh } from "../mesh.ts";
+import type { Mesh } from "../mesh.ts";
+import { sessionOf } from "../session-of.ts";
 import { JetStream } from "../nats/jetstream/jetstream.ts";
 import { AuditStore } from "../nats/stores/audit-store.ts";
 import { BlobStore } from "../nats/stores/blob-store.ts";

@@ -1,0 +1,117 @@
+import type { LocalWorkspaces } from "@plexus/workspace";
+import { Buckets } from "./state/bucket.ts";
+import { Entities } from "./entities/entities.ts";
+import type { HostedEntity } from "./partitions/partition-host.ts";
+import { Journals } from "./journals/journals.ts";
+import { Locks } from "./leases/locks.ts";
+import { States } from "./state/states.ts";
+import { TaskRouter } from "./isolation/task-router.ts";
+import type { TaskOptions } from "./tasks/tasks.ts";
+import { Topics } from "./topics/topics.ts";
+import { WorkspaceStore } from "./workspace/workspace-store.ts";
+import type { KeyCache } from "./forgetting/key-cache.ts";
+import type { Leases } from "./leases/leases.ts";
+import type { Runtime } from "./runtime/runtime.ts";
+
+interface Part {
+  connectionLost(): void;
+  connectionRestored(): void;
+  close(): void;
+}
+
+/** The parts of a session that are made when they are first needed. */
+export abstract class Features {
+  abstract readonly leases: Leases;
+  abstract readonly personalKeys: KeyCache;
+  readonly #taskOptions: TaskOptions;
+  #tasks: TaskRouter | undefined;
+  #topics: Topics | undefined;
+  #entities: Entities | undefined;
+  #buckets: Buckets | undefined;
+  #journals: Journals | undefined;
+  #states: States | undefined;
+  #locks: Locks | undefined;
+  #workspaces: WorkspaceStore | undefined;
+
+  constructor(tasks: TaskOptions = {}) {
+    this.#taskOptions = tasks;
+  }
+
+  abstract get ended(): AbortSignal;
+
+  abstract requireOpen(): Runtime;
+
+  get tasks(): TaskRouter {
+    const runtime = this.requireOpen();
+    return (this.#tasks ??= new TaskRouter(runtime, this.#taskOptions));
+  }
+
+  get topics(): Topics {
+    const runtime = this.requireOpen();
+    return (this.#topics ??= new Topics(runtime));
+  }
+
+  get entities(): Entities {
+    const runtime = this.requireOpen();
+    return (this.#entities ??= new Entities(runtime, this.leases.store));
+  }
+
+  get hostedEntities(): Iterable<HostedEntity> {
+    return this.#entities?.hosts ?? [];
+  }
+
+  get buckets(): Buckets {
+    const runtime = this.requireOpen();
+    return (this.#buckets ??= new Buckets(runtime));
+  }
+
+  get journals(): Journals {
+    const runtime = this.requireOpen();
+    return (this.#journals ??= new Journals(
+      runtime,
+      this.leases,
+      this.buckets.own("journals", {}),
+    ));
+  }
+
+  get locks(): Locks {
+    const runtime = this.requireOpen();
+    const queue = this.buckets.own("locks", { storage: "memory" });
+    return (this.#locks ??= new Locks(runtime, this.leases, queue, this.ended));
+  }
+
+  get states(): States {
+    const runtime = this.requireOpen();
+    return (this.#states ??= new States(runtime));
+  }
+
+  get workspaces(): LocalWorkspaces {
+    const runtime = this.requireOpen();
+    return (this.#workspaces ??= new WorkspaceStore(runtime)).workspaces;
+  }
+
+  protected runningTasks(): ReturnType<TaskRouter["running"]> | [] {
+    return this.#tasks?.running() ?? [];
+  }
+
+  /** Resolves when what was published and appended is stored. */
+  protected async written(): Promise<void> {
+    await this.#topics?.settled();
+    await this.#journals?.drain();
+  }
+
+  /** What has been needed so far. */
+  protected parts(): Part[] {
+    const parts = [
+      this.#tasks,
+      this.#topics,
+      this.#entities,
+      this.#buckets,
+      this.#journals,
+      this.#states,
+      this.personalKeys,
+      this.#workspaces,
+    ];
+    return parts.filter((part) => part !== undefined);
+  }
+}
