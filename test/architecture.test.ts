@@ -99,7 +99,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     forgetting: ["journals", "threads", "partitions", "nats/streams", ...MESH_BASE],
     threads: ["partitions", ...MESH_BASE],
     journals: ["partitions", "leases", "state", ...MESH_BASE],
-    topics: ["chains", ...MESH_BASE],
+    topics: ["chains", "nats/diagnosis", ...MESH_BASE],
     tasks: ["calls", "membership", ...MESH_BASE],
     partitions: ["membership", ...MESH_BASE],
     calls: ["membership", ...MESH_BASE],
