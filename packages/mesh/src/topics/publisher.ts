@@ -15,7 +15,7 @@ import { type Budget } from "../runtime/message-chains.ts";
 import { newId } from "../runtime/runtime.ts";
 import { type Runtime } from "../runtime/runtime.ts";
 import { outsideSchema } from "../base/schema-issues.ts";
-import { askForbidden } from "../nats/diagnosis/broker-questions.ts";
+import { askForbidden } from "../nats/connection/forbidden-subjects.ts";
 
 /** Options of a publication; `id` and `key` make sense for durable topics only. */
 export interface PublishOptions {

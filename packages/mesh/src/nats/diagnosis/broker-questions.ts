@@ -37,13 +37,8 @@ interface UserInfo {
     readonly user_name?: string;
     /** Nanoseconds. */
     readonly expires?: number;
-    readonly permissions?: Readonly<Record<"publish" | "subscribe", Rules | null>>;
+    readonly permissions?: Readonly<Record<"publish" | "subscribe", { allow?: string[] } | null>>;
   };
-}
-
-interface Rules {
-  readonly allow?: string[];
-  readonly deny?: string[];
 }
 
 interface ServerAnswer {
@@ -76,34 +71,6 @@ export async function askUser(
       clockUncertaintyMs: (after - before) / 2 + 1, // Date.now() tells whole milliseconds
     },
   };
-}
-
-/** Tells the subjects on which this user may not publish just now. Undefined: there are none, or the user may not ask. */
-export async function askForbidden(
-  link: Link,
-): Promise<((subject: string) => boolean) | undefined> {
-  const stop = link.refusals.listen((subject) => subject === ASK_USER); // not worth a line in the log
-  try {
-    const answer = await link.connection.request(ASK_USER, "", { timeout: ANSWER_MS });
-    const rules = answer.json<UserInfo>().data.permissions?.publish;
-    if (!rules) return undefined;
-    const [allowed, denied] = [anyOf(rules.allow ?? [">"]), anyOf(rules.deny ?? [])];
-    return (subject) => denied.test(subject) || !allowed.test(subject);
-  } catch {
-    return undefined;
-  } finally {
-    setImmediate(stop); // a refusal is told a moment after it has arrived
-  }
-}
-
-function anyOf(patterns: readonly string[]): RegExp {
-  const sources = patterns.map((pattern) => pattern.split(".").map(tokenSource).join("\\."));
-  return new RegExp(`^(?:${sources.join("|")})$`);
-}
-
-function tokenSource(token: string): string {
-  if (token === "*") return "[^.]+";
-  return token === ">" ? ".+" : token.replaceAll(/\W/g, "\\$&");
 }
 
 /** Median time of a message to the server and back. */
