@@ -2,7 +2,6 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setImmediate as turn } from "node:timers/promises";
-import { credsAuthenticator } from "@nats-io/transport-node";
 import { TrustAuthority, agent, sleep, topic } from "@plexus/core";
 import { startBroker, startCluster, startProxy, type Broker } from "@plexus/testing";
 import { afterAll, beforeAll, describe, test } from "vitest";
@@ -13,6 +12,7 @@ import { createOperator } from "../../../../../test/support/operator.ts";
 import { rejections } from "../../../../../test/support/trusted.ts";
 import type { ConnectOptions } from "../../connect-options.ts";
 import { connect, sessionOf, type Mesh } from "../../mesh.ts";
+import { prepareLogin } from "./credentials.ts";
 
 const number = { input: z.number(), output: z.number() };
 const Desk = agent("desk", {
@@ -131,8 +131,9 @@ describe.concurrent("new credentials", () => {
   test("let calls and commands outlast the old ones", async ({ expect }) => {
     const name = meshName();
     await using caller = await member(name);
-    await using host = await member(name, {}, 6);
-    const expired = sleep(6_200);
+    await using host = await member(name);
+    const old = sessionOf(host.mesh).requireOpen().link.connection;
+    const expired = old.closed();
     const [called, commanded] = [gate(), gate()];
     await host.mesh.host(Slow, { wait: (n) => (called.open(), expired.then(() => n)) });
     await hostAccounts(
@@ -147,6 +148,8 @@ describe.concurrent("new credentials", () => {
     ]);
     await Promise.all([called.opened, commanded.opened]);
     host.write();
+    await expect.poll(() => renewals(host.mesh)).toBe(1);
+    await old.close(); // as their expiry would
     expect(await answers).toEqual([1, 2]);
     const Late = agent("late", { capabilities: { echo: number } });
     await caller.mesh.host(Late, { echo: (n) => n });
@@ -189,13 +192,17 @@ describe.concurrent("new credentials", () => {
     await expect.poll(() => renewals(one.mesh)).toBe(1);
     expect(await reconnects(one.mesh)).toBe(0);
   });
+});
 
-  test("are asked of an authenticator before its JWT expires", async ({ expect }) => {
+// Apart from those above, whose load would use up the credentials' time.
+describe.concurrent("before credentials expire, new ones", () => {
+  test("are asked of an authenticator", async ({ expect }) => {
     const name = meshName();
-    let asked = 0;
+    let seconds = 6;
     const authenticator = (nonce?: string) =>
-      credsAuthenticator(Buffer.from(user(name, ++asked > 2 ? 3_600 : 6)))(nonce) as object;
+      prepareLogin({ creds: user(name, seconds) }, () => undefined).authenticate(nonce);
     await using one = await member(name, { authenticator });
+    seconds = 3_600;
     await expect.poll(() => renewals(one.mesh)).toBe(1);
     expect(await reconnects(one.mesh)).toBe(0);
   });
