@@ -138,7 +138,8 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
   },
   gateway: {
     callers: EDGE,
-    http: EDGE,
+    http: ["webhooks", ...EDGE],
+    webhooks: EDGE,
     server: ["facade", "base"],
     facade: ["base"],
     base: [],

@@ -3,11 +3,13 @@ import { z } from "zod";
 import { isLoopback } from "./base/addresses.ts";
 import { settings } from "./base/settings.ts";
 import { publicName } from "./facade/topics.ts";
+import { webhookOptions } from "./webhooks/options.ts";
 
 // Each protocol's part comes from a file that imports no SDK.
 const schema = z.strictObject({
   ...settings.shape,
   // HTTP, webhooks and ANP
+  webhooks: webhookOptions,
   /** The routes of plain HTTP, and those of OpenAI. */
   http: z.boolean().default(true),
 

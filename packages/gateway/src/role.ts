@@ -2,6 +2,7 @@ import { role, type Role, type RoleSpec } from "@plexus/core";
 import { SECRET_BUCKET } from "./base/secrets.ts";
 import { TaskRecords } from "./facade/task-records.ts";
 import { checkGatewayOptions, type CheckedOptions, type GatewayOptions } from "./options.ts";
+import { webhookNeeds } from "./webhooks/options.ts";
 
 /** What each part of the gateway needs for itself. */
 const NEEDS: readonly ((options: CheckedOptions) => RoleSpec | false | undefined)[] = [
@@ -13,6 +14,7 @@ const NEEDS: readonly ((options: CheckedOptions) => RoleSpec | false | undefined
   }),
   ({ callers }) => callers?.tokens && { operates: ["verify-tokens"] },
   // HTTP, webhooks and ANP
+  ({ webhooks }) => webhooks && webhookNeeds(webhooks),
 
   // MCP
 

@@ -1,5 +1,6 @@
 import { allowedUntil, scopeOf } from "@plexus/core";
 import type { Mesh } from "./mesh.ts";
+import type { BucketOptions } from "./state/bucket.ts";
 import { sessionOf } from "./session-of.ts";
 
 /** What a process needs that serves outside callers in the name of agents, as the gateway does. */
@@ -8,6 +9,8 @@ export interface Front {
   reaches(agent: string): boolean;
   /** Whether the next call belongs into the audit trail, by `audit.calls`. */
   auditsCall(): boolean;
+  /** Whether a process has used this bucket. Asking does not make it. */
+  hasBucket(name: string, options: BucketOptions): Promise<boolean>;
   /** Serves /metrics as a host does, and resolves with the address; undefined with `http: false`. */
   serveMetrics(): Promise<string | undefined>;
 }
@@ -23,6 +26,8 @@ export function frontOf(mesh: Mesh): Front {
       );
     },
     auditsCall: () => session.audit?.samplesCall() ?? false,
+    hasBucket: async (name, options) =>
+      (await session.buckets.own(name, options).stream.info()) !== undefined,
     serveMetrics: () => session.hosting.observable(),
   };
 }

@@ -1,8 +1,18 @@
 import type { Edge } from "../server/edge.ts";
+import { webhooksOf } from "../webhooks/webhooks.ts";
 import { mountAgents } from "./agents.ts";
+import { mountStates } from "./states.ts";
+import { subscriptions } from "./subscriptions.ts";
 import { mountTasks } from "./tasks.ts";
+import { mountTopics } from "./topics.ts";
+import { mountWebhookRoutes } from "./webhooks.ts";
 
 export function mountHttp(edge: Edge): void {
+  const subscribe = subscriptions(edge.closing);
+  const webhooks = webhooksOf(edge);
   mountAgents(edge);
   mountTasks(edge);
+  mountTopics(edge, subscribe);
+  mountStates(edge, subscribe);
+  if (webhooks) mountWebhookRoutes(edge, webhooks);
 }

@@ -168,7 +168,7 @@ export class StoredBucket implements Bucket {
   }
 
   /** For readers that decode values themselves. */
-  get stream(): Pick<KeyValueStream, "read" | "keys"> {
+  get stream(): Pick<KeyValueStream, "read" | "keys" | "info"> {
     return this.#store;
   }
 

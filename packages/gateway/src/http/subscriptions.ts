@@ -1,0 +1,33 @@
+import { onAbort } from "@plexus/core";
+import type { Exchange } from "../server/edge.ts";
+import { EventStream } from "../server/event-stream.ts";
+import { SENT, signalOf } from "../server/exchange.ts";
+
+/** Answers with the events of a source. `begin` resolves with the function that ends it. */
+export type Subscribe = (
+  c: Exchange,
+  begin: (stream: EventStream) => Promise<() => void>,
+) => Promise<Response>;
+
+/** For streams without an end of their own: they end when the caller leaves or the gateway closes. */
+export function subscriptions(closing: AbortSignal): Subscribe {
+  // One listener for all: a signal searches its list for each that comes or goes.
+  const open = new Set<() => void>();
+  onAbort(closing, () => {
+    for (const end of open) end();
+  });
+  return async (c, begin) => {
+    const stream = new EventStream(c);
+    const stop = await begin(stream);
+    const end = (): void => {
+      if (!open.delete(end)) return;
+      stop();
+      stream.end();
+    };
+    open.add(end);
+    stream.begin();
+    if (closing.aborted || c.env.incoming.method === "HEAD") end();
+    else onAbort(signalOf(c), end);
+    return SENT;
+  };
+}

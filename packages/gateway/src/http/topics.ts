@@ -1,0 +1,60 @@
+import { MeshError } from "@plexus/core";
+import { Refusal } from "../base/errors.ts";
+import type { TopicEvent, Where } from "../facade/feeds.ts";
+import type { Edge } from "../server/edge.ts";
+import { frame } from "../server/event-stream.ts";
+import { sendJson } from "../server/exchange.ts";
+import { wholeNumber } from "./request.ts";
+import type { Subscribe } from "./subscriptions.ts";
+
+/** All readers of an event share its bytes. */
+const frames = new WeakMap<TopicEvent, Buffer>();
+
+function frameOf(event: TopicEvent): Buffer {
+  let bytes = frames.get(event);
+  if (!bytes)
+    frames.set(event, (bytes = Buffer.from(frame(event.json, undefined, event.position))));
+  return bytes;
+}
+
+export function mountTopics(edge: Edge, subscribe: Subscribe): void {
+  const { app } = edge;
+  app.get("/topics", async (c) =>
+    sendJson(c, 200, { topics: (await edge.caller(c)).topics.list() }),
+  );
+  app.get("/topics/:name/last", async (c) => {
+    const name = c.req.param("name");
+    const last = await (await edge.caller(c)).topics.last(name, c.req.query() as Where);
+    if (last) return sendJson(c, 200, last);
+    throw new Refusal(404, "INVALID_INPUT", `Topic ${name} has stored no such event.`);
+  });
+  app.get("/topics/:name/events", async (c) => {
+    const { topics } = await edge.caller(c);
+    const name = c.req.param("name");
+    const { after: asked, ...where } = c.req.query() as Where;
+    const after =
+      wholeNumber("Last-Event-ID", c.req.header("last-event-id") || undefined) ??
+      wholeNumber("after", asked);
+    const topic = topics.contract(name, where);
+    if (after !== undefined && !topic.durable) {
+      throw new MeshError(
+        "INVALID_INPUT",
+        `Topic ${name} is not durable, so it has no earlier events. Ask without Last-Event-ID and after.`,
+      );
+    }
+    return subscribe(c, async (stream) => {
+      // A reader that loses its connection before the first event needs a position, too.
+      const fresh = topic.durable && after === undefined;
+      const start = fresh
+        ? ((await edge.mesh.topics.last(topic, { where }))?.sequence ?? 0)
+        : undefined;
+      const stop = await topics.follow(name, (event) => stream.send(frameOf(event)), {
+        where,
+        after,
+      });
+      if (fresh && !c.env.outgoing.headersSent)
+        void stream.send(frame(String(start), "position", start));
+      return stop;
+    });
+  });
+}

@@ -1,0 +1,65 @@
+import { quote } from "@plexus/core";
+import { z } from "zod";
+import { Refusal } from "../base/errors.ts";
+import type { Edge } from "../server/edge.ts";
+import { SENT, sendJson } from "../server/exchange.ts";
+import type { Webhook } from "../webhooks/webhook.ts";
+import type { Webhooks } from "../webhooks/webhooks.ts";
+import { bodyAs } from "./request.ts";
+
+export const TaskWebhook = z.strictObject({
+  url: z.string(),
+  id: z
+    .string()
+    .regex(/^[\w-]{1,64}$/, "expected up to 64 letters, digits, _ and -")
+    .optional(),
+  headers: z.record(z.string(), z.string()).optional(),
+  secret: z
+    .string()
+    .regex(
+      /^whsec_[A-Za-z0-9+/]{32,86}={0,2}$/,
+      "expected whsec_ and 24 to 64 random bytes in base64",
+    )
+    .optional(),
+});
+export const TopicWebhook = TaskWebhook.extend({
+  topic: z.string(),
+  where: z.record(z.string(), z.string()).optional(),
+  after: z.int().min(0).max(1e15).optional(),
+});
+
+/** Without its credentials. */
+function shown({ id, url, task, topic, where, after, state, failure }: Webhook) {
+  return { id, url, ...(topic === undefined ? { task } : { topic, where, after }), state, failure };
+}
+
+export function mountWebhookRoutes(edge: Edge, webhooks: Webhooks): void {
+  const { app } = edge;
+  for (const path of ["/webhooks", "/tasks/:task/webhooks"]) {
+    app.post(path, async (c) => {
+      const caller = await edge.caller(c);
+      const task = c.req.param("task");
+      const made = await webhooks.set(caller, {
+        ...bodyAs(c, task === undefined ? TopicWebhook : TaskWebhook),
+        task,
+      });
+      return sendJson(
+        c,
+        201,
+        { ...shown(made), secret: made.secret },
+        { "cache-control": "no-store" },
+      );
+    });
+    app.get(path, async (c) => {
+      const found = await webhooks.list(await edge.caller(c), c.req.param("task"));
+      return sendJson(c, 200, { webhooks: found.map(shown) });
+    });
+    app.delete(`${path}/:id`, async (c) => {
+      const id = c.req.param("id");
+      if (!(await webhooks.delete(await edge.caller(c), id, c.req.param("task"))))
+        throw new Refusal(404, "INVALID_INPUT", `You have no webhook ${quote(id)}.`);
+      c.env.outgoing.writeHead(204).end();
+      return SENT;
+    });
+  }
+}

@@ -1,0 +1,202 @@
+import { createHmac, hash } from "node:crypto";
+import { MeshError, raceSignal, sleep, toJson } from "@plexus/core";
+import { Refusal, publicError } from "../base/errors.ts";
+import type { Caller } from "../facade/caller.ts";
+import type { Facade } from "../facade/facade.ts";
+import type { TaskView } from "../facade/task-view.ts";
+import type { WebhookOptions } from "./options.ts";
+import { standingOf } from "./standing.ts";
+import type { WebhookStore } from "./store.ts";
+import type { Format, Webhook } from "./webhook.ts";
+
+/** What all couriers of a gateway share. */
+export interface Depot {
+  readonly facade: Facade;
+  readonly options: WebhookOptions;
+  readonly store: WebhookStore;
+  readonly formats: ReadonlyMap<string, Format>;
+  count(outcome: "delivered" | "failed" | "abandoned"): void;
+}
+
+const MAX_PAUSE_MS = 600_000;
+/** What was delivered within this time before a gateway's death is delivered again. */
+const SAVE_MS = 1_000;
+/** A caller can look up for so long, and of so many webhooks, how they have ended. */
+const ENDED_MS = 86_400_000;
+const MAX_ENDED = 32;
+const MAX_MESSAGE = 200;
+
+const ownFormat: Format = ({ meta: _, ...task }) => ({ type: `task.${task.state}`, data: task });
+
+/** Delivers for one webhook. It keeps no queue: after a failure it reads the task or the topic again. */
+export class Courier {
+  readonly #depot: Depot;
+  readonly #owner: string;
+  readonly #signal: AbortSignal;
+  #webhook: Webhook;
+  #unsaved: NodeJS.Timeout | undefined;
+
+  constructor(depot: Depot, owner: string, webhook: Webhook, signal: AbortSignal) {
+    this.#depot = depot;
+    this.#owner = owner;
+    this.#webhook = webhook;
+    this.#signal = signal;
+  }
+
+  /** Until the webhook is forgotten or the signal fires. Never rejects. */
+  async run(): Promise<void> {
+    const { task, topic, serial } = this.#webhook;
+    const { store, facade } = this.#depot;
+    try {
+      while (this.#webhook.state === "active") {
+        await (task === undefined ? this.#followTopic(topic!) : this.#followTask(task)).catch(
+          (error: unknown) => this.#failed(error),
+        );
+      }
+      await this.#save();
+      await sleep(Math.max(0, this.#webhook.endedAt! + ENDED_MS - Date.now()), this.#signal);
+      await store.update(this.#owner, (all) => all.filter((one) => one.serial !== serial));
+    } catch (err) {
+      if (!this.#signal.aborted) facade.mesh.log.warn({ err }, "an ended webhook was not removed");
+    }
+    await this.#save();
+  }
+
+  async #followTask(id: string): Promise<void> {
+    for await (const task of this.#caller().tasks.watch(id, { signal: this.#signal })) {
+      if (task.endedAt !== undefined) {
+        await this.#post(`end ${task.endedAt}`, this.#bodyOf(task));
+        return this.#note({ state: "delivered", endedAt: Date.now() });
+      }
+      const asked =
+        task.state === "input_required" ? digest(task.questions ?? task.note) : undefined;
+      if (asked === this.#webhook.asked) continue;
+      const after = this.#webhook.after + (asked ? 1 : 0);
+      if (asked) await this.#post(`${after} ${asked}`, this.#bodyOf(task));
+      this.#note({ asked, after });
+    }
+  }
+
+  async #followTopic(topic: string): Promise<void> {
+    const { where = {}, after } = this.#webhook;
+    const { promise: broken, resolve: stop } = Promise.withResolvers<unknown>();
+    let stopped = false;
+    // Not the shared subscription of event streams, which waits for no reader.
+    await using _ = await this.#depot.facade.mesh.subscribe(
+      this.#caller().topics.contract(topic, where),
+      async (value, { sequence: position, storedAt }) => {
+        if (stopped) return;
+        try {
+          await this.#post(`${position} ${storedAt}`, {
+            type: "event",
+            topic,
+            position,
+            data: toJson(value) ?? null,
+          });
+          this.#note({ after: position });
+        } catch (error) {
+          stopped = true;
+          stop(error);
+        }
+      },
+      { where, from: { sequence: after + 1 } },
+    );
+    throw await raceSignal(broken, this.#signal);
+  }
+
+  #caller(): Caller {
+    const { facade } = this.#depot;
+    return facade.callerFor(standingOf(this.#webhook, facade.settings));
+  }
+
+  #bodyOf(task: TaskView): unknown {
+    const { format } = this.#webhook;
+    const make = format === undefined ? ownFormat : this.#depot.formats.get(format);
+    if (make) return make(task, this.#webhook);
+    throw new MeshError("INVALID_INPUT", `The gateway that delivers does not speak ${format}.`);
+  }
+
+  /** Signed as Standard Webhooks describes. @param what is the same in each repetition */
+  async #post(what: string, value: unknown): Promise<void> {
+    const { url, headers, secret, task, topic, id: name, failure } = this.#webhook;
+    this.#signal.throwIfAborted();
+    const caller = this.#caller(); // its key may have expired since
+    if (topic !== undefined) caller.topics.contract(topic);
+    const id = `msg_${digest([this.#owner, name, task, topic, what])}`;
+    const timestamp = String(Math.floor(Date.now() / 1_000));
+    const body = JSON.stringify(value);
+    const signature = createHmac("sha256", Buffer.from(secret.slice("whsec_".length), "base64"))
+      .update(`${id}.${timestamp}.${body}`)
+      .digest("base64");
+    const { status } = await this.#depot.facade.outgoing.request(url, {
+      method: "POST",
+      headers: {
+        "content-type": "application/json",
+        "user-agent": "plexus-gateway",
+        ...headers,
+        "webhook-id": id,
+        "webhook-timestamp": timestamp,
+        "webhook-signature": `v1,${signature}`,
+      },
+      body,
+      signal: this.#signal,
+      maxBytes: 1,
+    });
+    if (status < 200 || status > 299)
+      throw new Refusal(status, "AGENT_FAILED", `The receiver has answered with ${status}.`);
+    this.#depot.count("delivered");
+    if (failure) this.#note({ failure: undefined });
+  }
+
+  async #failed(err: unknown): Promise<void> {
+    this.#signal.throwIfAborted();
+    const { options, facade } = this.#depot;
+    const attempts = (this.#webhook.failure?.attempts ?? 0) + 1;
+    this.#note({ failure: { attempts, message: publicError(err).message.slice(0, MAX_MESSAGE) } });
+    const last = attempts >= options.attempts || (err instanceof Refusal && err.status === 410);
+    this.#depot.count(last ? "abandoned" : "failed");
+    facade.mesh.log[last || attempts === 1 ? "warn" : "debug"](
+      { err, owner: this.#owner, attempts },
+      last ? "a webhook is given up" : "a webhook will be tried again",
+    );
+    if (last) return this.#note({ state: "failed", endedAt: Date.now() });
+    const pauseMs = Math.min(options.pause * 2 ** (attempts - 1), MAX_PAUSE_MS);
+    await sleep(pauseMs * (0.8 + 0.4 * Math.random()), this.#signal);
+  }
+
+  #note(change: Partial<Webhook>): void {
+    this.#webhook = { ...this.#webhook, ...change };
+    this.#unsaved ??= setTimeout(() => void this.#save(), SAVE_MS).unref();
+  }
+
+  async #save(): Promise<void> {
+    if (this.#unsaved === undefined) return;
+    clearTimeout(this.#unsaved);
+    this.#unsaved = undefined;
+    try {
+      await this.#depot.store.update(this.#owner, (all) => withProgress(all, this.#webhook));
+    } catch (err) {
+      this.#depot.facade.mesh.log.debug({ err }, "the progress of a webhook was not stored");
+      if (!this.#signal.aborted) this.#note({});
+    }
+  }
+}
+
+/** A courier whose webhook was deleted, replaced or taken further by another gateway changes nothing. */
+function withProgress(all: readonly Webhook[], webhook: Webhook): readonly Webhook[] {
+  const at = all.findIndex(
+    ({ serial, state, after }) =>
+      serial === webhook.serial && state === "active" && after <= webhook.after,
+  );
+  if (at < 0) return all;
+  const next = all.with(at, webhook);
+  const old = next
+    .filter(({ state }) => state !== "active")
+    .toSorted((a, b) => b.endedAt! - a.endedAt!)
+    .slice(MAX_ENDED);
+  return next.filter((one) => !old.includes(one));
+}
+
+function digest(value: unknown): string {
+  return hash("sha256", JSON.stringify([value])).slice(0, 32);
+}

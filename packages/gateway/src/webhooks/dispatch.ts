@@ -1,0 +1,49 @@
+import { sleep } from "@plexus/core";
+import { Courier, type Depot } from "./courier.ts";
+import type { Webhook } from "./webhook.ts";
+
+/** A cluster can lose the news of a write, so all is read again now and then. */
+const REREAD_MS = 60_000;
+
+/** The work of the elected gateway: a courier for each stored webhook, until the signal fires. */
+export async function dispatch(depot: Depot, signal: AbortSignal): Promise<void> {
+  const owners = new Map<string, Map<string, AbortController>>();
+  const running = new Set<Promise<void>>();
+  let warned = false;
+  const start = (owner: string, webhook: Webhook): AbortController => {
+    const ending = new AbortController();
+    const run = new Courier(depot, owner, webhook, ending.signal)
+      .run()
+      .finally(() => running.delete(run));
+    running.add(run);
+    return ending;
+  };
+  const match = (owner: string, webhooks: readonly Webhook[] | undefined): void => {
+    if (webhooks === undefined) {
+      if (!warned)
+        depot.facade.mesh.log.error(
+          {},
+          "webhooks that were stored with another secret of the gateway are not delivered",
+        );
+      warned = true;
+      return;
+    }
+    const before = owners.get(owner);
+    const wanted = signal.aborted ? [] : webhooks;
+    const now = new Map(
+      wanted.map((one) => [one.serial, before?.get(one.serial) ?? start(owner, one)]),
+    );
+    for (const [serial, ending] of before ?? []) if (!now.has(serial)) ending.abort();
+    if (now.size > 0) owners.set(owner, now);
+    else owners.delete(owner);
+  };
+  try {
+    for (;;) {
+      const unwatch = await depot.store.watch(match);
+      await sleep(REREAD_MS, signal).finally(unwatch);
+    }
+  } finally {
+    for (const owner of owners.keys()) match(owner, []);
+    await Promise.all(running);
+  }
+}

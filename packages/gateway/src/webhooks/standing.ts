@@ -1,0 +1,30 @@
+import { MeshError } from "@plexus/core";
+import type { Settings } from "../base/settings.ts";
+import type { Identity } from "../facade/pass.ts";
+import type { Webhook } from "./webhook.ts";
+
+/**
+ * The rights that the owner of a webhook has now. Keys and certificates are looked up. Another proof holds for events until it
+ * expires, and for a task until that ends. Throws `UNAUTHORIZED`.
+ */
+export function standingOf({ identity, task }: Webhook, { callers }: Settings): Identity {
+  const { principal, tenant, expiresAt = Infinity } = identity;
+  const [, kind, name] = /^(key|certificate):(.*)$/s.exec(principal) ?? [];
+  if (kind === undefined) {
+    const holds = principal === "local" ? !callers : task !== undefined || Date.now() < expiresAt;
+    if (holds) return { ...identity, rate: undefined };
+  } else {
+    const listed =
+      kind === "key"
+        ? callers?.keys.filter(({ expires }) => !expires || Date.now() < Date.parse(expires))
+        : callers?.certificates;
+    const own = listed?.filter((one) => one.name === name && one.tenant === tenant) ?? [];
+    const all = (right: "agents" | "topics") => own.flatMap((one) => one[right]);
+    if (own.length > 0)
+      return { principal, tenant, agents: all("agents"), topics: all("topics"), states: [] };
+  }
+  throw new MeshError(
+    "UNAUTHORIZED",
+    "The key or token that has set this webhook holds no longer. Set it again, with its id.",
+  );
+}

@@ -1,0 +1,130 @@
+import { createCipheriv, createDecipheriv, hash, randomBytes } from "node:crypto";
+import { DEFAULT_BACKOFF, MeshError, backoffMs, isMeshError, sleep } from "@plexus/core";
+import type { Bucket } from "@plexus/mesh";
+import type { Facade } from "../facade/facade.ts";
+import { BUCKET } from "./options.ts";
+import type { Webhook } from "./webhook.ts";
+
+type Change = (webhooks: readonly Webhook[]) => readonly Webhook[];
+type Waiting = PromiseWithResolvers<void> & { readonly change: Change };
+
+const [NONCE, TAG] = [12, 16];
+const MAX_CONFLICTS = 30;
+
+/**
+ * The webhooks of each caller are one value: so its limit holds across gateways, and the bucket, which never forgets a key, does not
+ * grow with the tasks. Values are encrypted, since they hold the receivers' credentials and say in whose name the gateway reads.
+ */
+export class WebhookStore {
+  readonly #bucket: Bucket;
+  readonly #key: Buffer;
+  /** A gateway with another secret overwrites nothing. */
+  readonly #prefix: string;
+  readonly #waiting = new Map<string, Waiting[]>();
+
+  static async open({ mesh, secrets }: Facade, name: string): Promise<WebhookStore> {
+    return new WebhookStore(mesh.bucket(name, BUCKET), await secrets.key(`webhooks ${name}`));
+  }
+
+  constructor(bucket: Bucket, key: Buffer) {
+    this.#bucket = bucket;
+    this.#key = key;
+    this.#prefix = hash("sha256", key).slice(0, 8);
+  }
+
+  async read(owner: string): Promise<readonly Webhook[]> {
+    return this.#decrypt(owner, (await this.#bucket.get(this.#prefix + owner))?.value);
+  }
+
+  /** Tells all that is stored, then each change. `webhooks` is undefined if this gateway's secret does not open them. */
+  watch(
+    listener: (owner: string, webhooks: readonly Webhook[] | undefined) => void,
+  ): Promise<() => void> {
+    return this.#bucket.watch(({ key, value }) => {
+      const owner = key.slice(this.#prefix.length);
+      let webhooks;
+      try {
+        if (key.startsWith(this.#prefix)) webhooks = this.#decrypt(owner, value);
+        else if (value === undefined) return;
+      } catch {
+        // told as undefined
+      }
+      listener(owner, webhooks);
+    });
+  }
+
+  /** `change` runs again if another gateway was faster. Changes that wait together are one write. */
+  update(owner: string, change: Change): Promise<void> {
+    const mine = { ...Promise.withResolvers<void>(), change };
+    const waiting = this.#waiting.get(owner);
+    if (waiting) waiting.push(mine);
+    else void this.#writeAll(owner, [mine]);
+    return mine.promise;
+  }
+
+  async #writeAll(owner: string, waiting: Waiting[]): Promise<void> {
+    this.#waiting.set(owner, waiting);
+    while (waiting.length > 0) {
+      const batch = new Set(waiting.splice(0));
+      try {
+        await this.#write(owner, batch);
+        for (const one of batch) one.resolve();
+      } catch (error) {
+        for (const one of batch) one.reject(error);
+      }
+    }
+    this.#waiting.delete(owner);
+  }
+
+  async #write(owner: string, batch: Set<Waiting>): Promise<void> {
+    const key = this.#prefix + owner;
+    for (let attempt = 1; attempt <= MAX_CONFLICTS; attempt++) {
+      const { value, revision = 0 } = (await this.#bucket.get(key)) ?? {};
+      const before = this.#decrypt(owner, value);
+      let webhooks = before;
+      for (const one of batch) {
+        try {
+          webhooks = one.change(webhooks);
+        } catch (error) {
+          batch.delete(one);
+          one.reject(error);
+        }
+      }
+      if (webhooks === before) return;
+      try {
+        await this.#bucket.put(key, this.#encrypt(owner, webhooks), { revision });
+        return;
+      } catch (error) {
+        if (!isMeshError(error, "CONFLICT")) throw error;
+        await sleep(
+          backoffMs({ ...DEFAULT_BACKOFF, firstMs: 2, maxMs: 100 }, attempt, Math.random),
+        );
+      }
+    }
+    throw new MeshError("OVERLOADED", "Your webhooks are changing too fast. Try again.");
+  }
+
+  #encrypt(owner: string, webhooks: readonly Webhook[]): Buffer | undefined {
+    if (webhooks.length === 0) return undefined;
+    const nonce = randomBytes(NONCE);
+    const cipher = createCipheriv("aes-256-gcm", this.#key, nonce).setAAD(Buffer.from(owner));
+    return Buffer.concat([
+      nonce,
+      cipher.update(JSON.stringify(webhooks)),
+      cipher.final(),
+      cipher.getAuthTag(),
+    ]);
+  }
+
+  #decrypt(owner: string, value: unknown): readonly Webhook[] {
+    if (value === undefined) return [];
+    const bytes = value as Uint8Array;
+    const cipher = createDecipheriv("aes-256-gcm", this.#key, bytes.subarray(0, NONCE), {
+      authTagLength: TAG,
+    });
+    cipher.setAAD(Buffer.from(owner)).setAuthTag(bytes.subarray(-TAG));
+    return JSON.parse(
+      Buffer.concat([cipher.update(bytes.subarray(NONCE, -TAG)), cipher.final()]).toString(),
+    ) as Webhook[];
+  }
+}
