@@ -126,7 +126,10 @@ export class Steward implements AsyncDisposable {
       this.#authority.folder.save(state);
     }
     await system.update(systemJwt(operator));
-    return await system.update(accountJwt(state, operator));
+    const servers = await system.update(accountJwt(state, operator));
+    // A server loads an account when it is first asked about it, and says meanwhile that it has no JetStream.
+    await system.users(operator.account);
+    return servers;
   }
 
   #system(operator: Operator): Promise<SystemAccount> {
