@@ -140,6 +140,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     callers: EDGE,
     http: ["webhooks", ...EDGE],
     webhooks: EDGE,
+    mcp: EDGE,
     server: ["facade", "base"],
     facade: ["base"],
     base: [],

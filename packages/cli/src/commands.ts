@@ -82,6 +82,10 @@ export const GROUPS: Readonly<Record<string, Readonly<Record<string, Entry>>>> =
       "offer the agents by HTTP, MCP and A2A",
       async () => (await import("./gateway/gateway.ts")).gatewayCommand(),
     ],
+    mcp: [
+      "offer the agents to a local MCP client",
+      async () => (await import("./gateway/mcp.ts")).mcpCommand(),
+    ],
     auth: [
       "give processes roles and credentials; rotate keys",
       async () => (await import("./auth/auth.ts")).authCommand(),

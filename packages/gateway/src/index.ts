@@ -2,3 +2,5 @@ export { createApiKey } from "./callers/api-key.ts";
 export { startGateway, type Gateway } from "./gateway.ts";
 export { checkGatewayOptions, type GatewayOptions } from "./options.ts";
 export { gatewayRole } from "./role.ts";
+export type { McpChange, McpContext, McpPipes, McpRegistry } from "./mcp/options.ts";
+export { serveMcp } from "./serve-mcp.ts";

@@ -4,6 +4,7 @@ import { isLoopback } from "./base/addresses.ts";
 import { settings } from "./base/settings.ts";
 import { publicName } from "./facade/topics.ts";
 import { webhookOptions } from "./webhooks/options.ts";
+import { mcpOptions } from "./mcp/options.ts";
 
 // Each protocol's part comes from a file that imports no SDK.
 const schema = z.strictObject({
@@ -14,6 +15,7 @@ const schema = z.strictObject({
   http: z.boolean().default(true),
 
   // MCP
+  mcp: mcpOptions,
 
   // MCP servers as agents, and Synadia's protocol
 

@@ -10,6 +10,7 @@ export const PROTOCOLS: readonly Mount[] = [
     webhooks && (await import("./webhooks/webhooks.ts")).mountWebhooks(edge, webhooks),
   async (edge, { http }) => http && (await import("./http/mount.ts")).mountHttp(edge),
   // MCP
+  async (edge, { mcp }) => mcp && (await import("./mcp/mount.ts")).mountMcp(edge, mcp),
   // MCP servers as agents, and Synadia's protocol
   // A2A
 ];

@@ -1,6 +1,7 @@
 import { role, type Role, type RoleSpec } from "@plexus/core";
 import { SECRET_BUCKET } from "./base/secrets.ts";
 import { TaskRecords } from "./facade/task-records.ts";
+import { MCP_NEEDS } from "./mcp/shared.ts";
 import { checkGatewayOptions, type CheckedOptions, type GatewayOptions } from "./options.ts";
 import { webhookNeeds } from "./webhooks/options.ts";
 
@@ -17,6 +18,7 @@ const NEEDS: readonly ((options: CheckedOptions) => RoleSpec | false | undefined
   ({ webhooks }) => webhooks && webhookNeeds(webhooks),
 
   // MCP
+  ({ mcp }) => mcp && MCP_NEEDS,
 
   // MCP servers as agents, and Synadia's protocol
 

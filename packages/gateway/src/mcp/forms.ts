@@ -1,0 +1,104 @@
+import {
+  isSpecType,
+  specTypeSchemas,
+  type ElicitRequestFormParams,
+} from "@modelcontextprotocol/server";
+import { MeshError, isMeshError } from "@plexus/core";
+import type { Caller } from "../facade/caller.ts";
+import type { Question } from "../facade/questions.ts";
+import type { TaskView } from "../facade/task-view.ts";
+import { isObject, isTyped, type Json } from "./schemas.ts";
+
+type Requested = ElicitRequestFormParams["requestedSchema"];
+type Field = Requested["properties"][string];
+type Elicitation = { method: "elicitation/create"; params: ElicitRequestFormParams };
+
+interface Form {
+  readonly schema: Requested;
+  read(content: Json): unknown;
+}
+
+/** Forms have only texts, numbers, switches and choices. The workflow checks what they leave out. */
+function fieldOf(schema: unknown): Field | undefined {
+  if (!isObject(schema)) return undefined;
+  const { format: _, ...plain } = schema;
+  const { validate } = specTypeSchemas.PrimitiveSchemaDefinition["~standard"];
+  for (const one of [schema, plain]) {
+    const checked = validate(one);
+    if (!checked.issues) return checked.value;
+  }
+  return undefined;
+}
+
+function jsonOrText(text: unknown): unknown {
+  try {
+    return typeof text === "string" ? JSON.parse(text) : text;
+  } catch {
+    return text;
+  }
+}
+
+function formOf(question: Question): Form {
+  const { $schema: _, ...schema } = question.schema as Json;
+  const { properties, required = [] } = schema;
+  const fields = Object.entries(isObject(properties) ? properties : {}).map(
+    ([name, one]) => [name, fieldOf(one)] as const,
+  );
+  if (fields.length > 0 && fields.every(([, field]) => field)) {
+    return {
+      schema: { type: "object", properties: Object.fromEntries(fields), required } as Requested,
+      read: (content) => content,
+    };
+  }
+  const field = fieldOf(schema);
+  const description = isTyped(schema) ? `JSON that fits ${JSON.stringify(schema)}` : "Text or JSON";
+  return {
+    schema: {
+      type: "object",
+      properties: { answer: field ?? { type: "string", description } },
+      required: ["answer"],
+    },
+    read: ({ answer }) => (field ? answer : jsonOrText(answer)),
+  };
+}
+
+/** The open questions of a task, as forms. */
+export function elicitationsOf({ questions = [] }: TaskView): Record<string, Elicitation> {
+  return Object.fromEntries(
+    questions.map((question) => {
+      const { text, problem } = question;
+      const message =
+        problem === undefined ? text : `${text}\nThe last answer was not taken: ${problem}`;
+      return [
+        question.id,
+        {
+          method: "elicitation/create",
+          params: { mode: "form", message, requestedSchema: formOf(question).schema },
+        },
+      ];
+    }),
+  );
+}
+
+/** Gives a task the answers to its open questions; a form that is not accepted cancels it. Rejects with `INVALID_INPUT`. */
+export async function answerForms(
+  { tasks }: Caller,
+  { id, questions = [] }: TaskView,
+  responses: Json,
+): Promise<void> {
+  for (const question of questions) {
+    const response = responses[question.id];
+    if (response === undefined) continue;
+    if (!isSpecType.ElicitResult(response))
+      throw new MeshError(
+        "INVALID_INPUT",
+        'An answer looks like { "action": "accept", "content": { … } }.',
+      );
+    if (response.action !== "accept") return void (await tasks.cancel(id));
+    await tasks
+      .answer(id, formOf(question).read((response.content ?? {}) as Json), question.id)
+      .catch((error: unknown) => {
+        if (!isMeshError(error, "CONFLICT")) throw error; // another answer came first
+      });
+  }
+}

@@ -1,0 +1,77 @@
+import { randomUUID } from "node:crypto";
+import type {
+  JSONRPCMessage,
+  JSONRPCRequest,
+  JSONRPCResponse,
+  RequestId,
+  Transport,
+} from "@modelcontextprotocol/server";
+import type { Json } from "./schemas.ts";
+import type { Session } from "./session-store.ts";
+
+/** Connects a server of the SDK to a session for one request. */
+export class LegacyLink implements Transport {
+  onmessage?: Transport["onmessage"];
+  onclose?: Transport["onclose"];
+  readonly #toClient: (message: JSONRPCMessage) => void;
+  /** Each server counts its questions from 0, and a session has many servers. */
+  readonly #prefix = `${randomUUID()}:`;
+  #settle: ((response?: JSONRPCResponse) => void) | undefined;
+  #closed = false;
+
+  /** @param toClient gets notifications and questions */
+  constructor(toClient: (message: JSONRPCMessage) => void) {
+    this.#toClient = toClient;
+  }
+
+  async start(): Promise<void> {}
+
+  /** Tells the server what the client has told others before. */
+  async restore({ opening, level }: Session): Promise<void> {
+    const replay = (method: string, params: Json) =>
+      this.ask({ jsonrpc: "2.0", id: this.#prefix + method, method, params });
+    await replay("initialize", JSON.parse(opening) as Json);
+    if (level !== undefined) await replay("logging/setLevel", { level });
+  }
+
+  /** One at a time. Undefined: the link was closed first. */
+  ask(request: JSONRPCRequest): Promise<JSONRPCResponse | undefined> {
+    return new Promise((resolve) => {
+      this.#settle = resolve;
+      if (this.#closed) resolve(undefined);
+      else this.onmessage?.(request);
+    });
+  }
+
+  /** Takes the client's answer, if this server has asked. */
+  answered(id: RequestId | undefined, answer: string): void {
+    if (typeof id === "string" && id.startsWith(this.#prefix))
+      this.onmessage?.({
+        ...(JSON.parse(answer) as JSONRPCResponse),
+        id: Number(id.slice(this.#prefix.length)),
+      });
+  }
+
+  cancel(requestId: RequestId): void {
+    this.onmessage?.({ jsonrpc: "2.0", method: "notifications/cancelled", params: { requestId } });
+    setImmediate(() => void this.close()); // after the handler has heard why
+  }
+
+  async send(message: JSONRPCMessage): Promise<void> {
+    if (!("method" in message)) this.#settle?.(message);
+    else if ("id" in message) this.#toClient({ ...message, id: this.#prefix + message.id });
+    else if (message.method === "notifications/cancelled")
+      this.#toClient({
+        ...message,
+        params: { requestId: this.#prefix + String(message.params?.["requestId"]) },
+      });
+    else this.#toClient(message);
+  }
+
+  async close(): Promise<void> {
+    if (this.#closed) return;
+    this.#closed = true;
+    this.#settle?.();
+    this.onclose?.();
+  }
+}

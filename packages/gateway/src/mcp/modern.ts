@@ -1,0 +1,58 @@
+import { createMcpHandler } from "@modelcontextprotocol/server";
+import { onAbort } from "@plexus/core";
+import type { Edge, Exchange } from "../server/edge.ts";
+import { Notices, urisIn } from "./notices.ts";
+import { whenOver, writeBounded } from "./reply.ts";
+import { isObject } from "./schemas.ts";
+import { serverFor } from "./server.ts";
+import type { Peer, Service } from "./service.ts";
+
+/** Has the SDK answer a request of 2026-07-28, or refuse a malformed one. */
+export async function serveModern(
+  { closing, url }: Edge,
+  service: Service,
+  c: Exchange,
+  peer: Peer,
+  body: unknown,
+): Promise<void> {
+  const { incoming, outgoing } = c.env;
+  // A handler of its own, so that its notices reach only this caller.
+  const handler = createMcpHandler(
+    () => serverFor(service, { ...peer, leavingCancels: () => !closing.aborted }),
+    { legacy: "reject" },
+  );
+  const listens = isObject(body) && body["method"] === "subscriptions/listen";
+  if (listens) {
+    const notices = new Notices(service, peer.caller, (change) =>
+      handler.bus.publish(
+        typeof change === "string"
+          ? { kind: `${change}_list_changed` }
+          : { kind: "resource_updated", uri: change.uri },
+      ),
+    );
+    whenOver(c, () => notices.close());
+    await notices.follow(urisIn(body["params"]));
+  }
+  const over = new AbortController();
+  // The SDK gets no credentials.
+  const headers = Object.entries(incoming.headers).filter(
+    ([name]) => name.startsWith("mcp-") || name === "accept",
+  ) as [string, string][];
+  const request = new Request(url + c.req.path, {
+    method: "POST",
+    headers: [...headers, ["content-type", "application/json"]],
+    signal: over.signal,
+  });
+  // Its signal follows ours only while the request is referred to.
+  whenOver(c, () => request.signal.aborted || over.abort());
+  const response = await handler.fetch(request, { parsedBody: body });
+  // Without a last message, so that the client listens again at another gateway.
+  if (listens)
+    whenOver(
+      c,
+      onAbort(closing, () => over.abort()),
+    );
+  outgoing.writeHead(response.status, Object.fromEntries(response.headers));
+  for await (const chunk of response.body ?? []) writeBounded(outgoing, chunk as Uint8Array);
+  outgoing.end();
+}

@@ -1,0 +1,93 @@
+import type { Readable, Writable } from "node:stream";
+import { z } from "zod";
+import { duration } from "../base/settings.ts";
+
+/** What has changed: a list, or one resource. */
+export type McpChange = "tools" | "prompts" | "resources" | { readonly uri: string };
+
+/** The mesh as the caller of an MCP request may use it. Values are JSON. */
+export interface McpContext {
+  /** Such as `key:ci` or `local`. */
+  readonly principal: string;
+  readonly tenant: string | undefined;
+  readonly view: string | undefined;
+  call(
+    agent: string,
+    capability: string,
+    input: unknown,
+    options?: { readonly signal?: AbortSignal },
+  ): Promise<unknown>;
+  /** Submits a task, and resolves with what a tool returns to hand it to the client. */
+  task(agent: string, capability: string, input: unknown): Promise<{ content: [] }>;
+  /** Tells the listening clients of all gateways. */
+  changed(change: McpChange): Promise<void>;
+}
+
+/** The client of `serveMcp`. */
+export interface McpPipes {
+  /** Only the agents of this view. */
+  readonly view?: string | undefined;
+  /** Default: standard input. */
+  readonly input?: Readable;
+  /** Default: standard output. */
+  readonly output?: Writable;
+  readonly signal?: AbortSignal;
+}
+
+// oxlint-disable-next-line typescript/no-explicit-any -- the package does not ship the types of the SDK
+type Handler = (...values: any[]) => any;
+
+/** An `McpServer` of `@modelcontextprotocol/server`, which has the exact types. */
+export interface McpRegistry {
+  registerTool(name: string, config: object, handler: Handler): unknown;
+  registerPrompt(name: string, config: object, handler: Handler): unknown;
+  registerResource(name: string, uri: string | object, config: object, handler: Handler): unknown;
+}
+
+// A method, so that a function may name the SDK's own type for its server.
+type Extend = { extend(server: McpRegistry, context: McpContext): void | Promise<void> }["extend"];
+
+const tool = z.strictObject({
+  name: z
+    .string()
+    .regex(/^[A-Za-z]\w{0,63}$/, "expected a letter, then up to 63 letters, digits and _")
+    .optional(),
+  /** Of a durable capability. `required`: clients without the tasks extension are refused. */
+  task: z.enum(["optional", "required"]).optional(),
+});
+
+const settings = z.strictObject({
+  /** What clients tell their model about this server. */
+  instructions: z.string().optional(),
+  /** By `"agent.capability"`. */
+  tools: z
+    .record(z.string(), tool)
+    .refine(
+      (all) => Object.keys(all).every((key) => /^[\w-]+\.[\w-]+$/.test(key)),
+      'expected keys such as "agent.capability"',
+    )
+    .refine((all) => {
+      const names = Object.values(all).flatMap(({ name }) => name ?? []);
+      return new Set(names).size === names.length;
+    }, "two tools have the same name")
+    .default({}),
+  /** Of clients before 2026-07-28. */
+  sessions: z
+    .strictObject({
+      perCaller: z.int().min(1).max(100_000).default(1_000),
+      idle: duration.prefault("24h"),
+    })
+    .prefault({}),
+  /** Adds prompts, resources and tools. It runs for each request, so it must be quick. */
+  extend: z
+    .custom<Extend>((value) => typeof value === "function", "expected a function")
+    .optional(),
+});
+export type McpSettings = z.output<typeof settings>;
+
+/** `false` switches MCP off. */
+export const mcpOptions = z
+  .custom<boolean | z.input<typeof settings>>()
+  .transform((value) => (value === true ? {} : value === false ? undefined : value))
+  .pipe(settings.optional())
+  .prefault(true);

@@ -1,0 +1,112 @@
+import type { Mesh, Subscription } from "@plexus/mesh";
+import type { z } from "zod";
+import type { McpSettings } from "./options.ts";
+import type { Peer } from "./service.ts";
+import { SessionStore, noSession, type Session } from "./session-store.ts";
+import { SessionNews } from "./shared.ts";
+
+type News = Omit<z.output<typeof SessionNews.schema>, "from" | "session">;
+/** @param here it has begun at this gateway, which waits for the listener */
+type Listener = (news: News, here: boolean) => void | Promise<void>;
+
+/** News can be lost, so a copy is trusted only for so long. */
+const FRESH_MS = 5_000;
+const TOUCH_MS = 60_000;
+const MAX_COPIES = 2_000;
+
+/** The sessions of clients before 2026-07-28. No gateway owns one: each serves any of its requests. */
+export class Sessions {
+  readonly #mesh: Mesh;
+  readonly #store: SessionStore;
+  readonly #idleMs: number;
+  readonly #copies = new Map<string, { readonly session: Session; readonly until: number }>();
+  readonly #listeners = new Map<string, Set<Listener>>();
+  readonly #self = crypto.randomUUID();
+  #subscription: Promise<Subscription> | undefined;
+  #changes = 0;
+
+  constructor(mesh: Mesh, limits: McpSettings["sessions"]) {
+    this.#mesh = mesh;
+    this.#store = new SessionStore(mesh, limits);
+    this.#idleMs = limits.idle;
+  }
+
+  async begin({ caller, view = "" }: Peer, opening: string): Promise<Session> {
+    const { session, ousted } = await this.#store.create({ owner: caller.owner, view, opening });
+    if (ousted) await this.tell(ousted, { kind: "ended" });
+    return session;
+  }
+
+  /** Rejects with 404 unless this caller has begun it at this address. */
+  async find({ caller, view = "" }: Peer, id: string): Promise<Session> {
+    const copy = this.#copies.get(id);
+    const session =
+      copy && copy.until > Date.now() ? copy.session : await this.#load(caller.owner, id);
+    if (session.owner !== caller.owner || session.view !== view) throw noSession();
+    return session;
+  }
+
+  async change(session: Session, change: (now: Session) => Partial<Session>): Promise<void> {
+    await this.#store.update(session, change);
+    await this.tell(session, { kind: "changed" });
+  }
+
+  async end(session: Session): Promise<void> {
+    await this.#store.remove(session);
+    await this.tell(session, { kind: "ended" });
+  }
+
+  /** Reaches the session's open requests at all gateways. */
+  async tell({ id }: Session, news: News): Promise<void> {
+    await Promise.all([
+      this.#heard(id, news, true),
+      this.#mesh.publish(SessionNews, { ...news, session: id, from: this.#self }),
+    ]);
+  }
+
+  /** Returns the function that ends it. */
+  listen({ id }: Session, listener: Listener): () => void {
+    const listeners = this.#listeners.get(id) ?? new Set();
+    this.#listeners.set(id, listeners.add(listener));
+    return () => {
+      if (listeners.delete(listener) && listeners.size === 0) this.#listeners.delete(id);
+    };
+  }
+
+  async close(): Promise<void> {
+    await (await this.#subscription)?.unsubscribe();
+  }
+
+  async #load(owner: string, id: string): Promise<Session> {
+    await (this.#subscription ??= this.#subscribe());
+    const changes = this.#changes;
+    const { session, revision } = await this.#store.read(owner, id);
+    if (Date.now() - session.usedAt > Math.min(TOUCH_MS, this.#idleMs / 4))
+      await this.#store.touch(session, revision);
+    if (changes !== this.#changes) return session; // it may be out of date already
+    this.#copies.set(id, { session, until: Date.now() + Math.min(FRESH_MS, this.#idleMs / 4) });
+    if (this.#copies.size > MAX_COPIES) this.#copies.delete(this.#copies.keys().next().value!);
+    return session;
+  }
+
+  #subscribe(): Promise<Subscription> {
+    const subscription = this.#mesh.subscribe(SessionNews, (news) => {
+      if (news.from === this.#self) return;
+      this.#heard(news.session, news, false).catch((err: unknown) =>
+        this.#mesh.log.warn({ err }, "news of an MCP session was dropped"),
+      );
+    });
+    subscription.catch(() => (this.#subscription = undefined));
+    return subscription;
+  }
+
+  async #heard(id: string, news: News, here: boolean): Promise<void> {
+    if (news.kind === "changed" || news.kind === "ended") {
+      this.#changes++;
+      this.#copies.delete(id);
+    }
+    await Promise.all(
+      Array.from(this.#listeners.get(id) ?? [], async (listener) => listener(news, here)),
+    );
+  }
+}

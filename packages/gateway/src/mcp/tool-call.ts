@@ -1,0 +1,203 @@
+import {
+  INVALID_PARAMS,
+  ProtocolError,
+  SdkError,
+  inputRequired,
+  type CallToolResult,
+  type ClientCapabilities,
+  type Result,
+  type ServerContext,
+} from "@modelcontextprotocol/server";
+import { declaresTasksExtension } from "@modelcontextprotocol/server/ext/tasks";
+import { MeshError, isMeshError, quote } from "@plexus/core";
+import type { TaskView } from "../facade/task-view.ts";
+import { answerForms, elicitationsOf } from "./forms.ts";
+import { disclosed, failureOf, resultOf, textOf } from "./results.ts";
+import type { Json } from "./schemas.ts";
+import type { Peer, Service } from "./service.ts";
+import { errorOf, handleOf, tasksMissing } from "./tasks.ts";
+import type { MeshTool } from "./tools.ts";
+
+/** In `_meta`: makes a call safe to repeat. */
+export const IDEMPOTENCY_KEY = "plexus/idempotencyKey";
+const MAX_STREAMED = 1_000_000;
+const MAX_REFUSED_ANSWERS = 5;
+
+/** One `tools/call` of a capability. */
+export class ToolCall {
+  readonly #service: Service;
+  readonly #peer: Peer;
+  readonly #tool: MeshTool;
+  readonly #context: ServerContext;
+  readonly #showsForms: boolean;
+  #progress = -1;
+  #refusedAnswers = 0;
+
+  constructor(
+    service: Service,
+    peer: Peer,
+    tool: MeshTool,
+    context: ServerContext,
+    { elicitation }: ClientCapabilities = {},
+  ) {
+    this.#service = service;
+    this.#peer = peer;
+    this.#tool = tool;
+    this.#context = context;
+    this.#showsForms =
+      elicitation !== undefined && (elicitation.form !== undefined || !elicitation.url);
+  }
+
+  async run(values: Json | undefined): Promise<Result> {
+    const { agent, capability, kind, inputOf } = this.#tool;
+    const { signal, _meta } = this.#context.mcpReq;
+    const key = _meta?.[IDEMPOTENCY_KEY];
+    if (key !== undefined && (typeof key !== "string" || key === ""))
+      throw new ProtocolError(
+        INVALID_PARAMS,
+        `${IDEMPOTENCY_KEY} must be a text that is not empty.`,
+      );
+    const input = inputOf(values);
+    try {
+      if (kind === "task") return await this.#task(input, key);
+      if (kind === "stream") return await this.#stream(input, key);
+      return this.#result(await this.#peer.caller.call(agent, capability, input, { signal, key }));
+    } catch (error) {
+      if (error instanceof ProtocolError || signal.aborted) throw error;
+      return failureOf(disclosed(error, this.#service.facade.mesh.log));
+    }
+  }
+
+  #result(value: unknown): CallToolResult {
+    return resultOf(value, this.#peer.era, this.#tool.listed.outputSchema);
+  }
+
+  /** MCP wants progress to rise, also when a task begins again. */
+  async #report(
+    progress: number,
+    rest: { message: string | undefined; total?: number },
+  ): Promise<void> {
+    const { notify, _meta: { progressToken } = {} } = this.#context.mcpReq;
+    if (progressToken === undefined || progress <= this.#progress) return;
+    this.#progress = progress;
+    await notify({
+      method: "notifications/progress",
+      params: { progressToken, progress, ...rest },
+    });
+  }
+
+  /** A model reads no progress, so the result repeats the chunks. */
+  async #stream(input: unknown, key: string | undefined): Promise<CallToolResult> {
+    const { agent, capability } = this.#tool;
+    if (key !== undefined)
+      throw new MeshError("INVALID_INPUT", "A tool that streams takes no idempotency key.");
+    const stream = await this.#peer.caller.stream(agent, capability, input, {
+      signal: this.#context.mcpReq.signal,
+    });
+    let text = "";
+    let count = 0;
+    for await (const chunk of stream) {
+      const message = textOf(chunk);
+      if (text.length <= MAX_STREAMED) text += typeof chunk === "string" ? chunk : `${message}\n`;
+      await this.#report(++count, { message });
+    }
+    const value = await stream.result;
+    const result = this.#result(value);
+    if (text === "" || text === value) return result;
+    if (text.length > MAX_STREAMED)
+      text = `${text.slice(0, MAX_STREAMED).toWellFormed()}\n[The rest is left out.]`;
+    // Some clients would show the structured part only.
+    const { structuredContent: _, content, ...rest } = result;
+    return { ...rest, content: [{ type: "text", text }, ...(value === null ? [] : content)] };
+  }
+
+  async #task(input: unknown, key: string | undefined): Promise<Result> {
+    const { agent, capability, needsTask } = this.#tool;
+    const { tasks } = this.#peer.caller;
+    const { signal, requestState, inputResponses = {} } = this.#context.mcpReq;
+    const takesTasks = declaresTasksExtension(this.#context);
+    if (needsTask && !takesTasks) throw tasksMissing();
+    const state = requestState();
+    const task = await (state === undefined
+      ? tasks.submit(agent, capability, input, { key })
+      : this.#resumed(state));
+    await this.#answer(task, inputResponses);
+    if (takesTasks) return handleOf(task);
+    this.#peer.awaits?.(task.id);
+    const late = new AbortController();
+    const timer = setTimeout(() => late.abort(), this.#service.facade.settings.limits.call);
+    try {
+      return await this.#outcome(task.id, AbortSignal.any([signal, late.signal]));
+    } catch (error) {
+      if (late.signal.aborted)
+        throw new MeshError("TIMEOUT", `Task ${task.id} has not ended yet, and goes on.`, {
+          retryable: false,
+        });
+      // A client with a key may come back for the result.
+      const meant =
+        !(signal.reason instanceof SdkError) ||
+        (key === undefined && this.#peer.leavingCancels?.());
+      if (signal.aborted && meant) await tasks.cancel(task.id);
+      throw error;
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+
+  /** A state differs by round, and only the task's id at its end counts. It needs no signature, since a caller finds only its own tasks. */
+  async #resumed(state: unknown): Promise<TaskView> {
+    const id = textOf(state).split(".").at(-1)!;
+    const task = await this.#peer.caller.tasks.get(id).catch((error: unknown) => {
+      if (!isMeshError(error, "NO_TASK")) throw error;
+    });
+    if (task?.agent === this.#tool.agent && task.capability === this.#tool.capability) return task;
+    throw new ProtocolError(
+      INVALID_PARAMS,
+      "This requestState belongs to none of your calls of this tool.",
+    );
+  }
+
+  async #outcome(id: string, signal: AbortSignal): Promise<Result> {
+    for (;;) {
+      for await (const task of this.#peer.caller.tasks.watch(id, { signal })) {
+        if (task.state === "completed") return this.#result(task.result);
+        if (task.endedAt !== undefined) return failureOf(errorOf(task));
+        if (task.progress !== undefined)
+          await this.#report(task.progress, { total: 1, message: task.note });
+        if (!task.question) continue;
+        if (!this.#showsForms || this.#refusedAnswers >= MAX_REFUSED_ANSWERS)
+          throw unanswered(task);
+        if (this.#peer.era === "modern")
+          return inputRequired({
+            inputRequests: elicitationsOf(task),
+            requestState: `${task.question.id}.${id}`,
+          });
+        await this.#ask(task, signal);
+        break; // to look again: a refused answer need not change the task
+      }
+    }
+  }
+
+  async #ask(task: TaskView, signal: AbortSignal): Promise<void> {
+    const [key, request] = Object.entries(elicitationsOf(task))[0]!;
+    const timeout = this.#service.facade.settings.limits.call;
+    const response = await this.#context.mcpReq.send(request, { signal, timeout }).catch(() => {
+      throw unanswered(task);
+    });
+    // While the form was open, an operator may have answered, and the task may ask something else.
+    await this.#answer(await this.#peer.caller.tasks.get(task.id), { [key]: response });
+  }
+
+  /** A question whose answer does not fit stays open, and is asked again. */
+  async #answer(task: TaskView, responses: Json): Promise<void> {
+    await answerForms(this.#peer.caller, task, responses).catch((error: unknown) => {
+      if (!isMeshError(error, "INVALID_INPUT")) throw error;
+      this.#refusedAnswers++;
+    });
+  }
+}
+
+function unanswered({ id, question }: TaskView): MeshError {
+  const text = `Task ${id} waits for a person's answer to ${quote(question?.text)}, and this client cannot get one. Do not call again: an operator can answer with plexus workflow resume.`;
+  return new MeshError("INPUT_REQUIRED", text, { retryable: false });
+}

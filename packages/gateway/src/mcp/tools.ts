@@ -1,0 +1,135 @@
+import { hash } from "node:crypto";
+import type { Tool } from "@modelcontextprotocol/server";
+import type { Caller } from "../facade/caller.ts";
+import type { Facade } from "../facade/facade.ts";
+import type { OfferedAgent } from "../facade/offer.ts";
+import type { McpSettings } from "./options.ts";
+import { isObject, isTyped, portable, wrapped, type Json } from "./schemas.ts";
+
+/** A capability as a tool. */
+export interface MeshTool {
+  readonly agent: string;
+  readonly capability: string;
+  readonly listed: Tool;
+  readonly kind: "call" | "stream" | "task";
+  readonly needsTask: boolean;
+  /** Its schema has clients repeat arguments in headers. */
+  readonly mirrored: boolean;
+  inputOf(values: Json | undefined): unknown;
+}
+
+/** Clients put their own prefix in front, and refuse more than 64 characters. */
+const MAX_NAME = 48;
+
+const safe = (text: string) => text.replaceAll(/\W/g, "_");
+
+/** Depends on no other agent, so none that joins can change a name or take it over. */
+function nameOf({ name: agent, capabilities }: OfferedAgent, capability: string): string {
+  const plain = safe(`${agent}_${capability}`);
+  const hasTwin =
+    capability.includes("-") &&
+    Object.keys(capabilities).some((one) => one !== capability && safe(one) === safe(capability));
+  const ambiguous = hasTwin || /[_-]/.test(agent) || /_[\da-f]{6}$/.test(plain);
+  if (!ambiguous && plain.length <= MAX_NAME) return plain;
+  return `${plain.slice(0, MAX_NAME - 7)}_${hash("sha256", `${agent}.${capability}`).slice(0, 6)}`;
+}
+
+/** Whether an output may be a tool result of MCP, which no `outputSchema` describes. */
+function mayBeContent({ properties }: Json): boolean {
+  return (
+    isObject(properties) &&
+    isObject(properties["content"]) &&
+    properties["content"]["type"] === "array"
+  );
+}
+
+function toolOf(agent: OfferedAgent, capability: string, settings: McpSettings): MeshTool {
+  const { description, input, output, durable, streaming, idempotent } =
+    agent.capabilities[capability]!;
+  const title = `${agent.name}.${capability}`;
+  const { name = nameOf(agent, capability), task } = settings.tools[title] ?? {};
+  const direct = isObject(input) && input["type"] === "object";
+  const outputSchema = portable(output);
+  const kind = durable ? "task" : streaming ? "stream" : "call";
+  return {
+    agent: agent.name,
+    capability,
+    kind,
+    needsTask: task === "required",
+    mirrored: JSON.stringify(input ?? {}).includes('"x-mcp-header"'),
+    inputOf: (values) => (direct ? (values ?? {}) : values?.["input"]),
+    listed: {
+      name,
+      title,
+      description: description || [title, agent.description].filter(Boolean).join(": "),
+      inputSchema: (direct ? portable(input) : wrapped(input)) as Tool["inputSchema"],
+      ...(kind !== "stream" &&
+        isTyped(outputSchema) &&
+        !mayBeContent(outputSchema) && { outputSchema }),
+      annotations: { idempotentHint: idempotent },
+    },
+  };
+}
+
+/** The tools of each caller. */
+export class Tools {
+  readonly #catalog: Facade["catalog"];
+  readonly #settings: McpSettings;
+  /** The operator's names, each with its `agent.capability`. */
+  readonly #given: ReadonlyMap<string | undefined, string>;
+  readonly #ofAgent = new WeakMap<OfferedAgent, MeshTool[]>();
+  readonly #tables = new WeakMap<readonly OfferedAgent[], Map<string, MeshTool>>();
+
+  constructor(catalog: Facade["catalog"], settings: McpSettings) {
+    this.#catalog = catalog;
+    this.#settings = settings;
+    this.#given = new Map(
+      Object.entries(settings.tools).map(([target, { name }]) => [name, target]),
+    );
+  }
+
+  /** Of the live agents, by name. A name that two have belongs to neither. */
+  of(caller: Caller): ReadonlyMap<string, MeshTool> {
+    const agents = caller.agents();
+    let table = this.#tables.get(agents);
+    if (table === undefined) {
+      const named = Map.groupBy(
+        agents.flatMap((one) => this.#made(one)),
+        (tool) => tool.listed.name,
+      );
+      table = new Map(
+        [...named].flatMap(([name, all]) => (all.length === 1 ? [[name, all[0]!]] : [])),
+      );
+      this.#tables.set(agents, table);
+    }
+    return table;
+  }
+
+  /** Also of an agent that is just joining or restarting. */
+  async find(caller: Caller, name: string): Promise<MeshTool | undefined> {
+    const live = this.of(caller).get(name);
+    if (live || name.length > 64) return live;
+    const given = this.#given.get(name)?.split(".", 1);
+    const beginnings = [...name.matchAll(/_/g)].map(({ index }) => name.slice(0, index));
+    const agents = given ?? [
+      ...new Set(beginnings.flatMap((one) => [one, one.replaceAll("_", "-")])),
+    ];
+    await Promise.all(agents.map((one) => this.#catalog.settled(one)));
+    const found = agents
+      .flatMap((one) => this.#made(caller.agent(one)))
+      .filter((tool) => tool.listed.name === name);
+    return found.length === 1 ? found[0] : undefined;
+  }
+
+  #made(agent: OfferedAgent | undefined): MeshTool[] {
+    if (agent === undefined) return [];
+    let tools = this.#ofAgent.get(agent);
+    if (tools === undefined) {
+      tools = Object.keys(agent.capabilities)
+        .map((one) => toolOf(agent, one, this.#settings))
+        .filter(({ listed: { name, title } }) => (this.#given.get(name) ?? title) === title);
+      this.#ofAgent.set(agent, tools);
+    }
+    return tools;
+  }
+}

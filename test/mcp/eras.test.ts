@@ -1,0 +1,205 @@
+import { StdioClientTransport } from "@modelcontextprotocol/client/stdio";
+import { StdioServerTransport } from "@modelcontextprotocol/server/stdio";
+import { PassThrough } from "node:stream";
+import { agent } from "@plexus/core";
+import { serveMcp, type GatewayOptions } from "@plexus/gateway";
+import { END, START, StateGraph, graphTask, hostGraph } from "@plexus/workflow";
+import { describe, expect, test } from "vitest";
+import { z } from "zod";
+import { main } from "../support/cli.ts";
+import { testKey, useGateways } from "../support/gateway.ts";
+import { ERAS, balance, clientOf, rpc } from "./clients.ts";
+import { Flags, Orders, Ticks, hostDesk, hostNamed } from "./desk.ts";
+
+const t = useGateways();
+const offered = { topics: [Orders, Ticks], states: [Flags] };
+const says = (...texts: unknown[]) => ({ content: texts.map((text) => ({ type: "text", text })) });
+const failsWith = (words: string) => ({ isError: true, ...says(expect.stringContaining(words)) });
+
+async function replicas(options: GatewayOptions = {}): Promise<string> {
+  return `${await balance(await Promise.all([t.gateway(options), t.gateway(options)]))}/mcp`;
+}
+
+describe.for(ERAS)("a client of %s, with two gateways that take turns", (era) => {
+  test("calls capabilities, and hears the chunks of a stream as progress", async () => {
+    await hostDesk(await t.join());
+    const client = await clientOf(era, await replicas());
+    await client.listTools(); // from now on it checks results against their schemas
+    expect(await client.callTool({ name: "desk_add", arguments: { a: 1, b: 2 } })).toMatchObject({
+      structuredContent: { sum: 3 },
+    });
+    expect(await client.run("desk_year", "2001-02-03T00:00:00Z")).toMatchObject(says("2001"));
+    expect(await client.run("desk_maybe")).toMatchObject(says('{"n":1}'));
+    expect(await client.run("desk_add")).toMatchObject(failsWith("INVALID_INPUT"));
+    await expect(client.run("desk_nothing")).rejects.toMatchObject({ code: -32602 });
+    const chunks: unknown[] = [];
+    expect(
+      await client.run("desk_spell", "abc", { onprogress: ({ message }) => chunks.push(message) }),
+    ).toMatchObject(says("abc", "3"));
+    expect(chunks).toEqual(["a", "b", "c"]);
+  });
+
+  test("cancels a call, a stream and a task, and no other request", async () => {
+    const { signals, finish } = await hostDesk(await t.join());
+    const client = await clientOf(era, await replicas());
+    const other = client.run("desk_work");
+    await expect.poll(() => signals).toHaveLength(1);
+    for (const name of ["desk_wait", "desk_drip", "desk_work"]) {
+      const stop = new AbortController();
+      const at = signals.length;
+      client.run(name, undefined, { signal: stop.signal }).catch(() => undefined);
+      await expect.poll(() => signals[at]?.aborted).toBe(false);
+      stop.abort();
+      await expect.poll(() => signals[at]!.reason).toMatchObject({ code: "CANCELED" });
+    }
+    finish();
+    expect(await other).toMatchObject(says("done"));
+  });
+
+  test("answers a workflow's questions, is asked again after a wrong answer, and may decline", async () => {
+    const graph = new StateGraph({ sure: z.boolean(), parts: z.array(z.int()) }, { name: "refund" })
+      .addNode("ask", (_, ctx) => ({
+        sure: ctx.interrupt("Pay?", z.boolean()),
+        parts: ctx.interrupt("Parts?", z.array(z.int())),
+      }))
+      .addEdge(START, "ask")
+      .addEdge("ask", END)
+      .compile();
+    const mesh = await t.join();
+    await hostGraph(mesh, graph);
+    await mesh.host(
+      agent("refunds", {
+        capabilities: { pay: { input: z.object({}), output: z.unknown(), durable: true } },
+      }),
+      { pay: graphTask(mesh, graph) },
+    );
+    const url = await replicas();
+    const answers = [true, "many", "many", "[3, 4]"];
+    const asked: string[] = [];
+    const client = await clientOf(era, url, {
+      person({ message }) {
+        asked.push(message);
+        return answers.length > 0
+          ? { action: "accept", content: { answer: answers.shift()! } }
+          : { action: "decline" };
+      },
+    });
+    expect(await client.run("refunds_pay")).toMatchObject({
+      structuredContent: { sure: true, parts: [3, 4] },
+    });
+    const again = expect.stringContaining("not taken");
+    expect(asked).toEqual(["Pay?", "Parts?", again, again]);
+    expect(await client.run("refunds_pay")).toMatchObject(failsWith("CANCELED"));
+    expect(await (await clientOf(era, url)).run("refunds_pay")).toMatchObject(
+      failsWith("INPUT_REQUIRED"),
+    );
+  });
+
+  test("reads topics and states, and hears of changes to them and to the tools", async () => {
+    const mesh = await t.join();
+    const client = await clientOf(era, await replicas(offered));
+    const uris = [
+      "plexus://states/flags/a%20b",
+      "plexus://topics/orders?shop=x",
+      "plexus://topics/ticks",
+    ] as const;
+    expect((await client.listResources()).resources.map(({ name }) => name)).toEqual([
+      "orders",
+      "ticks",
+      "flags",
+    ]);
+    expect((await client.listResourceTemplates()).resourceTemplates).toMatchObject([
+      { uriTemplate: "plexus://topics/orders{?shop}" },
+      { uriTemplate: "plexus://states/flags/{key}" },
+    ]);
+    await client.follow(...uris);
+    // Twice, since a subscription may begin with a notice.
+    for (const n of [1, 2]) {
+      client.heard.length = 0;
+      await mesh.state(Flags).set("a b", n);
+      await mesh.publish(Orders, { shop: "x", n });
+      await mesh.publish(Orders, { shop: "y", n });
+      await mesh.publish(Ticks, n);
+      await expect.poll(() => new Set(client.heard)).toEqual(new Set(uris));
+    }
+    await expect.poll(() => client.read(uris[0])).toBe(2);
+    expect(await client.read(uris[1])).toEqual({ shop: "x", n: 2 });
+    expect(await client.read("plexus://states/flags")).toEqual(["a b"]);
+    for (const wrong of [
+      "states/flags/none",
+      "states/flags/%",
+      "topics/orders?size=1",
+      "topics/none",
+    ])
+      await expect(client.read(`plexus://${wrong}`)).rejects.toMatchObject({ code: -32602 });
+    await hostNamed(mesh, "late", "hello");
+    await expect.poll(() => client.heard).toContain("tools");
+  });
+
+  test("sees only what its key and its view allow", async () => {
+    const mesh = await t.join();
+    await hostNamed(mesh, "shop", "buy", "sell", "close");
+    const { entry, headers } = testKey("ada", { agents: ["shop.buy", "shop.sell"], states: [] });
+    const url = await replicas({
+      ...offered,
+      callers: { keys: [entry] },
+      views: { small: ["shop.buy", "shop.close"] },
+    });
+    expect(await (await clientOf(era, url, { headers })).names()).toEqual([
+      "shop_buy",
+      "shop_sell",
+    ]);
+    const client = await clientOf(era, `${url}/small`, { headers });
+    expect(await client.names()).toEqual(["shop_buy"]);
+    for (const name of ["shop_sell", "shop_close"])
+      await expect(client.run(name)).rejects.toThrow("not found");
+    await expect(client.read("plexus://states/flags")).rejects.toThrow("not found");
+    await expect(client.follow("plexus://states/flags")).rejects.toThrow("not found");
+    expect(await rpc(era, url, "tools/list")).toMatchObject({ status: 401 });
+    expect(await rpc(era, `${url}/large`, "tools/list", {}, headers)).toMatchObject({
+      status: 404,
+    });
+  });
+});
+
+test.for(ERAS)(
+  "a client of %s on pipes calls, subscribes, and ends the server by leaving",
+  async (era) => {
+    const mesh = await t.join();
+    const [input, output] = [new PassThrough(), new PassThrough()];
+    const serving = serveMcp(await t.join(), offered, { input, output });
+    const client = await clientOf(era, new StdioServerTransport(output, input));
+    await expect(client.follow("plexus://topics/none")).rejects.toThrow("not found");
+    await client.follow("plexus://topics/ticks");
+    await mesh.publish(Ticks, 7);
+    const { finish } = await hostDesk(mesh);
+    await expect.poll(() => client.heard).toEqual(["plexus://topics/ticks", "tools"]);
+    expect(await client.read("plexus://topics/ticks")).toBe(7);
+    expect(
+      await client.run("desk_work", undefined, {
+        onprogress: ({ message }) => message === "half" && finish(),
+      }),
+    ).toMatchObject(says("done"));
+    input.end();
+    await serving;
+  },
+);
+
+test("a client starts plexus mcp", async () => {
+  await hostNamed(await t.join(), "shop", "buy");
+  const args = [
+    "--conditions=plexus-source",
+    main,
+    "mcp",
+    "--server",
+    t.broker.url,
+    "--mesh",
+    t.name,
+  ];
+  const client = await clientOf(
+    "2025-11-25",
+    new StdioClientTransport({ command: process.execPath, args }),
+  );
+  expect(await client.names()).toEqual(["shop_buy"]);
+  expect(await client.run("shop_buy")).toMatchObject(says("shop.buy"));
+});
