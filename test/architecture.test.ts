@@ -141,6 +141,8 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     http: ["webhooks", ...EDGE],
     webhooks: EDGE,
     mcp: EDGE,
+    "mcp-import": ["imports", ...EDGE],
+    imports: EDGE,
     server: ["facade", "base"],
     facade: ["base"],
     base: [],

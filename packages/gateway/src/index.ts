@@ -1,5 +1,6 @@
 export { createApiKey } from "./callers/api-key.ts";
 export { startGateway, type Gateway } from "./gateway.ts";
+export { importedAgent } from "./imports/options.ts";
 export { checkGatewayOptions, type GatewayOptions } from "./options.ts";
 export { gatewayRole } from "./role.ts";
 export type { McpChange, McpContext, McpPipes, McpRegistry } from "./mcp/options.ts";

@@ -3,6 +3,8 @@ import { z } from "zod";
 import { isLoopback } from "./base/addresses.ts";
 import { settings } from "./base/settings.ts";
 import { publicName } from "./facade/topics.ts";
+import { importedNames } from "./imports/options.ts";
+import { mcpServers } from "./mcp-import/options.ts";
 import { webhookOptions } from "./webhooks/options.ts";
 import { mcpOptions } from "./mcp/options.ts";
 
@@ -18,6 +20,16 @@ const schema = z.strictObject({
   mcp: mcpOptions,
 
   // MCP servers as agents, and Synadia's protocol
+  /** What becomes an agent of the mesh, by protocol and name. */
+  import: z
+    .strictObject({
+      mcp: mcpServers.optional(),
+    })
+    .refine((all) => {
+      const names = importedNames(all);
+      return new Set(names).size === names.length;
+    }, "two imports have the same name")
+    .default({}),
 
   // A2A
 });

@@ -1,6 +1,8 @@
 import { role, type Role, type RoleSpec } from "@plexus/core";
 import { SECRET_BUCKET } from "./base/secrets.ts";
 import { TaskRecords } from "./facade/task-records.ts";
+import { importNeeds } from "./imports/options.ts";
+import { loginLeases } from "./mcp-import/options.ts";
 import { MCP_NEEDS } from "./mcp/shared.ts";
 import { checkGatewayOptions, type CheckedOptions, type GatewayOptions } from "./options.ts";
 import { webhookNeeds } from "./webhooks/options.ts";
@@ -21,6 +23,7 @@ const NEEDS: readonly ((options: CheckedOptions) => RoleSpec | false | undefined
   ({ mcp }) => mcp && MCP_NEEDS,
 
   // MCP servers as agents, and Synadia's protocol
+  (options) => ({ ...importNeeds(options.import), leases: loginLeases(options.import.mcp) }),
 
   // A2A
 ];

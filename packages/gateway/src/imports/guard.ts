@@ -1,0 +1,100 @@
+import {
+  CIRCUIT,
+  Circuit,
+  MeshError,
+  conductOf,
+  isMeshError,
+  onAbort,
+  withoutSecrets,
+} from "@plexus/core";
+import type { Mesh } from "@plexus/mesh";
+import { SECRET_BUCKET } from "../base/secrets.ts";
+import { sharedBudget } from "./budget.ts";
+import type { ImportRules } from "./options.ts";
+
+/** One call that the guard has let through. */
+interface Passage extends Disposable {
+  readonly signal: AbortSignal;
+  /** Returns what the caller is told. */
+  failed(error: unknown): unknown;
+}
+
+const LONGEST_PAUSE = 8; // times the first
+const MAX_TEXT = 2_000;
+
+/** Foreign text as one line for a log or an error. */
+export function tidy(text: string): string {
+  return withoutSecrets(text.slice(0, MAX_TEXT)).replaceAll(/[\p{Cc}\p{Cf}]+/gu, " ");
+}
+
+/** An error and its cause in one line. */
+export function reasonOf(error: unknown): string {
+  if (!(error instanceof Error)) return tidy(String(error));
+  const cause = error.cause instanceof Error ? error.cause.message : "";
+  return tidy(error.message.includes(cause) ? error.message : `${error.message} (${cause})`);
+}
+
+/** The breaker, the budget and the timeout of one import. */
+export class Guard {
+  readonly #name: string;
+  readonly #timeoutMs: number;
+  readonly #circuit: Circuit;
+  readonly #spend: ((signal: AbortSignal) => Promise<void>) | undefined;
+  readonly #onOpen: () => void;
+
+  constructor(mesh: Mesh, name: string, rules: ImportRules, onOpen: () => void) {
+    const { failures, pause } = rules.breaker;
+    this.#name = name;
+    this.#timeoutMs = rules.timeout;
+    this.#onOpen = onOpen;
+    this.#spend = rules.budget && sharedBudget(mesh.bucket(SECRET_BUCKET), name, rules.budget);
+    this.#circuit = new Circuit(Math.random, {
+      ...CIRCUIT,
+      failures,
+      memory: 2 * failures,
+      firstMs: pause,
+      maxMs: LONGEST_PAUSE * pause,
+      successes: 1,
+    });
+  }
+
+  /** Rejects with `BREAKER_OPEN` or `BUDGET_EXCEEDED`. */
+  async admit(capability: string, caller: AbortSignal): Promise<Passage> {
+    const circuit = this.#circuit;
+    const began = performance.now();
+    if (circuit.open && !circuit.tryNow(began)) {
+      const retryAfterMs = Math.ceil(circuit.dueMs - began);
+      const text = `${this.#name} has left too many calls unanswered. Try again in ${Math.ceil(retryAfterMs / 1_000)} s.`;
+      throw new MeshError("BREAKER_OPEN", text, { details: { retryAfterMs } });
+    }
+    await this.#spend?.(caller);
+    const target = `${this.#name}.${capability}`;
+    const own = new AbortController();
+    const unlink = onAbort(caller, () => own.abort(caller.reason));
+    const timer = setTimeout(() => {
+      own.abort(new MeshError("TIMEOUT", `${target} has not answered in ${this.#timeoutMs} ms.`));
+    }, this.#timeoutMs);
+    let fault: boolean | undefined = false;
+    return {
+      signal: own.signal,
+      failed: (error) => {
+        if (own.signal.aborted) {
+          // An impatient caller must not open the breaker for all others.
+          fault = performance.now() - began >= this.#timeoutMs / 3 || undefined;
+          return own.signal.reason;
+        }
+        const told = isMeshError(error)
+          ? error
+          : new MeshError("AGENT_LOST", `${target} has not answered: ${reasonOf(error)}`);
+        fault = told.code !== "AGENT_FAILED" && conductOf(told.code) === "fault";
+        return told;
+      },
+      [Symbol.dispose]: () => {
+        clearTimeout(timer);
+        unlink();
+        if (fault === undefined) return;
+        if (circuit.note(fault, began, performance.now()) && circuit.open) this.#onOpen();
+      },
+    };
+  }
+}
