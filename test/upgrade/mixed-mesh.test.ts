@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { beforeAll, expect, test, vi } from "vitest";
+import { TrustAuthority } from "@plexus/core";
+import { beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { upTo, useMeshes } from "../support/mesh.ts";
 import { outcome, start, startHost, type Build } from "./processes.ts";
 import { Account, Fills, Flags, Walkers } from "./programs/contracts.ts";
@@ -18,9 +19,17 @@ const everything = {
   runs: ["completed"],
 };
 
-test.skipIf(!hasRelease)(
-  "processes of the last release and of today share a mesh in every way",
-  async () => {
+test.skipIf(!hasRelease).each(["without", "with"])(
+  "processes of the last release and of today, %s identities, share a mesh in every way",
+  async (identities) => {
+    const roles = { admin: { "*": "serve" } } as const;
+    const authority = TrustAuthority.create(meshes.name, {
+      protection: "none",
+      isolated: false,
+      roles,
+    });
+    if (identities === "with") vi.stubEnv("PLEXUS_IDENTITY", authority.issue("new", "admin"));
+    onTestFinished(() => void vi.unstubAllEnvs());
     await using hosts = new AsyncDisposableStack();
     hosts.use(await startHost(meshes, "released", "old"));
     hosts.use(await startHost(meshes, "current", "new"));

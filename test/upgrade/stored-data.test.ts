@@ -1,3 +1,5 @@
+import { TrustAuthority } from "@plexus/core";
+import { publishKeyrings } from "@plexus/mesh";
 import { beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { useMeshes } from "../support/mesh.ts";
 import { outcome, start, startHost } from "./processes.ts";
@@ -22,6 +24,19 @@ async function isolate(): Promise<void> {
   expect(await admin.isolate(names)).toMatchObject({ results: 3, effects: 2, dead: 1 });
 }
 
+/** Has the processes that follow sign and encrypt. */
+async function protect(): Promise<void> {
+  const roles = { admin: { "*": "serve" } } as const;
+  const authority = TrustAuthority.create(meshes.name, { protection: "confidential", roles });
+  const [admin, identity] = [await meshes.join(), authority.issue("new", "admin")];
+  const push = (): Promise<void> =>
+    publishKeyrings(admin, authority.keyrings(), authority.directory);
+  await expect(push()).rejects.toThrow(/-state-flags.*--unsigned-until now/);
+  authority.configure({ unsignedUntil: Date.now() });
+  await push();
+  vi.stubEnv("PLEXUS_IDENTITY", identity);
+}
+
 test.skipIf(!hasRelease)("the last release does not host an entity that is isolated", async () => {
   const mesh = await meshes.join({ isolated: true });
   await (await mesh.host(Account, { move: () => 0, read: () => 0 })).drain();
@@ -30,7 +45,7 @@ test.skipIf(!hasRelease)("the last release does not host an entity that is isola
   expect(old.stderr()).toMatch(/account has \d+ isolated partitions/);
 });
 
-test.skipIf(!hasRelease).each(["shared", "isolated"])(
+test.skipIf(!hasRelease).each(["shared", "isolated", "confidential"])(
   "what the last release has stored is there after an upgrade, and can be worked on with: %s",
   async (streams) => {
     const before = await startHost(meshes, "released", "old");
@@ -41,7 +56,8 @@ test.skipIf(!hasRelease).each(["shared", "isolated"])(
     await operator.close();
     await before.kill("SIGTERM");
     await meshes.broker.restart();
-    if (streams === "isolated") await isolate();
+    if (streams === "confidential") await protect();
+    if (streams !== "shared") await isolate();
 
     await using after = await startHost(meshes, "current", "new", "archive");
     const seen = JSON.parse(await outcome(start(meshes, "current", "read", left), "seen"));

@@ -63,7 +63,7 @@ export class Steward implements AsyncDisposable {
       state.epochDue = false;
       folder.save(state);
     }
-    await publishKeyrings(mesh, state.trust.keyrings());
+    await publishKeyrings(mesh, state.trust.keyrings(), state.trust.directory);
     await provision(
       mesh,
       state.roles.map(({ role }) => role),

@@ -125,7 +125,7 @@ export class Move {
       try {
         demandUnsealed(one.data); // moving it would destroy it, or sign what a stranger wrote
       } catch (cause) {
-        const text = `Message ${one.sequence} of stream ${stream} cannot be moved. ${toMeshError(cause).message} If it is from before the mesh had identities, set unsignedUntil; otherwise delete it. Then try again.`;
+        const text = `Message ${one.sequence} of stream ${stream} cannot be moved. ${toMeshError(cause).message} If it is from before the mesh had identities, run plexus auth policy --unsigned-until now; otherwise delete it. Then try again.`;
         throw new MeshError("UNTRUSTED", text, { cause });
       }
       yield one;
