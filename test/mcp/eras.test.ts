@@ -37,6 +37,11 @@ describe.for(ERAS)("a client of %s, with two gateways that take turns", (era) =>
       await client.run("desk_spell", "abc", { onprogress: ({ message }) => chunks.push(message) }),
     ).toMatchObject(says("abc", "3"));
     expect(chunks).toEqual(["a", "b", "c"]);
+    // More than a gateway keeps for a reader.
+    const long = "x".repeat(5_000);
+    expect(await client.run("desk_spell", long, { onprogress: () => undefined })).toMatchObject(
+      says(long, "5000"),
+    );
   });
 
   test("cancels a call, a stream and a task, and no other request", async () => {

@@ -169,9 +169,9 @@ test("sessions belong to their caller and view, are bounded, and end at all gate
     .toEqual([404, 200, 200, 200]);
   const earlier = await fetch(one, { headers: third });
   const later = await fetch(two, { headers: third });
-  expect(await earlier.text()).toContain("ended");
+  expect([earlier.status, await earlier.text()]).toEqual([200, ":\n\n"]);
   await fetch(one, { method: "DELETE", headers: third });
-  expect(await later.text()).toContain("ended");
+  expect([later.status, await later.text()]).toEqual([200, ":\n\n"]);
   expect(await ping(two, third)).toBe(404);
 });
 

@@ -11,15 +11,7 @@ import { bookmarkOf, requestIn } from "./bookmarks.ts";
 import { LegacyLink } from "./legacy-link.ts";
 import { Notices, checkSubscriptions, notificationOf } from "./notices.ts";
 import { isId } from "./plain-call.ts";
-import {
-  KEEP_ALIVE_MS,
-  abandon,
-  finish,
-  keepAlive,
-  whenOver,
-  writeEvent,
-  writeMessage,
-} from "./reply.ts";
+import { KEEP_ALIVE_MS, Reply, whenOver } from "./reply.ts";
 import { serverFor } from "./server.ts";
 import type { Peer, Service } from "./service.ts";
 import type { Session } from "./session-store.ts";
@@ -65,9 +57,7 @@ export class Legacy {
     const session = await this.#demand(c, peer);
     const bookmark = c.req.header("last-event-id");
     if (!bookmark) return this.#notify(c, peer, session);
-    const request = requestIn(bookmark);
-    writeEvent(c.env.outgoing, ": resumed");
-    return this.#request(c, peer, request, session);
+    return this.#request(c, peer, requestIn(bookmark), session);
   }
 
   async delete(c: Exchange, peer: Peer): Promise<void> {
@@ -106,9 +96,10 @@ export class Legacy {
     request: JSONRPCRequest,
     session: Session | undefined,
   ): Promise<void> {
-    const { outgoing } = c.env;
-    const link = new LegacyLink((message) => writeMessage(outgoing, message));
-    const timer = keepAlive(outgoing);
+    const reply = new Reply(c);
+    if (c.env.incoming.method === "GET") reply.begin();
+    const link = new LegacyLink((message) => reply.tell(message));
+    const timer = reply.keepAlive();
     const unlisten =
       session &&
       this.#sessions.listen(session, ({ kind, id, answer }) => {
@@ -124,25 +115,26 @@ export class Legacy {
     const server = await serverFor(this.#service, {
       ...peer,
       subscribe: (uri, wanted) => this.#subscribe(peer, session, uri, wanted),
+      drained: () => reply.drained,
       awaits(task) {
         // Earlier clients stumble over an event without a message.
         if (session && c.req.header("mcp-protocol-version") === "2025-11-25")
-          writeEvent(outgoing, `id: ${bookmarkOf(request, task)}\nretry: 500\ndata: `);
+          reply.write(`id: ${bookmarkOf(request, task)}\nretry: 500\ndata: \n\n`);
       },
     });
     await server.connect(link);
     if (session) await link.restore(session);
     const response = await link.ask(request);
-    if (response === undefined) return abandon(outgoing);
+    if (response === undefined) return reply.end();
     if ("result" in response && request.method === "initialize") {
-      outgoing.setHeader(
+      c.env.outgoing.setHeader(
         "mcp-session-id",
         (await this.#sessions.begin(peer, openingOf(request))).id,
       );
     } else if ("result" in response && request.method === "logging/setLevel" && session) {
       await this.#sessions.change(session, () => ({ level: request.params!["level"] as string }));
     }
-    finish(outgoing, response);
+    reply.finish(response);
   }
 
   async #subscribe(
@@ -166,13 +158,13 @@ export class Legacy {
 
   /** The stream of a session's notices. It takes the place of an earlier one. */
   async #notify(c: Exchange, peer: Peer, session: Session): Promise<void> {
-    const { outgoing } = c.env;
+    const reply = new Reply(c);
     const sessions = this.#sessions;
     await sessions.tell(session, { kind: "listening" });
     const notices = new Notices(this.#service, peer.caller, (change) =>
-      writeMessage(outgoing, { jsonrpc: "2.0", ...notificationOf(change) }),
+      reply.tell({ jsonrpc: "2.0", ...notificationOf(change) }),
     );
-    const end = () => abandon(outgoing);
+    const end = () => reply.end();
     /** @param late the client believes that it follows already, so it may have missed a change */
     const follow = async (late: boolean): Promise<void> => {
       const added = await notices.follow((await sessions.find(peer, session.id)).uris);
@@ -187,10 +179,7 @@ export class Legacy {
     });
     // Looking keeps the session alive, and makes up for lost news.
     const timer = setInterval(
-      () => {
-        writeEvent(outgoing, ": listening");
-        void again(true);
-      },
+      () => void again(true),
       Math.min(KEEP_ALIVE_MS, this.#service.settings.sessions.idle / 3),
     );
     const ignore = onAbort(this.#closing, end);
@@ -201,7 +190,7 @@ export class Legacy {
       notices.close();
     });
     await first;
-    writeEvent(outgoing, ": listening");
+    reply.begin();
   }
 }
 

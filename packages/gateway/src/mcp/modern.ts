@@ -2,7 +2,7 @@ import { createMcpHandler } from "@modelcontextprotocol/server";
 import { onAbort } from "@plexus/core";
 import type { Edge, Exchange } from "../server/edge.ts";
 import { Notices, urisIn } from "./notices.ts";
-import { whenOver, writeBounded } from "./reply.ts";
+import { Reply, whenOver } from "./reply.ts";
 import { isObject } from "./schemas.ts";
 import { serverFor } from "./server.ts";
 import type { Peer, Service } from "./service.ts";
@@ -16,9 +16,15 @@ export async function serveModern(
   body: unknown,
 ): Promise<void> {
   const { incoming, outgoing } = c.env;
+  const reply = new Reply(c);
   // A handler of its own, so that its notices reach only this caller.
   const handler = createMcpHandler(
-    () => serverFor(service, { ...peer, leavingCancels: () => !closing.aborted }),
+    () =>
+      serverFor(service, {
+        ...peer,
+        drained: () => reply.drained,
+        leavingCancels: () => !closing.aborted,
+      }),
     { legacy: "reject" },
   );
   const listens = isObject(body) && body["method"] === "subscriptions/listen";
@@ -45,14 +51,23 @@ export async function serveModern(
   });
   // Its signal follows ours only while the request is referred to.
   whenOver(c, () => request.signal.aborted || over.abort());
-  const response = await handler.fetch(request, { parsedBody: body });
+  const timer = reply.keepAlive();
+  const response = await handler
+    .fetch(request, { parsedBody: body })
+    .finally(() => clearTimeout(timer));
   // Without a last message, so that the client listens again at another gateway.
   if (listens)
     whenOver(
       c,
       onAbort(closing, () => over.abort()),
     );
-  outgoing.writeHead(response.status, Object.fromEntries(response.headers));
-  for await (const chunk of response.body ?? []) writeBounded(outgoing, chunk as Uint8Array);
-  outgoing.end();
+  if (response.headers.get("content-type") === "text/event-stream") {
+    for await (const chunk of response.body!) reply.write(Buffer.from(chunk as Uint8Array));
+    return reply.end();
+  }
+  const text = await response.text();
+  if (!outgoing.headersSent)
+    outgoing.writeHead(response.status, Object.fromEntries(response.headers)).end(text);
+  else if (text === "") reply.end();
+  else reply.finish(JSON.parse(text) as object);
 }

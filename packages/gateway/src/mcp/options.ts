@@ -44,8 +44,11 @@ export interface McpRegistry {
   registerResource(name: string, uri: string | object, config: object, handler: Handler): unknown;
 }
 
-// A method, so that a function may name the SDK's own type for its server.
-type Extend = { extend(server: McpRegistry, context: McpContext): void | Promise<void> }["extend"];
+/** A method, so that a function may name the SDK's own type for its server. */
+export interface McpAdditions {
+  /** Adds prompts, resources and tools. It runs for each request, so it must be quick. */
+  extend?(this: void, server: McpRegistry, context: McpContext): void | Promise<void>;
+}
 
 const tool = z.strictObject({
   name: z
@@ -78,16 +81,17 @@ const settings = z.strictObject({
       idle: duration.prefault("24h"),
     })
     .prefault({}),
-  /** Adds prompts, resources and tools. It runs for each request, so it must be quick. */
   extend: z
-    .custom<Extend>((value) => typeof value === "function", "expected a function")
+    .custom<McpAdditions["extend"]>((value) => typeof value === "function", "expected a function")
     .optional(),
 });
 export type McpSettings = z.output<typeof settings>;
 
 /** `false` switches MCP off. */
 export const mcpOptions = z
-  .custom<boolean | z.input<typeof settings>>()
-  .transform((value) => (value === true ? {} : value === false ? undefined : value))
+  .custom<boolean | (Omit<z.input<typeof settings>, "extend"> & McpAdditions)>()
+  .transform((value): z.input<typeof settings> | undefined =>
+    value === true ? {} : value === false ? undefined : value,
+  )
   .pipe(settings.optional())
   .prefault(true);

@@ -12,7 +12,7 @@ import { onAbort } from "@plexus/core";
 import type { Caller } from "../facade/caller.ts";
 import type { Exchange } from "../server/edge.ts";
 import { signalOf } from "../server/exchange.ts";
-import { abandon, finish, keepAlive } from "./reply.ts";
+import { Reply } from "./reply.ts";
 import { disclosed, failureOf, resultOf, type Era } from "./results.ts";
 import { isObject, type Json } from "./schemas.ts";
 import type { Peer, Service } from "./service.ts";
@@ -103,13 +103,14 @@ export class PlainCalls {
   }
 
   async #run(
-    { env: { outgoing } }: Exchange,
+    c: Exchange,
     caller: Caller,
     { id, era, tool, values }: PlainCall,
     signal: AbortSignal,
   ): Promise<void> {
     const { facade, info } = this.#service;
-    const timer = keepAlive(outgoing);
+    const reply = new Reply(c);
+    const timer = reply.keepAlive();
     let result: Json;
     try {
       const value = await caller.call(tool.agent, tool.capability, tool.inputOf(values), {
@@ -117,16 +118,16 @@ export class PlainCalls {
       });
       result = resultOf(value, era, tool.listed.outputSchema);
     } catch (error) {
-      if (signal.aborted) return abandon(outgoing);
+      if (signal.aborted) return reply.end();
       result = failureOf(disclosed(error, facade.mesh.log));
     } finally {
-      clearInterval(timer);
+      clearTimeout(timer);
     }
     if (era === "modern") {
       result["resultType"] = "complete";
       result["_meta"] = { [SERVER_INFO_META_KEY]: info, ...(result["_meta"] as Json) };
     }
-    finish(outgoing, { result, jsonrpc: "2.0", id });
+    reply.finish({ result, jsonrpc: "2.0", id });
   }
 
   #accepts(meta: Json, body: Json): boolean {

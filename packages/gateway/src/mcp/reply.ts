@@ -1,9 +1,9 @@
 import type { ServerResponse } from "node:http";
 import { onAbort } from "@plexus/core";
 import type { Exchange } from "../server/edge.ts";
+import { EventStream, frame } from "../server/event-stream.ts";
 import { signalOf, writeJson } from "../server/exchange.ts";
 
-const MAX_UNREAD_BYTES = 4 * 1024 * 1024;
 /** Load balancers cut what is silent for a minute. */
 export const KEEP_ALIVE_MS = 15_000;
 
@@ -22,40 +22,33 @@ export function whenOver(c: Exchange, act: () => void): void {
   outgoing.once("close", over);
 }
 
-/** Drops a client that does not read. */
-export function writeBounded(response: ServerResponse, data: string | Uint8Array): void {
-  if (response.writableLength > MAX_UNREAD_BYTES) response.destroy();
-  else if (!response.writableEnded) response.write(data);
-}
+/** The answer to a request: plain JSON, unless something is sent before its last message. */
+export class Reply extends EventStream {
+  readonly #response: ServerResponse;
+  /** Resolves when the client has read what was sent. */
+  drained: Promise<void> | undefined;
 
-/** Writes an event, and makes the answer an event stream if it is none yet. */
-export function writeEvent(response: ServerResponse, lines: string): void {
-  if (!response.headersSent)
-    response.writeHead(200, {
-      "content-type": "text/event-stream",
-      "cache-control": "no-cache, no-transform",
-      "x-accel-buffering": "no",
-    });
-  writeBounded(response, `${lines}\n\n`);
-}
+  constructor(c: Exchange) {
+    super(c);
+    this.#response = c.env.outgoing;
+  }
 
-export function writeMessage(response: ServerResponse, message: object): void {
-  writeEvent(response, `event: message\ndata: ${JSON.stringify(message)}`);
-}
+  write(text: string | Buffer): void {
+    this.drained = this.send(text);
+  }
 
-/** Ends an answer with its last message: as plain JSON, if nothing came before it. */
-export function finish(response: ServerResponse, message: object): void {
-  if (!response.headersSent) return writeJson(response, 200, message);
-  writeMessage(response, message);
-  response.end();
-}
+  tell(message: object): void {
+    this.write(frame(JSON.stringify(message), "message"));
+  }
 
-/** Ends an answer without a last message, as that to a canceled request. */
-export function abandon(response: ServerResponse): void {
-  writeEvent(response, ": ended");
-  response.end();
-}
+  finish(message: object): void {
+    if (!this.#response.headersSent) return writeJson(this.#response, 200, message);
+    this.tell(message);
+    this.end();
+  }
 
-export function keepAlive(response: ServerResponse): NodeJS.Timeout {
-  return setInterval(writeEvent, KEEP_ALIVE_MS, response, ": waiting");
+  /** Makes a slow answer an event stream, which has a heartbeat. */
+  keepAlive(): NodeJS.Timeout {
+    return setTimeout(() => this.begin(), KEEP_ALIVE_MS);
+  }
 }

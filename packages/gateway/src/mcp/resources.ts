@@ -35,8 +35,13 @@ export function addressOf({ topics, states }: Caller, uri: string): Address {
   }
 }
 
-function about(what: string, { name, description }: { name: string; description: string }) {
+function about<T>(
+  address: T,
+  what: string,
+  { name, description }: { name: string; description: string },
+) {
   return {
+    ...address,
     name,
     mimeType,
     description: [`${what} ${name}`, description].filter(Boolean).join(": "),
@@ -50,13 +55,12 @@ export class Resources {
 
   list({ topics, states }: Caller): Resource[] {
     return [
-      ...topics.list().map((one) => ({
-        uri: `plexus://topics/${one.name}`,
-        ...about("The newest event of", one),
-      })),
+      ...topics
+        .list()
+        .map((one) => about({ uri: `plexus://topics/${one.name}` }, "The newest event of", one)),
       ...states
         .list()
-        .map((one) => ({ uri: `plexus://states/${one.name}`, ...about("The keys of", one) })),
+        .map((one) => about({ uri: `plexus://states/${one.name}` }, "The keys of", one)),
     ];
   }
 
@@ -65,14 +69,18 @@ export class Resources {
       ...topics
         .list()
         .filter((one) => one.parameters.length > 0)
-        .map((one) => ({
-          uriTemplate: `plexus://topics/${one.name}{?${one.parameters.join(",")}}`,
-          ...about("The newest matching event of", one),
-        })),
-      ...states.list().map((one) => ({
-        uriTemplate: `plexus://states/${one.name}/{key}`,
-        ...about("A value of", one),
-      })),
+        .map((one) =>
+          about(
+            { uriTemplate: `plexus://topics/${one.name}{?${one.parameters.join(",")}}` },
+            "The newest matching event of",
+            one,
+          ),
+        ),
+      ...states
+        .list()
+        .map((one) =>
+          about({ uriTemplate: `plexus://states/${one.name}/{key}` }, "A value of", one),
+        ),
     ];
   }
 

@@ -25,6 +25,8 @@ export interface Peer {
   readonly era: Era;
   /** Whether the end of its connection means that it cancels a task. */
   leavingCancels?(): boolean;
+  /** Resolves when it has read what was sent. */
+  drained?(): Promise<void> | undefined;
   /** Its request waits for this task. */
   awaits?(task: string): void;
   subscribe?(uri: string, wanted: boolean): Promise<void>;

@@ -84,6 +84,7 @@ export class ToolCall {
       method: "notifications/progress",
       params: { progressToken, progress, ...rest },
     });
+    await this.#peer.drained?.();
   }
 
   /** A model reads no progress, so the result repeats the chunks. */
