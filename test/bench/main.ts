@@ -5,6 +5,7 @@ import { events } from "./events.ts";
 import { journal } from "./journal.ts";
 import { llm } from "./llm.ts";
 import { fairness } from "./fairness.ts";
+import { gateway } from "./gateway.ts";
 import { growth } from "./growth.ts";
 import { pipeline } from "./pipeline.ts";
 import { placement } from "./placement.ts";
@@ -35,6 +36,7 @@ const benches: Record<string, Bench> = {
   workspace,
   workflow,
   runs,
+  gateway,
   growth,
   start,
 };

@@ -1,0 +1,164 @@
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { createServer } from "node:http";
+import { request } from "node:https";
+import type { AddressInfo } from "node:net";
+import { agent, topic } from "@plexus/core";
+import { SignJWT, UnsecuredJWT, exportJWK, generateKeyPair } from "jose";
+import { expect, test } from "vitest";
+import { z } from "zod";
+import { createAuthority, type CertificateFiles } from "../../../../test/support/certificates.ts";
+import { testKey, useGateways } from "../../../../test/support/gateway.ts";
+import type { GatewayOptions } from "../options.ts";
+
+const t = useGateways();
+const PATH = "/agents/desk/read";
+const any = { input: z.unknown(), output: z.number() };
+const Desk = agent("desk", { capabilities: { read: any, write: any } });
+const bearer = (token: string) => ({ authorization: `Bearer ${token}` });
+
+async function open(options: GatewayOptions) {
+  await (await t.join()).host(Desk, { read: () => 1, write: () => 1 });
+  const gateway = await t.gateway(options);
+  const status = async (token: string, capability = "read") =>
+    (await gateway.post(`/agents/desk/${capability}`, 1, bearer(token))).status;
+  return { ...gateway, status };
+}
+
+async function startIssuer() {
+  const { publicKey, privateKey } = await generateKeyPair("ES256");
+  const keys = [await exportJWK(publicKey)];
+  const asked: unknown[] = [];
+  const server = createServer(({ url = "" }, response) => {
+    asked.push(url);
+    const body = {
+      "/.well-known/oauth-authorization-server": { issuer, jwks_uri: `${issuer}/keys` },
+      "/keys": { keys },
+    }[url];
+    response.writeHead(body ? 200 : 404).end(JSON.stringify(body));
+  });
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const issuer = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+  const usual = { iss: issuer, sub: "ada", exp: Date.now() / 1_000 + 600 };
+  const sign = (claims: object, key = privateKey) =>
+    new SignJWT({ ...usual, ...claims }).setProtectedHeader({ alg: "ES256" }).sign(key);
+  return Object.assign(server, { issuer, usual, sign, asked });
+}
+
+test("a key admits to its agents until it expires, and its hash to nothing", async () => {
+  const [ci, old] = [
+    testKey("ci", { agents: ["desk.read"] }),
+    testKey("old", { expires: "2020-01-01" }),
+  ];
+  const { status, post } = await open({ callers: { keys: [ci.entry, old.entry] } });
+  expect(
+    await Promise.all([
+      status(ci.key),
+      status(ci.key, "write"),
+      status(old.key),
+      status(ci.entry.hash),
+      status(""),
+    ]),
+  ).toEqual([200, 404, 401, 401, 401]);
+  expect((await post(PATH, 1, { "x-api-key": ci.key })).status).toBe(200);
+  expect((await post(PATH, 1)).headers.get("www-authenticate")).toBe('Bearer realm="plexus"');
+});
+
+test("a session token admits to its scopes, and revoking it ends its stream", async () => {
+  const { status, mesh, url } = await open({
+    callers: { tokens: { agents: ["*"], topics: ["*"] } },
+    topics: [topic("news", { schema: z.string() })],
+    limits: { recheck: "20ms" },
+  });
+  const { id, token, refreshToken } = await mesh.tokens.issue({
+    subject: "ada",
+    scopes: ["call:desk.read", "topic:news"],
+  });
+  const stream = await fetch(`${url}/topics/news/events`, {
+    headers: { ...bearer(token), accept: "text/event-stream" },
+  });
+  expect([
+    stream.status,
+    await status(token),
+    await status(token, "write"),
+    await status(refreshToken),
+  ]).toEqual([200, 200, 404, 401]);
+  await mesh.tokens.revoke(id);
+  expect(await status(token)).toBe(401);
+  await expect(stream.text()).rejects.toThrow("terminated");
+});
+
+test("a client finds the issuer, whose JWTs must have signature, time, audience, scopes and tenant", async () => {
+  await using provider = await startIssuer();
+  const { issuer, sign, usual } = provider;
+  const { status, post, url } = await open({
+    callers: {
+      issuers: [{ issuer, agents: ["*"], scopes: ["mesh"], scoped: true, tenantClaim: "org" }],
+    },
+  });
+  const challenge = (await post(PATH, 1)).headers.get("www-authenticate")!;
+  const metadata = await fetch(/resource_metadata="(.*?)"/.exec(challenge)![1]!);
+  expect(await metadata.json()).toMatchObject({
+    resource: url + PATH,
+    authorization_servers: [issuer],
+    scopes_supported: ["mesh"],
+  });
+  expect(await (await fetch(`${url}/.well-known/oauth-protected-resource`)).json()).toMatchObject({
+    resource: url,
+  });
+
+  const good = { aud: url, scope: "mesh call:desk.*", org: "acme" };
+  const cases: [object, number][] = [
+    [{}, 200],
+    [{ aud: ["other", `${url}/agents`] }, 200],
+    [{ aud: `${url}/mcp` }, 401],
+    [{ aud: `${url}/agents/de` }, 401],
+    [{ aud: "http:/" }, 401],
+    [{ exp: 1 }, 401],
+    [{ exp: undefined }, 401],
+    [{ sub: undefined }, 401],
+    [{ iss: `${issuer}/other` }, 401],
+    [{ org: "a.>" }, 401],
+    [{ scope: "call:*" }, 403],
+    [{ scope: "mesh call:desk.write" }, 404],
+  ];
+  for (const [claims, wanted] of cases)
+    expect([claims, await status(await sign({ ...good, ...claims }))]).toEqual([claims, wanted]);
+  expect(await status(await sign(good, (await generateKeyPair("ES256")).privateKey))).toBe(401);
+  expect(await status(new UnsecuredJWT({ ...usual, ...good }).encode())).toBe(401);
+  expect(provider.asked.filter((path) => path === "/keys")).toHaveLength(1);
+});
+
+test("without its issuer's keys a JWT gets 503, and the issuer is not asked each time", async () => {
+  await using provider = await startIssuer();
+  const { issuer, sign, asked } = provider;
+  const { status, url } = await open({
+    callers: { issuers: [{ issuer, jwks: `${issuer}/gone`, agents: ["*"] }] },
+  });
+  const token = await sign({ aud: url });
+  expect([await status(token), await status(token), asked]).toEqual([503, 503, ["/gone"]]);
+});
+
+test("a client certificate admits if it is the authority's and its name is listed", async () => {
+  using ours = createAuthority();
+  using theirs = createAuthority();
+  const tls = { ...ours.issue("gateway", "IP:127.0.0.1"), ca: ours.ca };
+  const { url } = await open({
+    tls,
+    callers: { certificates: [{ name: "billing", agents: ["*"] }] },
+  });
+  const status = (files?: CertificateFiles) =>
+    new Promise((resolve) => {
+      const own = files && { cert: readFileSync(files.cert), key: readFileSync(files.key) };
+      request(
+        url + PATH,
+        { method: "POST", agent: false, ca: readFileSync(ours.ca), ...own },
+        (answer) => resolve(answer.resume().statusCode),
+      )
+        .on("error", resolve)
+        .end();
+    });
+  expect(await status(ours.issue("billing", "DNS:billing"))).toBe(200);
+  expect([await status(ours.issue("other", "DNS:billing")), await status()]).toEqual([401, 401]);
+  expect(await status(theirs.issue("billing", "DNS:billing"))).not.toBe(200);
+});
