@@ -138,6 +138,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
   },
   gateway: {
     callers: EDGE,
+    a2a: ["webhooks", ...EDGE],
     http: ["webhooks", ...EDGE],
     webhooks: EDGE,
     mcp: EDGE,

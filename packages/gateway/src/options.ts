@@ -1,5 +1,6 @@
 import { MeshError, didYouMean } from "@plexus/core";
 import { z } from "zod";
+import { a2aOptions } from "./a2a/options.ts";
 import { isLoopback } from "./base/addresses.ts";
 import { settings } from "./base/settings.ts";
 import { publicName } from "./facade/topics.ts";
@@ -32,6 +33,7 @@ const schema = z.strictObject({
     .default({}),
 
   // A2A
+  a2a: a2aOptions,
 });
 
 /** Options of `startGateway`, and `gateway` in a mesh file. */

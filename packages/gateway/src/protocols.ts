@@ -13,4 +13,5 @@ export const PROTOCOLS: readonly Mount[] = [
   async (edge, { mcp }) => mcp && (await import("./mcp/mount.ts")).mountMcp(edge, mcp),
   // MCP servers as agents, and Synadia's protocol
   // A2A
+  async (edge, { a2a }) => a2a && (await import("./a2a/mount.ts")).mountA2a(edge, a2a),
 ];

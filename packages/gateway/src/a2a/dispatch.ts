@@ -1,0 +1,53 @@
+import { isLegacyJsonRpcMethod } from "@a2a-js/sdk/compat/v0_3";
+import { LegacyJsonRpcTransportHandler } from "@a2a-js/sdk/compat/v0_3/server";
+import { A2A_ERROR_CODE, RequestMalformedError } from "@a2a-js/sdk/errors";
+import { JsonRpcTransportHandler, ServerCallContext } from "@a2a-js/sdk/server";
+import type { Exchange } from "../server/edge.ts";
+import { signalOf } from "../server/exchange.ts";
+import { isLegacy } from "./errors.ts";
+import { handlerOf } from "./handler.ts";
+import type { Service, Visit } from "./visit.ts";
+
+export function versionOf({ req }: Exchange): string | undefined {
+  return req.header("a2a-version") ?? req.query("A2A-Version");
+}
+
+/** Rejects if the caller or its version is unknown. */
+export async function visitOf(service: Service, c: Exchange): Promise<Visit> {
+  const caller = await service.edge.caller(c);
+  return {
+    ...service,
+    caller,
+    agent: c.req.param("agent")!,
+    legacy: isLegacy(versionOf(c)),
+    signal: signalOf(c),
+  };
+}
+
+export interface Outcome {
+  readonly result?: unknown;
+}
+
+/** Executes a method of JSON-RPC, of either version, from JSON to JSON. Rejects with the error as it was thrown. */
+export async function dispatch(
+  visit: Visit,
+  method: string,
+  params: unknown,
+): Promise<Outcome | AsyncGenerator<Outcome>> {
+  let thrown: Error | undefined;
+  const handler = handlerOf(visit, { translate: (error) => (thrown = error as Error) });
+  const Transport = isLegacyJsonRpcMethod(method)
+    ? LegacyJsonRpcTransportHandler
+    : JsonRpcTransportHandler;
+  const request = { jsonrpc: "2.0", method, params: params ?? {} };
+  const outcome = await new Transport(handler).handle(request, new ServerCallContext());
+  if (!("error" in outcome)) return outcome as Outcome | AsyncGenerator<Outcome>;
+  if (thrown) throw thrown;
+  const { code, message } = outcome.error as { code: number; message: string };
+  // The SDK reads parameters without checking them, and takes its stumbling for the server's fault.
+  throw new RequestMalformedError(
+    code === A2A_ERROR_CODE.INTERNAL_ERROR
+      ? `The parameters do not have the form that ${method} takes.`
+      : message,
+  );
+}

@@ -1,0 +1,128 @@
+import { createHash, randomUUID } from "node:crypto";
+import {
+  Artifact,
+  Message,
+  Role,
+  TaskState,
+  type StreamResponse,
+  type Task,
+  type TaskStatus,
+} from "@a2a-js/sdk";
+import { publicError } from "../base/errors.ts";
+import type { CallerStream } from "../facade/caller.ts";
+import type { TaskView } from "../facade/task-view.ts";
+import { partOf } from "./parts.ts";
+
+const STATES: Readonly<Record<TaskView["state"], TaskState>> = {
+  submitted: TaskState.TASK_STATE_SUBMITTED,
+  working: TaskState.TASK_STATE_WORKING,
+  input_required: TaskState.TASK_STATE_INPUT_REQUIRED,
+  completed: TaskState.TASK_STATE_COMPLETED,
+  failed: TaskState.TASK_STATE_FAILED,
+  canceled: TaskState.TASK_STATE_CANCELED,
+  rejected: TaskState.TASK_STATE_REJECTED,
+};
+
+/** A task that was given no context is its own. */
+export function contextOf({ id, meta }: Pick<TaskView, "id" | "meta">): string {
+  return typeof meta["contextId"] === "string" ? meta["contextId"] : id;
+}
+
+/** What an agent says. */
+export function messageOf(values: readonly unknown[], fields: Partial<Message>): Message {
+  return {
+    ...Message.fromJSON({}),
+    messageId: randomUUID(),
+    role: Role.ROLE_AGENT,
+    parts: values.map(partOf),
+    ...fields,
+  };
+}
+
+export function taskOf(view: TaskView): Task {
+  return {
+    id: view.id,
+    contextId: contextOf(view),
+    status: taskStatusOf(view),
+    artifacts: view.result === undefined ? [] : [artifactOf("result", view.result)],
+    history: [],
+    metadata: { skill: view.capability, ...progressOf(view) },
+  };
+}
+
+export function taskEvent(view: TaskView): StreamResponse {
+  return { payload: { $case: "task", value: taskOf(view) } };
+}
+
+/** What tells a reader that its task has become this. */
+export function* updatesOf(view: TaskView): Generator<StreamResponse> {
+  if (view.result !== undefined)
+    yield artifactEvent(view, artifactOf("result", view.result), {
+      append: false,
+      lastChunk: true,
+    });
+  const value = { ...idsOf(view), status: taskStatusOf(view), metadata: progressOf(view) };
+  yield { payload: { $case: "statusUpdate", value } };
+}
+
+/** A streamed call as a task that lasts as long as its connection. */
+export async function* streamEvents(
+  view: TaskView,
+  stream: CallerStream,
+): AsyncGenerator<StreamResponse> {
+  yield taskEvent(view);
+  try {
+    const said = createHash("sha256");
+    let append = false;
+    for await (const chunk of stream) {
+      yield artifactEvent(view, artifactOf("chunks", chunk), { append, lastChunk: false });
+      append = true;
+      if (typeof chunk === "string") said.update(chunk, "utf16le");
+    }
+    // Which chunk is the last shows only afterwards, and an artifact needs a part.
+    if (append) yield artifactEvent(view, artifactOf("chunks", ""), { append, lastChunk: true });
+    const end = await stream.result;
+    // Clients show all artifacts, and a result is often only the chunks again.
+    const again =
+      append &&
+      typeof end === "string" &&
+      createHash("sha256").update(end, "utf16le").digest().equals(said.digest());
+    const result = again || end === null ? undefined : end;
+    yield* updatesOf({ ...view, state: "completed", endedAt: Date.now(), result });
+  } catch (error) {
+    yield* updatesOf({ ...view, state: "failed", endedAt: Date.now(), error: publicError(error) });
+  }
+}
+
+function taskStatusOf(view: TaskView): TaskStatus {
+  const { state, question, error, note, endedAt, createdAt } = view;
+  const says = (text: string, metadata?: Message["metadata"]) =>
+    messageOf([text], { ...idsOf(view), metadata });
+  let message: Message | undefined;
+  if (question) message = says(question.text, { question: question.id, schema: question.schema });
+  else if (error) message = says(error.message, { code: error.code });
+  else if (note && endedAt === undefined) message = says(note);
+  const time = endedAt ?? (state === "submitted" ? createdAt : Date.now());
+  return { state: STATES[state], message, timestamp: new Date(time).toISOString() };
+}
+
+function idsOf(view: TaskView) {
+  return { taskId: view.id, contextId: contextOf(view) };
+}
+
+function progressOf({ progress }: TaskView) {
+  return progress === undefined ? undefined : { progress };
+}
+
+function artifactOf(name: string, value: unknown): Artifact {
+  return { ...Artifact.fromJSON({ artifactId: name, name }), parts: [partOf(value)] };
+}
+
+function artifactEvent(
+  view: TaskView,
+  artifact: Artifact,
+  place: { append: boolean; lastChunk: boolean },
+): StreamResponse {
+  const value = { ...idsOf(view), artifact, ...place, metadata: undefined };
+  return { payload: { $case: "artifactUpdate", value } };
+}

@@ -1,0 +1,103 @@
+import { once } from "node:events";
+import { LegacyA2AService, legacyGrpcService } from "@a2a-js/sdk/compat/v0_3/server/grpc";
+import { A2AError } from "@a2a-js/sdk/errors";
+import { grpcStatusFor } from "@a2a-js/sdk/errors/grpc";
+import { A2AService, UserBuilder, grpcService } from "@a2a-js/sdk/server/grpc";
+import { status, type ServerWritableStream, type sendUnaryData } from "@grpc/grpc-js";
+import { MeshError } from "@plexus/core";
+import { statusOf } from "../base/errors.ts";
+import type { Edge, Proof } from "../server/edge.ts";
+import { a2aError, statusNameOf } from "./errors.ts";
+import { grpcServer, listenForGrpc } from "./grpc-listener.ts";
+import { handlerOf } from "./handler.ts";
+import type { Service } from "./visit.ts";
+
+type Call = ServerWritableStream<{ tenant?: string }, unknown>;
+/** A method that streams has no callback. */
+type Method = (call: Call, callback?: sendUnaryData<unknown>) => Promise<void>;
+
+const VERSIONS = [
+  { legacy: false, definition: A2AService, implement: grpcService },
+  { legacy: true, definition: LegacyA2AService, implement: legacyGrpcService },
+];
+
+/** The binding gRPC, where the `tenant` of a request names the agent. Resolves with its port. */
+export function serveGrpc(service: Service, port: number): Promise<number> {
+  const server = grpcServer(service.edge.settings);
+  for (const version of VERSIONS) {
+    const methods = Object.keys(version.definition).map(
+      (name) => [name, methodOf(service, version, name)] as const,
+    );
+    server.addService(version.definition, Object.fromEntries(methods));
+  }
+  return listenForGrpc(service.edge, server, port);
+}
+
+function methodOf(
+  service: Service,
+  { legacy, implement }: (typeof VERSIONS)[number],
+  name: string,
+): Method {
+  const { edge, cards } = service;
+  return async (call, callback) => {
+    const gone = new AbortController();
+    const { signal } = gone;
+    call.once("cancelled", () => gone.abort(new MeshError("CANCELED", "The caller has gone.")));
+    let recheck: NodeJS.Timeout | undefined;
+    try {
+      const proof = proofOf(call);
+      const caller = await edge.authenticate(proof);
+      const agent = call.request.tenant || cards.mainAgent(caller);
+      if (agent === undefined)
+        throw new MeshError("INVALID_INPUT", 'Name the agent in "tenant", as its card does.');
+      if (!callback && caller.identity.expiresAt !== undefined) {
+        recheck = setInterval(
+          () => void endWithProof(edge, proof, gone),
+          edge.settings.limits.recheck,
+        );
+      }
+      const requestHandler = handlerOf(
+        { ...service, caller, agent, legacy, signal },
+        {
+          translate: (error) => grpcError(signal.aborted ? signal.reason : error),
+          drained: () => (call.writableNeedDrain ? once(call, "drain", { signal }) : undefined),
+        },
+      );
+      const methods = implement({ requestHandler, userBuilder: UserBuilder.noAuthentication });
+      await (methods[name] as Method)(call, callback);
+    } catch (thrown) {
+      const error = grpcError(thrown);
+      const refusal = { code: grpcStatusFor(error), details: error.message };
+      if (callback) callback(refusal);
+      else call.emit("error", refusal);
+    } finally {
+      clearInterval(recheck);
+    }
+  };
+}
+
+function proofOf(call: Call): Proof {
+  const header = (name: string) => call.metadata.get(name)[0]?.toString();
+  const name: unknown = call.getAuthContext().sslPeerCertificate?.subject?.CN;
+  return {
+    authorization: header("authorization"),
+    apiKey: header("x-api-key"),
+    certificate: typeof name === "string" ? name : undefined,
+    path: `/a2a/${call.request.tenant ?? ""}`,
+    from: call.getPeer().replace(/:\d+$/, ""),
+  };
+}
+
+async function endWithProof(edge: Edge, proof: Proof, stream: AbortController): Promise<void> {
+  try {
+    await edge.authenticate(proof);
+  } catch (error) {
+    if (statusOf(error) === 401) stream.abort(error);
+  }
+}
+
+/** The SDK takes the status from errors of this shape, and would else say UNKNOWN for all that A2A does not define. */
+function grpcError(error: unknown): A2AError {
+  if (error instanceof A2AError) return error;
+  return Object.assign(a2aError(error), { transport: "grpc", status: status[statusNameOf(error)] });
+}

@@ -1,0 +1,184 @@
+import { randomUUID } from "node:crypto";
+import {
+  Role,
+  type Message,
+  type SendMessageRequest,
+  type StreamResponse,
+  type Task,
+} from "@a2a-js/sdk";
+import { RequestMalformedError, UnsupportedOperationError } from "@a2a-js/sdk/errors";
+import { MeshError, isMeshError, quote } from "@plexus/core";
+import type { OfferedAgent } from "../facade/offer.ts";
+import type { TaskView } from "../facade/task-view.ts";
+import { contextOf, messageOf, streamEvents, taskOf } from "./events.ts";
+import { valueOf } from "./parts.ts";
+import { checkPush, setPush } from "./push.ts";
+import { awaitTask, followTask } from "./tasks.ts";
+import { agentOf, ownTask, type Visit } from "./visit.ts";
+
+const MAX_ID = 256;
+
+/** What a message to a capability that is not durable asks for. */
+interface Call {
+  readonly capability: string;
+  readonly input: unknown;
+  readonly streaming: boolean;
+  readonly contextId: string;
+  readonly key: string | undefined;
+}
+
+export async function sendMessage(
+  visit: Visit,
+  request: SendMessageRequest,
+): Promise<Message | Task> {
+  const taken = await take(visit, request);
+  if ("input" in taken) return reply(visit, taken);
+  return request.configuration?.returnImmediately ? taskOf(taken) : awaitTask(visit, taken);
+}
+
+export async function* streamMessage(
+  visit: Visit,
+  request: SendMessageRequest,
+): AsyncGenerator<StreamResponse> {
+  const { caller, agent, signal } = visit;
+  const taken = await take(visit, request);
+  if (!("input" in taken)) yield* followTask(visit, taken, "question");
+  else if (taken.streaming) {
+    const { capability, input, contextId } = taken;
+    const known = {
+      id: randomUUID(),
+      agent,
+      capability,
+      createdAt: Date.now(),
+      meta: { contextId },
+    };
+    yield* streamEvents(
+      { ...known, state: "working" },
+      await caller.stream(agent, capability, input, { signal }),
+    );
+  } else yield { payload: { $case: "message", value: await reply(visit, taken) } };
+}
+
+/** Submits or answers a task, or finds out what to call. */
+async function take(visit: Visit, request: SendMessageRequest): Promise<TaskView | Call> {
+  const message = checked(request.message);
+  const push = request.configuration?.taskPushNotificationConfig;
+  if (push) checkPush(visit, push);
+  const taken = message.taskId
+    ? await answer(visit, message)
+    : await begin(visit, message, message.metadata?.["skill"] ?? request.metadata?.["skill"]);
+  if (push && "id" in taken) await setPush(visit, { ...push, taskId: taken.id });
+  return taken;
+}
+
+function checked(message: Message | undefined): Message {
+  if (!message?.messageId || message.role !== Role.ROLE_USER || message.parts.length === 0) {
+    throw new RequestMalformedError(
+      'The request needs a message such as {"messageId":"…","role":"ROLE_USER","parts":[{"text":"…"}]}.',
+    );
+  }
+  for (const name of ["messageId", "contextId"] as const) {
+    if (typeof message[name] !== "string" || message[name].length > MAX_ID)
+      throw new RequestMalformedError(`${name} must be a string of at most ${MAX_ID} characters.`);
+  }
+  return message;
+}
+
+async function begin(
+  visit: Visit,
+  { messageId, contextId, parts }: Message,
+  skill: unknown,
+): Promise<TaskView | Call> {
+  const { caller, agent } = visit;
+  const offered = await agentOf(visit);
+  const capability = skillOf(visit, offered, skill);
+  const { input: schema, durable, streaming } = await caller.capability(agent, capability);
+  const input = valueOf(parts, schema);
+  const key = JSON.stringify(["a2a", contextId, messageId]);
+  if (!durable) {
+    return {
+      capability,
+      input,
+      streaming,
+      contextId: contextId || randomUUID(),
+      key: offered.kind === "agent" ? undefined : key,
+    };
+  }
+  try {
+    return await caller.tasks.submit(agent, capability, input, {
+      key,
+      meta: contextId ? { contextId } : {},
+    });
+  } catch (error) {
+    if (!isMeshError(error, "CONFLICT")) throw error;
+    throw new RequestMalformedError(
+      `Another message had the messageId ${quote(messageId)}. Give each its own.`,
+    );
+  }
+}
+
+function skillOf(
+  { options: { skills } }: Visit,
+  { name, capabilities }: OfferedAgent,
+  named: unknown,
+): string {
+  const all = Object.keys(capabilities);
+  const only = all.length === 1 ? all[0] : undefined;
+  const skill = named ?? (Object.hasOwn(skills, name) ? skills[name] : only);
+  if (typeof skill === "string") return skill;
+  throw new RequestMalformedError(
+    `${name} has the skills ${all.join(", ")}. Name one in the message: "metadata":{"skill":"${all[0]}"}.`,
+  );
+}
+
+async function answer(
+  visit: Visit,
+  { taskId, contextId, parts, metadata }: Message,
+): Promise<TaskView> {
+  const { question, ...view } = await ownTask(visit, taskId);
+  if (contextId && contextId !== contextOf(view))
+    throw new RequestMalformedError(`Task ${taskId} has another contextId.`);
+  if (question === undefined)
+    throw new UnsupportedOperationError(
+      `Task ${taskId} is ${view.state} and asks you nothing. A message without taskId begins a new one.`,
+    );
+  if ((metadata?.["question"] ?? question.id) !== question.id)
+    throw new UnsupportedOperationError(
+      `Task ${taskId} asks another question now. GetTask tells which.`,
+    );
+  await visit.caller.tasks.answer(taskId, valueOf(parts, question.schema), question.id);
+  return { ...view, state: "working" };
+}
+
+async function reply(visit: Visit, call: Call): Promise<Message> {
+  const { caller, agent, signal } = visit;
+  const { capability, input, key, contextId } = call;
+  const values = call.streaming
+    ? await gathered(visit, call)
+    : [await caller.call(agent, capability, input, { signal, key })];
+  return messageOf(values, { contextId });
+}
+
+/** The chunks of a stream, with text joined, and then its result if that says more. */
+async function gathered(
+  { caller, agent, signal, edge }: Visit,
+  { capability, input }: Call,
+): Promise<unknown[]> {
+  const stream = await caller.stream(agent, capability, input, { signal });
+  const values: unknown[] = [];
+  let room = edge.settings.limits.bodyBytes;
+  for await (const chunk of stream) {
+    room -= JSON.stringify(chunk).length;
+    if (room < 0)
+      throw new MeshError(
+        "MESSAGE_TOO_LARGE",
+        "The answer is too long for one message. Ask for a stream.",
+      );
+    const joins = typeof chunk === "string" && typeof values.at(-1) === "string";
+    values.push(joins ? (values.pop() as string) + chunk : chunk);
+  }
+  const result = await stream.result;
+  return values.length > 0 && (result === null || result === values[0])
+    ? values
+    : [...values, result];
+}

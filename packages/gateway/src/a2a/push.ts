@@ -1,0 +1,107 @@
+import { A2A_CONTENT_TYPE, StreamResponse, TaskPushNotificationConfig } from "@a2a-js/sdk";
+import { V03PushNotificationSerializer } from "@a2a-js/sdk/compat/v0_3/server";
+import {
+  PushNotificationNotSupportedError,
+  RequestMalformedError,
+  TaskNotFoundError,
+} from "@a2a-js/sdk/errors";
+import { hash } from "node:crypto";
+import { quote } from "@plexus/core";
+import type { Edge } from "../server/edge.ts";
+import { webhooksOf } from "../webhooks/webhooks.ts";
+import { taskEvent } from "./events.ts";
+import { ownTask, type Visit } from "./visit.ts";
+
+const FORMAT = "a2a";
+const LEGACY_FORMAT = "a2a-0.3";
+
+/** A notification is the whole task, in the version of the caller that has asked for it. */
+export function registerPushFormats(edge: Edge): void {
+  const legacy = new V03PushNotificationSerializer();
+  webhooksOf(edge)?.format(FORMAT, (view) => StreamResponse.toJSON(taskEvent(view)));
+  webhooksOf(edge)?.format(LEGACY_FORMAT, (view) =>
+    JSON.parse(legacy.serialize(taskEvent(view)).body),
+  );
+}
+
+/** Throws what {@link setPush} would, before there is a task. */
+export function checkPush(visit: Visit, config: TaskPushNotificationConfig): void {
+  hooksOf(visit).check(hookOf(visit, config));
+}
+
+export async function setPush(
+  visit: Visit,
+  config: TaskPushNotificationConfig,
+): Promise<TaskPushNotificationConfig> {
+  const hook = hookOf(visit, config);
+  await hooksOf(visit).set(visit.caller, hook);
+  return TaskPushNotificationConfig.fromJSON(hook.data);
+}
+
+export async function listPushes(
+  visit: Visit,
+  taskId: string,
+): Promise<TaskPushNotificationConfig[]> {
+  await ownTask(visit, taskId);
+  return (await hooksOf(visit).list(visit.caller, taskId))
+    .filter(({ format }) => format === FORMAT || format === LEGACY_FORMAT)
+    .map(({ data }) => TaskPushNotificationConfig.fromJSON(data));
+}
+
+/** Without an id, which 0.3 allows: the first. */
+export async function getPush(
+  visit: Visit,
+  taskId: string,
+  id: string,
+): Promise<TaskPushNotificationConfig> {
+  const found = (await listPushes(visit, taskId)).find((one) => !id || one.id === id);
+  if (found) return found;
+  throw new TaskNotFoundError(
+    `Task ${taskId} has no push notification config ${quote(String(id))}.`,
+  );
+}
+
+export async function deletePush(visit: Visit, taskId: string, id: string): Promise<void> {
+  await ownTask(visit, taskId);
+  await hooksOf(visit).delete(visit.caller, tokenOf(String(id)), taskId);
+}
+
+function hooksOf({ edge }: Visit) {
+  const hooks = webhooksOf(edge);
+  if (hooks) return hooks;
+  throw new PushNotificationNotSupportedError("This gateway sends no webhooks.");
+}
+
+function tokenOf(text: string): string {
+  return hash("sha256", text).slice(0, 32);
+}
+
+function hookOf({ legacy }: Visit, config: TaskPushNotificationConfig) {
+  // The SDK hands over the fields of 0.3 as they came; this makes strings of them.
+  const {
+    id: given,
+    taskId,
+    url,
+    token,
+    authentication,
+  } = TaskPushNotificationConfig.fromJSON(config);
+  // The same address again is the same config, so a repeated request adds none.
+  const id = given || tokenOf(url);
+  if (!/^[\w.~-]{1,128}$/.test(id))
+    throw new RequestMalformedError("The id of a config may have 128 letters, digits and . _ ~ -");
+  const scheme = authentication?.scheme || "Bearer";
+  return {
+    task: taskId,
+    id: tokenOf(id),
+    url,
+    format: legacy ? LEGACY_FORMAT : FORMAT,
+    headers: {
+      "content-type": legacy ? "application/json" : A2A_CONTENT_TYPE,
+      ...(token && { "x-a2a-notification-token": token }),
+      ...(authentication?.credentials && {
+        authorization: `${scheme} ${authentication.credentials}`,
+      }),
+    },
+    data: { id, taskId, url, token, ...(authentication && { authentication: { scheme } }) },
+  };
+}

@@ -1,0 +1,20 @@
+import type { Exchange } from "../server/edge.ts";
+import { EventStream, frame } from "../server/event-stream.ts";
+import { SENT } from "../server/exchange.ts";
+import type { Outcome } from "./dispatch.ts";
+
+/** Answers with events in a binding's form. Rejects with an error that comes before the first. */
+export async function sendEvents(
+  c: Exchange,
+  events: AsyncIterable<Outcome>,
+  body: (result: unknown) => unknown,
+  failure: (error: unknown) => unknown,
+): Promise<Response> {
+  async function* frames() {
+    for await (const { result } of events) yield frame(JSON.stringify(body(result)));
+  }
+  await new EventStream(c).pour(frames(), (error) =>
+    frame(JSON.stringify(failure(error)), "error"),
+  );
+  return SENT;
+}

@@ -1,0 +1,131 @@
+import {
+  TaskState,
+  type ListTasksRequest,
+  type ListTasksResponse,
+  type StreamResponse,
+  type Task,
+} from "@a2a-js/sdk";
+import {
+  RequestMalformedError,
+  TaskNotCancelableError,
+  UnsupportedOperationError,
+} from "@a2a-js/sdk/errors";
+import { onAbort } from "@plexus/core";
+import { Refusal } from "../base/errors.ts";
+import type { TaskView } from "../facade/task-view.ts";
+import { contextOf, taskEvent, taskOf, updatesOf } from "./events.ts";
+import { ownTask, type Visit } from "./visit.ts";
+
+const MAX_PAGE = 100;
+
+/** The views of a task, up to its end, the gateway's closing or the time. */
+async function* watch(
+  { caller, edge, signal }: Visit,
+  id: string,
+  ms?: number,
+): AsyncGenerator<TaskView> {
+  const ending = new AbortController();
+  const end = () => ending.abort();
+  const stops = [signal, edge.closing].map((one) => onAbort(one, end));
+  const timer = ms === undefined ? undefined : setTimeout(end, ms);
+  try {
+    yield* caller.tasks.watch(id, { signal: ending.signal });
+  } catch (error) {
+    if (!ending.signal.aborted) throw error;
+  } finally {
+    clearTimeout(timer);
+    for (const stop of stops) stop();
+    end();
+  }
+}
+
+/** The task when it has ended or asks; as it is, if the gateway can wait no longer. */
+export async function awaitTask(visit: Visit, known: TaskView): Promise<Task> {
+  let view = known;
+  for await (view of watch(visit, known.id, visit.edge.settings.limits.call)) {
+    if (view.state === "input_required") break;
+  }
+  return taskOf(view);
+}
+
+/** The task, then its changes. */
+export async function* followTask(
+  visit: Visit,
+  known: TaskView,
+  upTo: "question" | "end",
+): AsyncGenerator<StreamResponse> {
+  yield taskEvent(known);
+  // In 0.3, only an update can say that it is the last event.
+  if (known.endedAt !== undefined && !visit.legacy) return;
+  for await (const view of watch(visit, known.id)) {
+    yield* updatesOf(view);
+    if (view.endedAt !== undefined || (upTo === "question" && view.state === "input_required"))
+      return;
+  }
+  throw new Refusal(
+    503,
+    "OVERLOADED",
+    `This stream ends, and task ${known.id} goes on. Subscribe to it again.`,
+  );
+}
+
+export async function* subscribeToTask(visit: Visit, id: string): AsyncGenerator<StreamResponse> {
+  const view = await ownTask(visit, id);
+  if (view.endedAt !== undefined && !visit.legacy)
+    throw new UnsupportedOperationError(`Task ${id} has ended. GetTask tells how.`);
+  yield* followTask(visit, view, visit.legacy ? "question" : "end");
+}
+
+export async function cancelTask(visit: Visit, id: string): Promise<Task> {
+  const { agent, capability, createdAt, meta, ...before } = await ownTask(visit, id);
+  if (before.state !== "canceled" && !(await visit.caller.tasks.cancel(id)))
+    throw new TaskNotCancelableError(`Task ${id} has ended.`);
+  return taskOf({
+    id,
+    agent,
+    capability,
+    createdAt,
+    meta,
+    state: "canceled",
+    endedAt: before.endedAt ?? Date.now(),
+  });
+}
+
+export async function listTasks(
+  { caller, agent }: Visit,
+  request: ListTasksRequest,
+): Promise<ListTasksResponse> {
+  const {
+    pageSize = 50,
+    pageToken,
+    contextId,
+    status,
+    statusTimestampAfter,
+    includeArtifacts,
+  } = request;
+  const after = statusTimestampAfter ? Date.parse(statusTimestampAfter) : 0;
+  if (!(pageSize >= 1 && pageSize <= MAX_PAGE))
+    throw new RequestMalformedError(`pageSize must be 1 to ${MAX_PAGE}.`);
+  if (Number.isNaN(after))
+    throw new RequestMalformedError("statusTimestampAfter must be a time of ISO 8601.");
+  if (status === TaskState.UNRECOGNIZED)
+    throw new RequestMalformedError('status must be a state such as "TASK_STATE_WORKING".');
+  const page = await caller.tasks.list({
+    limit: pageSize,
+    cursor: pageToken || undefined,
+    matches: (one) => one.agent === agent && (!contextId || contextOf(one) === contextId),
+  });
+  const tasks = page.tasks
+    .map((view) => taskOf(includeArtifacts ? view : { ...view, result: undefined }))
+    .filter(
+      (one) =>
+        (!status || one.status!.state === status) && Date.parse(one.status!.timestamp!) >= after,
+    );
+  // An exact total would read every task of the caller for each page.
+  return {
+    tasks,
+    pageSize,
+    nextPageToken: page.next ?? "",
+    totalSize: tasks.length + (page.next ? 1 : 0),
+  };
+}

@@ -1,0 +1,50 @@
+import { RequestMalformedError } from "@a2a-js/sdk/errors";
+import { MeshError, quote } from "@plexus/core";
+import { Refusal } from "../base/errors.ts";
+import type { Caller } from "../facade/caller.ts";
+import type { OfferedAgent } from "../facade/offer.ts";
+import type { TaskView } from "../facade/task-view.ts";
+import type { Edge } from "../server/edge.ts";
+import type { Cards } from "./cards.ts";
+import type { A2aOptions } from "./options.ts";
+
+/** What all requests share. */
+export interface Service {
+  readonly edge: Edge;
+  readonly options: A2aOptions;
+  readonly cards: Cards;
+}
+
+/** One request of a known caller to one agent, by whichever binding. */
+export interface Visit extends Service {
+  readonly caller: Caller;
+  readonly agent: string;
+  /** The caller speaks 0.3. */
+  readonly legacy: boolean;
+  /** Fires when the caller has gone. */
+  readonly signal: AbortSignal;
+}
+
+export async function agentOf({
+  edge,
+  caller,
+  agent,
+}: Pick<Visit, "edge" | "caller" | "agent">): Promise<OfferedAgent> {
+  if (!caller.agent(agent)) await edge.catalog.settled(agent);
+  const found = caller.agent(agent);
+  if (found) return found;
+  throw new Refusal(
+    404,
+    "NO_AGENT",
+    `No agent ${quote(agent)} is offered to you. GET /a2a lists those that are.`,
+  );
+}
+
+/** A task that this caller has given this agent. */
+export async function ownTask({ caller, agent }: Visit, id: unknown): Promise<TaskView> {
+  if (typeof id !== "string" || id === "")
+    throw new RequestMalformedError("The request needs the id of a task.");
+  const view = await caller.tasks.get(id);
+  if (view.agent === agent) return view;
+  throw new MeshError("NO_TASK", `Task ${id} belongs to the agent ${view.agent}.`);
+}
