@@ -3,7 +3,6 @@ import {
   INVALID_PARAMS,
   McpServer,
   ProtocolError,
-  type ClientCapabilities,
   type Server,
 } from "@modelcontextprotocol/server";
 import { declaresTasksExtension } from "@modelcontextprotocol/server/ext/tasks";
@@ -62,7 +61,7 @@ function addTools(mcp: McpServer, service: Service, peer: Peer): void {
     const declared =
       (context.mcpReq.envelope as Json | undefined)?.[CLIENT_CAPABILITIES_META_KEY] ??
       server.getClientCapabilities();
-    return new ToolCall(service, peer, tool, context, declared as ClientCapabilities).run(values);
+    return new ToolCall(service, peer, tool, context, declared).run(values);
   });
 }
 

@@ -29,7 +29,7 @@ export interface Peer {
   drained?(): Promise<void> | undefined;
   /** Its request waits for this task. */
   awaits?(task: string): void;
-  subscribe?(uri: string, wanted: boolean): Promise<void>;
+  readonly subscribe?: (uri: string, wanted: boolean) => Promise<void>;
 }
 
 export async function openService(facade: Facade, settings: McpSettings): Promise<Service> {

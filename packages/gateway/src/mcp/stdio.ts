@@ -18,7 +18,11 @@ export async function servePipes(
   const whole = facade.callerFor(LOCAL);
   const caller = pipes.view === undefined ? whole : whole.view(pipes.view);
   const service = await openService(facade, settings);
-  await converse(service, caller, pipes).finally(() => service.close());
+  try {
+    await converse(service, caller, pipes);
+  } finally {
+    await service.close();
+  }
 }
 
 async function converse(

@@ -15,7 +15,7 @@ export interface MeshTool {
   readonly needsTask: boolean;
   /** Its schema has clients repeat arguments in headers. */
   readonly mirrored: boolean;
-  inputOf(values: Json | undefined): unknown;
+  readonly inputOf: (values: Json | undefined) => unknown;
 }
 
 /** Clients put their own prefix in front, and refuse more than 64 characters. */
