@@ -208,3 +208,11 @@ test("a client starts plexus mcp", async () => {
   expect(await client.names()).toEqual(["shop_buy"]);
   expect(await client.run("shop_buy")).toMatchObject(says("shop.buy"));
 });
+
+test("a request is answered although the input has ended behind it", async () => {
+  (await hostDesk(await t.join())).finish();
+  const [input, output] = [new PassThrough(), new PassThrough()];
+  input.end('{"jsonrpc":"2.0","id":1,"method":"tools/call","params":{"name":"desk_work"}}\n');
+  await serveMcp(await t.join(), {}, { input, output });
+  expect(JSON.parse(String(output.read()))).toMatchObject({ result: says("done") });
+});

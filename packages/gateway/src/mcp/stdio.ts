@@ -1,10 +1,11 @@
 import type { JSONRPCMessage, McpServer, ProtocolError } from "@modelcontextprotocol/server";
-import { StdioServerTransport, serveStdio } from "@modelcontextprotocol/server/stdio";
+import { serveStdio } from "@modelcontextprotocol/server/stdio";
 import { onAbort } from "@plexus/core";
 import type { Caller } from "../facade/caller.ts";
 import { LOCAL, type Facade } from "../facade/facade.ts";
 import { Notices, notificationOf, urisIn } from "./notices.ts";
 import type { McpPipes, McpSettings } from "./options.ts";
+import { PipeTransport } from "./pipe-transport.ts";
 import { inProtocol } from "./results.ts";
 import { serverFor } from "./server.ts";
 import { openService, type Service } from "./service.ts";
@@ -28,7 +29,7 @@ export async function servePipes(
 async function converse(
   service: Service,
   caller: Caller,
-  { view, input, output, signal }: McpPipes,
+  { view, input = process.stdin, output = process.stdout, signal }: McpPipes,
 ): Promise<void> {
   const { log } = service.facade.mesh;
   const onerror = (err: unknown) => log.error({ err }, "an MCP message was dropped");
@@ -47,7 +48,7 @@ async function converse(
     });
   };
   const subscribe = (uri: string, on: boolean) => want(uri, on ? [uri] : []);
-  const transport = new StdioServerTransport(input, output);
+  const transport = new PipeTransport(input, output, service.facade.settings.limits.drain);
   const served = serveStdio(
     async ({ era }) => (mcp = await serverFor(service, { caller, view, era, subscribe })),
     { transport, onerror },
@@ -75,8 +76,10 @@ async function converse(
   const ended = Promise.withResolvers<void>();
   let last = Promise.resolve();
   Object.assign(transport, {
-    onmessage: (message: JSONRPCMessage) =>
-      void (last = last.then(() => take(message)).catch(onerror)),
+    onmessage(message: JSONRPCMessage) {
+      transport.received(message);
+      last = last.then(() => take(message)).catch(onerror);
+    },
     onclose() {
       onclose?.();
       ended.resolve();
