@@ -139,6 +139,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
   gateway: {
     callers: EDGE,
     a2a: ["webhooks", ...EDGE],
+    "a2a-import": ["imports", ...EDGE],
     http: ["webhooks", ...EDGE],
     webhooks: EDGE,
     mcp: EDGE,

@@ -1,3 +1,4 @@
+export { a2aAgent } from "./a2a-import/contract.ts";
 export { createApiKey } from "./callers/api-key.ts";
 export { startGateway, type Gateway } from "./gateway.ts";
 export { importedAgent } from "./imports/options.ts";

@@ -1,5 +1,6 @@
 import { MeshError, didYouMean } from "@plexus/core";
 import { z } from "zod";
+import { a2aRemotes } from "./a2a-import/options.ts";
 import { a2aOptions } from "./a2a/options.ts";
 import { isLoopback } from "./base/addresses.ts";
 import { settings } from "./base/settings.ts";
@@ -25,6 +26,7 @@ const schema = z.strictObject({
   import: z
     .strictObject({
       mcp: mcpServers.optional(),
+      a2a: a2aRemotes.optional(),
     })
     .refine((all) => {
       const names = importedNames(all);

@@ -14,4 +14,6 @@ export const PROTOCOLS: readonly Mount[] = [
   // MCP servers as agents, and Synadia's protocol
   // A2A
   async (edge, { a2a }) => a2a && (await import("./a2a/mount.ts")).mountA2a(edge, a2a),
+  async (edge, { import: { a2a } }) =>
+    a2a && (await import("./a2a-import/mount.ts")).importA2a(edge, a2a),
 ];

@@ -44,13 +44,11 @@ export function mountDiscovery({ edge, cards, options }: Service): void {
   }
 
   app.get("/a2a", async (c) => {
-    const agents = (await readerOf(c))
-      .agents()
-      .map(({ name, description }) => ({
-        name,
-        description,
-        card: `${url}/a2a/${name}/${AGENT_CARD_PATH}`,
-      }));
+    const agents = (await readerOf(c)).agents().map(({ name, description }) => ({
+      name,
+      description,
+      card: `${url}/a2a/${name}/${AGENT_CARD_PATH}`,
+    }));
     return sendJson(c, 200, { agents }, { "cache-control": "private" });
   });
   app.get(KEYS_PATH, async (c) => sendJson(c, 200, { keys: await cards.publicKeys() }));

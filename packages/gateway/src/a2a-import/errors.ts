@@ -1,0 +1,45 @@
+import { A2AError } from "@a2a-js/sdk/errors";
+import { MeshError, type ErrorCode } from "@plexus/core";
+import { tidy } from "../imports/guard.ts";
+
+const BAD_REQUEST = new Set([
+  "INVALID_PARAMS",
+  "TASK_NOT_FOUND",
+  "UNSUPPORTED_OPERATION",
+  "CONTENT_TYPE_NOT_SUPPORTED",
+]);
+const BY_GRPC_STATUS: Readonly<Record<number, ErrorCode>> = {
+  1: "AGENT_LOST",
+  3: "INVALID_INPUT",
+  4: "AGENT_LOST",
+  5: "INVALID_INPUT",
+  7: "UNAUTHORIZED",
+  8: "RATE_LIMITED",
+  14: "AGENT_LOST",
+  16: "UNAUTHORIZED",
+};
+
+/** The other side's no as a `MeshError`. What is no answer at all stays as it is. */
+export function refusalOf(name: string, thrown: unknown): unknown {
+  // The SDK wraps what comes in the middle of a stream.
+  const error = [thrown, (thrown as Error | undefined)?.cause].find(
+    (one) => one instanceof A2AError,
+  );
+  if (error === undefined) return thrown;
+  const code =
+    BY_GRPC_STATUS[(error as { status?: number }).status ?? 0] ??
+    (BAD_REQUEST.has(error.reason) ? "INVALID_INPUT" : "AGENT_FAILED");
+  return new MeshError(code, `${name}: ${tidy(error.message)}`);
+}
+
+/** For the statuses of HTTP that mean the same in each binding. */
+export function refusalFor(name: string, status: number): MeshError | undefined {
+  const text = `${name} answers with ${status}.`;
+  if (status === 401 || status === 403)
+    return new MeshError(
+      "UNAUTHORIZED",
+      `${text} Check import.a2a.${name}.headers of the gateway.`,
+    );
+  if (status === 429) return new MeshError("RATE_LIMITED", text);
+  return status > 501 ? new MeshError("AGENT_LOST", text) : undefined;
+}
