@@ -1,4 +1,4 @@
-import type { Duration } from "@plexus/core";
+import { MeshError, type Duration } from "@plexus/core";
 import { checkNumber } from "../base/check-number.ts";
 import type { BudgetScope } from "../spending/budgets.ts";
 import type { CacheOutcome } from "./cache.ts";
@@ -54,6 +54,11 @@ export function toRequest(ask: Ask | string): ModelRequest {
   checkNumber("INVALID_INPUT", "maxTokens", rest.maxTokens, "a whole number, 1 or more");
   checkNumber("INVALID_INPUT", "temperature", rest.temperature, "a number");
   checkNumber("INVALID_INPUT", "seed", rest.seed, "a number");
+  if (rest.tools?.some((one) => "run" in one && one.input === undefined)) {
+    const text =
+      "Only run() executes what tool() makes. generate() and stream() take { name, description, input }, with a JSON Schema as input.";
+    throw new MeshError("INVALID_INPUT", text);
+  }
   return {
     ...rest,
     messages: [

@@ -60,6 +60,8 @@ export interface Usage {
   readonly cachedTokens: number;
   /** Those of the input that it has written to its cache, if any: they may cost more. */
   readonly cacheWriteTokens?: number;
+  /** The provider has answered without telling its count. */
+  readonly estimated?: true;
 }
 
 export type FinishReason = "stop" | "length" | "tool-calls" | "content-filter" | "other";

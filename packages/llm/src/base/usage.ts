@@ -10,5 +10,6 @@ export function addUsage(a: Usage, b: Usage): Usage {
     outputTokens: a.outputTokens + b.outputTokens,
     ...(reasoningTokens === 0 ? {} : { reasoningTokens }),
     cachedTokens: a.cachedTokens + b.cachedTokens,
+    ...((a.estimated ?? b.estimated) && { estimated: true }),
   };
 }

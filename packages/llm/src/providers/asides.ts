@@ -10,6 +10,7 @@ interface Said {
 
 /** A chat completion or a chunk of one. `x_groq` is `XGroq` of Groq's Python SDK. */
 interface Completion {
+  readonly model?: unknown;
   readonly error?: unknown;
   readonly choices?: readonly {
     readonly message?: Said;
@@ -24,6 +25,8 @@ interface Completion {
 
 /** What answers hold in fields that the AI SDK does not hand on. */
 export class Asides {
+  /** The model that has answered. */
+  model: string | undefined;
   /** The words with which the model has declined. */
   refusal = "";
   /** Why the provider has ended the stream early. */
@@ -34,7 +37,8 @@ export class Asides {
 
   /** Takes in a whole body, or the next chunk. */
   read(body: unknown): this {
-    const { choices, x_groq: groq, error: told } = (body ?? {}) as Completion;
+    const { choices, x_groq: groq, error: told, model } = (body ?? {}) as Completion;
+    if (typeof model === "string" && model !== "") this.model = model;
     const { message, delta, error } = choices?.[0] ?? {};
     const { refusal, reasoning_details: blocks } = message ?? delta ?? {};
     if (Array.isArray(blocks))

@@ -116,3 +116,26 @@ test("a server of one's own costs nothing", async () => {
   const price = await pricing({ provider: "ollama", model: "llama3" });
   expect(price({ inputTokens: 1_000, outputTokens: 100, cachedTokens: 0 })).toBe(0);
 });
+
+test.each([
+  [{ prompt_tokens: 1_000, completion_tokens: 100 }, { costUsd: 0.003_5 }],
+  [undefined, { usage: { estimated: true } }],
+])(
+  "Azure is charged by the model that answers, and an estimate is marked: %o",
+  async (told, expected) => {
+    const choices = [{ index: 0, delta: { content: "Hi" }, finish_reason: "stop" }];
+    server.always({
+      kind: "exact",
+      events: [{ id: "x", model: "gpt-4o-2024-08-06", choices, usage: told }],
+    });
+    const { price: _, ...azure } = deployment(server, {
+      provider: "azure",
+      model: "gpt-4o-mini",
+      timeout: "10s",
+    });
+    const llm = await models.open({ groups: { desk: { deployments: [azure] } } });
+    const stream = llm.stream("desk", "Hello");
+    await Array.fromAsync(stream);
+    expect(await stream.answer).toMatchObject(expected);
+  },
+);

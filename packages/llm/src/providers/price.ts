@@ -1,3 +1,4 @@
+import type * as Catalogue from "@pydantic/genai-prices";
 import { nanoUsd } from "../base/amount.ts";
 import type { DeploymentSpec, Price } from "./deployment-spec.ts";
 import type { ModelRequest, Usage } from "../base/model.ts";
@@ -20,7 +21,26 @@ export async function pricing(spec: DeploymentSpec): Promise<Pricing> {
   const { price } = spec;
   if (price) return (usage) => nanoUsd(costOf(price, usage));
   if (familyOf(spec).free) return () => 0;
-  const { calcPrice } = await import("@pydantic/genai-prices");
+  return listed(await import("@pydantic/genai-prices"), spec);
+}
+
+/** What an answer costs in US dollars by the model that it names. Undefined: the deployment's own pricing counts. */
+export type ServedCost = (model: string | undefined, usage: Usage) => number | undefined;
+
+/** An Azure deployment may have any name, also that of a cheaper model. */
+export async function servedCost(spec: DeploymentSpec): Promise<ServedCost | undefined> {
+  if (spec.price || familyOf(spec).name !== "azure") return undefined;
+  const catalogue = await import("@pydantic/genai-prices");
+  let last: { model: string; cost: Pricing } | undefined;
+  return (model, usage) => {
+    if (model === undefined) return undefined;
+    if (last?.model !== model) last = { model, cost: listed(catalogue, { ...spec, model }) };
+    const cost = last.cost(usage);
+    return cost === undefined ? undefined : cost / 1e9;
+  };
+}
+
+function listed({ calcPrice }: typeof Catalogue, spec: DeploymentSpec): Pricing {
   const known = references(spec).find(
     ({ model, ...options }) => calcPrice({ input_tokens: 1 }, model, options) !== null,
   );

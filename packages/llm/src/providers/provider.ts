@@ -20,6 +20,7 @@ import type {
 import { toCallOptions, withReasoning } from "./prompt.ts";
 import { toFailure, toldFailure, type FailureContext } from "./failure.ts";
 import { openProvider } from "./open.ts";
+import { servedCost, type ServedCost } from "./price.ts";
 import { readStream, type RawReply } from "./stream.ts";
 import { familyOf } from "./table.ts";
 import { toldCost, usageOf } from "./usage.ts";
@@ -42,7 +43,12 @@ export function providerModel(spec: DeploymentSpec): Model {
   const context: FailureContext = { family, redact: redactor(spec) };
   let rules = rulesOf(family, spec.model);
   let loaded: Promise<LanguageModelV4> | undefined;
-  const load = (): Promise<LanguageModelV4> => (loaded ??= openProvider(spec, () => rules));
+  let served: ServedCost | undefined;
+  const open = async (): Promise<LanguageModelV4> => {
+    served = await servedCost(spec);
+    return openProvider(spec, () => rules);
+  };
+  const load = (): Promise<LanguageModelV4> => (loaded ??= open());
 
   /** Asks; when the model refuses a setting of the request, once more without it. Refused requests cost nothing. */
   const ask = async <T>(
@@ -77,7 +83,8 @@ export function providerModel(spec: DeploymentSpec): Model {
     const { maxTokens } = request;
     const refusal = context.redact(raw.asides.refusal);
     const failure = replyFailure({ text, refusal, toolCalls, finish, reasoningTokens, maxTokens });
-    const costUsd = toldCost(family, usage.raw, raw.headers);
+    const used = usageOf(request, usage, text, toolCalls);
+    const costUsd = toldCost(family, usage.raw, raw.headers) ?? served?.(raw.asides.model, used);
     return {
       text,
       toolCalls: readCalls(
@@ -87,7 +94,7 @@ export function providerModel(spec: DeploymentSpec): Model {
           ...(blocks.length > 0 && { blocks, model: spec.model }),
         }),
       ),
-      usage: usageOf(request, usage, text, toolCalls),
+      usage: used,
       finishReason: FINISH[finish.unified],
       ...(costUsd === undefined ? {} : { costUsd }),
       ...(failure === undefined ? {} : { failure }),

@@ -30,6 +30,7 @@ const CONTEXT_FULL = "model_length"; // Mistral's
 /** Finish reasons that the AI SDK does not know: the end of the context, and that of a filter of Google's. */
 const UNIFIED: Readonly<Record<string, LanguageModelV4FinishReason["unified"]>> = {
   [CONTEXT_FULL]: "length",
+  pause_turn: "other", // Anthropic's, of a turn that is not finished
   MODEL_ARMOR: "content-filter",
 };
 

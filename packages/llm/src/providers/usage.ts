@@ -30,6 +30,7 @@ export function usageOf(
     cachedTokens: count(inputTokens.cacheRead) || count(hits),
     ...(reasoningTokens === 0 ? {} : { reasoningTokens }),
     ...(cacheWriteTokens === 0 ? {} : { cacheWriteTokens }),
+    ...((count(inputTokens.total) === 0 || (output === 0 && !nothing)) && { estimated: true }),
   };
 }
 
