@@ -8,6 +8,7 @@ import { startPlexus } from "../support/cli.ts";
 import { useGateways } from "../support/gateway.ts";
 
 const t = useGateways();
+const notifying = ({ url }: { url: string }) => ({ taskPushNotificationConfig: { url } });
 
 test("after kill -9 of a gateway, another goes on with its streams and its webhooks, also one that was being delivered", async () => {
   const desk = await hostDesk(await t.join(), { graph: true });
@@ -29,7 +30,6 @@ test("after kill -9 of a gateway, another goes on with its streams and its webho
     folder,
   );
   const { address } = JSON.parse(await doomed.waitForLine("address")) as { address: string };
-  const notifying = ({ url }: { url: string }) => ({ taskPushNotificationConfig: { url } });
 
   const begun = await Promise.all(
     BINDINGS.map(async (binding) => {

@@ -43,7 +43,7 @@ export const refund = new StateGraph({ sure: z.boolean() }, { name: "refund" })
 /** Its tasks of `file` last until `finish()`. */
 export async function hostDesk(mesh: Mesh, { graph = false } = {}) {
   const done = gate();
-  const desk = { finish: done.open, filed: [] as string[], flooded: 0, left: false };
+  const desk = { finish: () => done.open(), filed: [] as string[], flooded: 0, left: false };
   if (graph) await hostGraph(mesh, refund);
   await mesh.host(Desk, {
     greet: ({ name }) => `Hello, ${name}`,
@@ -122,9 +122,11 @@ export async function serve(listener: RequestListener): Promise<string> {
 export async function receiver() {
   const got: { headers: IncomingHttpHeaders; body: unknown }[] = [];
   const hook = { url: "", got, silent: false };
-  hook.url = await serve(async (request, response) => {
-    got.push({ headers: request.headers, body: await json(request) });
-    if (!hook.silent) response.end();
+  hook.url = await serve((request, response) => {
+    void json(request).then((body) => {
+      got.push({ headers: request.headers, body });
+      return hook.silent || response.end();
+    });
   });
   return hook;
 }

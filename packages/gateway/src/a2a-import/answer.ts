@@ -89,7 +89,7 @@ export class Answer {
     const before = this.#artifacts.get(artifactId);
     const told = before?.text ?? "";
     const kept = (append && before) || { parts: [], text: "", bytes: 0 };
-    const bytes = JSON.stringify([artifactId, parts.map(Part.toJSON)]).length;
+    const bytes = JSON.stringify([artifactId, parts.map((part) => Part.toJSON(part))]).length;
     this.#bytes += bytes - (append ? 0 : (before?.bytes ?? 0));
     if (this.#bytes > MAX_BYTES)
       throw new MeshError("MESSAGE_TOO_LARGE", `The answer of ${this.#name} is too long.`);

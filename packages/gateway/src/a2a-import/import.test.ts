@@ -27,10 +27,13 @@ async function imported(travel: NonNullable<NonNullable<GatewayOptions["import"]
 }
 
 test.each(
-  (["1.0", "0.3"] as const).flatMap((version) => [
-    ...BINDINGS.map((binding) => ({ version, binding, streaming: true })),
-    { version, binding: "JSONRPC", streaming: false },
-  ]),
+  (["1.0", "0.3"] as const).flatMap((version) =>
+    BINDINGS.map((binding) => ({ version, binding, streaming: true })).concat({
+      version,
+      binding: "JSONRPC",
+      streaming: false,
+    }),
+  ),
 )(
   "an official server of $version by $binding (streaming: $streaming) is an agent of the mesh",
   async ({ version, binding, streaming }) => {
@@ -74,7 +77,7 @@ test("another mesh is imported by its signed card, and a call outlasts the resta
   const theirs = { mesh: meshName() };
   const desk = await hostDesk(await t.join(theirs));
   const { entry, headers } = testKey("partner");
-  const options = { port: await pickPort(), secret: "s".repeat(32), callers: { keys: [entry] } };
+  const options = { port: pickPort(), secret: "s".repeat(32), callers: { keys: [entry] } };
   const first = await t.gateway(options, theirs);
   const url = `${first.url}/a2a/desk`;
   const { keys } = (await (await fetch(`${first.url}/a2a/jwks.json`)).json()) as {

@@ -103,7 +103,7 @@ export class Peer {
     return new DefaultAgentCardResolver({ legacyCompat }).normalizeAgentCard(json);
   }
 
-  #choose({ supportedInterfaces = [] }: AgentCard): AgentInterface {
+  #choose({ supportedInterfaces }: AgentCard): AgentInterface {
     const { url, origins, binding } = this.#options;
     const bindings = binding ? [binding] : BINDINGS;
     const spoken = ["1.", "0."].flatMap((major) =>

@@ -1,3 +1,4 @@
+import { hash } from "node:crypto";
 import { A2A_CONTENT_TYPE, StreamResponse, TaskPushNotificationConfig } from "@a2a-js/sdk";
 import { V03PushNotificationSerializer } from "@a2a-js/sdk/compat/v0_3/server";
 import {
@@ -5,7 +6,6 @@ import {
   RequestMalformedError,
   TaskNotFoundError,
 } from "@a2a-js/sdk/errors";
-import { hash } from "node:crypto";
 import { quote } from "@plexus/core";
 import type { Edge } from "../server/edge.ts";
 import { webhooksOf } from "../webhooks/webhooks.ts";
@@ -52,7 +52,7 @@ export async function listPushes(
 export async function getPush(
   visit: Visit,
   taskId: string,
-  id: string,
+  id: unknown,
 ): Promise<TaskPushNotificationConfig> {
   const found = (await listPushes(visit, taskId)).find((one) => !id || one.id === id);
   if (found) return found;
@@ -61,7 +61,7 @@ export async function getPush(
   );
 }
 
-export async function deletePush(visit: Visit, taskId: string, id: string): Promise<void> {
+export async function deletePush(visit: Visit, taskId: string, id: unknown): Promise<void> {
   await ownTask(visit, taskId);
   await hooksOf(visit).delete(visit.caller, tokenOf(String(id)), taskId);
 }

@@ -157,7 +157,7 @@ test("gRPC has the gateway's TLS, and knows only certificates of its authority",
   await hostDesk(await t.join());
   using ours = createAuthority();
   using theirs = createAuthority("another");
-  const port = await pickPort();
+  const port = pickPort();
   const tls = { ...ours.issue("gateway", "DNS:localhost"), ca: ours.ca };
   await t.gateway({
     tls,
