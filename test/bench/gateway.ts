@@ -1,6 +1,8 @@
 import { createApiKey } from "@plexus/gateway";
+import { spawnNode } from "@plexus/testing";
+import { cpuSeconds, peakMegabytes } from "./processes.ts";
 import { Remote } from "./remote.ts";
-import type { Edge } from "./roles/edge.ts";
+import type { Insider } from "./roles/insider.ts";
 import type { Outsider, Protocol } from "./roles/outsider.ts";
 import type { Bar, Bench } from "./rounds.ts";
 
@@ -43,29 +45,36 @@ export const gateway: Bench<Scenario> = {
     },
   ],
   async sample(scenario, site) {
-    await using host = Remote.start<Edge>("edge");
-    await using edge = Remote.start<Edge>("edge");
+    await using host = Remote.start<Insider>("insider");
+    await using insider = Remote.start<Insider>("insider");
     await using outsider = Remote.start<Outsider>("outsider");
     const { key, hash } = createApiKey();
     await host.ask("host", site);
-    await outsider.ask("aim", await edge.ask("serve", site, hash), key);
+    await using edge = spawnNode(new URL("../../dist/lib/plexus.js", import.meta.url), {
+      args: ["gateway", "gateway/mesh.ts", "--server", site.servers, "--mesh", site.namespace],
+      cwd: import.meta.dirname,
+      env: { KEY_HASH: hash },
+    });
+    await outsider.ask("aim", /http:\S+/.exec(await edge.waitForLine("Gateway of"))![0], key);
     if (scenario === "streams") {
       await outsider.ask("listen", STREAMS);
       await host.ask("publish", 20);
       await outsider.ask("heard");
-      return [{ name: "gateway's memory", unit: "MB", value: (await edge.ask("usage")).megabytes }];
+      return [{ name: "gateway's memory", unit: "MB", value: peakMegabytes(edge.pid) }];
     }
     const seconds = site.quick ? 2 : 5;
     await outsider.ask("call", scenario, 64, seconds + 1); // warm-up
-    const before = await edge.ask("usage");
+    const before = cpuSeconds(edge.pid);
     const { count } = await outsider.ask("call", scenario, 64, seconds);
-    const after = await edge.ask("usage");
+    const after = cpuSeconds(edge.pid);
     const { p50 } = await outsider.ask("call", scenario, 1, seconds);
+    await insider.ask("join", site);
+    await insider.ask("call", seconds); // warm-up
     return [
       { name: "p50", unit: "ms", value: p50 },
-      { name: "p50 within the mesh", unit: "ms", value: (await edge.ask("call", seconds)).p50 },
+      { name: "p50 within the mesh", unit: "ms", value: (await insider.ask("call", seconds)).p50 },
       { name: "64 outstanding", unit: "calls/s", value: count / seconds },
-      { name: "gateway's CPU a call", unit: "µs", value: (after.cpuUs - before.cpuUs) / count },
+      { name: "gateway's CPU a call", unit: "µs", value: ((after - before) * 1e6) / count },
     ];
   },
 };

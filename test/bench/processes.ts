@@ -9,3 +9,10 @@ export function cpuSeconds(pid: number): number {
   const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" "); // the name before it may hold spaces
   return (Number(fields[11]) + Number(fields[12])) / TICKS_PER_SECOND;
 }
+
+/** The most memory that a process has had resident (Linux). */
+export function peakMegabytes(pid: number): number {
+  return (
+    (Number(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))![1]) * 1_024) / 1e6
+  );
+}

@@ -14,6 +14,8 @@ void startBroker().then(async (broker) => {
   const mesh = await connect({ servers: broker.url });
   await mesh.host(Adder, { add: (all) => ({ total: all.reduce((a, b) => a + b) }) });
   const { total } = await mesh.get(Adder).add([20, 1]);
+  const { url } = await startGateway(mesh, { port: 0 });
+  if (!(await fetch(url + "/openapi.json")).ok) throw new Error("The gateway does not answer.");
   const server = await startModelServer();
   for (const provider of PROVIDERS) {
     const deployments = [{ provider, model: "stub", apiKey: "none", baseUrl: server.url }];
@@ -30,6 +32,7 @@ const IMPORTS = Object.entries({
   "plexus/workflow": "END, START, StateGraph",
   "plexus/workflow/langgraph": "",
   "plexus/llm": "openModels",
+  "plexus/gateway": "startGateway",
   "plexus/testing": "startBroker, startModelServer",
   "plexus/cli": "defineMesh",
   zod: "z",

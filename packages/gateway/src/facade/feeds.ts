@@ -1,3 +1,4 @@
+import { setImmediate as nextTurn } from "node:timers/promises";
 import { toJson, topicPattern, type Topic } from "@plexus/core";
 import type { EventContext, Mesh, Subscription } from "@plexus/mesh";
 
@@ -13,6 +14,9 @@ export interface TopicEvent {
 /** While it catches up, the next event waits for its promise. Live events wait for nothing. */
 export type EventListener = (event: TopicEvent) => unknown;
 export type Where = Readonly<Record<string, string>>;
+
+/** With more readers, each event is written out before the next: else a burst lies in memory once for each of them. */
+const CROWD = 64;
 
 interface Feed {
   readonly members: Set<(event: TopicEvent) => void>;
@@ -105,9 +109,10 @@ export class Feeds {
 
   #open(topic: Topic, where: Where): Feed {
     const members: Feed["members"] = new Set();
-    const tell = (value: unknown, context: EventContext): void => {
+    const tell = (value: unknown, context: EventContext) => {
       const event = eventOf(value, context);
       for (const member of members) member(event);
+      return members.size > CROWD ? nextTurn() : undefined;
     };
     const options = { where, ...(topic.durable && { from: "new" as const }) };
     return { members, subscription: this.#mesh.subscribe(topic, tell, options) };

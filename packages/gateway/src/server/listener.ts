@@ -39,6 +39,7 @@ export class Listener {
   readonly #bodies: Bodies;
   readonly #sockets = new Set<Socket>();
   readonly #answering = new WeakMap<Socket, ServerResponse>();
+  readonly #due: (() => void)[] = [];
   #route: ((request: IncomingMessage, response: ServerResponse) => Promise<void>) | undefined;
 
   constructor(mesh: Mesh, settings: Settings) {
@@ -149,11 +150,18 @@ export class Listener {
         return writeJson(response, connected ? 200 : 503, connected ? "ok" : "no broker");
       }
       if (!this.#origins.admit(request, response)) return;
-      this.#bodies.receive(request, response, () => void route(request, response));
+      this.#bodies.receive(request, response, () => {
+        if (this.#due.push(() => void route(request, response)) === 1) setImmediate(this.#begin);
+      });
     } catch (error) {
       writeError(response, error);
     }
   }
+
+  /** Requests that arrive in one turn begin together, so that their calls share one write to the broker. */
+  readonly #begin = (): void => {
+    for (const begin of this.#due.splice(0)) begin();
+  };
 
   /** Ends a connection on which HTTP has broken down, and says why unless an answer has begun. */
   #dismiss(socket: Socket, status: number, text: string): void {

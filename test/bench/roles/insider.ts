@@ -1,23 +1,18 @@
-import { agent, topic } from "@plexus/core";
-import { startGateway } from "@plexus/gateway";
 import { connect, type Mesh } from "@plexus/mesh";
-import { z } from "zod";
+import { Echo, News } from "../gateway/contracts.ts";
 import { Latencies } from "../latency.ts";
 import { closedLoop } from "../load.ts";
 import type { Site } from "../rounds.ts";
 import { serve } from "../serve.ts";
 
-const Note = z.object({ text: z.string() });
-const Echo = agent("echo", { capabilities: { echo: { input: Note, output: Note } } });
-const News = topic("news", { schema: Note, durable: true });
 const note = { text: "x".repeat(300) };
 
 let mesh: Mesh;
 const join = async (site: Site) =>
   (mesh = await connect({ servers: site.servers, mesh: site.namespace, http: false }));
 
-/** The gateway, or the agent behind it. */
-const edge = {
+/** The agent behind the gateway, or a caller within the mesh. */
+const insider = {
   async host(site: Site) {
     await (await join(site)).host(Echo, { echo: (input) => input });
   },
@@ -28,10 +23,8 @@ const edge = {
       await mesh.publish(News, n < events ? note : { text: "over" });
   },
 
-  async serve(site: Site, hash: string) {
-    const keys = [{ name: "bench", hash, agents: ["echo"], topics: ["news"] }];
-    return (await startGateway(await join(site), { port: 0, topics: [News], callers: { keys } }))
-      .url;
+  async join(site: Site) {
+    await (await join(site)).agents.waitFor(Echo);
   },
 
   async call(seconds: number) {
@@ -43,12 +36,7 @@ const edge = {
     });
     return latencies.percentiles();
   },
-
-  async usage() {
-    const { userCPUTime, systemCPUTime, maxRSS } = process.resourceUsage();
-    return { cpuUs: userCPUTime + systemCPUTime, megabytes: (maxRSS * 1_024) / 1e6 };
-  },
 };
 
-export type Edge = typeof edge;
-serve(edge);
+export type Insider = typeof insider;
+serve(insider);

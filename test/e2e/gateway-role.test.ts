@@ -1,0 +1,64 @@
+import { agent, role, state, topic } from "@plexus/core";
+import { gatewayRole, startGateway } from "@plexus/gateway";
+import { expect, test } from "vitest";
+import { z } from "zod";
+import { clientOf } from "../mcp/clients.ts";
+import { silent } from "../support/mesh.ts";
+import { startSecured } from "../support/secured.ts";
+
+const text = { input: z.string(), output: z.string() };
+const Desk = agent("desk", {
+  protection: "confidential",
+  capabilities: { echo: text, file: { ...text, durable: true } },
+});
+const Vault = agent("vault", { capabilities: { open: text } });
+const News = topic("news", { schema: z.string(), durable: true });
+const Flags = state("flags", { schema: z.string() });
+
+test("with its role alone, a gateway serves all that its options name, and no other agent", async () => {
+  const tokens = {
+    agents: ["*"],
+    topics: ["*"],
+    states: ["*"],
+    tenant: "acme",
+    budget: { calls: 5 },
+  };
+  const options = { port: 0, topics: [News], states: [Flags], callers: { tokens } };
+  await using secured = await startSecured(
+    [
+      role("host", {
+        hosts: [Desk, Vault],
+        publishes: [News],
+        writes: [Flags],
+        operates: ["tokens"],
+      }),
+      gatewayRole("gateway", { calls: [Desk], submits: [Desk] }, options),
+    ],
+    { log: silent },
+  );
+  const host = await secured.join("host", "host");
+  await host.host(Desk, { echo: (input) => input, file: (input) => input });
+  await host.host(Vault, { open: (input) => input });
+  await host.publish(News, "rain");
+  await host.state(Flags).set("a", "on");
+  const { token } = await host.tokens.issue({ subject: "ada", scopes: ["*"] });
+  const complaints: unknown[] = [];
+  const complain = (...said: unknown[]) => void complaints.push(said);
+  const log: typeof silent = { ...silent, warn: complain, error: complain, child: () => log };
+  await using gateway = await startGateway(
+    await secured.join("gateway", "gateway", { log }),
+    options,
+  );
+
+  const headers = { authorization: `Bearer ${token}` };
+  const get = async (path: string) => (await fetch(gateway.url + path, { headers })).json();
+  const client = await clientOf("2025-11-25", `${gateway.url}/mcp`, { headers });
+  expect(await client.names()).toEqual(["desk_echo", "desk_file"]);
+  for (const tool of await client.names())
+    expect(await client.run(tool, "hi")).toMatchObject({ content: [{ text: "hi" }] });
+  expect(await get("/tasks")).toMatchObject({ tasks: [{ result: "hi" }] });
+  expect(await get("/topics/news/last")).toMatchObject({ value: "rain" });
+  expect(await get("/states/flags/a")).toMatchObject({ value: "on" });
+  expect(await get("/a2a/desk/.well-known/agent-card.json")).toMatchObject({ name: "desk" });
+  expect(complaints).toEqual([]);
+});
