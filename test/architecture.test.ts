@@ -142,6 +142,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     "a2a-import": ["imports", ...EDGE],
     http: ["webhooks", ...EDGE],
     webhooks: EDGE,
+    anp: EDGE,
     mcp: EDGE,
     "mcp-import": ["imports", ...EDGE],
     imports: EDGE,

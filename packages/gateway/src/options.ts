@@ -2,6 +2,7 @@ import { MeshError, didYouMean } from "@plexus/core";
 import { z } from "zod";
 import { a2aRemotes } from "./a2a-import/options.ts";
 import { a2aOptions } from "./a2a/options.ts";
+import { anpOptions } from "./anp/options.ts";
 import { isLoopback } from "./base/addresses.ts";
 import { settings } from "./base/settings.ts";
 import { publicName } from "./facade/topics.ts";
@@ -14,6 +15,7 @@ import { mcpOptions } from "./mcp/options.ts";
 const schema = z.strictObject({
   ...settings.shape,
   // HTTP, webhooks and ANP
+  anp: anpOptions.optional(),
   webhooks: webhookOptions,
   /** The routes of plain HTTP, and those of OpenAI. */
   http: z.boolean().default(true),

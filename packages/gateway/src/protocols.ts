@@ -6,6 +6,7 @@ type Mount = (edge: Edge, options: CheckedOptions) => Promise<unknown>;
 /** Mounted in this order. Each imports its folder only if it is switched on. */
 export const PROTOCOLS: readonly Mount[] = [
   // HTTP, webhooks and ANP
+  async (edge, { anp }) => anp && (await import("./anp/mount.ts")).mountAnp(edge, anp),
   async (edge, { webhooks }) =>
     webhooks && (await import("./webhooks/webhooks.ts")).mountWebhooks(edge, webhooks),
   async (edge, { http }) => http && (await import("./http/mount.ts")).mountHttp(edge),

@@ -1,4 +1,5 @@
 import { role, type Role, type RoleSpec } from "@plexus/core";
+import { USED_SIGNATURES } from "./anp/options.ts";
 import { SECRET_BUCKET } from "./base/secrets.ts";
 import { TaskRecords } from "./facade/task-records.ts";
 import { importNeeds } from "./imports/options.ts";
@@ -17,6 +18,7 @@ const NEEDS: readonly ((options: CheckedOptions) => RoleSpec | false | undefined
   }),
   ({ callers }) => callers?.tokens && { operates: ["verify-tokens"] },
   // HTTP, webhooks and ANP
+  ({ anp }) => anp && { writes: [USED_SIGNATURES] },
   ({ webhooks }) => webhooks && webhookNeeds(webhooks),
 
   // MCP

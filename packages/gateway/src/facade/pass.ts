@@ -46,7 +46,7 @@ export class Pass {
     this.owner = hash("sha256", JSON.stringify([principal, tenant])).slice(0, 32);
     this.#lists = [agents, view];
     // The audit trail is kept for ever, so it gets no person's name.
-    this.#actor = principal.replace(/^(token|jwt):.*/s, `$1:${this.owner}`);
+    this.#actor = principal.replace(/^(token|jwt|did):.*/s, `$1:${this.owner}`);
   }
 
   mayCall(agent: string, capability: string): boolean {

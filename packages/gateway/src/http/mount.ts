@@ -1,6 +1,8 @@
 import type { Edge } from "../server/edge.ts";
 import { webhooksOf } from "../webhooks/webhooks.ts";
 import { mountAgents } from "./agents.ts";
+import { mountOpenAi } from "./openai.ts";
+import { mountOpenApi } from "./openapi.ts";
 import { mountStates } from "./states.ts";
 import { subscriptions } from "./subscriptions.ts";
 import { mountTasks } from "./tasks.ts";
@@ -14,5 +16,7 @@ export function mountHttp(edge: Edge): void {
   mountTasks(edge);
   mountTopics(edge, subscribe);
   mountStates(edge, subscribe);
+  mountOpenApi(edge);
+  mountOpenAi(edge);
   if (webhooks) mountWebhookRoutes(edge, webhooks);
 }
