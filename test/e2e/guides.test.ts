@@ -15,6 +15,7 @@ const PAGES = {
   "guides/tasks": 2,
   "guides/entities": 1,
   "guides/journals": 3,
+  "gateway/http": 1,
   "guides/state-and-locks": 2,
   "guides/workspaces": 1,
 };

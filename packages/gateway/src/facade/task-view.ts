@@ -87,3 +87,9 @@ export async function* viewsOf(
     if (!isDeepStrictEqual(view, before)) yield view;
   }
 }
+
+/** A task without what protocols keep with it. */
+export function shownTask(view: TaskView): Omit<TaskView, "meta"> {
+  const { meta: _, ...task } = view;
+  return task;
+}

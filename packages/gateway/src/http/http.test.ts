@@ -141,9 +141,18 @@ test("a reader that does not read is dropped, and the others get every event", a
   stalled.destroy();
 });
 
+test("a burst of small events drops no reader that reads", async () => {
+  const g = await t.gateway({ topics: [Noise] });
+  const events = eventsOf(await fetch(`${g.url}/topics/noise/events`));
+  const [sent, heard] = [upTo(20_000).map(String), [] as string[]];
+  await inTurn(sent, (n) => g.mesh.publish(Noise, n));
+  for await (const { data } of events) if (heard.push(data) === sent.length) break;
+  expect(heard).toEqual(sent);
+});
+
 test("a state is read and watched, also one that is larger than what may wait for a reader", async () => {
   const flags = (await t.join()).state(Flags);
-  await inTurn(upTo(20), (n) => flags.set(`a/${n}`, "x".repeat(100_000)));
+  await inTurn(upTo(20), (n) => flags.set(`a/${n}`, "x".repeat(300_000)));
   const url = `${(await t.gateway({ states: [Flags] })).url}/states/flags`;
   expect((await jsonOf(fetch(url))).keys).toHaveLength(20);
   expect((await jsonOf(fetch(`${url}/a%2F7`))).key).toBe("a/7");

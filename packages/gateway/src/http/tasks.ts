@@ -1,21 +1,16 @@
+import { MeshError, onAbort } from "@plexus/core";
 import { z } from "zod";
 import type { Caller } from "../facade/caller.ts";
-import type { TaskView } from "../facade/task-view.ts";
+import { shownTask, type TaskView } from "../facade/task-view.ts";
 import type { Edge, Exchange } from "../server/edge.ts";
 import { EventStream, frame, wantsEvents } from "../server/event-stream.ts";
 import { SENT, sendJson, signalOf } from "../server/exchange.ts";
-import { MeshError, onAbort } from "@plexus/core";
 import { bodyAs, preferences, wholeNumber } from "./request.ts";
 
 export const Answer = z.strictObject({
   answer: z.unknown().refine((value) => value !== undefined, "expected the answer"),
   question: z.string().optional().describe("The id of the question. Default: the first open one."),
 });
-
-/** A task without what other protocols keep with it. */
-export function shownTask({ meta: _, ...task }: TaskView): Omit<TaskView, "meta"> {
-  return task;
-}
 
 export function mountTasks(edge: Edge): void {
   const { app } = edge;

@@ -4,9 +4,18 @@ import type { Exchange } from "./edge.ts";
 
 /** Proxies close connections that are silent for long. */
 const HEARTBEAT_MS = 15_000;
-/** What may wait for one reader; a write costs memory beside its text. */
-const MAX_WAITING = 1_048_576;
-const WRITE_COST = 256;
+/** What may wait for one reader: more than a burst brings before its socket has a turn. Readers of a topic share these bytes. */
+const MAX_WAITING = 4 * 1_048_576;
+const FRAME_COST = 32;
+const PIECE = 65_536;
+
+/** What a reader is behind. */
+interface Backlog extends PromiseWithResolvers<void> {
+  readonly frames: Buffer[];
+  size: number;
+  /** Heartbeats since it has last read. */
+  beats: number;
+}
 
 /** True if the request's `Accept` names server-sent events. */
 export function wantsEvents(c: Exchange): boolean {
@@ -21,9 +30,9 @@ export function frame(data: string, event?: string, id?: number): string {
 /** An answer of server-sent events. It begins with the first, so what fails before that has its own status. Slow readers are cut off. */
 export class EventStream {
   readonly #response: ServerResponse;
-  #heartbeat: NodeJS.Timeout | undefined;
-  /** While the reader is behind. */
-  #backlog: { readonly gone: Promise<void>; size: number; beats: number } | undefined;
+  #beating = false;
+  #ended = false;
+  #backlog: Backlog | undefined;
 
   constructor(c: Exchange) {
     this.#response = c.env.outgoing;
@@ -37,20 +46,22 @@ export class EventStream {
   /** A source that can wait awaits the result. */
   send(text: string | Buffer): Promise<void> | undefined {
     const response = this.#response;
-    if (response.writableEnded || response.req.socket.destroyed) return undefined;
+    if (this.#ended || response.writableEnded || response.req.socket.destroyed) return undefined;
     if (!response.headersSent) {
       response.writeHead(200, {
         "content-type": "text/event-stream",
         "cache-control": "no-store, no-transform",
         "x-accel-buffering": "no",
       });
-      this.#heartbeat ??= this.#beating();
+      this.#beat();
     }
     const backlog = this.#backlog;
-    if (backlog && backlog.size > MAX_WAITING) return void response.req.socket.destroy();
-    if (backlog) backlog.size += text.length + WRITE_COST;
-    if (!response.write(text)) this.#backlog ??= { gone: this.#drained(), size: 0, beats: 0 };
-    return this.#backlog?.gone;
+    if (backlog === undefined) return response.write(text) ? undefined : this.#fallBehind();
+    if (backlog.size > MAX_WAITING) return void response.req.socket.destroy();
+    const bytes = typeof text === "string" ? Buffer.from(text) : text;
+    backlog.frames.push(bytes);
+    backlog.size += bytes.length + FRAME_COST;
+    return backlog.promise;
   }
 
   /** Sends all frames and ends. An error before the first is thrown, a later one is the last frame. */
@@ -58,7 +69,7 @@ export class EventStream {
     frames: AsyncIterable<string>,
     failed = (error: unknown) => frame(JSON.stringify({ error: publicError(error) }), "error"),
   ): Promise<void> {
-    this.#heartbeat ??= this.#beating();
+    this.#beat();
     try {
       for await (const text of frames) await this.send(text);
     } catch (error) {
@@ -70,10 +81,13 @@ export class EventStream {
 
   end(): void {
     this.begin();
-    this.#response.end();
+    this.#ended = true;
+    if (!this.#backlog) this.#response.end();
   }
 
-  #beating(): NodeJS.Timeout {
+  #beat(): void {
+    if (this.#beating) return;
+    this.#beating = true;
     const { socket } = this.#response.req;
     const timer = setInterval(() => {
       if (socket.destroyed) clearInterval(timer);
@@ -81,21 +95,37 @@ export class EventStream {
       else if (++this.#backlog.beats > 2) socket.destroy();
     }, HEARTBEAT_MS).unref();
     this.#response.on("close", () => clearInterval(timer));
-    return timer;
   }
 
-  #drained(): Promise<void> {
+  /** Resolves when the reader has caught up, or is gone. */
+  #fallBehind(): Promise<void> {
     const response = this.#response;
     const { socket } = response.req;
-    return new Promise((resolve) => {
-      const done = (): void => {
-        response.off("drain", done).off("close", done);
-        socket.off("close", done);
-        this.#backlog = undefined;
-        resolve();
-      };
-      response.on("drain", done).on("close", done);
-      socket.on("close", done);
-    });
+    const backlog: Backlog = { ...Promise.withResolvers<void>(), frames: [], size: 0, beats: 0 };
+    const done = (): void => {
+      response.off("drain", goOn);
+      socket.off("close", done);
+      this.#backlog = undefined;
+      if (this.#ended) response.end();
+      backlog.resolve();
+    };
+    const goOn = (): void => {
+      backlog.beats = 0;
+      while (backlog.frames.length > 0) if (!response.write(nextPiece(backlog))) return;
+      done();
+    };
+    response.on("drain", goOn);
+    socket.on("close", done);
+    return (this.#backlog = backlog).promise;
   }
+}
+
+/** Small frames become one write; a large one is not copied. */
+function nextPiece(backlog: Backlog): Buffer {
+  let size = 0;
+  const beyond = backlog.frames.findIndex(({ length }) => (size += length) > PIECE);
+  const taken = backlog.frames.splice(0, beyond < 0 ? Infinity : Math.max(1, beyond));
+  const piece = taken.length === 1 ? taken[0]! : Buffer.concat(taken);
+  backlog.size -= piece.length + taken.length * FRAME_COST;
+  return piece;
 }

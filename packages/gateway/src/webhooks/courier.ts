@@ -3,7 +3,7 @@ import { MeshError, raceSignal, sleep, toJson } from "@plexus/core";
 import { Refusal, publicError } from "../base/errors.ts";
 import type { Caller } from "../facade/caller.ts";
 import type { Facade } from "../facade/facade.ts";
-import type { TaskView } from "../facade/task-view.ts";
+import { shownTask, type TaskView } from "../facade/task-view.ts";
 import type { WebhookOptions } from "./options.ts";
 import { standingOf } from "./standing.ts";
 import type { WebhookStore } from "./store.ts";
@@ -26,7 +26,7 @@ const ENDED_MS = 86_400_000;
 const MAX_ENDED = 32;
 const MAX_MESSAGE = 200;
 
-const ownFormat: Format = ({ meta: _, ...task }) => ({ type: `task.${task.state}`, data: task });
+const ownFormat: Format = (task) => ({ type: `task.${task.state}`, data: shownTask(task) });
 
 /** Delivers for one webhook. It keeps no queue: after a failure it reads the task or the topic again. */
 export class Courier {
@@ -190,11 +190,11 @@ function withProgress(all: readonly Webhook[], webhook: Webhook): readonly Webho
   );
   if (at < 0) return all;
   const next = all.with(at, webhook);
-  const old = next
+  const ended = next
     .filter(({ state }) => state !== "active")
     .toSorted((a, b) => b.endedAt! - a.endedAt!)
-    .slice(MAX_ENDED);
-  return next.filter((one) => !old.includes(one));
+    .slice(0, MAX_ENDED);
+  return [...next.filter(({ state }) => state === "active"), ...ended];
 }
 
 function digest(value: unknown): string {
