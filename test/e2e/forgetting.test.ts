@@ -146,7 +146,7 @@ test("forgetting is finished by its repetition, and fails if the broker keeps th
   expect([rival, await mesh.forget("ada")]).toEqual([report, report]);
 
   await mesh.journal(Visits).append("bob", seen("b"));
-  await (await streams()).update(keyStream(), { deny_delete: true } as object);
+  await (await streams()).update(keyStream(), { deny_delete: true });
   await expect(mesh.forget("bob")).rejects.toThrow(/not permitted/);
 });
 

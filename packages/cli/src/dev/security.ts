@@ -84,7 +84,8 @@ export class DevSecurity implements AsyncDisposable {
   }
 }
 
-async function bareGatewayRole({ role: _, ...options }: GatewayEntry): Promise<Role> {
+async function bareGatewayRole(entry: GatewayEntry): Promise<Role> {
+  const { role: _, ...options } = entry;
   note(
     'plexus: the gateway has no role, so it may call no agent. Add to it: role: gatewayRole("gateway", { calls: [ … ] })',
   );

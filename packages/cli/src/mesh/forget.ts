@@ -32,7 +32,7 @@ export function forgetCommand(): Command {
     .option(
       "--only <name>",
       "only in this contract or graph; may be repeated",
-      (name: string, names: string[] = []) => [...names, nameArgument(name)],
+      (name: string, names?: string[]) => [...(names ?? []), nameArgument(name)],
     )
     .option("--dry-run", "show what would happen, and change nothing")
     .option("--yes", "do not ask")

@@ -6,7 +6,7 @@ export type ScopeAccess = (typeof ACCESSES)[number];
 
 /** The scope of what belongs to no contract. Every member has its key. */
 export const MESH_SCOPE = "mesh";
-export const TOPIC = "topic:";
+const TOPIC = "topic:";
 /** The scope of the topics that no role names. */
 export const OTHER_TOPICS = `${TOPIC}>`;
 /** Of a topic whose whole name is a parameter: `topic:*` stands for all topics. */

@@ -41,7 +41,10 @@ export class SoughtTask implements TaskHandle {
     return new TaskEvents((listener) => {
       const following = this.#within(options).then(
         ([handle, rest]) => handle.follow(rest, listener),
-        (error: unknown) => void listener.unknown(toMeshError(error)),
+        (error: unknown) => {
+          listener.unknown(toMeshError(error));
+          return undefined;
+        },
       );
       return () => void following.then((stop) => stop?.());
     });

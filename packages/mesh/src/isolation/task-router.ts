@@ -34,7 +34,8 @@ export class TaskRouter {
   #closed = false;
 
   readonly deadLetters: DeadLetters = {
-    list: async (options = {}) => {
+    list: async (given) => {
+      const options = given ?? {};
       const { limit } = checkListOptions(options);
       const found = await this.#read(options.agent, (one) => this.#lettersIn(one).list(options));
       return this.#search ? found.toSorted((a, b) => a.at - b.at).slice(-limit) : found;

@@ -91,6 +91,8 @@ export class Handle implements TaskHandle {
       this.#find(),
       this.#owner.stalled.reason(agent, capability),
     ]);
+    const result = run === undefined ? await store.result(id) : undefined;
+    if (result) return endedStatus(result); // it has ended while the hosts were asked
     const status = queuedStatus(queued, run);
     if (run !== undefined || stalled === undefined) return status;
     return { ...status, waitsFor: { code: stalled.code, message: stalled.message } };

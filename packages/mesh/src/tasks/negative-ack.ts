@@ -7,7 +7,7 @@ export const NAK_LATER = Buffer.from('-NAK {"delay":1000000000}'); // what faile
 
 const NOTHING = new Uint8Array(0);
 export const NOTE = "@back-"; // no escaped name of an effect contains an `@`
-export const NOTE_MS = 250; // less than the shortest ackWait: later, another process may have the task
+const NOTE_MS = 250; // less than the shortest ackWait: later, another process may have the task
 
 /**
  * Gives a delivered task back to its queue, unexecuted. The broker counts the delivery nevertheless, so a note is left

@@ -134,7 +134,9 @@ export class TaskWatch {
   /** Listens to the news that the submitter gets. */
   async #followOwner(id: string): Promise<() => void> {
     const queued = await this.#services.store.queued(id).catch(() => undefined);
-    if (queued === undefined || this.#closed) return () => {};
+    if (this.#closed) return () => {};
+    queueMicrotask(() => void this.#lookOnce(id)); // it may end before the subscription below begins
+    if (queued === undefined) return () => {};
     // What is wrong with a task that cannot be read, its host will record.
     const sender = ifReadable(() => submitterOf(readEnvelope(queued.data)));
     if (sender === undefined) return () => {};
@@ -145,6 +147,13 @@ export class TaskWatch {
       feed.news.unsubscribe();
       this.#feeds.delete(sender);
     };
+  }
+
+  async #lookOnce(id: string): Promise<void> {
+    const result =
+      this.#watched.has(id) && (await this.#services.store.result(id).catch(() => undefined));
+    const watched = this.#watched.get(id);
+    if (result && watched) await this.#check(id, watched);
   }
 
   #follow(client: string): Feed {

@@ -93,7 +93,7 @@ async function eavesdrop(word: string): Promise<() => Promise<string[]>> {
   const subjects: string[] = [];
   nats.subscribe(">", {
     callback: (_, message) => {
-      if (`${message.string()}${String(message.headers)}`.includes(word))
+      if (`${message.string()}${[...(message.headers ?? [])].join()}`.includes(word))
         subjects.push(message.subject);
     },
   });

@@ -11,7 +11,8 @@ import { gate, meshName, metric, silent } from "../../../../../test/support/mesh
 import { createOperator } from "../../../../../test/support/operator.ts";
 import { rejections } from "../../../../../test/support/trusted.ts";
 import type { ConnectOptions } from "../../connect-options.ts";
-import { connect, sessionOf, type Mesh } from "../../mesh.ts";
+import { connect, type Mesh } from "../../mesh.ts";
+import { sessionOf } from "../../session-of.ts";
 import { prepareLogin } from "./credentials.ts";
 
 const number = { input: z.number(), output: z.number() };
