@@ -98,7 +98,7 @@ export function agentTool<A extends Agent>(
 }
 
 /** A misspelled `approve` would let the tool run without asking. */
-function checkApproval(name: string, options: object): void {
+export function checkApproval(name: string, options: object): void {
   for (const option of Object.keys(options)) {
     if (option === "approve" || closest(option, ["approve"]) === undefined) continue;
     const text = `Tool ${name} has no option ${option}. Did you mean approve?`;

@@ -1,0 +1,69 @@
+import { hash } from "node:crypto";
+import type {
+  OAuthDiscoveryState,
+  StoredOAuthClientInformation,
+  StoredOAuthTokens,
+} from "@modelcontextprotocol/client";
+import { decrypt, encrypt } from "../base/cipher.ts";
+import { SECRET_BUCKET } from "../base/secrets.ts";
+import type { Facade } from "../facade/facade.ts";
+import { loginLease } from "./options.ts";
+
+/** A login that waits for a person. */
+export interface Login {
+  readonly state: string;
+  readonly until: number;
+  readonly redirect: string;
+  link?: string;
+  verifier?: string;
+  discovery?: OAuthDiscoveryState;
+}
+
+/** What the gateway has from an authorization server. */
+export interface Grant {
+  client?: StoredOAuthClientInformation;
+  tokens?: StoredOAuthTokens;
+  /** All that it has asked for. */
+  scope?: string | undefined;
+  login?: Login;
+}
+
+export interface GrantStore {
+  read(): Promise<Grant>;
+  /** What `work` changes is kept, also if it throws. */
+  change(work: (grant: Grant) => Promise<void>): Promise<void>;
+}
+
+/** For tokens that each gateway can get by itself. */
+export function ownGrant(): GrantStore {
+  const grant: Grant = {};
+  return { read: async () => grant, change: (work) => work(grant) };
+}
+
+/**
+ * For a person's login, which serves all gateways and outlives them.
+ * @param terms what the login was for: with others, the gateway does not find it
+ */
+export function sharedGrant({ mesh, secrets }: Facade, name: string, terms: unknown): GrantStore {
+  const bucket = mesh.bucket(SECRET_BUCKET);
+  const load = async () => {
+    const secret = await secrets.key(`mcp login ${hash("sha256", JSON.stringify(terms))}`);
+    const key = `${loginLease(name)}-${hash("sha256", secret).slice(0, 8)}`;
+    const { value, revision = 0 } = (await bucket.get(key)) ?? {};
+    const grant = (value ? decrypt(secret, name, value as Uint8Array) : {}) as Grant;
+    return { grant, save: () => bucket.put(key, encrypt(secret, name, grant), { revision }) };
+  };
+  return {
+    read: async () => (await load()).grant,
+    async change(work) {
+      await using _ = await mesh.lease(loginLease(name));
+      const { grant, save } = await load();
+      const before = JSON.stringify(grant);
+      try {
+        await work(grant);
+      } finally {
+        if (JSON.stringify(grant) !== before) await save();
+      }
+    },
+  };
+}

@@ -1,0 +1,51 @@
+import {
+  StreamableHTTPClientTransport,
+  extractWWWAuthenticateParams,
+  type FetchLike,
+} from "@modelcontextprotocol/client";
+import { MeshError } from "@plexus/core";
+import type { OAuth } from "./oauth.ts";
+import type { McpServer } from "./options.ts";
+
+const MAX_ANSWER_BYTES = 16 * 1_024 * 1_024;
+const MAX_RENEWALS = 3; // another gateway's token, a fresh one, one with a wider scope
+
+/** The transport to a server at an address. Headers and tokens go only to its origin. */
+export function httpTransport({ url, headers = {} }: McpServer, oauth: OAuth | undefined) {
+  const send: FetchLike = async (address, init) => {
+    for (let renewals = 0; ; renewals++) {
+      const token = oauth?.token;
+      const own = new Headers(init?.headers);
+      if (token) own.set("authorization", `Bearer ${token}`);
+      const response = await fetch(address, { ...init, headers: own, redirect: "manual" });
+      const { status } = response;
+      if (status !== 401 && status !== 403) return bounded(response);
+      await response.body?.cancel();
+      const challenge = extractWWWAuthenticateParams(response);
+      const curable = status === 401 || challenge.error === "insufficient_scope";
+      if (!oauth || !curable || renewals === MAX_RENEWALS) {
+        const text = `The MCP server refuses the gateway (HTTP ${status}). Check headers or oauth of the import.`;
+        throw new MeshError("UNAUTHORIZED", text);
+      }
+      await oauth.renew(token, challenge);
+    }
+  };
+  return new StreamableHTTPClientTransport(new URL(url!), {
+    fetch: send,
+    requestInit: { headers },
+    redirectPolicy: "same-origin",
+  });
+}
+
+function bounded(response: Response): Response {
+  if (response.body === null) return response;
+  let size = 0;
+  const counter = new TransformStream<Uint8Array, Uint8Array>({
+    transform(chunk, next) {
+      if ((size += chunk.length) <= MAX_ANSWER_BYTES) return next.enqueue(chunk);
+      const text = `The MCP server's answer has more than ${MAX_ANSWER_BYTES} bytes.`;
+      throw new MeshError("MESSAGE_TOO_LARGE", text);
+    },
+  });
+  return new Response(response.body.pipeThrough(counter), response);
+}

@@ -1,0 +1,195 @@
+import { hash, randomBytes } from "node:crypto";
+import {
+  auth,
+  computeScopeUnion,
+  createPrivateKeyJwtAuth,
+  isStrictScopeSuperset,
+  type FetchLike,
+  type OAuthClientProvider,
+  type extractWWWAuthenticateParams,
+} from "@modelcontextprotocol/client";
+import { MeshError, isMeshError, quote } from "@plexus/core";
+import { isLoopback } from "../base/addresses.ts";
+import { Outgoing } from "../base/outgoing.ts";
+import { reasonOf } from "../imports/guard.ts";
+import type { Edge } from "../server/edge.ts";
+import { ownGrant, sharedGrant, type Grant, type GrantStore, type Login } from "./grant.ts";
+import type { OAuthOptions } from "./options.ts";
+
+type Challenge = ReturnType<typeof extractWWWAuthenticateParams>;
+
+const LOGIN_MS = 15 * 60_000;
+const bare = (issuer: string): string => issuer.replace(/\/$/, "");
+
+/** Gets and renews the token for one server. The SDK does the exchanges; this decides when, with which hosts, and what is kept. */
+export class OAuth {
+  /** Where a person's browser comes back to. */
+  readonly path: string;
+  token: string | undefined;
+  readonly #edge: Edge;
+  readonly #name: string;
+  readonly #url: URL;
+  readonly #options: OAuthOptions;
+  readonly #store: GrantStore;
+  #renewing: Promise<void> | undefined;
+  #announced: string | undefined;
+
+  constructor(edge: Edge, name: string, url: string, options: OAuthOptions) {
+    const { login, issuer, clientId, scope } = options;
+    this.path = `/oauth/callback/${name}`;
+    this.#edge = edge;
+    this.#name = name;
+    this.#url = new URL(url);
+    this.#options = options;
+    this.#store = login ? sharedGrant(edge, name, [url, issuer, clientId, scope]) : ownGrant();
+  }
+
+  /** Replaces a token that the server has refused. Rejects with `UNAUTHORIZED`, also if that takes a person. */
+  renew(refused: string | undefined, challenge: Challenge): Promise<void> {
+    return (this.#renewing ??= this.#change(async (grant) => {
+      if (!grant.tokens || grant.tokens.access_token === refused)
+        await this.#authorize(grant, challenge);
+    }).finally(() => (this.#renewing = undefined)));
+  }
+
+  /** Completes a login with what the browser brings. Any gateway can. */
+  async finish({ state = "", code, iss }: Record<string, string | undefined>): Promise<void> {
+    const awaited = ({ login }: Grant): Login => {
+      if (login && login.until > Date.now() && hash("sha256", login.state) === hash("sha256", state))
+        return login;
+      const text = "This login is over or unknown. Take the newest link from the gateway's log.";
+      throw new MeshError("INVALID_INPUT", text);
+    };
+    awaited(await this.#store.read()); // a stranger's request takes no lease
+    await this.#change(async (grant) => {
+      const login = awaited(grant);
+      if (!code) throw new Error("the authorization server has sent no code.");
+      delete grant.login;
+      await auth(this.#provider(grant, login), {
+        serverUrl: this.#url,
+        fetchFn: this.#fetch,
+        authorizationCode: code,
+        ...(iss !== undefined && { iss }),
+      });
+    });
+  }
+
+  async #change(work: (grant: Grant) => Promise<void>): Promise<void> {
+    let link: string | undefined;
+    try {
+      await this.#store.change(async (grant) => {
+        await work(grant).finally(() => (link = grant.login?.link));
+        this.token = grant.tokens?.access_token;
+      });
+    } catch (error) {
+      // Only now that it is stored can the link be used.
+      if (link !== undefined && link !== this.#announced)
+        this.#edge.mesh.log.warn({ link }, `to log the gateway in to ${this.#name}, open the link`);
+      this.#announced = link;
+      if (isMeshError(error)) throw error;
+      const text = `The gateway is not logged in to ${this.#name}: ${reasonOf(error)}`;
+      throw new MeshError("UNAUTHORIZED", text);
+    }
+  }
+
+  async #authorize(grant: Grant, challenge: Challenge): Promise<void> {
+    const { resourceMetadataUrl, error } = challenge;
+    const had = computeScopeUnion(grant.scope, grant.tokens?.scope);
+    const scope = this.#options.scope ?? computeScopeUnion(had, challenge.scope);
+    const wider = isStrictScopeSuperset(scope, had);
+    const stepUp = error === "insufficient_scope";
+    if (stepUp && !wider && !grant.login)
+      throw new Error(`the server wants the scope ${quote(challenge.scope)}, which is not granted.`);
+    const redirect = this.#edge.url + this.path;
+    const waiting = !wider && grant.login?.redirect === redirect && grant.login.until > Date.now();
+    const refreshable = !stepUp && grant.tokens?.refresh_token !== undefined;
+    if (!waiting || refreshable) {
+      if (!refreshable && !registeredFor(grant, redirect)) delete grant.client;
+      const state = randomBytes(32).toString("base64url");
+      const login = { state, redirect, until: Date.now() + LOGIN_MS };
+      const outcome = await auth(this.#provider(grant, login), {
+        serverUrl: this.#url,
+        fetchFn: this.#fetch,
+        forceReauthorization: stepUp,
+        ...(scope && { scope }),
+        ...(resourceMetadataUrl && { resourceMetadataUrl }),
+      });
+      if (outcome === "REDIRECT" || !refreshable) grant.scope = scope;
+      if (outcome === "AUTHORIZED") return;
+      if (!waiting) grant.login = login;
+    }
+    throw new Error("a person has to open the link in the gateway's log.");
+  }
+
+  #provider(grant: Grant, login: Login): OAuthClientProvider {
+    const { login: byPerson, issuer, clientId, clientSecret, privateKey } = this.#options;
+    const { algorithm: alg, clientMetadataUrl } = this.#options;
+    return {
+      sdkLogger: { warn: (text) => this.#edge.mesh.log.debug({}, reasonOf(text)) },
+      redirectUrl: byPerson ? login.redirect : undefined,
+      clientMetadata: {
+        client_name: "Plexus gateway",
+        redirect_uris: byPerson ? [login.redirect] : [],
+        grant_types: byPerson ? ["authorization_code", "refresh_token"] : ["client_credentials"],
+      },
+      ...(clientMetadataUrl && { clientMetadataUrl }),
+      ...(privateKey && {
+        addClientAuthentication: createPrivateKeyJwtAuth({
+          issuer: clientId!,
+          subject: clientId!,
+          privateKey,
+          alg,
+        }),
+      }),
+      prepareTokenRequest: (scope) =>
+        byPerson
+          ? undefined
+          : new URLSearchParams({ grant_type: "client_credentials", ...(scope && { scope }) }),
+      clientInformation(asking) {
+        const found = asking?.issuer ?? "";
+        if (issuer !== undefined && bare(issuer) !== bare(found))
+          throw new Error(`the server names the issuer ${quote(found)}, not ${issuer}.`);
+        if (clientId === undefined) return grant.client;
+        const secret = clientSecret && { client_secret: clientSecret };
+        return { client_id: clientId, issuer: found, ...secret };
+      },
+      saveClientInformation: (client) => void (grant.client = client),
+      tokens: () => grant.tokens,
+      saveTokens: (tokens) => void (grant.tokens = tokens),
+      state: () => login.state,
+      codeVerifier: () => login.verifier!,
+      saveCodeVerifier: (verifier) => void (login.verifier = verifier),
+      discoveryState: () => login.discovery,
+      saveDiscoveryState: (discovery) => void (login.discovery = discovery),
+      redirectToAuthorization: (link) => void (login.link = this.#guard(link).check(link.href).href),
+      invalidateCredentials(what) {
+        if (what === "all" || what === "client") delete grant.client;
+        if (what === "all" || what === "tokens") delete grant.tokens;
+      },
+    };
+  }
+
+  /** The server chooses these addresses. They may be private only if the operator has named them, or all is on this machine. */
+  #guard(target: URL): Outgoing {
+    const { outgoing } = this.#edge.settings;
+    const local = isLoopback(this.#url.hostname) && isLoopback(target.hostname);
+    const named = [this.#url, this.#options.issuer, local && target].flatMap((one) =>
+      one ? new URL(one).origin : [],
+    );
+    return new Outgoing({ ...outgoing, trust: [...outgoing.trust, ...named] });
+  }
+
+  readonly #fetch: FetchLike = async (address, init) => {
+    const request = new Request(address, init);
+    const { status, body } = await this.#guard(new URL(address)).request(request.url, {
+      method: request.method,
+      headers: { "user-agent": "plexus", ...Object.fromEntries(request.headers) },
+      ...(request.body && { body: await request.text() }),
+    });
+    return new Response(body.length > 0 ? body.toString() : null, { status });
+  };
+}
+
+function registeredFor({ client }: Grant, redirect: string): boolean {
+  return !client || !("redirect_uris" in client) || client.redirect_uris.includes(redirect);
+}

@@ -1,0 +1,98 @@
+import {
+  MeshError,
+  didYouMean,
+  fromJson,
+  hash32,
+  quote,
+  type AgentDescription,
+  type Duration,
+} from "@plexus/core";
+import type { JsonSchema } from "../base/model.ts";
+import { checkApproval, type Caller, type Tool } from "./tool.ts";
+
+/** What finds agents and calls them: a mesh. */
+export interface ToolSource {
+  readonly agents: Caller & {
+    waitFor(agent: string, options?: { readonly signal?: AbortSignal }): Promise<void>;
+    list(agent: string): readonly { readonly instance: string; readonly startedAt: number }[];
+    inspect(instance: string): Promise<{ readonly description: AgentDescription }>;
+  };
+}
+
+/** Options of {@link agentTools}. */
+export interface AgentToolsOptions {
+  /** Default: all capabilities. */
+  readonly only?: readonly string[];
+  /** The capabilities whose calls a person has to allow; true: all. */
+  readonly approve?: boolean | readonly string[];
+  /** For each call. Default: the contract's. */
+  readonly timeout?: Duration;
+  /** Gives up waiting for the agent. */
+  readonly signal?: AbortSignal;
+}
+
+const MAX_NAME = 64; // what all providers take
+
+/**
+ * The capabilities of a live agent as tools, without its contract: for an imported MCP server, say. The agent checks the inputs.
+ * Rejects with `NO_AGENT` after 30 s, or `NO_CAPABILITY`.
+ */
+export async function agentTools(
+  { agents }: ToolSource,
+  agent: string,
+  options: AgentToolsOptions = {},
+): Promise<Tool[]> {
+  checkApproval(agent, options);
+  const { capabilities, description } = await describe(agents, agent, options.signal);
+  const names = Object.keys(capabilities);
+  const { only = names, approve = false } = options;
+  const guarded = approve === true ? names : approve || [];
+  const unknown = [...only, ...guarded].find((name) => !names.includes(name));
+  if (unknown !== undefined) {
+    const text = `Agent ${agent} has no capability ${quote(unknown)}.${didYouMean(unknown, names)}`;
+    throw new MeshError("NO_CAPABILITY", text);
+  }
+  return only.map((name): Tool => {
+    const capability = capabilities[name]!;
+    const { $schema: _, ...schema } = capability.input as JsonSchema;
+    const wrap = schema["type"] !== "object";
+    const timeout = options.timeout ?? capability.timeoutMs;
+    return {
+      name: shortened(`${agent}_${name}`),
+      description: capability.description || description,
+      schema: wrap ? wrapped(schema) : schema,
+      approve: guarded.includes(name) || undefined,
+      check: (given) => ({ value: wrap ? (given as { input?: unknown } | null)?.input : given }),
+      run: (input, { signal }) =>
+        agents.invoke(agent, name, fromJson(schema, input), { signal, ...(timeout && { timeout }) }),
+    };
+  });
+}
+
+async function describe(
+  agents: ToolSource["agents"],
+  agent: string,
+  signal: AbortSignal | undefined,
+): Promise<AgentDescription> {
+  await agents.waitFor(agent, signal && { signal });
+  let failure: unknown = new MeshError("NO_AGENT", `Agent ${agent} has just left the mesh.`);
+  for (const { instance } of agents.list(agent).toSorted((a, b) => b.startedAt - a.startedAt)) {
+    try {
+      return (await agents.inspect(instance)).description;
+    } catch (error) {
+      failure = error;
+    }
+  }
+  throw failure;
+}
+
+function shortened(name: string): string {
+  if (name.length <= MAX_NAME) return name;
+  return `${name.slice(0, MAX_NAME - 9)}_${(hash32(name) >>> 0).toString(16)}`;
+}
+
+/** Providers take only objects. */
+function wrapped(schema: JsonSchema): JsonSchema {
+  const moved = JSON.stringify(schema).replaceAll('"$ref":"#', '"$ref":"#/properties/input');
+  return { type: "object", properties: { input: JSON.parse(moved) }, required: ["input"] };
+}
