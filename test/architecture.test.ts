@@ -145,6 +145,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     anp: EDGE,
     mcp: EDGE,
     "mcp-import": ["imports", ...EDGE],
+    synadia: ["imports", ...EDGE],
     imports: EDGE,
     server: ["facade", "base"],
     facade: ["base"],

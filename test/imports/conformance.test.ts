@@ -21,7 +21,10 @@ interface Given {
 }
 
 const t = useMeshes();
-const runner = join(import.meta.dirname, "../../node_modules/@modelcontextprotocol/conformance/dist/index.js");
+const runner = join(
+  import.meta.dirname,
+  "../../node_modules/@modelcontextprotocol/conformance/dist/index.js",
+);
 let imports = 0;
 
 async function oauthOf(scenario: string, url: string, given: Given) {
@@ -47,7 +50,8 @@ async function logIn(warnings: Warning[]): Promise<boolean> {
 }
 
 async function callsOf(mesh: Mesh, agent: string) {
-  const { capabilities } = (await mesh.agents.inspect(mesh.agents.list(agent)[0]!.instance)).description;
+  const { capabilities } = (await mesh.agents.inspect(mesh.agents.list(agent)[0]!.instance))
+    .description;
   const values: Record<string, unknown> = {
     number: 2,
     string: "text",
@@ -123,7 +127,15 @@ test.each([
   {
     era: "2026-07-28",
     scenarios: 33,
-    refused: ["iss-normalized", "iss-supported-missing", "iss-unexpected", "iss-wrong-issuer", "metadata-issuer-mismatch", "resource-mismatch", "scope-retry-limit"],
+    refused: [
+      "iss-normalized",
+      "iss-supported-missing",
+      "iss-unexpected",
+      "iss-wrong-issuer",
+      "metadata-issuer-mismatch",
+      "resource-mismatch",
+      "scope-retry-limit",
+    ],
   },
 ])("the gateway passes all client scenarios of $era", async ({ era, scenarios, refused }) => {
   const { output, givenUp } = await conformance("--suite", "all", "--spec-version", era);

@@ -8,6 +8,7 @@ import { settings } from "./base/settings.ts";
 import { publicName } from "./facade/topics.ts";
 import { importedNames } from "./imports/options.ts";
 import { mcpServers } from "./mcp-import/options.ts";
+import { synadiaAgents, synadiaOptions } from "./synadia/options.ts";
 import { webhookOptions } from "./webhooks/options.ts";
 import { mcpOptions } from "./mcp/options.ts";
 
@@ -24,10 +25,12 @@ const schema = z.strictObject({
   mcp: mcpOptions,
 
   // MCP servers as agents, and Synadia's protocol
+  synadia: synadiaOptions.optional(),
   /** What becomes an agent of the mesh, by protocol and name. */
   import: z
     .strictObject({
       mcp: mcpServers.optional(),
+      synadia: synadiaAgents.optional(),
       a2a: a2aRemotes.optional(),
     })
     .refine((all) => {
@@ -70,7 +73,11 @@ function contradiction({
   callers,
   tls,
   topics,
+  synadia,
+  import: imports,
 }: CheckedOptions): string | undefined {
+  if (imports.synadia && !synadia)
+    return "gateway.import.synadia needs gateway.synadia: { broker: { servers } }.";
   const outside = [host, ...hosts, ...(url === undefined ? [] : [new URL(url).hostname])].find(
     (one) => !isLoopback(one),
   );

@@ -13,7 +13,10 @@ export const PROTOCOLS: readonly Mount[] = [
   // MCP
   async (edge, { mcp }) => mcp && (await import("./mcp/mount.ts")).mountMcp(edge, mcp),
   // MCP servers as agents, and Synadia's protocol
-  async (edge, { import: { mcp } }) => mcp && (await import("./mcp-import/mount.ts")).importMcp(edge, mcp),
+  async (edge, { import: { mcp } }) =>
+    mcp && (await import("./mcp-import/mount.ts")).importMcp(edge, mcp),
+  async (edge, { synadia, import: imports }) =>
+    synadia && (await import("./synadia/mount.ts")).mountSynadia(edge, synadia, imports.synadia),
   // A2A
   async (edge, { a2a }) => a2a && (await import("./a2a/mount.ts")).mountA2a(edge, a2a),
   async (edge, { import: { a2a } }) =>

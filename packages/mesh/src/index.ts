@@ -11,6 +11,7 @@ export type { MeshTasks } from "./api/tasks.ts";
 export type { MeshTopics } from "./api/topics.ts";
 export type { IssuedToken, IssueTokenOptions, MeshTokens, TokenSession } from "./api/tokens.ts";
 export { frontOf, type Front } from "./front.ts";
+export { openPlainLink, type PlainLink } from "./plain-link.ts";
 export { missingScope } from "./tokens/scopes.ts";
 export { CONNECTION_VARIABLES } from "./nats/connection/options.ts";
 export type {

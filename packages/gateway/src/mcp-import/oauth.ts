@@ -55,7 +55,11 @@ export class OAuth {
   /** Completes a login with what the browser brings. Any gateway can. */
   async finish({ state = "", code, iss }: Record<string, string | undefined>): Promise<void> {
     const awaited = ({ login }: Grant): Login => {
-      if (login && login.until > Date.now() && hash("sha256", login.state) === hash("sha256", state))
+      if (
+        login &&
+        login.until > Date.now() &&
+        hash("sha256", login.state) === hash("sha256", state)
+      )
         return login;
       const text = "This login is over or unknown. Take the newest link from the gateway's log.";
       throw new MeshError("INVALID_INPUT", text);
@@ -99,7 +103,9 @@ export class OAuth {
     const wider = isStrictScopeSuperset(scope, had);
     const stepUp = error === "insufficient_scope";
     if (stepUp && !wider && !grant.login)
-      throw new Error(`the server wants the scope ${quote(challenge.scope)}, which is not granted.`);
+      throw new Error(
+        `the server wants the scope ${quote(challenge.scope)}, which is not granted.`,
+      );
     const redirect = this.#edge.url + this.path;
     const waiting = !wider && grant.login?.redirect === redirect && grant.login.until > Date.now();
     const refreshable = !stepUp && grant.tokens?.refresh_token !== undefined;
@@ -161,7 +167,8 @@ export class OAuth {
       saveCodeVerifier: (verifier) => void (login.verifier = verifier),
       discoveryState: () => login.discovery,
       saveDiscoveryState: (discovery) => void (login.discovery = discovery),
-      redirectToAuthorization: (link) => void (login.link = this.#guard(link).check(link.href).href),
+      redirectToAuthorization: (link) =>
+        void (login.link = this.#guard(link).check(link.href).href),
       invalidateCredentials(what) {
         if (what === "all" || what === "client") delete grant.client;
         if (what === "all" || what === "tokens") delete grant.tokens;

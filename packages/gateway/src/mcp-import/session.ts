@@ -145,7 +145,11 @@ export class McpSession implements Connection {
   async #legacyTask(call: object, signal: AbortSignal): Promise<CallToolResult> {
     const client = this.#client;
     const params = { ...call, task: { ttl: this.#server.timeout } };
-    const { task } = await client.request({ method: "tools/call", params }, LegacyTask, until(signal));
+    const { task } = await client.request(
+      { method: "tools/call", params },
+      LegacyTask,
+      until(signal),
+    );
     try {
       const request = { method: "tasks/result", params: task };
       return await client.request(request, specTypeSchemas.CallToolResult, until(signal));
@@ -170,7 +174,8 @@ export class McpSession implements Connection {
     }
     if (!(error instanceof SdkHttpError)) return error;
     const { status, message } = error;
-    if (status === 429) return new MeshError("RATE_LIMITED", "The MCP server asks for fewer calls.");
+    if (status === 429)
+      return new MeshError("RATE_LIMITED", "The MCP server asks for fewer calls.");
     const stale = status === 404 || (status === 400 && /session|not initialized/i.test(message));
     if (!stale || this.#transport.sessionId === undefined) return error;
     const lost = new MeshError("AGENT_LOST", "The MCP server has ended the session.", {

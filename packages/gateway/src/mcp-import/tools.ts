@@ -2,7 +2,12 @@ import type { CallToolResult, Tool } from "@modelcontextprotocol/client";
 import { MeshError, didYouMean, quote, toJson } from "@plexus/core";
 import { z } from "zod";
 import { tidy } from "../imports/guard.ts";
-import { capabilityName, describedBy, type Remote, type RemoteCapability } from "../imports/remote.ts";
+import {
+  capabilityName,
+  describedBy,
+  type Remote,
+  type RemoteCapability,
+} from "../imports/remote.ts";
 
 export type Arguments = Record<string, unknown>;
 type CallTool = (tool: Tool, input: Arguments, signal: AbortSignal) => Promise<CallToolResult>;
@@ -31,7 +36,9 @@ export function capabilitiesOf(
 export function missingTools(tools: readonly Tool[], wanted: readonly string[] = []): string {
   const names = tools.map(({ name }) => name);
   const missing = wanted.filter((name) => !names.includes(name));
-  return tidy(missing.map((one) => `There is no tool ${quote(one)}.${didYouMean(one, names)}`).join(" "));
+  return tidy(
+    missing.map((one) => `There is no tool ${quote(one)}.${didYouMean(one, names)}`).join(" "),
+  );
 }
 
 /** The server checks the rest. */
@@ -49,7 +56,9 @@ function objectWith(required: readonly string[]): z.ZodType {
 
 function outputOf({ content = [], structuredContent, isError }: CallToolResult): unknown {
   if (!isError) return { content, ...(structuredContent !== undefined && { structuredContent }) };
-  const text = tidy(content.flatMap((block) => (block.type === "text" ? block.text : [])).join(" "));
+  const text = tidy(
+    content.flatMap((block) => (block.type === "text" ? block.text : [])).join(" "),
+  );
   // The official SDKs tell of wrong arguments in a result, not in an error.
   const wrong = /^(MCP error -32602|Input validation error)/.test(text);
   throw new MeshError(wrong ? "INVALID_INPUT" : "AGENT_FAILED", text || "The tool has failed.");

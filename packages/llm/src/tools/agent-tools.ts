@@ -64,7 +64,10 @@ export async function agentTools(
       approve: guarded.includes(name) || undefined,
       check: (given) => ({ value: wrap ? (given as { input?: unknown } | null)?.input : given }),
       run: (input, { signal }) =>
-        agents.invoke(agent, name, fromJson(schema, input), { signal, ...(timeout && { timeout }) }),
+        agents.invoke(agent, name, fromJson(schema, input), {
+          signal,
+          ...(timeout && { timeout }),
+        }),
     };
   });
 }

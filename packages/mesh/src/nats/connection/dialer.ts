@@ -22,6 +22,8 @@ export interface LinkOptions extends AccessOptions {
   timeoutMs: number;
   /** The JetStream domain that keeps the mesh; undefined: that of the server itself. */
   domain?: string;
+  /** Completes the options. Default: that of the process. */
+  environment?: Readonly<Record<string, string>>;
 }
 
 /** What a connection has shown to the broker at its last login. */
@@ -66,7 +68,7 @@ export class Dialer {
    * @param failed is told why a file could not be read again for a reconnection
    */
   constructor(options: LinkOptions, failed: (error: Error) => void) {
-    const access = withEnvironment(options);
+    const access = withEnvironment(options, options.environment);
     const told = (error: unknown): void => failed(error as Error);
     this.#options = options;
     this.#login = prepareLogin(access, told);

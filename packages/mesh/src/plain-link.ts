@@ -1,0 +1,46 @@
+import type { Logger } from "./base/log.ts";
+import type {
+  LinkSubscription,
+  OnMessage,
+  SubscribeOptions,
+} from "./nats/connection/link-types.ts";
+import { Link } from "./nats/connection/link.ts";
+import { chooseCredentials, type AccessOptions } from "./nats/connection/options.ts";
+import { parseServers } from "./nats/connection/servers.ts";
+
+/** A connection to a broker that belongs to no mesh: for the protocols of others. */
+export interface PlainLink {
+  readonly maxPayload: number;
+  /** False: not connected, and dropped. */
+  publish(
+    subject: string,
+    data: Uint8Array,
+    reply?: string,
+    headers?: Readonly<Record<string, string>>,
+  ): boolean;
+  subscribe(subject: string, onMessage: OnMessage, options?: SubscribeOptions): LinkSubscription;
+  flush(): Promise<void>;
+  close(): Promise<void>;
+}
+
+/** Takes no credentials from the environment: those are the mesh's. Throws as `connect` does. */
+export function openPlainLink(
+  options: AccessOptions & { readonly servers: string; readonly name: string },
+  log: Logger,
+): Promise<PlainLink> {
+  const { servers, ...inUrl } = parseServers(options.servers);
+  return Link.open(
+    {
+      ...options,
+      ...chooseCredentials(options, inUrl),
+      servers,
+      timeoutMs: 5_000,
+      environment: {},
+    },
+    {
+      lost: (server) => log.warn({ server }, `${options.name} has lost its broker`),
+      restored: (server) => log.info({ server }, `${options.name} has its broker again`),
+      error: (err) => log.error({ err }, `error on the connection of ${options.name}`),
+    },
+  );
+}
