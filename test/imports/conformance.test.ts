@@ -106,7 +106,7 @@ async function conformance(...selection: string[]) {
         await play(scenario, url, given ?? {}).catch((error: Error) => {
           givenUp[scenario] = error.message;
         });
-        socket.end(scenario in givenUp ? "given up\n" : "ok\n");
+        return void socket.end(scenario in givenUp ? "given up\n" : "ok\n");
       });
     });
   }).listen(0, "127.0.0.1");
@@ -118,7 +118,7 @@ async function conformance(...selection: string[]) {
       resolve({ failed: error !== null, output: err + out }),
     );
   });
-  expect(failed, output.slice(-5_000) + JSON.stringify(givenUp)).toBe(false);
+  if (failed) throw new Error(output.slice(-5_000) + JSON.stringify(givenUp));
   return { output, givenUp: Object.keys(givenUp).toSorted() };
 }
 

@@ -1,6 +1,6 @@
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
-import { createServer } from "node:http";
+import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
 import type { AddressInfo } from "node:net";
 import { text } from "node:stream/consumers";
 import { agent, role } from "@plexus/core";
@@ -26,6 +26,7 @@ async function provider({ open = false } = {}) {
     moved: "",
     grants: [] as string[],
     requests: 0,
+    lists: 0,
   };
   const token = (form: URLSearchParams): Reply => {
     state.grants.push(form.get("grant_type")!);
@@ -41,6 +42,7 @@ async function provider({ open = false } = {}) {
     if (body === "") return [405];
     const { id, method } = JSON.parse(body) as { id?: number; method: string };
     if (method !== "initialize" && session !== state.session) return [session ? 404 : 400];
+    if (method === "tools/list") state.lists++;
     const result = {
       initialize: {
         protocolVersion: "2025-11-25",
@@ -54,7 +56,7 @@ async function provider({ open = false } = {}) {
       ? [200, { jsonrpc: "2.0", id, result }, { "mcp-session-id": state.session }]
       : [202];
   };
-  const server = createServer(async (request, response) => {
+  const serve = async (request: IncomingMessage, response: ServerResponse) => {
     state.requests++;
     const body = await text(request);
     const { pathname, searchParams: query } = new URL(request.url!, origin);
@@ -90,9 +92,13 @@ async function provider({ open = false } = {}) {
     response
       .writeHead(status, { "content-type": "application/json", ...headers })
       .end(JSON.stringify(json));
-  }).listen(0, "127.0.0.1");
+  };
+  const server = createServer((request, response) => void serve(request, response)).listen(
+    0,
+    "127.0.0.1",
+  );
   await once(server, "listening");
-  onTestFinished(() => void server.close().closeAllConnections());
+  onTestFinished(() => server.close().closeAllConnections());
   const origin: string = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   return { state, origin, url: `${origin}/mcp` };
 }
@@ -131,9 +137,9 @@ test("callers do not notice that a session has ended; a server that is down leav
   state.session = "second";
   for (const output of await Promise.all(upTo(5).map(work)))
     expect(output).toMatchObject({ content: [{ text: "second" }] });
-  const before = state.requests;
+  const before = state.lists;
   await work();
-  expect(state.requests, "the list of tools is cached").toBe(before + 1);
+  expect(state.lists, "the list of tools is cached").toBe(before);
   state.down = true;
   await expect(work()).rejects.toMatchObject({ code: "AGENT_LOST" });
   await expect.poll(() => mesh.agents.list("far")).toEqual([]);

@@ -34,7 +34,7 @@ const node = (file: string, ...args: string[]) => ({
 });
 const unruly = (...args: string[]) => node("unruly-server.ts", ...args);
 const callOn = (mesh: Mesh) => (tool: string, input?: unknown) =>
-  mesh.agents.invoke("outside", tool, input) as Promise<Output>;
+  mesh.agents.invoke("outside", tool, input, { timeout: "30s" }) as Promise<Output>;
 const codeOf = (call: Promise<unknown>) =>
   call.then(
     () => "ok",
@@ -197,8 +197,8 @@ test("plexus call reaches a server of the mesh file, which ends with its helper 
   const env = { PLEXUS_SERVERS: t.broker.url, PLEXUS_MESH: t.name };
   await using gateway = startPlexus(["gateway", file, "--port", "0"], env);
   await (await t.join()).agents.waitFor("outside");
-  const { stdout, stderr } = await plexus(["call", "outside.pids", "{}"], { env });
-  expect(stdout, stderr).toContain("pids");
+  const { stdout, stderr } = await plexus(["call", "outside", "pids", "{}", "--json"], { env });
+  expect(stderr).toBe("");
   const { pids } = (JSON.parse(stdout) as Output).structuredContent;
   expect(pids.map(isAlive)).toEqual([true, true]);
   process.kill(gateway.pid, "SIGKILL");

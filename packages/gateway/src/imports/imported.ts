@@ -74,12 +74,15 @@ export class Imported {
 
   async #run(connect: Connect): Promise<void> {
     let failures = 0;
+    let told = "";
     while (!this.#stop.signal.aborted) {
       const { error, servedMs } = await this.#serve(connect);
       if (this.#stop.signal.aborted) break;
       failures = servedMs > STEADY_MS ? 0 : failures + 1;
       const reason = reasonOf(error);
-      this.#log.warn({ reason }, `${this.#name} is not available; the gateway tries again`);
+      if (reason !== told || servedMs > 0)
+        this.#log.warn({ reason }, `${this.#name} is not available, and is tried again: ${reason}`);
+      told = reason;
       if (servedMs === 0 || failures > QUICK_RESTARTS) this.#leave();
       await this.#rest(Math.min(MAX_PAUSE_MS, FIRST_PAUSE_MS * 2 ** failures));
     }
@@ -137,9 +140,7 @@ export class Imported {
     const contract = agent(this.#name, {
       description,
       version: /^\d{1,9}\.\d{1,9}\.\d{1,9}/.exec(remote.version ?? "")?.[0] ?? "0.0.0",
-      capabilities: Object.fromEntries(
-        offered.map(([name, { run: _, ...one }]) => [name, { ...one, timeout }]),
-      ),
+      capabilities: Object.fromEntries(offered.map(([name, one]) => [name, { ...one, timeout }])),
     });
     const described = JSON.stringify(describeAgent(contract));
     if (this.#closing || described === this.#hosted?.described) return;
@@ -193,10 +194,10 @@ export class Imported {
     const { signal } = passage;
     const run = async () => (await this.#find(name, signal)).run(input, signal, context);
     // The connection was stale, and nothing has run.
-    const again = (error: unknown) =>
-      isMeshError(error, "AGENT_LOST") && error.retryable && !this.#remote
-        ? run()
-        : Promise.reject(error);
+    const again = (error: unknown) => {
+      if (isMeshError(error, "AGENT_LOST") && error.retryable && !this.#remote) return run();
+      throw error;
+    };
     try {
       return await raceSignal(run().catch(again), signal);
     } catch (error) {

@@ -43,7 +43,7 @@ export function childTransport(server: McpServer, onStderr: (text: string) => vo
     ? new TetheredChild(program)
     : new StdioClientTransport({ ...program, stderr: "pipe" });
   transport.stderr!.on("data", (chunk: Buffer) => onStderr(chunk.toString()));
-  return transport as Transport;
+  return transport;
 }
 
 /** The SDK tells a child from a network by `stderr` and `pid`. */

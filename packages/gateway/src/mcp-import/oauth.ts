@@ -88,7 +88,7 @@ export class OAuth {
     } catch (error) {
       // Only now that it is stored can the link be used.
       if (link !== undefined && link !== this.#announced)
-        this.#edge.mesh.log.warn({ link }, `to log the gateway in to ${this.#name}, open the link`);
+        this.#edge.mesh.log.warn({ link }, `to log the gateway in to ${this.#name}, open ${link}`);
       this.#announced = link;
       if (isMeshError(error)) throw error;
       const text = `The gateway is not logged in to ${this.#name}: ${reasonOf(error)}`;

@@ -1,7 +1,7 @@
 import {
   Client,
+  INVALID_PARAMS,
   ProtocolError,
-  ProtocolErrorCode,
   SdkHttpError,
   StreamableHTTPClientTransport,
   specTypeSchemas,
@@ -51,8 +51,10 @@ export class McpSession implements Connection {
         versionNegotiation: { mode: era, probe: { timeoutMs: startTimeout / (command ? 4 : 1) } },
         extensions: [this.#tasks],
         capabilities: answer ? { elicitation: { form: { applyDefaults: true } } } : {},
-        listChanged: { tools: { autoRefresh: false, debounceMs: 0, onChanged: events.changed } },
-        logger: { debug, warn: debug, error: debug },
+        listChanged: {
+          tools: { autoRefresh: false, debounceMs: 0, onChanged: () => events.changed() },
+        },
+        logger: { debug, warn: debug },
       },
     );
     if (answer) this.#client.setRequestHandler("elicitation/create", (one) => this.#answer(one));
@@ -137,8 +139,8 @@ export class McpSession implements Connection {
         this.#tasks.cancel(id).catch(() => undefined);
         throw error;
       });
-    if (ended.status === "completed") return ended.result as CallToolResult;
-    const why = ended.status === "failed" ? String(ended.error["message"]) : "it was canceled";
+    if (ended.status === "completed") return { content: [], ...ended.result };
+    const why = ended.status === "failed" ? ended.error.message : "it was canceled";
     throw new MeshError("AGENT_FAILED", `The server's task has failed: ${tidy(why)}`);
   }
 
@@ -169,7 +171,7 @@ export class McpSession implements Connection {
 
   #explain(error: unknown): unknown {
     if (error instanceof ProtocolError) {
-      const wrong = error.code === ProtocolErrorCode.InvalidParams;
+      const wrong = error.code === INVALID_PARAMS;
       return new MeshError(wrong ? "INVALID_INPUT" : "AGENT_FAILED", reasonOf(error));
     }
     if (!(error instanceof SdkHttpError)) return error;

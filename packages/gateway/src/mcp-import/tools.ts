@@ -54,7 +54,7 @@ function objectWith(required: readonly string[]): z.ZodType {
   );
 }
 
-function outputOf({ content = [], structuredContent, isError }: CallToolResult): unknown {
+function outputOf({ content, structuredContent, isError }: CallToolResult): unknown {
   if (!isError) return { content, ...(structuredContent !== undefined && { structuredContent }) };
   const text = tidy(
     content.flatMap((block) => (block.type === "text" ? block.text : [])).join(" "),
