@@ -1,5 +1,6 @@
 import { join } from "node:path";
 import { build, type Plugin } from "rolldown";
+import { minifySync } from "rolldown/utils";
 import { LIBRARIES, PROGRAMS, isExternal, root } from "./layout.ts";
 
 const entries: Record<string, string> = { ...LIBRARIES, ...PROGRAMS };
@@ -20,8 +21,29 @@ const relocate: Plugin = {
   },
 };
 
+/** Takes the white space out of chunks that are almost wholly the code of others. */
+const compact: Plugin = {
+  name: "compact",
+  generateBundle(_, bundle) {
+    for (const chunk of Object.values(bundle)) {
+      if (chunk.type !== "chunk" || chunk.isEntry) continue;
+      const foreign = Object.entries(chunk.modules)
+        .filter(([id]) => id.includes("node_modules"))
+        .reduce((sum, [, { renderedLength }]) => sum + renderedLength, 0);
+      if (foreign < 0.9 * chunk.code.length) continue;
+      const { code, errors } = minifySync(chunk.fileName, chunk.code, {
+        module: true,
+        compress: false,
+        mangle: false,
+      });
+      if (errors[0]) throw new Error(`${chunk.fileName}: ${errors[0].message}`);
+      chunk.code = code;
+    }
+  },
+};
+
 /**
- * Bundles the built packages. Entries share chunks, so each class exists once, and nothing is minified, so stack traces can be read.
+ * Bundles the built packages. Entries share chunks, so each class exists once, and no name is shortened, so stack traces can be read.
  * @returns the files that went into it
  */
 export async function bundleCode(dir: string): Promise<string[]> {
@@ -37,7 +59,7 @@ export async function bundleCode(dir: string): Promise<string[]> {
     platform: "node",
     tsconfig: false,
     external: isExternal,
-    plugins: [relocate],
+    plugins: [relocate, compact],
     checks: { pluginTimings: false },
     output: { dir, format: "esm", comments: { jsdoc: false } },
   });

@@ -11,6 +11,7 @@ import { UsageError } from "../terminal/exit-codes.ts";
 import { fired, interruptible } from "../terminal/interrupt.ts";
 import { note, print, printJson } from "../terminal/output.ts";
 import { declaredGateway } from "./options.ts";
+import { boundYoungHeap } from "./young-heap.ts";
 
 interface ServeOptions extends MeshOptions {
   readonly host?: string;
@@ -55,6 +56,7 @@ async function serve(file: string | undefined, flags: ServeOptions): Promise<voi
   });
   await interruptible(async (signal) => {
     await using gateway = await startGateway(mesh, options);
+    boundYoungHeap();
     const metrics = await frontOf(mesh).serveMetrics();
     const who = options.callers ? "known callers" : "every program on this machine";
     if (json) printJson({ mesh: mesh.mesh, url: gateway.url, address: gateway.address, metrics });

@@ -48,6 +48,23 @@ export async function viewOf(mesh: Mesh, { owner: _, ...known }: TaskRecord): Pr
   };
 }
 
+/** No host answers for a task that ends while it is looked for, so its end cuts the look short. */
+async function firstView(mesh: Mesh, record: TaskRecord): Promise<TaskView> {
+  const seen = new AbortController();
+  const ended = mesh.tasks
+    .get(record.id, record)
+    .result({ signal: seen.signal })
+    .then(
+      () => undefined,
+      () => undefined,
+    );
+  try {
+    return (await Promise.race([viewOf(mesh, record), ended])) ?? (await viewOf(mesh, record));
+  } finally {
+    seen.abort();
+  }
+}
+
 /** The task as it is, then after each change, up to its end. */
 export async function* viewsOf(
   mesh: Mesh,
@@ -64,7 +81,7 @@ export async function* viewsOf(
     return heard;
   };
   let next = listen();
-  let view = await viewOf(mesh, record);
+  let view = await firstView(mesh, record);
   let waitMs = LOOK_MS;
   yield view;
   while (view.endedAt === undefined) {
