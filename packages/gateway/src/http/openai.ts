@@ -89,7 +89,10 @@ async function complete(edge: Edge, c: Exchange, caller: Caller): Promise<Respon
 
   /** The chunks are the answer if there are any, so it is the same with and without `stream`. */
   async function* texts(): AsyncGenerator<string, void, void> {
-    if (!ofChunk) return yield ofOutput!(await caller.call(...call));
+    if (!ofChunk) {
+      yield ofOutput!(await caller.call(...call));
+      return;
+    }
     const chunks = await caller.stream(...call);
     let said = false;
     for await (const chunk of chunks) {

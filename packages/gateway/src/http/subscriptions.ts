@@ -1,7 +1,7 @@
 import { onAbort } from "@plexus/core";
 import type { Exchange } from "../server/edge.ts";
 import { EventStream } from "../server/event-stream.ts";
-import { SENT, signalOf } from "../server/exchange.ts";
+import { SENT } from "../server/exchange.ts";
 
 /** Answers with the events of a source. `begin` resolves with the function that ends it. */
 export type Subscribe = (
@@ -26,8 +26,9 @@ export function subscriptions(closing: AbortSignal): Subscribe {
     };
     open.add(end);
     stream.begin();
-    if (closing.aborted || c.env.incoming.method === "HEAD") end();
-    else onAbort(signalOf(c), end);
+    const { method, socket } = c.env.incoming;
+    if (closing.aborted || socket.destroyed || method === "HEAD") end();
+    else socket.on("close", end);
     return SENT;
   };
 }

@@ -2,7 +2,7 @@ import { MeshError } from "@plexus/core";
 import { Refusal } from "../base/errors.ts";
 import type { TopicEvent, Where } from "../facade/feeds.ts";
 import type { Edge } from "../server/edge.ts";
-import { frame } from "../server/event-stream.ts";
+import { frame, type EventStream } from "../server/event-stream.ts";
 import { sendJson } from "../server/exchange.ts";
 import { wholeNumber } from "./request.ts";
 import type { Subscribe } from "./subscriptions.ts";
@@ -16,6 +16,9 @@ function frameOf(event: TopicEvent): Buffer {
     frames.set(event, (bytes = Buffer.from(frame(event.json, undefined, event.position))));
   return bytes;
 }
+
+/** Made apart from the route, so that an open stream does not keep all of its request. */
+const senderTo = (stream: EventStream) => (event: TopicEvent) => stream.send(frameOf(event));
 
 export function mountTopics(edge: Edge, subscribe: Subscribe): void {
   const { app } = edge;
@@ -48,7 +51,7 @@ export function mountTopics(edge: Edge, subscribe: Subscribe): void {
       const start = fresh
         ? ((await edge.mesh.topics.last(topic, { where }))?.sequence ?? 0)
         : undefined;
-      const stop = await topics.follow(name, (event) => stream.send(frameOf(event)), {
+      const stop = await topics.follow(name, senderTo(stream), {
         where,
         after,
       });
