@@ -1,4 +1,4 @@
-import { token, type Agent, type Topic } from "@plexus/core";
+import { token, type Agent, type Topic, withRight } from "@plexus/core";
 import { z } from "zod";
 import { createClient, createRoute, type ClientOptions } from "./calls/client.ts";
 import {
@@ -104,7 +104,7 @@ export class Access {
       subscriber.confirmed = true;
     } catch (error) {
       await subscriber.unsubscribe();
-      throw error;
+      throw withRight(error, { right: "subscribes", kind: "topic", name: topic.name });
     }
     return subscriber;
   }

@@ -112,7 +112,8 @@ export class Session extends Features implements HostingSite {
     const { mesh, name, client, log, link, subjects, trust } = opened;
     this.trust = trust;
     const role = trust?.principal.role ?? ADMIN.name;
-    if (role !== ADMIN.name) link.refusals.role = { name: role, mesh };
+    const external = !(options.creds ?? process.env["PLEXUS_CREDS"]);
+    if (role !== ADMIN.name) link.refusals.role = { name: role, mesh, external };
     this.mesh = mesh;
     this.name = name;
     this.client = client;

@@ -1,4 +1,3 @@
-import { hostname, userInfo } from "node:os";
 import { MeshError, closest, isToken } from "@plexus/core";
 import type { Halt, Mesh } from "@plexus/mesh";
 import { InvalidArgumentError, type Command } from "commander";
@@ -6,6 +5,7 @@ import { UsageError } from "../terminal/exit-codes.ts";
 import { haltLine, targetOf } from "./halted.ts";
 import { meshCommand, withMesh, type MeshOptions } from "../arguments/mesh-options.ts";
 import { note, oneLine, print, printJson } from "../terminal/output.ts";
+import { localUser } from "../terminal/local-user.ts";
 
 interface TargetOptions extends MeshOptions {
   readonly all?: true;
@@ -61,7 +61,7 @@ async function halt(mesh: Mesh, subject: string, options: HaltOptions): Promise<
   const { reason, finish = false, json } = options;
   const halted = await mesh.halt(subject, {
     finish,
-    by: whoAmI(),
+    by: mesh.principal?.name ?? localUser(),
     ...(reason === undefined ? {} : { reason }),
   });
   const { agent, capability } = halted;
@@ -134,14 +134,6 @@ function notHalted(subject: string, left: readonly Halt[]): MeshError {
 function subjectOf(target: string | undefined, { all }: TargetOptions): string | undefined {
   if (all && target !== undefined) throw new UsageError(`Name ${target} or --all, not both.`);
   return all ? EVERYTHING : target;
-}
-
-function whoAmI(): string {
-  try {
-    return `${userInfo().username}@${hostname()}`;
-  } catch {
-    return hostname(); // a container may run as a user that has no name
-  }
 }
 
 function targetArgument(text: string): string {

@@ -1,7 +1,7 @@
 import type { Mesh } from "@plexus/mesh";
 import { UsageError } from "../terminal/exit-codes.ts";
 import { isWide } from "../terminal/table.ts";
-import { ADMIN, MeshError } from "@plexus/core";
+import { ADMIN, lackOfRight } from "@plexus/core";
 
 /** An id that Plexus has made: a ULID, also in the thread of a task. It begins with its time, so it is its end that tells it from its neighbours. */
 const MADE = /^(?:task@)?[0-9A-HJKMNP-TV-Z]{26}$/;
@@ -46,6 +46,6 @@ export async function wholeTaskId(mesh: Mesh, typed: string): Promise<string> {
   const id = await wholeId(typed, (matches) => mesh.tasks.ids(matches));
   const role = mesh.principal?.role ?? ADMIN.name;
   if (role === ADMIN.name || !PART.test(id)) return id;
-  const text = `Task ${id} does not exist, or role "${role}" may not read it: that takes the task's agent in \`reads\` or \`submits\`.`;
-  throw new MeshError("UNAUTHORIZED", text);
+  const text = `Task ${id} does not exist, or role "${role}" may not read it.`;
+  throw lackOfRight(text, { role, add: ["reads: [<the agent>]"] });
 }

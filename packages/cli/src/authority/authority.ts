@@ -1,4 +1,3 @@
-import { hostname } from "node:os";
 import { join } from "node:path";
 import { isDeepStrictEqual } from "node:util";
 import {
@@ -20,6 +19,7 @@ import { FILES, Folder } from "./folder.ts";
 import { renewable, revoke, writeCredentials } from "./principals.ts";
 import { addKey, dropOldKeys, nameOf, type Key } from "./rotation.ts";
 import { OWN_PRINCIPAL, invalid, principalIn, roleIn, statusOf, type State } from "./state.ts";
+import { localUser } from "../terminal/local-user.ts";
 
 /** What holds for the whole mesh. */
 export type Policy = Omit<TrustSettings, "roles" | "scopes">;
@@ -243,7 +243,7 @@ function configureRoles(state: State): void {
 
 /** Notes a change for the audit trail. Only new credentials hold without a push. */
 function record(state: State, action: string, target: string, details = {}): void {
-  const by = `${process.env["USER"] ?? process.env["USERNAME"] ?? "unknown"}@${hostname()}`;
+  const by = localUser();
   state.changes.push({
     action: `auth.${action}`,
     target,

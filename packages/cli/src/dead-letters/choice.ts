@@ -1,4 +1,4 @@
-import { isMeshError, toMeshError, type MeshError } from "@plexus/core";
+import { isMeshError, toMeshError, type MeshError, needing } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import type { Command } from "commander";
 import { chooseLetters, type LetterOptions } from "./list.ts";
@@ -6,6 +6,7 @@ import { EXIT, UsageError } from "../terminal/exit-codes.ts";
 import { meshCommand, inspectMesh } from "../arguments/mesh-options.ts";
 import { note, oneLine, print, printJson } from "../terminal/output.ts";
 import { wholeTaskId } from "../arguments/short-id.ts";
+import { notePartial } from "../terminal/partial-list.ts";
 
 interface ChoiceOptions extends LetterOptions {
   readonly all?: true;
@@ -57,7 +58,7 @@ export async function decideOne(
   typed: string,
   { json }: LetterOptions,
 ): Promise<void> {
-  const id = await wholeTaskId(mesh, typed);
+  const id = await wholeTaskId(mesh, typed).catch(needingLetters());
   await decide(mesh, id);
   if (json) printJson({ [done]: [id], failed: [] });
   else print(`${done} ${id}`);
@@ -71,12 +72,15 @@ async function decideAll(
 ): Promise<void> {
   const tried = new Set<string>();
   const left = async (): Promise<string[]> => {
-    const letters = await mesh.tasks.deadLetters.list({
-      limit: PAGE,
-      signal,
-      ...(agent === undefined ? {} : { agent }),
-      ...(capability === undefined ? {} : { capability }),
-    });
+    const letters = await mesh.tasks.deadLetters
+      .list({
+        limit: PAGE,
+        signal,
+        ...(tried.size === 0 && { onPartial: notePartial }),
+        ...(agent === undefined ? {} : { agent }),
+        ...(capability === undefined ? {} : { capability }),
+      })
+      .catch(needingLetters(agent));
     return letters.map(({ id }) => id).filter((id) => !tried.has(id));
   };
   const succeeded: string[] = [];
@@ -110,5 +114,11 @@ async function decideAll(
     for (const { id, error } of failed) note(`${id}: ${error.code}: ${oneLine(error.message)}`);
     print(`${done} ${succeeded.length}${failed.length === 0 ? "" : `, failed ${failed.length}`}`);
   }
-  if (failed.length > 0) process.exitCode = EXIT.failed;
+  const refused = failed.every(({ error }) => error.code === "UNAUTHORIZED");
+  if (failed.length > 0) process.exitCode = refused ? EXIT.unavailable : EXIT.failed;
+}
+
+/** Finding the letters takes less than deciding on them. */
+function needingLetters(name = "<the agent>"): (error: unknown) => never {
+  return needing({ right: "deadLetters", kind: "agent", name });
 }

@@ -10,6 +10,7 @@ import {
 import { ago, oneLine, paint, print, printJson } from "../terminal/output.ts";
 import { printTable } from "../terminal/table.ts";
 import { shortIds } from "../arguments/short-id.ts";
+import { notePartial } from "../terminal/partial-list.ts";
 
 /** The options that choose dead letters. */
 export interface LetterOptions extends MeshOptions {
@@ -33,6 +34,7 @@ export function dlqListCommand(): Command {
         const { agent, capability, limit } = options;
         const letters = await mesh.tasks.deadLetters.list({
           signal,
+          onPartial: notePartial,
           ...(agent === undefined ? {} : { agent }),
           ...(capability === undefined ? {} : { capability }),
           ...(limit === undefined ? {} : { limit }),

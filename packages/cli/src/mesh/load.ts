@@ -8,9 +8,10 @@ import {
   inspectMesh,
   type MeshOptions,
 } from "../arguments/mesh-options.ts";
-import { paint, print, printJson } from "../terminal/output.ts";
+import { note, paint, print, printJson } from "../terminal/output.ts";
 import { printTable } from "../terminal/table.ts";
 import { isGraphHost, printGraphHosts } from "../terminal/graph-hosts.ts";
+import { EXIT } from "../terminal/exit-codes.ts";
 
 interface LoadOptions extends MeshOptions {
   readonly all?: boolean;
@@ -51,17 +52,28 @@ async function show(
     }
     if (options.json) printJson(balance);
     else showTables(balance, options);
+    if (balance.hidden) {
+      const names = balance.hidden.join(", ");
+      note(
+        `plexus: the waiting tasks of ${names} are not shown. Add to the role: reads: [${names}] or operates: ["inspect"]`,
+      );
+      if (agent !== undefined && !options.watch) process.exitCode = EXIT.unavailable;
+    }
     if (options.watch) await sleep(PERIOD_MS, undefined, { signal }).catch(() => undefined);
   } while (options.watch && !signal.aborted);
 }
 
-function showTables({ instances, lanes }: Balance, { watch, all }: LoadOptions): void {
+function showTables({ instances, lanes, hidden }: Balance, { watch, all }: LoadOptions): void {
   const folded = all ? [] : instances.filter(isGraphHost);
   const listed = instances.filter((one) => !folded.includes(one));
   if (watch) print(paint("dim", new Date().toISOString().slice(11, 19)));
   if (instances.length === 0) print("No agents.");
   if (listed.length > 0)
-    printTable(INSTANCES, listed.map(instanceRow), { spare: ["WEIGHT", "PLACED"] });
+    printTable(
+      INSTANCES,
+      listed.map((one) => instanceRow(one, hidden)),
+      { spare: ["WEIGHT", "PLACED"] },
+    );
   if (listed.length > 0 && folded.length > 0) print("");
   if (folded.length > 0) printGraphHosts(folded);
   if (lanes.length === 0) return;
@@ -69,7 +81,7 @@ function showTables({ instances, lanes }: Balance, { watch, all }: LoadOptions):
   printTable(LANES, lanes.map(laneRow));
 }
 
-function instanceRow(load: InstanceLoad): string[] {
+function instanceRow(load: InstanceLoad, hidden: Balance["hidden"]): string[] {
   const { agent, instance, weight, calls, tasks, placed, draining } = load;
   return [
     paint("bold", agent),
@@ -78,7 +90,7 @@ function instanceRow(load: InstanceLoad): string[] {
     `${calls.running}/${calls.slots}`,
     String(calls.queued),
     tasks === undefined ? "-" : `${tasks.running}/${tasks.slots}`,
-    String(placed),
+    hidden?.includes(agent) ? "?" : String(placed),
     draining ? paint("yellow", "draining") : "",
   ];
 }

@@ -12,6 +12,7 @@ import { harmless, oneLine, paint, print, printJson, uptime } from "../terminal/
 import { PLEXUS } from "../terminal/command-name.ts";
 import { printTable } from "../terminal/table.ts";
 import { shortIds } from "../arguments/short-id.ts";
+import { notePartial } from "../terminal/partial-list.ts";
 
 interface TaskListOptions extends MeshOptions, Omit<ListTasksOptions, "signal"> {}
 
@@ -40,6 +41,7 @@ export function taskListCommand(): Command {
       inspectMesh(options, async (mesh, signal) => {
         const tasks = await mesh.tasks.list({
           signal,
+          onPartial: notePartial,
           ...(agent === undefined ? {} : { agent }),
           ...(capability === undefined ? {} : { capability }),
           ...(state === undefined ? {} : { state }),

@@ -29,6 +29,14 @@ export function withWorkspace<T>(
 ): Promise<T> {
   return withMesh(options, async (mesh, signal) => {
     const timeout = toMs(options.timeout ?? HOST_TIMEOUT);
+    if (mesh.principal && mesh.agents(Workspaces.name).length === 0) {
+      // A call without a host names a missing right, and then starting a host would not help.
+      await mesh.agents
+        .invoke(Workspaces.name, "stat", {}, { signal, timeout })
+        .catch((error: unknown) => {
+          if (isMeshError(error, "UNAUTHORIZED")) throw error;
+        });
+    }
     await mesh.waitFor(Workspaces, { timeout, signal }).catch((error: unknown) => {
       if (!isMeshError(error, "NO_AGENT")) throw error;
       const text = `No process hosts the workspaces of mesh ${mesh.mesh}. \`plexus workspace serve\` does.`;

@@ -1,8 +1,9 @@
-import { MeshError, toMs, type Duration } from "@plexus/core";
+import { MeshError, toMs, type Duration, isMeshError } from "@plexus/core";
 import type { Session } from "../session.ts";
 import { checkedScopes, missingScope } from "../tokens/scopes.ts";
 import { hashOf, matches, newSecret, readToken, writeToken } from "../tokens/secrets.ts";
 import { SessionTable, type SessionRecord } from "../tokens/session-table.ts";
+import { lackingRight } from "../nats/connection/rehearsal.ts";
 
 /** What a token stands for. Times are milliseconds since the epoch. */
 export interface TokenSession {
@@ -74,14 +75,16 @@ export class MeshTokens {
     const issuedAt = Date.now();
     const endsAt = issuedAt + lifetimeMs;
     const { fields, issued } = nextTokens(newSecret(), ttlMs, endsAt);
-    const record = await this.#table(options).add({
-      subject,
-      scopes,
-      issuedAt,
-      endsAt,
-      ttlMs,
-      ...fields,
-    });
+    const record = await this.#table(options)
+      .add({
+        subject,
+        scopes,
+        issuedAt,
+        endsAt,
+        ttlMs,
+        ...fields,
+      })
+      .catch((error: unknown) => this.#unwritten(error));
     this.#granted("token.issue", record);
     return issued(record);
   }
@@ -147,6 +150,14 @@ export class MeshTokens {
       )
       .map(sessionOf)
       .toSorted((a, b) => a.issuedAt - b.issuedAt);
+  }
+
+  /** A write begins by reading, whose refusal would name too small a right, or a missing stream. */
+  async #unwritten(error: unknown): Promise<never> {
+    if (!isMeshError(error, "UNAUTHORIZED")) throw error;
+    const { link } = this.#session.requireOpen();
+    const key = link.toBucket(`$KV.${link.mesh}-+tokens.none`);
+    throw (link.refusals.role && (await lackingRight(link, key))) ?? error;
   }
 
   #table({ signal }: { readonly signal?: AbortSignal }): SessionTable {

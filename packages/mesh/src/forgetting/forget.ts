@@ -54,6 +54,12 @@ export async function forget(
   options: ForgetOptions,
 ): Promise<ForgetReport> {
   check(id, options);
+  const role = runtime.link.refusals.role?.name;
+  if (role !== undefined) {
+    runtime.audit?.refuse({ action: "forget", target: "*" });
+    const text = `Role ${role} may not forget: only an admin may.`;
+    throw new MeshError("UNAUTHORIZED", text, { details: { role, add: [] } });
+  }
   const { only, dryRun = false, signal } = options;
   if (runtime.domains.split) throw runtime.domains.split;
   const token = escapeKey(id);

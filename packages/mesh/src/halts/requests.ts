@@ -12,7 +12,7 @@ export interface HaltOptions {
   readonly reason?: string;
   /** Lets what runs come to its end; by default it is canceled. */
   readonly finish?: boolean;
-  /** Who halts it. Default: name and host of this process. */
+  /** Who halts it. Default: the principal of this process, or else its name and host. */
   readonly by?: string;
 }
 
@@ -23,15 +23,16 @@ export type HaltSubject = Agent | Entity | string;
 interface Operator {
   readonly name: string;
   readonly log: Logger;
+  readonly trust: { readonly principal: { readonly name: string } } | undefined;
   readonly halting: Halting;
   readonly audit: Auditor | undefined;
 }
 
 /** See `mesh.halt()`. */
 export async function halt(
-  { name, log, halting, audit }: Operator,
+  { name, trust, log, halting, audit }: Operator,
   subject: HaltSubject,
-  { reason, finish = false, by = `${name}@${hostname()}` }: HaltOptions,
+  { reason, finish = false, by = trust?.principal.name ?? `${name}@${hostname()}` }: HaltOptions,
 ): Promise<Halt> {
   const target = targetOf(subject);
   const made: Halt = {

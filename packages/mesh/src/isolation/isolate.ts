@@ -47,15 +47,18 @@ export async function isolate(
   for (const name of agents) {
     signal?.throwIfAborted();
     const own = site.tasks.services(name);
-    await own.store.create();
     if (await own.store.isShared()) moving.set(name, own);
+    await own.store.create(moving.has(name));
   }
   if (moving.size > 0) await move.tasks(moving);
+  for (const name of agents) await site.tasks.services(name).store.moved();
   for (const name of entities) {
     signal?.throwIfAborted();
     const { store } = site.entities.servicesOf(name);
-    await store.create();
-    if (await store.hasShared("commands")) await move.commands(name);
+    const waiting = await store.hasShared("commands");
+    await store.create(waiting);
+    if (waiting) await move.commands(name);
+    await store.moved();
   }
   return move.moved;
 }

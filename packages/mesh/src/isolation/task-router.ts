@@ -1,5 +1,5 @@
 import { hash } from "node:crypto";
-import { isMeshError, toMs, type Agent } from "@plexus/core";
+import { isMeshError, toMs, type Agent, needing, type Right } from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
 import type { InstanceReport } from "../membership/instance-report.ts";
 import { ownerOf, runtimeOf } from "../runtime/isolation.ts";
@@ -9,7 +9,7 @@ import { balanceOf, type Balance } from "../tasks/balance.ts";
 import { StoredLetters, noLetter, type DeadLetters } from "../tasks/dead-letters.ts";
 import { demandTaskId, type Handle, type TaskHandle } from "../tasks/handle.ts";
 import { keyedId } from "../tasks/keyed-task.ts";
-import { checkListOptions } from "../tasks/list-options.ts";
+import { checkListOptions, type ListOptions } from "../tasks/list-options.ts";
 import { listTasks, searchIds, type ListTasksOptions } from "../tasks/list.ts";
 import { Offers, type Wanted } from "../tasks/offers.ts";
 import type { TaskServices } from "../tasks/services.ts";
@@ -22,6 +22,13 @@ import { SoughtTask } from "./sought-task.ts";
 import { TaskSearch, type Owner } from "./task-search.ts";
 
 const OPEN_MS = 30_000;
+
+function needingOf(agent: Owner, right: Right, meaning?: string): (error: unknown) => never {
+  return needing(
+    { right, kind: "agent", name: agent ?? "<the agent>" },
+    meaning && agent ? `${meaning} of ${agent}` : meaning,
+  );
+}
 
 /** All durable work of one process: hands each request to the streams of the agent that it concerns. */
 export class TaskRouter {
@@ -37,12 +44,12 @@ export class TaskRouter {
     list: async (given) => {
       const options = given ?? {};
       const { limit } = checkListOptions(options);
-      const found = await this.#read(options.agent, (one) => this.#lettersIn(one).list(options));
+      const found = await this.#read(options, (one) => this.#lettersIn(one).list(options));
       return this.#search ? found.toSorted((a, b) => a.at - b.at).slice(-limit) : found;
     },
     get: async (id) => (await this.#lettersWith(id)).get(id),
-    retry: async (id) => (await this.#lettersWith(id)).retry(id),
-    discard: async (id) => (await this.#lettersWith(id)).discard(id),
+    retry: (id) => this.#decide(id, (letters) => letters.retry(id)),
+    discard: (id) => this.#decide(id, (letters) => letters.discard(id)),
   };
 
   constructor(runtime: Runtime, options: TaskOptions) {
@@ -135,11 +142,11 @@ export class TaskRouter {
   }
 
   list(options: ListTasksOptions): Promise<TaskStatus[]> {
-    return listTasks((list) => this.#read(options.agent, list), options);
+    return listTasks((list) => this.#read(options, list), options);
   }
 
   async ids(matches: (id: string) => boolean): Promise<string[]> {
-    return [...new Set(await this.#read(undefined, (one) => searchIds(one, matches)))];
+    return [...new Set(await this.#read({}, (one) => searchIds(one, matches)))];
   }
 
   /** How the work of agents is spread. */
@@ -153,6 +160,7 @@ export class TaskRouter {
   }
 
   connectionRestored(): void {
+    this.#search?.connectionRestored();
     for (const tasks of this.#tasks.values()) tasks.connectionRestored();
   }
 
@@ -171,9 +179,12 @@ export class TaskRouter {
     });
   }
 
-  #read<T>(agent: Owner, read: (services: TaskServices) => Promise<T[]>): Promise<T[]> {
-    if (this.#search && agent === undefined) return this.#search.everywhere(read);
-    return read(this.services(agent));
+  #read<T>(
+    { agent, onPartial }: ListOptions,
+    read: (services: TaskServices) => Promise<T[]>,
+  ): Promise<T[]> {
+    if (this.#search && agent === undefined) return this.#search.everywhere(read, onPartial);
+    return read(this.services(agent)).catch(needingOf(agent, "reads", "read the tasks"));
   }
 
   /** The task of an id, if this user can see one. */
@@ -201,6 +212,15 @@ export class TaskRouter {
     const services = await this.#holding(id);
     if (services === undefined) throw noLetter(id);
     return this.#lettersIn(services);
+  }
+
+  async #decide<T>(id: string, decide: (letters: DeadLetters) => Promise<T>): Promise<T> {
+    const services = await this.#holding(id).catch(needingOf(undefined, "deadLetters"));
+    if (services === undefined) throw noLetter(id);
+    const { owner } = services.runtime.subjects;
+    return decide(this.#lettersIn(services)).catch(
+      needingOf(owner, "deadLetters", "retry or discard dead letters"),
+    );
   }
 
   #lettersIn(services: TaskServices): DeadLetters {

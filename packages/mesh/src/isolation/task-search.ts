@@ -1,4 +1,4 @@
-import { MeshError, isMeshError, isToken } from "@plexus/core";
+import { MeshError, isMeshError, isToken, lackOfRight } from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
 import { dropOldest } from "../base/drop-oldest.ts";
 import { noneWithoutStream } from "../nats/jetstream/error.ts";
@@ -45,13 +45,22 @@ export class TaskSearch {
   }
 
   /** What `read` finds in all streams that this user may read. Throws `UNAUTHORIZED` if those are none. */
-  async everywhere<T>(read: (services: TaskServices) => Promise<T[]>): Promise<T[]> {
+  async everywhere<T>(
+    read: (services: TaskServices) => Promise<T[]>,
+    onPartial?: (agents: readonly string[]) => void,
+  ): Promise<T[]> {
     const { found, owners, complete } = await this.#read(await this.#places(), read);
-    if (complete || owners.length > 0) return found;
-    throw new MeshError(
-      "UNAUTHORIZED",
-      `This user may read the tasks of no agent. ${this.#remedy()}`,
-    );
+    if (complete) return found;
+    if (owners.length === 0) throw this.#refusal("This user may read the tasks of no agent.");
+    const { isolated } = this.#runtime;
+    const sharing = typeof isolated === "object" ? isolated.except : [];
+    onPartial?.(owners.flatMap((owner) => owner ?? sharing).toSorted());
+    return found;
+  }
+
+  /** The permissions may be others now. */
+  connectionRestored(): void {
+    this.#refusedUntil.clear();
   }
 
   /** Whose a task or dead letter is. Throws `NO_TASK`; `UNAUTHORIZED` if it may be where this user cannot look; `CONFLICT`. */
@@ -72,14 +81,22 @@ export class TaskSearch {
       throw new MeshError("CONFLICT", text, { retryable: false });
     }
     if (complete) throw noTask(id);
-    const text = `Task ${id} does not exist, or this user may not read it: it may read the tasks of ${named(owners) || "no agent"}. ${this.#remedy()}`;
-    throw new MeshError("UNAUTHORIZED", text, { details: { task: id } });
+    const text = `Task ${id} does not exist, or this user may not read it: it may read the tasks of ${named(owners) || "no agent"}.`;
+    throw this.#refusal(text, { task: id });
   }
 
-  #remedy(): string {
-    const results = this.#runtime.subjects.of("<agent>").stream("results");
-    const role = this.#runtime.trust?.principal.role;
-    return `${role ? `Role "${role}"` : "Its role"} needs the task's agent in \`reads\` or \`submits\` (stream ${results}).`;
+  #refusal(what: string, details = {}): MeshError {
+    const { link, subjects } = this.#runtime;
+    const { name: role, external } = link.refusals.role ?? {};
+    if (role)
+      return lackOfRight(what, {
+        ...details,
+        role,
+        add: ["reads: [<the agent>]"],
+        ...(external && { external }),
+      });
+    const text = `${what} Its role needs the task's agent in \`reads\` or \`submits\` (stream ${subjects.of("<agent>").stream("results")}).`;
+    return new MeshError("UNAUTHORIZED", text, { details });
   }
 
   /** Tells, too, which of the places could be read. */

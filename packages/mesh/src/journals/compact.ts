@@ -32,6 +32,11 @@ export async function compactJournal(
   checkPlace("before", place);
   const { js, store, runtime } = services;
   const { stream } = source;
+  if (runtime.link.refusals.role) {
+    // Tries the right before anything is noted. No event has this subject.
+    const nothing = `${runtime.subjects.journal(journal, "none")}.none`;
+    await services.retryUntilDecided(() => js.purge(stream, nothing, 1));
+  }
   const before = await sequenceAt(services, source, place);
   const purge = async (token: string): Promise<number> => {
     const subject = runtime.subjects.journal(journal, token);

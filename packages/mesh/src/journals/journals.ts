@@ -1,4 +1,4 @@
-import { MeshError, type Journal, type Entity } from "@plexus/core";
+import { MeshError, type Journal, type Entity, needing } from "@plexus/core";
 import type { Bucket } from "../state/bucket.ts";
 import {
   demandSource,
@@ -94,7 +94,15 @@ export class Journals implements JournalHome {
         : this.#entitySource(contract);
     const spec = { home: this, source, name, version, on, initial: first };
     const projection = store === "memory" ? new MemoryProjection(spec) : new BucketProjection(spec);
-    await projection.open(onProgress);
+    const right =
+      store === "memory"
+        ? { right: "reads" as const }
+        : { right: "follows" as const, follower: name };
+    await projection
+      .open(onProgress)
+      .catch(
+        needing({ ...right, kind: contract.kind, name: contract.name }, `project ${contract.name}`),
+      );
     return this.keep(projection);
   }
 

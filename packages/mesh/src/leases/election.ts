@@ -1,4 +1,4 @@
-import { MeshError, onAbort, sleep, type Duration } from "@plexus/core";
+import { MeshError, onAbort, sleep, type Duration, isMeshError } from "@plexus/core";
 import type { HeldLease } from "./lease.ts";
 import { parseTtl } from "./expiry.ts";
 import type { Leader } from "./record.ts";
@@ -19,6 +19,8 @@ export interface ElectOptions {
   readonly ttl?: Duration;
   /** Runs while this process leads. When it ends, another process gets the turn, and this one stands again. */
   readonly onElected: (leadership: Leadership) => unknown;
+  /** Hears that this process lacks the right to stand (`UNAUTHORIZED`). It keeps trying, and stands once it has the right. */
+  readonly onRefused?: (error: MeshError) => unknown;
 }
 
 /** A process's part in an election; disposing resigns. */
@@ -60,7 +62,7 @@ export class ElectionCandidate implements Election {
     home: ElectionHome,
     view: LeaseView,
     name: string,
-    { ttl, onElected }: ElectOptions,
+    { ttl, onElected, onRefused }: ElectOptions,
     ended: () => void,
   ) {
     if (typeof onElected !== "function") {
@@ -72,7 +74,7 @@ export class ElectionCandidate implements Election {
     this.#ttlMs = parseTtl(ttl);
     this.#onElected = onElected;
     const unwatch = view.watch(() => this.#tell());
-    this.#done = this.#campaign().finally(() => {
+    this.#done = this.#campaign(onRefused).finally(() => {
       unwatch();
       ended();
     });
@@ -102,7 +104,7 @@ export class ElectionCandidate implements Election {
     return this.resign();
   }
 
-  async #campaign(): Promise<void> {
+  async #campaign(onRefused: ElectOptions["onRefused"]): Promise<void> {
     const { signal } = this.#resigning;
     let told = "";
     while (!signal.aborted) {
@@ -116,6 +118,11 @@ export class ElectionCandidate implements Election {
         const why = String(error);
         if (why !== told) {
           this.#home.log.warn({ err: error, election: this.name }, "cannot stand for election");
+          if (isMeshError(error, "UNAUTHORIZED")) {
+            Promise.resolve(error)
+              .then(onRefused)
+              .catch((err: unknown) => this.#home.log.error({ err }, "onRefused failed"));
+          }
         }
         told = why;
         await sleep(PAUSE_MS, signal).catch(() => undefined);

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { MeshError, toMs, type Duration } from "@plexus/core";
+import { MeshError, toMs, type Duration, needing } from "@plexus/core";
 import type { StoredBucket } from "../state/bucket.ts";
 import { nowMs } from "../base/clock.ts";
 import type { Lease } from "./lease.ts";
@@ -109,7 +109,7 @@ export class Locks {
     const [keys, waiting] = await Promise.all([
       store.keys(LOCKS),
       lockWaiters(this.#queues.bucket),
-    ]);
+    ]).catch(needing({ right: "operates", kind: "operation", name: "inspect" }, "list locks"));
     const found = await Promise.all(keys.map((key) => store.read(key)));
     const locks = new Map<string, LockInfo>();
     for (const entry of found) {

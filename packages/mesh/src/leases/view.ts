@@ -80,7 +80,8 @@ export class LeaseView {
         (refusal) => {
           this.#refusal = refusal;
           this.failure = refusal;
-          this.#tell();
+          if (refusal) this.#tell();
+          else void this.catchUp();
         },
       );
       void this.catchUp();

@@ -46,7 +46,7 @@ export async function checkRole(
   role: Role,
   options: CheckRoleOptions = {},
 ): Promise<RoleCheck> {
-  const { link, isolated: usual } = sessionOf(mesh).requireOpen();
+  const { link, audit, isolated: usual } = sessionOf(mesh).requireOpen();
   const {
     others = [],
     principal = mesh.principal?.name ?? mesh.name,
@@ -69,7 +69,13 @@ export async function checkRole(
     const publish = [...allow.published].filter(isHarmless).map((one) => inDomain(one, domain));
     return { right, publish, subscribe: [...allow.subscribed] };
   });
-  const denied = await raceSignal(trySubjects(link, mesh.mesh, rights), signal);
+  const trial = new Set(rights.flatMap((one) => [...one.publish, ...one.subscribe]).map(exampleOf));
+  link.refusals.trials.add(trial);
+  audit?.record({ action: "auth.check", target: role.name, details: { subjects: trial.size } });
+  const trying = trySubjects(link, mesh.mesh, rights).finally(() =>
+    link.refusals.trials.delete(trial),
+  );
+  const denied = await raceSignal(trying, signal);
   if (!link.connected)
     throw new MeshError("NOT_CONNECTED", "There is no broker to try the role against.");
   const checks = rights.map((one): RightCheck => {

@@ -36,7 +36,7 @@ export class GuardedVerbs {
         });
       };
       return info.guarded
-        ? subscribeLastingly(runtime.link, subject, receive, { onRestored: () => undefined })
+        ? subscribeLastingly(runtime.link, subject, receive)
         : runtime.link.subscribe(subject, receive);
     });
   }

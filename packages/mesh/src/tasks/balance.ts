@@ -33,6 +33,8 @@ export interface LaneLoad {
 export interface Balance {
   readonly instances: readonly InstanceLoad[];
   readonly lanes: readonly LaneLoad[];
+  /** Agents whose queues this user may not see: `lanes` and `placed` leave them out. Absent if there are none. */
+  readonly hidden?: readonly string[];
 }
 
 /** Puts together what the instances say of themselves and what the broker says of their queues. */
@@ -41,7 +43,11 @@ export async function balanceOf(
   agents: readonly string[],
   reports: readonly InstanceReport[],
 ): Promise<Balance> {
-  const lanes = (await Promise.all(agents.map((agent) => lanesOf(storeOf(agent), agent)))).flat();
+  const found = await Promise.all(agents.map((agent) => lanesOf(storeOf(agent), agent)));
+  const lanes = found.flatMap((some) => some ?? []);
+  const hidden = agents.filter(
+    (agent, i) => !found[i] && reports.some((one) => one.agent === agent && one.tasks),
+  );
   const loads = await Promise.all(
     lanes.map((lane) => storeOf(lane.agent).laneLoad(laneName(lane))),
   );
@@ -71,16 +77,17 @@ export async function balanceOf(
       draining: report.draining,
     })),
     lanes: shared,
+    ...(hidden.length > 0 && { hidden }),
   };
 }
 
-/** None where no task was ever submitted, and of an isolated agent that this user may not read. */
-async function lanesOf(store: TaskStore, agent: string): Promise<TaskLane[]> {
+/** None where no task was ever submitted. Undefined: an isolated agent that this user may not read. */
+async function lanesOf(store: TaskStore, agent: string): Promise<TaskLane[] | undefined> {
   try {
     return await store.lanes(agent);
   } catch (error) {
     if (isMeshError(error, "NOT_CONNECTED")) return [];
-    if (store.isolated && isMeshError(error, "UNAUTHORIZED")) return [];
+    if (store.isolated && isMeshError(error, "UNAUTHORIZED")) return undefined;
     throw error;
   }
 }

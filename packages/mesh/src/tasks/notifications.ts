@@ -4,6 +4,7 @@ import type { LinkSubscription } from "../nats/connection/link.ts";
 import type { Runtime } from "../runtime/runtime.ts";
 import { visitFrame } from "../runtime/visit-frame.ts";
 import { dropOldest } from "../base/drop-oldest.ts";
+import { subscribeLastingly } from "../nats/connection/lasting-subscription.ts";
 
 const MAX_HALVES = 8_192; // results or confirmations whose other half has not come
 
@@ -30,13 +31,13 @@ export class TaskNewsFeed {
     this.#listener = listener;
     const { link, subjects } = runtime;
     this.#subscriptions = [
-      link.subscribe(subjects.taskEvents(client), (data) =>
+      subscribeLastingly(link, subjects.taskEvents(client), (data) =>
         visitFrame(runtime, data, (envelope) => listener.told(envelope)),
       ),
-      link.subscribe(subjects.taskResults(client), (data) =>
+      subscribeLastingly(link, subjects.taskResults(client), (data) =>
         visitFrame(runtime, data, (envelope) => this.#result(envelope)),
       ),
-      link.subscribe(subjects.recorded(client, "*", "*", "*"), (answer, subject) => {
+      subscribeLastingly(link, subjects.recorded(client, "*", "*", "*"), (answer, subject) => {
         const [host = "", task = "", sentAt = ""] = subject.split(".").slice(-3);
         this.#recorded(task, halfOf(host, task, sentAt), isStored(answer));
       }),

@@ -25,6 +25,7 @@ import type { STALLED, StalledHost } from "./stalled.ts";
 import { TaskSubmitter, type Asked, type SubmitOptions } from "./submitter.ts";
 import { TaskWorker, type TaskHost } from "./worker.ts";
 import { visitFrame } from "../runtime/visit-frame.ts";
+import { subscribeLastingly } from "../nats/connection/lasting-subscription.ts";
 
 /** How long what is recorded of tasks is kept; decided by the first process that uses tasks in a mesh. */
 export interface TaskOptions {
@@ -111,7 +112,8 @@ export class Tasks {
 
   /** Begins to hear what is said to all hosts of tasks; before anybody learns that this is one. */
   listen(): void {
-    this.#control ??= this.#runtime.link.subscribe(
+    this.#control ??= subscribeLastingly(
+      this.#runtime.link,
       this.#runtime.subjects.taskControl("*"),
       (data, _subject, reply) =>
         visitFrame(this.#runtime, data, (envelope) => this.#answer(envelope, reply)),

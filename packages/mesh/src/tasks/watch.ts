@@ -18,6 +18,7 @@ import type { StalledHosts } from "./stalled.ts";
 import { isDueLater } from "./status.ts";
 import { dropOldest } from "../base/drop-oldest.ts";
 import { visitFrame } from "../runtime/visit-frame.ts";
+import { subscribeLastingly } from "../nats/connection/lasting-subscription.ts";
 
 interface Watched {
   readonly listeners: Set<TaskListener>;
@@ -66,8 +67,10 @@ export class TaskWatch {
     const { runtime, store } = services;
     this.#follow(runtime.client);
     if (!store.isolated) return;
-    this.#cancels = runtime.link.subscribe(runtime.subjects.taskControl("cancel"), (data) =>
-      visitFrame(runtime, data, ({ id }) => this.#canceled(id)),
+    this.#cancels = subscribeLastingly(
+      runtime.link,
+      runtime.subjects.taskControl("cancel"),
+      (data) => visitFrame(runtime, data, ({ id }) => this.#canceled(id)),
     );
   }
 

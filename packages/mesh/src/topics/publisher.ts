@@ -1,5 +1,5 @@
 import { setImmediate as turn } from "node:timers/promises";
-import { KINDS, settledWithin } from "@plexus/core";
+import { KINDS, settledWithin, withRight } from "@plexus/core";
 import { MeshError } from "@plexus/core";
 import { encodeChecked } from "@plexus/core";
 import { topicSubject } from "@plexus/core";
@@ -111,7 +111,8 @@ export class Publisher {
     this.#refused.delete(subject);
     await (this.#confirming ??= this.#flush());
     const refused = this.#refused.get(subject);
-    if (refused) throw refused;
+    if (refused)
+      throw withRight(refused, { right: "publishes", kind: "topic", name: this.#topic.name });
     this.#forbidden.delete(subject);
     if (this.#proven.size === MAX_PROVEN - 1) await (this.#asking ??= this.#askPermissions());
     if (this.#proven.size < MAX_PROVEN) this.#proven.add(subject); // should it be refused after all, the next one is told

@@ -67,11 +67,11 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
   }
 
   /** Like `invoke`, and tells what happens meanwhile. `result` is what `invoke` would have returned. */
-  stream<const M extends StreamMode>(
+  stream<const M extends StreamMode = "updates">(
     input: Input | Command | null,
-    options: InvokeOptions & { readonly mode: M | readonly M[] },
+    options: InvokeOptions & { readonly mode?: M | readonly M[] } = {},
   ): AsyncIterable<StreamItem<M>> & { readonly result: Promise<RunResult<Output>> } {
-    const { thread = newId(), mode } = options;
+    const { thread = newId(), mode = "updates" as M } = options;
     const stream = new RunStream<StreamItem<M>>(typeof mode === "string" ? [mode] : mode);
     const result = this.#run(thread, input, { ...options, listener: stream }).then((run) =>
       this.#result(thread, run),

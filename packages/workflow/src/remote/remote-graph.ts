@@ -1,4 +1,11 @@
-import { MeshError, fromWireError, isMeshError, type Checkpointer } from "@plexus/core";
+import {
+  MeshError,
+  fromWireError,
+  isMeshError,
+  type Checkpointer,
+  GRAPH_PREFIX,
+  needing,
+} from "@plexus/core";
 import { Command } from "../model/command.ts";
 import { CompiledGraph } from "../graph/compiled-graph.ts";
 import type { RunResult } from "../runner/graph-options.ts";
@@ -65,20 +72,20 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
   }
 
   /** As of a local graph, but pieces are told at most once, while the run is executed: some are lost when its owner dies. */
-  stream<const M extends StreamMode>(
+  stream<const M extends StreamMode = "updates">(
     input: Input | Command | null,
-    options: RemoteOptions & { readonly mode: M | readonly M[] },
+    options: RemoteOptions & { readonly mode?: M | readonly M[] } = {},
   ): AsyncIterable<StreamItem<M>> & { readonly result: Promise<RunResult<Output>> } {
-    const { mode, thread = newId() } = options;
+    const { mode = "updates" as M, thread = newId() } = options;
     return this.#streamed(mode, (watcher) => this.#begin(input, options, thread, watcher));
   }
 
-  /** Tells what happens on a thread from now on, until the run is at rest. */
-  watch<const M extends StreamMode>(
+  /** Tells what happens on a thread from now on, until the run is at rest. The default mode is `"updates"`. */
+  watch<const M extends StreamMode = "updates">(
     thread: string,
-    options: { readonly mode: M | readonly M[] } & Pick<RemoteOptions, "signal" | "timeout">,
+    options: { readonly mode?: M | readonly M[] } & Pick<RemoteOptions, "signal" | "timeout"> = {},
   ): AsyncIterable<StreamItem<M>> & { readonly result: Promise<RunResult<Output>> } {
-    const { mode, signal: detach, timeout } = options;
+    const { mode = "updates" as M, signal: detach, timeout } = options;
     const bounds = boundsOf({
       ...(detach && { detach }),
       ...(timeout !== undefined && { timeout }),
@@ -242,7 +249,11 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
       },
       { where: { watch } },
     );
-    const result = subscribed.then(async (subscription) => {
+    const refused = needing(
+      { right: "runs", kind: "graph", name: GRAPH_PREFIX + this.name },
+      `run or watch graph ${this.name}`,
+    );
+    const result = subscribed.catch(refused).then(async (subscription) => {
       try {
         return await begin({ watch, modes });
       } finally {

@@ -1,5 +1,5 @@
 import { PermissionViolationError } from "@nats-io/transport-node";
-import { MeshError } from "@plexus/core";
+import { MeshError, lackOfRight } from "@plexus/core";
 import {
   rightToKey,
   rightToStream,
@@ -18,6 +18,8 @@ export interface Denial {
 export interface HeldRole {
   readonly name: string;
   readonly mesh: string;
+  /** It logs in as a user that the authority has not made. */
+  readonly external?: boolean;
 }
 
 const API = /^\$JS\.(?:[^.]+\.)?API\./; // with or without a domain
@@ -65,22 +67,39 @@ export function unauthorized(denial: Denial, cause?: unknown): MeshError {
 /** {@link unauthorized} in terms of a role: `details.add` holds the lines of which the role needs one. */
 export function beyondRole(
   denial: Denial,
-  { name: role, mesh }: HeldRole,
+  { name: role, mesh, external }: HeldRole,
   cause?: unknown,
 ): MeshError {
   const { operation, subject } = denial;
   const { lines: add = [], meaning = meaningOf(denial) } = missingRight(denial, mesh) ?? {};
-  const remedy =
-    add.length > 0
-      ? `Add to the role: ${add.join(" or ")}`
-      : `No right of a role covers ${subject} here: use an admin's credentials, or check the mesh's name.`;
+  const details = {
+    operation,
+    subject,
+    permit: patternOf(denial),
+    role,
+    add,
+    ...(external && { external }),
+  };
+  const what = `Role ${role} may not ${meaning}.`;
+  if (add.length > 0) return lackOfRight(what, details, cause);
   const stream = createdBy(subject);
   const text =
     stream === undefined
-      ? `Role ${role} may not ${meaning}. ${remedy}`
-      : `Stream ${stream} is not provisioned, and role ${role} may not create streams. As an admin, run plexus auth push --stay, or provision(mesh, roles, { keep: true }).`;
-  const details = { operation, subject, permit: patternOf(denial), role, add };
+      ? `${what} No right of a role covers ${subject} here: use an admin's credentials, or check the mesh's name.`
+      : unprovisioned(stream, role, mesh);
   return new MeshError("UNAUTHORIZED", text, { cause, details });
+}
+
+/** A role that may inspect gets as far as creating a stream to which it has no right. */
+function unprovisioned(stream: string, role: string, mesh: string): string {
+  const right = missingRight(
+    { operation: "publish", subject: `$JS.API.STREAM.INFO.${stream}` },
+    mesh,
+  );
+  const first = right
+    ? ` That creates it only if a role has a right to it, such as ${right.lines.join(" or ")}`
+    : "";
+  return `Stream ${stream} is not provisioned, and role ${role} may not create streams. As an admin, run plexus auth push --stay, or provision(mesh, roles, { keep: true }).${first}`;
 }
 
 /** True if a process with a role needs a stream that does not exist. */
@@ -250,7 +269,7 @@ function streamAt([, verb]: readonly string[]): number {
 function meaningOfRequest(request: readonly string[]): string {
   const [about = "", verb = ""] = request;
   if (about === "INFO") return "use JetStream";
-  if (verb === "LIST" && about === "STREAM") return "list streams";
+  if ((verb === "LIST" || verb === "NAMES") && about === "STREAM") return "list streams";
   const stream = request[streamAt(request)] ?? "";
   if (about === "STREAM") return `${REQUESTS[verb] ?? "use stream"} ${stream}`;
   if (about === "DIRECT") return `read stream ${stream}`;

@@ -7,7 +7,7 @@ const MAX_PAUSE_MS = 30_000;
 /** Options of {@link subscribeLastingly}. `onRefused` is called once until it is restored. */
 export interface LastingOptions extends SubscribeOptions {
   /** The broker allows it again. */
-  readonly onRestored: () => void;
+  readonly onRestored?: () => void;
 }
 
 /** Subscribes, and does so again and again while the broker refuses it: an operator may change permissions and limits at any time. */
@@ -15,7 +15,7 @@ export function subscribeLastingly(
   link: Link,
   subject: string,
   onMessage: OnMessage,
-  { onRestored, onRefused, ...options }: LastingOptions,
+  { onRestored, onRefused, ...options }: LastingOptions = {},
 ): LinkSubscription {
   let refused = false;
   let ended = false;
@@ -31,23 +31,27 @@ export function subscribeLastingly(
     later();
     if (refused) return;
     refused = true;
+    if (!ended) link.refusals.renewals.add(again);
     onRefused?.(error);
   };
   const open = (): LinkSubscription =>
     link.subscribe(subject, onMessage, { ...options, onRefused: told });
   const again = async (): Promise<void> => {
+    clearTimeout(timer);
     current.unsubscribe();
     if (ended || link.closed) return;
     current = open();
     await link.refusals.settled();
-    if (ended || current.refusal !== undefined) return;
+    if (ended || !refused || current.refusal !== undefined) return;
     if (!link.connected) return later();
     refused = false;
     pauseMs = FIRST_PAUSE_MS;
-    onRestored();
+    link.refusals.renewals.delete(again);
+    onRestored?.();
   };
   const end = (): void => {
     ended = true;
+    link.refusals.renewals.delete(again);
     clearTimeout(timer);
   };
   let current = open();

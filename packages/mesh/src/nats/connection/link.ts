@@ -319,7 +319,7 @@ export class Link {
     void old.closed().then(() => this.#retired.delete(old));
     setTimeout(() => void old.close(), whole ? RETIRE_MS : 0).unref();
     void this.#follow(this.connection);
-    if (whole && this.#connected) return;
+    if (whole && this.#connected) return void this.refusals.renew();
     this.#lost(old.getServer()); // all begin again, as after any broken connection
     this.connection.reconnect().catch(() => undefined);
   }
@@ -343,6 +343,7 @@ export class Link {
         this.#connected = true;
         this.#outage.end();
         this.#renewal?.reconnected();
+        void this.refusals.renew();
         events.restored(status.server);
       } else if (status.type === "error") {
         if (this.#closing && isTidying(status.error)) continue;

@@ -54,6 +54,10 @@ export class Refusals {
   onDenied: ((denial: Denial) => void) | undefined;
   /** The JetStream domain that the process has chosen. Its own server names refused subjects without it. */
   domain: string | undefined;
+  /** For each lasting subscription that is refused, what makes it once more. */
+  readonly renewals = new Set<() => Promise<void>>();
+  /** Subjects that are being tried on purpose: {@link onDenied} does not hear of them. */
+  readonly trials = new Set<ReadonlySet<string>>();
   readonly #flush: () => Promise<void>;
   readonly #listeners = new Set<RefusalListener>();
   /** Subscriptions that the broker may yet refuse, in the order in which they were made. */
@@ -109,10 +113,11 @@ export class Refusals {
   }
 
   #denied(denial: Denial, refusal: MeshError): MeshError | undefined {
-    if (!OPTIONAL.test(denial.subject)) this.onDenied?.(denial);
+    const sent = inDomain(denial.subject, this.domain);
+    const tried = [...this.trials].some((subjects) => subjects.has(sent));
+    if (!tried && !OPTIONAL.test(denial.subject)) this.onDenied?.(denial);
     if (denial.operation === "publish") {
       let told = false;
-      const sent = inDomain(denial.subject, this.domain);
       for (const listener of this.#listeners) told = listener(sent, refusal) || told;
       if (told || (this.role && AWAITED.test(denial.subject))) return undefined;
     }
@@ -144,6 +149,11 @@ export class Refusals {
 
   /** Resolves when it is known which of the subscriptions made so far the broker has refused. */
   readonly settled = singleFlight(() => this.#settle());
+
+  /** Makes the refused lasting subscriptions again now, as the permissions may have changed. */
+  readonly renew = singleFlight(async () => {
+    await Promise.allSettled([...this.renewals].map((again) => again()));
+  });
 
   async #settle(): Promise<void> {
     for (let seen = -1; seen < this.#made;) {

@@ -1,4 +1,4 @@
-import { MeshError, toMeshError } from "@plexus/core";
+import { MeshError, toMeshError, settledWithin } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { LEADER_REMEDY, unknownFate } from "./error.ts";
 import { subscribeLastingly } from "../connection/lasting-subscription.ts";
@@ -116,8 +116,21 @@ export class Requests {
     }
   }
 
+  /** The refusal may be from before a grant. */
+  async #sendIfGranted(request: BrokerRequest, waiting: Waiting): Promise<void> {
+    try {
+      await settledWithin(this.#link.refusals.renew(), this.#timeoutMs);
+      if (this.#refusal) throw this.#refusal;
+      this.send(request, waiting);
+    } catch (error) {
+      waiting.fail(toMeshError(error));
+    }
+  }
+
   send(request: BrokerRequest, waiting: Waiting): void {
     const { subject, data, headers, witness, timeoutMs = this.#timeoutMs } = request;
+    if (this.#refusal?.code === "UNAUTHORIZED")
+      return void this.#sendIfGranted({ ...request, data: Uint8Array.from(data) }, waiting);
     if (this.#refusal) return waiting.fail(this.#refusal);
     if (this.#link.renewing) this.#spare.length = 0; // no two answers are alike then
     const id = witness ?? this.#spare.pop() ?? String(this.#next++);

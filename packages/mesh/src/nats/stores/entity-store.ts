@@ -3,6 +3,7 @@ import { MeshError, createSubjects, type Isolation, type Subjects } from "@plexu
 import type { Link } from "../connection/link.ts";
 import { LazyStore, unlessUnprovided } from "./lazy-store.ts";
 import { singleFlight } from "../../base/single-flight.ts";
+import { demandMoved, markedIf, unmark } from "../streams/move-mark.ts";
 
 const NS_PER_MS = 1_000_000;
 const DEDUPE_MS = 120_000;
@@ -39,7 +40,9 @@ export class EntityStore extends LazyStore {
   /** Throws `INVALID_CONTRACT` if a journal of its own would hide what the entity has in the shared one. */
   async demandUnshared(): Promise<void> {
     const { owner } = this.#subjects;
-    if (owner === undefined || (await this.streams.info(this.journal))) return;
+    if (owner === undefined) return;
+    const own = await this.streams.info(this.journal);
+    if (own) return demandMoved(own);
     if (await unlessUnprovided(this.journal, this.hasShared("journal")))
       throw sharedHistory([owner]);
     if (!(await this.hasShared("commands"))) return;
@@ -53,8 +56,13 @@ export class EntityStore extends LazyStore {
     await this.create();
   }
 
-  /** Makes the streams, whatever the shared ones hold. */
-  async create(): Promise<void> {
+  /** All that the shared streams held is here: processes may use these. */
+  moved(): Promise<void> {
+    return unmark(this.streams, this.journal);
+  }
+
+  /** Makes the streams, whatever the shared ones hold. @param moving new ones are closed until {@link moved} */
+  async create(moving = false): Promise<void> {
     const { root } = this.#subjects;
     // Should a process delete a stream, sequences must not begin at 1 again: what has been executed and what a snapshot holds is
     // told by sequences of before. The clock is far ahead of any of them: that would take a thousand writes a second all the time.
@@ -67,6 +75,7 @@ export class EntityStore extends LazyStore {
         retention: RetentionPolicy.Limits,
         deny_delete: true,
         allow_atomic: true,
+        ...markedIf(moving),
         first_seq,
       }),
       this.streams.make({

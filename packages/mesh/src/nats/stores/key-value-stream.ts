@@ -10,8 +10,9 @@ import { MeshError, isMeshError, sleep } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import type { JetStream } from "../jetstream/jetstream.ts";
 import { direct, type StoredMessage } from "../jetstream/stored-message.ts";
-import type { Link, LinkSubscription, OnMessage, SubscribeOptions } from "../connection/link.ts";
+import type { Link, LinkSubscription, OnMessage } from "../connection/link.ts";
 import { Streams } from "../streams/streams.ts";
+import { subscribeLastingly, type LastingOptions } from "../connection/lasting-subscription.ts";
 
 /** What a {@link KeyValueStream} is called, and how it keeps what is in it. */
 export interface KeyValueSettings {
@@ -134,13 +135,16 @@ export class KeyValueStream {
   follow(
     pattern: string,
     listener: (value: StoredValue) => void,
-    options?: SubscribeOptions,
+    options?: LastingOptions,
   ): LinkSubscription {
     const onMessage: OnMessage = (data, _subject, _reply, headers) => {
       if (!headers?.last("Nats-Sequence")) return; // another program's
       listener(this.#valueOf(direct(data, headers)));
     };
-    return this.#link.subscribe(`${this.#settings.told}${pattern}`, onMessage, options);
+    const subject = `${this.#settings.told}${pattern}`;
+    return options?.onRestored
+      ? subscribeLastingly(this.#link, subject, onMessage, options)
+      : this.#link.subscribe(subject, onMessage, options);
   }
 
   /** Makes sure that the stream exists, and tells how it is: one that is there keeps its settings. */

@@ -92,17 +92,18 @@ export class LeaseStore {
    * Tells every write of a key from now on, as far as this connection hears of it: what is missed while it is broken stays
    * missed.
    * @param key may end in a wildcard
+   * @param onRefused gets undefined when the broker allows it again
    * @returns ends it
    */
   follow(
     key: string,
     listener: (entry: LeaseEntry, key: string) => void,
-    onRefused?: (error: MeshError) => void,
+    onRefused?: (error: MeshError | undefined) => void,
   ): () => void {
     const subscription = this.#values.follow(
       key,
       (entry) => listener(entry, entry.key),
-      onRefused === undefined ? {} : { onRefused },
+      onRefused === undefined ? {} : { onRefused, onRestored: () => onRefused(undefined) },
     );
     return () => subscription.unsubscribe();
   }

@@ -22,6 +22,7 @@ import { QueueRoom } from "../streams/queue-room.ts";
 import { laneName, laneOf, type TaskLane } from "./task-lane.ts";
 import { LazyStore, unlessUnprovided } from "./lazy-store.ts";
 import { isUndecided, noneWithoutStream } from "../jetstream/error.ts";
+import { demandMoved, markedIf, unmark } from "../streams/move-mark.ts";
 
 const NS_PER_MS = 1_000_000;
 const SILENCE = 0.9; // of the ackWait: the rest is for what it takes to give the task to another process
@@ -287,7 +288,9 @@ export class TaskStore extends LazyStore {
   protected async make(): Promise<void> {
     this.streams.demandJetStream();
     const { owner } = this.#subjects;
-    const isNew = this.isolated && !(await this.streams.info(this.tasks));
+    const own = this.isolated && (await this.streams.info(this.tasks));
+    if (own) demandMoved(own);
+    const isNew = this.isolated && !own;
     if (isNew && (await unlessUnprovided(this.tasks, this.isShared()))) {
       const text = `The tasks of ${owner} are in the shared streams. Stop its hosts and move them with mesh.isolate({ agents: ["${owner}"] }), or connect with isolated: { except: ["${owner}"] }.`;
       throw new MeshError("INVALID_CONTRACT", text);
@@ -295,8 +298,13 @@ export class TaskStore extends LazyStore {
     await this.create();
   }
 
-  /** Makes the streams, whatever the shared ones hold. */
-  async create(): Promise<void> {
+  /** All that the shared streams held is here: processes may use these. */
+  moved(): Promise<void> {
+    return unmark(this.streams, this.tasks);
+  }
+
+  /** Makes the streams, whatever the shared ones hold. @param moving new ones are closed until {@link moved} */
+  async create(moving = false): Promise<void> {
     const { root } = this.#subjects;
     const { resultsMs, deadLettersMs } = this.#retention;
     const limits = { retention: RetentionPolicy.Limits };
@@ -308,7 +316,7 @@ export class TaskStore extends LazyStore {
       discard_new_per_subject: true,
     };
     const [{ config }] = await Promise.all([
-      this.streams.make(queueConfig(this.#subjects)),
+      this.streams.make({ ...queueConfig(this.#subjects), ...markedIf(moving) }),
       this.#makeAs(firstOnly, {
         ...limits,
         name: this.results,
