@@ -153,7 +153,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
   },
   cli: {
     // A folder for each family of commands.
-    agents: ["arguments", "terminal"],
+    agents: ["arguments", "processes", "terminal"],
     audit: ["arguments", "terminal"],
     auth: ["authority", "arguments", "terminal"],
     "dead-letters": ["arguments", "terminal"],

@@ -196,8 +196,11 @@ describe("turning isolation on", () => {
     const { id } = await (await trusted.connect()).submit(Risk, "work", "a");
     const strict = await trusted.join("strict");
     await expect(strict.isolate({ agents: ["risk"] })).rejects.toMatchObject(
-      refusal("UNTRUSTED", "unsignedUntil"),
+      refusal("UNTRUSTED", "--unsigned-until"),
     );
+    const unfinished = refusal("INVALID_CONTRACT", "is not finished");
+    await expect(strict.host(Risk, picky)).rejects.toMatchObject(unfinished);
+    await expect(strict.submit(Risk, "work", "b")).rejects.toMatchObject(unfinished);
     trusted.authority.configure({ unsignedUntil: Date.now() }, 0);
     const mesh = await trusted.join("admin");
     await mesh.isolate({ agents: ["risk"] });
