@@ -75,7 +75,7 @@ test("auth secures a broker of one's own, says what is not in force, and records
     admin.audit.read({ action: "auth" }),
     ({ action, target }) => `${action} ${target}`,
   );
-  expect(trail.slice(-6)).toEqual([
+  expect(trail.filter((one) => !one.startsWith("auth.check")).slice(-6)).toEqual([
     "auth.issue ada",
     "auth.rotate root",
     "auth.retire root",

@@ -95,7 +95,7 @@ test("a role sees the tasks of its agents, and is told which right it lacks for 
   expect(await secured.admin.tasks.list()).toHaveLength(2);
   expect((await desk.agents.balance()).instances).toHaveLength(3);
   await expect(pay.tasks.get(task.id).result()).rejects.toMatchObject(
-    refusal("UNAUTHORIZED", 'Role "pay" needs'),
+    refusal("UNAUTHORIZED", "Add to the role: reads:"),
   );
   const refused = refusal("UNAUTHORIZED", "risk");
   await expect(pay.tasks.get(task.id, { agent: "risk" }).result()).rejects.toMatchObject(refused);

@@ -88,7 +88,7 @@ function ofAgent(contract: Agent): void {
   add(
     "list tasks of",
     name,
-    ["submits", "reads", "hosts", "deadLetters"],
+    ["reads", "submits", "hosts", "deadLetters"],
     (mesh) => mesh.tasks.list({ agent: name }),
     () => true,
   );
