@@ -34,7 +34,7 @@ export const Desk = agent("desk", {
     refund: { input: z.object({}), output: z.unknown(), durable: true },
   },
 });
-export const refund = new StateGraph({ sure: z.boolean() }, { name: "refund" })
+const refund = new StateGraph({ sure: z.boolean() }, { name: "refund" })
   .addNode("ask", (_, ctx) => ({ sure: ctx.interrupt("Pay?", z.boolean()) }))
   .addEdge(START, "ask")
   .addEdge("ask", END)

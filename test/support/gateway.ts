@@ -8,7 +8,12 @@ type KeyEntry = NonNullable<NonNullable<GatewayOptions["callers"]>["keys"]>[numb
 export interface TestGateway extends Gateway {
   readonly mesh: Mesh;
   /** Posts JSON to a path. */
-  post(path: string, body: unknown, headers?: Record<string, string>): Promise<Response>;
+  post(
+    this: void,
+    path: string,
+    body: unknown,
+    headers?: Record<string, string>,
+  ): Promise<Response>;
 }
 
 export interface TestGateways extends TestMeshes {

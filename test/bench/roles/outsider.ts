@@ -7,7 +7,7 @@ export type Protocol = "http" | "mcp";
 
 const note = { text: "x".repeat(300) };
 const VERSION = "2026-07-28";
-const _meta = {
+const META = {
   "io.modelcontextprotocol/protocolVersion": VERSION,
   "io.modelcontextprotocol/clientInfo": { name: "bench", version: "1" },
   "io.modelcontextprotocol/clientCapabilities": {},
@@ -48,7 +48,7 @@ const CALLS: Record<Protocol, () => Buffer> = {
         jsonrpc: "2.0",
         id: 1,
         method: "tools/call",
-        params: { name: "echo_echo", arguments: note, _meta },
+        params: { name: "echo_echo", arguments: note, _meta: META },
       },
     ),
 };

@@ -21,7 +21,7 @@ const relocate: Plugin = {
   },
 };
 
-/** Takes the white space out of chunks that are almost wholly the code of others. */
+/** Shortens white space and variables in chunks that are almost wholly the code of others. */
 const compact: Plugin = {
   name: "compact",
   generateBundle(_, bundle) {
@@ -34,7 +34,7 @@ const compact: Plugin = {
       const { code, errors } = minifySync(chunk.fileName, chunk.code, {
         module: true,
         compress: false,
-        mangle: false,
+        mangle: { keepNames: true },
       });
       if (errors[0]) throw new Error(`${chunk.fileName}: ${errors[0].message}`);
       chunk.code = code;
@@ -43,7 +43,7 @@ const compact: Plugin = {
 };
 
 /**
- * Bundles the built packages. Entries share chunks, so each class exists once, and no name is shortened, so stack traces can be read.
+ * Bundles the built packages. Entries share chunks, so each class exists once, and functions keep their names, so stack traces can be read.
  * @returns the files that went into it
  */
 export async function bundleCode(dir: string): Promise<string[]> {

@@ -12,7 +12,7 @@ export interface Question {
   /** JSON Schema of the answer; `{}`: anything. */
   readonly schema: unknown;
   /** Why the last answer was not taken. */
-  readonly problem?: string;
+  readonly problem?: string | undefined;
 }
 
 const MARK = 8;
@@ -40,7 +40,7 @@ export async function questionsOf(mesh: Mesh, status: TaskStatus): Promise<Quest
       text,
       value,
       schema: answerSchemas?.[id] ?? {},
-      ...(problem !== undefined && { problem }),
+      problem,
     };
   });
 }

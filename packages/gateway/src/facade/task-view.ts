@@ -25,7 +25,8 @@ export interface TaskView extends Omit<TaskRecord, "owner"> {
 const LOOK_MS = 5_000;
 const SOON_MS = 100;
 
-export async function viewOf(mesh: Mesh, { owner: _, ...known }: TaskRecord): Promise<TaskView> {
+export async function viewOf(mesh: Mesh, record: TaskRecord): Promise<TaskView> {
+  const { owner: _, ...known } = record;
   const handle = mesh.tasks.get(known.id, known);
   const status = await handle.status();
   const { state, endedAt, progress, note, error } = status;
