@@ -42,6 +42,7 @@ export const PROVIDER_ANSWERS: readonly ProviderAnswer[] = [
   ["openai", 403, "auth", openAi("Country not supported", "unsupported_country_region_territory")],
   ["openai", 404, "missing", openAi("The model `gpt-x` does not exist", "model_not_found")],
   ["openai", 400, "tooLong", openAi("Reduce the length.", "context_length_exceeded")],
+  ["xai", 400, "tooLong", openAi("This model's maximum prompt length is 131072.", null)],
   ["openai", 400, "refused", openAi("Invalid prompt: it was flagged", "invalid_prompt")],
   [
     "openai",

@@ -266,12 +266,13 @@ class OpenModels implements Models {
         this.#metrics.cache(cached.outcome);
       } else found = await ask();
       this.#metrics.call(group.name, "ok");
-      const { text, toolCalls, finishReason } = found.reply;
+      const { text, toolCalls, finishReason, sources } = found.reply;
       const { cost } = call;
       return {
         text,
         toolCalls,
         finishReason,
+        ...(sources && { sources }),
         model: found.model,
         usage: cost.usage,
         costUsd: usd(cost.nanoUsd),

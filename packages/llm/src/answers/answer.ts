@@ -38,6 +38,8 @@ export interface Answer {
   readonly text: string;
   readonly toolCalls: readonly ToolCall[];
   readonly finishReason: FinishReason;
+  /** Addresses of what a searching model has cited: `[1]` in the text is the first. */
+  readonly sources?: readonly string[];
   /** The deployment that answered. */
   readonly model: string;
   /** Of all attempts that were charged, failed ones included. Nothing for an answer from the cache. */

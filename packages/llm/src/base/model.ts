@@ -72,6 +72,8 @@ export interface ModelReply {
   readonly toolCalls: readonly ToolCall[];
   readonly usage: Usage;
   readonly finishReason: FinishReason;
+  /** Addresses of what a searching model has cited: `[1]` in the text is the first. */
+  readonly sources?: readonly string[];
   /** What the provider says it has charged, in US dollars. */
   readonly costUsd?: number;
   /** Why it is no answer, although it came as one. It is charged all the same. */

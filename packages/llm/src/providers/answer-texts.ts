@@ -15,7 +15,7 @@ export const ANSWER_TEXTS: readonly (readonly [FailureKind, RegExp])[] = [
   ],
   [
     "tooLong",
-    /context (?:length|window|size|limit)|prompt (?:is )?too long|too many (?:input )?tokens|token count .{0,40}exceeds|(?:input|request|payload|entity|body|message) (?:is )?too (?:long|large)|reduce the length|longer than the model|exceeds? .{0,60}(?:maximum|max|number of) .{0,20}tokens/i,
+    /context (?:length|window|size|limit)|prompt (?:is )?too long|max(?:imum)? (?:prompt|input|model) len|too many (?:input )?tokens|token count .{0,40}exceeds|(?:input|request|payload|entity|body|message) (?:is )?too (?:long|large)|reduce the length|longer than the model|exceeds? .{0,60}(?:maximum|max|number of) .{0,20}tokens/i,
   ],
   [
     "refused",

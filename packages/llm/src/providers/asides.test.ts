@@ -93,3 +93,30 @@ test("signed reasoning goes back with a tool's result, to the model that it came
   expect(same).toContain(JSON.stringify([{ ...block, text: "I will look", signature: "sealed" }]));
   expect(other).not.toContain("sealed");
 });
+
+const url = "https://example.org/a";
+
+test.each([
+  { ...chunk({ content: "Yes[1]" }), citations: [url] },
+  { ...chunk({ content: "Yes[1]" }), search_results: [{ title: "A", url }] },
+  chunk({ content: "Yes[1]", annotations: [{ type: "url_citation", url_citation: { url } }] }),
+])("an answer keeps its sources: %j", async (cited) => {
+  expect((await streamed(cited, cited, chunk({}, "stop"))).sources).toEqual([url]);
+});
+
+test("calls of tools that come with one id get one each", async () => {
+  const calls = ["a", "b"].map((name) => ({ id: "null", function: { name, arguments: "{}" } }));
+  const choices = [{ message: { tool_calls: calls }, finish_reason: "tool_calls" }];
+  const llm = await answering({ kind: "exact", body: { choices } });
+  expect((await llm.generate("a", "Hello")).toolCalls.map(({ id }) => id)).toEqual([
+    "null",
+    "null_1",
+  ]);
+});
+
+test("an object is read behind a model's thoughts", async () => {
+  const llm = await answering({ kind: "reply", text: '<think>{hm}</think>\n{"n":2}' });
+  expect(
+    (await llm.object("a", { prompt: "Hello", schema: z.object({ n: z.number() }) })).object,
+  ).toEqual({ n: 2 });
+});

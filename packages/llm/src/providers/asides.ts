@@ -4,6 +4,7 @@ import { holdsError } from "./error-body.ts";
 type Block = Record<string, unknown>;
 
 interface Said {
+  readonly annotations?: unknown;
   readonly refusal?: unknown;
   readonly reasoning_details?: unknown;
 }
@@ -11,6 +12,8 @@ interface Said {
 /** A chat completion or a chunk of one. `x_groq` is `XGroq` of Groq's Python SDK. */
 interface Completion {
   readonly model?: unknown;
+  readonly citations?: unknown;
+  readonly search_results?: unknown;
   readonly error?: unknown;
   readonly choices?: readonly {
     readonly message?: Said;
@@ -27,6 +30,8 @@ interface Completion {
 export class Asides {
   /** The model that has answered. */
   model: string | undefined;
+  /** Addresses of what the answer cites. */
+  sources: readonly string[] = [];
   /** The words with which the model has declined. */
   refusal = "";
   /** Why the provider has ended the stream early. */
@@ -41,12 +46,20 @@ export class Asides {
     if (typeof model === "string" && model !== "") this.model = model;
     const { message, delta, error } = choices?.[0] ?? {};
     const { refusal, reasoning_details: blocks } = message ?? delta ?? {};
+    this.#cite((body ?? {}) as Completion, message ?? delta ?? {});
     if (Array.isArray(blocks))
       for (const block of blocks) this.#add({ ...(block as Block) }, !message);
     if (typeof refusal === "string") this.refusal += refusal;
     this.error ??= error ?? groq?.error ?? (holdsError(body) ? told : undefined);
     this.#usage = groq?.usage ?? this.#usage;
     return this;
+  }
+
+  /** Perplexity repeats its whole list in each chunk; OpenAI and OpenRouter annotate piece by piece. */
+  #cite({ citations, search_results: results }: Completion, { annotations }: Said): void {
+    const [listed, annotated] = [addressesIn(citations ?? results), addressesIn(annotations)];
+    if (listed.length > 0) this.sources = listed;
+    else if (annotated.length > 0) this.sources = [...new Set([...this.sources, ...annotated])];
   }
 
   /** A stream brings the text of a block in pieces, and its signature last. */
@@ -72,4 +85,14 @@ export class Asides {
       outputTokens: { ...usage.outputTokens, total: this.#usage.completion_tokens },
     };
   }
+}
+
+function addressesIn(list: unknown): string[] {
+  if (!Array.isArray(list)) return [];
+  return list
+    .map(
+      (one: { url?: unknown; url_citation?: { url?: unknown } } | null): unknown =>
+        one?.url_citation?.url ?? one?.url ?? one,
+    )
+    .filter((address) => typeof address === "string");
 }

@@ -77,7 +77,7 @@ export function providerModel(spec: DeploymentSpec): Model {
   const toReply = (request: ModelRequest, raw: RawReply): ModelReply => {
     const { text, reasoning, toolCalls } = partsOf(raw.content);
     const { usage } = raw;
-    const { blocks } = raw.asides;
+    const { blocks, sources } = raw.asides;
     const finish = readFinish(raw.finishReason);
     const reasoningTokens = usage.outputTokens.reasoning ?? 0;
     const { maxTokens } = request;
@@ -94,6 +94,7 @@ export function providerModel(spec: DeploymentSpec): Model {
           ...(blocks.length > 0 && { blocks, model: spec.model }),
         }),
       ),
+      ...(sources.length > 0 && { sources }),
       usage: used,
       finishReason: FINISH[finish.unified],
       ...(costUsd === undefined ? {} : { costUsd }),

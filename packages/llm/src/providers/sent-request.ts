@@ -41,7 +41,11 @@ export function readCalls(
   { tools = [] }: ModelRequest,
   calls: readonly ToolCall[],
 ): readonly ToolCall[] {
-  return calls.map((call) => {
+  const ids = new Set<string>();
+  return calls.map((told, i) => {
+    // Results find their calls by id, and some servers give all calls the same one.
+    const call = ids.has(told.id) ? { ...told, id: `${told.id}_${i}` } : told;
+    ids.add(call.id);
     const tool = tools.find(({ name }) => toSentName(name) === call.name);
     if (tool === undefined) return call;
     const input = isObject(tool.input) ? call.input : unwrap(call.input, "input");
@@ -62,9 +66,10 @@ export function readAnswer({ schema }: ModelRequest, text: string): string {
   }
 }
 
-/** Reads JSON. Models like to put it into a code fence: that is taken off. */
+/** Reads JSON. Models like to put it into a code fence, or behind their thoughts: that is taken off. */
 export function parseAnswer(text: string): unknown {
-  return JSON.parse(text.replace(/^\s*```(?:json)?\s*|\s*```\s*$/g, ""));
+  const said = text.replace(/^\s*<think>.*?<\/think>/s, "");
+  return JSON.parse(said.replace(/^\s*```(?:json)?\s*|\s*```\s*$/g, ""));
 }
 
 function toSentTool({ name, description, input }: ToolSpec): ToolSpec {

@@ -38,12 +38,13 @@ async function* read(
     for await (const { part, deployment } of parts) {
       if (part.type === "text") yield part.text;
       else {
-        const { text, toolCalls, finishReason } = part.reply;
+        const { text, toolCalls, finishReason, sources } = part.reply;
         outcome = "ok";
         on.resolve({
           text,
           toolCalls,
           finishReason,
+          ...(sources && { sources }),
           model: deployment.id,
           usage: cost.usage,
           costUsd: usd(cost.nanoUsd),

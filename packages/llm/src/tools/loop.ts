@@ -48,6 +48,8 @@ export interface LoopAnswer {
   readonly text: string;
   /** `length`: the text is cut off, because `maxTokens` were used up. */
   readonly finishReason: FinishReason;
+  /** Addresses of what a searching model has cited: `[1]` in the text is the first. */
+  readonly sources?: readonly string[];
   readonly steps: number;
   readonly usage: Usage;
   readonly costUsd: number;
@@ -106,10 +108,18 @@ export async function runTools(
     usage = addUsage(usage, answer.usage);
     costUsd += answer.costUsd;
     onStep?.({ type: "model", step, answer });
-    const { text, toolCalls, finishReason } = answer;
+    const { text, toolCalls, finishReason, sources } = answer;
     messages.push({ role: "assistant", text, ...(toolCalls.length > 0 ? { toolCalls } : {}) });
     if (toolCalls.length === 0)
-      return { text, finishReason, steps: step, usage, costUsd, messages };
+      return {
+        text,
+        finishReason,
+        steps: step,
+        usage,
+        costUsd,
+        messages,
+        ...(sources && { sources }),
+      };
     const results = await Promise.all(
       toolCalls.map(async (call, i) => {
         const found = byName.get(call.name);
