@@ -1,4 +1,4 @@
-import { token, type Agent, type Topic, withRight } from "@plexus/core";
+import { needing, token, type Agent, type Topic, withRight } from "@plexus/core";
 import { z } from "zod";
 import { createClient, createRoute, type ClientOptions } from "./calls/client.ts";
 import {
@@ -82,9 +82,9 @@ export class Access {
     demandProtection(this.#session, topic);
     const { subscriptions } = this.#session;
     if (readsStore(options)) {
-      const stored = await this.#session.topics.subscribe(topic, handler, options, (ended) =>
-        subscriptions.delete(ended),
-      );
+      const stored = await this.#session.topics
+        .subscribe(topic, handler, options, (ended) => subscriptions.delete(ended))
+        .catch(needing({ right: "subscribes", kind: "topic", name: topic.name }));
       if (this.#session.closing) await stored.unsubscribe(); // the process that closes has not seen it
       this.#session.requireNotClosing();
       subscriptions.add(stored);

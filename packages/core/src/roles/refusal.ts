@@ -16,7 +16,7 @@ interface Lack {
 /** A refusal that says which line a role needs. @param what a sentence */
 export function lackOfRight(what: string, details: Lack, cause?: unknown): MeshError {
   const behind = details.external
-    ? `. If the role has that, update the broker's permissions: plexus auth permissions ${details.role}`
+    ? `. If the role has that, update the broker's permissions: plexus auth role add <file>, then plexus auth permissions ${details.role}`
     : "";
   const text = `${what} ${ADD}${details.add.join(" or ")}${behind}`;
   return new MeshError("UNAUTHORIZED", text, { cause, details });

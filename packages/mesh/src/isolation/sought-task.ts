@@ -1,4 +1,4 @@
-import { MeshError, raceSignal, toMeshError, toTimerMs } from "@plexus/core";
+import { MeshError, needing, raceSignal, toMeshError, toTimerMs } from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
 import { TaskEvents, type TaskEvent } from "../tasks/events.ts";
 import {
@@ -16,9 +16,11 @@ type Seek = (wanted: () => boolean) => Promise<Handle>;
 export class SoughtTask implements TaskHandle {
   readonly id: string;
   readonly #seek: Seek;
+  readonly #agent: string;
   #found: Handle | undefined;
 
-  constructor(id: string, seek: Seek) {
+  constructor(id: string, seek: Seek, agent = "<the agent>") {
+    this.#agent = agent;
     this.id = id;
     this.#seek = seek;
   }
@@ -28,7 +30,11 @@ export class SoughtTask implements TaskHandle {
   }
 
   async cancel(): Promise<boolean> {
-    return (await this.#handle()).cancel();
+    const right = needing(
+      { right: "submits", kind: "agent", name: this.#agent },
+      "cancel this task",
+    );
+    return (await this.#handle().catch(right)).cancel();
   }
 
   async result(options: WaitOptions = {}): Promise<unknown> {

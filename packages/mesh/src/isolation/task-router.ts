@@ -130,10 +130,12 @@ export class TaskRouter {
     if (search === undefined) return this.of(undefined).open(id);
     const seek = async (): Promise<Handle> => {
       if (agent === undefined) return this.of(await search.ownerOf(id)).open(id);
-      if (await search.services(agent).store.find(id)) return this.of(agent).open(id);
+      const found = search.services(agent).store.find(id);
+      if (await found.catch(needingOf(agent, "reads", "read tasks")))
+        return this.of(agent).open(id);
       throw noTask(id);
     };
-    return new SoughtTask(demandTaskId(id), (wanted) => this.#persist(seek, wanted));
+    return new SoughtTask(demandTaskId(id), (wanted) => this.#persist(seek, wanted), agent);
   }
 
   async wake(id: string): Promise<boolean> {
