@@ -37,6 +37,10 @@ export class JsonForm {
 
   /** Checks a value. `given`: as the schema takes it; `value`: as it makes it. */
   read(json: unknown): { readonly given: unknown; readonly value: unknown } | Problem {
+    if (hasRounded(json))
+      return {
+        problem: "A whole number beyond 2^53 loses digits. Write it as a string, or round it.",
+      };
     try {
       const given = fromJson(this.#described, json);
       const parsed = this.#zod.safeParse(given);
@@ -91,4 +95,20 @@ function withoutForms(schema: JsonSchema): JsonSchema {
 
 function isEmpty(value: unknown): boolean {
   return typeof value === "object" && value !== null && Object.keys(value).length === 0;
+}
+
+/** Providers' libraries have parsed it already, so only its many digits tell. 1e18 is as it was written. */
+function hasRounded(json: unknown): boolean {
+  for (const open = [json]; open.length > 0;) {
+    const value = open.pop();
+    if (typeof value === "object" && value !== null)
+      for (const one of Object.values(value)) open.push(one);
+    else if (
+      typeof value === "number" &&
+      Math.abs(value) > Number.MAX_SAFE_INTEGER &&
+      /\.\d{14}/.test(value.toExponential())
+    )
+      return true;
+  }
+  return false;
 }

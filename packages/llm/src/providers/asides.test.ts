@@ -120,3 +120,11 @@ test("an object is read behind a model's thoughts", async () => {
     (await llm.object("a", { prompt: "Hello", schema: z.object({ n: z.number() }) })).object,
   ).toEqual({ n: 2 });
 });
+
+test("a whole number that JavaScript would change is refused", async () => {
+  const ask = { prompt: "Hello", schema: z.object({ n: z.number() }) };
+  const long = await answering({ kind: "reply", text: '{"n":9007199254740993}' });
+  await expect(long.object("a", ask)).rejects.toThrow("loses digits");
+  const round = await answering({ kind: "reply", text: '{"n":6.022e23}' });
+  expect((await round.object("a", ask)).object).toEqual({ n: 6.022e23 });
+});
