@@ -62,3 +62,25 @@ test("with its role alone, a gateway serves all that its options name, and no ot
   expect(await get("/a2a/desk/.well-known/agent-card.json")).toMatchObject({ name: "desk" });
   expect(complaints).toEqual([]);
 });
+
+test.each([
+  ["submits", ["desk_file"]],
+  ["calls", ["desk_echo", "desk_file"]],
+])("with %s alone, all that is offered works", async (right, tools) => {
+  await using secured = await startSecured(
+    [role("host", { hosts: [Desk] }), gatewayRole("gateway", { [right]: [Desk] })],
+    { log: silent },
+  );
+  const host = await secured.join("host", "host");
+  await host.host(Desk, { echo: (input) => input, file: (input) => input });
+  await using gateway = await startGateway(await secured.join("gateway", "gateway"), { port: 0 });
+  const client = await clientOf("2025-11-25", `${gateway.url}/mcp`);
+  expect(await client.names()).toEqual(tools);
+  expect(await client.run("desk_file", "hi")).toMatchObject({ content: [{ text: "hi" }] });
+  const answer = await fetch(`${gateway.url}/agents/desk/file`, {
+    method: "POST",
+    headers: { "content-type": "application/json" },
+    body: '"hi"',
+  });
+  expect(await answer.json()).toBe("hi");
+});

@@ -219,6 +219,7 @@ test("with roles, the gateway hosts what it imports, and a caller has only its t
   expect(await toolsOf(desk)).toContain("pids");
   const { pids } = (await callOn(desk)("pids")).structuredContent;
   expect(await codeOf(callOn(desk)("die"))).toBe("UNAUTHORIZED");
+  expect((await fetch(`${gateway.url}/agents/outside/pids`, { method: "POST" })).status).toBe(404);
   await gateway.close();
   expect(pids.map(isAlive)).toEqual([false]);
 });

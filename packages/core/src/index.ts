@@ -66,6 +66,7 @@ export { fromTaggedJson, toTaggedJson } from "./json/tagged-json.ts";
 export { notSchema } from "./contracts/schema.ts";
 export { JSON_FORM, toJsonSchema } from "./json/json-schema.ts";
 export { LongInteger, fromJson } from "./json/from-json.ts";
+export { demandExactJson, parseAnswer, parseJson } from "./json/parse-json.ts";
 export { toJson } from "./json/to-json.ts";
 export { hasZone, parseTime } from "./base/time.ts";
 export { Envelope, KINDS, WIRE_VERSION, kindName, readFrame } from "./wire/envelope.ts";

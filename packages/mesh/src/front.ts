@@ -1,5 +1,6 @@
-import { allowedUntil, scopeOf } from "@plexus/core";
+import { allowedUntil, isIsolated, scopeOf } from "@plexus/core";
 import type { Mesh } from "./mesh.ts";
+import { askForbidden } from "./nats/connection/forbidden-subjects.ts";
 import type { BucketOptions } from "./state/bucket.ts";
 import { sessionOf } from "./session-of.ts";
 
@@ -7,6 +8,10 @@ import { sessionOf } from "./session-of.ts";
 export interface Front {
   /** False if its role may give no work to this agent, entity or graph. */
   reaches(agent: string): boolean;
+  /** Asks the broker how this process may use the capabilities of an agent or entity. Undefined: it tells of no limits. */
+  rightsTo(
+    agent: string,
+  ): Promise<((capability: string) => { calls: boolean; submits: boolean }) | undefined>;
   /** Whether the next call belongs into the audit trail, by `audit.calls`. */
   auditsCall(): boolean;
   /** Whether a process has used this bucket. Asking does not make it. */
@@ -23,6 +28,19 @@ export function frontOf(mesh: Mesh): Front {
       const scope = scopeOf({ kind: "agent", name });
       return (
         !trust || allowedUntil(trust.directory, trust.principal.role, scope, "write") > Date.now()
+      );
+    },
+    async rightsTo(agent) {
+      if (!session.trust) return undefined;
+      const { link, subjects, isolated } = session.requireOpen();
+      const forbidden = await askForbidden(link);
+      const home = isIsolated(isolated, agent) ? subjects.of(agent) : subjects;
+      return (
+        forbidden &&
+        ((capability) => ({
+          calls: !forbidden(subjects.rpc(agent, capability)),
+          submits: !forbidden(home.task(agent, capability, "normal", "any", "any")),
+        }))
       );
     },
     auditsCall: () => session.audit?.samplesCall() ?? false,

@@ -1,6 +1,6 @@
-import { fromJson } from "@plexus/core";
+import { fromJson, parseAnswer, parseJson } from "@plexus/core";
 import { expect, test } from "vitest";
-import { parseAnswer, parseJson, readInput } from "./read-input.ts";
+import { readInput } from "./read-input.ts";
 
 test.each(["9007199254740993", "-1234567890123456789", '{"a":[{"id":12345678901234567890}]}'])(
   "%s, which JavaScript would change, is refused",

@@ -1,4 +1,4 @@
-import { LongInteger, fromJson } from "@plexus/core";
+import { parseJson } from "@plexus/core";
 import { UsageError } from "../terminal/exit-codes.ts";
 import { readStandardInput, readTextFile } from "./read-text.ts";
 
@@ -20,35 +20,6 @@ export async function readInput(argument: string | undefined): Promise<TypedInpu
   } catch (error) {
     throw new UsageError(`${what} is no JSON (${(error as Error).message}). ${remedy(text)}`);
   }
-}
-
-/** Like `JSON.parse`, but whole numbers that it would change become a {@link LongInteger}. */
-export function parseJson(text: string): unknown {
-  if (!/\d{16}/.test(text)) return JSON.parse(text) as unknown;
-  return JSON.parse(text, exactly) as unknown;
-}
-
-function exactly(_key: string, value: unknown, context?: { readonly source?: string }): unknown {
-  if (typeof value !== "number" || Number.isSafeInteger(value)) return value;
-  const { source = "" } = context ?? {};
-  return /^-?\d+$/.test(source) && BigInt(source) !== toBigInt(value)
-    ? new LongInteger(source)
-    : value;
-}
-
-/** An answer that was typed: JSON, or else the text. A whole number that JavaScript would change stays a text. */
-export function parseAnswer(text: string): unknown {
-  let answer: unknown;
-  try {
-    answer = parseJson(text);
-  } catch {
-    return text;
-  }
-  return answer instanceof LongInteger ? answer.digits : fromJson({}, answer);
-}
-
-function toBigInt(value: number): bigint | undefined {
-  return Number.isFinite(value) ? BigInt(value) : undefined;
 }
 
 function remedy(text: string): string {

@@ -1,5 +1,4 @@
-import { fromJson, raceSignal } from "@plexus/core";
-import { parseAnswer } from "../arguments/read-input.ts";
+import { fromJson, raceSignal, parseAnswer } from "@plexus/core";
 import { oneLine } from "../terminal/output.ts";
 import { schemaText } from "../terminal/schema-text.ts";
 import type { OutcomeOptions } from "./outcome-options.ts";

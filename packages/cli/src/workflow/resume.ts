@@ -1,11 +1,10 @@
-import { MeshError, isMeshError } from "@plexus/core";
+import { MeshError, isMeshError, parseAnswer } from "@plexus/core";
 import { Command as GraphCommand } from "@plexus/workflow";
 import type { Command } from "commander";
 import { UsageError } from "../terminal/exit-codes.ts";
 import { isOfRun, withHints } from "../terminal/failure.ts";
 import { meshCommand, withMesh, type MeshOptions } from "../arguments/mesh-options.ts";
 import { note, oneLine } from "../terminal/output.ts";
-import { parseAnswer } from "../arguments/read-input.ts";
 import { settle } from "./ask.ts";
 import { openExecuted } from "./executed.ts";
 import { aboutGraph } from "./known.ts";

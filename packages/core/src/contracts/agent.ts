@@ -104,6 +104,8 @@ export interface CapabilityDescription {
   readonly description: string;
   readonly idempotent: boolean;
   readonly streaming: boolean;
+  /** Its input is `z.void()`, which JSON Schema cannot tell from `z.unknown()`. */
+  readonly noInput?: boolean;
   readonly durable: boolean;
   /** In US dollars, if its contract names one. */
   readonly price?: number;
@@ -137,6 +139,7 @@ export function describeAgent(contract: Agent): AgentDescription {
       durable: capability.durable !== undefined,
       ...(capability.price === undefined ? {} : { price: capability.price }),
       input: jsonSchema(capability.input, "input"),
+      ...(["void", "undefined"].includes(capability.input.def.type) && { noInput: true }),
       output: jsonSchema(capability.output, "output"),
       ...(capability.stream && { chunk: jsonSchema(capability.stream, "output") }),
       ...(capability.timeout !== undefined && { timeoutMs: toMs(capability.timeout) }),

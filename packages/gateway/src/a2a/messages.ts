@@ -92,8 +92,9 @@ async function begin(
   const { caller, agent } = visit;
   const offered = await agentOf(visit);
   const capability = skillOf(visit, offered, skill);
-  const { input: schema, durable, streaming } = await caller.capability(agent, capability);
-  const input = valueOf(parts, schema);
+  const { input: schema, durable, streaming, noInput } = await caller.capability(agent, capability);
+  // ProtoJSON reads data that are null as no content at all.
+  const input = valueOf(noInput ? parts.filter(({ content }) => content) : parts, schema);
   const key = JSON.stringify(["a2a", contextId, messageId]);
   if (!durable) {
     return {

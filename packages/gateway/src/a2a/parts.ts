@@ -1,5 +1,6 @@
 import { Part } from "@a2a-js/sdk";
 import { ContentTypeNotSupportedError, RequestMalformedError } from "@a2a-js/sdk/errors";
+import { parseAnswer } from "@plexus/core";
 
 interface Schema {
   readonly type?: unknown;
@@ -35,18 +36,16 @@ export function valueOf(parts: readonly Part[], schema: unknown): unknown {
 
 function fromText(text: string, schema: Schema): unknown {
   if ([schema, ...(schema.anyOf ?? [])].some(({ type }) => type === "string")) return text;
-  const value = parsed(text);
   const { properties = {}, required = Object.keys(properties) } = schema;
   const field = required.length === 1 ? required[0]! : "";
-  if (properties[field]?.type !== "string") return value;
-  return Object.hasOwn(value ?? {}, field) ? value : { [field]: text };
+  if (properties[field]?.type !== "string") return text === "" ? undefined : parseAnswer(text);
+  return hasField(text, field) ? parseAnswer(text) : { [field]: text };
 }
 
-function parsed(text: string): unknown {
-  if (text === "") return undefined;
+function hasField(text: string, field: string): boolean {
   try {
-    return JSON.parse(text);
+    return Object.hasOwn(JSON.parse(text) as object, field);
   } catch {
-    return text;
+    return false;
   }
 }

@@ -93,6 +93,8 @@ export class Caller {
     const offer = pass.find(agent, capability) ?? (await pass.demand(agent, capability));
     const { key } = options;
     const target = `${agent}.${capability}`;
+    if (key === undefined && offer.tasksOnly?.has(capability))
+      return this.#callAsTask(agent, capability, input, options);
     if (key !== undefined && offer.agent) {
       const { durable, idempotent } = offer.described.capabilities[capability]!;
       if (durable) {
@@ -111,7 +113,7 @@ export class Caller {
       return toJson(await offer.call(capability, input, this.#bounded(options), id)) ?? null;
     } catch (error) {
       outcome = toMeshError(error).code;
-      throw error;
+      throw pass.inTermsOf(key, error);
     } finally {
       release();
       pass.sample("call", target, outcome);
@@ -168,6 +170,34 @@ export class Caller {
   /** Counts what a protocol keeps open against the rate and `limits.open`, until the returned function is called. */
   hold(): () => void {
     return this.#pass.hold();
+  }
+
+  /** Like any call, it ends when its caller leaves, its time is over or it asks a person. */
+  async #callAsTask(
+    agent: string,
+    capability: string,
+    input: unknown,
+    options: CallOptions,
+  ): Promise<unknown> {
+    const { mesh, settings } = this.#pass.shared;
+    const ms = Math.ceil(toMs(this.#bounded(options).timeout ?? settings.limits.call));
+    const late = AbortSignal.timeout(ms);
+    const signal = AbortSignal.any(options.signal ? [options.signal, late] : [late]);
+    const task = await this.tasks.submit(agent, capability, input);
+    try {
+      for await (const { state, result } of this.tasks.watch(task.id, { signal })) {
+        if (state === "completed") return result;
+        if (state !== "input_required") continue;
+        const text = `${agent}.${capability} asks a person, and only a task can wait for that. Submit it instead of calling it.`;
+        throw new MeshError("INPUT_REQUIRED", text, { retryable: false });
+      }
+    } catch (error) {
+      await mesh.tasks.get(task.id, task).cancel();
+      throw late.aborted
+        ? new MeshError("TIMEOUT", `${agent}.${capability} has not answered within ${ms} ms.`)
+        : error;
+    }
+    return this.tasks.result(task.id);
   }
 
   #bounded({ signal, timeout }: CallOptions): MeshCallOptions {

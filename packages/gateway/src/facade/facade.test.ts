@@ -115,7 +115,10 @@ test("tasks and their keys belong to their caller, at every replica", async () =
   const { id } = await one.ada.tasks.submit("desk", "file", "a", { key: "k", meta: { n: 1 } });
   expect(await two.ada.call("desk", "file", "a", { key: "k" })).toBe("a 1");
   expect(await two.ada.tasks.get(id)).toMatchObject({ result: "a 1", meta: { n: 1 } });
-  await fails(two.ada.tasks.submit("desk", "file", "other", { key: "k" }), "CONFLICT");
+  await expect(two.ada.tasks.submit("desk", "file", "other", { key: "k" })).rejects.toMatchObject({
+    code: "CONFLICT",
+    message: expect.stringContaining('key "k" was used'),
+  });
 
   const bob = two.as("key:bob", { tenant: "acme" });
   for (const { tasks } of [bob, two.as("key:ada", { agents: ["desk.echo"] })]) {
@@ -156,9 +159,26 @@ test("a task shows its workflow's questions, and takes only answers that fit", a
   });
   const mesh = await meshes.join();
   await hostGraph(mesh, graph);
-  await mesh.host(Refunds, { pay: graphTask(mesh, graph) });
+  const [pay, looking, seen] = [graphTask(mesh, graph), gate(), gate()];
+  let executions = 0;
+  await mesh.host(Refunds, {
+    async pay(input, ctx) {
+      if (++executions === 2) {
+        looking.open();
+        await seen.opened;
+      }
+      return pay(input, ctx);
+    },
+  });
   const { tasks } = (await replica()).ada;
   const { id } = await tasks.submit("refunds", "pay", {});
+  await looking.opened; // for an answer, by itself
+  expect(await tasks.get(id)).toMatchObject({
+    state: "input_required",
+    question: { text: "Pay?" },
+  });
+  await fails(tasks.answer(id, "perhaps"), "INVALID_INPUT");
+  seen.open();
   const asked: string[] = [];
   for await (const { question } of tasks.watch(id)) {
     if (!question) continue;
@@ -200,6 +220,9 @@ test("entities and graphs are offered only by name, and execute once for a key",
     expect(await ada.call("counter", "add", { key: "a", input: "1" }, { key: "k" })).toBe(1);
     expect(await ada.call("workflow-count", "run", {}, { key: "k" })).toEqual({ n: 2 });
   }
+  await expect(ada.call("counter", "add", { key: "a", input: "2" }, { key: "k" })).rejects.toThrow(
+    'key "k" was used',
+  );
   expect(as("thrifty", { budget: { usd: 1 } }).agents()).toEqual([]);
 });
 

@@ -8,7 +8,14 @@ import {
   type AgentDescription,
   type CapabilityDescription,
 } from "@plexus/core";
-import type { Call, CallOptions, InstanceReport, Mesh, MeshStream } from "@plexus/mesh";
+import {
+  frontOf,
+  type Call,
+  type CallOptions,
+  type InstanceReport,
+  type Mesh,
+  type MeshStream,
+} from "@plexus/mesh";
 import { graphOf, remoteGraph } from "@plexus/workflow";
 import { z } from "zod";
 
@@ -20,6 +27,8 @@ export interface OfferedAgent extends AgentDescription {
 /** How the gateway uses what an instance has described. Inputs are JSON. */
 export interface Offer {
   readonly described: OfferedAgent;
+  /** The capabilities that the gateway's role may not call. */
+  readonly tasksOnly?: ReadonlySet<string>;
   /** @param id of an entity's command or a graph's run */
   call(capability: string, input: unknown, options: CallOptions, id?: string): Promise<unknown>;
   /** Only agents have tasks and streams. */
@@ -34,11 +43,20 @@ const ANY = z.unknown();
 type AnyCall = Call<{ input: typeof ANY; output: typeof ANY; stream: typeof ANY }>;
 
 export async function offerOf(mesh: Mesh, { description, shards }: InstanceReport): Promise<Offer> {
-  if (!shards) return agentOffer(mesh, description);
-  const graph = graphOf(description.name);
-  return graph === undefined
-    ? entityOffer(mesh, description)
-    : graphOffer(mesh, description, graph);
+  const graph = shards ? graphOf(description.name) : undefined;
+  if (graph !== undefined) return graphOffer(mesh, description, graph);
+  const rights = await frontOf(mesh).rightsTo(description.name);
+  const tasksOnly = new Set<string>();
+  const usable = Object.entries(description.capabilities).flatMap(([name, one]) => {
+    const { calls = true, submits = true } = rights?.(name) ?? {};
+    const durable = !shards && one.durable && submits;
+    if (!calls) tasksOnly.add(name);
+    return calls || durable
+      ? [[name, { ...one, durable, streaming: one.streaming && calls }] as const]
+      : [];
+  });
+  const allowed = { ...description, capabilities: Object.fromEntries(usable) };
+  return shards ? entityOffer(mesh, allowed) : { ...agentOffer(mesh, allowed), tasksOnly };
 }
 
 function each<T>(
@@ -46,6 +64,11 @@ function each<T>(
   make: (one: CapabilityDescription) => T,
 ): Record<string, T> {
   return Object.fromEntries(Object.entries(capabilities).map(([name, one]) => [name, make(one)]));
+}
+
+/** JSON has no `undefined`, so clients send `null` or `{}`. */
+function isNothing({ noInput }: CapabilityDescription, input: unknown): boolean {
+  return noInput === true && (input === null || JSON.stringify(input) === "{}");
 }
 
 function agentOffer(mesh: Mesh, description: AgentDescription): Offer {
@@ -65,8 +88,10 @@ function agentOffer(mesh: Mesh, description: AgentDescription): Offer {
     description,
     ({ input }) => JSON.stringify(input).includes(JSON_FORM) && input,
   );
-  const read = (name: string, input: unknown) =>
-    converted[name] ? fromJson(converted[name], input) : input;
+  const read = (name: string, input: unknown) => {
+    if (isNothing(description.capabilities[name]!, input)) return undefined;
+    return converted[name] ? fromJson(converted[name], input) : input;
+  };
   return {
     described: { ...description, kind: "agent" },
     call: (name, input, options) => client[name]!(read(name, input), options),

@@ -1,5 +1,5 @@
 import { hash } from "node:crypto";
-import { didYouMean, isMeshError, quote, type AuditEvent } from "@plexus/core";
+import { MeshError, didYouMean, isMeshError, quote, type AuditEvent } from "@plexus/core";
 import { missingScope, type Front, type Mesh } from "@plexus/mesh";
 import { Refusal } from "../base/errors.ts";
 import type { Rights, Settings } from "../base/settings.ts";
@@ -115,6 +115,19 @@ export class Pass {
   /** An idempotency key that no other caller can have. */
   ownKey(key: string): string {
     return hash("sha256", `${this.owner}${JSON.stringify(key)}`).slice(0, 40);
+  }
+
+  /** The mesh refuses a reused key by its {@link ownKey}, which the caller has never seen. Other errors stay. */
+  inTermsOf(key: string | undefined, error: unknown): unknown {
+    if (
+      key === undefined ||
+      !isMeshError(error, "CONFLICT") ||
+      !/another input|input is another/.test(error.message)
+    )
+      return error;
+    if (!Object.values(error.details ?? {}).includes(this.ownKey(key))) return error;
+    const text = `The idempotency key ${quote(key)} was used with another input. Send that input again, or use a new key.`;
+    return new MeshError("CONFLICT", text, { retryable: false });
   }
 
   /** Calls and reads are many, so the trail gets the share of them that `audit.calls` names. */

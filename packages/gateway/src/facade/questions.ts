@@ -19,9 +19,9 @@ const MARK = 8;
 const ANSWER_WAIT_MS = 2_000;
 
 /** A `graphTask` that waits names its graph at the end of the reason. */
-function graphIn({ id, waitsFor }: TaskStatus): string | undefined {
+function graphIn({ id, waitsFor, asked }: TaskStatus): string | undefined {
   const hint = new RegExp(`^.*plexus workflow (?:resume|show) ([\\w-]+) ${taskThread(id)}`, "s");
-  return hint.exec(waitsFor?.message ?? "")?.[1];
+  return hint.exec((asked ?? waitsFor)?.message ?? "")?.[1];
 }
 
 /** The open questions of a task's workflow; undefined: it waits for no workflow. */

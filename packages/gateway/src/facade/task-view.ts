@@ -38,9 +38,12 @@ export async function viewOf(mesh: Mesh, record: TaskRecord): Promise<TaskView> 
       ? { ...known, state, question: questions[0], questions }
       : { ...known, state: "working" };
   }
+  // A task that only looks whether it has been answered still waits.
+  const open = status.asked && (await questionsOf(mesh, status));
+  if (open?.[0]) return { ...known, state: "input_required", question: open[0], questions: open };
   return {
     ...known,
-    state,
+    state: status.asked ? "working" : state,
     ...(endedAt !== undefined && { endedAt }),
     ...(progress !== undefined && { progress }),
     ...(note !== undefined && { note }),

@@ -50,12 +50,16 @@ export class CallerTasks {
         `${agent}.${capability} is not durable, so it takes no tasks. Call it.`,
       );
     }
-    const { id } = await mesh.submit(target.contract, capability, target.read(capability, input), {
-      detached: true,
-      ...(key !== undefined && { key: pass.ownKey(key) }),
-      ...(tenant !== undefined && { tenant }),
-      ...(budget && { budget }),
-    });
+    const { id } = await mesh
+      .submit(target.contract, capability, target.read(capability, input), {
+        detached: true,
+        ...(key !== undefined && { key: pass.ownKey(key) }),
+        ...(tenant !== undefined && { tenant }),
+        ...(budget && { budget }),
+      })
+      .catch((error: unknown) => {
+        throw pass.inTermsOf(key, error);
+      });
     pass.audit("submit", `${agent}.${capability}`, "ok", { id });
     const earlier = key === undefined ? undefined : await this.#find(id);
     if (earlier) return viewOf(mesh, earlier);

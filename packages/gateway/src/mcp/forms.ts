@@ -3,7 +3,7 @@ import {
   specTypeSchemas,
   type ElicitRequestFormParams,
 } from "@modelcontextprotocol/server";
-import { MeshError, isMeshError } from "@plexus/core";
+import { MeshError, isMeshError, parseAnswer } from "@plexus/core";
 import type { Caller } from "../facade/caller.ts";
 import type { Question } from "../facade/questions.ts";
 import type { TaskView } from "../facade/task-view.ts";
@@ -31,11 +31,7 @@ function fieldOf(schema: unknown): Field | undefined {
 }
 
 function jsonOrText(text: unknown): unknown {
-  try {
-    return typeof text === "string" ? JSON.parse(text) : text;
-  } catch {
-    return text;
-  }
+  return typeof text === "string" ? parseAnswer(text) : text;
 }
 
 function formOf(question: Question): Form {

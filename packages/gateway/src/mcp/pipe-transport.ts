@@ -1,8 +1,44 @@
-import { PassThrough, finished, type Readable, type Writable } from "node:stream";
-import type { JSONRPCMessage } from "@modelcontextprotocol/server";
+import { Transform, finished, type Readable, type Writable } from "node:stream";
+import { INVALID_PARAMS, type JSONRPCMessage } from "@modelcontextprotocol/server";
 import { StdioServerTransport } from "@modelcontextprotocol/server/stdio";
+import { demandExactJson, isMeshError } from "@plexus/core";
 
 const LOOK_MS = 20;
+const MAX_LINE_BYTES = 10 * 1024 * 1024;
+
+/** Passes lines on, but for those in which the SDK would round a whole number. */
+function exactLines(output: Writable): Transform {
+  let rest: Buffer = Buffer.alloc(0);
+  return new Transform({
+    transform(chunk: Buffer, _, done) {
+      rest = Buffer.concat([rest, chunk]);
+      for (let end; (end = rest.indexOf("\n") + 1) > 0; rest = rest.subarray(end))
+        this.push(checked(rest.toString("utf8", 0, end), output));
+      done(
+        rest.length > MAX_LINE_BYTES
+          ? new Error(`A message may have ${MAX_LINE_BYTES} bytes.`)
+          : null,
+      );
+    },
+  });
+}
+
+/** A request that is refused gets its answer here; an answer that is refused becomes an error. */
+function checked(line: string, output: Writable): string {
+  try {
+    demandExactJson(line);
+    return line;
+  } catch (thrown) {
+    if (!isMeshError(thrown)) return line; // the SDK deals with what is no JSON
+    const { id, method } = JSON.parse(line) as { id?: unknown; method?: unknown };
+    if (id === undefined) return "";
+    const error = { code: INVALID_PARAMS, message: thrown.message };
+    const refusal = `${JSON.stringify({ jsonrpc: "2.0", id, error })}\n`;
+    if (method === undefined) return refusal;
+    output.write(refusal);
+    return "";
+  }
+}
 
 /** The SDK's transport closes with its input. This one answers first, so that `echo … | plexus mcp` works. */
 export class PipeTransport extends StdioServerTransport {
@@ -10,8 +46,9 @@ export class PipeTransport extends StdioServerTransport {
   readonly #release: () => void;
 
   constructor(input: Readable, output: Writable, drainMs: number) {
-    const held = new PassThrough();
+    const held = exactLines(output);
     super(held, output);
+    held.on("error", () => void this.close());
     input.pipe(held, { end: false });
     let timer: NodeJS.Timeout | undefined;
     const ignore = finished(input, { writable: false }, () => {

@@ -3,7 +3,7 @@ import { setMaxListeners } from "node:events";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
 import { RESPONSE_ALREADY_SENT } from "@hono/node-server/utils/response";
-import { MeshError, quote } from "@plexus/core";
+import { MeshError, demandExactJson, quote } from "@plexus/core";
 import { Refusal, headersOf, publicError, statusOf } from "../base/errors.ts";
 import type { Exchange } from "./edge.ts";
 
@@ -36,10 +36,11 @@ export function readJson(c: Exchange): unknown {
     );
   }
   if (!isUtf8(body)) throw new Refusal(400, "INVALID_INPUT", "The body is not in UTF-8.");
-  const text = body.toString();
+  const whole = body.toString();
+  const text = whole.startsWith("\uFEFF") ? whole.slice(1) : whole;
   let value: unknown;
   try {
-    value = JSON.parse(text.startsWith("\uFEFF") ? text.slice(1) : text);
+    value = JSON.parse(text);
   } catch (error) {
     throw new Refusal(400, "INVALID_INPUT", `The body is no JSON: ${(error as Error).message}.`);
   }
@@ -49,6 +50,11 @@ export function readJson(c: Exchange): unknown {
       "INVALID_INPUT",
       `The body is nested more than ${MAX_DEPTH} levels deep.`,
     );
+  }
+  try {
+    demandExactJson(text);
+  } catch (error) {
+    throw new Refusal(400, "INVALID_INPUT", (error as Error).message);
   }
   return value;
 }

@@ -136,11 +136,17 @@ export class Health {
     if (grave) {
       this.#avoided.add(peer);
       this.#metrics.avoided.with({ agent, capability, reason: why }).value++;
-      this.#log.warn(about, "an instance is avoided");
+      this.#log.warn(
+        about,
+        `an instance is avoided: ${instance}, for ${agent}.${capability} (${why})`,
+      );
       return;
     }
     if (![...peer.doubts!.values()].some(({ heeded }) => heeded)) this.#avoided.delete(peer);
-    this.#log.info(about, "an instance is avoided no more");
+    this.#log.info(
+      about,
+      `an instance is avoided no more: ${instance}, for ${agent}.${capability}`,
+    );
   }
 }
 

@@ -27,6 +27,8 @@ export interface TaskStatus {
   readonly dueAt?: number;
   /** Why it waits: what its last attempt ended with, or why the broker refuses to record its result, or that of the tasks before it. */
   readonly waitsFor?: Pick<WireError, "code" | "message">;
+  /** What it has asked a person, while it is due or executed again to look for the answer. */
+  readonly asked?: Pick<WireError, "code" | "message">;
   readonly error?: WireError;
 }
 
@@ -50,10 +52,11 @@ export function endedStatus(result: StoredMessage): TaskStatus {
 
 /** A status with the words of its failures, if these are encrypted. */
 export async function clearStatus(keys: PersonalKeys, status: TaskStatus): Promise<TaskStatus> {
-  const { agent, error, waitsFor } = status;
+  const { agent, error, waitsFor, asked } = status;
   return {
     ...status,
     ...(error && { error: await inWords(keys, agent, error) }),
+    ...(asked && { asked: await inWords(keys, agent, asked) }),
     ...(waitsFor && { waitsFor: await inWords(keys, agent, waitsFor) }),
   };
 }
@@ -72,12 +75,14 @@ export function awaitsInput(message: StoredMessage): boolean {
 export function queuedStatus(message: StoredMessage, run: RunReport | undefined): TaskStatus {
   const [, , agent = "", capability = "", , , id = ""] = sharedForm(message.subject).split(".");
   const envelope = readEnvelope(message.data);
+  const last = isDueLater(message) ? undefined : parseHistory(message.header(HISTORY)).at(-1);
   const known = {
     id,
     agent,
     capability,
     client: envelope.sender,
     submittedAt: Math.round(envelope.sentAt / 1_000),
+    ...(last?.code === "INPUT_REQUIRED" && { asked: { code: last.code, message: last.message } }),
   };
   if (run === undefined || isDueLater(message)) {
     return {

@@ -1,0 +1,37 @@
+import { LongInteger, fromJson } from "./from-json.ts";
+
+const LONG = /\d{16}/;
+
+/** Like `JSON.parse`, but whole numbers that it would change become a {@link LongInteger}. */
+export function parseJson(text: string): unknown {
+  if (!LONG.test(text)) return JSON.parse(text) as unknown;
+  return JSON.parse(text, exactly) as unknown;
+}
+
+function exactly(_key: string, value: unknown, context?: { readonly source?: string }): unknown {
+  if (typeof value !== "number" || Number.isSafeInteger(value)) return value;
+  const { source = "" } = context ?? {};
+  return /^-?\d+$/.test(source) && BigInt(source) !== toBigInt(value)
+    ? new LongInteger(source)
+    : value;
+}
+
+/** An answer that was typed: JSON, or else the text. A whole number that JavaScript would change stays a text. */
+export function parseAnswer(text: string): unknown {
+  let answer: unknown;
+  try {
+    answer = parseJson(text);
+  } catch {
+    return text;
+  }
+  return answer instanceof LongInteger ? answer.digits : fromJson({}, answer);
+}
+
+function toBigInt(value: number): bigint | undefined {
+  return Number.isFinite(value) ? BigInt(value) : undefined;
+}
+
+/** Throws `INVALID_INPUT` if `JSON.parse` changes a whole number of this JSON. */
+export function demandExactJson(text: string): void {
+  if (LONG.test(text)) fromJson({}, parseJson(text));
+}
