@@ -244,8 +244,11 @@ test("a reader that resumes gets each event once and in order, while more are pu
   slow.open();
   await publish();
   await expect.poll(() => positions.length).toBe(110);
+  const upToDate: unknown[] = [];
+  await ada.topics.follow("bars", ({ position }) => upToDate.push(position), { after: 120 });
   await publish();
   await expect.poll(() => positions).toEqual(upTo(161).slice(11));
+  await expect.poll(() => upToDate).toEqual(upTo(161).slice(121));
   await fails(as("b", { topics: [] }).topics.last("bars"), "NO_TOPIC");
 });
 

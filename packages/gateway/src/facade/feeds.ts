@@ -72,6 +72,12 @@ export class Feeds {
       passed = event.position!;
       return phase === "live" && passed > position ? listener(event) : undefined;
     });
+    // When a gateway dies, all its readers come at once, and most have missed nothing: they need no consumer.
+    const newest = await this.#mesh.topics.last(topic, { where }).catch(() => undefined);
+    if (newest?.sequence === after && passed <= after) {
+      phase = "live";
+      return leave;
+    }
     const join = (): void => {
       if (phase !== "near" || busy || position < passed) return;
       phase = "live";
