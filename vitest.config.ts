@@ -14,14 +14,20 @@ export default defineConfig({
       {
         extends: true,
         test: {
+          name: "packages",
+          include: ["packages/*/src/**/*.test.ts", "packages/examples/*/src/**/*.test.ts"],
+          setupFiles: "test/support/seed.ts",
+          maxWorkers: 4, // they start few processes, and mostly wait for leases and elections
+        },
+      },
+      {
+        extends: true,
+        test: {
           name: "mesh",
-          include: [
-            "packages/*/src/**/*.test.ts",
-            "packages/examples/*/src/**/*.test.ts",
-            "test/**/*.test.ts",
-          ],
+          include: ["test/**/*.test.ts"],
           exclude: [containers],
           setupFiles: "test/support/seed.ts",
+          sequence: { groupOrder: 1 },
         },
       },
       {
@@ -33,7 +39,7 @@ export default defineConfig({
           env: { TESTCONTAINERS_RYUK_DISABLED: "true" },
           // A dozen containers are load enough: one file at a time, when everything else is done.
           fileParallelism: false,
-          sequence: { groupOrder: 1 },
+          sequence: { groupOrder: 2 },
         },
       },
     ],
