@@ -46,7 +46,8 @@ test("the page lists the permissions that each activity takes", () => {
 
 test("the page lists every subject of a mesh", () => {
   const subjects = createSubjects("plexus");
-  const { canceled, lane }: Record<string, unknown> = { ...subjects.of("x") }; // only isolated agents have these
+  const own: Record<string, unknown> = { ...subjects.of("x") };
+  const { canceled, lane } = own; // only isolated agents have these
   const documented = [...page.matchAll(/^((?:plexus\.|_INBOX)\S*) {2}/gm)].map((row) =>
     row[1]!.replaceAll(/<\w+>/g, "x"),
   );

@@ -46,7 +46,7 @@ export class Asides {
     if (typeof model === "string" && model !== "") this.model = model;
     const { message, delta, error } = choices?.[0] ?? {};
     const { refusal, reasoning_details: blocks } = message ?? delta ?? {};
-    this.#cite((body ?? {}) as Completion, message ?? delta ?? {});
+    this.#cite(body ?? {}, message ?? delta ?? {});
     if (Array.isArray(blocks))
       for (const block of blocks) this.#add({ ...(block as Block) }, !message);
     if (typeof refusal === "string") this.refusal += refusal;

@@ -41,9 +41,9 @@ export class States {
       this.#open.set(contract.name, own);
     } else if (own.contract !== contract) {
       // One copy and one order of writes, whichever schema reads them.
-      return this.#access(contract, own.parts) as SharedState<S>;
+      return this.#access(contract, own.parts);
     }
-    return own.access as SharedState<S>;
+    return own.access;
   }
 
   connectionLost(): void {
