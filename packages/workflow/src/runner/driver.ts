@@ -288,6 +288,7 @@ export class Driver {
       step: run.step,
       visits: countOf(run.visits, task.node),
       now: () => this.#host.now(),
+      stored: () => this.#log?.stored(),
       note: (name, value) => this.#note(id, name, value),
       copy: (value) => (this.#log === undefined ? value : copyOf(value)),
       tell: (mode, value) => {

@@ -121,3 +121,26 @@ test("an effect that has come to nothing is not had again by the process that be
   expect(output.log).toEqual(["yes undefined"]);
   expect(mailed).toBe(1);
 });
+
+test("an effect does not run before the approval that leads to it is stored", async () => {
+  const checkpointer = new MemoryCheckpointer();
+  const own = checkpointer.own.bind(checkpointer);
+  let [full, paid] = [false, 0];
+  checkpointer.own = async (...what) => {
+    const owned = await own(...what);
+    if (full) owned.append = () => Promise.reject(new Error("The store is full."));
+    return owned;
+  };
+  const pay = async (ctx: NodeContext): Promise<void> => {
+    if (ctx.interrupt("Pay?")) await ctx.effect("pay", () => paid++);
+  };
+  const graph = single(pay, {}, checkpointer);
+  const approve = () => graph.invoke(new Command({ resume: true }), { thread });
+  await graph.invoke({}, { thread });
+  full = true;
+  await expect(approve()).rejects.toThrow("full");
+  expect(paid).toBe(0);
+  full = false;
+  await approve();
+  expect(paid).toBe(1);
+});

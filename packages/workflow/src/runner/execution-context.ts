@@ -18,6 +18,8 @@ export interface Surroundings {
   readonly step: number;
   readonly visits: number;
   now(): number;
+  /** Resolves when what has happened so far is safe. Undefined: nothing is recorded. */
+  stored(): Promise<void> | undefined;
   /** Records the result of an effect; resolves when it is safe, with what is recorded. */
   note(name: string, value: unknown): Promise<unknown>;
   /** A value for the node to keep, as it is recorded. */
@@ -194,6 +196,9 @@ export class ExecutionContext implements NodeContext {
   }
 
   async #carryOut<Value>(name: string, run: (key: string) => Value | Promise<Value>) {
+    const stored = this.#around.stored(); // or it might follow from an approval that is then lost
+    if (stored !== undefined) await stored;
+    if (this.#aborted !== undefined) throw this.#aborted;
     const value = await run(`${this.execution}:${name}`);
     return (await this.#around.note(name, value)) as Value;
   }

@@ -13,6 +13,8 @@ export interface CompileOptions extends BreakpointOptions {
   readonly checkpointer?: Checkpointer;
   /** Default: what nodes with a `cache` policy return is kept in this process. */
   readonly cache?: Cache;
+  /** Of calls that name none. Default `async`. */
+  readonly durability?: DurabilityMode;
   /** How states of older versions become states of this one. */
   readonly migrations?: readonly Migration[];
   /** Milliseconds since the epoch. Default `Date.now`. */
@@ -27,7 +29,7 @@ export interface InvokeOptions extends BreakpointOptions {
   readonly thread?: string;
   /** Cancels the run: what it has done is compensated, and `invoke` rejects with `CANCELED`. */
   readonly signal?: AbortSignal;
-  /** Default `async`. Means nothing without a checkpointer. */
+  /** Default: as it was compiled. Means nothing without a checkpointer. */
   readonly durability?: DurabilityMode;
   /** What becomes of an input while the thread has a run that has not ended. Default `reject`. */
   readonly busy?: BusyPolicy;

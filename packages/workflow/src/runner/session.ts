@@ -132,7 +132,7 @@ export class Sessions {
   }
 
   async #take(thread: string, options: SessionOptions): Promise<Ground> {
-    const { signal, durability = "async", undone } = options;
+    const { signal, durability = this.#options.durability ?? "async", undone } = options;
     const { checkpointer } = this.#options;
     if (checkpointer === undefined) return { thread, run: emptyRun(initialValues(this.#plan)) };
     const owned = await checkpointer.own(thread, signal ? { signal } : {});

@@ -16,7 +16,7 @@ async function eventsOf(store: MemoryCheckpointer) {
   return [...decodeEvents(records)].map(({ event }) => event);
 }
 
-const appends = async (mode: DurabilityMode): Promise<string[]> => {
+const appends = async (mode: DurabilityMode | undefined): Promise<string[]> => {
   const store = new MemoryCheckpointer();
   const order: string[] = [];
   const checkpointer = {
@@ -39,8 +39,8 @@ const appends = async (mode: DurabilityMode): Promise<string[]> => {
     .addEdge(START, "a")
     .addEdge("a", "b")
     .addEdge("b", END)
-    .compile({ checkpointer });
-  await graph.invoke({}, { thread, durability: mode });
+    .compile({ checkpointer, durability: "sync" });
+  await graph.invoke({}, { thread, ...(mode && { durability: mode }) });
   return order;
 };
 
@@ -73,7 +73,8 @@ describe("ownership", () => {
 
 describe("what is recorded", () => {
   test("sync: is stored before anything follows from it", async () => {
-    expect(await appends("sync")).toEqual(["stored", "a", "stored", "b", "stored"]);
+    for (const mode of ["sync", undefined] as const)
+      expect(await appends(mode)).toEqual(["stored", "a", "stored", "b", "stored"]);
   });
 
   test("async: is stored while the run goes on, and all of it before the run's result is told", async () => {
