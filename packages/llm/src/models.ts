@@ -261,6 +261,7 @@ class OpenModels implements Models {
         const cached = await this.#cache.get(this.#cacheKey(group, request), ask, {
           patienceMs,
           signal: call.signal,
+          keeps: ({ reply }) => reply.finishReason !== "other", // it may be incomplete
         });
         ({ value: found, outcome: cache } = cached);
         this.#metrics.cache(cached.outcome);

@@ -48,7 +48,11 @@ export class Cache {
   async get<T>(
     key: string,
     ask: () => Promise<T>,
-    { patienceMs, signal }: { patienceMs: number; signal: AbortSignal },
+    {
+      patienceMs,
+      signal,
+      keeps = () => true,
+    }: { patienceMs: number; signal: AbortSignal; keeps?: (value: T) => boolean },
   ): Promise<{ readonly value: T; readonly outcome: CacheOutcome }> {
     const unwritten = this.#unwritten.get(key);
     if (unwritten !== undefined) return { value: unwritten.answer as T, outcome: "hit" };
@@ -62,7 +66,8 @@ export class Cache {
     for (;;) {
       // Until the answer is there.
       const claimed = await this.#claim(key, patienceMs);
-      if (claimed !== false) return { value: await this.#ask(key, claimed, ask), outcome: "miss" };
+      if (claimed !== false)
+        return { value: await this.#ask(key, claimed, ask, keeps), outcome: "miss" };
       signal.throwIfAborted();
       const entry = await this.#bucket.get(key).catch(() => undefined); // then the next claim tells
       const found = entry?.value as Cached<T> | undefined;
@@ -90,12 +95,19 @@ export class Cache {
     }
   }
 
-  async #ask<T>(key: string, claim: number | undefined, ask: () => Promise<T>): Promise<T> {
+  async #ask<T>(
+    key: string,
+    claim: number | undefined,
+    ask: () => Promise<T>,
+    keeps: (value: T) => boolean,
+  ): Promise<T> {
     const asked = ask();
     this.#asking.set(key, asked);
     try {
       const value = await asked;
-      if (claim !== undefined) this.#writeLater(key, value, claim);
+      if (claim === undefined) return value;
+      if (keeps(value)) this.#writeLater(key, value, claim);
+      else void this.#write(key, undefined, claim);
       return value;
     } catch (error) {
       if (claim !== undefined) void this.#write(key, undefined, claim);

@@ -25,6 +25,10 @@ async function streamed(...events: object[]) {
 test("a stream that fails says why", async () => {
   const half = chunk({ content: "half" });
   await expect(streamed(half)).rejects.toThrow("ended without saying");
+  await expect(streamed(half, chunk({}, "content_filter"), chunk({}, "stop"))).rejects.toThrow(
+    "content filter",
+  );
+  await expect(streamed(half, chunk({}, "tool_calls"))).rejects.toThrow("holds none");
   const died = {
     choices: [{ delta: {}, finish_reason: "error", error: { message: "Upstream died" } }],
   };

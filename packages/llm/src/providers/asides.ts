@@ -18,6 +18,7 @@ interface Completion {
   readonly choices?: readonly {
     readonly message?: Said;
     readonly delta?: Said;
+    readonly finish_reason?: unknown;
     readonly error?: unknown;
   }[];
   readonly x_groq?: {
@@ -32,6 +33,8 @@ export class Asides {
   model: string | undefined;
   /** Addresses of what the answer cites. */
   sources: readonly string[] = [];
+  /** A filter has stopped it, whatever later chunks say. */
+  filtered = false;
   /** The words with which the model has declined. */
   refusal = "";
   /** Why the provider has ended the stream early. */
@@ -51,6 +54,7 @@ export class Asides {
       for (const block of blocks) this.#add({ ...(block as Block) }, !message);
     if (typeof refusal === "string") this.refusal += refusal;
     this.error ??= error ?? groq?.error ?? (holdsError(body) ? told : undefined);
+    this.filtered ||= choices?.[0]?.finish_reason === "content_filter";
     this.#usage = groq?.usage ?? this.#usage;
     return this;
   }

@@ -208,5 +208,7 @@ describe("an error in a stream", () => {
 test("a turn that Anthropic has paused does not pass for a finished one", async () => {
   main.always({ ...empty, text: "Let me see", rawFinish: "pause_turn" });
   const llm = await open("anthropic", false);
-  expect((await llm.generate("desk", "Hello")).finishReason).toBe("other");
+  const ask = () => llm.generate("desk", "Hello", { cache: true });
+  expect((await ask()).finishReason).toBe("other");
+  expect((await ask()).cache).toBe("miss");
 });

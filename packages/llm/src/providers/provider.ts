@@ -78,7 +78,7 @@ export function providerModel(spec: DeploymentSpec): Model {
     const { text, reasoning, toolCalls } = partsOf(raw.content);
     const { usage } = raw;
     const { blocks, sources } = raw.asides;
-    const finish = readFinish(raw.finishReason);
+    const finish = raw.asides.filtered ? FILTERED : readFinish(raw.finishReason);
     const reasoningTokens = usage.outputTokens.reasoning ?? 0;
     const { maxTokens } = request;
     const refusal = context.redact(raw.asides.refusal);
@@ -165,6 +165,8 @@ function partsOf(content: readonly LanguageModelV4Content[]): {
   }
   return { text, reasoning, toolCalls };
 }
+
+const FILTERED = { unified: "content-filter", raw: "content_filter" } as const;
 
 const FINISH: Record<LanguageModelV4FinishReason["unified"], FinishReason> = {
   stop: "stop",

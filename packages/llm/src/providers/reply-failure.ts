@@ -71,6 +71,9 @@ export function replyFailure(reply: Reply): Failure | undefined {
   if (toolCalls.length > 0) {
     return finish.unified === "length" ? cutOff("a call of a tool", maxTokens) : undefined;
   }
+  if (finish.unified === "tool-calls") {
+    return new Failure("unusable", "the answer announces calls of tools, and holds none.");
+  }
   if (text.trim() !== "") return undefined;
   if (finish.unified === "length") {
     const most = limit(maxTokens);
