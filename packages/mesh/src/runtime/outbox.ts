@@ -3,6 +3,7 @@ import type { Link } from "../nats/connection/link.ts";
 
 // Calls: small enough that both sides work at the same time. Events flow one way: larger frames spare the broker.
 const MAX_CALLS_IN_FRAME = 16;
+const MAX_CALLS_IN_SEAL = 32; // they share a signature
 const MAX_EVENTS_IN_FRAME = 128;
 const MAX_FRAME_BYTES = 64 * 1024;
 const MAX_NUMBERED = 65_536; // subjects whose events are numbered; beyond, numbering starts again
@@ -36,6 +37,7 @@ interface Slot {
  */
 export class Outbox {
   readonly #link: Link;
+  readonly #mostCalls: number;
   readonly #events: OutboxEvents;
   /** The frames of this turn, in the order in which they were begun. */
   #slots = new Map<string, Slot>();
@@ -61,6 +63,7 @@ export class Outbox {
 
   constructor(link: Link, events: OutboxEvents) {
     this.#link = link;
+    this.#mostCalls = link.guard ? MAX_CALLS_IN_SEAL : MAX_CALLS_IN_FRAME;
     this.#events = events;
   }
 
@@ -98,7 +101,7 @@ export class Outbox {
     if (numbered) this.#numbers.set(subject, number);
     slot.reply ??= reply?.(subject); // not of the first alone: a control message that wants no answer may be before it
     const frameReply = slot.reply;
-    const limit = numbered ? MAX_EVENTS_IN_FRAME : MAX_CALLS_IN_FRAME;
+    const limit = numbered ? MAX_EVENTS_IN_FRAME : this.#mostCalls;
     if (writer.count >= limit || writer.length >= MAX_FRAME_BYTES) this.#send(slot);
     return frameReply;
   }
@@ -112,7 +115,7 @@ export class Outbox {
     }
     writer.append(envelope);
     this.#held += envelope.length;
-    if (writer.count >= MAX_CALLS_IN_FRAME || writer.length >= MAX_FRAME_BYTES) this.#send(slot);
+    if (writer.count >= this.#mostCalls || writer.length >= MAX_FRAME_BYTES) this.#send(slot);
   }
 
   /** Sends every frame of this turn now. */
