@@ -1,5 +1,6 @@
 import { toTimerMs, type Duration, type State, type Topic } from "@plexus/core";
 import { z } from "zod";
+import { omissible } from "./omissible.ts";
 
 /** An option that is a duration; it comes out in milliseconds. */
 export const duration = z
@@ -49,11 +50,11 @@ export const rights = z.strictObject({
   /** What all that follows from one call or task may use up. */
   budget: z
     .strictObject({
-      hops: z.int().nonnegative().exactOptional(),
-      calls: z.int().nonnegative().exactOptional(),
-      usd: z.number().nonnegative().exactOptional(),
-      tokens: z.int().nonnegative().exactOptional(),
-      time: duration.exactOptional(),
+      hops: omissible(z.int().nonnegative()),
+      calls: omissible(z.int().nonnegative()),
+      usd: omissible(z.number().nonnegative()),
+      tokens: omissible(z.int().nonnegative()),
+      time: omissible(duration),
     })
     .optional(),
 });

@@ -1,11 +1,12 @@
 import { z } from "zod";
+import { omissible } from "../base/omissible.ts";
 import { duration, rights } from "../base/settings.ts";
 import { importName, importRules } from "../imports/options.ts";
 
 /** Answers what an agent asks in the middle of its work. */
 type Answer = (question: string, signal: AbortSignal) => string | Promise<string>;
 
-const text = z.string().min(1).exactOptional();
+const text = omissible(z.string().min(1));
 
 export const synadiaOptions = rights.pick({ rate: true, budget: true }).extend({
   /** A connection of its own, so that strangers' subjects never meet the rights of the mesh. */
@@ -16,7 +17,7 @@ export const synadiaOptions = rights.pick({ rate: true, budget: true }).extend({
     token: text,
     creds: text,
     nkey: text,
-    tls: z.strictObject({ ca: text, cert: text, key: text }).exactOptional(),
+    tls: omissible(z.strictObject({ ca: text, cert: text, key: text })),
   }),
   /** Default: the name of the mesh. */
   owner: importName.optional(),
