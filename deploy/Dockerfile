@@ -10,6 +10,8 @@ FROM ${BASE} AS workspace
 LABEL plexus.stage=workspace
 WORKDIR /workspace
 COPY . .
+# --build-arg GATEWAY=1 adds the libraries of `plexus gateway`.
+ARG GATEWAY=0
 RUN ["node", "deploy/image/assemble.mjs", "/plexus"]
 
 FROM ${BASE}

@@ -30,11 +30,17 @@ if (!existsSync("packages/cli/dist/main.js") || !existsSync("node_modules/zod"))
   process.exit(1);
 }
 const { packages } = JSON.parse(readFileSync("package-lock.json", "utf8"));
+// The gateway's libraries are nearly as large as all the rest, and agents need none of them.
+const needed = new Set();
+for (const { link, resolved } of Object.values(packages)) {
+  if (link && (resolved !== "packages/gateway" || process.env.GATEWAY === "1")) need(resolved);
+}
 for (const [path, { dev, optional, link, resolved }] of Object.entries(packages)) {
   if (path === "" || dev || optional) continue;
   if (link) linkTo(resolved, path);
-  else if (path.startsWith("node_modules")) copy(path, isUsed);
-  else {
+  else if (path.includes("node_modules")) {
+    if (needed.has(path)) copy(path, isUsed);
+  } else {
     copy(join(path, "dist"), isUsed);
     copy(join(path, "package.json"), () => true);
   }
@@ -52,6 +58,18 @@ writeFileSync(
   join(target, "node_modules/plexus/package.json"),
   JSON.stringify({ exports: Object.fromEntries(exports) }),
 );
+
+/** Notes a package and what it depends on, found as Node.js finds it. */
+function need(path) {
+  if (needed.has(path) || packages[path] === undefined) return;
+  needed.add(path);
+  const { dependencies, peerDependencies } = packages[path];
+  for (const name of Object.keys({ ...dependencies, ...peerDependencies })) {
+    let from = path;
+    while (from !== "." && !packages[join(from, "node_modules", name)]) from = dirname(from);
+    need(join(from, "node_modules", name));
+  }
+}
 
 function copy(path, filter, to = path) {
   cpSync(path, join(target, to), { recursive: true, filter });
