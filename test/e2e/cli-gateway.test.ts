@@ -93,8 +93,6 @@ test("under dev --secure the gateway has its role and avoids a taken port; plexu
   await dev.waitForLine("its own port is taken");
   await using replica = startPlexus(["gateway", "--port", "0", "--json"], {}, folder);
   await runBlocks(blocksOf("curl", url));
-  const called = await fetch(`${url}/agents/desk/resolve`, { method: "POST" }); // its role may only submit
-  expect(called.status).toBe(403);
 
   const { address, metrics } = JSON.parse(await replica.waitForLine("address")) as Record<
     string,
@@ -106,5 +104,12 @@ test("under dev --secure the gateway has its role and avoids a taken port; plexu
   expect(await (await fetch(`${metrics}/metrics`)).text()).toMatch(
     /plexus_gateway_requests_total\{status="200".*\} 1/,
   );
+  // Its role may only submit, so a call becomes a task that it waits for.
+  const called = await fetch(`${url}/agents/desk/resolve`, {
+    method: "POST",
+    headers: { "content-type": "application/json" },
+    body: '{"text":"Please refund 20 euros"}',
+  });
+  expect(await called.json()).toEqual({ reply: "We have refunded 20 euros." });
   expect(await replica.kill("SIGTERM")).toMatchObject({ code: 130 });
 });

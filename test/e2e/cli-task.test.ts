@@ -206,7 +206,7 @@ describe.concurrent("plexus task", () => {
     }, 60_000);
     const [shown, listed] = await Promise.all([
       run(["task", "show", task], "limited"),
-      run(["task", "ls"], "limited"),
+      run(["task", "ls", "--wide"], "limited"),
     ]);
     expect(shown.stdout).toMatch(
       /^waits until \d{4}-\S+Z, as it was told RATE_LIMITED: the bank is full$/m,
