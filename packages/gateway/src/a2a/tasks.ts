@@ -10,33 +10,17 @@ import {
   TaskNotCancelableError,
   UnsupportedOperationError,
 } from "@a2a-js/sdk/errors";
-import { onAbort } from "@plexus/core";
 import { Refusal } from "../base/errors.ts";
 import type { TaskView } from "../facade/task-view.ts";
+import { watchUntil } from "../facade/watch-until.ts";
 import { contextOf, taskEvent, taskOf, updatesOf } from "./events.ts";
 import { ownTask, type Visit } from "./visit.ts";
 
 const MAX_PAGE = 100;
 
 /** The views of a task, up to its end, the gateway's closing or the time. */
-async function* watch(
-  { caller, edge, signal }: Visit,
-  id: string,
-  ms?: number,
-): AsyncGenerator<TaskView> {
-  const ending = new AbortController();
-  const end = () => ending.abort();
-  const stops = [signal, edge.closing].map((one) => onAbort(one, end));
-  const timer = ms === undefined ? undefined : setTimeout(end, ms);
-  try {
-    yield* caller.tasks.watch(id, { signal: ending.signal });
-  } catch (error) {
-    if (!ending.signal.aborted) throw error;
-  } finally {
-    clearTimeout(timer);
-    for (const stop of stops) stop();
-    end();
-  }
+function watch({ caller, edge, signal }: Visit, id: string, ms?: number): AsyncGenerator<TaskView> {
+  return watchUntil(caller, id, [signal, edge.closing], ms);
 }
 
 /** The task when it has ended or asks; as it is, if the gateway can wait no longer. */

@@ -1,7 +1,8 @@
-import { MeshError, onAbort } from "@plexus/core";
+import { MeshError } from "@plexus/core";
 import { z } from "zod";
 import type { Caller } from "../facade/caller.ts";
 import { shownTask, type TaskView } from "../facade/task-view.ts";
+import { watchUntil } from "../facade/watch-until.ts";
 import type { Edge, Exchange } from "../server/edge.ts";
 import { EventStream, frame, wantsEvents } from "../server/event-stream.ts";
 import { SENT, sendJson, signalOf } from "../server/exchange.ts";
@@ -76,18 +77,6 @@ export async function sendTask(
 }
 
 /** Ends quietly when the caller leaves, the gateway closes or the time is over. */
-async function* changes(edge: Edge, c: Exchange, caller: Caller, id: string, forMs?: number) {
-  const ending = new AbortController();
-  const end = () => ending.abort();
-  const timer = forMs === undefined ? undefined : setTimeout(end, forMs);
-  const listening = [onAbort(signalOf(c), end), onAbort(edge.closing, end)];
-  try {
-    yield* caller.tasks.watch(id, { signal: ending.signal });
-  } catch (error) {
-    if (!ending.signal.aborted) throw error;
-  } finally {
-    clearTimeout(timer);
-    for (const ignore of listening) ignore();
-    end();
-  }
+function changes(edge: Edge, c: Exchange, caller: Caller, id: string, forMs?: number) {
+  return watchUntil(caller, id, [signalOf(c), edge.closing], forMs);
 }
