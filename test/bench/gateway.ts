@@ -27,16 +27,18 @@ const barsOf = (protocol: Protocol): Bar<Scenario>[] => [
 
 /** What the gateway adds to a call. Caller, gateway, broker and agent are four processes. */
 export const gateway: Bench<Scenario> = {
-  contenders: ["http", "mcp", "streams"],
+  contenders: ["http", "mcp", "mcp-2025", "streams"],
   legend: {
     http: "POST /agents/echo/echo with an API key",
     mcp: "tools/call of 2026-07-28 with an API key",
+    "mcp-2025": "tools/call of 2025-11-25, in a session",
     streams: `${STREAMS} event streams of one durable topic; each gets every event`,
   },
   rounds: { full: 3, quick: 1 },
   bars: [
     ...barsOf("http"),
     ...barsOf("mcp"),
+    ...barsOf("mcp-2025"),
     {
       name: `MB with ${STREAMS} event streams`,
       is: "at most",

@@ -17,6 +17,10 @@ interface Given {
   readonly client_id?: string;
   readonly client_secret?: string;
   readonly private_key_pem?: string;
+  readonly valid_jwt?: string;
+  readonly idp_client_id?: string;
+  readonly idp_id_token?: string;
+  readonly idp_token_endpoint?: string;
   readonly toolCalls?: { name: string; arguments: object }[];
 }
 
@@ -30,7 +34,16 @@ let imports = 0;
 async function oauthOf(scenario: string, url: string, given: Given) {
   if (!scenario.startsWith("auth/")) return undefined;
   return {
-    login: !scenario.includes("client-credentials"),
+    login: !/client-credentials|wif|enterprise/.test(scenario),
+    dpop: scenario.includes("dpop"),
+    ...(given.valid_jwt && { assertion: () => `${given.valid_jwt}\n` }),
+    ...(given.idp_id_token && {
+      enterprise: {
+        tokenEndpoint: given.idp_token_endpoint!,
+        clientId: given.idp_client_id!,
+        idToken: () => given.idp_id_token!,
+      },
+    }),
     clientMetadataUrl: "https://conformance-test.local/client-metadata.json",
     clientId: given.client_id,
     clientSecret: given.client_secret,
@@ -71,12 +84,13 @@ async function play(scenario: string, url: string, given: Given): Promise<void> 
   const agent = `server-${imports++}`;
   const { log, warnings } = warningLog();
   const oauth = await oauthOf(scenario, url, given);
+  const skills = scenario.startsWith("sep-2640");
   await using mesh = await t.join({ log });
   await using _ = await startGateway(mesh, {
     port: 0,
     agents: [],
     webhooks: false,
-    import: { mcp: { [agent]: { url, oauth, answer: () => ({}) } } },
+    import: { mcp: { [agent]: { url, oauth, skills, answer: () => ({}) } } },
   });
   while (mesh.agents.list(agent).length === 0) {
     const failure = warnings.find(({ reason }) => reason && !reason.includes("open the link"));
@@ -90,6 +104,12 @@ async function play(scenario: string, url: string, given: Given): Promise<void> 
       if (isMeshError(error, "UNAUTHORIZED") && (await logIn(warnings))) return call(name, input);
       throw error;
     });
+  if (skills) {
+    const [{ uri: skill }] = (await call("skills_list", {})) as [{ uri: string }];
+    if (!scenario.endsWith("no-prefetch"))
+      await call("skills_read", { skill, file: "references/FORMS.md" });
+    return;
+  }
   const calls = given.toolCalls ?? (await callsOf(mesh, agent));
   await Promise.all(calls.map((one) => call(one.name, one.arguments)));
 }
@@ -145,7 +165,22 @@ test.each([
   expect(givenUp).toEqual(refused.map((one) => `auth/${one}`));
 });
 
-test.each(["basic", "jwt"])("the gateway logs in as itself: %s", async (way) => {
-  const { givenUp } = await conformance("--scenario", `auth/client-credentials-${way}`);
+test.each([
+  { suite: "backcompat", scenarios: 2 },
+  { suite: "extensions", scenarios: 6 },
+])("the gateway passes the suite $suite", async ({ suite, scenarios }) => {
+  const { output, givenUp } = await conformance("--suite", suite);
+  expect(output).toMatch(/Total: \d+ passed, 0 failed, 0 warnings/);
+  expect(output.match(/^✓ /gm)).toHaveLength(scenarios);
   expect(givenUp).toEqual([]);
 });
+
+test.each(["no-prefetch", "verify-digest", "verify-size", "verify-frontmatter"])(
+  "the gateway passes the scenario for skills: %s",
+  async (name) => {
+    const scenario = `sep-2640-client-${name}`;
+    const { output, givenUp } = await conformance("--scenario", scenario);
+    expect(output).toMatch(/Passed: [1-9]/);
+    expect(givenUp).toEqual(name === "no-prefetch" ? [] : [scenario]);
+  },
+);

@@ -3,10 +3,12 @@ import { connect } from "node:net";
 import { Latencies } from "../latency.ts";
 import { serve } from "../serve.ts";
 
-export type Protocol = "http" | "mcp";
+export type Protocol = "http" | "mcp" | "mcp-2025";
 
 const note = { text: "x".repeat(300) };
 const VERSION = "2026-07-28";
+const EARLIER = "2025-11-25";
+const ACCEPT = "application/json, text/event-stream";
 const META = {
   "io.modelcontextprotocol/protocolVersion": VERSION,
   "io.modelcontextprotocol/clientInfo": { name: "bench", version: "1" },
@@ -33,13 +35,13 @@ function request(line: string, headers: readonly string[], value?: unknown): Buf
   );
 }
 
-const CALLS: Record<Protocol, () => Buffer> = {
+const CALLS: Record<Protocol, () => Buffer | Promise<Buffer>> = {
   http: () => request("POST /agents/echo/echo", [], note),
   mcp: () =>
     request(
       "POST /mcp",
       [
-        "accept: application/json, text/event-stream",
+        `accept: ${ACCEPT}`,
         `mcp-protocol-version: ${VERSION}`,
         "mcp-method: tools/call",
         "mcp-name: echo_echo",
@@ -51,7 +53,42 @@ const CALLS: Record<Protocol, () => Buffer> = {
         params: { name: "echo_echo", arguments: note, _meta: META },
       },
     ),
+  "mcp-2025": async () =>
+    request(
+      "POST /mcp",
+      [
+        `accept: ${ACCEPT}`,
+        `mcp-protocol-version: ${EARLIER}`,
+        `mcp-session-id: ${await beginSession()}`,
+      ],
+      {
+        jsonrpc: "2.0",
+        id: 1,
+        method: "tools/call",
+        params: { name: "echo_echo", arguments: note },
+      },
+    ),
 };
+
+async function beginSession(): Promise<string> {
+  const params = {
+    protocolVersion: EARLIER,
+    capabilities: {},
+    clientInfo: { name: "bench", version: "1" },
+  };
+  const response = await fetch(new URL("/mcp", target.url), {
+    method: "POST",
+    headers: {
+      accept: ACCEPT,
+      authorization: `Bearer ${target.key}`,
+      "content-type": "application/json",
+    },
+    body: JSON.stringify({ jsonrpc: "2.0", id: 0, method: "initialize", params }),
+  });
+  const [session, text] = [response.headers.get("mcp-session-id"), await response.text()];
+  if (session === null) throw new Error(text);
+  return session;
+}
 
 function isWhole(answer: string): boolean {
   const head = answer.indexOf("\r\n\r\n");
@@ -95,10 +132,9 @@ const outsider = {
   },
 
   async call(protocol: Protocol, outstanding: number, seconds: number) {
+    const bytes = await CALLS[protocol]();
     const [latencies, end] = [new Latencies(), performance.now() + seconds * 1_000];
-    await Promise.all(
-      Array.from({ length: outstanding }, () => callUntil(end, CALLS[protocol](), latencies)),
-    );
+    await Promise.all(Array.from({ length: outstanding }, () => callUntil(end, bytes, latencies)));
     return latencies.percentiles();
   },
 

@@ -4,6 +4,7 @@ import type {
   StoredOAuthClientInformation,
   StoredOAuthTokens,
 } from "@modelcontextprotocol/client";
+import type { JWK } from "jose";
 import { decrypt, encrypt } from "../base/cipher.ts";
 import { SECRET_BUCKET } from "../base/secrets.ts";
 import type { Facade } from "../facade/facade.ts";
@@ -26,6 +27,8 @@ export interface Grant {
   /** All that it has asked for. */
   scope?: string | undefined;
   login?: Login;
+  /** What its tokens are bound to. */
+  proofKey?: JWK;
 }
 
 export interface GrantStore {

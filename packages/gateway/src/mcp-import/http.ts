@@ -15,9 +15,7 @@ export function httpTransport({ url, headers = {} }: McpServer, oauth: OAuth | u
   const send: FetchLike = async (address, init) => {
     for (let renewals = 0; ; renewals++) {
       const token = oauth?.token;
-      const own = new Headers(init?.headers);
-      if (token) own.set("authorization", `Bearer ${token}`);
-      const response = await fetch(address, { ...init, headers: own, redirect: "manual" });
+      const response = await (oauth?.send ?? fetch)(address, { ...init, redirect: "manual" });
       const { status } = response;
       if (status !== 401 && status !== 403) return bounded(response);
       await response.body?.cancel();

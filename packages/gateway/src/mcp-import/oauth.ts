@@ -4,6 +4,8 @@ import {
   computeScopeUnion,
   createPrivateKeyJwtAuth,
   isStrictScopeSuperset,
+  withDpop,
+  type DpopSession,
   type FetchLike,
   type OAuthClientProvider,
   type extractWWWAuthenticateParams,
@@ -13,8 +15,10 @@ import { isLoopback } from "../base/addresses.ts";
 import { Outgoing } from "../base/outgoing.ts";
 import { reasonOf } from "../imports/guard.ts";
 import type { Edge } from "../server/edge.ts";
+import { newProofKey, proofsBy } from "./dpop.ts";
 import { ownGrant, sharedGrant, type Grant, type GrantStore, type Login } from "./grant.ts";
 import type { OAuthOptions } from "./options.ts";
+import { tokenRequest } from "./token-request.ts";
 
 type Challenge = ReturnType<typeof extractWWWAuthenticateParams>;
 
@@ -32,6 +36,9 @@ export class OAuth {
   readonly #options: OAuthOptions;
   readonly #store: GrantStore;
   #renewing: Promise<void> | undefined;
+  #proofs: DpopSession | undefined;
+  /** The token is good only with a proof. */
+  #bound = false;
   #announced: string | undefined;
 
   constructor(edge: Edge, name: string, url: string, options: OAuthOptions) {
@@ -43,6 +50,16 @@ export class OAuth {
     this.#options = options;
     this.#store = login ? sharedGrant(edge, name, [url, issuer, clientId, scope]) : ownGrant();
   }
+
+  /** Sends a request to the server, with the token if there is one. */
+  readonly send: FetchLike = (address, init) => {
+    const { token } = this;
+    if (this.#bound && this.#proofs)
+      return withDpop(this.#proofs, () => token)(fetch)(address, init);
+    const headers = new Headers(init?.headers);
+    if (token) headers.set("authorization", `Bearer ${token}`);
+    return fetch(address, { ...init, headers });
+  };
 
   /** Replaces a token that the server has refused. Rejects with `UNAUTHORIZED`, also if that takes a person. */
   renew(refused: string | undefined, challenge: Challenge): Promise<void> {
@@ -82,8 +99,11 @@ export class OAuth {
     let link: string | undefined;
     try {
       await this.#store.change(async (grant) => {
+        if (this.#options.dpop)
+          this.#proofs = await proofsBy((grant.proofKey ??= await newProofKey()));
         await work(grant).finally(() => (link = grant.login?.link));
         this.token = grant.tokens?.access_token;
+        this.#bound = grant.tokens?.token_type.toLowerCase() === "dpop";
       });
     } catch (error) {
       // Only now that it is stored can the link be used.
@@ -130,6 +150,7 @@ export class OAuth {
   #provider(grant: Grant, login: Login): OAuthClientProvider {
     const { login: byPerson, issuer, clientId, clientSecret, privateKey } = this.#options;
     const { algorithm: alg, clientMetadataUrl } = this.#options;
+    let resource = this.#url.href;
     return {
       sdkLogger: { warn: (text) => this.#edge.mesh.log.debug({}, reasonOf(text)) },
       redirectUrl: byPerson ? login.redirect : undefined,
@@ -147,10 +168,10 @@ export class OAuth {
           alg,
         }),
       }),
+      dpop: () => this.#proofs,
+      saveResourceUrl: (named) => void (resource = named),
       prepareTokenRequest: (scope) =>
-        byPerson
-          ? undefined
-          : new URLSearchParams({ grant_type: "client_credentials", ...(scope && { scope }) }),
+        byPerson ? undefined : tokenRequest(this.#options, { resource, scope }, this.#fetch),
       clientInformation(asking) {
         const found = asking?.issuer ?? "";
         if (issuer !== undefined && bare(issuer) !== bare(found))
@@ -180,7 +201,8 @@ export class OAuth {
   #guard(target: URL): Outgoing {
     const { outgoing } = this.#edge.settings;
     const local = isLoopback(this.#url.hostname) && isLoopback(target.hostname);
-    const named = [this.#url, this.#options.issuer, local && target].flatMap((one) =>
+    const { issuer, enterprise } = this.#options;
+    const named = [this.#url, issuer, enterprise?.tokenEndpoint, local && target].flatMap((one) =>
       one ? new URL(one).origin : [],
     );
     return new Outgoing({ ...outgoing, trust: [...outgoing.trust, ...named] });
@@ -188,12 +210,16 @@ export class OAuth {
 
   readonly #fetch: FetchLike = async (address, init) => {
     const request = new Request(address, init);
-    const { status, body } = await this.#guard(new URL(address)).request(request.url, {
+    const { status, headers, body } = await this.#guard(new URL(address)).request(request.url, {
       method: request.method,
       headers: { "user-agent": "plexus", ...Object.fromEntries(request.headers) },
       ...(request.body && { body: await request.text() }),
     });
-    return new Response(body.length > 0 ? body.toString() : null, { status });
+    const nonce = headers["dpop-nonce"];
+    return new Response(body.length > 0 ? body.toString() : null, {
+      status,
+      headers: nonce ? { "dpop-nonce": String(nonce) } : {},
+    });
   };
 }
 

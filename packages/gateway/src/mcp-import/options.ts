@@ -8,6 +8,12 @@ type Form = Record<string, string | number | boolean | string[]> | undefined;
 
 const text = z.string().min(1);
 
+/** Asked for each login, as such tokens expire. */
+const tokenSource = z.custom<() => string | Promise<string>>(
+  (one) => typeof one === "function",
+  "expected a function that returns the token",
+);
+
 const oauth = z
   .strictObject({
     /** A person logs in once, at an address that the gateway logs. Otherwise the gateway logs in as itself. */
@@ -24,10 +30,31 @@ const oauth = z
     clientMetadataUrl: z.url({ protocol: /^https$/ }).optional(),
     /** Default: what the server asks for. */
     scope: text.optional(),
+    /** Binds tokens to a key of the gateway (RFC 9449). */
+    dpop: z.boolean().default(false),
+    /** The workload's own JWT, such as that of a Kubernetes service account, instead of a secret (RFC 7523). */
+    assertion: tokenSource.optional(),
+    /** The company's identity provider, which exchanges an ID token for a grant. */
+    enterprise: z
+      .strictObject({
+        tokenEndpoint: secureUrl,
+        clientId: text,
+        clientSecret: text.optional(),
+        idToken: tokenSource,
+      })
+      .optional(),
   })
   .refine(
-    (one) => one.login || (one.clientSecret ?? one.privateKey),
-    "expected login: true, a clientSecret or a privateKey",
+    (one) => one.login || (one.clientSecret ?? one.privateKey ?? one.assertion ?? one.enterprise),
+    "expected login: true, a clientSecret or a privateKey, an assertion or enterprise",
+  )
+  .refine(
+    (one) => [one.login, one.assertion, one.enterprise].filter(Boolean).length <= 1,
+    "expected only one of login, assertion and enterprise",
+  )
+  .refine(
+    (one) => !(one.assertion ?? one.enterprise) || (one.issuer && one.clientId),
+    "an assertion or enterprise needs a clientId, and the issuer that may see the token",
   )
   .refine(
     (one) => !(one.clientSecret ?? one.privateKey) || (one.issuer && one.clientId),
@@ -48,6 +75,8 @@ const server = importRules
     oauth: oauth.optional(),
     /** Default: all, also those that the server adds later. */
     tools: z.array(text).min(1).optional(),
+    /** Offers the server's skills, by the capabilities `skills_list` and `skills_read`. */
+    skills: z.boolean().default(false),
     /** `legacy`: the gateway begins with `initialize`, without asking for a newer protocol. */
     era: z.enum(["auto", "legacy"]).default("auto"),
     answer: z.custom<Answer>((one) => typeof one === "function", "expected a function").optional(),

@@ -18,6 +18,7 @@ import { z } from "zod";
 import { reasonOf, tidy } from "../imports/guard.ts";
 import type { Connection, ConnectionEvents, Remote } from "../imports/remote.ts";
 import type { McpServer } from "./options.ts";
+import { skillCapabilities } from "./skills.ts";
 import { capabilitiesOf, missingTools, type Arguments } from "./tools.ts";
 
 const FAREWELL_MS = 1_000;
@@ -82,17 +83,12 @@ export class McpSession implements Connection {
     return {
       description: about?.description ?? about?.title ?? about?.name,
       version: about?.version,
-      capabilities: capabilitiesOf(tools, wanted, async (tool, input, own) => {
-        const call = this.#call(tool, input, own);
-        this.#calls.add(call);
-        try {
-          return await call;
-        } catch (error) {
-          throw this.#explain(error);
-        } finally {
-          this.#calls.delete(call);
-        }
-      }),
+      capabilities: {
+        ...capabilitiesOf(tools, wanted, (tool, input, own) =>
+          this.#track(this.#call(tool, input, own)),
+        ),
+        ...(this.#server.skills && skillCapabilities(this.#client, (call) => this.#track(call))),
+      },
     };
   }
 
@@ -104,6 +100,17 @@ export class McpSession implements Connection {
       await settledWithin(transport.terminateSession(), FAREWELL_MS);
     await this.#client.close();
     await transport.close();
+  }
+
+  async #track<T>(call: Promise<T>): Promise<T> {
+    this.#calls.add(call);
+    try {
+      return await call;
+    } catch (error) {
+      throw this.#explain(error);
+    } finally {
+      this.#calls.delete(call);
+    }
   }
 
   async #call(tool: Tool, input: Arguments, signal: AbortSignal): Promise<CallToolResult> {
