@@ -61,3 +61,12 @@ test.each<ProviderAnswer>([...PROVIDER_ANSWERS, ...GATEWAY_ANSWERS])(
     expect(main.count > asked).toBe(!locks && !busy);
   },
 );
+
+test("a refusal by Pydantic names its field", async () => {
+  const detail = [{ type: "missing", loc: ["body", "tools", 0, "name"], msg: "Field required" }];
+  main.always({ kind: "exact", status: 422, headers: {}, body: { detail } });
+  const llm = await open("mistral", false);
+  await expect(llm.generate("desk", "Hello")).rejects.toThrow(
+    "Field required (at body.tools.0.name)",
+  );
+});

@@ -52,6 +52,8 @@ describe("what a call cost", () => {
       0.21,
     ],
     ["perplexity", { cost: { request_cost: 0.005, total_cost: 0.006 } }, 0.006],
+    ["perplexity", { citation_tokens: 2_000, reasoning_tokens: 50 }, 0.003_3],
+    ["openai-compatible", { reasoning_tokens: 50 }, 0.001_2],
     ["xai", { cost_in_usd_ticks: 232_856_000 }, 0.023_285_6],
     ["openai-compatible", { cost: "0.07" }, 0.07],
     ["openai-compatible", { cost: -1 }, 0.001_2],

@@ -90,8 +90,10 @@ class Found {
     }
     if (typeof value !== "object" || value === null) return;
     const own = value as Record<string, unknown>;
+    // Pydantic's "Field required" says nothing without its place.
+    const place = Array.isArray(own["loc"]) ? ` (at ${own["loc"].filter(isValue).join(".")})` : "";
     for (const name of MESSAGES) {
-      if (typeof own[name] === "string") this.#text(own[name], depth + 1);
+      if (typeof own[name] === "string") this.#text(own[name] + place, depth + 1);
     }
     for (const name of CODES) this.#code(own[name]);
     for (const name of PARAMS) this.#param(own[name]);

@@ -12,20 +12,24 @@ export function usageOf(
   text: string,
   toolCalls: readonly ToolCall[],
 ): Usage {
-  const { total_tokens: total, prompt_cache_hit_tokens: hits } = (raw ?? {}) as Record<
-    string,
-    unknown
-  >;
+  const {
+    total_tokens: total,
+    prompt_cache_hit_tokens: hits,
+    reasoning_tokens: thought,
+    citation_tokens: cited,
+  } = (raw ?? {}) as Record<string, unknown>;
   const input = count(inputTokens.total) || guess([request.messages, request.tools ?? []]);
   const told = count(outputTokens.total);
   // xAI counts reasoning beside the completion, and so do gateways in front of Gemini: the total has all of it.
   const rest = inputTokens.total === undefined ? 0 : count(total) - count(inputTokens.total);
-  const output = Math.max(told, rest);
+  // Perplexity's research has citations and reasoning outside of the total. Others that name reasoning here have it inside.
+  const apart = cited !== undefined || count(thought) > Math.max(told, rest) ? count(thought) : 0;
+  const output = Math.max(told + apart, rest);
   const nothing = text === "" && toolCalls.length === 0;
   const cacheWriteTokens = count(inputTokens.cacheWrite);
-  const reasoningTokens = count(outputTokens.reasoning);
+  const reasoningTokens = count(outputTokens.reasoning) || count(thought);
   return {
-    inputTokens: input,
+    inputTokens: input + count(cited),
     outputTokens: output > 0 || nothing ? output : guess([text, toolCalls]),
     cachedTokens: count(inputTokens.cacheRead) || count(hits),
     ...(reasoningTokens === 0 ? {} : { reasoningTokens }),
