@@ -68,6 +68,8 @@ export class HeldLease implements Lease {
   readonly #ended = new AbortController();
   #state: { kind: "held"; untilMs: number } | { kind: LeaseEnd };
   #revision: number;
+  /** Why the broker refuses its renewal. */
+  #hindrance = "";
   #renewing: Promise<void> = Promise.resolve();
   #renewal: NodeJS.Timeout | undefined;
   #expiry: NodeJS.Timeout | undefined;
@@ -123,8 +125,11 @@ export class HeldLease implements Lease {
       this.#revision = await this.#home.store.write(this.#key, record, this.#revision, timeoutMs);
       if (!this.#checkTime()) return; // who was told that it is over must not be told otherwise
       this.#state = { kind: "held", untilMs: heldUntilMs(sentMs, ttlMs) };
+      this.#hindrance = "";
       dueMs = renewalMs(sentMs, ttlMs);
     } catch (error) {
+      if (isMeshError(error, "LIMIT_EXCEEDED") || isMeshError(error, "UNAUTHORIZED"))
+        this.#hindrance = `. ${error.message.replace(/\.$/, "")}`;
       this.#home.log.debug({ err: error, lease: this.name }, "lease not renewed, trying again");
       if (isMeshError(error, "CONFLICT")) await this.#whoHasIt();
     }
@@ -159,7 +164,7 @@ export class HeldLease implements Lease {
   #checkTime(): boolean {
     if (this.held) return true;
     if (this.#state.kind !== "held") return false;
-    this.#lose(`it was not renewed within ${this.#record.ttlMs} ms`);
+    this.#lose(`it was not renewed within ${this.#record.ttlMs} ms${this.#hindrance}`);
     void this.#letGo(); // after a pause of this process the record may still be there, and others need not wait for its end
     return false;
   }

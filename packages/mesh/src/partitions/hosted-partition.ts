@@ -1,5 +1,6 @@
 import {
   MeshError,
+  isMeshError,
   keyBucket,
   onAbort,
   sleep,
@@ -17,6 +18,7 @@ import { isMoved, moved, PartitionLog, type LogOwner } from "./partition-log.ts"
 import type { Logger } from "../base/log.ts";
 
 const OPEN_PAUSE_MS = 100;
+const REFUSED_PAUSE_MS = 500;
 
 /** One partition while this process owns it: its log, the commands under way, and its life from opening to handing over. */
 export abstract class HostedPartition implements LogOwner {
@@ -32,6 +34,8 @@ export abstract class HostedPartition implements LogOwner {
   abstract readonly size: number;
   protected readonly halts: Halts;
   protected phase: "opening" | "open" | "quiescing" | "ended" = "opening";
+  /** Why the broker does not let it open. Callers are told, as waiting would not help them. */
+  #refusal: MeshError | undefined;
 
   constructor(home: PartitionHome, partition: number, epoch: number) {
     this.home = home;
@@ -66,13 +70,19 @@ export abstract class HostedPartition implements LogOwner {
   /** Raises the fence and begins; tries until this process does not own the partition any more. */
   async open(): Promise<void> {
     const { entity, partition } = this;
+    let logged: string | undefined;
     while (this.phase === "opening" && this.owned()) {
       try {
         await this.journal.open();
+        this.#refusal = undefined;
         return await this.begin();
       } catch (error) {
-        if (!isMoved(error)) this.log.error({ err: error, entity, partition }, "not opened");
-        await sleep(OPEN_PAUSE_MS);
+        if (!isMoved(error) && logged !== String(error))
+          this.log.error({ err: error, entity, partition }, "not opened");
+        logged = String(error);
+        this.#refusal = isMeshError(error, "LIMIT_EXCEEDED") ? error : undefined;
+        if (this.#refusal && this.phase === "opening") this.home.opened(this);
+        await sleep(this.#refusal ? REFUSED_PAUSE_MS : OPEN_PAUSE_MS);
       }
     }
   }
@@ -98,6 +108,11 @@ export abstract class HostedPartition implements LogOwner {
   }
 
   protected demandOpen(): void {
+    if (this.#refusal && this.phase === "opening") {
+      const { code, message, details } = this.#refusal;
+      const text = `The owner of ${this.entity} cannot begin. ${message} Then send the command again with the same id: an earlier owner may have recorded it.`;
+      throw new MeshError(code, text, { details });
+    }
     if (this.phase !== "open" || !this.owned()) throw moved(this);
   }
 }
@@ -109,7 +124,7 @@ export interface PartitionHome {
   readonly instance: string;
   /** Whether this process may act for the partition, by its own clock. */
   owns(partition: number, epoch: number): boolean;
-  /** It is open, and takes commands. */
+  /** It takes commands, or can say why not. */
   opened(partition: HostedPartition): void;
   /** Another process has written: what is in memory counts no more. It begins nothing any more. */
   failed(partition: HostedPartition): void;

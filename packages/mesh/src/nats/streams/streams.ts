@@ -214,7 +214,8 @@ export class Streams {
   }
 
   async #create(config: Partial<StreamConfig> & { name: string }): Promise<StreamInfo> {
-    let whole = { storage: StorageType.File, allow_direct: true, ...config };
+    // Also without a size: an operator may give it one later.
+    let whole = { storage: StorageType.File, allow_direct: true, ...refusing(config), ...config };
     const { streamBytes } = this.#link;
     if (streamBytes !== undefined && (config.max_bytes ?? -1) < 0) {
       whole = { ...whole, max_bytes: streamBytes, ...refusing(whole) };
