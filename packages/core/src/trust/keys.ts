@@ -12,6 +12,8 @@ import {
 export const SIGNATURE_BYTES = 64;
 export const NONCE_BYTES = 12;
 const TAG_BYTES = 16;
+/** What {@link box} adds. */
+export const BOX_BYTES = NONCE_BYTES + TAG_BYTES;
 const PKCS8 = Buffer.from("302e020100300506032b657004220420", "hex"); // header of a raw Ed25519 key (RFC 8410)
 
 /** 256 random bits. Keys are written in base64url throughout. */
@@ -28,8 +30,8 @@ export function asBuffer(bytes: Uint8Array): Buffer {
 }
 
 /** The Ed25519 key of a secret. */
-export function signingKey(secret: string): KeyObject {
-  const key = Buffer.concat([PKCS8, bytesOf(secret)]);
+export function signingKey(secret: string | Uint8Array): KeyObject {
+  const key = Buffer.concat([PKCS8, typeof secret === "string" ? bytesOf(secret) : secret]);
   return createPrivateKey({ key, format: "der", type: "pkcs8" });
 }
 
@@ -79,4 +81,15 @@ export function decrypt(
   const plain = cipher.update(secret.subarray(0, -TAG_BYTES));
   cipher.final();
   return plain;
+}
+
+/** {@link encrypt} with a random nonce, which stands in front. */
+export function box(key: Uint8Array, bound: Uint8Array, plain: Uint8Array): Buffer {
+  const nonce = randomBytes(NONCE_BYTES);
+  return Buffer.concat([nonce, encrypt(key, nonce, bound, plain)]);
+}
+
+/** Throws unless key and `bound` are those of {@link box}. */
+export function unbox(key: Uint8Array, bound: Uint8Array, boxed: Uint8Array): Buffer {
+  return decrypt(key, boxed.subarray(0, NONCE_BYTES), bound, boxed.subarray(NONCE_BYTES));
 }

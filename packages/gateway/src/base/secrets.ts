@@ -1,10 +1,10 @@
-import { createPrivateKey, hkdfSync, randomBytes, type KeyObject } from "node:crypto";
+import { hkdfSync, type KeyObject } from "node:crypto";
 import { isMeshError } from "@plexus/core";
+import { newSecret, signingKey } from "@plexus/core/keys";
 import type { Mesh } from "@plexus/mesh";
 
 /** Keeps the secret of gateways that were given none. */
 export const SECRET_BUCKET = "gateway";
-const ED25519_PKCS8 = Buffer.from("302e020100300506032b657004220420", "hex");
 
 /** Keys that all replicas have alike, another one for each purpose. */
 export class Secrets {
@@ -27,8 +27,7 @@ export class Secrets {
 
   /** A private key of Ed25519. */
   async signingKey(purpose: string): Promise<KeyObject> {
-    const key = Buffer.concat([ED25519_PKCS8, await this.key(`ed25519 ${purpose}`)]);
-    return createPrivateKey({ key, format: "der", type: "pkcs8" });
+    return signingKey(await this.key(`ed25519 ${purpose}`));
   }
 
   async #stored(): Promise<string> {
@@ -36,11 +35,9 @@ export class Secrets {
     for (;;) {
       const found = await bucket.get("secret");
       if (found) return found.value as string;
-      await bucket
-        .put("secret", randomBytes(32).toString("base64url"), { revision: 0 })
-        .catch((error: unknown) => {
-          if (!isMeshError(error, "CONFLICT")) throw error;
-        });
+      await bucket.put("secret", newSecret(), { revision: 0 }).catch((error: unknown) => {
+        if (!isMeshError(error, "CONFLICT")) throw error;
+      });
     }
   }
 }

@@ -1,6 +1,7 @@
-import { createCipheriv, createDecipheriv, hash, randomBytes } from "node:crypto";
+import { hash } from "node:crypto";
 import { DEFAULT_BACKOFF, MeshError, backoffMs, isMeshError, sleep } from "@plexus/core";
 import type { Bucket } from "@plexus/mesh";
+import { decrypt, encrypt } from "../base/cipher.ts";
 import type { Facade } from "../facade/facade.ts";
 import { BUCKET } from "./options.ts";
 import type { Webhook } from "./webhook.ts";
@@ -8,7 +9,6 @@ import type { Webhook } from "./webhook.ts";
 type Change = (webhooks: readonly Webhook[]) => readonly Webhook[];
 type Waiting = PromiseWithResolvers<void> & { readonly change: Change };
 
-const [NONCE, TAG] = [12, 16];
 const MAX_CONFLICTS = 30;
 
 /**
@@ -105,26 +105,10 @@ export class WebhookStore {
   }
 
   #encrypt(owner: string, webhooks: readonly Webhook[]): Buffer | undefined {
-    if (webhooks.length === 0) return undefined;
-    const nonce = randomBytes(NONCE);
-    const cipher = createCipheriv("aes-256-gcm", this.#key, nonce).setAAD(Buffer.from(owner));
-    return Buffer.concat([
-      nonce,
-      cipher.update(JSON.stringify(webhooks)),
-      cipher.final(),
-      cipher.getAuthTag(),
-    ]);
+    return webhooks.length === 0 ? undefined : encrypt(this.#key, owner, webhooks);
   }
 
   #decrypt(owner: string, value: unknown): readonly Webhook[] {
-    if (value === undefined) return [];
-    const bytes = value as Uint8Array;
-    const cipher = createDecipheriv("aes-256-gcm", this.#key, bytes.subarray(0, NONCE), {
-      authTagLength: TAG,
-    });
-    cipher.setAAD(Buffer.from(owner)).setAuthTag(bytes.subarray(-TAG));
-    return JSON.parse(
-      Buffer.concat([cipher.update(bytes.subarray(NONCE, -TAG)), cipher.final()]).toString(),
-    ) as Webhook[];
+    return value === undefined ? [] : (decrypt(this.#key, owner, value as Uint8Array) as Webhook[]);
   }
 }

@@ -1,5 +1,6 @@
-import { createCipheriv, createDecipheriv, createHmac, randomBytes } from "node:crypto";
+import { createHmac, randomBytes } from "node:crypto";
 import { MeshError, decodePayload, encodePayload } from "@plexus/core";
+import { BOX_BYTES, box, unbox } from "@plexus/core/keys";
 
 /** Which key something is encrypted with. It stands in the clear before the ciphertext, and is authenticated with it. */
 export interface KeyLabel {
@@ -15,14 +16,11 @@ const MARK = 0xc1; // begins no MessagePack, and so no payload in the clear
 const VERSION = 1;
 const HEAD = 3;
 const LABEL = /^(keys~(?:journal|state|agent)~[\w-]{1,63}) ([\w=-]{1,128}) ([0-9a-f]{16})$/;
-const CIPHER = "aes-256-gcm";
 const ID_BYTES = 8;
 const KEY_BYTES = 32;
-const NONCE_BYTES = 12;
-const TAG_BYTES = 16;
 
 /** The most that encryption adds, in bytes. */
-export const ENCRYPTION_BYTES = HEAD + 255 + NONCE_BYTES + TAG_BYTES;
+export const ENCRYPTION_BYTES = HEAD + 255 + BOX_BYTES;
 
 /** A new key as it is stored: its id, a secret to encrypt with, and one for digests. */
 export function newKeyBytes(): Uint8Array {
@@ -71,10 +69,7 @@ export class PersonalKey implements KeyLabel {
   }
 
   encrypt(clear: Uint8Array): Uint8Array {
-    const nonce = randomBytes(NONCE_BYTES);
-    const cipher = createCipheriv(CIPHER, this.#secret, nonce).setAAD(this.#head);
-    const body = [cipher.update(clear), cipher.final(), cipher.getAuthTag()];
-    return Buffer.concat([this.#head, nonce, ...body]);
+    return Buffer.concat([this.#head, box(this.#secret, this.#head, clear)]);
   }
 
   /** Throws `KEY_MISSING` for what another key has encrypted, `BAD_MESSAGE` for what was changed. */
@@ -84,12 +79,7 @@ export class PersonalKey implements KeyLabel {
       throw keyMissing(labelOf(encrypted));
     }
     try {
-      const nonce = encrypted.subarray(start, start + NONCE_BYTES);
-      const cipher = createDecipheriv(CIPHER, this.#secret, nonce, { authTagLength: TAG_BYTES });
-      cipher.setAAD(this.#head).setAuthTag(encrypted.subarray(-TAG_BYTES));
-      const clear = cipher.update(encrypted.subarray(start + NONCE_BYTES, -TAG_BYTES));
-      cipher.final();
-      return clear;
+      return unbox(this.#secret, this.#head, encrypted.subarray(start));
     } catch (cause) {
       const text = `A record that is encrypted with key ${this.keyId} of bucket ${this.bucket} is damaged.`;
       throw new MeshError("BAD_MESSAGE", text, { cause });

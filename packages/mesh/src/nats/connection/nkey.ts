@@ -1,4 +1,5 @@
-import { createPrivateKey, createPublicKey, randomBytes, sign } from "node:crypto";
+import { createPublicKey, randomBytes, sign } from "node:crypto";
+import { signingKey } from "@plexus/core/keys";
 
 /** A key pair that signs the broker's challenge. */
 export interface Nkey {
@@ -16,7 +17,6 @@ const KINDS: Record<string, string> = {
   N: "a server",
   U: "a user",
 };
-const PKCS8 = Buffer.from("302e020100300506032b657004220420", "hex"); // header of a raw Ed25519 key (RFC 8410)
 
 /** True for what looks like a seed of any kind, whole or damaged: never to be repeated in a message. */
 export function isSeed(text: string): boolean {
@@ -47,11 +47,7 @@ export function readSeed(seed: string, wanted: keyof typeof PREFIXES = "user"): 
       `it is the seed of ${kind}, not of ${KINDS[letter]} (those begin with S${letter})`,
     );
   }
-  const key = createPrivateKey({
-    key: Buffer.concat([PKCS8, bytes.subarray(2, 34)]),
-    format: "der",
-    type: "pkcs8",
-  });
+  const key = signingKey(bytes.subarray(2, 34));
   const { x = "" } = createPublicKey(key).export({ format: "jwk" });
   return {
     publicKey: encode([prefix], Buffer.from(x, "base64url")),
