@@ -100,6 +100,7 @@ describe.each([
           target: "es2022",
           strict: true,
           noEmit: true,
+          declaration: true,
           skipLibCheck: false,
         };
         project.write("tsconfig.json", JSON.stringify({ compilerOptions, include: ["*.mts"] }));

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { bundleCode } from "./code.ts";
 import { manifestOf, root } from "./layout.ts";
 import { notices } from "./notices.ts";
-import { copyTypes } from "./types.ts";
+import { bundleTypes } from "./types.ts";
 
 const dist = join(root, "dist");
 const data = join(root, "node_modules", "vega-datasets", "data");
@@ -12,7 +12,7 @@ const data = join(root, "node_modules", "vega-datasets", "data");
 rmSync(dist, { recursive: true, force: true });
 const bundled = await bundleCode(join(dist, "lib"));
 for (const bin of ["plexus.js", "create-plexus.js"]) chmodSync(join(dist, "lib", bin), 0o755);
-copyTypes(join(dist, "types"));
+await bundleTypes(join(dist, "types"));
 for (const file of ["sp500-2000.csv", "stocks.csv", "us-employment.csv"]) {
   cpSync(join(data, file), join(dist, "data", file));
 }
