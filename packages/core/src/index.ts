@@ -175,6 +175,7 @@ export {
   settle,
 } from "./deprecated.ts";
 export { runningHandler } from "./base/running-handler.ts";
+export { tracing, type OpenSpan, type SpanAttributes, type SpanStart } from "./base/tracing.ts";
 export { rejectAtCaller } from "./base/caller-stack.ts";
 export { checkAuditEvent, timedEvent } from "./contracts/audit-event.ts";
 export type { AuditEvent, TimedEvent } from "./contracts/audit-event.ts";

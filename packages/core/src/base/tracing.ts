@@ -1,0 +1,43 @@
+/** Facts about a span, by the names of OpenTelemetry's conventions. */
+export type SpanAttributes = Record<string, string | number | boolean | undefined>;
+
+/** How a span begins. */
+export interface SpanStart {
+  readonly name: string;
+  /** Default `internal`. */
+  readonly kind?: "internal" | "server" | "client" | "producer" | "consumer";
+  readonly attributes?: SpanAttributes;
+  /** Kept only where the process records contents. */
+  readonly input?: unknown;
+}
+
+/** A piece of work whose time is being taken. */
+export interface OpenSpan {
+  readonly traceId: string;
+  /** As it travels in envelopes. */
+  readonly traceparent: string;
+  /** What `work` sends and begins lies below this span. */
+  run<T>(work: () => T): T;
+  set(attributes: SpanAttributes): void;
+  /** Only the first `end` or `fail` counts. */
+  end(output?: unknown): void;
+  fail(error: unknown): void;
+}
+
+/** Where a span belongs, if not simply below the running one. */
+export interface SpanPlace {
+  /** The traceparent of its parent. */
+  readonly parent?: string | undefined;
+  /** The connection that records it. With one, the span may be the first of a trace. */
+  readonly client?: string | undefined;
+}
+
+/** How packages that do not import the mesh take part in traces. The mesh supplies the answers. */
+export const tracing = {
+  /** Undefined: the trace is not recorded. */
+  begin: (_describe: () => SpanStart, _place?: SpanPlace): OpenSpan | undefined => undefined,
+  /** The traceparent of the running work, if its trace is recorded. */
+  sampled: (): string | undefined => undefined,
+  /** The trace of the running work, recorded or not, and the id of the call, task or event that is being handled. */
+  origin: (): { readonly trace?: string; readonly handled?: string } => ({}),
+};
