@@ -1,0 +1,127 @@
+import type { ComponentChildren } from "preact";
+import { useId, useState } from "preact/hooks";
+import { same, type Shape } from "./shape.ts";
+
+export interface FieldProps {
+  readonly shape: Shape;
+  readonly label: string;
+  readonly required: boolean;
+  /** Undefined: left out. */
+  readonly value: unknown;
+  readonly set: (value: unknown) => void;
+}
+
+const FORMATS: Record<string, string> = { "date-time": "2026-01-31T09:00:00Z", date: "2026-01-31" };
+
+export function choiceText(choice: unknown): string {
+  if (typeof choice === "boolean") return choice ? "Yes" : "No";
+  return typeof choice === "string" ? choice : JSON.stringify(choice);
+}
+
+/** Several controls under one name. */
+export function Group({ shape, label, children }: FieldProps & { children: ComponentChildren }) {
+  return (
+    <fieldset class={`form-${shape.control}`}>
+      <legend>{label}</legend>
+      {shape.description && <small>{shape.description}</small>}
+      {children}
+    </fieldset>
+  );
+}
+
+/** The control of a value that has no parts, or of any value as JSON. */
+export function Control(props: FieldProps) {
+  const { shape, label, required, value, set } = props;
+  const { control, choices, description } = shape;
+  const id = useId();
+  // What is being typed, such as "1e" or half an object, is no value yet.
+  const [draft, setDraft] = useState(() => JSON.stringify(value, undefined, 2) ?? "");
+  const chosen = choices.findIndex((choice) => same(choice, value));
+  const common = { id, required, "aria-describedby": description && `${id}-about` };
+
+  if (control === "choice" && required && choices.length <= 3) {
+    return (
+      <Group {...props}>
+        {choices.map((choice, at) => (
+          <label>
+            <input
+              type="radio"
+              name={id}
+              required
+              checked={at === chosen}
+              onChange={() => set(choice)}
+            />
+            {choiceText(choice)}
+          </label>
+        ))}
+      </Group>
+    );
+  }
+  return (
+    <div class="form-field">
+      <div>
+        <label for={id}>{label}</label>
+        {!required && <small> optional</small>}
+      </div>
+      {control === "choice" && (
+        <select
+          {...common}
+          value={chosen < 0 ? "" : chosen}
+          onChange={(event) => set(choices[event.currentTarget.selectedIndex - 1])}
+        >
+          <option value="">{required ? "Choose…" : "Not set"}</option>
+          {choices.map((choice, at) => (
+            <option value={at}>{choiceText(choice)}</option>
+          ))}
+        </select>
+      )}
+      {control === "text" && (
+        <textarea
+          {...common}
+          rows={1}
+          required={required && Boolean(shape.minLength ?? shape.format)}
+          minLength={shape.minLength}
+          placeholder={choiceText(
+            shape.examples?.[0] ?? FORMATS[shape.format ?? ""] ?? shape.format ?? "",
+          )}
+          value={(value as string | undefined) ?? ""}
+          onInput={({ currentTarget: { value: text } }) => set(text || required ? text : undefined)}
+        />
+      )}
+      {control === "number" && (
+        <input
+          {...common}
+          type="number"
+          step={shape.type === "integer" ? 1 : "any"}
+          min={shape.minimum === Number.MIN_SAFE_INTEGER ? undefined : shape.minimum}
+          max={shape.maximum}
+          defaultValue={draft}
+          onInput={({ currentTarget: { value: text } }) => set(text ? Number(text) : undefined)}
+        />
+      )}
+      {control === "json" && (
+        <textarea
+          {...common}
+          class="form-json"
+          rows={4}
+          required={required && shape.type !== undefined}
+          spellcheck={false}
+          placeholder="JSON"
+          value={draft}
+          onInput={({ currentTarget: editor }) => {
+            setDraft(editor.value);
+            try {
+              set(editor.value.trim() ? JSON.parse(editor.value) : undefined);
+              editor.setCustomValidity("");
+            } catch (error) {
+              editor.setCustomValidity(
+                `This is not JSON; a text needs "quotes". ${(error as Error).message}`,
+              );
+            }
+          }}
+        />
+      )}
+      {description && <small id={`${id}-about`}>{description}</small>}
+    </div>
+  );
+}

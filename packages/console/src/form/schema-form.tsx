@@ -1,0 +1,67 @@
+import type { ComponentChildren } from "preact";
+import { useState } from "preact/hooks";
+import { Field, Members } from "./field.tsx";
+import { blankOf, shapeOf, shows } from "./shape.ts";
+
+interface SchemaFormProps {
+  /** A JSON Schema. Without one, the form is an editor of JSON. */
+  readonly schema?: unknown;
+  readonly label: string;
+  /** The text of its button. */
+  readonly submit: string;
+  /** Read once: another `key` begins anew. */
+  readonly initial?: unknown;
+  readonly disabled?: boolean | undefined;
+  readonly onSubmit: (value: unknown) => unknown;
+  readonly onChange?: (value: unknown) => void;
+  /** Fields ahead of the schema's. */
+  readonly before?: ComponentChildren;
+  /** More buttons. */
+  readonly children?: ComponentChildren;
+}
+
+/** A form made from a JSON Schema. Ctrl-Enter sends it. */
+export function SchemaForm(props: SchemaFormProps) {
+  const { label, initial, disabled = false } = props;
+  const shape = shapeOf(props.schema);
+  const [value, setValue] = useState(() => (initial === undefined ? blankOf(shape) : initial));
+  const fits = shows(shape, value);
+  const [asJson, setAsJson] = useState(!fits);
+  const Fields = shape.control === "object" && !asJson ? Members : Field;
+  return (
+    <form
+      class="schema-form"
+      onSubmit={(event) => {
+        event.preventDefault();
+        if (!disabled) void props.onSubmit(value);
+      }}
+      onKeyDown={({ key, ctrlKey, metaKey, currentTarget }) => {
+        if (key === "Enter" && (ctrlKey || metaKey)) currentTarget.requestSubmit();
+      }}
+    >
+      {props.before}
+      <Fields
+        key={String(asJson)}
+        shape={asJson ? { ...shape, control: "json" } : shape}
+        label={label}
+        required
+        value={value}
+        set={(next) => {
+          setValue(next);
+          props.onChange?.(next);
+        }}
+      />
+      <div class="form-buttons">
+        <button class="primary" disabled={disabled}>
+          {props.submit}
+        </button>
+        {props.children}
+        {shape.control !== "json" && (
+          <button type="button" disabled={asJson && !fits} onClick={() => setAsJson(!asJson)}>
+            {asJson ? "Edit as fields" : "Edit as JSON"}
+          </button>
+        )}
+      </div>
+    </form>
+  );
+}
