@@ -74,6 +74,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
       "audit",
       "calls",
       "tasks",
+      "search",
       "tokens",
       "topics",
       "entities",
@@ -83,7 +84,8 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
       ...MESH_BASE,
     ],
     roles: [".", "nats/diagnosis", ...MESH_BASE],
-    isolation: ["nats/streams", "tasks", "entities", "membership", ...MESH_BASE],
+    search: ["tasks", ...MESH_BASE],
+    isolation: ["search", "nats/streams", "tasks", "entities", "membership", ...MESH_BASE],
     hosting: [
       "isolation",
       "calls",

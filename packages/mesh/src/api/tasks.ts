@@ -1,3 +1,6 @@
+import { planBulk, type BulkAction, type BulkPlan } from "../search/bulk.ts";
+import type { FoundTasks, TaskQuery } from "../search/task-index.ts";
+import { reportOn, type TaskReport } from "../search/task-report.ts";
 import type { Session } from "../session.ts";
 import type { DeadLetters } from "../tasks/dead-letters.ts";
 import type { TaskHandle } from "../tasks/handle.ts";
@@ -21,6 +24,24 @@ export class MeshTasks {
   /** The newest tasks: queued, running, and ended as long as their results are kept. Those that changed last come last. */
   async list(options: ListTasksOptions = {}): Promise<TaskStatus[]> {
     return this.#session.explained(this.#session.tasks.list(options));
+  }
+
+  /** Finds tasks and dead letters by id, key, error text and state. It reads all that are kept, and remembers them for two minutes. */
+  async search(query: TaskQuery = {}): Promise<FoundTasks> {
+    return this.#session.explained(this.#session.tasks.search(query));
+  }
+
+  /** Counts the tasks of a filter that can be retried, discarded or canceled; the plan's `apply()` does it. */
+  async plan(
+    action: BulkAction,
+    filter: Omit<TaskQuery, "limit" | "offset" | "within"> = {},
+  ): Promise<BulkPlan> {
+    return planBulk(this, action, filter);
+  }
+
+  /** A task with its input, failed attempts and result, as far as they are kept. Rejects with `NO_TASK`. */
+  async report(id: string): Promise<TaskReport> {
+    return reportOn(this.get(id), this.deadLetters, (agent) => this.#session.tasks.services(agent));
   }
 
   /** Has a task that is `input_required` executed again now. False: it is in another state. */

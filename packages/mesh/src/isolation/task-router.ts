@@ -5,6 +5,7 @@ import type { InstanceReport } from "../membership/instance-report.ts";
 import { ownerOf, runtimeOf } from "../runtime/isolation.ts";
 import { closedError, retryUntilDecided } from "../runtime/retry-until-decided.ts";
 import type { Runtime } from "../runtime/runtime.ts";
+import { TaskIndex, type FoundTasks, type TaskQuery } from "../search/task-index.ts";
 import { balanceOf, type Balance } from "../tasks/balance.ts";
 import { StoredLetters, noLetter, type DeadLetters } from "../tasks/dead-letters.ts";
 import { demandTaskId, type Handle, type TaskHandle } from "../tasks/handle.ts";
@@ -38,6 +39,7 @@ export class TaskRouter {
   readonly #tasks = new Map<Owner, Tasks>();
   /** Undefined: nothing is isolated, so there is one place to look. */
   readonly #search: TaskSearch | undefined;
+  #index: TaskIndex | undefined;
   #closed = false;
 
   readonly deadLetters: DeadLetters = {
@@ -48,7 +50,7 @@ export class TaskRouter {
       return this.#search ? found.toSorted((a, b) => a.at - b.at).slice(-limit) : found;
     },
     get: async (id) => (await this.#lettersWith(id)).get(id),
-    retry: (id) => this.#decide(id, (letters) => letters.retry(id)),
+    retry: (id, edit) => this.#decide(id, (letters) => letters.retry(id, edit)),
     discard: (id) => this.#decide(id, (letters) => letters.discard(id)),
   };
 
@@ -145,6 +147,12 @@ export class TaskRouter {
 
   list(options: ListTasksOptions): Promise<TaskStatus[]> {
     return listTasks((list) => this.#read(options, list), options);
+  }
+
+  search(query: TaskQuery): Promise<FoundTasks> {
+    const { personalKeys } = this.#runtime;
+    this.#index ??= new TaskIndex((where, read) => this.#read(where, read), personalKeys);
+    return this.#index.search(query);
   }
 
   async ids(matches: (id: string) => boolean): Promise<string[]> {

@@ -40,9 +40,18 @@ export async function clearBytes(
   agent: string,
   encrypted: Uint8Array,
 ): Promise<Uint8Array> {
+  return (await keyOf(keys, agent, encrypted)).decrypt(encrypted);
+}
+
+/** The key that something of an agent is encrypted with. Rejects like {@link clearBytes}. */
+export async function keyOf(
+  keys: PersonalKeys,
+  agent: string,
+  encrypted: Uint8Array,
+): Promise<PersonalKey> {
   const { bucket, token } = labelOf(encrypted);
   if (bucket !== keyBucket("agent", agent)) throw keyMissing({ bucket, token });
-  return (await keys.demand(bucket, token)).decrypt(encrypted);
+  return keys.demand(bucket, token);
 }
 
 /** A result as it would be without encryption; undefined: it has none. Rejects like {@link clearBytes}. */
@@ -82,6 +91,12 @@ export async function inWords<T extends Pick<WireError, "message">>(
       message: `(not readable: ${toMeshError(error).code})`,
     };
   }
+}
+
+/** True if it takes {@link inWords} to read a failure. */
+export function isHidden(failure: Pick<WireError, "message"> | undefined): boolean {
+  const message = failure?.message;
+  return typeof message === "string" && (message === HIDDEN || message.startsWith(TEXT));
 }
 
 function hiddenIn(error: () => unknown): Uint8Array | undefined {

@@ -1,4 +1,10 @@
-import { DEFAULT_TENANT, decodePayload, unescapeKey, sharedForm } from "@plexus/core";
+import {
+  DEFAULT_TENANT,
+  decodePayload,
+  encodePayload,
+  unescapeKey,
+  sharedForm,
+} from "@plexus/core";
 import type { StoredMessage } from "../nats/jetstream/stored-message.ts";
 import {
   HISTORY,
@@ -13,8 +19,10 @@ import {
   type FailedAttempt,
 } from "./message.ts";
 import { envelopeBytes, readEnvelope } from "../runtime/stored-envelope.ts";
+import { nowUs } from "../base/clock.ts";
+import { keyedId } from "./keyed-task.ts";
 import { OWN_LANE } from "./placement.ts";
-import { clearBytes, inWords } from "../runtime/encrypted-task.ts";
+import { clearBytes, inWords, keyOf } from "../runtime/encrypted-task.ts";
 import type { PersonalKeys } from "../runtime/personal-keys.ts";
 import { isEncrypted } from "../base/personal-key.ts";
 
@@ -130,6 +138,21 @@ export function firstAttempt(letter: StoredMessage): Uint8Array {
   const late = envelope.deadline !== undefined && envelope.deadline <= Date.now() * 1_000;
   const deadline = late ? undefined : envelope.deadline;
   return envelopeBytes({ ...taskFields(envelope), contentType, deadline, seq: 1 });
+}
+
+/** A task that takes the place of a letter's, with another input. One about a person is encrypted as that was. */
+export async function successorOf(
+  keys: PersonalKeys,
+  letter: StoredMessage,
+  input: unknown,
+): Promise<{ readonly id: string; readonly bytes: Uint8Array }> {
+  const { id: failed, agent, capability, at } = summarize(letter);
+  const task = readEnvelope(Uint8Array.from(firstAttempt(letter)));
+  const key = isEncrypted(task.payload) ? await keyOf(keys, agent, task.payload) : undefined;
+  const id = keyedId(agent, capability, `\n${failed}\n${at}`); // the same when a retry is repeated
+  const payload = key ? key.encryptValue(input) : encodePayload(input);
+  const fields = { ...taskFields(task), id, parents: [failed], sentAt: nowUs(), payload, seq: 1 };
+  return { id, bytes: Uint8Array.from(envelopeBytes(fields)) };
 }
 
 /** Headers that a copy of it needs, as far as it has them. */

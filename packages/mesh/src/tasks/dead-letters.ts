@@ -7,6 +7,7 @@ import {
   firstAttempt,
   headersOf,
   originOf,
+  successorOf,
   summarize,
   type DeadLetter,
   type DeadLetterReport,
@@ -16,7 +17,7 @@ import type { StoredMessage } from "../nats/jetstream/stored-message.ts";
 import { newest } from "../nats/jetstream/newest-messages.ts";
 import { newId } from "../runtime/runtime.ts";
 import type { TaskHandle } from "./handle.ts";
-import { INPUT, RECHECK, RETRY, finalState, readResult } from "./message.ts";
+import { HEADER_ROOM, INPUT, RECHECK, RETRY, finalState, readResult } from "./message.ts";
 import type { TaskServices } from "./services.ts";
 import { noneWithoutStream } from "../nats/jetstream/error.ts";
 import { inWords } from "../runtime/encrypted-task.ts";
@@ -76,8 +77,10 @@ export class StoredLetters {
    * Until 4 the letter or its copy is there and the task not queued: the retry is repeated, and begins where it was broken
    * off. After 4 the task is queued, and a copy left behind does no harm: a retry of it is refused while the task is
    * queued, and once it has succeeded.
+   *
+   * With another `input`, a new task takes its place, as its effects and its key belong to the old input. The old one stays failed.
    */
-  async retry(id: string): Promise<TaskHandle> {
+  async retry(id: string, edit?: { readonly input: unknown }): Promise<TaskHandle> {
     const { runtime, js, store } = this.#services;
     if (runtime.domains.split) throw runtime.domains.split;
     const handle = this.#open(id);
@@ -97,6 +100,16 @@ export class StoredLetters {
       throw new MeshError("BAD_MESSAGE", `Dead letter ${id} does not tell where it was queued.`);
     }
 
+    // Not any second argument: `ids.map(retry)` passes a number.
+    const next =
+      typeof edit === "object" && "input" in edit
+        ? await successorOf(runtime.personalKeys, letter, edit.input)
+        : undefined;
+    if (next && next.bytes.length > runtime.link.maxPayload - HEADER_ROOM) {
+      const text = `${next.bytes.length} bytes are more than a task may have at this broker. Send a reference, or raise max_payload.`;
+      throw new MeshError("MESSAGE_TOO_LARGE", text);
+    }
+
     let copied = letter.sequence;
     if (letter.subject === own) {
       const aside = `${own}.${newId()}`;
@@ -107,18 +120,25 @@ export class StoredLetters {
         throw takenAlready(id);
       }
     }
-    if (result && (await js.purge(store.results, result.subject, result.sequence)) === 0) {
+    if (!next && result && (await js.purge(store.results, result.subject, result.sequence)) === 0) {
       // 3
       throw takenAlready(id);
     }
-    await this.#queue(id, origin, letter); // 4
+    // 4
+    if (next) {
+      const subject = origin.slice(0, -id.length) + next.id;
+      await this.#queue(next.id, subject, next.bytes, headersOf(letter, RETRY));
+    } else {
+      const bytes = Uint8Array.from(firstAttempt(letter));
+      await this.#queue(id, origin, bytes, headersOf(letter, RETRY, INPUT));
+    }
     runtime.audit?.record({
       action: "task.retry",
       target: `${agent}.${capability}`,
-      details: { id },
+      details: { id, ...(next && { editedAs: next.id }) },
     });
     await js.purge(store.dead, `${own}.*`, copied); // 5
-    return handle;
+    return next ? this.#open(next.id) : handle;
   }
 
   /** Removes it for good; that the task has failed stays recorded. Rejects with `NO_TASK` when there is none of that id. */
@@ -155,10 +175,14 @@ export class StoredLetters {
     return false;
   }
 
-  async #queue(id: string, origin: string, letter: StoredMessage): Promise<void> {
+  async #queue(
+    id: string,
+    origin: string,
+    bytes: Uint8Array,
+    kept: Record<string, string>,
+  ): Promise<void> {
     const { runtime, js, store } = this.#services;
-    const bytes = Uint8Array.from(firstAttempt(letter));
-    const headers = { [RECHECK]: "1", ...headersOf(letter, RETRY, INPUT) };
+    const headers = { [RECHECK]: "1", ...kept };
     const expect = { sequence: 0, subject: runtime.subjects.task("*", "*", "*", "*", id) };
     try {
       const write = (): Promise<number> => js.publish(origin, bytes, { expect, headers });

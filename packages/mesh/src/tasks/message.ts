@@ -57,7 +57,11 @@ const REJECTED = new Set<ErrorCode>(["INVALID_INPUT", "NO_CAPABILITY", "DEADLINE
 /** Where a task stands whose result is recorded in this envelope. */
 export function finalState(result: Envelope): TaskState {
   if (result.kind === KINDS.response) return "completed";
-  const { code } = fromWireError(result.value);
+  return stateAfter(fromWireError(result.value).code);
+}
+
+/** Where a task stands that has ended with an error. */
+export function stateAfter(code: ErrorCode): TaskState {
   if (code === "CANCELED") return "canceled";
   return REJECTED.has(code) ? "rejected" : "failed";
 }

@@ -92,10 +92,13 @@ export function queuedStatus(message: StoredMessage, run: RunReport | undefined)
       ...waiting(message),
     };
   }
-  const { attempt, instance, fraction, note, waitsFor } = run;
+  return { ...known, ...workedOn(run) };
+}
+
+/** What its host tells of a task. */
+export function workedOn({ attempt, instance, fraction, note, waitsFor }: RunReport) {
   return {
-    ...known,
-    state: "working",
+    state: "working" as const,
     attempt,
     instance,
     ...(fraction === undefined ? {} : { progress: fraction }),

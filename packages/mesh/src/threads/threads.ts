@@ -14,7 +14,10 @@ import { nowMs } from "../base/clock.ts";
 import type { EntityServices } from "../partitions/services.ts";
 import { moved } from "../partitions/partition-log.ts";
 import type { PartitionTable, ThreadPartition } from "./thread-partition.ts";
-import { readStored, threadCiphertext } from "./reader.ts";
+import { newest } from "../nats/jetstream/newest-messages.ts";
+import type { StoredMessage } from "../nats/jetstream/stored-message.ts";
+import { readPart } from "../partitions/parted-record.ts";
+import { readStored, type SnapshotMeta } from "./reader.ts";
 import { maxPartBytes, readThreadMessage, recordsPlace, snapshotsPlace } from "./record.ts";
 import type { LastMessages } from "./writer.ts";
 import type { SubjectSource } from "../nats/jetstream/subject-source.ts";
@@ -33,6 +36,7 @@ export interface ThreadSummary {
 }
 
 const PATIENCE_MS = 30_000;
+const MAX_BEHIND = 50_000; // messages
 const SUBJECTS = 256; // whose last messages are asked for at once
 
 /** The threads of a graph: those of the partitions that this process owns can be executed, the others be read. */
@@ -111,20 +115,68 @@ export class ThreadStore implements Checkpointer, PartitionTable {
     for (let from = 0; from < all.length; from += SUBJECTS) {
       const some = all.slice(from, from + SUBJECTS);
       const last = await this.#ask(() => js.lastOf(store.journal, some));
-      for (const message of last) {
-        const token = sharedForm(message.subject).split(".")[4]!;
-        const at = message.storedAt;
-        const isSnapshot = message.subject.endsWith(`.${token}.s`);
-        if (threadCiphertext(message, isSnapshot) && (await this.#isForgotten(token))) continue;
-        if (isSnapshot) {
-          const thread = unescapeKey(token) ?? token;
-          yield { thread, state: "over", position: 0, at };
-        } else {
-          const { thread, state, end, base } = readThreadMessage(message);
-          yield { thread, state, position: end || base, at };
-        }
+      yield* await this.#summarize(last);
+    }
+  }
+
+  /** How one thread stands; undefined: there is none, or it is forgotten. */
+  async summary(thread: string): Promise<ThreadSummary | undefined> {
+    const [record, snapshot] = await this.#last(thread);
+    const last = record ?? snapshot;
+    return last && (await this.#summarize([last]))[0];
+  }
+
+  /** The threads of the last few records: quick, however many threads there are. */
+  async latest(records: number): Promise<ThreadSummary[]> {
+    const { js, store, runtime } = this.#services;
+    await this.#open();
+    const subject = runtime.subjects.logOf(this.#contract.name);
+    const selection = { subject, limit: records, pick: (message: StoredMessage) => message };
+    return this.#summarize(await this.#ask(() => newest(js, store.journal, selection)));
+  }
+
+  /**
+   * The threads that have changed since an earlier call returned `sequence`. With `all` they are all that there are: at first, and
+   * when that is less to read.
+   */
+  async changes(
+    after?: number,
+  ): Promise<{ threads: ThreadSummary[]; sequence: number; all: boolean }> {
+    const { js, store, runtime } = this.#services;
+    await this.#open();
+    const info = await this.#ask(() => js.api(`STREAM.INFO.${store.journal}`, {}));
+    const { last_seq: sequence } = info["state"] as { last_seq: number };
+    if (after === undefined || sequence < after || sequence - after > MAX_BEHIND) {
+      return { threads: await Array.fromAsync(this.summaries()), sequence, all: true };
+    }
+    const subject = `${runtime.subjects.logOf(this.#contract.name).slice(0, -1)}>`;
+    const changed = new Map<string, ThreadSummary>();
+    for (let from = after + 1; from <= sequence;) {
+      const batch = await this.#ask(() => js.batch(store.journal, subject, from, SUBJECTS));
+      for (const one of await this.#summarize(batch)) changed.set(one.thread, one);
+      from = (batch.at(-1)?.sequence ?? sequence) + 1;
+    }
+    return { threads: [...changed.values()], sequence, all: false };
+  }
+
+  /** What the last of each thread's messages tells. A snapshot tells something only if it begins a fork. */
+  async #summarize(messages: readonly StoredMessage[]): Promise<ThreadSummary[]> {
+    const found = new Map<string, ThreadSummary>();
+    for (const message of messages) {
+      const [, , , , token = "", kind] = sharedForm(message.subject).split(".");
+      if (token === "=e" || token === "=o") continue;
+      const at = message.storedAt;
+      if (kind === undefined) {
+        const { thread, state, end, base, encrypted } = readThreadMessage(message);
+        if (encrypted && (await this.#isForgotten(token))) continue;
+        found.set(token, { thread, state, position: end || base, at });
+      } else {
+        const [position, , encrypted] = readPart(message).meta as SnapshotMeta;
+        if (position > 0 || (encrypted && (await this.#isForgotten(token)))) continue;
+        found.set(token, { thread: unescapeKey(token) ?? token, state: "over", position, at });
       }
     }
+    return [...found.values()];
   }
 
   /** The last messages of a thread: from its owner's point of view if that is this process, from the broker's otherwise. */

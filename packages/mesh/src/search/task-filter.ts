@@ -1,0 +1,58 @@
+import { MeshError, token, type TaskState } from "@plexus/core";
+import { keyedId } from "../tasks/keyed-task.ts";
+import type { FoundTask } from "./task-digest.ts";
+
+/** Which tasks are meant. */
+export interface TaskFilter {
+  readonly agent?: string | undefined;
+  readonly capability?: string | undefined;
+  /** `dead`: the dead letters. */
+  readonly state?: TaskState | "dead" | undefined;
+  /** An id or its beginning or end, a whole key, or a part of an error's code or message in any case. */
+  readonly text?: string | undefined;
+}
+
+const STATES = "submitted working input_required completed failed canceled rejected dead".split(
+  " ",
+);
+const PART_OF_ID = /^[0-9A-HJKMNP-TV-Z]{4,26}$/;
+
+/** Tests all that a filter says but the state. Throws `INVALID_INPUT`. */
+export function matcherOf(filter: TaskFilter): (task: FoundTask) => boolean {
+  const { agent, capability, state, text } = filter;
+  if (state !== undefined && !STATES.includes(state)) {
+    const problem = `There is no state ${JSON.stringify(state)}; use ${STATES.join(", ")}.`;
+    throw new MeshError("INVALID_INPUT", problem);
+  }
+  if (agent !== undefined) token("Agent", agent);
+  if (capability !== undefined) token("Capability", capability);
+  const hasText = text === undefined ? undefined : textMatcher(text);
+  return (task) =>
+    (agent === undefined || task.agent === agent) &&
+    (capability === undefined || task.capability === capability) &&
+    (hasText === undefined || hasText(task));
+}
+
+function textMatcher(text: string): (task: FoundTask) => boolean {
+  const lower = text.trim().toLowerCase();
+  // An unset variable in a script must not choose every task.
+  if (lower === "") throw new MeshError("INVALID_INPUT", "The text to search for is empty.");
+  const upper = lower.toUpperCase();
+  const mayBeId = PART_OF_ID.test(upper);
+  // Keys are not stored, but a task's id follows from its key.
+  const keyed = new Map<string, Map<string, string[]>>();
+  const idsOfKey = ({ agent, capability }: FoundTask): string[] => {
+    const known = keyed.get(agent) ?? keyed.set(agent, new Map()).get(agent)!;
+    if (!known.has(capability)) {
+      known.set(capability, [keyedId(agent, capability, text), keyedId("*", capability, text)]);
+    }
+    return known.get(capability)!;
+  };
+  return (task) => {
+    const { id } = task;
+    if (mayBeId && (id.startsWith(upper) || id.endsWith(upper))) return true;
+    const why = task.error ?? task.waitsFor;
+    if (why && `${why.code}: ${why.message}`.toLowerCase().includes(lower)) return true;
+    return idsOfKey(task).includes(id);
+  };
+}

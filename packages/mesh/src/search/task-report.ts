@@ -1,0 +1,53 @@
+import { isMeshError, toMeshError } from "@plexus/core";
+import { clearLetter, describeLetter, type DeadLetterReport } from "../tasks/dead-letter.ts";
+import type { DeadLetters } from "../tasks/dead-letters.ts";
+import type { TaskHandle } from "../tasks/handle.ts";
+import type { TaskServices } from "../tasks/services.ts";
+import type { TaskStatus } from "../tasks/status.ts";
+import { noTask } from "../tasks/watch.ts";
+import { ofLetter } from "./task-digest.ts";
+
+/** All that the broker keeps of a task. It keeps the input while the task is queued, worked on, or a dead letter. */
+export interface TaskReport extends TaskStatus, Pick<DeadLetterReport, "input" | "history"> {
+  readonly result?: unknown;
+  /** Why the result cannot be read: its person is forgotten, for example. */
+  readonly unreadable?: string;
+  readonly dead?: true;
+}
+
+/** Rejects with `NO_TASK`. */
+export async function reportOn(
+  task: TaskHandle,
+  letters: DeadLetters,
+  servicesOf: (agent: string) => TaskServices,
+): Promise<TaskReport> {
+  const status = await task.status().catch(unlessGone);
+  if (status?.state === "completed") {
+    const outcome = await task.result({ timeout: "10s" }).then(
+      (result) => ({ result }),
+      (error: unknown) => ({ unreadable: toMeshError(error).message }),
+    );
+    return { ...status, history: [], ...outcome };
+  }
+  if (status !== undefined && status.endedAt === undefined) {
+    const { store, runtime } = servicesOf(status.agent);
+    const queued = await store.queued(task.id);
+    // A dead letter is the queued message under another subject.
+    const read = queued && (await clearLetter(runtime.personalKeys, describeLetter(queued)));
+    return { ...status, ...contentsOf(read) };
+  }
+  const letter = await letters.get(task.id).catch(unlessGone);
+  if (letter) return { ...ofLetter(letter), ...status, ...contentsOf(letter) };
+  if (status) return { ...status, history: [] };
+  throw noTask(task.id);
+}
+
+function contentsOf(letter: DeadLetterReport | undefined) {
+  const { history = [], readable, input, submittedAt } = letter ?? {};
+  return { history, ...(readable && { input }), ...(submittedAt && { submittedAt }) };
+}
+
+function unlessGone(error: unknown): undefined {
+  if (isMeshError(error, "NO_TASK")) return undefined;
+  throw error;
+}
