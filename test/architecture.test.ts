@@ -202,6 +202,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
   workflow: {
     patterns: ["remote", "graph", "model"],
     remote: ["graph", "runner", "storage", "engine", "model"],
+    report: ["runner", "storage", "model"],
     graph: ["runner", "model"],
     runner: ["storage", "engine", "model"],
     storage: ["engine", "model"],

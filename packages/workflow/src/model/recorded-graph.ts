@@ -106,14 +106,18 @@ const BUILT_IN: Record<Exclude<ChannelKind, "reduced">, Channel> = {
 
 /**
  * A plan to read a graph's records with, made of what was recorded of the graph. Custom reducers are taken from `current`, the
- * graph's present version; a reducer that is missing there throws `GRAPH_CHANGED` when it is needed.
+ * graph's present version; a reducer that is missing there throws `GRAPH_CHANGED` when it is needed, unless there is a `standIn`.
  */
-export function planOf(recorded: RecordedGraph, current: Plan | undefined): Plan {
+export function planOf(
+  recorded: RecordedGraph,
+  current: Plan | undefined,
+  standIn?: Channel,
+): Plan {
   const { name, version, hash, maxSteps, maxConcurrency, next } = recorded;
   const channels = recorded.channels.map(({ key, kind }): [string, Channel] => {
     if (kind !== "reduced") return [key, BUILT_IN[kind]];
     const known = current?.channels.get(key);
-    return [key, known?.kind === "reduced" ? known : goneChannel(name, key)];
+    return [key, known?.kind === "reduced" ? known : (standIn ?? goneChannel(name, key))];
   });
   return {
     name,
@@ -124,7 +128,7 @@ export function planOf(recorded: RecordedGraph, current: Plan | undefined): Plan
     channels: new Map(channels),
     publicKeys: recorded.channels.map(({ key }) => key).filter((key) => !key.includes(".")),
     nodes: new Map(
-      recorded.nodes.map((structure) => [structure.name, nodePlan(structure, current)]),
+      recorded.nodes.map((structure) => [structure.name, nodePlan(structure, current, standIn)]),
     ),
     start: { next, joins: [], routes: [], ends: [] },
     input: undefined,
@@ -139,7 +143,11 @@ export function barePlan(name: string): Plan {
   return planOf({ name, version: "", hash: "", ...unlimited, ...nothing }, undefined);
 }
 
-function nodePlan(structure: NodeStructure, current: Plan | undefined): NodePlan {
+function nodePlan(
+  structure: NodeStructure,
+  current: Plan | undefined,
+  standIn?: Channel,
+): NodePlan {
   const { name, next, joins, deferred, concurrency, maxVisits, atMost, nested } = structure;
   const inner = current?.nodes.get(name)?.nested?.plan;
   return {
@@ -152,7 +160,7 @@ function nodePlan(structure: NodeStructure, current: Plan | undefined): NodePlan
     routes: [],
     ends: [],
     run: undefined,
-    nested: nested && { plan: planOf(nested, inner), input: asItIs, output: asItIs },
+    nested: nested && { plan: planOf(nested, inner, standIn), input: asItIs, output: asItIs },
     input: undefined,
     writes: undefined,
     privates: new Map(),

@@ -183,7 +183,8 @@ function noCheckpoint(thread: string, checkpoint: number, there: readonly number
   return new MeshError("INVALID_INPUT", text);
 }
 
-function snapshotOf(
+/** The state that a reader has come to. */
+export function snapshotOf(
   thread: string,
   { plan, run, position, at }: ThreadReader,
   withValues = true,

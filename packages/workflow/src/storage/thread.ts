@@ -1,4 +1,5 @@
 import { MeshError, type Checkpointer, type StoredThread } from "@plexus/core";
+import type { Channel } from "../model/channel.ts";
 import type { Effect, ThreadEvent } from "../model/event.ts";
 import { Machine } from "../engine/machine.ts";
 import type { Plan } from "../model/plan.ts";
@@ -10,13 +11,16 @@ import { planOf, recordedGraph, type RecordedGraph } from "../model/recorded-gra
 /** A thread as it is read: the fold of its events, each under the graph that it was recorded under. */
 export class ThreadReader {
   readonly #current: Plan;
+  readonly #standIn: Channel | undefined;
   #machine: Machine;
   #graph: RecordedGraph | undefined;
   /** Of the last event; 0: nothing was recorded. */
   position = 0;
   at = 0;
 
-  constructor(current: Plan, snapshot?: StoredThread["snapshot"]) {
+  /** @param standIn for the channels whose reducers `current` does not have */
+  constructor(current: Plan, snapshot?: StoredThread["snapshot"], standIn?: Channel) {
+    this.#standIn = standIn;
     this.#current = current;
     if (snapshot === undefined) {
       this.#machine = new Machine(current, emptyRun(initialValues(current)));
@@ -70,7 +74,7 @@ export class ThreadReader {
   #planOf(graph: RecordedGraph): Plan {
     return graph.hash === this.#current.hash && graph.version === this.#current.version
       ? this.#current
-      : planOf(graph, this.#current);
+      : planOf(graph, this.#current, this.#standIn);
   }
 }
 

@@ -1,0 +1,147 @@
+import type { WireError } from "@plexus/core";
+import { START } from "../model/command.ts";
+import type { Effect, RunEvent } from "../model/event.ts";
+import type { RunState, Target, Task } from "../model/run.ts";
+import { locate } from "../model/task-lookup.ts";
+import { childOf, isOver } from "../model/task.ts";
+import type { ThreadReader } from "../storage/thread.ts";
+
+/** One execution of a node, with all its attempts. */
+export interface RunStep {
+  /** `<step>:<index>`, unique in its run; in a subgraph behind that of the node around it and `/`. */
+  readonly task: string;
+  readonly run: string;
+  /** In a subgraph: `<node>/<name>`. */
+  readonly node: string;
+  /** `stopped`: the run has ended before it. `tolerated`: it has failed, and the run went on. */
+  state: "running" | "waiting" | "retrying" | "done" | "tolerated" | "failed" | "stopped";
+  /** It compensates the node. */
+  readonly undoes?: true;
+  /** Positions of the record with which it began, which is a checkpoint, and of its last one. */
+  readonly from: number;
+  to: number;
+  /** In ms since the epoch. */
+  readonly startedAt: number;
+  endedAt?: number | undefined;
+  retryAt?: number | undefined;
+  failures: number;
+  /** Of its last failure, cut short. */
+  error?: Pick<WireError, "code" | "message">;
+}
+
+const MAX_MESSAGE = 300;
+
+/** Makes steps of the events that a reader takes in. */
+export class StepLog {
+  readonly steps: RunStep[] = [];
+  /** Where the last run has chosen to go, by the node that it came from. */
+  readonly chosen = new Map<string, Set<string>>();
+  readonly #reader: ThreadReader;
+  /** Those of the last run that are not done, by task. */
+  readonly #open = new Map<string, RunStep>();
+
+  constructor(reader: ThreadReader) {
+    this.#reader = reader;
+    this.#adopt(reader.run, "");
+  }
+
+  /** After the reader has applied the event. */
+  note(event: RunEvent, effects: readonly Effect[]): void {
+    if (event.type === "start") {
+      this.#open.clear();
+      this.chosen.clear();
+      this.#choose(START, event.goto);
+    }
+    const step = "task" in event ? this.#open.get(event.task) : undefined;
+    if (step) this.#advance(step, event);
+    for (const effect of effects) if (effect.type === "execute") this.#begin(effect.task);
+    if (isOver(this.#reader.run)) this.settle();
+  }
+
+  /** Takes from the run how the open steps stand. */
+  settle(): void {
+    const { plan, run, at } = this.#reader;
+    for (const step of this.#open.values()) {
+      const task = locate(plan, run, step.task)?.task;
+      step.retryAt = undefined;
+      if (task?.state.is === "failed") {
+        step.state = "failed";
+        step.error ??= brief(task.state.error);
+        step.endedAt ??= at;
+      } else if (task === undefined || isOver(run)) {
+        if (step.state !== "failed") step.state = "stopped";
+        step.endedAt ??= at;
+      } else {
+        step.state = openState(task);
+        step.endedAt = undefined;
+        if (task.state.is === "backoff") step.retryAt = task.state.until;
+      }
+    }
+  }
+
+  #advance(step: RunStep, event: RunEvent): void {
+    const { position, at, plan, run } = this.#reader;
+    const end = (state: RunStep["state"], goto: readonly Target[]): void => {
+      Object.assign(step, { state, endedAt: at });
+      this.#choose(step.node, goto);
+      this.#open.delete(step.task);
+    };
+    step.to = position;
+    if (event.type === "enters") this.#choose(`${step.node}/${START}`, event.goto);
+    if (event.type === "done") end("done", event.result.goto);
+    if (event.type !== "failed") return;
+    step.failures++;
+    step.error = brief(event.error);
+    if (event.retryAt !== undefined) return;
+    const isFatal = run.error ?? locate(plan, run, step.task)?.task.state.is === "failed";
+    if (event.instead && !isFatal) end("tolerated", event.instead.goto);
+    else Object.assign(step, { state: "failed", endedAt: at });
+  }
+
+  #begin(id: string): void {
+    const { plan, run, position, at } = this.#reader;
+    const task = locate(plan, run, id)?.task;
+    if (task === undefined || this.#open.has(id)) return;
+    const around = this.#open.get(id.slice(0, Math.max(0, id.lastIndexOf("/"))));
+    const step: RunStep = {
+      task: id,
+      run: run.run,
+      node: around ? `${around.node}/${task.node}` : task.node,
+      state: "running",
+      ...(task.undoes && { undoes: true }),
+      from: position,
+      to: position,
+      startedAt: at,
+      failures: task.attempt - 1,
+    };
+    this.#open.set(id, step);
+    this.steps.push(step);
+  }
+
+  /** What was under way in the snapshot that the reader began with. */
+  #adopt(run: RunState, prefix: string): void {
+    for (const task of run.tasks) {
+      if (task.state.is === "done" || task.state.is === "ready") continue;
+      this.#begin(prefix + task.id);
+      const child = childOf(task);
+      if (child) this.#adopt(child, `${prefix}${task.id}/`);
+    }
+  }
+
+  #choose(from: string, goto: readonly Target[]): void {
+    const known = this.chosen.get(from) ?? new Set();
+    for (const to of goto) known.add(typeof to === "string" ? to : to.node);
+    this.chosen.set(from, known);
+  }
+}
+
+function openState({ state }: Task): RunStep["state"] {
+  if (state.is === "backoff") return "retrying";
+  const waits =
+    state.is === "waiting" || (state.is === "inside" && state.child.status === "waiting");
+  return waits ? "waiting" : "running";
+}
+
+function brief({ code, message }: WireError): Pick<WireError, "code" | "message"> {
+  return { code, message: message.slice(0, MAX_MESSAGE) };
+}
