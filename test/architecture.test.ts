@@ -28,12 +28,16 @@ const LAYERS: Record<string, { internal: string[]; external: RegExp }> = {
     internal: ["core", "mesh", "workflow"],
     external: /^(zod|hono|jose|@(hono|modelcontextprotocol|a2a-js|grpc|bufbuild)\/[\w-]+)$/,
   },
+  console: {
+    internal: ["gateway"],
+    external: /^(preact|@preact\/signals|@dagrejs\/dagre|rolldown)$/,
+  },
   testing: { internal: ["core", "mesh"], external: /^@nats-io\/[\w-]+$/ },
   cli: {
     internal: ["core", "mesh", "llm", "testing", "workflow", "gateway"],
     external: /^(?!@nats-io\/).+$/,
   },
-  bundle: { internal: ["core", "mesh", "cli"], external: /^rolldown$/ },
+  bundle: { internal: ["core", "mesh", "cli", "console"], external: /^rolldown$/ },
   trading: {
     internal: ["core", "mesh", "llm", "workflow", "testing", "cli"],
     external: /^(?!@nats-io\/).+$/,
@@ -49,6 +53,11 @@ const MESH_BASE = ["runtime", "nats/stores", "nats/jetstream", "nats/connection"
 
 /** What all protocols of the gateway stand on. */
 const EDGE = ["server", "facade", "base"];
+
+/** The folders of the console's pages in the gateway. */
+const CONSOLE_PAGES = [...new Set(sourcesOf("gateway").map(dirname))].filter((folder) =>
+  /^console\/(?!frame$)/.test(folder),
+);
 
 /**
  * Which folders of its package each folder may import; "." is `src` itself, whose files may import all of them. A package
@@ -139,6 +148,9 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     base: [],
   },
   gateway: {
+    console: [...CONSOLE_PAGES, "console/frame", ...EDGE],
+    ...Object.fromEntries(CONSOLE_PAGES.map((page) => [page, ["console/frame", ...EDGE]])),
+    "console/frame": EDGE,
     callers: EDGE,
     a2a: ["webhooks", ...EDGE],
     "a2a-import": ["imports", ...EDGE],

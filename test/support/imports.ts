@@ -39,7 +39,7 @@ export type Graph = ReadonlyMap<string, readonly string[]>;
 /** The sources of a package without its tests, relative to `src`. */
 export function sourcesOf(packageName: string): string[] {
   return readdirSync(sourceFolder(packageName), { recursive: true, encoding: "utf8" })
-    .filter((name) => name.endsWith(".ts") && !name.endsWith(".test.ts"))
+    .filter((name) => /\.tsx?$/.test(name) && !name.endsWith(".test.ts"))
     .toSorted();
 }
 

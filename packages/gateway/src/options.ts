@@ -5,6 +5,7 @@ import { a2aOptions } from "./a2a/options.ts";
 import { anpOptions } from "./anp/options.ts";
 import { isLoopback } from "./base/addresses.ts";
 import { settings } from "./base/settings.ts";
+import { consoleOptions } from "./console/options.ts";
 import { publicName } from "./facade/topics.ts";
 import { importedNames } from "./imports/options.ts";
 import { mcpServers } from "./mcp-import/options.ts";
@@ -41,6 +42,8 @@ const schema = z.strictObject({
 
   // A2A
   a2a: a2aOptions,
+
+  console: consoleOptions,
 });
 
 /** Options of `startGateway`, and `gateway` in a mesh file. */

@@ -21,4 +21,7 @@ export const PROTOCOLS: readonly Mount[] = [
   async (edge, { a2a }) => a2a && (await import("./a2a/mount.ts")).mountA2a(edge, a2a),
   async (edge, { import: { a2a } }) =>
     a2a && (await import("./a2a-import/mount.ts")).importA2a(edge, a2a),
+  // The console
+  async (edge, options) =>
+    options.console && (await import("./console/mount.ts")).mountConsole(edge, options.console),
 ];

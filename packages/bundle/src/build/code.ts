@@ -1,4 +1,5 @@
 import { join } from "node:path";
+import { site } from "@plexus/console/site";
 import { build, type Plugin } from "rolldown";
 import { minifySync } from "rolldown/utils";
 import { LIBRARIES, PROGRAMS, isExternal, root } from "./layout.ts";
@@ -20,6 +21,15 @@ const relocate: Plugin = {
         }),
   },
 };
+
+/** Puts the console's finished files in the place of the code that makes them. */
+const prebuilt = (files: Record<string, string>): Plugin => ({
+  name: "prebuilt",
+  load: {
+    filter: { id: /console\/dist\/site\.js$/ },
+    handler: () => `export const site = async () => (${JSON.stringify({ files })});`,
+  },
+});
 
 /** Shortens white space and variables in chunks that are almost wholly the code of others. */
 const compact: Plugin = {
@@ -50,6 +60,7 @@ export async function bundleCode(dir: string): Promise<string[]> {
   const files = Object.entries(entries).map(
     ([name, file]) => [name, join(root, "packages", `${file}.js`)] as const,
   );
+  const pages = await site();
   const { output } = await build({
     cwd: root,
     input: {
@@ -59,9 +70,11 @@ export async function bundleCode(dir: string): Promise<string[]> {
     platform: "node",
     tsconfig: false,
     external: isExternal,
-    plugins: [relocate, compact],
+    plugins: [prebuilt(pages.files), relocate, compact],
     checks: { pluginTimings: false },
     output: { dir, format: "esm", comments: { jsdoc: false } },
   });
-  return output.flatMap((file) => (file.type === "chunk" ? file.moduleIds : []));
+  return output
+    .flatMap((file) => (file.type === "chunk" ? file.moduleIds : []))
+    .concat(pages.modules);
 }

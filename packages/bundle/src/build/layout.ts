@@ -29,6 +29,7 @@ export const PROGRAMS = {
   plexus: "bundle/dist/bin/plexus",
   "create-plexus": "bundle/dist/bin/create-plexus",
   "record-imports": "cli/dist/dev/record-imports",
+  "console-site": "console/dist/site",
   "trading-demo": "examples/trading/dist/demo/command",
   "trading-run": "examples/trading/dist/run",
   "refactor-crew-demo": "examples/refactor-crew/dist/demo/command",

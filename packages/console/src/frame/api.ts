@@ -1,0 +1,82 @@
+import type { Route, Routes, Session } from "@plexus/gateway/console";
+import { signal } from "@preact/signals";
+
+/** The names of the routes of a kind. */
+export type Named<Kind> = {
+  [N in keyof Routes]: Routes[N]["kind"] extends Kind ? N : never;
+}[keyof Routes];
+export type Input<N extends keyof Routes> = Routes[N] extends Route<string, infer In> ? In : never;
+export type Output<N extends keyof Routes> =
+  Routes[N] extends Route<string, unknown, infer Out> ? Out : never;
+
+/** An error with the mesh's code. */
+export interface Problem {
+  readonly code?: string | undefined;
+  readonly message: string;
+  readonly details?: unknown;
+}
+
+/** Who is signed in. Null: the gateway asks for a key. Undefined: it has not said yet. */
+export const session = signal<Session | null>();
+
+const failure = (problem: Problem) => Object.assign(new Error(), problem);
+
+export async function post(
+  name: string,
+  input: unknown = {},
+  abort?: AbortSignal,
+): Promise<Response> {
+  const response = await fetch(`api/${name}`, {
+    method: "POST",
+    headers: { "content-type": "application/json" },
+    body: JSON.stringify(input),
+    signal: abort ?? null,
+  }).catch(() => {
+    throw failure(
+      abort?.aborted
+        ? { code: "CANCELED", message: "Stopped." }
+        : {
+            code: "NOT_CONNECTED",
+            message: "The console's server does not answer. Is it still running?",
+          },
+    );
+  });
+  if (response.ok) return response;
+  if (response.status === 401) session.value = null;
+  const { error } = (await response.json().catch(() => ({}))) as { error?: Problem };
+  throw failure(error ?? { message: `The server has answered with status ${response.status}.` });
+}
+
+/** Asks a route once. Rejects with a {@link Problem}. */
+export async function call<N extends Named<"read" | "write">>(
+  name: N,
+  input: Input<N>,
+  abort?: AbortSignal,
+): Promise<Output<N>> {
+  return (await (await post(name, input, abort)).json()) as Output<N>;
+}
+
+/** The pieces of a route that streams. */
+export async function* follow<N extends Named<"stream">>(
+  name: N,
+  input: Input<N>,
+  abort?: AbortSignal,
+): AsyncGenerator<Output<N>> {
+  const reader = (await post(name, input, abort))
+    .body!.pipeThrough(new TextDecoderStream())
+    .getReader();
+  let rest = "";
+  try {
+    for (let next = await reader.read(); !next.done; next = await reader.read()) {
+      const events = (rest + next.value).split("\n\n");
+      rest = events.pop()!;
+      for (const event of events.filter((one) => one !== ":")) {
+        const value: unknown = JSON.parse(event.slice(event.indexOf("data: ") + 6));
+        if (event.startsWith("event: error")) throw failure((value as { error: Problem }).error);
+        yield value as Output<N>;
+      }
+    }
+  } finally {
+    reader.cancel().catch(() => {});
+  }
+}

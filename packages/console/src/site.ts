@@ -1,0 +1,40 @@
+// The one file here that runs in Node.js. The installed package has its result in its place.
+import { readFileSync, readdirSync } from "node:fs";
+import { join } from "node:path";
+import { build } from "rolldown";
+
+const sources = join(import.meta.dirname, "..", "src");
+const text = (file: string) => readFileSync(join(sources, file), "utf8");
+
+/** Makes the files that a browser loads, and names the modules that went into them. */
+export async function site(): Promise<{ files: Record<string, string>; modules: string[] }> {
+  const { output } = await build({
+    input: join(sources, "main.tsx"),
+    platform: "browser",
+    tsconfig: false,
+    transform: { target: "es2022", jsx: { runtime: "automatic", importSource: "preact" } },
+    write: false,
+    output: { format: "esm", minify: true, comments: false, codeSplitting: false },
+  });
+  return {
+    files: {
+      "index.html": text("index.html"),
+      "icon.svg": text("icon.svg"),
+      "app.js": output[0].code,
+      "app.css": styles(),
+    },
+    modules: output[0].moduleIds,
+  };
+}
+
+/** All style sheets, those of the pages last. */
+function styles(): string {
+  const all = readdirSync(sources, { recursive: true, encoding: "utf8" })
+    .filter((file) => file.endsWith(".css"))
+    .toSorted();
+  return [...new Set([...all.filter((file) => /^(frame|ui)\b/.test(file)), ...all])]
+    .map(text)
+    .join("")
+    .replaceAll(/\/\*.*?\*\//gs, "")
+    .replaceAll(/([{};,])\n\s*/g, "$1");
+}

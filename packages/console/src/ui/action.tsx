@@ -1,0 +1,97 @@
+import { signal } from "@preact/signals";
+import type { ComponentChildren } from "preact";
+import { useId, useLayoutEffect, useRef, useState } from "preact/hooks";
+import { session, type Problem } from "../frame/api.ts";
+import { refresh } from "../frame/use-data.ts";
+import { Failure } from "./page.tsx";
+
+const TOAST_MS = 8_000;
+const message = signal<ComponentChildren>();
+let timer: number | undefined;
+
+/** Says for a moment what has happened, also to screen readers. */
+export function notify(text: ComponentChildren): void {
+  message.value = text;
+  clearTimeout(timer);
+  timer = window.setTimeout(() => (message.value = undefined), TOAST_MS);
+}
+
+export function Toast() {
+  return <div role="status">{message.value && <p class="toast card">{message.value}</p>}</div>;
+}
+
+interface ActionProps {
+  /** What it throws is shown. Afterwards the page's data are loaded again. */
+  run: () => unknown;
+  /** Shown in a dialog first: a question, or fields. */
+  confirm?: ComponentChildren;
+  /** Said when it has succeeded. */
+  done?: ComponentChildren;
+  look?: "primary" | "danger" | undefined;
+  disabled?: boolean | undefined;
+  children: ComponentChildren;
+}
+
+/** A button that changes the mesh. It is off for viewers who may only read. */
+export function Action({ run, confirm, done, look, disabled, children }: ActionProps) {
+  const [asking, setAsking] = useState(false);
+  const [busy, setBusy] = useState(false);
+  const [error, setError] = useState<Problem>();
+  const dialog = useRef<HTMLDialogElement>(null);
+  const id = useId();
+  const readOnly = !session.value?.canWrite;
+  useLayoutEffect(() => dialog.current?.showModal(), [asking]);
+  const act = async (event: Event) => {
+    event.preventDefault();
+    event.stopPropagation();
+    if (busy) return;
+    setBusy(true);
+    setError(undefined);
+    try {
+      await run();
+      dialog.current?.close();
+      if (done) notify(done);
+      refresh();
+    } catch (problem) {
+      setError(problem as Problem);
+    }
+    setBusy(false);
+  };
+  const closed = () => {
+    setAsking(false);
+    setError(undefined);
+  };
+  return (
+    <>
+      <button
+        type="button"
+        class={look}
+        disabled={readOnly || disabled}
+        aria-busy={busy}
+        title={readOnly ? "Needs the scope console:write" : undefined}
+        onClick={(event) => (confirm ? setAsking(true) : void act(event))}
+      >
+        {children}
+      </button>
+      {asking ? (
+        <dialog ref={dialog} class="card" aria-labelledby={id} onClose={closed}>
+          <form class="stack" onSubmit={(event) => void act(event)}>
+            <h2 id={id}>{children}</h2>
+            <div class="stack">{confirm}</div>
+            <Failure error={error} />
+            <div class="row end">
+              <button type="button" onClick={() => dialog.current!.close()}>
+                Back
+              </button>
+              <button class={look ?? "primary"} aria-busy={busy}>
+                {children}
+              </button>
+            </div>
+          </form>
+        </dialog>
+      ) : (
+        <Failure error={error} />
+      )}
+    </>
+  );
+}

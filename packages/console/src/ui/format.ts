@@ -1,0 +1,25 @@
+type Figure = number | null | undefined;
+
+const short = (value: number) => value.toLocaleString("en", { maximumSignificantDigits: 3 });
+const or = (write: (value: number) => string) => (value: Figure) =>
+  typeof value === "number" ? write(value) : "–";
+
+/** Writes a figure in the largest of these units that it reaches. */
+function inUnits(units: Record<string, number>) {
+  const all = Object.entries(units);
+  return or((value) => {
+    const [name, size] = all.findLast(([, one]) => Math.abs(value) >= one) ?? all[0]!;
+    return `${short(value / size)} ${name}`;
+  });
+}
+
+export const count = or((value) => value.toLocaleString("en", { maximumFractionDigits: 1 }));
+/** Of milliseconds. */
+export const duration = inUnits({ ms: 1, s: 1e3, min: 6e4, h: 36e5, d: 864e5 });
+export const bytes = inUnits({ B: 1, kB: 1e3, MB: 1e6, GB: 1e9 });
+export const usd = or((value) => `$${value > 0 && value < 0.1 ? short(value) : value.toFixed(2)}`);
+
+/** A user's text as one argument of a command that is copied into a shell. */
+export function shellWord(text: string): string {
+  return /^[\w.:/@=+-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
+}

@@ -1,0 +1,77 @@
+import type { Paged } from "@plexus/gateway/console";
+import type { ComponentChildren } from "preact";
+import { go, withParams } from "../frame/router.ts";
+import { count } from "./format.ts";
+
+interface TableProps<Row> {
+  label: string;
+  /** A page gets buttons, which set `page` in the URL. */
+  rows: readonly Row[] | Paged<Row>;
+  /** Give it where rows have actions, so that they stay with their row. */
+  rowKey?: (row: Row) => string | number;
+  columns: readonly {
+    title: string;
+    cell: (row: Row) => ComponentChildren;
+    /** Stands to the right. */
+    number?: boolean;
+    /** Left out on narrow screens. */
+    wide?: boolean;
+  }[];
+  empty?: ComponentChildren;
+}
+
+export function Table<Row>({ label, rows, rowKey, columns, empty }: TableProps<Row>) {
+  const shown = "rows" in rows ? rows.rows : rows;
+  if (shown.length === 0) return <>{empty}</>;
+  const looks = columns.map(
+    ({ number, wide }) => `${number ? "number" : ""} ${wide ? "wide" : ""}`,
+  );
+  return (
+    <>
+      <div class="table" role="group" aria-label={label} tabIndex={0}>
+        <table aria-label={label}>
+          <thead>
+            <tr>
+              {columns.map(({ title }, at) => (
+                <th key={at} scope="col" class={looks[at]}>
+                  {title}
+                </th>
+              ))}
+            </tr>
+          </thead>
+          <tbody>
+            {shown.map((row, index) => (
+              <tr key={rowKey?.(row) ?? index}>
+                {columns.map(({ title, cell }, at) => (
+                  <td key={at} class={looks[at]} data-title={title}>
+                    <div>{cell(row)}</div>
+                  </td>
+                ))}
+              </tr>
+            ))}
+          </tbody>
+        </table>
+      </div>
+      {"rows" in rows && <Pager of={rows} />}
+    </>
+  );
+}
+
+export function Pager({ of: { page, size, total } }: { of: Omit<Paged<unknown>, "rows"> }) {
+  if (total <= size) return null;
+  return (
+    <div class="row spread">
+      <span class="muted">
+        {count((page - 1) * size + 1)}–{count(Math.min(total, page * size))} of {count(total)}
+      </span>
+      <div class="row">
+        <button disabled={page === 1} onClick={() => go(withParams({ page: page - 1 }))}>
+          Previous
+        </button>
+        <button disabled={page * size >= total} onClick={() => go(withParams({ page: page + 1 }))}>
+          Next
+        </button>
+      </div>
+    </div>
+  );
+}

@@ -1,0 +1,23 @@
+const FRESH_MS = 1_000;
+const MAX_KEPT = 64;
+
+/** Answers that are under way or just given, so that many tabs cost as much as one. */
+export class SharedReads {
+  readonly #kept = new Map<string, Promise<unknown>>();
+
+  get(key: string, load: () => Promise<unknown>): Promise<unknown> {
+    const known = this.#kept.get(key);
+    if (known) return known;
+    if (this.#kept.size >= MAX_KEPT) this.#kept.delete(this.#kept.keys().next().value!);
+    const answer = load();
+    const drop = () => this.#kept.get(key) === answer && this.#kept.delete(key);
+    this.#kept.set(key, answer);
+    answer.then(() => setTimeout(drop, FRESH_MS).unref(), drop);
+    return answer;
+  }
+
+  /** After a change, which its author must see at once. */
+  clear(): void {
+    this.#kept.clear();
+  }
+}

@@ -1,0 +1,27 @@
+import type { Backend } from "./frame/route.ts";
+// Needs attention, Data
+import { attentionRoutes } from "./attention.ts";
+// Runs, Tasks
+
+// Agents
+
+// Questions, Models
+
+// Traces
+
+// Schedules
+
+/** The console's API. The browser's code takes its types from here. */
+export const routes = (backend: Backend) => ({
+  // Needs attention, Data
+  ...attentionRoutes(backend),
+  // Runs, Tasks
+
+  // Agents
+
+  // Questions, Models
+
+  // Traces
+
+  // Schedules
+});

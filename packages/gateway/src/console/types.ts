@@ -1,0 +1,12 @@
+import type { Viewer } from "./frame/route.ts";
+import type { routes } from "./routes.ts";
+
+export type { Paged } from "./frame/paging.ts";
+export type { Route } from "./frame/route.ts";
+export type Routes = ReturnType<typeof routes>;
+
+export interface Session extends Viewer {
+  readonly mesh: string;
+  /** By the console's own form, so that it can sign out. */
+  readonly signedIn: boolean;
+}

@@ -1,0 +1,116 @@
+import { existsSync, readFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import { join } from "node:path";
+import { startGateway, type GatewayOptions } from "@plexus/gateway";
+import { connect, type ConnectOptions } from "@plexus/mesh";
+import { startBroker } from "@plexus/testing";
+import { chromium, type Page } from "playwright-core";
+import { expect } from "vitest";
+
+const CHROMIUM = process.env["PLEXUS_CHROMIUM"] ?? "/usr/bin/chromium";
+const SCREENSHOTS = process.env["PLEXUS_SCREENSHOTS"];
+const AXE = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
+const VIOLATIONS = `axe.run({ resultTypes: ["violations"], preload: false }).then(({ violations }) =>
+  violations.flatMap(({ id, nodes }) => nodes.map((node) => id + ": " + node.html + " " + node.failureSummary)))`;
+
+/** For `describe.skipIf`. In CI the tests insist on a browser. */
+export const noBrowser = !existsSync(CHROMIUM) && process.env["CI"] !== "true";
+if (noBrowser)
+  process.stderr.write(
+    `SKIPPED: the console's tests need ${CHROMIUM}. Install Chromium, or set PLEXUS_CHROMIUM.\n`,
+  );
+
+/** A tab in Chromium. */
+export async function openBrowser() {
+  const browser = await chromium.launch({ executablePath: CHROMIUM, args: ["--disable-gpu"] });
+  const page = await browser.newPage({ viewport: { width: 1440, height: 900 } });
+  const errors: string[] = [];
+  page.on("pageerror", (error) => errors.push(error.stack ?? error.message));
+  page.on(
+    "console",
+    (line) => line.text().includes("Content Security Policy") && errors.push(line.text()),
+  );
+  return {
+    page,
+    /** Holds what is shown against axe, a phone's width and errors of scripts. `PLEXUS_SCREENSHOTS=<folder>` also takes pictures. */
+    check: async (name: string) => {
+      await page.locator(".loading").first().waitFor({ state: "detached" });
+      if (SCREENSHOTS) await photograph(page, join(SCREENSHOTS, name));
+      if (!(await page.evaluate("'axe' in window"))) await page.evaluate(AXE);
+      const violations = await page.evaluate(VIOLATIONS);
+      await page.setViewportSize({ width: 360, height: 900 });
+      const overflow = await page.evaluate("document.documentElement.scrollWidth - innerWidth");
+      await page.setViewportSize({ width: 1440, height: 900 });
+      expect({ violations, overflow, errors: errors.splice(0) }).toEqual({
+        violations: [],
+        overflow: 0,
+        errors: [],
+      });
+    },
+    [Symbol.asyncDispose]: () => browser.close(),
+  };
+}
+
+async function photograph(page: Page, stem: string): Promise<void> {
+  for (const colorScheme of ["dark", "light"] as const) {
+    await page.emulateMedia({ colorScheme });
+    for (const width of [360, 800, 1440]) {
+      await page.setViewportSize({ width, height: 900 });
+      await page.screenshot({ path: `${stem}-${width}-${colorScheme}.png`, fullPage: true });
+    }
+  }
+}
+
+/** Asks a route as the browser does. */
+export function askConsole(
+  url: string,
+  route: string,
+  input: unknown = {},
+  headers: Record<string, string> = {},
+): Promise<Response> {
+  return fetch(`${url}api/${route}`, {
+    method: "POST",
+    headers: { "content-type": "application/json", ...headers },
+    body: JSON.stringify(input),
+  });
+}
+
+export type TestConsole = Awaited<ReturnType<typeof openConsole>>;
+
+/** A broker, a mesh for the test's agents, a gateway on a connection of its own, and a tab that may write. */
+export async function openConsole(
+  options: { mesh?: ConnectOptions; gateway?: GatewayOptions } = {},
+) {
+  await using stack = new AsyncDisposableStack();
+  const broker = stack.use(await startBroker());
+  const meshOptions = { servers: broker.url, log: "silent", ...options.mesh } as const;
+  const mesh = stack.use(await connect(meshOptions));
+  const own = stack.use(await connect({ ...meshOptions, name: "console" }));
+  const gateway = stack.use(
+    await startGateway(own, {
+      port: 0,
+      mcp: false,
+      a2a: false,
+      console: { local: "write" },
+      ...options.gateway,
+    }),
+  );
+  const { page, check } = stack.use(await openBrowser());
+  const url = `${gateway.url}/console/`;
+  const opened = stack.move();
+  return {
+    broker,
+    mesh,
+    url,
+    page,
+    check,
+    /** `visit("/tasks?state=failed")` */
+    visit: async (path: string) => void (await page.goto(`${url}#${path}`)),
+    /** Presses an action's button, and the one in its dialog. */
+    confirm: async (name: string) => {
+      await page.getByRole("button", { name, exact: true }).first().click();
+      await page.getByRole("dialog").getByRole("button", { name, exact: true }).click();
+    },
+    close: () => opened.disposeAsync(),
+  };
+}
