@@ -40,7 +40,7 @@ export { MAX_TIMER_MS, toMs, toTimerMs } from "./base/duration.ts";
 export type { Duration } from "./base/duration.ts";
 export { onAbort, raceSignal, settledWithin, sleep } from "./base/abort.ts";
 export type { Clock, Random } from "./base/clock.ts";
-export { createUlid, hexToUlid, ulidToHex, ulidToSpanId } from "./base/ulid.ts";
+export { createUlid, hexToUlid, ulidLowBits, ulidToHex, ulidToSpanId } from "./base/ulid.ts";
 export { DEFAULT_TENANT, PRIORITIES, resolveDurability, resolveRetry } from "./contracts/task.ts";
 export type {
   Durability,
@@ -175,7 +175,8 @@ export {
   settle,
 } from "./deprecated.ts";
 export { runningHandler } from "./base/running-handler.ts";
-export { tracing, type OpenSpan, type SpanAttributes, type SpanStart } from "./base/tracing.ts";
+export { tracedTool } from "./base/traced-tool.ts";
+export { inSpan, tracing, type SpanPlace, type OpenSpan, type SpanAttributes, type SpanStart } from "./base/tracing.ts";
 export { rejectAtCaller } from "./base/caller-stack.ts";
 export { checkAuditEvent, timedEvent } from "./contracts/audit-event.ts";
 export type { AuditEvent, TimedEvent } from "./contracts/audit-event.ts";

@@ -10,6 +10,7 @@ import { createLogger } from "./base/log.ts";
 import { type Logger } from "./base/log.ts";
 import { type HttpOptions } from "./hosting/health-server.ts";
 import { type TaskOptions } from "./tasks/tasks.ts";
+import type { TraceOptions } from "./traces/policy.ts";
 
 /** Options of `connect`; each falls back to the environment variable named, unless that is empty. */
 export interface ConnectOptions extends AccessOptions {
@@ -34,6 +35,8 @@ export interface ConnectOptions extends AccessOptions {
   readonly absent?: (meshes: readonly string[]) => void;
   /** Whether this process writes to the audit trail, and which calls. PLEXUS_AUDIT, else it does if it has an identity. */
   readonly audit?: boolean | AuditOptions;
+  /** Whether this process records traces. PLEXUS_TRACES (a share, 0 to 1), else it does if an OpenTelemetry SDK is registered. */
+  readonly traces?: boolean | TraceOptions;
   /** What the broker keeps for the mesh. */
   readonly streams?: StreamOptions;
   /**

@@ -11,6 +11,8 @@ export interface DevMesh {
   readonly domain?: string;
   /** With `--secure`: the path of the credentials for processes that have none. */
   readonly creds?: string;
+  /** Its processes record traces. */
+  readonly traces?: boolean;
 }
 
 interface Notice extends DevMesh {
@@ -57,6 +59,7 @@ export function withDevMesh(options: ConnectOptions): ConnectOptions {
   const { user, token, creds, nkey, authenticator } = withEnvironment(options);
   const hasLogin = (user ?? token ?? creds ?? nkey ?? authenticator) !== undefined;
   return {
+    ...(dev.traces && !fromEnvironment("PLEXUS_TRACES") && { traces: { store: true } }),
     ...options,
     ...(dev.creds && !hasLogin && { creds: dev.creds }),
     servers: dev.servers,

@@ -1,3 +1,8 @@
+export type { MeshTraces, SpanOptions } from "./api/traces.ts";
+export type { TraceOptions } from "./traces/policy.ts";
+export type { TraceFilter } from "./traces/reader.ts";
+export type { SpanRecord } from "./traces/record.ts";
+export type { Trace, TraceSummary } from "./traces/tree.ts";
 export { connect, Mesh } from "./mesh.ts";
 export type { ConnectOptions } from "./connect-options.ts";
 export { announceDevMesh, findDevMesh } from "./dev-mesh.ts";

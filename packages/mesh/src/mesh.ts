@@ -19,6 +19,7 @@ import { createAgents, type MeshAgents } from "./api/agents.ts";
 import { MeshAudit } from "./api/audit.ts";
 import { EarlierNames } from "./api/earlier-names.ts";
 import { MeshTasks } from "./api/tasks.ts";
+import { MeshTraces } from "./api/traces.ts";
 import { MeshTokens } from "./api/tokens.ts";
 import { createTopics, type MeshTopics } from "./api/topics.ts";
 import type { Bucket, BucketOptions } from "./state/bucket.ts";
@@ -87,6 +88,8 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
   readonly topics: MeshTopics;
   /** Who did what: recorded, read, verified and exported. */
   readonly audit: MeshAudit;
+  /** Spans of your own, and the traces that the broker keeps. */
+  readonly traces: MeshTraces;
   /** Session tokens for people and outside callers. */
   readonly tokens: MeshTokens;
   /** Entities by name: their commands, states and histories, without their contracts. */
@@ -105,6 +108,7 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
     this.tasks = new MeshTasks(session);
     this.topics = createTopics(session);
     this.audit = new MeshAudit(session);
+    this.traces = new MeshTraces(session);
     this.tokens = new MeshTokens(session);
     this.entities = new MeshEntities(session);
     this.mesh = session.mesh;

@@ -39,6 +39,8 @@ import { isolationFrom } from "./runtime/isolation.ts";
 import { Watchdog } from "./calls/watchdog.ts";
 import { withDevMesh } from "./dev-mesh.ts";
 import { KeyCache } from "./forgetting/key-cache.ts";
+import { tracePolicy } from "./traces/policy.ts";
+import { Tracer } from "./traces/tracer.ts";
 
 const CONFIRM_MS = 10_000; // without a broker
 const CONFIRM_PAUSE_MS = 100;
@@ -60,6 +62,7 @@ export class Session extends Features implements HostingSite {
   readonly personalKeys: KeyCache;
   readonly halting: Halting;
   readonly audit: AuditTrail | undefined;
+  readonly tracer: Tracer | undefined;
   readonly #runtime: Runtime;
   /** For the registry, the leases and what is halted. */
   readonly #js: JetStream;
@@ -78,6 +81,7 @@ export class Session extends Features implements HostingSite {
     const maxHops = hopsFrom(options.maxHops);
     isolationFrom(options.isolated); // refused before there is a connection to close
     auditPolicy(options.audit, true); // likewise
+    tracePolicy(options.traces);
     let made: Session | undefined;
     const opened = await openLink(options, {
       lost: (server) => made && made.#connectionLost(server),
@@ -138,6 +142,7 @@ export class Session extends Features implements HostingSite {
       link,
       trust,
       audit: undefined,
+      spans: undefined,
       quorum: new Quorum(link),
       outbox,
       inbox: new Inbox(
@@ -170,6 +175,8 @@ export class Session extends Features implements HostingSite {
     };
     const policy = auditPolicy(options.audit, trust !== undefined);
     this.audit = runtime.audit = policy && new AuditTrail(runtime, policy);
+    const traced = tracePolicy(options.traces);
+    this.tracer = runtime.spans = traced && new Tracer(runtime, traced);
     const detector = new FailureDetector(runtime, (instance) => this.registry.expel(instance));
     this.#detector = detector;
     const chains = new MessageChains(runtime, options.maxHops);
@@ -257,6 +264,7 @@ export class Session extends Features implements HostingSite {
     await Promise.all([...this.subscriptions].map((subscription) => subscription.unsubscribe()));
     await this.written();
     await this.leases.close(); // only now: handlers that were finishing may have needed them
+    if (this.tracer) await this.tracer.close();
     if (this.audit) await this.audit.close();
     const text = `This connection to mesh ${this.mesh} is closed.`;
     this.#ended.abort(new MeshError("NOT_CONNECTED", text));

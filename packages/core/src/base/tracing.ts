@@ -13,6 +13,8 @@ export interface SpanStart {
 
 /** A piece of work whose time is being taken. */
 export interface OpenSpan {
+  /** May be changed until it ends. */
+  name: string;
   readonly traceId: string;
   /** As it travels in envelopes. */
   readonly traceparent: string;
@@ -30,6 +32,8 @@ export interface SpanPlace {
   readonly parent?: string | undefined;
   /** The connection that records it. With one, the span may be the first of a trace. */
   readonly client?: string | undefined;
+  /** It is about a person who may be forgotten: no contents are kept. */
+  readonly discreet?: boolean | undefined;
 }
 
 /** How packages that do not import the mesh take part in traces. The mesh supplies the answers. */
@@ -41,3 +45,28 @@ export const tracing = {
   /** The trace of the running work, recorded or not, and the id of the call, task or event that is being handled. */
   origin: (): { readonly trace?: string; readonly handled?: string } => ({}),
 };
+
+/** Does `work` in a span, if there is one, which ends as the work does. */
+export function inSpan<T>(span: OpenSpan | undefined, work: () => T): T {
+  if (span === undefined) return work();
+  try {
+    const result = span.run(work);
+    if (result instanceof Promise) {
+      return result.then(
+        (value: unknown) => {
+          span.end(value);
+          return value;
+        },
+        (error: unknown) => {
+          span.fail(error);
+          throw error;
+        },
+      ) as T;
+    }
+    span.end(result);
+    return result;
+  } catch (error) {
+    span.fail(error);
+    throw error;
+  }
+}

@@ -63,6 +63,13 @@ export function ulidToSpanId(ulid: string): string {
   return lastBytes(ulid, 8);
 }
 
+/** The last 20 bits of a ULID. */
+export function ulidLowBits(ulid: string): number {
+  let bits = 0;
+  for (let i = 22; i < 26; i++) bits = (bits << 5) | (DIGITS[ulid.charCodeAt(i)] ?? 0);
+  return bits;
+}
+
 function lastBytes(ulid: string, count: number): string {
   const characters = Math.ceil((count * 8) / 5);
   let hex = "";

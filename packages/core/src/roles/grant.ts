@@ -10,6 +10,8 @@ export const OPERATIONS = [
   "audit",
   "tokens",
   "verify-tokens",
+  "traces",
+  "record-traces",
 ] as const;
 export type Operation = (typeof OPERATIONS)[number];
 

@@ -25,6 +25,8 @@ const OF_OPERATORS: Partial<Record<Operation, Scopes>> = {
   drain: { "agent:*": "serve" },
   tokens: { "bucket:+tokens": "write" },
   "verify-tokens": { "bucket:+tokens": "read" },
+  traces: { "bucket:+traces": "read" },
+  "record-traces": { "bucket:+traces": "write" },
   tail: { "agent:*": "read", "topic:*": "read" },
 };
 

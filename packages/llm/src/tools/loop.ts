@@ -1,4 +1,4 @@
-import { MeshError, quote, raceSignal, toJson, toTimerMs, type Duration } from "@plexus/core";
+import { MeshError, quote, raceSignal, toJson, toTimerMs, type Duration, tracedTool } from "@plexus/core";
 import type { Answer, Ask, CallOptions } from "../answers/answer.ts";
 import type { Fleet } from "../base/fleet.ts";
 import { checkNumber } from "../base/check-number.ts";
@@ -155,7 +155,7 @@ async function execute(
   try {
     own.throwIfAborted();
     const work = async (): Promise<unknown> => found.run(checked.value, { signal: own, key });
-    const output = await raceSignal(work(), own);
+    const output = await tracedTool(call, () => raceSignal(work(), own));
     return { id, name, output: toJson(output ?? null) };
   } catch (error) {
     if (signal?.aborted) throw error;

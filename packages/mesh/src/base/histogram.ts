@@ -13,6 +13,8 @@ export class HistogramCell {
   readonly counts: Float64Array;
   sum = 0;
   count = 0;
+  /** The last sampled trace in each bucket. */
+  exemplars: object[] | undefined;
 
   constructor(bounds: readonly number[]) {
     this.bounds = bounds;
@@ -26,6 +28,12 @@ export class HistogramCell {
     this.counts[i]!++;
     this.sum += value;
     this.count++;
+  }
+
+  example(value: number, trace: string): void {
+    const bucket = this.bounds.findLastIndex((bound) => value > bound) + 1;
+    const timestamp = Date.now() / 1_000;
+    (this.exemplars ??= [])[bucket] = { labelSet: { trace_id: trace }, value, timestamp };
   }
 }
 
@@ -116,16 +124,16 @@ export class ScrapedHistogram extends Histogram {
   async getForPromString(): Promise<object> {
     const { name, help } = this.#described;
     const values: object[] = [];
-    const add = (suffix: string, sharedLabels: Labels, labels: Labels, value: number): void => {
-      values.push({ metricName: `${name}_${suffix}`, labels, sharedLabels, value });
+    const add = (suffix: string, sharedLabels: Labels, labels: Labels, value: number, exemplar?: object): void => {
+      values.push({ metricName: `${name}_${suffix}`, labels, sharedLabels, value, ...(exemplar && { exemplar }) });
     };
     for (const { labels, cell } of this.family.cells) {
       let cumulative = 0;
       for (const [i, bound] of cell.bounds.entries()) {
         cumulative += cell.counts[i]!;
-        add("bucket", labels, { le: String(bound) }, cumulative);
+        add("bucket", labels, { le: String(bound) }, cumulative, cell.exemplars?.[i]);
       }
-      add("bucket", labels, { le: "+Inf" }, cell.count);
+      add("bucket", labels, { le: "+Inf" }, cell.count, cell.exemplars?.[cell.bounds.length]);
       add("sum", labels, {}, cell.sum);
       add("count", labels, {}, cell.count);
     }

@@ -1,3 +1,4 @@
+import { tracing } from "@plexus/core";
 import { pino } from "pino";
 import { fromEnvironment, wrongVariable } from "./environment.ts";
 
@@ -23,6 +24,7 @@ export function createLogger(fields: object): Logger {
     {
       level,
       base: fields,
+      mixin: (_line, _level, log) => ("trace" in log.bindings() ? {} : { trace: tracing.origin().trace }),
       serializers: { err: described },
     },
     pino.destination({ dest: 2, sync: true }),

@@ -9,12 +9,11 @@ import {
   ulidToHex,
   type AttemptOutcome,
   type Envelope,
-  type Heritage,
-} from "@plexus/core";
+  type Heritage, type OpenSpan } from "@plexus/core";
 import { lostError, noInstance, whyUnsent } from "./errors.ts";
 import { choose, mayDoBetter } from "./instance-choice.ts";
 import { nowMs, nowUs } from "../base/clock.ts";
-import { currentScope, depthBelow, type Scope } from "../runtime/handler-context.ts";
+import { currentScope, depthBelow, type Scope, outgoingTrace } from "../runtime/handler-context.ts";
 import { sendControl } from "../runtime/control-message.ts";
 import type { Peer } from "../runtime/directory.ts";
 import type { Fate } from "../runtime/health.ts";
@@ -61,6 +60,8 @@ export abstract class Exchange implements Pending {
   /** No instance is left to send to, but one may come back. */
   #awaiting = false;
   #firstId: string | undefined;
+  readonly #parent: string | undefined;
+  #span: OpenSpan | undefined;
   #cleanup: (() => void)[] | undefined;
 
   /** @param timeoutMs how long it may take in all, unless the handler that makes it has less time */
@@ -71,6 +72,8 @@ export abstract class Exchange implements Pending {
     this.#budget = options.budget;
     const scope = currentScope();
     this.#scope = scope;
+    const { spans } = route.runtime;
+    this.#parent = spans ? spans.running() : outgoingTrace(scope);
     const bound = options.detached === true ? undefined : scope;
     this.#bound = bound;
     this.#finalDeadlineMs = Math.min(
@@ -284,6 +287,7 @@ export abstract class Exchange implements Pending {
     const value = this.complete(envelope);
     const { leeway, metrics } = this.route;
     metrics.ok.value++;
+    this.#span?.end();
     metrics.duration.observe((nowMs() - this.startedMs) / 1_000);
     this.#settle();
     this.succeed(value);
@@ -296,7 +300,10 @@ export abstract class Exchange implements Pending {
     const now = nowMs();
     this.id = newId();
     this.#awaiting = false;
-    this.#firstId ??= this.id;
+    if (this.#firstId === undefined) {
+      const id = (this.#firstId = this.id);
+      this.#span = runtime.spans?.request(this.#parent, "call", id, route.agent, route);
+    }
     this.deadlineMs = Math.min(this.#dueMs, now + this.#attemptMs);
     this.#attemptEndsMs = this.deadlineMs;
     if (runtime.link.closed) {
@@ -387,7 +394,8 @@ export abstract class Exchange implements Pending {
   }
 
   #trace(): string | undefined {
-    if (this.#scope) return this.#scope.traceparent;
+    const known = this.#span?.traceparent ?? this.#parent;
+    if (known !== undefined) return known;
     if (this.#firstId === this.id || this.#firstId === undefined) return undefined;
     const root = ulidToHex(this.#firstId);
     return `00-${root}-${root.slice(16)}-01`;
@@ -460,6 +468,7 @@ export abstract class Exchange implements Pending {
     if (this.settled) return;
     const { metrics } = this.route;
     metrics.failed(error.code).value++;
+    this.#span?.fail(error);
     metrics.duration.observe((nowMs() - this.startedMs) / 1_000);
     this.#settle();
     this.fail(error);

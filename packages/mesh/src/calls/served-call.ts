@@ -181,7 +181,7 @@ export class ServedCall implements WaitingCall {
       this.#stream(scope, handler, parsed.data);
       return;
     }
-    const result = runInScope(scope, handler, parsed.data, scope);
+    const result = runInScope(scope, this.#traced(scope, handler), parsed.data, scope);
     if (!isThenable(result)) {
       this.#succeed(result);
       return;
@@ -219,10 +219,17 @@ export class ServedCall implements WaitingCall {
     this.#track();
     const generator = runInScope(scope, handler, input, scope) as AsyncIterator<unknown, unknown>;
     // The generator's body runs when it is pulled, so the pulling has to happen inside the scope as well.
-    runInScope(scope, () => writer.pump(generator)).then(
+    const pump = this.#traced(scope, (_input: unknown) => writer.pump(generator));
+    runInScope(scope, pump, input).then(
       (value) => this.#succeed(value, writer.count),
       (error: unknown) => this.#fail(error),
     );
+  }
+
+  #traced<A extends unknown[], R>(scope: Scope, run: (...args: A) => R): (...args: A) => R {
+    const { spans } = this.#host.runtime;
+    if (spans === undefined) return run;
+    return spans.around(run, scope, "call", this.#host.contract, this.name, this.#served.metrics.duration);
   }
 
   #heartbeat(): void {
@@ -268,7 +275,7 @@ export class ServedCall implements WaitingCall {
     metrics.duration.observe((nowMs() - this.arrivedMs) / 1_000);
     if (error.code === "AGENT_FAILED") {
       host.runtime.log.warn(
-        { err: error.cause ?? error, capability: this.name, id: this.id },
+        { err: error.cause ?? error, capability: this.name, id: this.id, trace: this.#scope?.traceId },
         "handler failed",
       );
     }

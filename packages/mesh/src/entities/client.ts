@@ -15,7 +15,7 @@ import {
 } from "@plexus/core";
 import type { z } from "zod";
 import { nowMs, nowUs } from "../base/clock.ts";
-import { currentScope } from "../runtime/handler-context.ts";
+import { currentScope, outgoingTrace } from "../runtime/handler-context.ts";
 import { EntityCall, rootTrace, type CommandOptions, type EntityRoute } from "./command-call.ts";
 import {
   commandPayload,
@@ -212,7 +212,7 @@ export class EntityCaller {
         sender: runtime.client,
         recipient: key,
         sentAt: nowUs(),
-        trace: currentScope()?.traceparent ?? rootTrace(envelopeId),
+        trace: runtime.spans?.sent("command", envelopeId, entity, sent.name) ?? outgoingTrace(currentScope()) ?? rootTrace(envelopeId),
         payload: commandPayload(personal ? encryptSent(personal, command) : command),
         ...sent,
       }),

@@ -9,10 +9,9 @@ import {
   ulidToHex,
   type Duration,
   type Envelope,
-  type Heritage,
-} from "@plexus/core";
+  type Heritage, type OpenSpan } from "@plexus/core";
 import { nowMs, nowUs } from "../base/clock.ts";
-import { currentScope, depthBelow, type Scope } from "../runtime/handler-context.ts";
+import { currentScope, depthBelow, type Scope, outgoingTrace } from "../runtime/handler-context.ts";
 import { sendControl } from "../runtime/control-message.ts";
 import { commandPayload, type SentCommand } from "../partitions/command.ts";
 import { explain } from "../base/schema-issues.ts";
@@ -70,6 +69,8 @@ export class EntityCall implements Pending {
   readonly #startedMs = nowMs();
   readonly #finalDeadlineMs: number;
   readonly #scope: Scope | undefined;
+  readonly #span: OpenSpan | undefined;
+  readonly #trace: string;
   #lineage: Heritage | undefined;
   readonly #settled = Promise.withResolvers<unknown>();
   #cleanup: (() => void)[] = [];
@@ -98,6 +99,9 @@ export class EntityCall implements Pending {
     this.#subject = runtime.subjects.rpcPartition(entity, name, partition);
     this.#partition = partitionTarget(entity, partition);
     this.#scope = currentScope();
+    const parent = runtime.spans?.running() ?? outgoingTrace(this.#scope);
+    this.#span = runtime.spans?.request(parent, "command", this.id, entity, route);
+    this.#trace = this.#span?.traceparent ?? parent ?? rootTrace(this.id);
     this.#finalDeadlineMs = Math.min(
       this.#startedMs + timeoutMs,
       this.#scope?.deadlineMs ?? Infinity,
@@ -258,7 +262,7 @@ export class EntityCall implements Pending {
           sentAt,
           deadline,
           parents: scope ? [scope.id] : undefined,
-          trace: scope?.traceparent ?? rootTrace(this.id),
+          trace: this.#trace,
           payload: this.#payload,
           lineage: this.#lineage,
           depth: depthBelow(this.#scope),
@@ -303,6 +307,7 @@ export class EntityCall implements Pending {
       return;
     }
     metrics.ok.value++;
+    this.#span?.end();
     this.#end();
     this.#settled.resolve(parsed.data);
   }
@@ -310,6 +315,7 @@ export class EntityCall implements Pending {
   #fail(error: MeshError): void {
     if (this.#phase === "over") return;
     this.#route.metrics.failed(error.code).value++;
+    this.#span?.fail(error);
     this.#end();
     this.#settled.resolve(rejectAtCaller(error));
   }

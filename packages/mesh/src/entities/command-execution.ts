@@ -110,7 +110,8 @@ async function handle(
     }
     const parsed = spec.input.safeParse(command.input && decodePayload(command.input));
     if (!parsed.success) throw outsideSchema(`${contract.name}.${name}`, parsed.error);
-    const result = runInScope(scope, handler, parsed.data, scope);
+    const traced = home.services.runtime.spans?.around(handler, scope, "command", contract, name);
+    const result = runInScope(scope, traced ?? handler, parsed.data, scope);
     return { output: isThenable(result) ? await orCanceled(scope, result) : result };
   } catch (thrown) {
     const { canceled } = execution;

@@ -3,6 +3,7 @@ import type { AddressInfo } from "node:net";
 import { hostname } from "node:os";
 import { collectDefaultMetrics, Registry } from "prom-client";
 import { MeshError } from "@plexus/core";
+import { OPEN_METRICS, hasExemplars, openMetrics } from "./open-metrics.ts";
 
 /** Where a process serves /metrics, /livez and /readyz. */
 export interface HttpOptions {
@@ -88,7 +89,9 @@ async function answer(
   try {
     switch (url.split("?", 1)[0]) {
       case "/metrics":
-        send(200, registry.contentType, await scrape(registry));
+        if (response.req.headers.accept?.includes("openmetrics-text") && hasExemplars(registry)) {
+          send(200, OPEN_METRICS, await openMetrics(registry, ofProcess()));
+        } else         send(200, registry.contentType, await scrape(registry));
         return;
       case "/livez":
         send(200, "text/plain", "ok\n"); // the event loop turns: that is all liveness means

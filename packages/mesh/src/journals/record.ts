@@ -14,7 +14,7 @@ import {
 } from "@plexus/core";
 import type { z } from "zod";
 import { nowUs } from "../base/clock.ts";
-import { currentScope } from "../runtime/handler-context.ts";
+import { currentScope, outgoingTrace } from "../runtime/handler-context.ts";
 import { readEnvelope } from "../runtime/stored-envelope.ts";
 import type { KeyPatience, PersonalKeys } from "../runtime/personal-keys.ts";
 import { labelOf, type PersonalKey } from "../base/personal-key.ts";
@@ -85,7 +85,7 @@ export function recordFields(
     name: journal,
     sentAt: nowUs(),
     parents: parents.length > 0 ? parents : undefined,
-    trace: currentScope()?.traceparent,
+    trace: outgoingTrace(currentScope()),
     payload,
     seq: append.count,
   };

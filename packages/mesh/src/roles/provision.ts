@@ -14,6 +14,7 @@ import { newId, type Runtime } from "../runtime/runtime.ts";
 import type { Session } from "../session.ts";
 import { storesOf, type Store } from "./stores-of.ts";
 import { KeyStore } from "../nats/stores/key-store.ts";
+import { openTraceStore } from "../nats/stores/trace-store.ts";
 
 /** Options of {@link provision}. */
 export interface ProvisionOptions {
@@ -136,6 +137,8 @@ function create(session: Session, js: JetStream, store: Store): Promise<unknown>
       return session.leases.store.make();
     case "audit":
       return new AuditStore(link, subjects.mesh).open();
+    case "traces":
+      return openTraceStore(runtime, js).make();
     case "topic":
       return new TopicStore(link, subjects).open({
         ...topic(name, { schema }),

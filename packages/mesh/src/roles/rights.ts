@@ -132,6 +132,11 @@ const OPERATIONS: Readonly<Record<Operation, (allow: AllowedSubjects, mesh: stri
     allow.read(`${mesh}-audit`);
     allow.consume(`${mesh}-audit`, `${mesh}.audit.>`);
   },
+  traces: (allow, mesh) => allow.read(`KV_${mesh}-+traces`),
+  "record-traces"(allow, mesh) {
+    allow.request("STREAM.INFO", `KV_${mesh}-+traces`);
+    allow.publish(`$KV.${mesh}-+traces.*`);
+  },
   tokens: (allow) => allow.bucket("+tokens", "*"),
   "verify-tokens": (allow) => allow.bucket("+tokens"),
 };

@@ -11,6 +11,7 @@ export interface Store extends Pick<Grant, "name" | (typeof SETTINGS)[number]> {
     | "blobs"
     | "leases"
     | "audit"
+    | "traces"
     | "topic"
     | "journal"
     | "bucket"
@@ -80,6 +81,7 @@ function needs(grant: Grant): Store[] {
     case "lock":
       return [LOCKS];
     case "operation":
+      if (name.endsWith("traces")) return [{ kind: "traces", name: "" }];
       if (name === "inspect") return [LOCKS];
       return name.endsWith("tokens") ? [{ kind: "bucket", name: "+tokens" }] : [];
     default:

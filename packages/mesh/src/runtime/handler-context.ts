@@ -7,10 +7,10 @@ import {
   ulidToSpanId,
   type Envelope,
   type Heritage,
-  type MeshError,
-} from "@plexus/core";
+  type MeshError, tracing } from "@plexus/core";
 import { nowMs, nowUs } from "../base/clock.ts";
 import type { Logger } from "../base/log.ts";
+import { SAMPLED, UNDECIDED, traceIdOf } from "../base/traceparent.ts";
 
 /** What a handler is told about the call or event it serves. */
 export interface Context {
@@ -64,6 +64,8 @@ export class Scope implements TaskContext {
   readonly #envelope: Handled;
   readonly #log: Logger;
   #traceparent: string | undefined;
+  /** Of the handler, if its trace is recorded. */
+  span: RunningSpan | undefined;
   /** The handler has ended: what it left running is on its own. */
   ended = false;
   #canceled: MeshError | undefined;
@@ -99,8 +101,13 @@ export class Scope implements TaskContext {
     return this.deadlineMs === Infinity ? undefined : Math.max(0, this.deadlineMs - nowMs());
   }
 
+  /** The traceparent that the handled message came with. */
+  get inherited(): string | undefined {
+    return this.#envelope.trace;
+  }
+
   get traceId(): string {
-    const { trace } = this.#envelope;
+    const trace = this.span?.traceparent ?? this.inherited;
     return trace !== undefined && trace.length >= TRACEPARENT_LENGTH
       ? trace.slice(3, 35)
       : ulidToHex(this.#envelope.id);
@@ -134,7 +141,17 @@ export class Scope implements TaskContext {
 
   /** The traceparent for messages this handler sends: same trace, this message as the parent span. */
   get traceparent(): string {
-    return (this.#traceparent ??= `00-${this.traceId}-${ulidToSpanId(this.#envelope.id)}-01`);
+    return (this.#traceparent ??= this.#passedOn());
+  }
+
+  /** What has been decided about a trace passes a process that records nothing unchanged. */
+  #passedOn(): string {
+    const { trace, id } = this.#envelope;
+    if (trace?.length !== TRACEPARENT_LENGTH) {
+      return `00-${this.traceId}-${ulidToSpanId(id)}-${UNDECIDED}`;
+    }
+    if (!trace.endsWith(UNDECIDED)) return trace;
+    return `00-${traceIdOf(trace)}-${ulidToSpanId(id)}-${UNDECIDED}`;
   }
 
   /** What the handled message has inherited; 0: it is a root. */
@@ -190,6 +207,43 @@ const scopes = new AsyncLocalStorage<Scope | undefined>();
 export function currentScope(): Scope | undefined {
   return scopes.getStore();
 }
+
+/** What becomes the parent of the messages that are sent. */
+interface RunningSpan {
+  readonly traceparent: string;
+  readonly ended: boolean;
+}
+
+/** Made by the first span that is not a handler's own. */
+let spans: AsyncLocalStorage<{ span: RunningSpan; scope: Scope | undefined }> | undefined;
+
+export function runInSpan<T>(span: RunningSpan, work: () => T): T {
+  const scope = currentScope();
+  if (scope?.span === span) return work();
+  return (spans ??= new AsyncLocalStorage()).run({ span, scope }, work);
+}
+
+/** The innermost span of the running work. What an ended span has left running, a timer say, is no longer in it. */
+export function currentSpan(scope: Scope | undefined): RunningSpan | undefined {
+  const inner = spans?.getStore();
+  return inner && inner.scope === scope && !inner.span.ended ? inner.span : scope?.span;
+}
+
+/** The traceparent for a message that is sent now; undefined: it begins a trace. */
+export function outgoingTrace(scope: Scope | undefined): string | undefined {
+  return (currentSpan(scope) ?? scope)?.traceparent;
+}
+
+tracing.sampled = () => {
+  const traceparent = currentSpan(currentScope())?.traceparent;
+  return traceparent?.endsWith(SAMPLED) ? traceparent : undefined;
+};
+
+tracing.origin = () => {
+  const scope = currentScope();
+  const traceparent = outgoingTrace(scope);
+  return { ...(traceparent && { trace: traceIdOf(traceparent) }), ...(scope && { handled: scope.id }) };
+};
 
 /** How many handlers wait for the answer to a request that this one makes. */
 export function depthBelow(scope: Scope | undefined): number {

@@ -18,6 +18,7 @@ import type { Quorum } from "../nats/jetstream/quorum.ts";
 import type { Trust } from "./trust.ts";
 import type { Outbox } from "./outbox.ts";
 import type { PersonalKeys } from "./personal-keys.ts";
+import type { Spans } from "./spans.ts";
 
 /** The subject on which a process listens, and what hears that no process does any more. */
 export type AwaitedProcess = readonly [subject: string, gone: () => void];
@@ -67,6 +68,8 @@ export interface Runtime {
   readonly domains: Domains;
   /** Undefined: this process keeps no audit trail. */
   audit: Auditor | undefined;
+  /** Undefined: this process records no traces. */
+  spans: Spans | undefined;
   readonly personalKeys: PersonalKeys;
   readonly health: Health;
   readonly metrics: Metrics;

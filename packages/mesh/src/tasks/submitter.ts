@@ -22,7 +22,7 @@ import {
   type RetryPolicy,
 } from "@plexus/core";
 import { nowMs, nowUs } from "../base/clock.ts";
-import { currentScope } from "../runtime/handler-context.ts";
+import { currentScope, outgoingTrace } from "../runtime/handler-context.ts";
 import { controlFields } from "../runtime/control-message.ts";
 import type { Peer } from "../runtime/directory.ts";
 import { demandSameInput, keyedId } from "./keyed-task.ts";
@@ -311,7 +311,7 @@ export class TaskSubmitter implements HandleOwner {
       sentAt,
       deadline: deadline === undefined ? undefined : sentAt + toMs(deadline) * 1_000,
       parents: scope ? [scope.id] : undefined,
-      trace: scope?.traceparent,
+      trace: this.services.runtime.spans?.sent("task", id, agent, name) ?? outgoingTrace(scope),
       ...content,
       seq: 1,
     });

@@ -254,7 +254,7 @@ export class ThreadPartition extends HostedPartition implements WriterHome {
       }
       const parsed = spec.input.safeParse(command.input && decodePayload(command.input));
       if (!parsed.success) throw outsideSchema(`${this.entity}.${name}`, parsed.error);
-      const { audit } = this.home.services.runtime;
+      const { audit, spans } = this.home.services.runtime;
       const target = this.entity;
       const call: ThreadCall = {
         thread: key,
@@ -266,7 +266,8 @@ export class ThreadPartition extends HostedPartition implements WriterHome {
       // What a run sends belongs to the request that began it, but outlives it.
       const scope = new Scope(envelope, Infinity, this.log);
       scope.ended = true;
-      return { output: await runInScope(scope, handler, parsed.data, call) };
+      const traced = spans?.around(handler, scope, "run", this.home.contract, name);
+      return { output: await runInScope(scope, traced ?? handler, parsed.data, call) };
     } catch (thrown) {
       if (isMoved(execution.canceled)) throw execution.canceled;
       if (isMoved(thrown)) throw thrown;

@@ -175,7 +175,8 @@ export class NamedSubscriber implements Subscription, LaneOwner {
       const value = eventValue(this.#topic, event.envelope);
       this.#received++;
       this.#receivedCell.value++;
-      const result = runInScope(event, this.#handler, value, event);
+      const traced = this.#runtime.spans?.around(this.#handler, event, "event", this.#topic);
+      const result = runInScope(event, traced ?? this.#handler, value, event);
       if (!isThenable(result)) this.#conclude(event, ACK);
       else {
         this.#running.add(event);

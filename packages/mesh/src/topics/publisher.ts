@@ -9,7 +9,7 @@ import { type Topic } from "@plexus/core";
 import { refusal } from "../chains/chain-rules.ts";
 import { unheard } from "../chains/chain-rules.ts";
 import { nowUs } from "../base/clock.ts";
-import { currentScope } from "../runtime/handler-context.ts";
+import { currentScope, outgoingTrace } from "../runtime/handler-context.ts";
 import { type Cell } from "../base/histogram.ts";
 import { type Budget } from "../runtime/message-chains.ts";
 import { newId } from "../runtime/runtime.ts";
@@ -174,16 +174,17 @@ export function eventFields(
 ): EnvelopeFields {
   const scope = currentScope();
   const cause = options?.detached === true ? undefined : scope;
+  const id = newId();
   return {
     kind: KINDS.event,
-    id: newId(),
+    id,
     sender: runtime.client,
     name: topic.name,
     sentAt: nowUs(),
     parents: scope ? [scope.id] : undefined,
-    trace: scope?.traceparent,
     lineage: runtime.chains.inherit(cause, topic.name, undefined, 0, options),
     payload: encodeChecked(value, (one) => checkEvent(topic, one)),
+    trace: runtime.spans?.sent("event", id, topic.name) ?? outgoingTrace(scope),
   };
 }
 

@@ -137,7 +137,8 @@ export class Replay implements Subscription {
     try {
       const value = eventValue(this.#topic, event.envelope);
       this.#received++;
-      const result = runInScope(event, this.#handler, value, event);
+      const traced = this.#runtime.spans?.around(this.#handler, event, "event", this.#topic);
+      const result = runInScope(event, traced ?? this.#handler, value, event);
       if (!isThenable(result)) this.#done(event);
       else {
         this.#running.add(event);

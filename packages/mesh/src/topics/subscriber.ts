@@ -200,7 +200,8 @@ export class Subscriber implements Subscription {
     this.#received++;
     this.#receivedCell.value++;
     try {
-      const result = runInScope(delivery, this.#handler, value, delivery);
+      const traced = this.#runtime.spans?.around(this.#handler, delivery, "event", this.#topic);
+      const result = runInScope(delivery, traced ?? this.#handler, value, delivery);
       if (isThenable(result) && result !== READY) {
         this.#running.add(delivery);
         result.then(
@@ -222,7 +223,7 @@ export class Subscriber implements Subscription {
   #failed(delivery: Delivery, error: unknown): void {
     const topic = this.#topic.name;
     this.#runtime.metrics.handlerErrors.with({ topic }).value++;
-    this.#runtime.log.warn({ err: error, topic }, "subscriber failed");
+    this.#runtime.log.warn({ err: error, topic, trace: delivery.traceId }, "subscriber failed");
     this.#done(delivery);
   }
 

@@ -1,4 +1,4 @@
-import { MeshError, refusalOf, type ApprovalRule } from "@plexus/core";
+import { MeshError, refusalOf, type ApprovalRule, tracedTool } from "@plexus/core";
 import type { NodeContext } from "../model/context.ts";
 import type { AgentFunction, AgentInput } from "./agent.ts";
 import type { ChatMessage, NewChatMessage, ToolCall } from "./conversation.ts";
@@ -161,7 +161,8 @@ async function execute(
     }
     try {
       const { signal } = context;
-      return answered(call, (await tool.run(input.value, { signal, key })) ?? null);
+      const output = await tracedTool(call, () => tool.run(input.value, { signal, key }));
+      return answered(call, output ?? null);
     } catch (error) {
       if (context.signal.aborted) throw error;
       return answered(call, error instanceof Error ? error.message : String(error), true);

@@ -163,6 +163,10 @@ function toBucket(name: string, ...rights: Right[]): MissingRight | undefined {
   }
   if (name === "locks") return meant("take locks", named("lock", "<its name>", "locks"));
   if (name === "journals") return to("<the journal or entity>", "reads");
+  if (name === "+traces") {
+    const lines = [...toOperate("traces").lines, ...toOperate("record-traces").lines];
+    return { lines, meaning: "read or record traces" };
+  }
   if (name === "+tokens") {
     const lines = rights.flatMap(
       (right) => toOperate(right === "reads" ? "verify-tokens" : "tokens").lines,

@@ -1,0 +1,73 @@
+import {
+  MeshError,
+  inSpan,
+  quote,
+  type OpenSpan,
+  type SpanAttributes,
+  type SpanStart,
+} from "@plexus/core";
+import { fromOutside, isTraceparent, traceIdOf } from "../base/traceparent.ts";
+import { runInSpan } from "../runtime/handler-context.ts";
+import type { Session } from "../session.ts";
+import { findTrace, listTraces, type TraceFilter } from "../traces/reader.ts";
+import type { Trace, TraceSummary } from "../traces/tree.ts";
+
+/** Options of {@link MeshTraces.span}. */
+export interface SpanOptions {
+  readonly attributes?: SpanAttributes;
+  /** The header of a request from outside, whose trace it continues. A malformed one is ignored. */
+  readonly traceparent?: string | undefined;
+}
+
+/** The traces of a mesh: spans of your own, and what the broker keeps. */
+export class MeshTraces {
+  readonly #session: Session;
+
+  constructor(session: Session) {
+    this.#session = session;
+  }
+
+  /** True if this process records traces. */
+  get recording(): boolean {
+    return this.#session.tracer !== undefined;
+  }
+
+  /** Does `work` in a span, so that all it sends belongs to one trace. */
+  span<T>(name: string, work: () => T, { attributes, traceparent }: SpanOptions = {}): T {
+    const start = { name, attributes: { ...attributes } };
+    return this.enter(start, traceparent, (span) => inSpan(span, work));
+  }
+
+  /** {@link span} for servers: `work` ends the span itself. It gets none if the trace is not sampled. */
+  enter<T>(start: SpanStart, traceparent: unknown, work: (span: OpenSpan | undefined) => T): T {
+    const { tracer } = this.#session;
+    const outside = fromOutside(traceparent);
+    const span = tracer?.begin(() => start, outside);
+    if (span) return span.run(() => work(span));
+    const carried = outside ?? tracer?.unsampled();
+    if (carried === undefined) return work(undefined);
+    return runInSpan({ traceparent: carried, ended: false }, () => work(undefined));
+  }
+
+  /** The traces that the broker keeps, newest first. */
+  async list(filter: TraceFilter = {}): Promise<TraceSummary[]> {
+    const { limit = 1 } = filter;
+    if (!(limit >= 1)) {
+      throw new MeshError("INVALID_INPUT", `limit is 1 or more, not ${quote(limit)}.`);
+    }
+    await this.flush();
+    return this.#session.explained(listTraces(this.#session.requireOpen(), filter));
+  }
+
+  /** A trace by its id or traceparent, or by the id of a task, message, run or thread in it; undefined: none is kept. */
+  async get(id: string, options: Pick<TraceFilter, "signal"> = {}): Promise<Trace | undefined> {
+    await this.flush();
+    const wanted = isTraceparent(id) ? traceIdOf(id) : id;
+    return this.#session.explained(findTrace(this.#session.requireOpen(), wanted, options.signal));
+  }
+
+  /** Stores the spans that have ended in this process now, and not within a quarter of a second. */
+  async flush(): Promise<void> {
+    await this.#session.tracer?.writer?.flush();
+  }
+}

@@ -1,0 +1,29 @@
+// https://www.w3.org/TR/trace-context/. Earlier releases send the flags 01 with every message, so within a mesh these decide nothing.
+
+/** The trace is recorded. */
+export const SAMPLED = "03";
+/** Each process decides, by the trace's id. */
+export const UNDECIDED = "01";
+/** A caller or an SDK has decided against it. */
+export const UNSAMPLED = "00";
+
+const FORM =
+  /^(?:00(?=.{53}$)|(?!00|ff)[\da-f]{2})-(?!0{32})[\da-f]{32}-(?!0{16})[\da-f]{16}-[\da-f]{2}(?:-|$)/;
+
+export function isTraceparent(text: unknown): text is string {
+  return typeof text === "string" && FORM.test(text);
+}
+
+export const traceIdOf = (traceparent: string): string => traceparent.slice(3, 35);
+export const spanIdOf = (traceparent: string): string => traceparent.slice(36, 52);
+
+export function traceparentOf(traceId: string, spanId: string, sampled: boolean): string {
+  return `00-${traceId}-${spanId}-${sampled ? SAMPLED : UNSAMPLED}`;
+}
+
+/** A caller's header as it travels within a mesh; undefined: it is malformed. */
+export function fromOutside(header: unknown): string | undefined {
+  if (!isTraceparent(header)) return undefined;
+  const sampled = (Number.parseInt(header.slice(53, 55), 16) & 1) === 1;
+  return traceparentOf(traceIdOf(header), spanIdOf(header), sampled);
+}

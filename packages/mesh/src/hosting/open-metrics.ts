@@ -1,0 +1,30 @@
+import { Registry, type OpenMetricsContentType } from "prom-client";
+import { ScrapedHistogram } from "../base/histogram.ts";
+
+export const OPEN_METRICS = Registry.OPENMETRICS_CONTENT_TYPE;
+
+/** True once a sampled trace has left an exemplar, which only OpenMetrics can carry. */
+export function hasExemplars(registry: Registry): boolean {
+  const all: unknown[] = registry.getMetricsAsArray();
+  return all.some(
+    (one) => one instanceof ScrapedHistogram && one.family.cells.some(({ cell }) => cell.exemplars),
+  );
+}
+
+/** A scrape as OpenMetrics. prom-client's own would rename the counters for all later scrapes. */
+export async function openMetrics(...registries: Registry[]): Promise<string> {
+  const histograms = new Registry<OpenMetricsContentType>();
+  histograms.setContentType(OPEN_METRICS);
+  let text = "";
+  for (const registry of registries) {
+    for (const { name, type } of registry.getMetricsAsArray()) {
+      const metric = registry.getSingleMetric(name);
+      if (metric instanceof ScrapedHistogram) histograms.registerMetric(metric);
+      else {
+        const lines = `${await registry.getSingleMetricAsString(name)}\n`;
+        text += String(type) === "counter" ? lines.replaceAll(/^(# \w+ \S+)_total /gm, "$1 ") : lines;
+      }
+    }
+  }
+  return text + (await histograms.metrics());
+}

@@ -1,0 +1,26 @@
+import { DiscardPolicy } from "@nats-io/jetstream";
+import type { JetStream } from "../jetstream/jetstream.ts";
+import { KeyValueStream } from "./key-value-stream.ts";
+import type { StoreSite } from "./store-site.ts";
+
+const BUCKET = "+traces";
+const KEPT_NS = 24 * 3_600 * 1e9;
+
+/** Batches of spans, each under a key of its own. Small enough to be searched without an index; the oldest make room. */
+export function openTraceStore({ link, subjects }: StoreSite, js: JetStream): KeyValueStream {
+  const bucket = `${subjects.mesh}-${BUCKET}`;
+  return new KeyValueStream(link, js, {
+    name: `KV_${bucket}`,
+    prefix: `$KV.${bucket}.`,
+    told: subjects.bucket(BUCKET, ""),
+    storage: "file",
+    config: {
+      description: "Plexus: the spans of recent traces",
+      discard: DiscardPolicy.Old,
+      max_bytes: 32 * 1024 * 1024,
+      max_msgs: 20_000,
+      max_age: KEPT_NS,
+      allow_direct: true,
+    },
+  });
+}
