@@ -176,7 +176,15 @@ export {
 } from "./deprecated.ts";
 export { runningHandler } from "./base/running-handler.ts";
 export { tracedTool } from "./base/traced-tool.ts";
-export { inSpan, tracing, type SpanPlace, type OpenSpan, type SpanAttributes, type SpanStart } from "./base/tracing.ts";
+export {
+  inSpan,
+  tracing,
+  type RunningStep,
+  type SpanPlace,
+  type OpenSpan,
+  type SpanAttributes,
+  type SpanStart,
+} from "./base/tracing.ts";
 export { rejectAtCaller } from "./base/caller-stack.ts";
 export { checkAuditEvent, timedEvent } from "./contracts/audit-event.ts";
 export type { AuditEvent, TimedEvent } from "./contracts/audit-event.ts";

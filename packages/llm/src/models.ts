@@ -26,6 +26,7 @@ import { JsonForm, repairRequest } from "./answers/structured.ts";
 import { CallCost, UsageMeter } from "./routing/metering.ts";
 import { runTools, type LoopAnswer, type LoopAsk, type LoopOptions } from "./tools/loop.ts";
 import { UsageLedger } from "./spending/usage-ledger.ts";
+import { beginModelSpan } from "./routing/model-span.ts";
 
 /** Options of {@link openModels}. */
 export interface ModelsOptions {
@@ -197,8 +198,8 @@ class OpenModels implements Models {
     const group = this.#group(role);
     const { call, end } = this.#call(role, group, options);
     const parts = this.#route.stream(group.name, request, call);
-    return new AnswerStream(parts, call.cost, (outcome) => {
-      end();
+    return new AnswerStream(parts, call.cost, (outcome, answer, error) => {
+      end(answer, error);
       this.#metrics.call(group.name, outcome);
     });
   }
@@ -269,7 +270,7 @@ class OpenModels implements Models {
       this.#metrics.call(group.name, "ok");
       const { text, toolCalls, finishReason, sources } = found.reply;
       const { cost } = call;
-      return {
+      const answer: Answer = {
         text,
         toolCalls,
         finishReason,
@@ -280,13 +281,14 @@ class OpenModels implements Models {
         attempts: cost.attempts,
         ...(cache === undefined ? {} : { cache }),
       };
+      end(answer);
+      return answer;
     } catch (error) {
       const gone = call.signal.aborted && !isMeshError(error) ? gaveUp(call.signal) : error;
       const told = gone instanceof Failure ? gone.toMeshError(group.name) : gone;
       this.#metrics.call(group.name, isMeshError(told) ? told.code : "AGENT_FAILED");
+      end(undefined, told);
       throw told;
-    } finally {
-      end();
     }
   }
 
@@ -307,7 +309,11 @@ class OpenModels implements Models {
     );
   }
 
-  #call(role: string, group: Group, options: CallOptions): { call: Call; end: () => void } {
+  #call(
+    role: string,
+    group: Group,
+    options: CallOptions,
+  ): { call: Call; end: (answer: Answer | undefined, error?: unknown) => void } {
     const { timeout, wait, agent = role, tenant, run, confirm = false, idempotencyKey } = options;
     const timeoutMs = timeout === undefined ? group.timeoutMs : toTimerMs(timeout);
     const handling = this.#fleet.handling?.();
@@ -336,6 +342,13 @@ class OpenModels implements Models {
       confirm,
       ...(idempotencyKey === undefined ? {} : { idempotencyKey }),
     };
-    return { call, end: () => clearTimeout(timer) };
+    const endSpan = beginModelSpan(this.#fleet.client, agent, group, this.#deployments);
+    return {
+      call,
+      end(answer, error) {
+        clearTimeout(timer);
+        endSpan?.(answer, error);
+      },
+    };
   }
 }

@@ -27,6 +27,7 @@ import {
 import { note, print } from "../terminal/output.ts";
 import { nextSteps } from "./next-steps.ts";
 import { Project, processSpecs } from "./project.ts";
+import { recordEverything } from "./recording.ts";
 
 interface DevOptions extends MeshOptions {
   readonly port?: number;
@@ -109,11 +110,15 @@ async function dev(
   if (creds) defaultCredentials(creds);
   await using mesh = await joinMesh({ ...options, server: broker.url, mesh: meshName });
   const { jsDomain: domain = "", watch, json } = options;
+  // Elsewhere the streams for traces may be one too many, or beyond the roles.
+  const traces = broker.facts.embedded && !security;
+  if (traces) recordEverything();
   const where = {
     servers: broker.facts.url,
     mesh: meshName,
     ...(domain && { domain }),
     ...(creds && { creds }),
+    ...(traces && { traces }),
   };
   await using running = new AsyncDisposableStack();
   for (const folder of new Set([process.cwd(), resolve(dirname(file ?? "."))]))

@@ -36,14 +36,28 @@ export interface SpanPlace {
   readonly discreet?: boolean | undefined;
 }
 
+/** The step of a graph that is being executed. */
+export interface RunningStep {
+  readonly graph: string;
+  readonly thread: string;
+  readonly run: string;
+  /** Its id within the run, such as `3:0`. */
+  readonly step: string;
+}
+
 /** How packages that do not import the mesh take part in traces. The mesh supplies the answers. */
 export const tracing = {
+  /** Something in this process records spans or model calls. Until then, steps of graphs spare themselves the bookkeeping. */
+  used: false,
+  step: (): RunningStep | undefined => undefined,
   /** Undefined: the trace is not recorded. */
   begin: (_describe: () => SpanStart, _place?: SpanPlace): OpenSpan | undefined => undefined,
   /** The traceparent of the running work, if its trace is recorded. */
   sampled: (): string | undefined => undefined,
   /** The trace of the running work, recorded or not, and the id of the call, task or event that is being handled. */
-  origin: (): { readonly trace?: string; readonly handled?: string } => ({}),
+  origin: (): Partial<RunningStep> & { readonly trace?: string; readonly handled?: string } => ({
+    ...tracing.step(),
+  }),
 };
 
 /** Does `work` in a span, if there is one, which ends as the work does. */

@@ -3,6 +3,8 @@
  * The engine decides what is in them; a checkpointer keeps order, bounds and ownership. `test/support/checkpointer-suite.ts` says what it must do.
  */
 export interface Checkpointer {
+  /** The connection to a mesh that it belongs to, which records the spans of its runs. */
+  readonly client?: string;
   /**
    * Makes the caller the thread's owner, by a fenced lease: the former owner can write nothing more. Rejects with `CONFLICT` while
    * another owner is alive.

@@ -18,6 +18,7 @@ import { Bodies } from "./bodies.ts";
 import type { App } from "./edge.ts";
 import { writeError, writeJson } from "./exchange.ts";
 import { Origins } from "./origins.ts";
+import { traced } from "./traced-request.ts";
 
 /** Longer than load balancers keep theirs, so that they send nothing into a closed connection. */
 const KEEP_ALIVE_MS = 65_000;
@@ -116,10 +117,11 @@ export class Listener {
   /** Until now, requests were answered with 503. */
   serve(app: App): void {
     // The process may be a user's, whose Request and Response stay as they are.
-    this.#route = getRequestListener(app.fetch, {
+    const route = getRequestListener(app.fetch, {
       overrideGlobalObjects: false,
       autoCleanupIncoming: false,
     });
+    this.#route = traced(this.#mesh, app, route);
   }
 
   /** Takes no more requests, and waits for those that it has, up to `limits.drain`. */

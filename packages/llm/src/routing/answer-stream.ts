@@ -6,6 +6,8 @@ import { Failure } from "../base/failure.ts";
 import type { AnswerPart } from "../base/model.ts";
 import type { CallCost } from "./metering.ts";
 
+type Ended = (outcome: string, answer: Answer | undefined, error: unknown) => void;
+
 /** A text as it comes: iterate over it once. Leaving the loop gives the call up. */
 export class AnswerStream implements AsyncIterable<string> {
   /** All of it, once the loop is through; rejects with what the loop throws, or `CANCELED` if it was left. */
@@ -15,7 +17,7 @@ export class AnswerStream implements AsyncIterable<string> {
   constructor(
     parts: AsyncGenerator<{ part: AnswerPart; deployment: Deployment }>,
     cost: CallCost,
-    ended: (outcome: string) => void,
+    ended: Ended,
   ) {
     const { promise, resolve, reject } = Promise.withResolvers<Answer>();
     promise.catch(() => undefined); // the reader of the stream is told anyhow
@@ -31,16 +33,18 @@ export class AnswerStream implements AsyncIterable<string> {
 async function* read(
   parts: AsyncGenerator<{ part: AnswerPart; deployment: Deployment }>,
   cost: CallCost,
-  on: { resolve(answer: Answer): void; reject(error: unknown): void; ended(outcome: string): void },
+  on: { resolve(answer: Answer): void; reject(error: unknown): void; ended: Ended },
 ): AsyncGenerator<string> {
   let outcome = "CANCELED";
+  let answer: Answer | undefined;
+  let failure: unknown;
   try {
     for await (const { part, deployment } of parts) {
       if (part.type === "text") yield part.text;
       else {
         const { text, toolCalls, finishReason, sources } = part.reply;
         outcome = "ok";
-        on.resolve({
+        answer = {
           text,
           toolCalls,
           finishReason,
@@ -49,16 +53,18 @@ async function* read(
           usage: cost.usage,
           costUsd: usd(cost.nanoUsd),
           attempts: cost.attempts,
-        });
+        };
+        on.resolve(answer);
       }
     }
   } catch (error) {
     const told = error instanceof Failure ? error.toMeshError("stream") : error;
     outcome = isMeshError(told) ? told.code : "AGENT_FAILED";
-    on.reject(told);
+    failure = told;
     throw told;
   } finally {
-    on.reject(new Failure("aborted", "the caller stopped reading.").toMeshError("stream")); // unless it has ended
-    on.ended(outcome);
+    failure ??= new Failure("aborted", "the caller stopped reading.").toMeshError("stream");
+    on.reject(failure); // unless it has ended
+    on.ended(outcome, answer, failure);
   }
 }

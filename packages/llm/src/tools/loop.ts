@@ -1,4 +1,12 @@
-import { MeshError, quote, raceSignal, toJson, toTimerMs, type Duration, tracedTool } from "@plexus/core";
+import {
+  MeshError,
+  quote,
+  raceSignal,
+  toJson,
+  toTimerMs,
+  type Duration,
+  tracedTool,
+} from "@plexus/core";
 import type { Answer, Ask, CallOptions } from "../answers/answer.ts";
 import type { Fleet } from "../base/fleet.ts";
 import { checkNumber } from "../base/check-number.ts";

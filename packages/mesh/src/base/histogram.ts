@@ -124,8 +124,20 @@ export class ScrapedHistogram extends Histogram {
   async getForPromString(): Promise<object> {
     const { name, help } = this.#described;
     const values: object[] = [];
-    const add = (suffix: string, sharedLabels: Labels, labels: Labels, value: number, exemplar?: object): void => {
-      values.push({ metricName: `${name}_${suffix}`, labels, sharedLabels, value, ...(exemplar && { exemplar }) });
+    const add = (
+      suffix: string,
+      sharedLabels: Labels,
+      labels: Labels,
+      value: number,
+      exemplar?: object,
+    ): void => {
+      values.push({
+        metricName: `${name}_${suffix}`,
+        labels,
+        sharedLabels,
+        value,
+        ...(exemplar && { exemplar }),
+      });
     };
     for (const { labels, cell } of this.family.cells) {
       let cumulative = 0;

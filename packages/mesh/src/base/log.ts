@@ -24,7 +24,8 @@ export function createLogger(fields: object): Logger {
     {
       level,
       base: fields,
-      mixin: (_line, _level, log) => ("trace" in log.bindings() ? {} : { trace: tracing.origin().trace }),
+      mixin: (_line, _level, log) =>
+        "trace" in log.bindings() ? {} : { trace: tracing.origin().trace },
       serializers: { err: described },
     },
     pino.destination({ dest: 2, sync: true }),

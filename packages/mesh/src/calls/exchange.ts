@@ -9,7 +9,9 @@ import {
   ulidToHex,
   type AttemptOutcome,
   type Envelope,
-  type Heritage, type OpenSpan } from "@plexus/core";
+  type Heritage,
+  type OpenSpan,
+} from "@plexus/core";
 import { lostError, noInstance, whyUnsent } from "./errors.ts";
 import { choose, mayDoBetter } from "./instance-choice.ts";
 import { nowMs, nowUs } from "../base/clock.ts";

@@ -229,7 +229,14 @@ export class ServedCall implements WaitingCall {
   #traced<A extends unknown[], R>(scope: Scope, run: (...args: A) => R): (...args: A) => R {
     const { spans } = this.#host.runtime;
     if (spans === undefined) return run;
-    return spans.around(run, scope, "call", this.#host.contract, this.name, this.#served.metrics.duration);
+    return spans.around(
+      run,
+      scope,
+      "call",
+      this.#host.contract,
+      this.name,
+      this.#served.metrics.duration,
+    );
   }
 
   #heartbeat(): void {
@@ -275,7 +282,12 @@ export class ServedCall implements WaitingCall {
     metrics.duration.observe((nowMs() - this.arrivedMs) / 1_000);
     if (error.code === "AGENT_FAILED") {
       host.runtime.log.warn(
-        { err: error.cause ?? error, capability: this.name, id: this.id, trace: this.#scope?.traceId },
+        {
+          err: error.cause ?? error,
+          capability: this.name,
+          id: this.id,
+          trace: this.#scope?.traceId,
+        },
         "handler failed",
       );
     }

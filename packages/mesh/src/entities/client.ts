@@ -212,7 +212,10 @@ export class EntityCaller {
         sender: runtime.client,
         recipient: key,
         sentAt: nowUs(),
-        trace: runtime.spans?.sent("command", envelopeId, entity, sent.name) ?? outgoingTrace(currentScope()) ?? rootTrace(envelopeId),
+        trace:
+          runtime.spans?.sent("command", envelopeId, entity, sent.name) ??
+          outgoingTrace(currentScope()) ??
+          rootTrace(envelopeId),
         payload: commandPayload(personal ? encryptSent(personal, command) : command),
         ...sent,
       }),

@@ -9,7 +9,9 @@ import {
   ulidToHex,
   type Duration,
   type Envelope,
-  type Heritage, type OpenSpan } from "@plexus/core";
+  type Heritage,
+  type OpenSpan,
+} from "@plexus/core";
 import { nowMs, nowUs } from "../base/clock.ts";
 import { currentScope, depthBelow, type Scope, outgoingTrace } from "../runtime/handler-context.ts";
 import { sendControl } from "../runtime/control-message.ts";

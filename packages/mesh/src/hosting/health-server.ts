@@ -91,7 +91,7 @@ async function answer(
       case "/metrics":
         if (response.req.headers.accept?.includes("openmetrics-text") && hasExemplars(registry)) {
           send(200, OPEN_METRICS, await openMetrics(registry, ofProcess()));
-        } else         send(200, registry.contentType, await scrape(registry));
+        } else send(200, registry.contentType, await scrape(registry));
         return;
       case "/livez":
         send(200, "text/plain", "ok\n"); // the event loop turns: that is all liveness means

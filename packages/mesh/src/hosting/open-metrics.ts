@@ -22,7 +22,8 @@ export async function openMetrics(...registries: Registry[]): Promise<string> {
       if (metric instanceof ScrapedHistogram) histograms.registerMetric(metric);
       else {
         const lines = `${await registry.getSingleMetricAsString(name)}\n`;
-        text += String(type) === "counter" ? lines.replaceAll(/^(# \w+ \S+)_total /gm, "$1 ") : lines;
+        text +=
+          String(type) === "counter" ? lines.replaceAll(/^(# \w+ \S+)_total /gm, "$1 ") : lines;
       }
     }
   }

@@ -7,7 +7,9 @@ import {
   ulidToSpanId,
   type Envelope,
   type Heritage,
-  type MeshError, tracing } from "@plexus/core";
+  type MeshError,
+  tracing,
+} from "@plexus/core";
 import { nowMs, nowUs } from "../base/clock.ts";
 import type { Logger } from "../base/log.ts";
 import { SAMPLED, UNDECIDED, traceIdOf } from "../base/traceparent.ts";
@@ -242,7 +244,11 @@ tracing.sampled = () => {
 tracing.origin = () => {
   const scope = currentScope();
   const traceparent = outgoingTrace(scope);
-  return { ...(traceparent && { trace: traceIdOf(traceparent) }), ...(scope && { handled: scope.id }) };
+  return {
+    ...tracing.step(),
+    ...(traceparent && { trace: traceIdOf(traceparent) }),
+    ...(scope && { handled: scope.id }),
+  };
 };
 
 /** How many handlers wait for the answer to a request that this one makes. */

@@ -317,7 +317,14 @@ export class TaskRun implements Execution, EndingRun {
       timer = setTimeout(() => scope.cancel(late), leftMs);
     }
     try {
-      const traced = services.runtime.spans?.around(served.handler, scope, "task", { name: this.owner.agent, forgettable: this.key !== undefined }, served.name, this.owner.metrics(served.name).duration);
+      const traced = services.runtime.spans?.around(
+        served.handler,
+        scope,
+        "task",
+        { name: this.owner.agent, forgettable: this.key !== undefined },
+        served.name,
+        this.owner.metrics(served.name).duration,
+      );
       const result = runInScope(scope, traced ?? served.handler, input, scope);
       const value: unknown = isThenable(result) ? await orCanceled(scope, result) : result;
       return accepted(served, value);

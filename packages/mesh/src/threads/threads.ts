@@ -51,6 +51,10 @@ export class ThreadStore implements Checkpointer, PartitionTable {
     this.#contract = contract;
   }
 
+  get client(): string {
+    return this.#services.runtime.client;
+  }
+
   get maxPartBytes(): number {
     return maxPartBytes(this.#services.runtime.link.maxPayload);
   }

@@ -15,7 +15,11 @@ export function sending(
 ): SpanStart {
   const to = destination(target, name);
   const type = kind === "client" ? "send" : "create";
-  return { name: `${VERBS[work]} ${to}`, kind, attributes: message(work, VERBS[work], type, to, id) };
+  return {
+    name: `${VERBS[work]} ${to}`,
+    kind,
+    attributes: message(work, VERBS[work], type, to, id),
+  };
 }
 
 /** The span of a handler. */

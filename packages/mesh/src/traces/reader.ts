@@ -81,7 +81,7 @@ async function* batches(runtime: Runtime, signal: AbortSignal | undefined): Asyn
     const store = openTraceStore(runtime, js);
     const state = (await store.info())?.state;
     if (!state?.messages) return;
-    for (let from = state.first_seq; from <= state.last_seq; ) {
+    for (let from = state.first_seq; from <= state.last_seq;) {
       signal?.throwIfAborted();
       const page = await store.page(from, PAGE);
       for (const { value } of page) yield Buffer.from(value.buffer, value.byteOffset, value.length);

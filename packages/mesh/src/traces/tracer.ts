@@ -46,6 +46,7 @@ export class Tracer implements Spans, Recorder {
     this.content = store && content;
     this.#sampler = new Sampler(sample);
     this.#secured = runtime.trust !== undefined;
+    tracing.used = true;
     tracers.set(this.client, this);
   }
 
@@ -57,7 +58,12 @@ export class Tracer implements Spans, Recorder {
     const id = newId();
     if (!this.#sampler.takes(parent, id)) return undefined;
     const above = currentSpan(currentScope());
-    return this.#open(describe(), parent, id, discreet || (above instanceof Span && above.discreet));
+    return this.#open(
+      describe(),
+      parent,
+      id,
+      discreet || (above instanceof Span && above.discreet),
+    );
   }
 
   request(
@@ -91,8 +97,15 @@ export class Tracer implements Spans, Recorder {
     duration?: HistogramCell,
   ): (...args: A) => R {
     const parent = scope.inherited;
-    if (!this.#sampler.takes(parent, scope.id) || contract.name.startsWith(UNTRACED)) return handler;
-    return this.#within(handler, scope, duration, contract, handling.bind(null, scope, work, contract, name));
+    if (!this.#sampler.takes(parent, scope.id) || contract.name.startsWith(UNTRACED))
+      return handler;
+    return this.#within(
+      handler,
+      scope,
+      duration,
+      contract,
+      handling.bind(null, scope, work, contract, name),
+    );
   }
 
   /** The traceparent of what is running, which may be a span of the application's own. */

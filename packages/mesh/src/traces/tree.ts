@@ -23,7 +23,14 @@ export interface Trace extends TraceSummary {
 
 /** A summary with one more span. */
 export function withSpan(known: TraceSummary | undefined, span: SpanRecord): TraceSummary {
-  const { name = span.name, at = span.at, ms = 0, count = 0, failed = 0, costUsd = 0 } = known ?? {};
+  const {
+    name = span.name,
+    at = span.at,
+    ms = 0,
+    count = 0,
+    failed = 0,
+    costUsd = 0,
+  } = known ?? {};
   const first = Math.min(at, span.at);
   return {
     id: span.trace,

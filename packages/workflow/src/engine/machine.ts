@@ -136,10 +136,11 @@ export class Machine {
     }
   }
 
-  #start({ run: id, writes, goto, breakpoints, input: print }: On<"start">): boolean {
+  #start({ run: id, writes, goto, breakpoints, input: print, trace }: On<"start">): boolean {
     const { run } = this;
     if (!isOver(run)) return false;
     renewRun(run, id, breakpoints);
+    if (trace !== undefined) run.trace = { run: id, parent: trace };
     if (print !== undefined) run.input = { run: id, print };
     this.#guard(() => {
       mergeStep(this.plan, run, [{ from: "the input", writes }]);

@@ -46,7 +46,11 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
     this.plan = plan;
     this.#options = options;
     const { now = Date.now, random = Math.random, cache = new MemoryCache({ now }) } = options;
-    this.#sessions = new Sessions(plan, { cache, now, random }, options);
+    this.#sessions = new Sessions(
+      plan,
+      { cache, now, random, client: options.checkpointer?.client },
+      options,
+    );
     this.#admission = new Admission(plan, this.#sessions, options);
     this.#history = new History(plan, options.checkpointer, now);
   }

@@ -16,6 +16,8 @@ export type RunEvent = (
       readonly breakpoints?: Breakpoints;
       /** The input's fingerprint, if the caller has named the run. */
       readonly input?: string;
+      /** The traceparent of what has begun it, if that trace is recorded. */
+      readonly trace?: string;
     }
   | {
       readonly type: "done";

@@ -159,6 +159,8 @@ export interface RunState {
   breakpoints?: Breakpoints;
   /** The fingerprint of the input that this run was begun with. Older versions leave it there when the next one begins. */
   input?: { readonly run: string; readonly print: string };
+  /** The traceparent below which the steps of that run are recorded. */
+  trace?: { readonly run: string; readonly parent: string };
   /** At a breakpoint: the open step has not begun. */
   paused?: true;
 }

@@ -1,4 +1,4 @@
-import { fingerprint, raceSignal } from "@plexus/core";
+import { fingerprint, raceSignal, tracing } from "@plexus/core";
 import { breakpointsOf, type BreakpointOptions } from "../model/breakpoint.ts";
 import { onBusy } from "../model/busy-policy.ts";
 import { newId } from "../model/id.ts";
@@ -101,6 +101,7 @@ export class Admission {
     const signal = waitingSignal(options) ?? new AbortController().signal;
     const breakpoints = this.#breakpointsOf(options);
     const writes = checkInput(plan, input);
+    const trace = tracing.sampled();
     const context = { thread, run, step: 0, visits: 0, signal };
     const begin = (goto: Awaited<ReturnType<typeof route>>): undefined => {
       signal.throwIfAborted();
@@ -110,6 +111,7 @@ export class Admission {
         writes,
         goto,
         ...(options.id !== undefined && { input: fingerprint(input, writes) }),
+        ...(trace && { trace }),
         ...(breakpoints && { breakpoints }),
       } as const;
       takeWithListener(driver, options, () => {

@@ -14,6 +14,7 @@ import type { RunState } from "../model/run.ts";
 import { countOf } from "../engine/schedule.ts";
 import { recordedGraph } from "../model/recorded-graph.ts";
 import { isOver } from "../model/task.ts";
+import { tracedStep } from "./traced-step.ts";
 
 /** Is told what happens in a run. */
 export interface Listener {
@@ -269,7 +270,10 @@ export class Driver {
     if (isOver(this.run) || isOver(located.run)) return;
     const execution = new Execution(id, located, this.#host, this.#surroundings(id, located));
     this.#executing.set(id, execution);
-    const outcome = execution.run();
+    const { plan, run } = this;
+    const { client } = this.#host;
+    const attempt = { plan, thread: this.#thread, run, id, task: located.task, client };
+    const outcome = tracedStep(attempt, execution);
     if (outcome instanceof Promise) void outcome.then((event) => this.#ended(id, execution, event));
     else this.#ended(id, execution, outcome);
   }

@@ -30,6 +30,7 @@ import {
 /** What all executions of a process share. */
 export interface Host {
   readonly cache: Cache;
+  readonly client?: string | undefined;
   now(): number;
   random(): number;
 }

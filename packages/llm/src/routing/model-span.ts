@@ -1,0 +1,46 @@
+// OpenTelemetry's semantic conventions 1.45 for generative AI. Prompts and answers are in the log of calls, never in a span.
+import { tracing } from "@plexus/core";
+import type { Answer } from "../answers/answer.ts";
+import type { Deployment } from "./deployment.ts";
+import type { Group } from "./group.ts";
+
+/** Begins the span of a model call, and returns what ends it; undefined: its trace is not recorded. */
+export function beginModelSpan(
+  client: string,
+  agent: string,
+  group: Group,
+  deployments: readonly Deployment[],
+): ((answer: Answer | undefined, error?: unknown) => void) | undefined {
+  const first = group.deployments[0]!.spec;
+  const span = tracing.begin(
+    () => ({
+      name: `chat ${first.model}`,
+      kind: "client",
+      attributes: {
+        "gen_ai.operation.name": "chat",
+        "gen_ai.agent.name": agent,
+        "gen_ai.provider.name": first.provider,
+        "gen_ai.request.model": first.model,
+        "plexus.model_group": group.name,
+      },
+    }),
+    { client },
+  );
+  if (span === undefined) return undefined;
+  return (answer, error) => {
+    if (answer === undefined) return span.fail(error);
+    const { provider, model } = deployments.find(({ id }) => id === answer.model)?.spec ?? first;
+    span.name = `chat ${model}`;
+    span.set({
+      "gen_ai.provider.name": provider,
+      "gen_ai.request.model": model,
+      "gen_ai.response.model": model,
+      "gen_ai.usage.input_tokens": answer.usage.inputTokens,
+      "gen_ai.usage.output_tokens": answer.usage.outputTokens,
+      "plexus.cost_usd": answer.costUsd,
+      "plexus.attempts": answer.attempts,
+      "plexus.cache": answer.cache,
+    });
+    span.end();
+  };
+}

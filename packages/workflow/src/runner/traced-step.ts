@@ -1,0 +1,55 @@
+import { AsyncLocalStorage } from "node:async_hooks";
+import { fromWireError, tracing, type OpenSpan, type RunningStep } from "@plexus/core";
+import type { RunEvent } from "../model/event.ts";
+import type { Plan } from "../model/plan.ts";
+import type { RunState, Task } from "../model/run.ts";
+
+type Outcome = RunEvent | Promise<RunEvent>;
+
+/** One attempt at a task of a run. */
+interface Attempt {
+  readonly plan: Plan;
+  readonly thread: string;
+  readonly run: RunState;
+  readonly id: string;
+  readonly task: Task;
+  /** The connection that hosts the graph, if one does. */
+  readonly client: string | undefined;
+}
+
+const steps = new AsyncLocalStorage<RunningStep>();
+tracing.step = () => steps.getStore();
+
+/** Executes an attempt in the trace that its run began in, also after a wait or in another process. */
+export function tracedStep(attempt: Attempt, execution: { run(): Outcome }): Outcome {
+  if (!tracing.used) return execution.run();
+  const { plan, thread, run, id, task, client } = attempt;
+  const parent = run.trace?.run === run.run ? run.trace.parent : undefined;
+  const span = tracing.begin(
+    () => ({
+      name: `step ${task.node}`,
+      attributes: {
+        "gen_ai.workflow.name": plan.name,
+        "gen_ai.conversation.id": thread,
+        "plexus.run": run.run,
+        "plexus.step": id,
+        "plexus.attempt": task.attempt,
+      },
+    }),
+    { parent, client: parent && client, discreet: plan.forgettable },
+  );
+  const step = { graph: plan.name, thread, run: run.run, step: id };
+  const execute = (): Outcome => steps.run(step, () => execution.run());
+  if (span === undefined) return execute();
+  const outcome = span.run(execute);
+  return outcome instanceof Promise
+    ? outcome.then((one) => ended(span, one))
+    : ended(span, outcome);
+}
+
+function ended(span: OpenSpan, event: RunEvent): RunEvent {
+  if (event.type === "waits") span.set({ "plexus.waits": event.wait.kind });
+  if (event.type === "failed") span.fail(fromWireError(event.error));
+  else span.end();
+  return event;
+}
