@@ -16,8 +16,8 @@ const LAYERS: Record<string, { internal: string[]; external: RegExp }> = {
   core: { internal: [], external: /^(zod|@msgpack\/msgpack)$/ },
   workspace: { internal: ["core"], external: /^(zod|diff|node-diff3)$/ },
   mesh: {
-    internal: ["core", "workspace"],
-    external: /^(zod|pino|prom-client|@nats-io\/[\w-]+)$/,
+    internal: ["core", "workflow", "workspace"],
+    external: /^(zod|@cfworker\/json-schema|pino|prom-client|@nats-io\/[\w-]+)$/,
   },
   llm: {
     internal: ["core"],
@@ -85,6 +85,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
       "tasks",
       "search",
       "tokens",
+      "questions",
       "traces",
       "topics",
       "entities",
@@ -117,6 +118,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     calls: ["membership", ...MESH_BASE],
     leases: ["state", ...MESH_BASE],
     tokens: ["state"],
+    questions: [".", "threads", "state", ...MESH_BASE],
     state: MESH_BASE,
     membership: ["halts", ...MESH_BASE],
     halts: MESH_BASE,

@@ -164,3 +164,13 @@ export { permissionsOf, type RolePermissions, type RoleScope } from "./roles/per
 export { provision, type ProvisionOptions } from "./roles/provision.ts";
 export { publishKeyrings } from "./publish-keyrings.ts";
 export type { ForgetOptions, ForgetPlace, ForgetReport } from "./forgetting/forget.ts";
+export type { MeshQuestions } from "./api/questions.ts";
+export type {
+  AnswerOptions,
+  AskOptions,
+  Question,
+  QuestionAnswer,
+  QuestionFilter,
+  QuestionList,
+  QuestionRule,
+} from "./questions/question.ts";

@@ -18,6 +18,7 @@ import { Access } from "./access.ts";
 import { createAgents, type MeshAgents } from "./api/agents.ts";
 import { MeshAudit } from "./api/audit.ts";
 import { EarlierNames } from "./api/earlier-names.ts";
+import { MeshQuestions } from "./api/questions.ts";
 import { MeshTasks } from "./api/tasks.ts";
 import { MeshTraces } from "./api/traces.ts";
 import { MeshTokens } from "./api/tokens.ts";
@@ -90,6 +91,8 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
   readonly audit: MeshAudit;
   /** Spans of your own, and the traces that the broker keeps. */
   readonly traces: MeshTraces;
+  /** The inbox: all that waits for a person. */
+  readonly questions: MeshQuestions;
   /** Session tokens for people and outside callers. */
   readonly tokens: MeshTokens;
   /** Entities by name: their commands, states and histories, without their contracts. */
@@ -109,6 +112,7 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
     this.topics = createTopics(session);
     this.audit = new MeshAudit(session);
     this.traces = new MeshTraces(session);
+    this.questions = new MeshQuestions(session, this);
     this.tokens = new MeshTokens(session);
     this.entities = new MeshEntities(session);
     this.mesh = session.mesh;

@@ -20,6 +20,7 @@ const EXIT_OF: Record<ErrorCode, ExitCode> = {
   NO_AGENT: EXIT.notFound,
   NO_CAPABILITY: EXIT.notFound,
   NO_TASK: EXIT.notFound,
+  NO_QUESTION: EXIT.notFound,
   NO_RUN: EXIT.notFound,
   NO_TOPIC: EXIT.notFound,
   NO_JOURNAL: EXIT.notFound,

@@ -22,6 +22,7 @@ export const ERROR_CODES = {
     retryable: false,
     meaning: "No such run: never begun, or nothing of it is left to do.",
   },
+  NO_QUESTION: { retryable: false, meaning: "No such question: never asked, or no longer kept." },
   NO_CAPABILITY: { retryable: false, meaning: "The agent is there but does not offer it." },
   INVALID_INPUT: { retryable: false, meaning: "The input does not match the contract's schema." },
   INVALID_OUTPUT: { retryable: false, meaning: "The answer does not match the contract's schema." },

@@ -17,7 +17,8 @@ export interface ApprovalRequest {
 
 const WANTED = "Answer yes, no, or { approved, reason }.";
 
-const Answer = z.union(
+/** The answers to an {@link ApprovalRequest}. */
+export const approvalSchema = z.union(
   [
     z.boolean(),
     z.enum(["yes", "no"]),
@@ -27,7 +28,7 @@ const Answer = z.union(
 );
 
 /** What a person answers. The model is told the `reason` of a refusal. */
-export type ApprovalAnswer = z.infer<typeof Answer>;
+export type ApprovalAnswer = z.infer<typeof approvalSchema>;
 
 /** A tool as far as it matters here. */
 export interface GuardedTool {
@@ -66,7 +67,7 @@ export async function refusalOf(
     if (!asks) return undefined;
   }
   const request = { tool: tool.name, input, approve: "yes or no" } as const;
-  const answer = read(tool.name, await site.ask(request, Answer, `${name}.approval`));
+  const answer = read(tool.name, await site.ask(request, approvalSchema, `${name}.approval`));
   if (answer === true || answer === "yes") return undefined;
   if (typeof answer !== "object") return "A person has refused this call.";
   if (answer.approved) return undefined;
@@ -75,13 +76,13 @@ export async function refusalOf(
 
 /** Whether an answer approves; undefined: it is no yes and no no. */
 export function approvalIn(answer: unknown): boolean | undefined {
-  const { data } = Answer.safeParse(answer);
+  const { data } = approvalSchema.safeParse(answer);
   if (typeof data === "object") return data.approved;
   return typeof data === "string" ? data === "yes" : data;
 }
 
 function read(tool: string, answer: unknown): ApprovalAnswer {
-  const parsed = Answer.safeParse(answer);
+  const parsed = approvalSchema.safeParse(answer);
   if (parsed.success) return parsed.data;
   const text = `Whether tool ${quote(tool)} may run was answered with ${quote(answer)}. ${WANTED}`;
   throw new MeshError("INVALID_OUTPUT", text);

@@ -8,6 +8,7 @@ export const OPERATIONS = [
   "halt",
   "tail",
   "audit",
+  "questions",
   "tokens",
   "verify-tokens",
   "traces",

@@ -23,6 +23,7 @@ const ACCESS: Partial<Record<Right, ScopeAccess>> = {
 
 const OF_OPERATORS: Partial<Record<Operation, Scopes>> = {
   drain: { "agent:*": "serve" },
+  questions: { "bucket:+questions": "write" },
   tokens: { "bucket:+tokens": "write" },
   "verify-tokens": { "bucket:+tokens": "read" },
   traces: { "bucket:+traces": "read" },

@@ -68,6 +68,8 @@ export interface LoopAnswer {
 type Generate = (role: string, ask: Ask, options: CallOptions) => Promise<Answer>;
 
 const direct: Effects = { effect: async (name, run) => run(name) };
+/** A loop that records nothing is never started again, so no other may ask a person under its keys. */
+const once: Effects = { effect: async (name, run) => run(`${crypto.randomUUID()}:${name}`) };
 
 /**
  * Asks a model, executes the tools that it calls (those of one step at the same time), tells it the results, and so on until it
@@ -91,7 +93,13 @@ export async function runTools(
     const text = `Two tools are called ${quote(twice.name)}: give one of them another name.`;
     throw new MeshError("INVALID_CONTRACT", text);
   }
-  const approvals = new Approvals(tools, effects, options.onApproval, options.signal, audit);
+  const approvals = new Approvals(
+    tools,
+    effects === direct ? once : effects,
+    options.onApproval,
+    options.signal,
+    audit,
+  );
   const messages: Message[] = [
     ...given,
     ...(prompt === undefined ? [] : [{ role: "user" as const, text: prompt }]),

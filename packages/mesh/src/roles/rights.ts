@@ -137,6 +137,7 @@ const OPERATIONS: Readonly<Record<Operation, (allow: AllowedSubjects, mesh: stri
     allow.request("STREAM.INFO", `KV_${mesh}-+traces`);
     allow.publish(`$KV.${mesh}-+traces.*`);
   },
+  questions: (allow) => allow.watchedBucket("+questions", "*"),
   tokens: (allow) => allow.bucket("+tokens", "*"),
   "verify-tokens": (allow) => allow.bucket("+tokens"),
 };

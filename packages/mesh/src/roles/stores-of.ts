@@ -82,6 +82,7 @@ function needs(grant: Grant): Store[] {
       return [LOCKS];
     case "operation":
       if (name.endsWith("traces")) return [{ kind: "traces", name: "" }];
+      if (name === "questions") return [{ kind: "bucket", name: "+questions" }];
       if (name === "inspect") return [LOCKS];
       return name.endsWith("tokens") ? [{ kind: "bucket", name: "+tokens" }] : [];
     default:

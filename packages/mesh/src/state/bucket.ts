@@ -168,7 +168,7 @@ export class StoredBucket implements Bucket {
   }
 
   /** For readers that decode values themselves. */
-  get stream(): Pick<KeyValueStream, "read" | "keys" | "info"> {
+  get stream(): Pick<KeyValueStream, "read" | "next" | "keys" | "info"> {
     return this.#store;
   }
 

@@ -14,7 +14,7 @@ import { newId } from "../model/id.ts";
 import { wakesAt } from "../model/task-lookup.ts";
 import { mermaid } from "./mermaid.ts";
 import type { Plan } from "../model/plan.ts";
-import { interruptsOf } from "../model/interrupt.ts";
+import { asks, interruptsOf } from "../model/interrupt.ts";
 import type { RunState } from "../model/run.ts";
 import { Sessions, busy } from "../runner/session.ts";
 import {
@@ -126,11 +126,12 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
   async cancel(
     thread: string,
     reason = "The run was canceled.",
-    { id, run }: Pick<InvokeOptions, "id"> & { readonly run?: string } = {},
+    { id, run, question }: Pick<InvokeOptions, "id" | "question"> & { readonly run?: string } = {},
   ): Promise<boolean> {
     let canceled = false;
     await this.#sessions.run(thread, {}, (driver) => {
       if (run !== undefined && driver.run.run !== run) return "leave";
+      if (question && !wasTaken(driver, id) && !asks(driver.run, question)) return "leave";
       canceled = wasTaken(driver, id) || driver.take({ type: "cancel", reason, ...(id && { id }) });
       return undefined;
     });
@@ -256,12 +257,19 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
   ): void {
     const at = breakpointsOf(this.plan, options, "INVALID_INPUT");
     const command = input instanceof Command ? input : undefined;
-    const asked = command && answeredTask(driver, command, thread);
+    const asked = command && answeredTask(driver, command, thread, options.question);
     if (command === undefined) assertContinuable(driver, thread);
     if (at !== undefined) driver.take({ type: "breakpoints", at });
     const { id } = options;
     if (asked === undefined) continueRun(driver, thread, id);
-    else driver.take({ type: "answer", task: asked, value: command?.resume, ...(id && { id }) });
+    else
+      driver.take({
+        ...options.answerer,
+        type: "answer",
+        task: asked,
+        value: command?.resume,
+        ...(id && { id }),
+      });
   }
 
   #result(thread: string, run: RunState): RunResult<Output> {

@@ -2,6 +2,17 @@ import type { WireError } from "@plexus/core";
 import type { RecordedGraph } from "./recorded-graph.ts";
 import type { Breakpoints, RunState, Target, TaskResult, Wait, Writes } from "./run.ts";
 
+/** Who has given an answer, as its caller says. */
+export interface Answerer {
+  readonly by?: string | undefined;
+  /** The program that has passed it on. */
+  readonly via?: string | undefined;
+  /** Tells it from an equal answer of another caller. */
+  readonly ticket?: string | undefined;
+  /** A rule has given it, as the time for a person was over. */
+  readonly expired?: boolean | undefined;
+}
+
 /**
  * What happens to a run. Each event is a fact that is recorded before or while its effects are carried out, so a run is the
  * fold of its events; whatever was decided by a clock, by chance or by a node is in the event.
@@ -62,7 +73,7 @@ export type RunEvent = (
       readonly goto: readonly Target[];
     }
   /** A caller answers an interrupt. */
-  | { readonly type: "answer"; readonly task: string; readonly value: unknown }
+  | ({ readonly type: "answer"; readonly task: string; readonly value: unknown } & Answerer)
   /** Something that tasks may be waiting for has happened. */
   | { readonly type: "signal"; readonly name: string; readonly value: unknown }
   /** The time has come that a task waits for. */

@@ -1,5 +1,6 @@
+import { fingerprint } from "@plexus/core";
 import { waitingTasks } from "./task-lookup.ts";
-import type { RunState } from "./run.ts";
+import type { RunState, Wait } from "./run.ts";
 
 /** A question that a run waits to be answered. */
 export interface Interrupt {
@@ -66,4 +67,17 @@ export function answerSchemasOf(run: RunState): Record<string, unknown> | undefi
     if (task.state.wait.takes !== undefined) (schemas ??= {})[id] = task.state.wait.takes;
   }
   return schemas;
+}
+
+/** Tells a question from all others of its thread. An interrupt's id does not: the questions of one node share it. */
+export function questionKey({ run }: RunState, task: string, wait: Wait): string {
+  const named = wait.kind === "interrupt" && wait.name !== undefined;
+  return JSON.stringify([run, task, named ? [wait.name, fingerprint(wait.value)] : wait.op]);
+}
+
+/** True while the question of this key is open. */
+export function asks(run: RunState, key: string): boolean {
+  return [...waitingTasks(run)].some(
+    ({ id, task: { state } }) => state.is === "waiting" && questionKey(run, id, state.wait) === key,
+  );
 }

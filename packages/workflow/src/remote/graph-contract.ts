@@ -4,6 +4,7 @@ import type { BreakpointOptions } from "../model/breakpoint.ts";
 import type { BusyPolicy } from "../model/busy-policy.ts";
 import type { Interrupt } from "../model/interrupt.ts";
 import type { DurabilityMode } from "../storage/run-log.ts";
+import type { InvokeOptions } from "../runner/graph-options.ts";
 import type { StreamItem, StreamMode } from "../runner/stream.ts";
 
 /** A caller that wants to hear of a run while it is executed. */
@@ -27,11 +28,16 @@ export interface GraphCommands {
       readonly input: unknown;
       readonly busy?: BusyPolicy;
     };
-  answer: Waits & BreakpointOptions & { readonly value: unknown; readonly interrupt?: string };
+  answer: Waits &
+    BreakpointOptions &
+    Pick<InvokeOptions, "answerer" | "question"> & {
+      readonly value: unknown;
+      readonly interrupt?: string;
+    };
   signal: Waits & { readonly name: string; readonly value: unknown };
   goOn: Waits & BreakpointOptions;
   wait: Waits & { readonly run?: string };
-  cancel: { readonly reason?: string; readonly run?: string };
+  cancel: { readonly reason?: string; readonly run?: string; readonly question?: string };
   update: { readonly update: unknown };
   fork: { readonly from: string; readonly checkpoint?: number };
   state: { readonly checkpoint?: number };

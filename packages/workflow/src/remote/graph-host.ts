@@ -88,7 +88,7 @@ class GraphKeeper implements ThreadKeeper {
         const begin = (told: InvokeOptions) => this.#graph.invoke(input, { ...told, ...options });
         return this.#follow(call, waits, begin, input);
       },
-      answer: ({ value, interrupt, ...waits }, call) =>
+      answer: ({ value, interrupt, answerer, question, ...waits }, call) =>
         this.#continue(
           call,
           waits,
@@ -98,7 +98,12 @@ class GraphKeeper implements ThreadKeeper {
             { approved: approvalIn(value), question: interrupt },
             (told) => {
               const command = new Command({ resume: value, ...(interrupt && { interrupt }) });
-              return this.#graph.invoke(command, { ...told, ...breakpoints(waits) });
+              return this.#graph.invoke(command, {
+                ...told,
+                answerer,
+                question,
+                ...breakpoints(waits),
+              });
             },
           ),
         ),
@@ -123,14 +128,14 @@ class GraphKeeper implements ThreadKeeper {
           const told = { ...(run && { id: run }), ...(listener && { listener }) };
           return this.#graph.resume(call.thread, told);
         }),
-      cancel: ({ reason, run }, { thread, id, audit }) => {
+      cancel: ({ reason, run, question }, { thread, id, audit }) => {
         const waiting = run === undefined ? undefined : this.#pending.get(keyOf(thread, run));
         if (waiting?.run === "") {
           waiting.abandon.abort(new MeshError("CANCELED", "The caller gave up."));
           return Promise.resolve(true);
         }
         return this.#graph
-          .cancel(thread, reason, { id, ...(run && { run }) })
+          .cancel(thread, reason, { id, question, ...(run && { run }) })
           .then((canceled) => {
             if (canceled) audit?.({ action: "workflow.cancel", details: { id: run, command: id } });
             return canceled;

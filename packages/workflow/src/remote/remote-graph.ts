@@ -208,7 +208,13 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
       if (value === undefined) {
         throw new MeshError("INVALID_INPUT", "A command without resume is for nodes to return.");
       }
-      const message = { value, ...breakpoints, ...(interrupt !== undefined && { interrupt }) };
+      const { answerer } = options;
+      const message = {
+        value,
+        answerer,
+        ...breakpoints,
+        ...(interrupt !== undefined && { interrupt }),
+      };
       return this.#owners.follow(thread, "answer", message, options, watcher);
     }
     const message = { input, ...breakpoints, ...(busy && { busy }) };

@@ -1,3 +1,4 @@
+import type { Answerer } from "../model/event.ts";
 import type { Checkpointer } from "@plexus/core";
 import type { BreakpointOptions } from "../model/breakpoint.ts";
 import type { BusyPolicy } from "../model/busy-policy.ts";
@@ -35,6 +36,10 @@ export interface InvokeOptions extends BreakpointOptions {
   readonly busy?: BusyPolicy;
   /** Of this call: repeated with the same id, it is not carried out once more, and has the same result. A run has the id of the call that began it. */
   readonly id?: string;
+  /** Recorded with an answer: `{ by: "ada" }`. */
+  readonly answerer?: Answerer | undefined;
+  /** Nothing is done unless the question of this key is open: for those who host graphs. */
+  readonly question?: string | undefined;
   /** Is told everything that happens meanwhile: for those who host graphs. `stream` is for those who use them. */
   readonly listener?: Listener;
   /** Ends the waiting for a turn, as the caller is not here any more: for those who host graphs, too. The run, if it has begun, continues. */

@@ -2,6 +2,7 @@ import { MeshError } from "@plexus/core";
 import type { Command } from "../model/command.ts";
 import type { Driver } from "./driver.ts";
 import type { InvokeOptions } from "./graph-options.ts";
+import { asks } from "../model/interrupt.ts";
 import { waitingTasks } from "../model/task-lookup.ts";
 import { assertRetryable } from "../storage/migration.ts";
 import { canRetry, isOver } from "../model/task.ts";
@@ -32,6 +33,7 @@ export function answeredTask(
   { run }: Driver,
   { resume, interrupt }: Command,
   thread: string,
+  question?: string,
 ): string {
   if (resume === undefined) {
     throw new MeshError("INVALID_INPUT", "A command without resume is for nodes to return.");
@@ -50,6 +52,9 @@ export function answeredTask(
       `The run on thread ${thread} waits for ${ids.length} answers: say which one, by interrupt: ${ids.join(", ")}.`,
       { details: { interrupts: ids } },
     );
+  }
+  if (question && !asks(run, question)) {
+    throw new MeshError("NO_RUN", `The run on thread ${thread} asks another question by now.`);
   }
   return which;
 }

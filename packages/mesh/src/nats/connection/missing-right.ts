@@ -167,6 +167,7 @@ function toBucket(name: string, ...rights: Right[]): MissingRight | undefined {
     const lines = [...toOperate("traces").lines, ...toOperate("record-traces").lines];
     return { lines, meaning: "read or record traces" };
   }
+  if (name === "+questions") return meant("use the inbox", toOperate("questions"));
   if (name === "+tokens") {
     const lines = rights.flatMap(
       (right) => toOperate(right === "reads" ? "verify-tokens" : "tokens").lines,

@@ -124,6 +124,12 @@ export class KeyValueStream {
     return subjects.map((subject) => subject.slice(this.subject("").length));
   }
 
+  /** The first that lies in the stream from a sequence on, as its leader knows it. */
+  async next(from: number): Promise<StoredValue | undefined> {
+    const found = await this.#ask(() => this.#js.next(this.name, this.subject(">"), from));
+    return found && this.#valueOf(found);
+  }
+
   /** Some of what lies in the stream from a sequence on, in its order, as one of its replicas knows it. */
   async page(from: number, count: number): Promise<StoredValue[]> {
     const all = this.subject(">");

@@ -1,0 +1,89 @@
+import { Validator, type OutputUnit, type Schema } from "@cfworker/json-schema";
+import { MeshError, encodePayload, quote, toJson } from "@plexus/core";
+import type { Question } from "./question.ts";
+
+const MAX_BYTES = 32_768;
+const MAX_PEOPLE = 32;
+/** They only say that something inside is wrong. */
+const SUMMARIES = new Set([
+  "properties",
+  "items",
+  "prefixItems",
+  "anyOf",
+  "allOf",
+  "$ref",
+  "false",
+]);
+
+export const invalid = (text: string): MeshError => new MeshError("INVALID_INPUT", text);
+
+/** Why a JSON Schema does not take an answer; undefined: it does. */
+export function problemOf(schema: unknown, answer: unknown): string | undefined {
+  const json: unknown = JSON.parse(JSON.stringify(toJson(answer)));
+  let errors: OutputUnit[];
+  try {
+    ({ errors } = new Validator(structuredClone(schema) as Schema, "2020-12").validate(json));
+  } catch {
+    return undefined; // a pattern that only zod reads: the node or program that asks checks, too
+  }
+  if (errors.length === 0) return undefined;
+  const telling = errors.filter(({ keyword }) => !SUMMARIES.has(keyword));
+  const lines = (telling.length > 0 ? telling : errors)
+    .slice(0, 4)
+    .map(({ instanceLocation, error }) => {
+      const place = instanceLocation.slice(2).replaceAll("/", ".");
+      const text = error
+        .replace(/^Instance type "(\w+)" is invalid\. (.*)\.$/, "$2, not $1.")
+        .replace(/^Instance/, "It");
+      return place ? `${place}: ${text}` : text;
+    });
+  return lines.join(" ");
+}
+
+export function notTaken(problem: string): MeshError {
+  return invalid(`The answer is not taken, and the question stays open. ${problem}`);
+}
+
+/** The name of a person or program. */
+export function checkName(what: string, name: unknown): string {
+  if (typeof name === "string" && /^[^\p{Cc}]{1,200}$/u.test(name) && name.trim())
+    return name.trim();
+  throw invalid(`${what} is a name of 1 to 200 characters on one line, not ${quote(name)}.`);
+}
+
+export function checkPeople(to: string | readonly string[]): string[] {
+  const people = [...new Set([to].flat().map((name) => checkName("to", name)))];
+  if (people.length <= MAX_PEOPLE) return people;
+  throw invalid(`A question is meant for at most ${MAX_PEOPLE} people, or for all.`);
+}
+
+/** For what the inbox stores itself. */
+export function checkSize(what: string, value: unknown): void {
+  if (encodePayload(value).length <= MAX_BYTES) return;
+  throw new MeshError(
+    "MESSAGE_TOO_LARGE",
+    `${what} may have ${MAX_BYTES} bytes. Link to what is larger.`,
+  );
+}
+
+/** Why a person may not answer an open question; undefined: they may. */
+export function obstacle({ claim, to }: Question, person: string): string | undefined {
+  if (claim) return claim.by === person ? undefined : `is claimed by ${claim.by}`;
+  if (to.length === 0 || to.includes(person)) return undefined;
+  return `is meant for ${to.join(" or ")}, not for ${person}`;
+}
+
+/** Throws `CONFLICT` unless a question is open, and free for this person if one is named. */
+export function demandOpen(question: Question, person?: string): void {
+  const { id, state, by } = question;
+  const hindrance = person && obstacle(question, person);
+  const why = {
+    open: hindrance && `${hindrance}. To take it over, claim it with force`,
+    answered: `was answered already${by ? ` by ${by}` : ""}, and that answer counts`,
+    expired: "has expired",
+    withdrawn: "was withdrawn",
+  }[state];
+  if (!why) return;
+  const details = { id, state, by };
+  throw new MeshError("CONFLICT", `Question ${id} ${why}.`, { retryable: false, details });
+}

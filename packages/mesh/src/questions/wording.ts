@@ -1,0 +1,26 @@
+const TITLES = ["question", "title", "text", "prompt", "message"];
+const MAX_TEXT = 300;
+
+/** The tool whose approval a question asks for. */
+export function toolOf(value: unknown): string | undefined {
+  const { tool, approve } = (value ?? {}) as Record<string, unknown>;
+  return approve === "yes or no" && typeof tool === "string" ? tool : undefined;
+}
+
+/** A question's JSON as one sentence. */
+export function textOf(value: unknown): string {
+  const text = wordsOf(value);
+  return text.length > MAX_TEXT ? `${text.slice(0, MAX_TEXT).toWellFormed()}…` : text;
+}
+
+function wordsOf(value: unknown): string {
+  if (typeof value === "string" && value.trim() !== "") return value;
+  if (typeof value !== "object" || value === null || Array.isArray(value))
+    return JSON.stringify(value);
+  const fields = value as Record<string, unknown>;
+  const tool = toolOf(value);
+  if (tool) return `May the tool ${tool} run with ${JSON.stringify(fields["input"] ?? {})}?`;
+  const title = TITLES.map((name) => fields[name]).find((one) => typeof one === "string");
+  const plain = Object.entries(fields).filter(([, one]) => typeof one !== "object");
+  return title || plain.map((pair) => pair.join(": ")).join(", ") || JSON.stringify(value);
+}

@@ -1,0 +1,107 @@
+import type { Checkpointer, StoredThread } from "@plexus/core";
+import type { Answerer } from "../model/event.ts";
+import { questionKey } from "../model/interrupt.ts";
+import type { Task } from "../model/run.ts";
+import { locate, waitingTasks } from "../model/task-lookup.ts";
+import { decodeEvents, type Recorded } from "../storage/record.ts";
+import type { ThreadReader } from "../storage/thread.ts";
+import { sourcelessReader } from "./sourceless.ts";
+
+/** A question of a thread, and what has become of it. */
+export interface RunQuestion {
+  readonly key: string;
+  readonly run: string;
+  readonly node: string;
+  readonly interrupt: string;
+  readonly value: unknown;
+  readonly schema: unknown;
+  readonly askedAt: number;
+  readonly until: number | undefined;
+  /** Of the record that has opened it last. */
+  readonly position: number;
+  /** Why the last answer was not taken, and that answer's ticket. */
+  readonly problem: string | undefined;
+  readonly refused: string | undefined;
+  closed?: Answerer & {
+    readonly state: "answered" | "expired" | "withdrawn";
+    readonly at: number;
+    readonly answer?: unknown;
+  };
+}
+
+/** Events after which any task may have begun or ceased to wait. */
+const SWEEPING = new Set(["graph", "start", "cancel", "failed", "retry"]);
+
+/**
+ * The questions of a thread, read from its records without the graph.
+ * @param whole also those that were closed before its last snapshot
+ */
+export async function readQuestions(
+  store: Checkpointer,
+  thread: string,
+  whole: boolean,
+): Promise<RunQuestion[]> {
+  const stored = await store.read(thread, { whole });
+  const found = new QuestionReader(stored).all;
+  const begin = stored.snapshot?.position ?? 0;
+  // A snapshot does not say when its questions were asked.
+  const isCut = !whole && begin > 0 && found.some(({ position }) => position === begin);
+  return isCut ? readQuestions(store, thread, true) : found;
+}
+
+class QuestionReader {
+  readonly #reader: ThreadReader;
+  readonly #byKey = new Map<string, RunQuestion>();
+  readonly #open = new Map<string, RunQuestion>();
+
+  constructor(stored: StoredThread) {
+    this.#reader = sourcelessReader(stored);
+    this.#sweep();
+    for (const recorded of decodeEvents(stored.records)) this.#take(recorded);
+    this.#sweep();
+  }
+
+  get all(): RunQuestion[] {
+    return [...this.#byKey.values()];
+  }
+
+  #take(recorded: Recorded): void {
+    const { event, at } = recorded;
+    const reader = this.#reader;
+    reader.apply(recorded);
+    if (event.type === "waits") {
+      this.#waits(event.task, locate(reader.plan, reader.run, event.task)!.task);
+    } else if (event.type === "answer") {
+      const { by, via, ticket, value: answer } = event;
+      const state = event.expired ? "expired" : "answered";
+      this.#close(event.task, { state, at, answer, by, via, ticket });
+    } else if (event.type === "due") this.#close(event.task, { state: "expired", at });
+    else if (SWEEPING.has(event.type)) this.#sweep();
+  }
+
+  #sweep(): void {
+    const gone = new Set(this.#open.keys());
+    for (const { id, task } of waitingTasks(this.#reader.run)) {
+      if (!gone.delete(id)) this.#waits(id, task);
+    }
+    for (const id of gone) this.#close(id, { state: "withdrawn", at: this.#reader.at });
+  }
+
+  #waits(interrupt: string, { state, node }: Task): void {
+    if (state.is !== "waiting" || state.wait.kind !== "interrupt") return;
+    const { run, at, position } = this.#reader;
+    const { value, takes: schema = {}, until, problem } = state.wait;
+    const key = questionKey(run, interrupt, state.wait);
+    const { askedAt = at, closed } = this.#byKey.get(key) ?? {};
+    const place = { key, run: run.run, node, interrupt, position };
+    const question = { ...place, value, schema, askedAt, until, problem, refused: closed?.ticket };
+    this.#byKey.set(key, question);
+    this.#open.set(interrupt, question);
+  }
+
+  #close(interrupt: string, closed: NonNullable<RunQuestion["closed"]>): void {
+    const question = this.#open.get(interrupt);
+    if (question) question.closed = closed;
+    this.#open.delete(interrupt);
+  }
+}
