@@ -67,6 +67,7 @@ export { notSchema } from "./contracts/schema.ts";
 export { JSON_FORM, toJsonSchema } from "./json/json-schema.ts";
 export { LongInteger, fromJson } from "./json/from-json.ts";
 export { demandExactJson, parseAnswer, parseJson } from "./json/parse-json.ts";
+export { isConversation, type Utterance } from "./json/conversation.ts";
 export { toJson } from "./json/to-json.ts";
 export { hasZone, parseTime } from "./base/time.ts";
 export { Envelope, KINDS, WIRE_VERSION, kindName, readFrame } from "./wire/envelope.ts";

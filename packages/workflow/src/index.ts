@@ -44,6 +44,7 @@ export type { DurabilityMode } from "./storage/run-log.ts";
 export type { RunStatus } from "./model/run.ts";
 export { agentNode, commandNode, taskNode } from "./remote/agent-nodes.ts";
 export type { Caller, Commander, Submitter } from "./remote/agent-nodes.ts";
+export { hostedGraphs, knownGraphs } from "./remote/known-graphs.ts";
 export { hostGraph } from "./remote/graph-host.ts";
 export { graphContract, graphOf } from "./remote/graph-contract.ts";
 export type { GraphDescription } from "./remote/graph-contract.ts";

@@ -1,8 +1,8 @@
 import { once } from "node:events";
 import { inspect } from "node:util";
-import { toJson } from "@plexus/core";
+import { isConversation, toJson } from "@plexus/core";
 import { harmless, ownStyle, paint, visible, write } from "./terminal.ts";
-import { conversationLines, isConversation } from "./conversation.ts";
+import { conversationLines } from "./conversation.ts";
 
 export { harmless, paint, write };
 

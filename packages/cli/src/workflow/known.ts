@@ -1,20 +1,7 @@
 import { MeshError, closest, isMeshError } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
-import { graphContract, graphOf } from "@plexus/workflow";
+import { graphContract, hostedGraphs, knownGraphs } from "@plexus/workflow";
 import { hintsOf, isOfRun, withHints } from "../terminal/failure.ts";
-
-/** Graphs that processes of a mesh host. */
-function hostedGraphs(mesh: Mesh): string[] {
-  const names = mesh.agents().map(({ agent }) => graphOf(agent));
-  return [...new Set(names.filter((name) => name !== undefined))].toSorted();
-}
-
-/** All graphs that are hosted in a mesh, or have ever been. */
-export async function knownGraphs(mesh: Mesh): Promise<string[]> {
-  const past = (await mesh.agents.shards()).map(({ entity }) => graphOf(entity));
-  const known = past.filter((name) => name !== undefined);
-  return [...new Set([...hostedGraphs(mesh), ...known])].toSorted();
-}
 
 /** Says that no process hosts a graph, or ever has, and which graphs there are. */
 export async function unhostedGraph(mesh: Mesh, graph: string): Promise<MeshError> {

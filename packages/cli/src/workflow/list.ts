@@ -1,5 +1,5 @@
 import type { Mesh, ThreadSummary } from "@plexus/mesh";
-import { graphContract } from "@plexus/workflow";
+import { graphContract, knownGraphs } from "@plexus/workflow";
 import { Option, type Command } from "commander";
 import {
   countArgument,
@@ -8,13 +8,14 @@ import {
   type MeshOptions,
 } from "../arguments/mesh-options.ts";
 import { ago, note, oneLine, paint, print, printJson, uptime } from "../terminal/output.ts";
-import { knownGraphs, unhostedGraph } from "./known.ts";
+import { unhostedGraph } from "./known.ts";
 import { graphArgument, graphName } from "./target.ts";
 import { printTable } from "../terminal/table.ts";
 import { shortIds } from "../arguments/short-id.ts";
 
 interface ListOptions extends MeshOptions {
   readonly state?: State;
+  readonly search?: string;
   readonly limit?: number;
 }
 
@@ -45,6 +46,7 @@ export function workflowListCommand(): Command {
     .addOption(
       new Option("--state <state>", "only those in this state").choices(Object.keys(COLORS)),
     )
+    .option("--search <text>", "only those with this text in their name")
     .option(
       "-n, --limit <n>",
       `those that changed last, so many (default: ${DEFAULT_LIMIT})`,
@@ -77,7 +79,7 @@ export function workflowListCommand(): Command {
 async function threadsOf(
   mesh: Mesh,
   wanted: string | undefined,
-  { state }: ListOptions,
+  { state, search = "" }: ListOptions,
 ): Promise<Row[]> {
   const known = await knownGraphs(mesh);
   if (wanted !== undefined && !known.includes(wanted)) {
@@ -86,6 +88,7 @@ async function threadsOf(
   const rows: Row[] = [];
   for (const graph of wanted === undefined ? known : [wanted]) {
     for await (const thread of mesh.threads(graphContract(graph)).summaries()) {
+      if (!thread.thread.toLowerCase().includes(search.toLowerCase())) continue;
       const row = { graph, ...thread, ...standing(thread) };
       if (state === undefined || row.state === state) rows.push(row);
     }

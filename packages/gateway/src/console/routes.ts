@@ -2,6 +2,8 @@ import type { Backend } from "./frame/route.ts";
 // Needs attention, Data
 import { attentionRoutes } from "./attention.ts";
 // Runs, Tasks
+import { runRoutes } from "./runs/routes.ts";
+import { taskRoutes } from "./tasks.ts";
 
 // Agents
 
@@ -16,6 +18,8 @@ export const routes = (backend: Backend) => ({
   // Needs attention, Data
   ...attentionRoutes(backend),
   // Runs, Tasks
+  ...runRoutes(backend),
+  ...taskRoutes(backend),
 
   // Agents
 

@@ -1,4 +1,11 @@
-import { planBulk, type BulkAction, type BulkPlan } from "../search/bulk.ts";
+import {
+  actOn,
+  eligible,
+  type BulkAction,
+  type BulkOutcome,
+  type BulkTarget,
+} from "../search/bulk.ts";
+import type { FoundTask } from "../search/task-digest.ts";
 import type { FoundTasks, TaskQuery } from "../search/task-index.ts";
 import { reportOn, type TaskReport } from "../search/task-report.ts";
 import type { Session } from "../session.ts";
@@ -31,12 +38,21 @@ export class MeshTasks {
     return this.#session.explained(this.#session.tasks.search(query));
   }
 
-  /** Counts the tasks of a filter that can be retried, discarded or canceled; the plan's `apply()` does it. */
-  async plan(
+  /** The tasks of a filter that can be retried, discarded or canceled, oldest first: to count them before {@link bulk}. */
+  async eligible(
     action: BulkAction,
     filter: Omit<TaskQuery, "limit" | "offset" | "within"> = {},
-  ): Promise<BulkPlan> {
-    return planBulk(this, action, filter);
+  ): Promise<FoundTask[]> {
+    return eligible(this, action, filter);
+  }
+
+  /** Retries, discards or cancels these tasks. One that fails does not stop the others. */
+  async bulk(
+    action: BulkAction,
+    tasks: readonly BulkTarget[],
+    { signal }: { readonly signal?: AbortSignal } = {},
+  ): Promise<BulkOutcome> {
+    return actOn(this, action, tasks, signal);
   }
 
   /** A task with its input, failed attempts and result, as far as they are kept. Rejects with `NO_TASK`. */

@@ -13,16 +13,8 @@ export interface BulkOutcome {
   readonly failed: { readonly id: string; readonly error: MeshError }[];
 }
 
-/** The tasks that an action would change. Nothing has happened to them yet. */
-export interface BulkPlan {
-  readonly count: number;
-  /** There may be older ones, which a second plan finds. */
-  readonly truncated: boolean;
-  /** Acts on those that were counted, and no others, oldest first. With `most`, a further call goes on with the rest. */
-  apply(options?: { readonly signal?: AbortSignal; readonly most?: number }): Promise<BulkOutcome>;
-  /** How many `apply` has not come to. */
-  readonly left: number;
-}
+/** A task to act on. */
+export type BulkTarget = Pick<FoundTask, "id" | "agent">;
 
 interface Tasks {
   readonly deadLetters: DeadLetters;
@@ -32,48 +24,52 @@ interface Tasks {
 
 const AT_ONCE = 16;
 
-const ACTIONS: Record<BulkAction, (tasks: Tasks, task: FoundTask) => Promise<unknown>> = {
+const ACTIONS: Record<BulkAction, (tasks: Tasks, task: BulkTarget) => Promise<unknown>> = {
   retry: (tasks, { id }) => tasks.deadLetters.retry(id),
   discard: (tasks, { id }) => tasks.deadLetters.discard(id),
   cancel: (tasks, { id, agent }) => tasks.get(id, { agent }).cancel(),
 };
 
-/** Counts the tasks of a filter to which an action applies. */
-export async function planBulk(
+/** The tasks of a filter to which an action applies, oldest first. */
+export async function eligible(
   tasks: Tasks,
   action: BulkAction,
   filter: TaskQuery,
-): Promise<BulkPlan> {
-  if (!Object.hasOwn(ACTIONS, action)) {
-    const text = `There is no action ${JSON.stringify(action)}; use retry, discard or cancel.`;
-    throw new MeshError("INVALID_INPUT", text);
-  }
-  const found = await tasks.search({ ...filter, limit: Infinity });
-  const chosen = found.tasks.filter((task) =>
-    action === "cancel" ? task.endedAt === undefined : task.dead,
-  );
-  return {
-    count: chosen.length,
-    truncated: found.truncated,
-    get left() {
-      return chosen.length;
-    },
-    async apply({ signal, most = Infinity } = {}) {
-      const outcome: BulkOutcome = { done: [], failed: [] };
-      const attempt = async (task: FoundTask): Promise<void> => {
-        const { id } = task;
-        try {
-          if ((await ACTIONS[action](tasks, task)) !== false) outcome.done.push(id);
-        } catch (error) {
-          if (!isMeshError(error, "NO_TASK"))
-            outcome.failed.push({ id, error: toMeshError(error) });
-        }
-      };
-      for (let left = most; left > 0 && chosen.length > 0; left -= AT_ONCE) {
-        signal?.throwIfAborted();
-        await Promise.all(chosen.splice(-Math.min(AT_ONCE, left)).toReversed().map(attempt));
-      }
-      return outcome;
-    },
+): Promise<FoundTask[]> {
+  demandAction(action);
+  const state = filter.state ?? (action === "cancel" ? undefined : "dead");
+  const found = await tasks.search({ ...filter, state, limit: Infinity });
+  return found.tasks
+    .filter((task) => (action === "cancel" ? task.endedAt === undefined : task.dead))
+    .toReversed();
+}
+
+/** Acts on a few at once. */
+export async function actOn(
+  tasks: Tasks,
+  action: BulkAction,
+  targets: readonly BulkTarget[],
+  signal: AbortSignal | undefined,
+): Promise<BulkOutcome> {
+  demandAction(action);
+  const outcome: BulkOutcome = { done: [], failed: [] };
+  const attempt = async (task: BulkTarget): Promise<void> => {
+    const { id } = task;
+    try {
+      if ((await ACTIONS[action](tasks, task)) !== false) outcome.done.push(id);
+    } catch (error) {
+      if (!isMeshError(error, "NO_TASK")) outcome.failed.push({ id, error: toMeshError(error) });
+    }
   };
+  for (let from = 0; from < targets.length; from += AT_ONCE) {
+    signal?.throwIfAborted();
+    await Promise.all(targets.slice(from, from + AT_ONCE).map(attempt));
+  }
+  return outcome;
+}
+
+function demandAction(action: string): void {
+  if (Object.hasOwn(ACTIONS, action)) return;
+  const text = `There is no action ${JSON.stringify(action)}; use retry, discard or cancel.`;
+  throw new MeshError("INVALID_INPUT", text);
 }

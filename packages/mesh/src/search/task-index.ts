@@ -26,6 +26,9 @@ export interface FoundTasks {
   readonly total: number;
   /** How many the filter would find with each state. A search for dead letters counts only those. */
   readonly counts: Readonly<Partial<Record<NonNullable<TaskFilter["state"]>, number>>>;
+  /** The names that occur in the tasks that were searched; of the capabilities, those of `agent`. */
+  readonly agents: readonly string[];
+  readonly capabilities: readonly string[];
   /** The time was over before all were read. */
   readonly reading: boolean;
   /** Only the newest 250,000 of a stream were searched. */
@@ -75,11 +78,14 @@ export class TaskIndex {
     const reading = streams.some((one) => one.reading);
     const counts: Record<string, number> = {};
     const found: FoundTask[] = [];
+    const [agents, capabilities] = [new Set<string>(), new Set<string>()];
     for (const place of places) {
       const { working, letters } = place.digest;
       const all =
         state === "dead" ? Array.from(letters.entries.values(), (one) => one.task) : sorted(place);
       for (let task of all) {
+        agents.add(task.agent);
+        if ((agent ?? task.agent) === task.agent) capabilities.add(task.capability);
         if (task.state === "submitted") task = withRun(task, working.get(task.id));
         if (text && isHidden(task.error ?? task.waitsFor)) task = await this.#clear(task);
         if (!matches(task)) continue;
@@ -94,6 +100,8 @@ export class TaskIndex {
       tasks: await Array.fromAsync(page, (task) => this.#clear(task)),
       total: found.length,
       counts,
+      agents: [...agents].toSorted(),
+      capabilities: [...capabilities].toSorted(),
       reading,
       truncated: streams.some((one) => one.truncated),
     };

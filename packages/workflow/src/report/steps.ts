@@ -1,5 +1,5 @@
 import type { WireError } from "@plexus/core";
-import { START } from "../model/command.ts";
+import { END, START } from "../model/command.ts";
 import type { Effect, RunEvent } from "../model/event.ts";
 import type { RunState, Target, Task } from "../model/run.ts";
 import { locate } from "../model/task-lookup.ts";
@@ -131,6 +131,7 @@ export class StepLog {
   #choose(from: string, goto: readonly Target[]): void {
     const known = this.chosen.get(from) ?? new Set();
     for (const to of goto) known.add(typeof to === "string" ? to : to.node);
+    if (goto.length === 0) known.add(END); // which is not recorded
     this.chosen.set(from, known);
   }
 }

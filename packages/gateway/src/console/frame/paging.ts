@@ -1,6 +1,6 @@
 import { z } from "zod";
 
-const PAGE_SIZE = 50;
+export const PAGE_SIZE = 50;
 
 /** One page of a list. */
 export interface Paged<Row> {

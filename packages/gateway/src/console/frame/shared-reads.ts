@@ -4,15 +4,20 @@ const MAX_KEPT = 64;
 /** Answers that are under way or just given, so that many tabs cost as much as one. */
 export class SharedReads {
   readonly #kept = new Map<string, Promise<unknown>>();
+  readonly #limits: { readonly freshMs: number; readonly most: number };
+
+  constructor(limits = { freshMs: FRESH_MS, most: MAX_KEPT }) {
+    this.#limits = limits;
+  }
 
   get(key: string, load: () => Promise<unknown>): Promise<unknown> {
     const known = this.#kept.get(key);
     if (known) return known;
-    if (this.#kept.size >= MAX_KEPT) this.#kept.delete(this.#kept.keys().next().value!);
+    if (this.#kept.size >= this.#limits.most) this.#kept.delete(this.#kept.keys().next().value!);
     const answer = load();
     const drop = () => this.#kept.get(key) === answer && this.#kept.delete(key);
     this.#kept.set(key, answer);
-    answer.then(() => setTimeout(drop, FRESH_MS).unref(), drop);
+    answer.then(() => setTimeout(drop, this.#limits.freshMs).unref(), drop);
     return answer;
   }
 

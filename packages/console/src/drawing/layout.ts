@@ -1,0 +1,57 @@
+import { Graph, layout } from "@dagrejs/dagre";
+
+interface Point {
+  readonly x: number;
+  readonly y: number;
+}
+
+/** All that a layout depends on: the widths of the nodes, and the edges between their places, with the width of a label. */
+export type Topology = readonly [
+  widths: readonly number[],
+  edges: readonly (readonly [from: number, to: number, label: number])[],
+];
+
+export const NODE_HEIGHT = 48;
+
+/** From left to right; from top to bottom if that fits the room much better. */
+export function arrange(topology: Topology, room: number) {
+  const across = arrangeIn("LR", topology);
+  if (across.width < room * 1.3) return across;
+  const down = arrangeIn("TB", topology);
+  return down.width < across.width && room < 700 ? down : across;
+}
+
+function arrangeIn(rankdir: "LR" | "TB", [widths, edges]: Topology) {
+  const graph = new Graph({ multigraph: true });
+  graph.setGraph({ rankdir, nodesep: 18, ranksep: 36, marginx: 8, marginy: 8 });
+  const nodes = widths.map((width, at) => {
+    const node = { width, height: NODE_HEIGHT, x: 0, y: 0 };
+    graph.setNode(`n${at}`, node);
+    return node;
+  });
+  const lines = edges.map(([from, to, width], at) => {
+    const line = { width, height: width && 16, labelpos: "c", x: 0, y: 0, points: [] as Point[] };
+    if (from !== to) graph.setEdge(`n${from}`, `n${to}`, line, `e${at}`);
+    return line;
+  });
+  if (nodes.length > 0) layout(graph);
+  const { width = 0, height = 0 } = graph.graph() as { width?: number; height?: number };
+  const paths = lines.map(({ x, y, points }, at) =>
+    points.length > 0 ? { x, y, d: curve(points) } : loop(nodes[edges[at]![0]]!),
+  );
+  return { width, height, nodes, paths };
+}
+
+function curve([first, ...rest]: readonly Point[]): string {
+  const bends = rest.map(({ x, y }, at) => {
+    const next = rest[at + 1];
+    return next ? `Q${x} ${y} ${(x + next.x) / 2} ${(y + next.y) / 2}` : `L${x} ${y}`;
+  });
+  return `M${first!.x} ${first!.y}${bends.join("")}`;
+}
+
+/** An edge from a node to itself stands on its upper right. */
+function loop({ x, y, width }: Point & { readonly width: number }) {
+  const top = y - NODE_HEIGHT / 2;
+  return { x: x - 20, y: top - 9, d: `M${x + width / 2 - 10} ${top}c4-22-28-22-24 0` };
+}

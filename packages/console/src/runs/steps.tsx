@@ -1,0 +1,135 @@
+import { useEffect, useRef } from "preact/hooks";
+import {
+  Badge,
+  Card,
+  Empty,
+  Facts,
+  Failure,
+  Json,
+  Loaded,
+  Table,
+  Time,
+  duration,
+  param,
+  useData,
+  withParams,
+} from "../ui/index.ts";
+import { Fork } from "./actions.tsx";
+import { RunGraph } from "./graph.tsx";
+import type { Shown } from "./shown.ts";
+
+type Step = NonNullable<Shown["run"]["step"]>;
+
+const keyOf = ({ from, task }: Step) => `${from}-${task}`;
+const nameOf = ({ node, undoes }: Step) => (undoes ? `undo ${node}` : node);
+const timeOf = ({ startedAt, endedAt }: Step) => duration(endedAt && endedAt - startedAt);
+
+export function Steps({ at, run }: Shown) {
+  const node = param("node");
+  const chosen = run.step && keyOf(run.step);
+  return (
+    <>
+      <RunGraph run={run} />
+      <div class="columns">
+        <div class="stack run-steps">
+          {node && (
+            <p>
+              Only the steps of <strong>{node}</strong>.{" "}
+              <a href={withParams({ node: undefined })}>Show all</a>
+            </p>
+          )}
+          <Table
+            label="Steps"
+            rows={run.steps}
+            rowKey={keyOf}
+            columns={[
+              { title: "Step", cell: ({ task }) => task.replaceAll(/:\d+/g, ""), wide: true },
+              {
+                title: "Node",
+                cell: (step) => (
+                  <a href={withParams({ step: keyOf(step) })} aria-current={keyOf(step) === chosen}>
+                    {nameOf(step)}
+                  </a>
+                ),
+              },
+              {
+                title: "State",
+                cell: ({ state, failures }) => (
+                  <>
+                    <Badge>{state}</Badge>{" "}
+                    {failures > (state === "failed" ? 1 : 0) && (
+                      <small class="bad">failed {failures}×</small>
+                    )}
+                  </>
+                ),
+              },
+              { title: "Time", cell: timeOf, number: true },
+            ]}
+            empty={<Empty title="No steps">The tab State shows what the thread holds.</Empty>}
+          />
+          {run.since > 0 && (
+            <a href={withParams({ checkpoint: run.since, step: undefined })}>Earlier steps</a>
+          )}
+        </div>
+        {run.step && <StepCard key={chosen} at={at} run={run} step={run.step} />}
+      </div>
+    </>
+  );
+}
+
+function StepCard({ at: { graph, id }, run, step }: Shown & { step: Step }) {
+  const { task, from, to } = step;
+  const details = useData("runs/step", { graph, id, task, from, to }, 0);
+  const card = useRef<HTMLDivElement>(null);
+  useEffect(() => {
+    if (param("step")) card.current!.scrollIntoView({ block: "nearest" });
+  }, []);
+  return (
+    <div ref={card}>
+      <Card
+        title={nameOf(step)}
+        actions={
+          <Fork at={{ graph, id, checkpoint: from }} run={run} label="Fork before this step" />
+        }
+      >
+        <Facts
+          of={{
+            Began: <Time at={step.startedAt} />,
+            Time: timeOf(step),
+            "Next attempt": step.retryAt && <Time at={step.retryAt} />,
+            Checkpoint: <a href={withParams({ checkpoint: from, tab: "state" })}>{from}</a>,
+          }}
+        />
+        <Loaded of={details}>
+          {({ input, output, error = step.error, happened, earlier }) => (
+            <>
+              {step.state !== "done" && <Failure error={error} />}
+              {output !== undefined && (
+                <>
+                  <h3>Output</h3>
+                  <Json label="Output" value={output} />
+                </>
+              )}
+              <h3>Input</h3>
+              <Json label="Input" value={input} />
+              {happened.length > 0 && (
+                <h3>Within the step{earlier > 0 && `, after ${earlier} more`}</h3>
+              )}
+              {happened.map(({ at, what, name, value }) => (
+                <details>
+                  <summary>
+                    <Badge>{what}</Badge> {name}{" "}
+                    <span class="muted">
+                      <Time at={at} />
+                    </span>
+                  </summary>
+                  <Json label={what} value={value} />
+                </details>
+              ))}
+            </>
+          )}
+        </Loaded>
+      </Card>
+    </div>
+  );
+}

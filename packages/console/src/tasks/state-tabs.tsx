@@ -1,0 +1,31 @@
+import { Tabs, count, param } from "../ui/index.ts";
+
+interface StateTabsProps {
+  states: readonly string[];
+  counts: Readonly<Partial<Record<string, number>>> | undefined;
+  /** The counts still grow. */
+  reading: boolean | undefined;
+}
+
+/** Chooses among the states that something is in. */
+export function StateTabs({ states, counts = {}, reading }: StateTabsProps) {
+  const tabs = states
+    .filter((state) => counts[state] || state === param("state"))
+    .map((state) => [
+      state,
+      <>
+        {state === "dead"
+          ? "Dead letters"
+          : state[0]!.toUpperCase() + state.slice(1).replace("_", " ")}{" "}
+        <span class="badge">{count(counts[state] ?? 0)}</span>
+      </>,
+    ]);
+  return (
+    <>
+      <Tabs name="state" label="State" tabs={Object.fromEntries([["", "All"], ...tabs])} />
+      {reading && (
+        <p class="notice info reading">These are the newest. Older ones are being read…</p>
+      )}
+    </>
+  );
+}

@@ -1,0 +1,198 @@
+import { useState } from "preact/hooks";
+import { SchemaForm } from "../form/schema-form.tsx";
+import {
+  Action,
+  Card,
+  Facts,
+  Failure,
+  Json,
+  Loaded,
+  Page,
+  Table,
+  Time,
+  call,
+  go,
+  href,
+  notify,
+  session,
+  shellWord,
+  useData,
+  type Output,
+  type Problem,
+} from "../ui/index.ts";
+import { TaskState } from "./tasks.tsx";
+
+type Of = { task: Output<"tasks/show"> };
+
+export function Task({ id }: { id: string }) {
+  const shown = useData("tasks/show", { id });
+  const run = useData("tasks/run", { id }, 10_000).data?.run;
+  const { data } = shown;
+  return (
+    <Page
+      title={data ? `${data.agent}.${data.capability}` : "Task"}
+      about={<code>{id}</code>}
+      back={["Tasks", "#/tasks"]}
+      command={`plexus task show ${shellWord(id)}`}
+    >
+      <Loaded of={shown}>
+        {(task) => (
+          <>
+            <Card>
+              <div class="row spread">
+                <Facts
+                  of={{
+                    State: <TaskState task={task} />,
+                    Attempt: task.attempt,
+                    Progress:
+                      task.progress !== undefined &&
+                      `${Math.round(task.progress * 100)} % ${task.note ?? ""}`,
+                    Submitted: task.submittedAt && <Time at={task.submittedAt} />,
+                    Due: task.dueAt && <Time at={task.dueAt} />,
+                    Ended: task.endedAt && <Time at={task.endedAt} />,
+                    Instance: task.instance && (
+                      <a href={href(["agents", task.agent])}>{task.instance}</a>
+                    ),
+                    From: task.client || undefined,
+                  }}
+                />
+                <div class="row">
+                  {run && (
+                    <a class="button" href={href(["runs", ...run])}>
+                      Run
+                    </a>
+                  )}
+                  <a class="button" href={href(["why", id])}>
+                    Why?
+                  </a>
+                  <a class="button" href={href(["traces", id])}>
+                    Trace
+                  </a>
+                  <Actions task={task} />
+                </div>
+              </div>
+            </Card>
+            <div class="columns">
+              <TaskInput task={task} />
+              <Outcome task={task} />
+            </div>
+            <Table
+              label="Failed attempts"
+              rows={task.history.toReversed()}
+              columns={[
+                { title: "Attempt", cell: ({ attempt }) => attempt },
+                { title: "Error", cell: ({ code, message }) => `${code}: ${message}` },
+                { title: "Instance", cell: ({ instance }) => instance, wide: true },
+                { title: "Ended", cell: ({ at }) => <Time at={at} />, number: true },
+              ]}
+            />
+          </>
+        )}
+      </Loaded>
+    </Page>
+  );
+}
+
+function Actions({ task: { id, dead, endedAt } }: Of) {
+  if (!endedAt) {
+    return (
+      <Action
+        look="danger"
+        run={() => call("tasks/cancel", { id })}
+        confirm="The task ends for good, running or not."
+        done="Canceled."
+      >
+        Cancel
+      </Action>
+    );
+  }
+  return dead ? (
+    <>
+      <Action
+        look="danger"
+        run={() => call("tasks/discard", { id })}
+        confirm="The input is removed, so the task cannot be retried any more."
+        done="Discarded."
+      >
+        Discard
+      </Action>
+      <Action look="primary" run={() => call("tasks/retry", { id })} done="Queued again.">
+        Retry
+      </Action>
+    </>
+  ) : null;
+}
+
+function TaskInput({ task: { id, input, dead, endedAt } }: Of) {
+  const [editing, setEditing] = useState(false);
+  const [error, setError] = useState<Problem>();
+  const form = useData("tasks/schema", editing && dead ? { id } : undefined, 0);
+  const retry = async (edited: unknown) => {
+    go(href(["tasks", (await call("tasks/retry", { id, input: edited ?? null })).id]));
+    notify("This new task has the edited input.");
+  };
+  return (
+    <Card title="Input">
+      {editing && dead ? (
+        <Loaded of={form}>
+          {({ schema }) => (
+            <>
+              <p class="muted">
+                A new task takes the place of the dead letter. It repeats the effects of this one.
+              </p>
+              <SchemaForm
+                schema={schema}
+                label="Input"
+                submit="Retry with this input"
+                initial={input}
+                onSubmit={(edited) => retry(edited).catch(setError)}
+              >
+                <button type="button" onClick={() => setEditing(false)}>
+                  Back
+                </button>
+              </SchemaForm>
+              <Failure error={error} />
+            </>
+          )}
+        </Loaded>
+      ) : (
+        <>
+          {input === undefined ? (
+            <p class="muted">
+              {endedAt && !dead
+                ? "The broker keeps an input only until its task ends, and in a dead letter."
+                : "There is none that can be read."}
+            </p>
+          ) : (
+            <Json label="Input" value={input} />
+          )}
+          {dead && (
+            <div>
+              <button disabled={!session.value?.canWrite} onClick={() => setEditing(true)}>
+                Edit and retry
+              </button>
+            </div>
+          )}
+        </>
+      )}
+    </Card>
+  );
+}
+
+function Outcome({ task: { state, result, unreadable, error, waitsFor, history } }: Of) {
+  const why = state === "input_required" ? undefined : (error ?? waitsFor ?? history.at(-1));
+  return why ? (
+    <Card title={error ? "Error" : "Last error"}>
+      <Failure error={why} />
+      {error?.details !== undefined && <Json label="Details" value={error.details} />}
+    </Card>
+  ) : (
+    <Card title="Result">
+      {state === "completed" ? (
+        <Json label="Result" value={unreadable ?? result} />
+      ) : (
+        <p class="muted">{waitsFor?.message ?? "It appears here when the task has ended."}</p>
+      )}
+    </Card>
+  );
+}

@@ -1,0 +1,140 @@
+import {
+  Badge,
+  Empty,
+  Filters,
+  Loaded,
+  Page,
+  Search,
+  Select,
+  Table,
+  Time,
+  href,
+  param,
+  shellWord,
+  useData,
+  type Output,
+} from "../ui/index.ts";
+import { Bulk } from "./bulk.tsx";
+import { StateTabs } from "./state-tabs.tsx";
+
+type Row = Output<"tasks/list">["rows"][number];
+
+const STATES = [
+  "submitted",
+  "working",
+  "input_required",
+  "completed",
+  "failed",
+  "rejected",
+  "canceled",
+  "dead",
+];
+
+export function Tasks() {
+  const [agent, capability, state, q] = ["agent", "capability", "state", "q"].map(param);
+  const filter = { agent, capability, state, q };
+  const list = useData("tasks/list", { ...filter, page: param("page") });
+  // A list of dead letters reads nothing else.
+  const others = useData("tasks/list", state === "dead" ? { agent, capability, q } : undefined);
+  const { counts, agents = [], capabilities = [] } = others.data ?? list.data ?? {};
+  const flags = Object.entries({ agent, capability, state, search: q })
+    .map(([name, value]) => (value ? ` --${name} ${shellWord(value)}` : ""))
+    .join("");
+  const has = (...states: Row["state"][]) =>
+    states.some((one) => (state ?? one) === one && counts?.[one]);
+  const anyDead = !!counts?.dead && (!state || state === "dead" || has("failed", "rejected"));
+  return (
+    <Page
+      title="Tasks"
+      about="Durable work, the latest change first."
+      command={`plexus task ls${flags}`}
+    >
+      <Filters>
+        <Search name="q" label="Search" placeholder="Id, key or error text" />
+        <Select name="agent" label="Agent" options={agents} />
+        <Select name="capability" label="Capability" options={capabilities} />
+        <Bulk action="retry" filter={filter} flags={flags} any={anyDead} />
+        <Bulk action="discard" filter={filter} flags={flags} any={anyDead} />
+        <Bulk
+          action="cancel"
+          filter={filter}
+          flags={flags}
+          any={has("submitted", "working", "input_required")}
+        />
+      </Filters>
+      <StateTabs states={STATES} counts={counts} reading={list.data?.reading} />
+      <Loaded of={list}>
+        {(found) => (
+          <>
+            {found.only && (
+              <p class="notice">The console may read only the tasks of {found.only.join(", ")}.</p>
+            )}
+            {found.truncated && (
+              <p class="notice warn">There are too many tasks: the oldest are left out.</p>
+            )}
+            <Table
+              label="Tasks"
+              rows={found}
+              rowKey={({ id }) => id}
+              columns={[
+                {
+                  title: "Task",
+                  cell: ({ id }) => (
+                    <a class="mono" href={href(["tasks", id])} title={id}>
+                      {id.slice(-8)}
+                    </a>
+                  ),
+                },
+                { title: "Capability", cell: (task) => `${task.agent}.${task.capability}` },
+                { title: "State", cell: (task) => <TaskState task={task} /> },
+                { title: "Note", cell: (task) => <span class="clip">{remark(task)}</span> },
+                { title: "Attempt", cell: ({ attempt }) => attempt, number: true, wide: true },
+                {
+                  title: "Changed",
+                  cell: ({ changedAt }) => <Time at={changedAt} />,
+                  number: true,
+                },
+              ]}
+              empty={
+                !found.reading &&
+                (flags ? (
+                  <Empty title="No task matches">
+                    Write a key in full, or four characters from either end of an id.{" "}
+                    <a href="#/tasks">Show all tasks</a>
+                  </Empty>
+                ) : (
+                  <Empty
+                    title="No tasks yet"
+                    command="plexus task submit <agent> <capability> <input>"
+                  >
+                    Submit one here, or from the playground of an <a href="#/agents">agent</a>.
+                  </Empty>
+                ))
+              }
+            />
+          </>
+        )}
+      </Loaded>
+    </Page>
+  );
+}
+
+export function TaskState({ task: { state, dead } }: { task: Pick<Row, "state" | "dead"> }) {
+  return (
+    <>
+      <Badge>{state.replace("_", " ")}</Badge> {dead && <Badge>dead letter</Badge>}
+    </>
+  );
+}
+
+function remark({ error, waitsFor, progress, note = "", dueAt }: Row) {
+  const why = error ?? waitsFor;
+  if (why) return `${why.code}: ${why.message}`;
+  if (dueAt)
+    return (
+      <>
+        due <Time at={dueAt} />
+      </>
+    );
+  return progress === undefined ? "–" : `${Math.round(progress * 100)} % ${note}`;
+}

@@ -1,0 +1,97 @@
+import { settledWithin, toMeshError } from "@plexus/core";
+import type { ThreadStore, ThreadSummary } from "@plexus/mesh";
+import { readRun, type RunStep } from "@plexus/workflow";
+
+/** A thread in the list. */
+export interface ListedRun {
+  readonly graph: string;
+  summary: ThreadSummary;
+  /** Where it was held up when it was last examined, and at which position that was. */
+  step?: RunStep | undefined;
+  examined?: number;
+  /** When that was, or when it was first seen. */
+  lookedAt: number;
+}
+
+/** After so long a first list shows the newest runs, and the tab asks for the rest. */
+const FIRST_MS = 200;
+const LATEST_RECORDS = 300;
+/** Nothing tells of a thread that is forgotten or deleted, so all are read again now and then. */
+const ALL_AGAIN_MS = 120_000;
+const AFTER_FAILURE_MS = 10_000;
+const LAST_RECORDS = 20;
+const MOST = 100_000;
+
+/** The threads of one graph: read once, and then by what has changed. */
+export class GraphRuns {
+  runs = new Map<string, ListedRun>();
+  /** Why they cannot be read. */
+  problem: string | undefined;
+  readonly name: string;
+  readonly #store: ThreadStore;
+  #sequence: number | undefined;
+  #allAt = 0;
+  #failedAt = 0;
+  #updating: Promise<void> | undefined;
+
+  constructor(name: string, store: ThreadStore) {
+    this.name = name;
+    this.#store = store;
+  }
+
+  /** Only the newest are known yet. */
+  get reading(): boolean {
+    return this.#sequence === undefined && this.problem === undefined;
+  }
+
+  async refresh(): Promise<void> {
+    if (Date.now() - this.#failedAt < AFTER_FAILURE_MS) return;
+    this.#updating ??= this.#update().finally(() => (this.#updating = undefined));
+    await settledWithin(this.#updating, FIRST_MS);
+  }
+
+  /** Finds the step that holds a run up. One that cannot be read says why on its own page. */
+  async examine(run: ListedRun): Promise<void> {
+    const { thread, position } = run.summary;
+    const range = { checkpoint: position, from: position - LAST_RECORDS };
+    const report = await readRun(this.#store, thread, range).catch(() => undefined);
+    run.step = report && culprit(report.steps, report.state.run);
+    run.examined = position;
+    run.lookedAt = Date.now();
+  }
+
+  async #update(): Promise<void> {
+    try {
+      if (this.#sequence === undefined) this.#take(await this.#store.latest(LATEST_RECORDS));
+      const isDue = Date.now() - this.#allAt > ALL_AGAIN_MS;
+      const news = await this.#store.changes(isDue ? undefined : this.#sequence);
+      if (news.all) this.#allAt = Date.now();
+      this.#take(news.threads, news.all ? new Map() : this.runs);
+      this.#sequence = news.sequence;
+      this.problem = undefined;
+    } catch (error) {
+      this.problem = toMeshError(error).message;
+      this.#failedAt = Date.now();
+    }
+  }
+
+  #take(threads: readonly ThreadSummary[], into = this.runs): void {
+    const lookedAt = Date.now();
+    for (const summary of threads.toSorted((a, b) => a.at - b.at).slice(-MOST)) {
+      const run = this.runs.get(summary.thread) ?? { graph: this.name, summary, lookedAt };
+      into.set(summary.thread, Object.assign(run, { summary }));
+    }
+    this.runs = into;
+  }
+}
+
+/** Of a run's unfinished steps, the one that has failed most often; the innermost, if none has. */
+export function culprit(steps: readonly RunStep[], run: string): RunStep | undefined {
+  return steps
+    .filter((step) => step.run === run && step.state !== "done" && step.state !== "tolerated")
+    .toSorted(
+      (a, b) =>
+        Number(a.state === "failed") - Number(b.state === "failed") || a.failures - b.failures,
+    )
+    .at(-1);
+}

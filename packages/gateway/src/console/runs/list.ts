@@ -1,0 +1,130 @@
+import { settledWithin } from "@plexus/core";
+import type { Mesh, ThreadSummary } from "@plexus/mesh";
+import { graphContract, hostedGraphs, knownGraphs } from "@plexus/workflow";
+import { paged } from "../frame/paging.ts";
+import { GraphRuns, type ListedRun } from "./graph-runs.ts";
+
+/** Which runs are wanted. */
+interface RunQuery {
+  readonly graph?: string | undefined;
+  readonly state?: string | undefined;
+  /** A part of a thread's name. */
+  readonly q?: string | undefined;
+  readonly page: number;
+}
+
+/** What has been read is dropped when no tab has asked for so long. */
+const KEEP_MS = 120_000;
+const NAMES_MS = 60_000;
+const EXAMINE_MS = 200;
+const EXAMINED_AT_A_TIME = 100;
+const AT_ONCE = 10;
+/** So many failures of one step need attention. */
+const REPEATED = 2;
+
+/** The runs of all graphs, for all tabs. It reads only when a tab asks. */
+export class RunList {
+  readonly #mesh: Mesh;
+  readonly #graphs = new Map<string, GraphRuns>();
+  readonly #expiry = setTimeout(() => this.#graphs.clear(), KEEP_MS).unref();
+  readonly #examining = new Set<ListedRun>();
+  #known: { readonly at: number; readonly names: Promise<string[]> } | undefined;
+
+  constructor(mesh: Mesh) {
+    this.#mesh = mesh;
+  }
+
+  async page({ graph, state, q, page }: RunQuery) {
+    const names = await this.#names();
+    const graphs = await this.#fresh(names.filter((name) => (graph ?? name) === name));
+    const text = q?.trim().toLowerCase();
+    const counts: Record<string, number> = {};
+    const found = runsOf(graphs).filter(({ summary }) => {
+      if (text && !summary.thread.toLowerCase().includes(text)) return false;
+      const own = stateOf(summary);
+      counts[own] = (counts[own] ?? 0) + 1;
+      return (state ?? own) === own;
+    });
+    const shown = paged(found, page);
+    await this.#examine(shown.rows.filter(({ summary }) => summary.state !== "over"));
+    return {
+      ...shown,
+      rows: shown.rows.map(rowOf),
+      counts,
+      graphs: names,
+      reading: graphs.some((one) => one.reading),
+      problems: graphs.flatMap(({ name, problem }) => (problem ? `${name}: ${problem}` : [])),
+    };
+  }
+
+  /** The runs that go on and on with a step that fails. */
+  async repeating(page: number) {
+    const graphs = await this.#fresh(await this.#names());
+    const moving = runsOf(graphs).filter(
+      ({ summary: { state } }) => state === "busy" || typeof state === "object",
+    );
+    await this.#examine(moving.toSorted((a, b) => a.lookedAt - b.lookedAt));
+    const found = moving.filter(
+      ({ step }) => step && step.failures >= REPEATED && step.state !== "waiting",
+    );
+    const unseen = moving.some(({ examined }) => examined === undefined);
+    return {
+      ...paged(found.map(rowOf), page),
+      reading: unseen || graphs.some((one) => one.reading),
+    };
+  }
+
+  async #names(): Promise<string[]> {
+    if (this.#known === undefined || Date.now() - this.#known.at > NAMES_MS) {
+      // A role that may not read leases sees the graphs that are hosted.
+      this.#known = { at: Date.now(), names: knownGraphs(this.#mesh).catch(() => []) };
+    }
+    const all = [...(await this.#known.names), ...hostedGraphs(this.#mesh), ...this.#graphs.keys()];
+    return [...new Set(all)].toSorted();
+  }
+
+  async #fresh(names: readonly string[]): Promise<GraphRuns[]> {
+    this.#expiry.refresh();
+    for (const name of names.filter((one) => !this.#graphs.has(one))) {
+      this.#graphs.set(name, new GraphRuns(name, this.#mesh.threads(graphContract(name))));
+    }
+    const graphs = names.map((name) => this.#graphs.get(name)!);
+    await Promise.all(graphs.map((one) => one.refresh()));
+    return graphs;
+  }
+
+  /** The first few that have changed. What takes longer is there for the next answer. */
+  async #examine(runs: readonly ListedRun[]): Promise<void> {
+    const due = runs
+      .filter((run) => run.examined !== run.summary.position && !this.#examining.has(run))
+      .slice(0, EXAMINED_AT_A_TIME - this.#examining.size);
+    for (const run of due) this.#examining.add(run);
+    const next = due.values();
+    const work = async (): Promise<void> => {
+      for (const run of next) {
+        await this.#graphs.get(run.graph)?.examine(run);
+        this.#examining.delete(run);
+      }
+    };
+    await settledWithin(Promise.all(Array.from({ length: AT_ONCE }, work)), EXAMINE_MS);
+  }
+}
+
+/** Newest first. */
+function runsOf(graphs: readonly GraphRuns[]): ListedRun[] {
+  const runs = graphs.flatMap((one) => Array.from(one.runs.values()));
+  return runs.toSorted((a, b) => b.summary.at - a.summary.at);
+}
+
+/** How a thread stands, in the words of the console. */
+export function stateOf({ state, position }: ThreadSummary): string {
+  if (typeof state === "object") return "waiting";
+  if (state === "over") return position === 0 ? "forked" : "completed";
+  return state === "busy" ? "running" : state;
+}
+
+function rowOf({ graph, summary, step }: ListedRun) {
+  const { node, failures = 0, error } = (summary.state !== "over" && step) || {};
+  const { thread: id, at } = summary;
+  return { graph, id, state: stateOf(summary), at, node, attempts: failures, error };
+}

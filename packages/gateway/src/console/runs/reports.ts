@@ -1,0 +1,70 @@
+import { MeshError, quote, settledWithin } from "@plexus/core";
+import type { Mesh } from "@plexus/mesh";
+import { graphContract, readRun, remoteGraph, type RunReport } from "@plexus/workflow";
+import { SharedReads } from "../frame/shared-reads.ts";
+import { stateOf } from "./list.ts";
+
+/** A thread, now or at a checkpoint. */
+export interface RunAddress {
+  readonly graph: string;
+  readonly id: string;
+  readonly checkpoint?: number | undefined;
+}
+
+/** Of a longer thread, the last so many records are shown at a time, or some more. */
+const WINDOW = 12_000;
+const HOST_MS = 700;
+
+/** Reads the runs that tabs look at, and again only when they have changed. */
+export class RunReports {
+  readonly #mesh: Mesh;
+  readonly #kept = new SharedReads({ freshMs: 60_000, most: 6 });
+
+  constructor(mesh: Mesh) {
+    this.#mesh = mesh;
+  }
+
+  /** Rejects with `NO_RUN`. */
+  async get({
+    graph,
+    id,
+    checkpoint: wanted,
+  }: RunAddress): Promise<RunReport & { status: string }> {
+    const store = this.#mesh.threads(graphContract(graph));
+    const summary = await store.summary(id);
+    if (!summary) throw new MeshError("NO_RUN", `Graph ${graph} has no thread ${quote(id)}.`);
+    const checkpoint = wanted ?? summary.position;
+    const report = (await this.#kept.get(JSON.stringify([graph, id, checkpoint]), () =>
+      readRun(store, id, { checkpoint, from: checkpoint - WINDOW }),
+    )) as RunReport;
+    // The owner has recorded these, also where a reducer has ended the run.
+    const isKnown = wanted === undefined && (summary.state === "failed" || summary.position === 0);
+    return { ...report, status: isKnown ? stateOf(summary) : report.state.status };
+  }
+
+  isHosted(graph: string): boolean {
+    return this.#mesh.agents(graphContract(graph)).length > 0;
+  }
+
+  /** The state of a run. */
+  async values(address: RunAddress): Promise<Record<string, unknown>> {
+    const { state, unreduced } = await this.get(address);
+    const told = await this.reduced({ ...address, checkpoint: state.checkpoint }, unreduced);
+    return { ...state.values, ...told };
+  }
+
+  /** The values that take a graph's own reducers, if a host tells them soon. */
+  async reduced(
+    { graph, id, checkpoint }: RunAddress & { readonly checkpoint: number },
+    channels: readonly string[],
+  ): Promise<Record<string, unknown>> {
+    const told: Record<string, unknown> = {};
+    if (channels.length === 0 || !this.isHosted(graph)) return told;
+    const ask = async (): Promise<void> => {
+      const { values } = await remoteGraph(this.#mesh, graph).getState(id, { checkpoint });
+      for (const key of channels) if (values[key] !== undefined) told[key] = values[key];
+    };
+    await settledWithin(ask(), HOST_MS);
+    return told;
+  }
+}

@@ -1,0 +1,111 @@
+import { isConversation } from "@plexus/core";
+import { diffStates, graphContract, readStep, type RunReport } from "@plexus/workflow";
+import { z } from "zod";
+import { pageNumber, paged } from "../frame/paging.ts";
+import { read, type Backend } from "../frame/route.ts";
+import { runActions, thread, threadAt } from "./actions.ts";
+import { byNode, keyOf } from "./figures.ts";
+import { culprit } from "./graph-runs.ts";
+import { RunList } from "./list.ts";
+import { RunReports, type RunAddress } from "./reports.ts";
+
+const STEPS = 15;
+/** Of each kind of thing that a run may have thousands of. */
+const SHOWN = 50;
+
+const text = z.string().max(1_024).optional();
+const position = z.number().int().min(0);
+const pageIfAny = z.coerce.number().int().min(1).optional().catch(undefined);
+
+/** The page Runs. */
+export function runRoutes({ mesh }: Backend) {
+  const list = new RunList(mesh);
+  const reports = new RunReports(mesh);
+  const side = async (address: RunAddress) => {
+    const report = await reports.get(address);
+    return [overviewOf(report), { values: await reports.values(address) }] as const;
+  };
+  return {
+    "runs/list": read(z.object({ graph: text, state: text, q: text, page: pageNumber }), (query) =>
+      list.page(query),
+    ),
+    "runs/repeating": read(z.object({ page: pageNumber }), ({ page }) => list.repeating(page)),
+    "runs/show": read(
+      threadAt.extend({ node: text, step: text, page: pageIfAny }),
+      async (input) => {
+        const report = await reports.get(input);
+        const { state, shapes, chosen, since, unreadable, retriable, status } = report;
+        const steps = report.steps.filter(({ node }) => (input.node ?? node) === node);
+        const step =
+          steps.find((one) => keyOf(one) === input.step) ??
+          culprit(steps, state.run) ??
+          steps.at(-1);
+        const page = input.page ?? Math.floor(steps.indexOf(step!) / STEPS) + 1;
+        const isOpen = ["running", "waiting"].includes(state.status);
+        return {
+          ...overviewOf(report),
+          shapes,
+          chosen,
+          since,
+          unreadable,
+          checkpoint: state.checkpoint,
+          paused: state.paused?.slice(0, SHOWN),
+          waits: state.waits.slice(0, SHOWN),
+          hosted: reports.isHosted(input.graph),
+          resumable: retriable || state.paused !== undefined || (status === "forked" && isOpen),
+          talks: Object.values(state.values).some(isConversation),
+          steps: paged(steps, page, STEPS),
+          step,
+        };
+      },
+    ),
+    "runs/step": read(
+      thread.extend({ task: z.string(), from: position, to: position }),
+      async (step) => {
+        const found = await readStep(mesh.threads(graphContract(step.graph)), step.id, step);
+        // Hosts tell the state of the outermost graph only.
+        const channels = step.task.includes("/") ? [] : found.unreduced;
+        const told = await reports.reduced({ ...step, checkpoint: step.from }, channels);
+        return {
+          ...found,
+          input: channels.length > 0 ? { ...(found.input as object), ...told } : found.input,
+          happened: found.happened.slice(-SHOWN),
+          earlier: Math.max(0, found.happened.length - SHOWN),
+        };
+      },
+    ),
+    "runs/state": read(threadAt, (address) => reports.values(address)),
+    "runs/conversation": read(threadAt.extend({ page: pageNumber }), async (input) => {
+      const said = Object.entries(await reports.values(input)).flatMap(([channel, value]) =>
+        isConversation(value) ? value.map((message) => ({ channel, message })) : [],
+      );
+      return paged(said, input.page);
+    }),
+    "runs/compare": read(threadAt.extend({ other: thread.shape.id }), async (input) => {
+      const [one, other] = await Promise.all([
+        side(input),
+        side({ graph: input.graph, id: input.other }),
+      ]);
+      return { sides: [one[0], other[0]], differences: diffStates(one[1], other[1]) };
+    }),
+    ...runActions(mesh),
+  };
+}
+
+/** Of the last run on a thread. */
+function overviewOf({ state, steps, status, version }: RunReport & { status: string }) {
+  const { thread: id, run, at, error } = state;
+  const own = steps.filter((step) => step.run === run);
+  const startedAt = own[0]?.startedAt ?? at;
+  return {
+    id,
+    run,
+    status,
+    version,
+    error,
+    at,
+    startedAt,
+    executions: own.length,
+    nodes: byNode(own),
+  };
+}

@@ -1,0 +1,96 @@
+import { MeshError, fromJson, isMeshError } from "@plexus/core";
+import type { Mesh, TaskFilter } from "@plexus/mesh";
+import { graphContract, hostedGraphs, taskThread } from "@plexus/workflow";
+import { z } from "zod";
+import { PAGE_SIZE, pageNumber } from "./frame/paging.ts";
+import { read, write, type Backend } from "./frame/route.ts";
+
+/** A list answers with the newest tasks after so long, and the tab asks for the rest. */
+const FIRST_MS = 200;
+const MOST_AT_ONCE = 500;
+
+const name = z.string().max(1_024);
+const one = z.object({ id: name });
+const filter = z.object({ agent: name, capability: name, state: name, q: name }).partial();
+const action = z.enum(["retry", "discard", "cancel"]);
+const idOf = ({ id }: z.output<typeof one>) => id;
+
+/** The page Tasks. */
+export const taskRoutes = ({ mesh }: Backend) => ({
+  "tasks/list": read(filter.extend({ page: pageNumber }), async (input, { signal }) => {
+    let only: readonly string[] | undefined;
+    const search = (page: number) =>
+      mesh.tasks.search({
+        ...filterOf(input),
+        offset: (page - 1) * PAGE_SIZE,
+        limit: PAGE_SIZE,
+        within: FIRST_MS,
+        onPartial: (agents) => (only = agents),
+        signal,
+      });
+    const found = await search(input.page);
+    const page = Math.max(1, Math.min(input.page, Math.ceil(found.total / PAGE_SIZE)));
+    const { tasks: rows, ...rest } = page === input.page ? found : await search(page);
+    return { ...rest, rows, page, size: PAGE_SIZE, only };
+  }),
+  "tasks/show": read(one, ({ id }) => mesh.tasks.report(id)),
+  "tasks/run": read(one, async ({ id }) => {
+    const thread = taskThread(id);
+    for (const graph of hostedGraphs(mesh)) {
+      const found = await mesh.threads(graphContract(graph)).summary(thread).catch(unlessRefused);
+      if (found) return { run: [graph, thread] };
+    }
+    return {};
+  }),
+  "tasks/schema": read(one, async ({ id }) => ({ schema: await schemaOf(mesh, id) })),
+  "tasks/retry": write(
+    one.extend({ input: z.unknown().optional() }),
+    idOf,
+    async ({ id, input }) => {
+      const edit =
+        input === undefined ? input : { input: fromJson((await schemaOf(mesh, id)) ?? {}, input) };
+      return { id: (await mesh.tasks.deadLetters.retry(id, edit)).id };
+    },
+  ),
+  "tasks/discard": write(one, idOf, async ({ id }) => {
+    await mesh.tasks.deadLetters.discard(id);
+    return { id };
+  }),
+  "tasks/cancel": write(one, idOf, async ({ id }) => {
+    if (await mesh.tasks.get(id).cancel()) return { id };
+    throw new MeshError("CONFLICT", `Task ${id} has ended before.`, { retryable: false });
+  }),
+  // The tab hands these back, so exactly what was counted is changed, by whichever gateway.
+  "tasks/eligible": read(filter.extend({ action }), async (input, { signal }) => {
+    const tasks = await mesh.tasks.eligible(input.action, { ...filterOf(input), signal });
+    return tasks.map(({ id, agent }) => ({ id, agent }));
+  }),
+  "tasks/bulk": write(
+    z.object({ action, tasks: z.array(one.extend({ agent: name })).max(MOST_AT_ONCE) }),
+    (input) => `${input.action} ${input.tasks.length} tasks`,
+    async (input, { signal }) => {
+      const { done, failed } = await mesh.tasks.bulk(input.action, input.tasks, { signal });
+      return { done: done.length, failed: failed.map(({ error }) => error.message) };
+    },
+  ),
+});
+
+function filterOf({ agent, capability, state, q }: z.output<typeof filter>): TaskFilter {
+  return { agent, capability, state: state as TaskFilter["state"], text: q?.trim() || undefined };
+}
+
+/** Of a dead letter's input, as a live host tells it. */
+async function schemaOf(mesh: Mesh, id: string): Promise<unknown> {
+  const { agent, capability } = await mesh.tasks.deadLetters.get(id);
+  const asked = mesh
+    .agents(agent)
+    .slice(0, 3)
+    .map(({ instance }) => mesh.agents.inspect(instance, { timeout: 2_000 }));
+  return (await Promise.any(asked).catch(() => undefined))?.description.capabilities[capability]
+    ?.input;
+}
+
+function unlessRefused(error: unknown): undefined {
+  if (isMeshError(error, "UNAUTHORIZED")) return undefined;
+  throw error;
+}
