@@ -1,4 +1,5 @@
 import type { Command } from "commander";
+import { print, printJson } from "../terminal/output.ts";
 import { decisionCommand } from "./choice.ts";
 
 /** `plexus dlq discard` */
@@ -7,6 +8,10 @@ export function dlqDiscardCommand(): Command {
     verb: "discard",
     description: "remove dead letters for good; that they have failed stays recorded",
     done: "discarded",
-    decide: (mesh, id) => mesh.tasks.deadLetters.discard(id),
+    async decide(mesh, id, { json }) {
+      await mesh.tasks.deadLetters.discard(id);
+      if (json) printJson({ discarded: [id], failed: [] });
+      else print(`discarded ${id}`);
+    },
   });
 }

@@ -13,7 +13,7 @@ import { shortIds } from "../arguments/short-id.ts";
 import { notePartial } from "../terminal/partial-list.ts";
 
 /** The options that choose dead letters. */
-export interface LetterOptions extends MeshOptions {
+interface LetterOptions extends MeshOptions {
   readonly agent?: string;
   readonly capability?: string;
 }
@@ -47,7 +47,7 @@ export function dlqListCommand(): Command {
 }
 
 /** Adds the options of {@link LetterOptions}. */
-export function chooseLetters(command: Command): Command {
+function chooseLetters(command: Command): Command {
   return command
     .option("--agent <name>", "only those of this agent", nameArgument)
     .option("--capability <name>", "only those of this capability", nameArgument);

@@ -1,25 +1,28 @@
 import type { Mesh } from "@plexus/mesh";
-import type { Command } from "commander";
-import { decideOne, decisionCommand } from "./choice.ts";
-import { meshCommand, inspectMesh, type MeshOptions } from "../arguments/mesh-options.ts";
+import { Option, type Command } from "commander";
+import { prepareCall } from "../arguments/contract-input.ts";
+import type { MeshOptions } from "../arguments/mesh-options.ts";
+import { readInput } from "../arguments/read-input.ts";
+import { print, printJson } from "../terminal/output.ts";
+import { decisionCommand } from "./choice.ts";
 
-const RETRY = {
-  verb: "retry",
-  description: "execute dead letters again, from their first attempt on",
-  done: "retried",
-  decide: (mesh: Mesh, id: string): Promise<unknown> => mesh.tasks.deadLetters.retry(id),
-};
-
-/** `plexus dlq retry` */
+/** `plexus dlq retry`, `plexus task retry` */
 export function dlqRetryCommand(): Command {
-  return decisionCommand(RETRY);
+  const another = "as a new task with this input: JSON, @file, or - for standard input";
+  return decisionCommand({
+    verb: "retry",
+    description: "execute dead letters again, from their first attempt on",
+    done: "retried",
+    async decide(mesh, id, { input, ...options }) {
+      const edit = input === undefined ? undefined : await editOf(mesh, id, input, options);
+      const task = await mesh.tasks.deadLetters.retry(id, edit);
+      if (options.json) printJson({ retried: [id], failed: [], ...(edit && { task: task.id }) });
+      else print(edit ? `retried ${id} as ${task.id}` : `retried ${id}`);
+    },
+  }).addOption(new Option("--input <json>", another).conflicts("all"));
 }
 
-/** `plexus task retry` */
-export function retryOneCommand(): Command {
-  return meshCommand("retry", "execute a task that has failed for good again")
-    .argument("<task>", "its id, whole or as lists show it")
-    .action((id: string, options: MeshOptions) =>
-      inspectMesh(options, (mesh) => decideOne(mesh, RETRY, id, options)),
-    );
+async function editOf(mesh: Mesh, id: string, typed: string, options: MeshOptions) {
+  const { agent, capability } = await mesh.tasks.deadLetters.get(id);
+  return prepareCall(mesh, agent, capability, await readInput(typed), options);
 }

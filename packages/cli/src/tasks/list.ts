@@ -1,20 +1,25 @@
 import type { TaskState } from "@plexus/core";
-import type { ListTasksOptions, TaskStatus } from "@plexus/mesh";
-import { Option, type Command } from "commander";
+import type { Mesh, TaskStatus } from "@plexus/mesh";
+import type { Command } from "commander";
+import { countArgument, meshCommand, inspectMesh } from "../arguments/mesh-options.ts";
 import {
-  countArgument,
-  meshCommand,
-  nameArgument,
-  inspectMesh,
-  type MeshOptions,
-} from "../arguments/mesh-options.ts";
-import { harmless, oneLine, paint, print, printJson, uptime } from "../terminal/output.ts";
+  harmless,
+  note as tell,
+  oneLine,
+  paint,
+  print,
+  printJson,
+  uptime,
+} from "../terminal/output.ts";
 import { PLEXUS } from "../terminal/command-name.ts";
 import { printTable } from "../terminal/table.ts";
 import { shortIds } from "../arguments/short-id.ts";
+import { chooseTasks, filterOf, type FilterOptions } from "../arguments/task-filter.ts";
 import { notePartial } from "../terminal/partial-list.ts";
 
-interface TaskListOptions extends MeshOptions, Omit<ListTasksOptions, "signal"> {}
+interface TaskListOptions extends FilterOptions {
+  readonly limit?: number;
+}
 
 const HEADER = ["TASK", "AGENT", "CAPABILITY", "STATE", "ATTEMPT", "WHEN", "INSTANCE", "NOTE"];
 const STATES: Record<TaskState, Parameters<typeof paint>[0]> = {
@@ -29,26 +34,17 @@ const STATES: Record<TaskState, Parameters<typeof paint>[0]> = {
 
 /** `plexus task ls` */
 export function taskListCommand(): Command {
-  return meshCommand("ls", "list tasks: queued, worked on, and ended as long as results are kept")
-    .option("--agent <name>", "only those of this agent", nameArgument)
-    .option("--capability <name>", "only those of this capability", nameArgument)
-    .addOption(
-      new Option("--state <state>", "only those in this state").choices(Object.keys(STATES)),
-    )
+  return chooseTasks(
+    meshCommand("ls", "list tasks: queued, worked on, and ended as long as results are kept"),
+  )
     .option("-n, --limit <n>", "those that changed last, so many (default: 100)", countArgument)
     .addHelpText("after", "\nThe last to change come last. With --json: one array.")
-    .action(({ agent, capability, state, limit, ...options }: TaskListOptions) =>
+    .action((options: TaskListOptions) =>
       inspectMesh(options, async (mesh, signal) => {
-        const tasks = await mesh.tasks.list({
-          signal,
-          onPartial: notePartial,
-          ...(agent === undefined ? {} : { agent }),
-          ...(capability === undefined ? {} : { capability }),
-          ...(state === undefined ? {} : { state }),
-          ...(limit === undefined ? {} : { limit }),
-        });
+        const tasks = await find(mesh, options, signal);
         if (options.json) printJson(tasks);
-        else if (tasks.length === 0) print(`No tasks in mesh ${mesh.mesh}.`);
+        else if (tasks.length === 0)
+          print(`No ${options.search ? "such " : ""}tasks in mesh ${mesh.mesh}.`);
         else printTable(HEADER, rows(tasks), { spare: ["INSTANCE", "ATTEMPT"], cut: ["NOTE"] });
         if (options.json) return;
         for (const { state: now, waitsFor } of tasks) {
@@ -56,6 +52,28 @@ export function taskListCommand(): Command {
         }
       }),
     );
+}
+
+/** A list stops reading when it has enough; a search reads all. */
+async function find(
+  mesh: Mesh,
+  options: TaskListOptions,
+  signal: AbortSignal,
+): Promise<TaskStatus[]> {
+  const { agent, capability, state, search, limit } = options;
+  const how = { signal, onPartial: notePartial, ...(limit === undefined ? {} : { limit }) };
+  if (search === undefined && state !== "dead") {
+    return mesh.tasks.list({
+      ...how,
+      ...(agent && { agent }),
+      ...(capability && { capability }),
+      ...(state && { state }),
+    });
+  }
+  const { tasks, total, truncated } = await mesh.tasks.search({ ...how, ...filterOf(options) });
+  if (total > tasks.length) tell(`${total - tasks.length} more: use --limit.`);
+  if (truncated) tell("There are too many tasks: the oldest were not searched.");
+  return tasks.toReversed();
 }
 
 /** The state of a task in its colour. */

@@ -1,5 +1,5 @@
 import { Command } from "commander";
-import { retryOneCommand } from "../dead-letters/retry.ts";
+import { dlqRetryCommand } from "../dead-letters/retry.ts";
 import { taskCancelCommand } from "./cancel.ts";
 import { taskListCommand } from "./list.ts";
 import { taskShowCommand } from "./show.ts";
@@ -15,5 +15,5 @@ export function taskCommand(): Command {
     .addCommand(taskShowCommand())
     .addCommand(taskWatchCommand())
     .addCommand(taskCancelCommand())
-    .addCommand(retryOneCommand());
+    .addCommand(dlqRetryCommand());
 }

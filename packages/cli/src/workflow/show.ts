@@ -1,5 +1,7 @@
 import {
   diffStates,
+  graphContract,
+  readRun,
   type RemoteGraph,
   type StateDifference,
   type StateSnapshot,
@@ -19,6 +21,7 @@ import {
   toLine,
 } from "../terminal/output.ts";
 import { aboutGraph } from "./known.ts";
+import { showSteps } from "./steps.ts";
 import { openWaits } from "./outcome.ts";
 import { graphArgument, nextCommands, openGraph, wholeThread, type NextCommand } from "./target.ts";
 import { isWide, printTable } from "../terminal/table.ts";
@@ -27,6 +30,8 @@ interface ShowOptions extends MeshOptions {
   readonly checkpoint?: number;
   readonly diff?: readonly number[];
   readonly history?: true;
+  readonly steps?: true;
+  readonly compare?: string;
 }
 
 const HEADER = ["CHECKPOINT", "STEP", "STATUS", "NEXT", "WHEN"];
@@ -52,15 +57,17 @@ export function workflowShowCommand(): Command {
     .argument("<thread>", "which one")
     .option("--checkpoint <n>", "as it was then", checkpointArgument)
     .option("--diff <checkpoints...>", "what has changed between two checkpoints", collect)
+    .option("--compare <thread>", "how the state of another thread differs")
+    .option("--steps", "each execution of a node, with its time and failures")
     .option("--history", "all checkpoints, newest first")
     .addHelpText(
       "after",
       `
 Reads what is recorded: no process need host the graph, unless it has reducers of its own and is named by its name. Values are shortened; with --json
-they are whole: one object, with --history and --diff an array.`,
+they are whole: one object, with --history, --steps, --diff and --compare an array.`,
     )
     .action(async (argument: string, typed: string, options: ShowOptions, command: Command) => {
-      const { checkpoint, diff, history, json } = options;
+      const { checkpoint, diff, history, steps, compare, json } = options;
       if (diff !== undefined && diff.length !== 2) {
         throw new UsageError("--diff takes two checkpoints, and stands behind the thread.");
       }
@@ -72,10 +79,16 @@ they are whole: one object, with --history and --diff an array.`,
           if (diff !== undefined)
             return showDifferences(await differences(graph, thread, diff), json);
           if (history) return showAll(graph.checkpoints(thread, { values: json === true }), json);
-          const state = await graph.getState(
-            thread,
-            checkpoint === undefined ? {} : { checkpoint },
-          );
+          const then = checkpoint === undefined ? {} : { checkpoint };
+          if (steps) {
+            const store = mesh.threads(graphContract(graph.name));
+            return showSteps((await readRun(store, thread, then)).steps, json);
+          }
+          const state = await graph.getState(thread, then);
+          if (compare !== undefined) {
+            const other = await graph.getState(await wholeThread(mesh, target, compare));
+            return showDifferences(diffStates(state, other), json);
+          }
           if (json) return printJson({ graph: graph.name, ...state });
           show(graph.name, state, nextCommands(command, argument, thread));
           if (checkpoint !== undefined) return;

@@ -44,7 +44,10 @@ export function useData<N extends Named<"read">>(
       );
       if (left.signal.aborted) return;
       setState((last) => ({ ...(last.key === key && last), ...next, key }));
-      const wait = Math.max(everyMs, Math.min(10_000, 4 * (performance.now() - began)));
+      const isPart = (next as { data?: { reading?: unknown } }).data?.reading === true;
+      const wait = isPart
+        ? 50
+        : Math.max(everyMs, Math.min(10_000, 4 * (performance.now() - began)));
       if (everyMs > 0)
         timer = window.setTimeout(() => live.value && !document.hidden && void load(), wait);
     };

@@ -7,11 +7,11 @@ import { UNREDUCED, sourcelessReader } from "./sourceless.ts";
 import type { RunStep } from "./steps.ts";
 
 /** Something that has happened within a step. */
-interface Happening {
+type Happening = {
   readonly what: "failed" | "effect" | "asked" | "answered" | "waited";
   readonly name?: string;
   readonly value: unknown;
-}
+};
 
 /** What went into a step, and what came of it. */
 export interface StepReport {

@@ -15,9 +15,14 @@ export class SharedReads {
     if (known) return known;
     if (this.#kept.size >= this.#limits.most) this.#kept.delete(this.#kept.keys().next().value!);
     const answer = load();
-    const drop = () => this.#kept.get(key) === answer && this.#kept.delete(key);
+    const own = new WeakRef(answer); // the timer must not keep what has had to make room
+    const drop = () => this.#kept.get(key) === own.deref() && this.#kept.delete(key);
     this.#kept.set(key, answer);
-    answer.then(() => setTimeout(drop, this.#limits.freshMs).unref(), drop);
+    answer.then((given) => {
+      // An answer that says `reading` is a first part, and its tab asks again at once.
+      if ((given as { reading?: unknown } | undefined)?.reading === true) return drop();
+      return setTimeout(drop, this.#limits.freshMs).unref();
+    }, drop);
     return answer;
   }
 

@@ -1,14 +1,14 @@
 import type { RunStep } from "@plexus/workflow";
 
 /** The executions of one node, added up. */
-interface NodeFigures {
+type NodeFigures = {
   readonly node: string;
   executions: number;
   failures: number;
   ms: number;
   /** That of the execution which matters most. */
   state: RunStep["state"];
-}
+};
 
 const WEIGHT = ["done", "tolerated", "stopped", "waiting", "running", "retrying", "failed"];
 

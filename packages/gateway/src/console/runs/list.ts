@@ -1,5 +1,5 @@
-import { settledWithin } from "@plexus/core";
-import type { Mesh, ThreadSummary } from "@plexus/mesh";
+import { MeshError, quote, settledWithin } from "@plexus/core";
+import type { Mesh, ThreadStore, ThreadSummary } from "@plexus/mesh";
 import { graphContract, hostedGraphs, knownGraphs } from "@plexus/workflow";
 import { paged } from "../frame/paging.ts";
 import { GraphRuns, type ListedRun } from "./graph-runs.ts";
@@ -15,7 +15,7 @@ interface RunQuery {
 
 /** What has been read is dropped when no tab has asked for so long. */
 const KEEP_MS = 120_000;
-const NAMES_MS = 60_000;
+const NAMES_MS = 20_000;
 const EXAMINE_MS = 200;
 const EXAMINED_AT_A_TIME = 100;
 const AT_ONCE = 10;
@@ -67,15 +67,26 @@ export class RunList {
     const found = moving.filter(
       ({ step }) => step && step.failures >= REPEATED && step.state !== "waiting",
     );
-    const unseen = moving.some(({ examined }) => examined === undefined);
+    // Of those that are busy there may always be new ones.
+    const unseen = moving.filter(
+      (run) => run.examined === undefined && run.summary.state !== "busy",
+    );
     return {
       ...paged(found.map(rowOf), page),
-      reading: unseen || graphs.some((one) => one.reading),
+      reading: unseen.length > EXAMINED_AT_A_TIME || graphs.some((one) => one.reading),
     };
   }
 
-  async #names(): Promise<string[]> {
-    if (this.#known === undefined || Date.now() - this.#known.at > NAMES_MS) {
+  /** Rejects with `NO_RUN` for an unknown graph, whose streams a read would create. */
+  async storeOf(graph: string): Promise<ThreadStore> {
+    if (!(await this.#names()).includes(graph) && !(await this.#names(0)).includes(graph)) {
+      throw new MeshError("NO_RUN", `No process has hosted a graph ${quote(graph)} in this mesh.`);
+    }
+    return this.#mesh.threads(graphContract(graph));
+  }
+
+  async #names(maxAgeMs = NAMES_MS): Promise<string[]> {
+    if (this.#known === undefined || Date.now() - this.#known.at > maxAgeMs) {
       // A role that may not read leases sees the graphs that are hosted.
       this.#known = { at: Date.now(), names: knownGraphs(this.#mesh).catch(() => []) };
     }

@@ -2,7 +2,7 @@ import { MeshError, quote, settledWithin } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import { graphContract, readRun, remoteGraph, type RunReport } from "@plexus/workflow";
 import { SharedReads } from "../frame/shared-reads.ts";
-import { stateOf } from "./list.ts";
+import { stateOf, type RunList } from "./list.ts";
 
 /** A thread, now or at a checkpoint. */
 export interface RunAddress {
@@ -18,9 +18,11 @@ const HOST_MS = 700;
 /** Reads the runs that tabs look at, and again only when they have changed. */
 export class RunReports {
   readonly #mesh: Mesh;
+  readonly #list: RunList;
   readonly #kept = new SharedReads({ freshMs: 60_000, most: 6 });
 
-  constructor(mesh: Mesh) {
+  constructor(mesh: Mesh, list: RunList) {
+    this.#list = list;
     this.#mesh = mesh;
   }
 
@@ -30,7 +32,7 @@ export class RunReports {
     id,
     checkpoint: wanted,
   }: RunAddress): Promise<RunReport & { status: string }> {
-    const store = this.#mesh.threads(graphContract(graph));
+    const store = await this.#list.storeOf(graph);
     const summary = await store.summary(id);
     if (!summary) throw new MeshError("NO_RUN", `Graph ${graph} has no thread ${quote(id)}.`);
     const checkpoint = wanted ?? summary.position;

@@ -1,5 +1,5 @@
 import { isConversation } from "@plexus/core";
-import { diffStates, graphContract, readStep, type RunReport } from "@plexus/workflow";
+import { diffStates, readStep, type RunReport } from "@plexus/workflow";
 import { z } from "zod";
 import { pageNumber, paged } from "../frame/paging.ts";
 import { read, type Backend } from "../frame/route.ts";
@@ -20,7 +20,7 @@ const pageIfAny = z.coerce.number().int().min(1).optional().catch(undefined);
 /** The page Runs. */
 export function runRoutes({ mesh }: Backend) {
   const list = new RunList(mesh);
-  const reports = new RunReports(mesh);
+  const reports = new RunReports(mesh, list);
   const side = async (address: RunAddress) => {
     const report = await reports.get(address);
     return [overviewOf(report), { values: await reports.values(address) }] as const;
@@ -62,7 +62,7 @@ export function runRoutes({ mesh }: Backend) {
     "runs/step": read(
       thread.extend({ task: z.string(), from: position, to: position }),
       async (step) => {
-        const found = await readStep(mesh.threads(graphContract(step.graph)), step.id, step);
+        const found = await readStep(await list.storeOf(step.graph), step.id, step);
         // Hosts tell the state of the outermost graph only.
         const channels = step.task.includes("/") ? [] : found.unreduced;
         const told = await reports.reduced({ ...step, checkpoint: step.from }, channels);
