@@ -1,18 +1,9 @@
 import { spawn } from "node:child_process";
-import {
-  accessSync,
-  closeSync,
-  constants,
-  openSync,
-  readFileSync,
-  readdirSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
+import { closeSync, openSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { request } from "node:http";
-import { delimiter, join } from "node:path";
+import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { run } from "./child.mjs";
+import { findOnPath, installMissing } from "./debian.mjs";
 import { locked } from "./lock.mjs";
 import { Failure, say, seconds } from "./say.mjs";
 
@@ -68,7 +59,7 @@ function canStart() {
 }
 
 async function start() {
-  await installMissing();
+  await installMissing(needed);
   const startedMs = performance.now();
   const isLate = () => performance.now() - startedMs > startMs;
   // One that was left over by an earlier run answers, or will: nothing else is started beside it.
@@ -97,18 +88,6 @@ async function start() {
   say(`started a Docker engine in ${seconds(startedMs)}`);
 }
 
-async function installMissing() {
-  const missing = Object.keys(needed).filter((program) => findOnPath(program) === undefined);
-  if (missing.length === 0) return;
-  const packages = missing.map((program) => needed[program]);
-  say(`installing ${packages.join(", ")}`);
-  const env = { ...process.env, DEBIAN_FRONTEND: "noninteractive" };
-  for (const args of [["update"], ["install", "-y", "--no-install-recommends", ...packages]]) {
-    const { code, output } = await run("apt-get", args, { env, capture: true });
-    if (code !== 0) throw new Failure(`apt-get ${args.join(" ")} failed:\n${output.trim()}`);
-  }
-}
-
 /** Ends the engine that was started here, and with it every container that is left. */
 async function stop() {
   const pid = read(startedFile);
@@ -132,19 +111,6 @@ function isUsed() {
 
 function isEngine(pid) {
   return read(`/proc/${pid}/comm`) === "dockerd";
-}
-
-function findOnPath(program) {
-  for (const path of [...(process.env.PATH ?? "").split(delimiter), "/usr/sbin"]) {
-    try {
-      const file = join(path, program);
-      accessSync(file, constants.X_OK);
-      return file;
-    } catch {
-      // not in this folder
-    }
-  }
-  return undefined;
 }
 
 function read(file) {

@@ -1,6 +1,7 @@
 import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, relative } from "node:path";
+import { provideBrowser } from "./browser.mjs";
 import { dieWithParent, root, run } from "./child.mjs";
 import { withEngine } from "./engine.mjs";
 import { seconds } from "./say.mjs";
@@ -35,6 +36,7 @@ export async function test({ node, env }, args) {
     }
     console.log(`✓ ${name} (${seconds(startedMs)})`);
   }
+  if (args.length === 0 || args.some((arg) => arg.includes("console"))) await provideBrowser();
   const tests = () => vitest(node, env, args, wanted.length);
   const needEngine = args.length === 0 || args.some((arg) => arg.includes("containers"));
   return needEngine ? withEngine(tests) : tests();

@@ -34,6 +34,10 @@ export const GROUPS: Readonly<Record<string, Readonly<Record<string, Entry>>>> =
     ],
   },
   Watch: {
+    console: [
+      "see and steer the mesh in a browser",
+      async () => (await import("./console/console.ts")).consoleCommand(),
+    ],
     agents: [
       "list, inspect and drain the live agents",
       async () => (await import("./agents/agents.ts")).agentsCommand(),
@@ -63,6 +67,10 @@ export const GROUPS: Readonly<Record<string, Readonly<Record<string, Entry>>>> =
     journal: [
       "list, export, import and verify journals",
       async () => (await import("./journals/journal.ts")).journalCommand(),
+    ],
+    state: [
+      "list shared states and their values",
+      async () => (await import("./mesh/state.ts")).stateCommand(),
     ],
     audit: [
       "show who did what; verify and export the record",

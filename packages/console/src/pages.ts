@@ -1,6 +1,10 @@
 import type { PageEntry } from "./frame/router.ts";
 // Needs attention, Data
 import { Attention } from "./attention/attention.tsx";
+import { Conflict } from "./data/conflict.tsx";
+import { Data } from "./data/data.tsx";
+import { Journal, State, Topic } from "./data/records.tsx";
+import { Workspace, WorkspaceDiff, WorkspaceFile } from "./data/workspace.tsx";
 // Runs, Tasks
 import { Run } from "./runs/run.tsx";
 import { Runs } from "./runs/runs.tsx";
@@ -19,6 +23,14 @@ import { Tasks } from "./tasks/tasks.tsx";
 export const PAGES: readonly PageEntry[] = [
   // Needs attention, Data
   ["/", Attention],
+  ["/data", Data],
+  ["/data/topics/:name", Topic],
+  ["/data/journals/:name", Journal],
+  ["/data/states/:name", State],
+  ["/data/workspaces/:name", Workspace],
+  ["/data/workspaces/:name/files/:path", WorkspaceFile],
+  ["/data/workspaces/:name/diff", WorkspaceDiff],
+  ["/data/workspaces/:name/conflicts/:id", Conflict],
   // Runs, Tasks
   ["/runs", Runs],
   ["/runs/:graph/:id", Run],

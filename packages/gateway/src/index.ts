@@ -1,5 +1,6 @@
 export { a2aAgent } from "./a2a-import/contract.ts";
 export { createApiKey } from "./callers/api-key.ts";
+export { consoleRole, type ConsoleRoleOptions } from "./console/role.ts";
 export { startGateway, type Gateway } from "./gateway.ts";
 export { importedAgent } from "./imports/options.ts";
 export { checkGatewayOptions, type GatewayOptions } from "./options.ts";

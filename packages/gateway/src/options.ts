@@ -92,6 +92,13 @@ function contradiction({
   }
   if (callers?.certificates.length && tls?.ca === undefined)
     return "gateway.callers.certificates needs tls.ca, the authority that issues them.";
+  const entries = callers
+    ? [...callers.keys, ...callers.certificates, ...callers.issuers, callers.tokens]
+    : [];
+  if (
+    entries.some((one) => one?.console && (one.tenant ?? ("tenantClaim" in one && one.tenantClaim)))
+  )
+    return "gateway.callers: the console shows all tenants, so a caller with a tenant cannot have it.";
   const names = topics.map(publicName);
   const twice = names.find((name, at) => names.indexOf(name) !== at);
   return twice === undefined

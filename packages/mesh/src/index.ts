@@ -15,6 +15,7 @@ export type { MeshEntities, RecordedEntityEvent } from "./api/entities.ts";
 export type { MeshTasks } from "./api/tasks.ts";
 export type { MeshTopics } from "./api/topics.ts";
 export type { IssuedToken, IssueTokenOptions, MeshTokens, TokenSession } from "./api/tokens.ts";
+export { storedDataOf, type StoredData, type StoredEntry } from "./stored-data.ts";
 export { frontOf, type Front } from "./front.ts";
 export { openPlainLink, type PlainLink } from "./plain-link.ts";
 export { missingScope } from "./tokens/scopes.ts";

@@ -1,10 +1,11 @@
 import { randomBytes } from "node:crypto";
 import { connect } from "node:net";
-import { eraseMesh, type Mesh } from "@plexus/mesh";
+import { connect as connectMesh, eraseMesh, type Mesh } from "@plexus/mesh";
 import { startBroker } from "@plexus/testing";
 import { forgetAccess } from "../arguments/access-options.ts";
 import { joinMesh, readableLog, serverOptions } from "../arguments/mesh-options.ts";
 import { startSecured, type Secured } from "../authority/secured.ts";
+import { CONSOLE, localConsole, type LocalConsole } from "../console/local.ts";
 import { reviveBroker } from "../processes/broker-restart.ts";
 import { reviewAudit, type DemoAudit, type DemoSecurity } from "./security.ts";
 
@@ -23,6 +24,8 @@ export interface DemoBroker extends AsyncDisposable {
   accessFor(name: string, role: string): Promise<Record<string, string>>;
   /** Connects this process; on a secured broker, in this role. */
   join(role: string): Promise<Mesh>;
+  /** Serves the console, on a connection of its own. */
+  console(): Promise<LocalConsole & { readonly mesh: Mesh }>;
   /** Verifies the audit trail of a secured broker, and says what it holds. */
   audit(): Promise<DemoAudit | undefined>;
 }
@@ -49,6 +52,7 @@ export async function demoBroker(
       mesh,
       kill: undefined,
       ...entrance(server, mesh, say),
+      console: () => serveConsole(server, mesh, true),
       async [Symbol.asyncDispose]() {
         if (version === undefined) return; // no server has answered, so nothing was left there
         await eraseMesh(mesh, { servers, ...credentials, timeoutMs: ERASE_MS }).catch(
@@ -59,13 +63,17 @@ export async function demoBroker(
   }
   forgetAccess();
   const mesh = "demo";
+  const { consoleRole } = await import("@plexus/gateway");
   const secured =
     security &&
-    (await startSecured(security.roles, {
-      mesh,
-      protection: security.protection,
-      log: { ...readableLog(say), warn: () => undefined },
-    }));
+    (await startSecured(
+      [...security.roles, consoleRole(CONSOLE, security.roles, { write: true })],
+      {
+        mesh,
+        protection: security.protection,
+        log: { ...readableLog(say), warn: () => undefined },
+      },
+    ));
   const broker = secured?.brokers[0] ?? (await startBroker({ jetstream: true }));
   const stopReviving = reviveBroker(broker, say);
   return {
@@ -74,12 +82,31 @@ export async function demoBroker(
     version: broker.version,
     mesh,
     ...entrance(broker.url, mesh, say, secured),
+    console: async () =>
+      serveConsole(broker.url, mesh, Boolean(secured), await secured?.issue(CONSOLE, CONSOLE)),
     kill: () => broker.kill(),
     async [Symbol.asyncDispose]() {
       await stopReviving();
       await (secured ?? broker)[Symbol.asyncDispose]();
     },
   };
+}
+
+async function serveConsole(server: string, name: string, keyed: boolean, creds?: string) {
+  await using opening = new AsyncDisposableStack();
+  const mesh = opening.use(
+    await connectMesh({
+      ...serverOptions(server),
+      ...(creds && { creds }),
+      mesh: name,
+      name: CONSOLE,
+      http: false,
+      log: readableLog(() => undefined),
+    }),
+  );
+  const served = opening.use(await localConsole(mesh, { right: "write", keyed }));
+  const opened = opening.move();
+  return { ...served, mesh, [Symbol.asyncDispose]: () => opened.disposeAsync() };
 }
 
 function entrance(

@@ -10,6 +10,7 @@ import {
 } from "@plexus/mesh";
 import type { Command } from "commander";
 import { defaultCredentials } from "../arguments/access-options.ts";
+import { CONSOLE, localConsole } from "../console/local.ts";
 import { devBroker } from "./broker.ts";
 import { DevGateway } from "./gateway.ts";
 import { devView } from "./view.ts";
@@ -69,6 +70,7 @@ export function devCommand(): Command {
       `
 Brings its own broker, unless --server names one (PLEXUS_SERVERS is not read). Processes that crash are started again with
 growing delays; a change in a file that an agent imports restarts its replicas one after the other, each draining first.
+The first line has the address of the console.
 A gateway offers the agents by HTTP, MCP and A2A; with --secure or --server only if the mesh file has gateway: { … }.
 Commands and scripts in the project's folder find this mesh by themselves.
 Ctrl-C drains everything; a second one kills. What the embedded broker stores is there again the next time. With --json: one event per line.`,
@@ -123,7 +125,24 @@ async function dev(
   await using running = new AsyncDisposableStack();
   for (const folder of new Set([process.cwd(), resolve(dirname(file ?? "."))]))
     running.use(announce(folder, where));
-  view.show({ event: "broker", mesh: meshName, ...broker.facts });
+  const joinAs = (name: string) =>
+    connect({
+      ...serverOptions(broker.url),
+      ...(security && { creds: security.fileOf(name) }),
+      mesh: meshName,
+      domain,
+      name,
+      http: false,
+      log: readableLog(note),
+    });
+  const { url } = running.use(
+    await localConsole(security ? running.use(await joinAs(CONSOLE)) : mesh, {
+      port: options.port === 0 ? 0 : undefined,
+      right: "write",
+      keyed: !broker.facts.embedded || security !== undefined,
+    }),
+  );
+  view.show({ event: "broker", mesh: meshName, ...broker.facts, console: url });
 
   if (file !== undefined) {
     const env = { PLEXUS_SERVERS: broker.url, PLEXUS_MESH: meshName, PLEXUS_DOMAIN: domain };
@@ -131,16 +150,7 @@ async function dev(
       view,
       byDefault: broker.facts.embedded && !security,
       anyPort: options.port === 0,
-      join: () =>
-        connect({
-          ...serverOptions(broker.url),
-          ...(security && { creds: security.fileOf(GATEWAY) }),
-          mesh: meshName,
-          domain,
-          name: GATEWAY,
-          http: false,
-          log: readableLog(note),
-        }),
+      join: () => joinAs(GATEWAY),
     });
     const project = running.use(
       new Project({

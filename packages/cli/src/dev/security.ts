@@ -7,6 +7,7 @@ import { Folder } from "../authority/folder.ts";
 import { renewable } from "../authority/principals.ts";
 import { OWN_PRINCIPAL, type PrincipalEntry } from "../authority/state.ts";
 import { Steward } from "../authority/steward.ts";
+import { CONSOLE } from "../console/local.ts";
 import { UsageError } from "../terminal/exit-codes.ts";
 import { note } from "../terminal/output.ts";
 import { GATEWAY, type GatewayEntry, type LoadedMesh } from "./mesh-file.ts";
@@ -51,6 +52,8 @@ export class DevSecurity implements AsyncDisposable {
     const wanted = new Map(
       Object.entries(agents).map(([name, { role }]) => [name, roleOf(name, role)]),
     );
+    const { consoleRole } = await import("@plexus/gateway");
+    wanted.set(CONSOLE, consoleRole(CONSOLE, [...wanted.values()], { write: true }));
     if (gateway) {
       if (wanted.has(GATEWAY))
         throw new UsageError(
@@ -93,7 +96,7 @@ async function bareGatewayRole(entry: GatewayEntry): Promise<Role> {
 }
 
 function roleOf(agent: string, declared: Role | undefined): Role {
-  if (agent === ADMIN.name || agent === OWN_PRINCIPAL) {
+  if (agent === ADMIN.name || agent === OWN_PRINCIPAL || agent === CONSOLE) {
     throw new UsageError(`agents.${agent}: with --secure, that name is taken. Rename the entry.`);
   }
   if (declared !== undefined) return declared;

@@ -8,7 +8,7 @@ import { ownStyle } from "../terminal/terminal.ts";
 /** What `plexus dev` tells. */
 export type DevEvent =
   | ProcessEvent
-  | ({ readonly event: "broker"; readonly mesh: string } & BrokerFacts)
+  | ({ readonly event: "broker"; readonly mesh: string; readonly console: string } & BrokerFacts)
   | {
       readonly event: "ready";
       readonly process: string;
@@ -73,8 +73,12 @@ function linesOf(
   later: (line: string) => void,
 ): string[] {
   const line = describe(event);
-  if (event.event === "broker" && event.embedded)
-    return [line, aboutStore(event), ...(event.authority ? [SECURED] : [])];
+  if (event.event === "broker") {
+    const first = [`console at ${paint("cyan", event.console)}`, line];
+    return event.embedded
+      ? [...first, aboutStore(event), ...(event.authority ? [SECURED] : [])]
+      : first;
+  }
   if (words === undefined) return [line];
   if (event.event === "line" && event.stream === "stderr") {
     const held = words.holding;

@@ -1,5 +1,5 @@
 import { connect, frontOf } from "@plexus/mesh";
-import { Command } from "commander";
+import { Command, Option } from "commander";
 import {
   meshCommand,
   nameArgument,
@@ -61,6 +61,7 @@ async function serve(file: string | undefined, flags: ServeOptions): Promise<voi
     const who = options.callers ? "known callers" : "every program on this machine";
     if (json) printJson({ mesh: mesh.mesh, url: gateway.url, address: gateway.address, metrics });
     else print(`Gateway of mesh ${mesh.mesh} at ${gateway.address} for ${who}. Ctrl-C ends it.`);
+    if (options.console && !json) print(`Console: ${gateway.url}/console/`);
     await fired(signal);
     if (!json) note("Waiting for open calls; Ctrl-C again ends at once.");
   });
@@ -70,27 +71,47 @@ function keyCommand(): Command {
   return new Command("key")
     .description("make an API key, and print the entry that admits it")
     .argument("<name>", "who it is for", nameArgument)
-    .requiredOption(
-      "--agents <list>",
-      'what it may call, comma separated: "desk", "desk.quote" or "*"',
+    .option("--agents <list>", 'what it may call, comma separated: "desk", "desk.quote" or "*"')
+    .addOption(
+      new Option(
+        "--console <right>",
+        "admit it to the console, which shows the whole mesh",
+      ).choices(["read", "write"]),
     )
     .option("--json", "machine-readable output")
-    .action(async (name: string, options: { agents: string; json?: true }) => {
-      const { checkGatewayOptions, createApiKey } = await import("@plexus/gateway");
-      const { key, hash } = createApiKey();
-      const entry = { name, hash, agents: options.agents.split(",").map((one) => one.trim()) };
-      try {
-        checkGatewayOptions({ secret: undefined, callers: { keys: [entry] } });
-      } catch {
-        throw new UsageError(
-          '--agents takes names such as "desk", "desk.quote" or "*", with commas between them.',
+    .action(
+      async (
+        name: string,
+        options: { agents?: string; console?: "read" | "write"; json?: true },
+      ) => {
+        if ((options.agents ?? options.console) === undefined)
+          throw new UsageError(
+            "Say what the key is for: --agents <list>, --console <right>, or both.",
+          );
+        const { checkGatewayOptions, createApiKey } = await import("@plexus/gateway");
+        const { key, hash } = createApiKey();
+        const entry = {
+          name,
+          hash,
+          agents: options.agents?.split(",").map((one) => one.trim()) ?? [],
+          ...(options.console && { console: options.console }),
+        };
+        try {
+          checkGatewayOptions({ secret: undefined, callers: { keys: [entry] } });
+        } catch {
+          throw new UsageError(
+            '--agents takes names such as "desk", "desk.quote" or "*", with commas between them.',
+          );
+        }
+        if (options.json) return printJson({ key, entry });
+        print(`Give this key to ${name}. It is stored nowhere:\n\n  ${key}\n`);
+        print(
+          "Add this to gateway: { callers: { keys: [ … ] } } in the mesh file. It is no secret:\n",
         );
-      }
-      if (options.json) return printJson({ key, entry });
-      print(`Give this key to ${name}. It is stored nowhere:\n\n  ${key}\n`);
-      print(
-        "Add this to gateway: { callers: { keys: [ … ] } } in the mesh file. It is no secret:\n",
-      );
-      print(`  { name: "${name}", agents: ${JSON.stringify(entry.agents)}, hash: "${hash}" },`);
-    });
+        const right = options.console ? `, console: "${options.console}"` : "";
+        print(
+          `  { name: "${name}", agents: ${JSON.stringify(entry.agents)}${right}, hash: "${hash}" },`,
+        );
+      },
+    );
 }

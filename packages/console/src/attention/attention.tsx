@@ -1,7 +1,7 @@
-import { Action, Empty, Loaded, Page, Table, call, param, useData } from "../ui/index.ts";
+import { Action, Empty, Loaded, Page, Table, call, useData } from "../ui/index.ts";
 
 export function Attention() {
-  const halts = useData("attention/halts", { page: param("page") });
+  const halts = useData("attention/halts", {});
   return (
     <Page title="Needs attention" command="plexus agents">
       <Loaded of={halts}>

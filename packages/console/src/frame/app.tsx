@@ -5,7 +5,7 @@ import { Toast } from "../ui/action.tsx";
 import { Empty, Failure, Page } from "../ui/page.tsx";
 import { post, session, type Problem } from "./api.ts";
 import { Navigation } from "./navigation.tsx";
-import { match, place, type PageEntry } from "./router.ts";
+import { match, param, place, setParams, type PageEntry } from "./router.ts";
 import { SignIn } from "./sign-in.tsx";
 
 const focusPage = () => document.querySelector("main")?.focus({ preventScroll: true });
@@ -13,11 +13,13 @@ const focusPage = () => document.querySelector("main")?.focus({ preventScroll: t
 export function App({ pages }: { pages: readonly PageEntry[] }) {
   const [refusal, setRefusal] = useState<Problem>();
   const { path } = place.value;
+  const secret = param("sign-in");
   useEffect(() => {
-    post("session")
+    post(secret ? "sign-in" : "session", { secret })
       .then(async (answer) => (session.value = (await answer.json()) as Session))
-      .catch((error: Problem) => session.value === null || setRefusal(error));
-  }, []);
+      .catch((error: Problem) => (secret || session.value !== null) && setRefusal(error))
+      .finally(() => secret && setParams({ "sign-in": undefined }));
+  }, [secret]);
   useEffect(() => {
     focusPage();
     scrollTo(0, 0);

@@ -4,7 +4,7 @@ import { Command, Failure } from "../ui/page.tsx";
 import { post, session, type Problem } from "./api.ts";
 
 export function SignIn({ refusal }: { refusal: Problem | undefined }) {
-  const [error, setError] = useState(refusal);
+  const [error, setError] = useState<Problem>();
   const submit = (event: Event) => {
     event.preventDefault();
     post("sign-in", Object.fromEntries(new FormData(event.target as HTMLFormElement)))
@@ -20,9 +20,12 @@ export function SignIn({ refusal }: { refusal: Problem | undefined }) {
           Key or token
           <input name="secret" type="password" autocomplete="current-password" required />
         </label>
-        <Failure error={error} />
+        <Failure error={error ?? refusal} />
         <button class="primary">Sign in</button>
-        <p class="muted">The gateway's operator makes a key with:</p>
+        <p class="muted">
+          On your own machine, open the whole address that the command has printed. A gateway's
+          operator makes a key with:
+        </p>
         <Command text="plexus gateway key <name> --console write" />
       </form>
     </main>

@@ -43,6 +43,8 @@ export const rights = z.strictObject({
   /** Names without their parameters, or `"*"`. Default: none. */
   topics: z.array(z.string()).default([]),
   states: z.array(z.string()).default([]),
+  /** Admits it to the console, which shows the whole mesh, whatever the lists above say. A token also needs the scope `console:read` or `console:write`. */
+  console: z.enum(["read", "write"]).optional(),
   /** Whose queue its tasks wait in. */
   tenant: name.optional(),
   /** Requests at each gateway. */

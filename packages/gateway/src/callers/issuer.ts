@@ -70,9 +70,12 @@ export class Issuer {
     if (tenantClaim !== undefined && !isToken(tenant))
       return `The token's claim ${tenantClaim} names no tenant.`;
     const scopes = texts(claims["scope"] ?? claims["scp"]).flatMap((one) => one.split(" "));
+    const most = this.options.console;
     const who = {
       principal: `jwt:${issuer} ${claims.sub}`,
       tenant,
+      ...(most && scopes.includes("console:read") && { console: "read" as const }),
+      ...(most && scopes.includes("console:write") && { console: most }),
       expiresAt: claims.exp! * 1_000,
     };
     return {

@@ -1,12 +1,65 @@
+import { Workspaces } from "@plexus/core";
+import { storedDataOf, type TopicLag } from "@plexus/mesh";
 import { z } from "zod";
-import { pageNumber, paged } from "./frame/paging.ts";
 import { read, write, type Backend } from "./frame/route.ts";
 
+/** A subscription lags with so many events before it, or with any while it has taken none for so long. */
+const LAG_EVENTS = 1_000;
+const LAG_MS = 30_000;
+const MAX_WORKSPACES = 100;
+
+const nothing = z.object({});
+
+/** What needs attention and has no page of its own. Each kind is a route, so that one that fails hides no other. */
 export const attentionRoutes = ({ mesh }: Backend) => ({
-  "attention/halts": read(z.object({ page: pageNumber }), ({ page }) => paged(mesh.halts().map(({ agent = "*" }) => ({ target: agent })), page)),
+  "attention/partitions": read(nothing, async () =>
+    [...Map.groupBy(await mesh.agents.shards(), ({ entity }) => entity)]
+      .map(([entity, shards]) => ({
+        entity,
+        of: shards.length,
+        ownerless: shards.filter(({ state }) => state !== "held").length,
+        hosts: mesh.agents(entity).length,
+      }))
+      .filter(({ ownerless }) => ownerless > 0),
+  ),
+  "attention/subscriptions": read(nothing, async () => {
+    const topics = (await mesh.topics()).filter(({ consumers }) => consumers > 0);
+    const all = await Promise.all(topics.map(({ topic }) => mesh.topics.lag(topic)));
+    return all
+      .flat()
+      .filter(lags)
+      .toSorted((a, b) => b.pending - a.pending);
+  }),
+  "attention/conflicts": read(nothing, async () => {
+    if (mesh.agents(Workspaces.name).length === 0) return [];
+    const names = (await storedDataOf(mesh).workspaces()).slice(0, MAX_WORKSPACES);
+    const open = names.map(async (workspace) =>
+      (await mesh.workspace(workspace).conflicts()).map(({ id, by, message }) => ({
+        workspace,
+        id,
+        by,
+        message,
+      })),
+    );
+    return (await Promise.all(open)).flat();
+  }),
+  "attention/halts": read(nothing, () =>
+    mesh
+      .halts()
+      .map(({ agent = "*", capability, by, at, reason }) => ({
+        target: capability ? `${agent}.${capability}` : agent,
+        by,
+        at,
+        reason,
+      })),
+  ),
   "attention/resume": write(
     z.object({ target: z.string() }),
     ({ target }) => target,
-    async ({ target }) => void (await mesh.resume(target)),
+    ({ target }) => mesh.resume(target),
   ),
 });
+
+function lags({ pending, lastActive = 0 }: TopicLag): boolean {
+  return pending >= LAG_EVENTS || (pending > 0 && Date.now() - lastActive > LAG_MS);
+}

@@ -1,24 +1,49 @@
-import { Refusal } from "../base/errors.ts";
 import type { Edge } from "../server/edge.ts";
 import { sendJson } from "../server/exchange.ts";
+import { Access } from "./frame/access.ts";
 import { Dispatch } from "./frame/dispatch.ts";
 import { FILES, sendFile } from "./frame/site.ts";
 import type { ConsoleOptions } from "./options.ts";
 
 const API = "/console/api/";
+const HEADERS = new Map([
+  [
+    "content-security-policy",
+    "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'",
+  ],
+  ["x-frame-options", "DENY"],
+  ["x-content-type-options", "nosniff"],
+  ["cross-origin-resource-policy", "same-origin"],
+  ["referrer-policy", "same-origin"],
+  ["cache-control", "no-store"],
+]);
 
+/** Serves the console. Its files and its routes are loaded by the first request for them. */
 export function mountConsole(edge: Edge, { local }: ConsoleOptions): void {
-  const { app } = edge;
+  const { app, mesh } = edge;
+  const access = new Access(edge, local);
   let dispatch: Promise<Dispatch> | undefined;
-  for (const [name, type] of Object.entries(FILES))
-    app.get(`/console/${name}`, (c) => sendFile(c, name, type));
+  for (const path of ["/", "/console"]) app.get(path, (c) => c.redirect("console/"));
+  for (const [name, type] of Object.entries(FILES)) {
+    app.get(`/console/${name}`, (c) => {
+      c.env.outgoing.setHeaders(HEADERS);
+      return sendFile(c, name, type);
+    });
+  }
   app.post(`${API}*`, async (c) => {
-    if (edge.settings.callers)
-      throw new Refusal(403, "UNAUTHORIZED", "The console is for this machine.");
-    const viewer = { name: "local", canWrite: local === "write" };
     const name = c.req.path.slice(API.length);
+    c.env.outgoing.setHeaders(HEADERS);
+    access.demandOwnPage(c);
+    if (name === "sign-out") return sendJson(c, 200, access.signOut(c));
+    if (name === "sign-in")
+      return sendJson(c, 200, { ...(await access.signIn(c)), mesh: mesh.mesh, signedIn: true });
+    const viewer = await access.viewerOf(c);
     if (name === "session")
-      return sendJson(c, 200, { ...viewer, mesh: edge.mesh.mesh, signedIn: false });
+      return sendJson(c, 200, {
+        ...viewer,
+        mesh: mesh.mesh,
+        signedIn: Boolean(access.keptSecret(c)),
+      });
     dispatch ??= import("./routes.ts").then(({ routes }) => new Dispatch(edge, routes(edge)));
     return (await dispatch).answer(c, name, viewer);
   });

@@ -1,6 +1,8 @@
 import type { Backend } from "./frame/route.ts";
 // Needs attention, Data
 import { attentionRoutes } from "./attention.ts";
+import { recordRoutes } from "./data/records.ts";
+import { workspaceRoutes } from "./data/workspaces.ts";
 // Runs, Tasks
 import { runRoutes } from "./runs/routes.ts";
 import { taskRoutes } from "./tasks.ts";
@@ -17,6 +19,8 @@ import { taskRoutes } from "./tasks.ts";
 export const routes = (backend: Backend) => ({
   // Needs attention, Data
   ...attentionRoutes(backend),
+  ...recordRoutes(backend),
+  ...workspaceRoutes(backend),
   // Runs, Tasks
   ...runRoutes(backend),
   ...taskRoutes(backend),

@@ -33,6 +33,8 @@ export class Caller {
   readonly identity: Identity;
   /** A subject token that stands for this caller at all gateways. */
   readonly owner: string;
+  /** Its name in the audit trail. */
+  readonly actor: string;
   readonly tasks: CallerTasks;
   readonly topics: CallerTopics;
   readonly states: CallerStates;
@@ -44,6 +46,7 @@ export class Caller {
     this.#pass = new Pass(shared, identity, view);
     this.identity = identity;
     this.owner = this.#pass.owner;
+    this.actor = this.#pass.actor;
     this.tasks = new CallerTasks(this.#pass);
     this.topics = new CallerTopics(this.#pass);
     this.states = new CallerStates(this.#pass);

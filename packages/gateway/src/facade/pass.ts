@@ -35,9 +35,10 @@ export class Pass {
   readonly identity: Identity;
   /** Stands for the principal in subjects and keys. */
   readonly owner: string;
+  /** Stands for it in the audit trail. */
+  readonly actor: string;
   readonly #lists: readonly (readonly string[])[];
   readonly #seen = new WeakMap<Offer, OfferedAgent | undefined>();
-  readonly #actor: string;
 
   constructor(shared: Shared, identity: Identity, view: readonly string[] = ["*"]) {
     const { principal, tenant, agents } = identity;
@@ -46,7 +47,7 @@ export class Pass {
     this.owner = hash("sha256", JSON.stringify([principal, tenant])).slice(0, 32);
     this.#lists = [agents, view];
     // The audit trail is kept for ever, so it gets no person's name.
-    this.#actor = principal.replace(/^(token|jwt|did):.*/s, `$1:${this.owner}`);
+    this.actor = principal.replace(/^(token|jwt|did):.*/s, `$1:${this.owner}`);
   }
 
   mayCall(agent: string, capability: string): boolean {
@@ -141,7 +142,7 @@ export class Pass {
         action: `gateway.${action}`,
         target,
         outcome,
-        actor: this.#actor,
+        actor: this.actor,
         details,
       });
     } catch (error) {

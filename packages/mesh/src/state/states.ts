@@ -46,6 +46,12 @@ export class States {
     return own.access;
   }
 
+  /** For reading single keys without a copy of all. */
+  storeOf(contract: State): StateStore {
+    this.open(contract);
+    return this.#open.get(contract.name)!.parts.store;
+  }
+
   connectionLost(): void {
     for (const { parts } of this.#open.values()) parts.store.connectionLost();
   }

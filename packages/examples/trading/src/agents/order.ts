@@ -34,6 +34,7 @@ export function openOrder(station: Station): Part {
     booked: station.latency("fills"),
     total: station.latency("booked"),
   };
+  const leaving = new AbortController();
   let large: Promise<LargeOrderDesk> | undefined;
 
   async function execute(order: Order, signal: AbortSignal): Promise<OrderAnswer> {
@@ -72,7 +73,10 @@ export function openOrder(station: Station): Part {
     const hosted = await hostGraph(mesh, graph, { lease: LEASE });
     const runs = remoteGraph(mesh, graph);
     return {
-      see: (order, signal) => seeThrough(runs, order, (request) => approvals.ask(request, signal)),
+      see: (order, signal) =>
+        seeThrough(runs, order, (request, moot) =>
+          approvals.ask(request, AbortSignal.any([signal, moot, leaving.signal])),
+        ),
       async [Symbol.asyncDispose]() {
         await hosted.drain();
         await approvals[Symbol.asyncDispose]();
@@ -87,8 +91,10 @@ export function openOrder(station: Station): Part {
         {
           status: () => station.status(),
           async execute({ order, dueAt, sentAt, review }, { signal }) {
-            hops.orders.observe(since(sentAt));
-            executed.value += 1;
+            if (order.account === undefined) {
+              hops.orders.observe(since(sentAt));
+              executed.value += 1;
+            }
             station.inflight.value += 1;
             try {
               if (review !== undefined) {
@@ -107,7 +113,13 @@ export function openOrder(station: Station): Part {
         },
         { concurrency: CONCURRENCY },
       ),
-    prepare: () => Promise.resolve(),
+    async prepare({ clientOrder }) {
+      if (clientOrder) await (large ??= openLarge()); // now, so that loading delays no order
+    },
+    leave: () =>
+      leaving.abort(
+        new MeshError("AGENT_LOST", "This process leaves; the next one waits for the approval."),
+      ),
     async close() {
       await (await large)?.[Symbol.asyncDispose]();
     },

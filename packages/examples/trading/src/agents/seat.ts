@@ -70,6 +70,7 @@ export async function takeSeat(
     async [Symbol.asyncDispose]() {
       clearInterval(timer);
       await commands.unsubscribe();
+      part.leave?.();
       await hosted.drain();
       await part.close?.();
     },

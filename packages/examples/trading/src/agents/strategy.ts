@@ -1,6 +1,7 @@
 import { agents, OrderDesk } from "../contracts/contracts.ts";
 import { type Order, type StrategyName, toOrder } from "../strategies/decision.ts";
 import { EventTimeJoin, type JoinedInput } from "../analysis/event-time-join.ts";
+import { forClient } from "../books/client-order.ts";
 import { type LargeOrders, type Review, reviewOf } from "../books/large-order.ts";
 import { nowMicros } from "../base/micros.ts";
 import { defaultRiskLimits } from "../books/risk.ts";
@@ -34,6 +35,7 @@ export function openStrategy(station: Station, name: StrategyName): Part {
   const join = new EventTimeJoin<SignalEvent>();
   const strategy = createStrategy(strategies[name], defaultRiskLimits.capitalCents);
   let largeOrders: LargeOrders | undefined;
+  let owesClient = false;
   const lanes = new Lanes(MAX_PENDING, (error) => station.fail(error));
   const decisions = {
     hold: station.count("hold"),
@@ -70,6 +72,16 @@ export function openStrategy(station: Station, name: StrategyName): Part {
     if (answer.reduced) reduced.value += 1;
   }
 
+  function proposeToClient(order: Order, input: JoinedInput<SignalEvent>): void {
+    const large = forClient(order, input);
+    if (large === undefined) return;
+    owesClient = false;
+    const task = { ...large, dueAt: input.signal.dueAt, sentAt: nowMicros() };
+    mesh
+      .submit(OrderDesk, "execute", task, { key: large.order.id, anyInput: true })
+      .catch((error: unknown) => station.fail(error));
+  }
+
   /** A promise that comes back asks to wait with what follows. */
   function decide(
     inputs: readonly JoinedInput<SignalEvent>[],
@@ -87,6 +99,7 @@ export function openStrategy(station: Station, name: StrategyName): Part {
       const order = toOrder(decision);
       if (order === undefined) continue;
       sent.value += 1;
+      if (owesClient) proposeToClient(order, input);
       const review = reviewOf(order, input, largeOrders);
       wait = lanes.add(order.symbol, () => submit(order, review, dueAt, isNew));
       station.inflight.value = lanes.pending;
@@ -112,7 +125,8 @@ export function openStrategy(station: Station, name: StrategyName): Part {
 
   return {
     host: () => mesh.host(agents[name], { status: () => station.status() }),
-    async prepare({ replicas, shards, largeOrders: limits }) {
+    async prepare({ replicas, shards, largeOrders: limits, clientOrder = false }) {
+      owesClient = clientOrder && name === "trend" && seat.index === 0;
       largeOrders = limits;
       const own = shardsOf(seat, shards);
       const inflows = {

@@ -13,6 +13,7 @@ import {
 } from "@plexus/workflow";
 import * as z from "zod";
 import { LARGE_ORDER, OrderAnswer } from "./contracts.ts";
+import { outcomeOf } from "./order-outcome.ts";
 import { Order } from "../strategies/decision.ts";
 import {
   Analyst,
@@ -116,7 +117,7 @@ export function largeOrderGraph(
 export async function seeThrough(
   graph: Runs,
   large: LargeOrder,
-  ask: (request: ApprovalRequest) => Promise<Approval>,
+  ask: (request: ApprovalRequest, moot: AbortSignal) => Promise<Approval>,
 ): Promise<OrderAnswer> {
   const thread = large.order.id;
   const before = await stateOf(graph, thread);
@@ -129,7 +130,12 @@ export async function seeThrough(
     const [question] = result.interrupts;
     if (question === undefined) return result.output.answer;
     // An answer that is not taken is asked for again.
-    const resume = await ask(question.value as ApprovalRequest);
+    const moot = new AbortController();
+    const resume = await Promise.race([
+      ask(question.value as ApprovalRequest, moot.signal),
+      outcomeOf(graph, thread, moot.signal),
+    ]).finally(() => moot.abort());
+    if ("status" in resume) return resume; // a person has answered the run itself, in the console or the inbox
     result = await graph.invoke(new Command({ resume }), { thread, id: `${thread}/${asked}` });
   }
 }

@@ -40,6 +40,8 @@ export const RunPlan = z.object({
   modelWithinMs: z.int().min(1),
   /** How orders are treated that are large. Absent: none is. */
   largeOrders: LargeOrders.optional(),
+  /** The trend strategy also proposes one large order for a client. The run does not wait for its approval. */
+  clientOrder: z.boolean().optional(),
   /** Parts into which the symbols are divided. */
   shards: z.int().min(1).max(MAX_SHARDS),
 });

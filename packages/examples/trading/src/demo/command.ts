@@ -3,6 +3,7 @@ import {
   demoBroker,
   EXIT,
   type ExitCode,
+  fired,
   interruptible,
   modelInWords,
   positiveNumber,
@@ -24,11 +25,26 @@ import { simulate } from "../desk/simulate.ts";
 import { loadDataset } from "../market/dataset.ts";
 import { barsBefore, feedSchedule } from "../market/feed-schedule.ts";
 import { Chaos } from "./chaos.ts";
-import { type DemoOptions, replicaCount, runPlan, signalRate, symbolCount } from "./options.ts";
+import {
+  type DemoOptions,
+  replicaCount,
+  runPlan,
+  signalRate,
+  stays,
+  symbolCount,
+} from "./options.ts";
 import { adviserProcesses, startSeats } from "./processes.ts";
 import { reportJson, reportText, type Trials } from "./report.ts";
+import { startGuide } from "./guide.ts";
 import { LlmFaults } from "./llm-faults.ts";
 import { demoView } from "./view.ts";
+
+/** What the console shows of traces and model calls. */
+const RECORDING = {
+  PLEXUS_TRACES: process.env["PLEXUS_TRACES"] || "0.01",
+  PLEXUS_TRACES_CONTENT: process.env["PLEXUS_TRACES_CONTENT"] || "1",
+  PLEXUS_LLM_CALLS: process.env["PLEXUS_LLM_CALLS"] || "content",
+};
 
 /** `plexus demo`. Exit code 1 when anything was lost, the ledger is not what it must be, or a process cannot be kept running. */
 export function command(): Command {
@@ -56,16 +72,28 @@ export function command(): Command {
       "--llm-faults",
       "ask a stub model that fails 30 % of the time and is out in the middle of the run",
     )
+    .option(
+      "--stay",
+      "keep the mesh and its console after the report, until Ctrl-C; default of a plain run at a terminal",
+    )
+    .option("--no-stay", "end with the report")
     .option("--json", "end with one line of JSON; progress goes to stderr")
     .addHelpText("after", `\nRoles: ${Role.options.join(", ")}.`)
     .action(async (options: DemoOptions) => {
-      process.exitCode = await interruptible((stop) => runDemo(options, stop));
+      let earned: ExitCode | undefined;
+      const run = interruptible((stop) => runDemo(options, stop, (code) => (earned = code)));
+      // After the report, Ctrl-C is the ordinary way to leave.
+      process.exitCode = await run.catch((error: unknown) => earned ?? Promise.reject(error));
     });
   return withAccess(withSecurity(demo, ["server"]));
 }
 
 /** One run, shown while it lasts and reported at its end; `stop` ends it early but in order. */
-async function runDemo(options: DemoOptions, stop: AbortSignal): Promise<ExitCode> {
+async function runDemo(
+  options: DemoOptions,
+  stop: AbortSignal,
+  onStay: (code: ExitCode) => void,
+): Promise<ExitCode> {
   const plan = runPlan(options, feedSchedule(loadDataset(), { symbols: 0, seed: 0 }).length);
   const out = options.json ? process.stderr : process.stdout;
   const view = demoView(out, plan);
@@ -80,12 +108,20 @@ async function runDemo(options: DemoOptions, stop: AbortSignal): Promise<ExitCod
     `Plexus trading demo: ${desk.seatNames.length} agent processes, nats-server ${broker.version} at ${broker.address}, mesh ${broker.mesh}`,
   );
   if (security) say(securityInWords(security));
+  const staying = stays(options);
+  await using pages = options.json && !staying ? undefined : await broker.console();
+  if (pages) say(`Console: ${pages.url}`);
+  await using guide = pages && plan.clientOrder ? await startGuide(pages, say) : undefined;
   if (model !== undefined) say(`Headlines and commentary by ${model}.`);
   if (faults) say(`The model is a stub at ${faults.address}, which fails 30 % of the time.`);
-  stop.addEventListener("abort", () =>
-    say("Stopping: what was published is still processed. Press Ctrl-C again to leave at once."),
-  );
-  await using processes = await startSeats(broker, plan.replicas, faults?.env);
+  const stopping = () =>
+    say("Stopping: what was published is still processed. Press Ctrl-C again to leave at once.");
+  stop.addEventListener("abort", stopping);
+  const records = guide && !security && options.server === undefined;
+  await using processes = await startSeats(broker, plan.replicas, {
+    ...(records && RECORDING),
+    ...faults?.env,
+  });
   const progress = (): Progress => desk.progress();
   faults?.follow({ plan, progress, say });
   using chaos = options.chaos && new Chaos({ plan, processes, broker, desk, progress, say });
@@ -107,7 +143,7 @@ async function runDemo(options: DemoOptions, stop: AbortSignal): Promise<ExitCod
   };
   // A user who has stopped the run does not want to wait, and without it there is still the report.
   const scaling =
-    chaos && !outcome.stopped
+    chaos && !outcome.stopped && !staying
       ? await scale().catch((error: Error) => say(`No scorecard: ${error.message}`))
       : undefined;
   const trials: Trials = {
@@ -131,7 +167,19 @@ async function runDemo(options: DemoOptions, stop: AbortSignal): Promise<ExitCod
       audit,
     });
   const sound = outcome.lost === 0 && outcome.error === undefined && trials.ledgerMatches !== false;
-  return sound ? EXIT.ok : EXIT.failed;
+  const code = sound ? EXIT.ok : EXIT.failed;
+  if (guide === undefined || stop.aborted) return code;
+  if (staying) {
+    chaos?.[Symbol.dispose]();
+    stop.removeEventListener("abort", stopping);
+    onStay(code);
+    say(`\n${guide.next()}\nThe mesh keeps running until you press Ctrl-C.`);
+    await fired(stop);
+  } else
+    say(
+      "\nThe console ends here. To approve the large order in your own time, run the demo with --stay.",
+    );
+  return code;
 }
 
 /** Whether the run has ended with the ledger that one process computes, undisturbed, from the same bars and what the model said. */

@@ -1,3 +1,4 @@
+import { isatty } from "node:tty";
 import {
   InvalidArgumentError,
   positiveNumber,
@@ -18,6 +19,8 @@ export interface DemoOptions extends SecurityFlags {
   readonly chaos?: true;
   /** Have the agents ask a stub model that fails. */
   readonly llmFaults?: true;
+  /** Keep the mesh and its console after the report. */
+  readonly stay?: boolean;
   readonly json?: true;
   /** A broker that runs already; otherwise the demo brings its own. */
   readonly server?: string;
@@ -32,6 +35,17 @@ const STUB_WITHIN_MS = 1_000;
 const LOAD_SYMBOLS = 100;
 const LOAD_SECONDS = 20;
 
+/** Whether a run is for a person to look at: then a large order waits in the console. Measurements and trials have none. */
+function isTour({ stay, json, rate, chaos, llmFaults, server }: DemoOptions): boolean {
+  return stay === true || (json ?? rate ?? chaos ?? llmFaults ?? server) === undefined;
+}
+
+/** Unless it is told, the demo stays only where a person can end it, and has not said how long it is to run. */
+export function stays(options: DemoOptions): boolean {
+  const attended = isatty(0) && isatty(1) && !process.env["CI"];
+  return options.stay ?? (attended && isTour(options) && options.seconds === undefined);
+}
+
 /** With `--rate` alone the load comes from synthetic symbols, because the real bars would soon be used up. */
 export function runPlan(options: DemoOptions, realBars: number): RunPlan {
   const { rate = DEFAULT_RATE, seed } = options;
@@ -44,6 +58,7 @@ export function runPlan(options: DemoOptions, realBars: number): RunPlan {
     rate,
     bars: symbols === 0 ? Math.min(bars, realBars) : bars,
     ...(options.llmFaults === true ? { modelWithinMs: STUB_WITHIN_MS } : {}),
+    ...(isTour(options) && { clientOrder: true }),
     replicas: { ...(options.chaos === true ? CHAOS_REPLICAS : {}), ...options.replicas },
   });
 }

@@ -6,8 +6,12 @@ export const StrategyName = z.enum(["trend", "reversion", "regime"]);
 export type StrategyName = z.infer<typeof StrategyName>;
 
 /** A book is what one strategy does in one symbol: the unit of accounting, of risk and of ordering. */
-export function bookKey(book: { strategy: string; symbol: string }): string {
-  return `${book.strategy}:${book.symbol}`;
+export function bookKey(book: {
+  strategy: string;
+  symbol: string;
+  account?: string | undefined;
+}): string {
+  return `${book.account === undefined ? "" : `${book.account}:`}${book.strategy}:${book.symbol}`;
 }
 
 const Decided = {
@@ -40,6 +44,8 @@ export type Decision = z.infer<typeof Decision>;
 export const Order = z.object({
   ...Trade,
   id: z.string(),
+  /** A client's, whose books are no part of the ledger. Absent: the desk's own. */
+  account: z.string().optional(),
   side: z.enum(["buy", "sell"]),
 });
 export type Order = z.infer<typeof Order>;

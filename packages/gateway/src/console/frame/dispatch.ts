@@ -64,7 +64,7 @@ export class Dispatch {
     const entry = {
       action: `console.${name.replaceAll("/", ".")}`,
       target: route.target!(input).slice(0, 200) || mesh.mesh,
-      actor: viewer.name,
+      actor: viewer.actor,
       from: c.env.incoming.socket.remoteAddress,
     };
     if (!viewer.canWrite) {

@@ -6,8 +6,10 @@ export type Backend = Edge;
 
 /** Who uses the console. */
 export interface Viewer {
-  /** `key:ada`, `token:ada`, `local`: what is recorded as the actor. */
+  /** `key:ada`, `token:ada`, `local` */
   readonly name: string;
+  /** For what is kept for ever: the same, but with a pseudonym in the place of a token's subject. */
+  readonly actor: string;
   readonly canWrite: boolean;
 }
 

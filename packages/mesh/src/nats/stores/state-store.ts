@@ -73,6 +73,19 @@ export class StateStore {
     return this.#values.write(this.#key(record.key), encodeState(record), options);
   }
 
+  /** All keys, removed ones included. */
+  async keys(): Promise<string[]> {
+    const keys: string[] = [];
+    for (const part of await this.#values.keys(`${KEYS}*`)) {
+      let key = unescapeKey(part.slice(KEYS.length));
+      // A long key has only its hash in the subject.
+      const found = key === undefined && (await this.#values.read(part));
+      if (found) key = this.#decode(found)?.record.key;
+      if (key !== undefined) keys.push(key);
+    }
+    return keys;
+  }
+
   /** Writes something that is no record, and resolves with its sequence: everything confirmed before it was asked for lies before it. */
   barrier(): Promise<number> {
     return this.#values.write(BARRIER, new Uint8Array(0), { timeoutMs: WRITE_TIMEOUT_MS });

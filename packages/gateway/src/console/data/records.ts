@@ -1,0 +1,103 @@
+import { MeshError, quote, raceSignal, toJson } from "@plexus/core";
+import { storedDataOf } from "@plexus/mesh";
+import { z } from "zod";
+import { pageNumber, paged } from "../frame/paging.ts";
+import { read, type Backend } from "../frame/route.ts";
+
+const SIZE = 25;
+const MAX_VALUE = 50_000;
+/** Of one key of a journal, the newest appends. */
+const MAX_OF_KEY = 1_000;
+
+const listing = z.object({ q: z.string().default(""), page: pageNumber });
+const one = z.object({ name: z.string(), key: z.string().optional(), page: pageNumber });
+
+/** Topics, journals and states. */
+export function recordRoutes({ mesh }: Backend) {
+  const stored = storedDataOf(mesh);
+  return {
+    "data/topics": read(listing, async ({ q, page }) =>
+      paged(
+        (await mesh.topics()).filter(({ topic }) => topic.includes(q)),
+        page,
+      ),
+    ),
+    "data/journals": read(listing, async ({ q, page }) =>
+      paged(
+        (await mesh.journals.list()).filter(({ journal }) => journal.includes(q)),
+        page,
+      ),
+    ),
+    "data/states": read(listing, async ({ q, page }) =>
+      paged(
+        (await stored.states()).filter(({ state }) => state.includes(q)),
+        page,
+      ),
+    ),
+
+    "data/topic": read(one, async ({ name, page }, { signal }) => {
+      const info = (await mesh.topics()).find(({ topic }) => topic === name);
+      if (!info) throw new MeshError("NO_TOPIC", `There is no durable topic ${quote(name)}.`);
+      const { from, to, ...place } = sequencesOf(info, page);
+      const rows: { sequence: number; subject: string; at: number; value: unknown }[] = [];
+      const enough = Promise.withResolvers<void>();
+      await using replay = await mesh.subscribe(
+        await mesh.topics.get(name),
+        (value, { sequence, subject, storedAt: at }) => {
+          if (sequence <= to) rows.unshift({ sequence, subject, at, value: bounded(value) });
+          if (sequence >= to) enough.resolve();
+        },
+        { from: { sequence: from } },
+      );
+      await raceSignal(Promise.race([enough.promise, replay.caughtUp]), signal);
+      return { info, lags: await mesh.topics.lag(name), events: { ...place, rows } };
+    }),
+
+    "data/journal": read(one, async ({ name, key, page }, { signal }) => {
+      const info = (await mesh.journals.list()).find(({ journal }) => journal === name);
+      if (!info) throw new MeshError("NO_JOURNAL", `There is no journal ${quote(name)}.`);
+      const { from, to, ...place } = sequencesOf(info, page);
+      const range = key ? {} : { from: { sequence: from }, to: { sequence: to } };
+      const appends = [];
+      for await (const events of stored.appends(name, key, { ...range, signal })) {
+        appends.unshift(
+          events.map(({ id, sequence, key: of, type, at, data }) => ({
+            id,
+            sequence,
+            key: of,
+            type,
+            at,
+            value: bounded(data),
+          })),
+        );
+        appends.splice(MAX_OF_KEY);
+      }
+      const rows = appends.flatMap((events) => events.toReversed());
+      return { info, events: key ? paged(rows, page, SIZE) : { ...place, rows } };
+    }),
+
+    "data/state": read(one, async ({ name, key, page }) => {
+      const keys = paged(await stored.stateKeys(name, key), page, SIZE);
+      const entries = await stored.stateEntries(name, keys.rows);
+      return {
+        ...keys,
+        rows: entries.map((entry) => Object.assign(entry, { value: bounded(entry.value) })),
+      };
+    }),
+  };
+}
+
+/** The part of a stream that a page shows, counted from its end. */
+function sequencesOf(stream: { firstSequence: number; lastSequence: number }, wanted: number) {
+  const total = stream.lastSequence - Math.max(1, stream.firstSequence) + 1;
+  const page = Math.max(1, Math.min(wanted, Math.ceil(total / SIZE)));
+  const to = stream.lastSequence - (page - 1) * SIZE;
+  return { from: Math.max(1, to - SIZE + 1), to, total, page, size: SIZE };
+}
+
+function bounded(value: unknown): unknown {
+  const text = JSON.stringify(toJson(value)) ?? "";
+  return text.length > MAX_VALUE
+    ? `${text.slice(0, MAX_VALUE)}… (the command shows all of it)`
+    : value;
+}

@@ -1,0 +1,104 @@
+import {
+  MeshError,
+  Workspaces,
+  didYouMean,
+  escapeKey,
+  isMeshError,
+  quote,
+  state,
+  token,
+  unescapeKey,
+} from "@plexus/core";
+import { z } from "zod";
+import { archivedEvents, type ArchivedEvent } from "./journals/archive.ts";
+import { readRecords, type Range } from "./journals/record-reader.ts";
+import type { Mesh } from "./mesh.ts";
+import { ciphertextIn, type StateRecord } from "./nats/stores/state-record.ts";
+import { Streams } from "./nats/streams/streams.ts";
+import { sessionOf } from "./session-of.ts";
+
+/** What stands under a key of a shared state. */
+export interface StoredEntry {
+  readonly key: string;
+  readonly revision: number;
+  readonly at: number;
+  readonly value?: unknown;
+  /** Why there is no value. */
+  readonly absent?: "removed" | "encrypted" | "untrusted";
+}
+
+/** What a mesh stores, for tools that have no contracts. Looking creates nothing, keeps no copy, and leaves forgettable data encrypted. */
+export interface StoredData {
+  states(): Promise<{ state: string; storage: "file" | "memory"; bytes: number }[]>;
+  /** In order, removed ones included. Rejects with `INVALID_INPUT` if there is no such state. */
+  stateKeys(state: string, containing?: string): Promise<string[]>;
+  stateEntries(state: string, keys: readonly string[]): Promise<StoredEntry[]>;
+  /** The appends to a journal that exists, the oldest first. */
+  appends(journal: string, key: string | undefined, range: Range): AsyncIterable<ArchivedEvent[]>;
+  workspaces(): Promise<string[]>;
+}
+
+export function storedDataOf(mesh: Mesh): StoredData {
+  const session = sessionOf(mesh);
+  const streams = new Streams(session.requireOpen().link);
+  const states: StoredData["states"] = async () =>
+    (await streams.list(`${mesh.mesh}.state.>`)).map(({ config, state: { bytes } }) => ({
+      state: config.name.slice(`${mesh.mesh}-state-`.length),
+      storage: config.storage,
+      bytes,
+    }));
+  const storeOf = async (name: string) => {
+    const all = await states();
+    const found = all.find((one) => one.state === name);
+    if (found)
+      return session.states.storeOf(state(name, { schema: z.unknown(), storage: found.storage }));
+    const near = didYouMean(
+      name,
+      all.map((one) => one.state),
+    );
+    throw new MeshError("INVALID_INPUT", `There is no state ${quote(name)} in this mesh.${near}`);
+  };
+  return {
+    states,
+    stateKeys: async (name, containing = "") =>
+      (await (await storeOf(name)).keys()).filter((key) => key.includes(containing)).toSorted(),
+    async stateEntries(name, keys) {
+      const store = await storeOf(name);
+      const entries: StoredEntry[] = [];
+      for (const key of keys) {
+        const found = await store.read(key);
+        if (found)
+          entries.push({
+            key: found.record.key,
+            revision: found.revision,
+            at: found.storedAt,
+            ...contentOf(found.record),
+          });
+      }
+      return entries;
+    },
+    async *appends(journal, key, range) {
+      const { services } = session.journals;
+      const source = {
+        stream: services.store.stream(token("Journal", journal)),
+        subject: services.runtime.subjects.journal(journal, key ? escapeKey(key) : "*"),
+        open: () => Promise.resolve(),
+      };
+      for await (const record of readRecords(services, source, range)) yield archivedEvents(record);
+    },
+    async workspaces() {
+      const { store, runtime } = session.entities.servicesOf(Workspaces.name);
+      const info = await streams.info(store.journal, runtime.subjects.logOf(Workspaces.name));
+      return Object.keys(info?.state.subjects ?? {})
+        .flatMap((subject) => unescapeKey(subject.split(".").at(-1)!) ?? [])
+        .toSorted();
+    },
+  };
+}
+
+function contentOf(record: StateRecord): Pick<StoredEntry, "value" | "absent"> {
+  const { value } = record;
+  if (value === undefined) return { absent: "removed" };
+  if (isMeshError(value)) return { absent: "untrusted" };
+  return ciphertextIn(record) ? { absent: "encrypted" } : { value };
+}
