@@ -1,0 +1,117 @@
+import { NULL_DIGEST, seqOf } from "./messages.ts";
+import type {
+  Batch,
+  Commit,
+  NewView,
+  PrePrepare,
+  Prepare,
+  PreparedProof,
+  Proposal,
+  StableProof,
+  ViewChange,
+} from "./messages.ts";
+
+/** The state at a checkpoint, cut into parts. */
+export interface Snapshot {
+  readonly digests: readonly string[];
+  readonly parts: readonly Uint8Array[];
+}
+
+/**
+ * What a replica must still know after a restart. A disk may drop a `view` fact for the next one, and for a `stable` fact
+ * all earlier facts up to its `seq`.
+ */
+export type Fact =
+  | { type: "view"; message: ViewChange | NewView }
+  | { type: "batch"; seq: number; digest: string; batch: Batch }
+  | { type: "accepted"; seq: number; prePrepare: PrePrepare }
+  | { type: "prepared"; seq: number; proof: PreparedProof }
+  | { type: "committed"; seq: number; commits: readonly Commit[] }
+  | { type: "stable"; seq: number; proof: StableProof; snapshot: Snapshot | undefined };
+
+/** All that is known of one sequence number. */
+export class Slot {
+  /** The last pre-prepare that this replica has voted for. */
+  accepted: PrePrepare | undefined;
+  /** Of the last view in which it has prepared. */
+  prepared: PreparedProof | undefined;
+  committed: readonly Commit[] | undefined;
+  /** By digest. Those of earlier views stay: a proof that only others hold may bring one back. */
+  readonly batches = new Map<string, Batch>();
+
+  // Not on disk. One vote of each replica, that of its highest view: a liar cannot fill the memory.
+  readonly prepares = new Map<string, Prepare>();
+  readonly commits = new Map<string, Commit>();
+  /** A proposal of a view in which this replica does not vote. */
+  overheard: Proposal | undefined;
+
+  /** Of the batch that has this number, as far as is known. */
+  get digest(): string | undefined {
+    return (this.committed?.[0] ?? this.accepted)?.digest;
+  }
+
+  get batch(): Batch | undefined {
+    const { digest } = this;
+    if (digest === undefined) return undefined;
+    return digest === NULL_DIGEST ? [] : this.batches.get(digest);
+  }
+}
+
+/** The paper's message log: a fold of facts, the same while running and after a restart. */
+export class Log {
+  /** By which this replica has left its last view, or entered this one. */
+  lastChange: ViewChange | NewView | undefined;
+  stable: StableProof = [];
+  readonly slots = new Map<number, Slot>();
+  /** Of the stable checkpoint and later ones. */
+  readonly snapshots = new Map<number, Snapshot>();
+
+  get view(): number {
+    return this.lastChange?.view ?? 0;
+  }
+
+  /** False while it waits for `view` to begin. */
+  get active(): boolean {
+    return this.lastChange?.type !== "view-change";
+  }
+
+  /** h, the low watermark. */
+  get low(): number {
+    return seqOf(this.stable);
+  }
+
+  slot(seq: number): Slot {
+    let slot = this.slots.get(seq);
+    if (!slot) this.slots.set(seq, (slot = new Slot()));
+    return slot;
+  }
+
+  apply(fact: Fact): void {
+    switch (fact.type) {
+      case "view":
+        this.lastChange = fact.message;
+        break;
+      case "batch":
+        this.slot(fact.seq).batches.set(fact.digest, fact.batch);
+        break;
+      case "accepted":
+        this.slot(fact.seq).accepted = fact.prePrepare;
+        break;
+      case "prepared":
+        this.slot(fact.seq).prepared = fact.proof;
+        break;
+      case "committed":
+        this.slot(fact.seq).committed = fact.commits;
+        break;
+      case "stable":
+        this.stable = fact.proof;
+        dropUpTo(this.slots, fact.seq);
+        dropUpTo(this.snapshots, fact.seq);
+        if (fact.snapshot) this.snapshots.set(fact.seq, fact.snapshot);
+    }
+  }
+}
+
+export function dropUpTo(bySeq: Map<number, unknown>, last: number): void {
+  for (const seq of bySeq.keys()) if (seq <= last) bySeq.delete(seq);
+}

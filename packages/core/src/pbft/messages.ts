@@ -1,0 +1,122 @@
+// The paper's letters: v is `view`, n is `seq`, d is `digest`, i and c are `from`, σ is `signature`.
+
+export type Signed<Body = { readonly type: string }> = Body & {
+  readonly from: string;
+  readonly signature: string;
+};
+
+/** ⟨REQUEST, o, t, c⟩σc. A client has a session for each of its processes, with one request under way in each. */
+export type Request = Signed<{
+  type: "request";
+  session: string;
+  timestamp: number;
+  operation: Uint8Array;
+}>;
+
+/** ⟨REPLY, t, c, i, r⟩σi. It needs no view: clients send to all. No result: the session is forgotten. */
+export type Reply = Signed<{
+  type: "reply";
+  client: string;
+  session: string;
+  timestamp: number;
+  result: Uint8Array | null;
+}>;
+
+/** What gets one sequence number. The empty batch is the paper's null request. */
+export type Batch = readonly Request[];
+export const NULL_DIGEST = "";
+export const BATCH_REQUESTS = 64;
+export const BATCH_BYTES = 512 * 1024;
+
+export function bytesIn(batch: Batch): number {
+  return batch.reduce((sum, { operation }) => sum + operation.length, 0);
+}
+
+/** "In this view, this batch has this number." */
+export interface Claim {
+  readonly view: number;
+  readonly seq: number;
+  readonly digest: string;
+}
+
+export function matches(a: Claim, b: Claim): boolean {
+  return a.view === b.view && a.seq === b.seq && a.digest === b.digest;
+}
+
+/** ⟨PRE-PREPARE, v, n, d⟩σp */
+export type PrePrepare = Signed<Claim & { type: "pre-prepare" }>;
+/** ⟨PREPARE, v, n, d, i⟩σi */
+export type Prepare = Signed<Claim & { type: "prepare" }>;
+/** ⟨COMMIT, v, n, d, i⟩σi */
+export type Commit = Signed<Claim & { type: "commit" }>;
+/** ⟨⟨PRE-PREPARE, v, n, d⟩σp, m⟩: the batch stands outside the signature, which keeps view changes small. */
+export type Proposal = { type: "proposal"; prePrepare: PrePrepare; batch: Batch };
+
+/** ⟨CHECKPOINT, n, d, i⟩σi */
+export type Checkpoint = Signed<{ type: "checkpoint"; seq: number; digest: string }>;
+/** C: a quorum of matching checkpoints. The initial state needs none. */
+export type StableProof = readonly Checkpoint[];
+
+export function seqOf(proof: StableProof): number {
+  return proof[0]?.seq ?? 0;
+}
+
+/** Pm: a pre-prepare, and the prepares that make a quorum with it. */
+export type PreparedProof = { prePrepare: PrePrepare; prepares: readonly Prepare[] };
+
+/** ⟨VIEW-CHANGE, v + 1, n, C, P, i⟩σi */
+export type ViewChange = Signed<{
+  type: "view-change";
+  view: number;
+  stable: StableProof;
+  prepared: readonly PreparedProof[];
+}>;
+
+/** ⟨NEW-VIEW, v + 1, V, O⟩σp */
+export type NewView = Signed<{
+  type: "new-view";
+  view: number;
+  viewChanges: readonly ViewChange[];
+  prePrepares: readonly PrePrepare[];
+}>;
+
+// The paper leaves open how lost messages are made up for. These two ask …
+
+export type Status = Signed<{
+  type: "status";
+  /** The sender's clock: it only tells the newer of two. */
+  at: number;
+  view: number;
+  active: boolean;
+  stable: number;
+  executed: number;
+  /** It has executed nothing for a tick. */
+  stuck: boolean;
+  /** Batches of which it knows only the digest. */
+  missing: readonly { seq: number; digest: string }[];
+}>;
+export type Fetch = Signed<{ type: "fetch"; seq: number; index: number }>;
+
+// … and these answer. Each proves itself, so it needs no sender.
+
+export type Stable = { type: "stable"; proof: StableProof };
+export type Decision = { type: "decision"; commits: readonly Commit[] };
+export type Contents = { type: "contents"; seq: number; batch: Batch };
+/** A checkpoint's digest is the digest of the `digests` of its parts. */
+export type Part = { type: "part"; digests: readonly string[]; bytes: Uint8Array };
+
+/** All that a replica receives. */
+export type Message =
+  | Request
+  | Proposal
+  | Prepare
+  | Commit
+  | Checkpoint
+  | ViewChange
+  | NewView
+  | Status
+  | Fetch
+  | Stable
+  | Decision
+  | Contents
+  | Part;

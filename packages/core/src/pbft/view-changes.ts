@@ -1,0 +1,111 @@
+import type { Checkpoints } from "./checkpoints.ts";
+import { quorum, witnesses } from "./group.ts";
+import type { Member } from "./member.ts";
+import type { NewView, Request, ViewChange } from "./messages.ts";
+import { accept } from "./normal-case.ts";
+import { carriedOver, latestStable, validNewView, validViewChange } from "./proofs.ts";
+
+/** T. Time is counted in ticks, so a replica that was frozen does not blame the primary for it. */
+export const TIMEOUT_TICKS = 5;
+const MAX_DOUBLINGS = 7;
+
+/** §4.4: replacing a primary, with the three rules of §4.5.2 that keep the group live. */
+export class ViewChanges {
+  readonly #self: Member;
+  readonly #checkpoints: Checkpoints;
+  /** Of each replica, the one for its highest view. */
+  readonly #latest = new Map<string, ViewChange>();
+  #timed: Request | undefined;
+  #ticks = 0;
+  #doublings = 0;
+
+  constructor(self: Member, checkpoints: Checkpoints) {
+    this.#self = self;
+    this.#checkpoints = checkpoints;
+    const { lastChange } = self.log;
+    if (lastChange?.type === "view-change") this.#latest.set(lastChange.from, lastChange);
+  }
+
+  /** The timer runs for the oldest request, so a primary cannot starve one client by serving others. */
+  tick(oldest: Request | undefined): void {
+    const { log, group, effects } = this.#self;
+    if (log.active) {
+      if (oldest !== this.#timed) {
+        if (this.#timed) this.#doublings = 0; // this view works
+        this.#ticks = 0;
+        this.#timed = oldest;
+      }
+      if (!oldest) return;
+      if (this.#ticks % TIMEOUT_TICKS === 2) effects.send(oldest); // its client may have told only this replica
+    } else if (this.#from(log.view).length < quorum(group)) {
+      return; // Rule 1: time a view only once a quorum wants it, and give each twice as long as the last.
+    }
+    if (++this.#ticks >= TIMEOUT_TICKS * 2 ** this.#doublings) this.#leaveFor(log.view + 1);
+  }
+
+  onViewChange(message: ViewChange): void {
+    const self = this.#self;
+    const { view, from } = message;
+    if (!this.#isAhead(view) || view <= (this.#latest.get(from)?.view ?? 0)) return;
+    if (!validViewChange(self, message)) return;
+    this.#latest.set(from, message);
+    // Rule 2: follow f + 1 replicas to the smallest of their views. Rule 3: f alone move no replica.
+    const ahead = this.#from(self.log.view + 1);
+    if (ahead.length >= witnesses(self.group))
+      this.#leaveFor(Math.min(...ahead.map((one) => one.view)));
+    else this.#announce();
+  }
+
+  onNewView(message: NewView): void {
+    if (this.#isAhead(message.view) && validNewView(this.#self, message)) this.#enter(message);
+  }
+
+  #leaveFor(view: number): void {
+    const { log, notary, effects } = this.#self;
+    const prepared = [...log.slots.values()].flatMap((slot) => slot.prepared ?? []);
+    const message = notary.sign({ type: "view-change", view, stable: log.stable, prepared });
+    this.#self.record({ type: "view", message });
+    this.#latest.set(notary.name, message);
+    this.#ticks = 0;
+    this.#doublings = Math.min(this.#doublings + 1, MAX_DOUBLINGS);
+    effects.send(message);
+    effects.notice({ type: "left-view", view });
+    this.#announce();
+  }
+
+  /** The new primary begins its view when it has V. */
+  #announce(): void {
+    const { log, group, notary, effects, isPrimary } = this.#self;
+    if (log.active || !isPrimary) return;
+    const { view } = log;
+    const viewChanges = this.#from(view).filter((one) => one.view === view);
+    if (viewChanges.length < quorum(group)) return;
+    const prePrepares = carriedOver(view, viewChanges).map((claim) =>
+      notary.sign({ type: "pre-prepare", ...claim }),
+    );
+    const message = notary.sign({ type: "new-view", view, viewChanges, prePrepares });
+    effects.send(message);
+    this.#enter(message);
+  }
+
+  #enter(message: NewView): void {
+    const self = this.#self;
+    self.record({ type: "view", message });
+    this.#ticks = 0;
+    this.#checkpoints.adopt(latestStable(message.viewChanges));
+    for (const prePrepare of message.prePrepares)
+      if (self.inWindow(prePrepare.seq)) accept(self, prePrepare);
+    self.effects.notice({ type: "entered-view", view: message.view });
+  }
+
+  /** True for a view that this replica may still enter. */
+  #isAhead(view: number): boolean {
+    const { log } = this.#self;
+    return view > log.view || (view === log.view && !log.active);
+  }
+
+  /** Those for this view or a later one. */
+  #from(view: number): ViewChange[] {
+    return [...this.#latest.values()].filter((one) => one.view >= view);
+  }
+}
