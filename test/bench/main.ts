@@ -10,6 +10,7 @@ import { growth } from "./growth.ts";
 import { pipeline } from "./pipeline.ts";
 import { placement } from "./placement.ts";
 import { registry } from "./registry.ts";
+import { replicate } from "./replicate.ts";
 import { asJson, asTable, reportOf } from "./report.ts";
 import { type Bench, runRounds } from "./rounds.ts";
 import { rpc } from "./rpc.ts";
@@ -33,6 +34,7 @@ const benches: Record<string, Bench> = {
   callers,
   entities,
   journal,
+  replicate,
   workspace,
   workflow,
   runs,

@@ -5,6 +5,8 @@ import { graphCampaign } from "./graphs.ts";
 import { linearizabilityCampaign } from "./linearizability.ts";
 import { rateLimitCampaign } from "./rate-limit.ts";
 import { recoveryCampaign } from "./recovery.ts";
+import { simulatedReplicas } from "./replica-schedules.ts";
+import { replicaCampaign } from "./replicas.ts";
 import { shardCampaign } from "./shards.ts";
 import { taskCampaign } from "./tasks.ts";
 import { workspaceCampaign } from "./workspaces.ts";
@@ -16,6 +18,8 @@ const campaigns: Record<string, Campaign> = {
   shards: shardCampaign,
   linearizability: linearizabilityCampaign,
   workspace: workspaceCampaign,
+  replicate: replicaCampaign,
+  "replicate-sim": simulatedReplicas,
   graphs: graphCampaign,
   failing: failingCampaign,
   "rate-limit": rateLimitCampaign,

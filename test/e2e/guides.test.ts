@@ -14,6 +14,7 @@ const PAGES = {
   "guides/topics": 1,
   "guides/tasks": 2,
   "guides/entities": 1,
+  "guides/replication": 1,
   "guides/journals": 3,
   "gateway/http": 1,
   "guides/state-and-locks": 2,

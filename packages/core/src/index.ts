@@ -224,5 +224,6 @@ export type { AuditCheckpoint } from "./audit/checkpoint.ts";
 export { AuditVerification } from "./audit/verification.ts";
 export type { AuditReport } from "./audit/verification.ts";
 export { auditArchive, verifyAuditArchive } from "./audit/archive.ts";
+export { stateMachine, type StateMachine } from "./contracts/state-machine.ts";
 export { forgettableOf, keyBucket, type Forgettable } from "./contracts/forgettable.ts";
 export { allowedUntil } from "./trust/directory.ts";

@@ -2,6 +2,7 @@ import { Command } from "commander";
 import { checkCommand } from "./check.ts";
 import { initCommand } from "./init.ts";
 import { issueCommand, revokeCommand } from "./issue.ts";
+import { keygenCommand } from "./keygen.ts";
 import { listCommand } from "./list.ts";
 import { permissionsCommand } from "./permissions.ts";
 import { policyCommand } from "./policy.ts";
@@ -23,5 +24,6 @@ export function authCommand(): Command {
     .addCommand(policyCommand())
     .addCommand(permissionsCommand())
     .addCommand(checkCommand())
+    .addCommand(keygenCommand())
     .addCommand(provisionCommand());
 }

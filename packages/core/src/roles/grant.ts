@@ -29,6 +29,7 @@ export const RIGHTS = {
   writes: ["journal", "state", "bucket", "workspaces"],
   follows: ["journal", "entity"],
   compacts: ["journal"],
+  replicates: ["machine"],
   locks: ["lock"],
   leases: ["lease"],
   drains: ["agent", "entity", "graph", "workspaces"],

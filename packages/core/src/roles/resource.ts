@@ -5,6 +5,7 @@ import { token } from "../base/token.ts";
 import type { Agent } from "../contracts/agent.ts";
 import type { Entity } from "../contracts/entity.ts";
 import type { Journal } from "../contracts/journal.ts";
+import type { StateMachine } from "../contracts/state-machine.ts";
 import type { State } from "../contracts/state.ts";
 import { topicPattern, type Topic } from "../contracts/topic.ts";
 import { Workspaces } from "../workspace/contract.ts";
@@ -106,7 +107,15 @@ export function resourceOf(entry: unknown): Resource | undefined {
 }
 
 function contractOf(
-  contract: Agent | Entity | Topic | Journal | State | Only<Agent | Entity> | TopicPart,
+  contract:
+    | Agent
+    | Entity
+    | Topic
+    | Journal
+    | State
+    | StateMachine
+    | Only<Agent | Entity>
+    | TopicPart,
 ): Resource | undefined {
   switch (contract.kind) {
     case "only": {
@@ -132,6 +141,8 @@ function contractOf(
     }
     case "journal":
       return { kind: "journal", name: contract.name };
+    case "machine":
+      return { kind: "machine", name: contract.name };
     case "state":
       return { kind: "state", name: contract.name, storage: contract.storage };
     default:

@@ -5,6 +5,7 @@ import type { Agent } from "../contracts/agent.ts";
 import { assertParts } from "../contracts/declaration.ts";
 import type { Entity } from "../contracts/entity.ts";
 import type { Journal } from "../contracts/journal.ts";
+import type { StateMachine } from "../contracts/state-machine.ts";
 import type { State } from "../contracts/state.ts";
 import type { Topic } from "../contracts/topic.ts";
 import {
@@ -59,6 +60,8 @@ export interface RoleSpec {
   readonly follows?: readonly { readonly source: Journal | Entity; readonly name: string }[];
   /** Removes old events. Includes reading. */
   readonly compacts?: readonly Journal[];
+  /** Sends and reads the messages of their groups, as a replica or a client. */
+  readonly replicates?: readonly StateMachine[];
   /** Names of locks; `*` for all. */
   readonly locks?: readonly string[];
   /** Names of leases and elections; `*` for all. */

@@ -130,6 +130,8 @@ export class Channels {
       case "journal":
       case "state":
         return ["record", `${first}:${name}`, "write"];
+      case "pbft":
+        return undefined; // signed with the keys of its group, whose members share no authority
       case "tap": {
         const copied = rest[1] === "tap" ? undefined : this.of(rest.join("."));
         return copied && ["copy", copied.scope, copied.access];

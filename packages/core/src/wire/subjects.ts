@@ -76,6 +76,8 @@ export interface Subjects {
   readonly replicas: string;
   /** A process asks here who keeps the mesh in another JetStream domain than its own. */
   readonly domain: string;
+  /** Messages among the replicas and clients of a replicated machine. */
+  replication(machine: string, to: string, from: string): string;
   /** An observer asks every process here to copy its messages, except events, to {@link copy}. */
   readonly onlookers: string;
   /** Where the copy of a message to `subject` goes while there is an observer. */
@@ -166,6 +168,7 @@ function subjectsOf(mesh: string, inboxPrefix: string, owner: string | undefined
     stateStored: (state, part) => `${mesh}.stored.state.${state}.${part}`,
     replicas: `${mesh}.ctl.replicas`,
     domain: `${mesh}.ctl.domain`,
+    replication: (machine, to, from) => `${mesh}.pbft.${machine}.${to}.${from}`,
     onlookers: `${mesh}.tap`,
     copy: (subject) => `${mesh}.tap.${subject}`,
   };

@@ -97,6 +97,10 @@ const RULES: Readonly<Record<Right, Rule>> = {
     allow.bucket("journals", "*"); // the bases of all projections, whose names are not known here
     allow.request("STREAM.PURGE", `${allow.mesh}-journal+${grant.name}`);
   },
+  replicates(allow, { name }) {
+    allow.publish(`${allow.mesh}.pbft.${name}.*.*`);
+    allow.subscribe(`${allow.mesh}.pbft.${name}.*.*`);
+  },
   locks(allow, grant) {
     allow.lease(`lock.${keyOf(grant)}`);
     allow.watchedBucket("locks", "*"); // tickets have random keys

@@ -63,6 +63,8 @@ export function rightToSubject(
       return named(kind, name, kind === "state" && part === "b" ? "reads" : "writes");
     case "stored":
       return name === "state" ? named("state", part, "reads") : to(part, "hosts");
+    case "pbft":
+      return meant(`take part in machine ${name}`, named("machine", name, "replicates"));
     case "blob":
       return to(Workspaces.name, "writes");
     case "kv":

@@ -1,0 +1,54 @@
+import type { z } from "zod";
+import { MeshError, quote } from "../base/errors.ts";
+import { token } from "../base/token.ts";
+import { encodePayload } from "../wire/codec.ts";
+import { assertParts } from "./declaration.ts";
+import { isSchema, notSchema } from "./schema.ts";
+
+/** A deterministic machine, for `replicate()`. */
+export interface StateMachine<
+  State = unknown,
+  Command extends z.ZodType = z.ZodType,
+  Result = unknown,
+> {
+  readonly kind: "machine";
+  readonly name: string;
+  readonly initial: State;
+  readonly command: Command;
+  /**
+   * Pure: no clock, chance or I/O, and no change to what it is given. It throws to refuse the command.
+   * `client` is the name of the key that has signed the command.
+   */
+  apply(
+    state: State,
+    command: z.output<Command>,
+    context: { readonly client: string },
+  ): { state: NoInfer<State>; result?: Result };
+}
+
+/**
+ * Declares a machine. Anything malformed throws at once.
+ *
+ * @example
+ * const Counter = stateMachine("counter", {
+ *   initial: 0,
+ *   command: z.number(),
+ *   apply: (sum, more) => ({ state: sum + more, result: sum + more }),
+ * });
+ */
+export function stateMachine<State, Command extends z.ZodType, Result = undefined>(
+  name: string,
+  spec: Omit<StateMachine<State, Command, Result>, "kind" | "name">,
+): StateMachine<State, Command, Result> {
+  const of = `Machine ${token("Machine name", name)}`;
+  assertParts(of, spec);
+  const { initial, command, apply } = spec;
+  const demand = (condition: boolean, text: string): void => {
+    if (!condition) throw new MeshError("INVALID_CONTRACT", `${of}: ${text}.`);
+  };
+  demand(initial !== undefined, "initial, its first state, is missing");
+  demand(isSchema(command), `command ${notSchema(command)}`);
+  demand(typeof apply === "function", `apply is a function, not ${quote(apply)}`);
+  encodePayload({ initial });
+  return { kind: "machine", name, initial, command, apply };
+}

@@ -1,0 +1,26 @@
+import type { StateMachine } from "@plexus/core";
+import type { z } from "zod";
+import { charterOf } from "./charter.ts";
+import type { MachineClient, MachineReplica, Replicated, ReplicateOptions } from "./types.ts";
+
+/**
+ * Declares a group that keeps one machine by PBFT, trusting neither the broker nor any single member. Each member then
+ * calls `host()` or `client()` with its own key. Throws `INVALID_CONTRACT` for a group that cannot tolerate `faults`.
+ */
+export function replicate<State, Command extends z.ZodType, Result>(
+  machine: StateMachine<State, Command, Result>,
+  options: ReplicateOptions,
+): Replicated<State, z.input<Command>, Result> {
+  const charter = charterOf(machine, options);
+  return {
+    faults: charter.faults,
+    async host(own) {
+      const { ReplicaDriver } = await import("./driver.ts");
+      return (await ReplicaDriver.start(charter, own)) as MachineReplica<State>;
+    },
+    async client(own) {
+      const { ClientSession } = await import("./client.ts");
+      return (await ClientSession.open(charter, own)) as MachineClient<z.input<Command>, Result>;
+    },
+  };
+}

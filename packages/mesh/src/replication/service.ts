@@ -1,0 +1,119 @@
+import {
+  MeshError,
+  decodePayload,
+  encodePayload,
+  isMeshError,
+  type ErrorCode,
+  type StateMachine,
+} from "@plexus/core";
+import type { Service } from "@plexus/core/pbft";
+import type { Logger } from "../base/log.ts";
+import { demandStorable } from "./storable.ts";
+
+/** Of one request. */
+export const MAX_COMMANDS = 256;
+const MAX_RESULT_BYTES = 1024 * 1024;
+/** Sessions keep their last reply. Once it is this large, the client has to send the remaining commands again. */
+const FULL_REPLY_BYTES = 64 * 1024;
+const MAX_ERROR_LENGTH = 1_000;
+const ENGINE_ERRORS = [TypeError, RangeError, SyntaxError, ReferenceError];
+
+export interface Outcome {
+  readonly result?: unknown;
+  readonly error?: { readonly code: ErrorCode; readonly message: string };
+}
+
+export function encoded(value: unknown): Uint8Array {
+  return Buffer.from(encodePayload(value));
+}
+
+/** A program's machine as PBFT sees it. An operation is a list of encoded commands; its result, of encoded outcomes. */
+export class MachineService implements Service {
+  readonly #machine: StateMachine;
+  readonly #log: Logger;
+  #state: unknown;
+
+  constructor(machine: StateMachine, log: Logger) {
+    this.#machine = machine;
+    this.#log = log;
+    this.restore(encoded(machine.initial));
+  }
+
+  get state(): unknown {
+    return decodePayload(encoded(this.#state));
+  }
+
+  execute(operation: Uint8Array, client: string): Uint8Array {
+    const outcomes: Uint8Array[] = [];
+    let bytes = 0;
+    for (const command of commandsIn(operation)) {
+      const outcome = this.#outcome(command, client);
+      outcomes.push(outcome);
+      bytes += outcome.length;
+      if (bytes >= FULL_REPLY_BYTES) break;
+    }
+    return encoded(outcomes);
+  }
+
+  snapshot(): Uint8Array {
+    const bytes = encoded(this.#state);
+    this.restore(bytes); // what encoding loses, such as undefined properties, all replicas lose at the same point
+    return bytes;
+  }
+
+  restore(snapshot: Uint8Array): void {
+    this.#state = decodePayload(Buffer.from(snapshot));
+  }
+
+  #outcome(bytes: Uint8Array, client: string): Uint8Array {
+    try {
+      const command = this.#machine.command.safeParse(decodePayload(Buffer.from(bytes)));
+      if (!command.success)
+        throw new MeshError("INVALID_INPUT", "The command does not match the replicas' schema.");
+      const next = this.#machine.apply(this.#state, command.data, { client });
+      if (next instanceof Promise) next.catch(() => undefined);
+      if (next?.state === undefined)
+        throw new MeshError(
+          "INVALID_OUTPUT",
+          "apply must return { state, result }, and cannot be async.",
+        );
+      demandStorable(next.state, this.#state);
+      const outcome = encoded({ result: next.result });
+      if (outcome.length > MAX_RESULT_BYTES)
+        throw new MeshError(
+          "MESSAGE_TOO_LARGE",
+          "The result is larger than 1 MiB. Ask for it in parts.",
+        );
+      this.#state = next.state;
+      return outcome;
+    } catch (error) {
+      const code = isMeshError(error) ? error.code : "AGENT_FAILED";
+      return encoded({
+        error: { code, message: this.#describe(error).slice(0, MAX_ERROR_LENGTH) },
+      });
+    }
+  }
+
+  /** Replicas must agree on the text, and versions of Node.js word their own errors differently. */
+  #describe(err: unknown): string {
+    if (typeof err === "string") return err;
+    const kind = ENGINE_ERRORS.find((one) => err instanceof one);
+    if (err instanceof Error && !kind) return err.message;
+    this.#log.warn({ err }, "apply has failed");
+    return `apply has thrown a ${kind?.name ?? "value"}; the log of each replica shows it.`;
+  }
+}
+
+/** A client may lie, too: what is no list of commands does nothing. */
+function commandsIn(operation: Uint8Array): Uint8Array[] {
+  try {
+    const list = decodePayload(operation);
+    const sound =
+      Array.isArray(list) &&
+      list.length <= MAX_COMMANDS &&
+      list.every((one) => one instanceof Uint8Array);
+    return sound ? list : [];
+  } catch {
+    return [];
+  }
+}

@@ -1,0 +1,33 @@
+import { MeshError, encodePayload } from "@plexus/core";
+
+const MAX_DEPTH = 64;
+
+/**
+ * Throws `UNENCODABLE` for a state that no checkpoint could hold: else one command, with a key `__proto__` for example, would
+ * stop every replica for good. It skips what the state shares with the one before.
+ */
+export function demandStorable(value: unknown, before: unknown, depth = 0): void {
+  if (value === before || value === null || typeof value === "string" || typeof value === "number")
+    return;
+  if (depth > MAX_DEPTH)
+    throw new MeshError("UNENCODABLE", `The state is nested deeper than ${MAX_DEPTH} levels.`);
+  if (Array.isArray(value)) {
+    const old: unknown[] = Array.isArray(before) ? before : [];
+    for (let at = 0; at < value.length; at++) demandStorable(value[at], old[at], depth + 1);
+  } else if (value instanceof Map || value instanceof Set) {
+    for (const [key, item] of value.entries()) {
+      if (key !== item) demandStorable(key, undefined, depth + 1);
+      demandStorable(item, before instanceof Map ? before.get(key) : undefined, depth + 1);
+    }
+  } else if (isRecord(value)) {
+    const old = isRecord(before) ? before : {};
+    for (const key of Object.keys(value))
+      demandStorable(value[key], Object.hasOwn(old, key) ? old[key] : undefined, depth + 1);
+  } else encodePayload(value);
+}
+
+function isRecord(value: unknown): value is Record<string, unknown> {
+  if (typeof value !== "object" || value === null || Object.hasOwn(value, "__proto__"))
+    return false;
+  return (Object.getPrototypeOf(value) ?? Object.prototype) === Object.prototype;
+}
