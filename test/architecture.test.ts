@@ -38,6 +38,7 @@ const LAYERS: Record<string, { internal: string[]; external: RegExp }> = {
     external: /^(?!@nats-io\/).+$/,
   },
   bundle: { internal: ["core", "mesh", "cli", "console"], external: /^rolldown$/ },
+  agreement: { internal: ["core", "mesh", "llm", "testing"], external: /^zod$/ },
   trading: {
     internal: ["core", "mesh", "llm", "workflow", "testing", "cli"],
     external: /^(?!@nats-io\/).+$/,

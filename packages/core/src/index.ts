@@ -73,6 +73,7 @@ export { hasZone, parseTime } from "./base/time.ts";
 export { Envelope, KINDS, WIRE_VERSION, kindName, readFrame } from "./wire/envelope.ts";
 export type { EnvelopeFields, Kind, KindName } from "./wire/envelope.ts";
 export { FrameWriter } from "./wire/frame-writer.ts";
+export { canonicalJson, jsonDigest } from "./json/canonical-json.ts";
 export { closest, didYouMean } from "./base/closest.ts";
 export { bothLimits, extendTrail, loopOf, packLineage, readLineage } from "./wire/lineage.ts";
 export type { Account, Heritage, Limits, Lineage } from "./wire/lineage.ts";

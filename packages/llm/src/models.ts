@@ -1,4 +1,4 @@
-import { MeshError, isMeshError, toMs, toTimerMs } from "@plexus/core";
+import { jsonDigest, MeshError, isMeshError, toMs, toTimerMs } from "@plexus/core";
 import type { z } from "zod";
 import { usd } from "./base/amount.ts";
 import { AnswerStream } from "./routing/answer-stream.ts";
@@ -6,7 +6,6 @@ import { toRequest, type Answer, type Ask, type CallOptions } from "./answers/an
 import { gaveUp } from "./resilience/attempt.ts";
 import { Budgets, checkBudgets, type BudgetAlert, type BudgetOptions } from "./spending/budgets.ts";
 import { Cache, type CacheOptions } from "./answers/cache.ts";
-import { digest } from "./base/canonical-json.ts";
 import { tidy } from "./providers/check-deployment.ts";
 import { checkNumber } from "./base/check-number.ts";
 import { Deployment } from "./routing/deployment.ts";
@@ -295,7 +294,7 @@ class OpenModels implements Models {
   /** Models that can stand in for each other may answer for each other. */
   #cacheKey(group: Group, request: ModelRequest): string {
     const models = group.deployments.map(({ spec }) => [spec.provider, spec.model]);
-    return digest({ models, request });
+    return jsonDigest({ models, request });
   }
 
   #group(role: string): Group {

@@ -1,9 +1,9 @@
+import { canonicalJson, jsonDigest } from "@plexus/core";
 import { setTimeout as sleep } from "node:timers/promises";
 import { startProxy, type ModelServer } from "@plexus/testing";
 import { beforeEach, describe, expect, test } from "vitest";
 import { countingFleet, deployment, useModels } from "../../../../test/support/models.ts";
 import { useMeshes } from "../../../../test/support/mesh.ts";
-import { canonical, digest } from "../base/canonical-json.ts";
 import type { Fleet } from "../base/fleet.ts";
 import { localFleet } from "../base/local-fleet.ts";
 import type { Models, ModelsOptions } from "../models.ts";
@@ -48,8 +48,8 @@ describe("an answer at temperature 0", () => {
     for (const other of others) {
       expect((await llm.generate("desk", { ...cold, ...other })).cache).toBe("miss");
     }
-    expect(canonical({ b: 1, a: [{ d: undefined, c: 2 }] })).toBe('{"a":[{"c":2}],"b":1}');
-    expect(digest({ a: 1, b: 2 })).toBe(digest({ b: 2, a: 1 }));
+    expect(canonicalJson({ b: 1, a: [{ d: undefined, c: 2 }] })).toBe('{"a":[{"c":2}],"b":1}');
+    expect(jsonDigest({ a: 1, b: 2 })).toBe(jsonDigest({ b: 2, a: 1 }));
   });
 
   test("is not kept at other temperatures, unless asked for; and not at 0, if so told", async () => {
