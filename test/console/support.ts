@@ -6,6 +6,7 @@ import { connect, type ConnectOptions } from "@plexus/mesh";
 import { startBroker } from "@plexus/testing";
 import { chromium, type Page } from "playwright-core";
 import { expect } from "vitest";
+import { silent } from "../support/mesh.ts";
 
 const CHROMIUM = process.env["PLEXUS_CHROMIUM"] ?? "/usr/bin/chromium";
 const SCREENSHOTS = process.env["PLEXUS_SCREENSHOTS"];
@@ -83,7 +84,7 @@ export async function openConsole(
 ) {
   await using stack = new AsyncDisposableStack();
   const broker = stack.use(await startBroker());
-  const meshOptions = { servers: broker.url, log: "silent", ...options.mesh } as const;
+  const meshOptions = { servers: broker.url, log: silent, http: false, ...options.mesh } as const;
   const mesh = stack.use(await connect(meshOptions));
   const own = stack.use(await connect({ ...meshOptions, name: "console" }));
   const gateway = stack.use(

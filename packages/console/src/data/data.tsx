@@ -59,7 +59,7 @@ function Topics() {
         <Table
           label="Topics"
           rows={rows}
-          empty={none("durable topics", "Declare a topic with durable: true, and publish to it.")}
+          empty={none("durable topics", "Declare a topic with durable: {}, and publish to it.")}
           columns={[
             { title: "Topic", cell: (one) => link("topics", one.topic) },
             { title: "Events", number: true, cell: (one) => count(one.events) },

@@ -162,3 +162,23 @@ test("a client certificate admits if it is the authority's and its name is liste
   expect([await status(ours.issue("other", "DNS:billing")), await status()]).toEqual([401, 401]);
   expect(await status(theirs.issue("billing", "DNS:billing"))).not.toBe(200);
 });
+
+test("a JWT gets of the console what both its scopes and its issuer's entry allow", async () => {
+  await using listed = await startIssuer();
+  await using other = await startIssuer();
+  const { post, url } = await open({
+    console: true,
+    callers: {
+      issuers: [
+        { issuer: listed.issuer, agents: [], console: "write" },
+        { issuer: other.issuer, agents: ["*"] },
+      ],
+    },
+  });
+  const session = async ({ sign }: typeof listed, scope: string) =>
+    (await post("/console/api/session", {}, bearer(await sign({ aud: url, scope })))).json();
+  expect(await session(listed, "console:write")).toMatchObject({ canWrite: true });
+  expect(await session(listed, "console:read")).toMatchObject({ canWrite: false });
+  expect(await session(listed, "openid")).toMatchObject({ error: { code: "UNAUTHORIZED" } });
+  expect(await session(other, "console:write")).toMatchObject({ error: { code: "UNAUTHORIZED" } });
+});
