@@ -155,7 +155,8 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     base: [],
   },
   gateway: {
-    console: [...CONSOLE_PAGES, "console/frame", ...EDGE],
+    why: [],
+    console: [...CONSOLE_PAGES, "why", "console/frame", ...EDGE],
     ...Object.fromEntries(CONSOLE_PAGES.map((page) => [page, ["console/frame", ...EDGE]])),
     "console/frame": EDGE,
     callers: EDGE,
@@ -190,6 +191,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     tasks: ["agents", "dead-letters", "arguments", "terminal"],
     tokens: ["arguments", "terminal"],
     topics: ["arguments", "terminal"],
+    traces: ["arguments", "terminal"],
     workflow: ["arguments", "terminal"],
     workspace: ["arguments", "terminal"],
     // What they share.

@@ -18,11 +18,13 @@ import { runs } from "./runs.ts";
 import { scale } from "./scale.ts";
 import { start } from "./start.ts";
 import { tasks } from "./tasks.ts";
+import { tracing } from "./tracing.ts";
 import { workflow } from "./workflow.ts";
 import { workspace } from "./workspace.ts";
 
 const benches: Record<string, Bench> = {
   rpc,
+  tracing,
   events,
   pipeline,
   placement,

@@ -1,6 +1,6 @@
 import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
-import { fileURLToPath } from "node:url";
+import { join } from "node:path";
 import { sleep } from "./clock.ts";
 
 /** What a child process offers: named async functions over JSON values. */
@@ -12,6 +12,12 @@ export interface Ask {
 }
 
 export type Answer = { readonly value: unknown } | { readonly error: string };
+
+interface Setup {
+  /** Another built checkout, whose script is run. */
+  readonly checkout?: string;
+  readonly env?: Readonly<Record<string, string>>;
+}
 
 /** No single command takes longer than a 30 s load with its warm-up and drain. */
 const COMMAND_TIMEOUT_MS = 90_000;
@@ -26,9 +32,11 @@ export class Remote<C extends Commands> implements AsyncDisposable {
   readonly #child: ChildProcess;
   readonly #failed: Promise<never>;
 
-  private constructor(role: string) {
+  private constructor(role: string, { checkout, env }: Setup) {
     this.#role = role;
-    this.#child = fork(fileURLToPath(new URL(`./roles/${role}.ts`, import.meta.url)), {
+    const bench = checkout ? join(checkout, "test", "bench") : import.meta.dirname;
+    this.#child = fork(join(bench, "roles", `${role}.ts`), {
+      env: { ...process.env, ...env },
       execArgv: [],
       stdio: ["ignore", "ignore", "inherit", "ipc"],
     });
@@ -42,8 +50,8 @@ export class Remote<C extends Commands> implements AsyncDisposable {
   }
 
   /** Starts `roles/<role>.ts`, which must {@link serve} the commands `C`. */
-  static start<C extends Commands>(role: string): Remote<C> {
-    return new Remote<C>(role);
+  static start<C extends Commands>(role: string, setup: Setup = {}): Remote<C> {
+    return new Remote<C>(role, setup);
   }
 
   /** Runs one command; one at a time. */

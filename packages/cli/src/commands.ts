@@ -46,6 +46,14 @@ export const GROUPS: Readonly<Record<string, Readonly<Record<string, Entry>>>> =
       "show messages as they pass",
       async () => (await import("./mesh/tail.ts")).tailCommand(),
     ],
+    trace: [
+      "show a request with all that it has caused",
+      async () => (await import("./traces/trace.ts")).traceCommand(),
+    ],
+    why: [
+      "explain what has led to a task or a run",
+      async () => (await import("./traces/why.ts")).whyCommand(),
+    ],
     load: [
       "show how calls and tasks are spread",
       async () => (await import("./mesh/load.ts")).loadCommand(),

@@ -16,6 +16,9 @@ import { Tasks } from "./tasks/tasks.tsx";
 // Questions, Models
 
 // Traces
+import { Trace } from "./traces/trace.tsx";
+import { Traces } from "./traces/traces.tsx";
+import { AskWhy, Why } from "./traces/why.tsx";
 
 // Schedules
 
@@ -42,6 +45,10 @@ export const PAGES: readonly PageEntry[] = [
   // Questions, Models
 
   // Traces
+  ["/traces", Traces],
+  ["/traces/:id", Trace],
+  ["/why", AskWhy],
+  ["/why/:id", Why],
 
   // Schedules
 ];

@@ -1,4 +1,6 @@
 export type { MeshTraces, SpanOptions } from "./api/traces.ts";
+export type { RecordedEffect, TaskOrigin } from "./search/task-causes.ts";
+export { hasTaskKey } from "./tasks/keyed-task.ts";
 export type { TraceOptions } from "./traces/policy.ts";
 export type { TraceFilter } from "./traces/reader.ts";
 export type { SpanRecord } from "./traces/record.ts";

@@ -111,4 +111,5 @@ export type {
   Team,
 } from "./patterns/agent.ts";
 export { graphTask } from "./remote/graph-task.ts";
-export { taskThread } from "./remote/task-thread.ts";
+export { readCourse, type CourseEvent } from "./report/read-course.ts";
+export { taskOf, taskThread } from "./remote/task-thread.ts";

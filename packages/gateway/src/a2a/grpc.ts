@@ -64,7 +64,9 @@ function methodOf(
         },
       );
       const methods = implement({ requestHandler, userBuilder: UserBuilder.noAuthentication });
-      await (methods[name] as Method)(call, callback);
+      const traceparent = call.metadata.get("traceparent")[0]?.toString();
+      const answer = () => (methods[name] as Method)(call, callback);
+      await edge.mesh.traces.span(`gRPC ${name}`, answer, { traceparent });
     } catch (thrown) {
       const error = grpcError(thrown);
       const refusal = { code: grpcStatusFor(error), details: error.message };

@@ -12,6 +12,7 @@ import { taskRoutes } from "./tasks.ts";
 // Questions, Models
 
 // Traces
+import { traceRoutes } from "./traces.ts";
 
 // Schedules
 
@@ -30,6 +31,7 @@ export const routes = (backend: Backend) => ({
   // Questions, Models
 
   // Traces
+  ...traceRoutes(backend),
 
   // Schedules
 });

@@ -10,10 +10,16 @@ import type { FoundTasks, TaskQuery } from "../search/task-index.ts";
 import { reportOn, type TaskReport } from "../search/task-report.ts";
 import type { Session } from "../session.ts";
 import type { DeadLetters } from "../tasks/dead-letters.ts";
-import type { TaskHandle } from "../tasks/handle.ts";
+import { demandTaskId, type TaskHandle } from "../tasks/handle.ts";
 import type { ListTasksOptions } from "../tasks/list.ts";
 import type { TaskStatus } from "../tasks/status.ts";
 import type { SubmitOptions } from "../tasks/submitter.ts";
+import {
+  effectsOf,
+  originOf,
+  type RecordedEffect,
+  type TaskOrigin,
+} from "../search/task-causes.ts";
 
 /** The durable tasks of a mesh, whichever process has submitted them. `mesh.submit()` submits one. */
 export class MeshTasks {
@@ -58,6 +64,16 @@ export class MeshTasks {
   /** A task with its input, failed attempts and result, as far as they are kept. Rejects with `NO_TASK`. */
   async report(id: string): Promise<TaskReport> {
     return reportOn(this.get(id), this.deadLetters, (agent) => this.#session.tasks.services(agent));
+  }
+
+  /** The trace of a task of this agent, and what has caused it; undefined: that is no longer kept. */
+  async origin(id: string, agent: string): Promise<TaskOrigin | undefined> {
+    return originOf(this.#session.tasks.services(agent), demandTaskId(id));
+  }
+
+  /** The first 200 effects that a task of this agent has recorded. */
+  async effects(id: string, agent: string): Promise<RecordedEffect[]> {
+    return effectsOf(this.#session.tasks.services(agent), agent, demandTaskId(id));
   }
 
   /** Has a task that is `input_required` executed again now. False: it is in another state. */

@@ -1,17 +1,23 @@
 // https://www.w3.org/TR/trace-context/. Earlier releases send the flags 01 with every message, so within a mesh these decide nothing.
 
 /** The trace is recorded. */
-export const SAMPLED = "03";
+const SAMPLED = "03";
+/** It is recorded without contents or the words of errors, as it is about a person who may be forgotten. */
+export const DISCREET = "83";
 /** Each process decides, by the trace's id. */
 export const UNDECIDED = "01";
 /** A caller or an SDK has decided against it. */
-export const UNSAMPLED = "00";
+const UNSAMPLED = "00";
 
 const FORM =
   /^(?:00(?=.{53}$)|(?!00|ff)[\da-f]{2})-(?!0{32})[\da-f]{32}-(?!0{16})[\da-f]{16}-[\da-f]{2}(?:-|$)/;
 
 export function isTraceparent(text: unknown): text is string {
   return typeof text === "string" && FORM.test(text);
+}
+
+export function isSampled(traceparent: string): boolean {
+  return traceparent.endsWith(SAMPLED) || traceparent.endsWith(DISCREET);
 }
 
 export const traceIdOf = (traceparent: string): string => traceparent.slice(3, 35);

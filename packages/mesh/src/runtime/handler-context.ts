@@ -12,7 +12,7 @@ import {
 } from "@plexus/core";
 import { nowMs, nowUs } from "../base/clock.ts";
 import type { Logger } from "../base/log.ts";
-import { SAMPLED, UNDECIDED, traceIdOf } from "../base/traceparent.ts";
+import { UNDECIDED, isSampled, traceIdOf } from "../base/traceparent.ts";
 
 /** What a handler is told about the call or event it serves. */
 export interface Context {
@@ -238,7 +238,7 @@ export function outgoingTrace(scope: Scope | undefined): string | undefined {
 
 tracing.sampled = () => {
   const traceparent = currentSpan(currentScope())?.traceparent;
-  return traceparent?.endsWith(SAMPLED) ? traceparent : undefined;
+  return traceparent && isSampled(traceparent) ? traceparent : undefined;
 };
 
 tracing.origin = () => {

@@ -12,6 +12,18 @@ export function keyedId(agent: string, capability: string, key: string): string 
   return hexToUlid(hash.slice(0, 32));
 }
 
+/** True if a task was submitted with this key, to its agent or to any. */
+export function hasTaskKey(
+  {
+    id,
+    agent,
+    capability,
+  }: { readonly id: string; readonly agent: string; readonly capability: string },
+  key: string,
+): boolean {
+  return [agent, "*"].some((whose) => keyedId(whose, capability, key) === id);
+}
+
 /** Throws `CONFLICT` if the task that a key has, or its result, is known to be one of another input. */
 export function demandSameInput(
   found: StoredMessage,

@@ -84,6 +84,8 @@ const MAX_TEXT = 300;
 /** How executions come to their end: with a recorded result, a next attempt, or a dead letter. */
 export class TaskOutcome {
   readonly #run: EndingRun;
+  /** Its result keeps where it came from. */
+  #task: Envelope | undefined;
 
   constructor(run: EndingRun) {
     this.#run = run;
@@ -91,6 +93,7 @@ export class TaskOutcome {
 
   /** What the handler has come to: recorded, put back for another attempt, or given up. */
   async conclude(outcome: Outcome, envelope: Envelope, policy: ResolvedRetry): Promise<void> {
+    this.#task = envelope;
     if (!("error" in outcome)) {
       await this.record(outcome);
       return;
@@ -181,6 +184,8 @@ export class TaskOutcome {
     try {
       const { instance, attempt } = this.#run;
       fields = resultFields(task, instance, outcome, attempt, owner.runs.size, this.#run.key);
+      const trace = this.#task?.trace;
+      if (trace !== undefined) fields = { ...fields, trace, parents: this.#task!.parents };
       bytes = envelopeBytes(fields);
     } catch (error) {
       await this.#recordLess(outcome, error as MeshError);

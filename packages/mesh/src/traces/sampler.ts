@@ -1,5 +1,5 @@
 import { ulidLowBits } from "@plexus/core";
-import { SAMPLED, UNDECIDED, isTraceparent } from "../base/traceparent.ts";
+import { UNDECIDED, isSampled, isTraceparent } from "../base/traceparent.ts";
 
 const GOLDEN = 0x9e3779b1; // spreads consecutive ids evenly
 
@@ -16,7 +16,7 @@ export class Sampler {
     if (parent === undefined) return this.#takes(ulidLowBits(id));
     const wanted = parent.endsWith(UNDECIDED)
       ? this.#takes(Number.parseInt(parent.slice(30, 35), 16))
-      : parent.endsWith(SAMPLED);
+      : isSampled(parent);
     return wanted && isTraceparent(parent);
   }
 

@@ -7,7 +7,7 @@ import {
 } from "@plexus/core";
 import { nowUs } from "../base/clock.ts";
 import type { HistogramCell } from "../base/histogram.ts";
-import { SAMPLED, spanIdOf, traceIdOf, traceparentOf } from "../base/traceparent.ts";
+import { DISCREET, isSampled, spanIdOf, traceIdOf, traceparentOf } from "../base/traceparent.ts";
 import { runInSpan } from "../runtime/handler-context.ts";
 import type { SpanRecord } from "./record.ts";
 import { traceparentIn, type Sdk, type SdkSpan } from "./sdk.ts";
@@ -60,9 +60,10 @@ export class Span implements OpenSpan {
     this.#attributes = start.attributes ?? {};
     this.#parent = parent && spanIdOf(parent);
     this.#exported = recorder.sdk?.start(start, parent);
-    this.traceparent = this.#exported
+    const own = this.#exported
       ? traceparentIn(this.#exported)
       : traceparentOf(traceId, randomHex() + randomHex(), true);
+    this.traceparent = discreet && isSampled(own) ? own.slice(0, -2) + DISCREET : own;
     this.traceId = traceIdOf(this.traceparent);
     this.#id = spanIdOf(this.traceparent);
     this.#input = this.#content(start.input);
@@ -90,7 +91,9 @@ export class Span implements OpenSpan {
       this.set({ "plexus.waits": "interrupt" });
       return this.end();
     }
-    const message = this.discreet ? undefined : whole.slice(0, MAX_MESSAGE);
+    // Only a host knows whether the words of its errors may be kept.
+    const relayed = this.#kind === "client" && "plexus.work" in this.#attributes;
+    const message = this.discreet || relayed ? undefined : whole.slice(0, MAX_MESSAGE);
     this.set({ "error.type": code });
     this.#exported?.setStatus({ code: STATUS_ERROR, message: message ?? code });
     this.#close({ code, ...(message && { message }) }, undefined);
@@ -100,7 +103,7 @@ export class Span implements OpenSpan {
     this.ended = true;
     this.#exported?.updateName(this.name);
     this.#exported?.end();
-    if (!this.traceparent.endsWith(SAMPLED)) return; // the SDK's sampler has decided against it
+    if (!isSampled(this.traceparent)) return; // the SDK's sampler has decided against it
     const ms = Math.max(0, nowUs() - this.#startUs) / 1_000;
     this.histogram?.example(ms / 1_000, this.traceId);
     this.recorder.writer?.add({

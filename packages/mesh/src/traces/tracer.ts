@@ -1,6 +1,6 @@
 import { GRAPH_STREAMS, inSpan, tracing, ulidToHex, type SpanStart } from "@plexus/core";
 import type { HistogramCell } from "../base/histogram.ts";
-import { UNDECIDED, traceIdOf, traceparentOf } from "../base/traceparent.ts";
+import { DISCREET, UNDECIDED, traceIdOf, traceparentOf } from "../base/traceparent.ts";
 import {
   currentScope,
   currentSpan,
@@ -57,13 +57,7 @@ export class Tracer implements Spans, Recorder {
     const parent = same ? running : within;
     const id = newId();
     if (!this.#sampler.takes(parent, id)) return undefined;
-    const above = currentSpan(currentScope());
-    return this.#open(
-      describe(),
-      parent,
-      id,
-      discreet || (above instanceof Span && above.discreet),
-    );
+    return this.#open(describe(), parent, id, discreet);
   }
 
   request(
@@ -74,8 +68,7 @@ export class Tracer implements Spans, Recorder {
     route: { readonly name: string; readonly metrics: RequestMetrics },
   ): Span | undefined {
     if (!this.#sampler.takes(parent, id)) return undefined;
-    // Discreet: only the host knows whether the words of its errors may be kept.
-    const span = this.#open(sending("client", work, id, agent, route.name), parent, id, true);
+    const span = this.#open(sending("client", work, id, agent, route.name), parent, id);
     span.histogram = route.metrics.duration;
     return span;
   }
@@ -83,7 +76,7 @@ export class Tracer implements Spans, Recorder {
   sent(work: Work, id: string, target: string, name?: string): string | undefined {
     const parent = this.running();
     if (!this.#sampler.takes(parent, id) || target.startsWith(UNTRACED)) return parent;
-    const span = this.#open(sending("producer", work, id, target, name), parent, id, true);
+    const span = this.#open(sending("producer", work, id, target, name), parent, id);
     span.end();
     return span.traceparent;
   }
@@ -112,7 +105,7 @@ export class Tracer implements Spans, Recorder {
   running(): string | undefined {
     const own = outgoingTrace(currentScope());
     const active = this.sdk?.active;
-    if (active === undefined) return own;
+    if (active === undefined || own?.endsWith(DISCREET)) return own;
     // The SDK's context may be left over from the message before.
     return own === undefined || traceIdOf(own) === traceIdOf(active) ? active : own;
   }
@@ -145,9 +138,10 @@ export class Tracer implements Spans, Recorder {
     };
   }
 
-  #open(start: SpanStart, parent: string | undefined, id: string, discreet: boolean): Span {
+  #open(start: SpanStart, parent: string | undefined, id: string, discreet = false): Span {
     const traceId = parent === undefined ? ulidToHex(id) : traceIdOf(parent);
     const recorded = parent?.endsWith(UNDECIDED) ? undefined : parent;
-    return new Span(this, start, traceId, recorded, discreet || this.#secured);
+    const inherited = parent?.endsWith(DISCREET) === true;
+    return new Span(this, start, traceId, recorded, discreet || inherited || this.#secured);
   }
 }

@@ -7,6 +7,7 @@ import { nowMicros } from "../base/micros.ts";
 import type { Part } from "./part.ts";
 import { since, type Station } from "./station.ts";
 import { troubled } from "./trouble.ts";
+import { ending, proposal } from "../books/order-story.ts";
 
 /** Orders of one process that are under way at a time. */
 const CONCURRENCY = 256;
@@ -18,6 +19,10 @@ const PASSING = new Set(["AGENT_LOST", "NO_AGENT", "NOT_CONNECTED", "OVERLOADED"
 /** What sees large orders through. */
 interface LargeOrderDesk extends AsyncDisposable {
   see(large: LargeOrder, signal: AbortSignal): Promise<OrderAnswer>;
+}
+
+function told(order: Order, answer: OrderAnswer) {
+  return { ...answer, why: proposal(order), summary: ending(answer) };
 }
 
 /**
@@ -98,11 +103,14 @@ export function openOrder(station: Station): Part {
             station.inflight.value += 1;
             try {
               if (review !== undefined) {
-                return await (await (large ??= openLarge())).see({ order, review }, signal);
+                return told(
+                  order,
+                  await (await (large ??= openLarge())).see({ order, review }, signal),
+                );
               }
               const answer = await troubled(station.trouble, () => execute(order, signal));
               if (answer.status === "filled") hops.total.observe(since(dueAt));
-              return answer;
+              return told(order, answer);
             } catch (error) {
               if (!isMeshError(error) || !PASSING.has(error.code)) throw error;
               throw new MeshError(error.code, error.message, { cause: error, retryable: true });

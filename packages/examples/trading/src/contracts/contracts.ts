@@ -36,6 +36,9 @@ export const OrderAnswer = z.discriminatedUnion("status", [
 ]);
 export type OrderAnswer = z.infer<typeof OrderAnswer>;
 
+/** For `plexus why`: the broker keeps an order's answer, but not the order. */
+const Story = z.object({ why: z.array(z.string()).optional(), summary: z.string().optional() });
+
 /** An order is a task, its id the key: however often it is submitted and executed, one answer is recorded. */
 export const OrderDesk = agent("order", {
   description: "Has orders judged by risk, executes them at the close and has them booked",
@@ -46,7 +49,7 @@ export const OrderDesk = agent("order", {
       description: "Sees an order through to its answer",
       // When the bar was due and when the order was submitted, so that every hop can be timed.
       input: z.object({ order: Order, dueAt: Micros, sentAt: Micros, review: Review.optional() }),
-      output: OrderAnswer,
+      output: OrderAnswer.and(Story),
       durable: {
         ackWait: "1s",
         deliveries: 100,

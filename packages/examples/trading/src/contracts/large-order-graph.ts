@@ -24,6 +24,7 @@ import {
   opinionOf,
   Review,
 } from "../books/large-order.ts";
+import { reviewedProposal } from "../books/order-story.ts";
 
 /** Why a large order is refused. */
 type Refusal = "voted-down" | "not-approved";
@@ -69,7 +70,8 @@ export function largeOrderGraph(
     })
     .addNode(
       "vote",
-      ({ opinions, review }) => {
+      async ({ order, opinions, review }, ctx) => {
+        await ctx.effect("why", () => reviewedProposal(order, review, opinions));
         if (isVotedDown(opinions)) return new Command({ goto: "refuse" });
         return new Command({ goto: review.approval ? "approve" : "execute" });
       },

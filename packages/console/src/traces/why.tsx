@@ -1,0 +1,128 @@
+import { useState } from "preact/hooks";
+import {
+  Badge,
+  Card,
+  Json,
+  Loaded,
+  Page,
+  Time,
+  go,
+  href,
+  param,
+  shellWord,
+  useData,
+  type Output,
+} from "../ui/index.ts";
+
+type Part = Output<"traces/why">["parts"][number];
+
+/** The record behind the story stands beside it. */
+const isRecord = ({ part }: Part) => ["causes", "inputs", "steps"].includes(part);
+
+export function AskWhy() {
+  const [id, setId] = useState("");
+  const ask = (event: Event) => {
+    event.preventDefault();
+    go(href(["why", id.trim()]));
+  };
+  return (
+    <Page
+      title="Explain a decision"
+      about="Inputs, models' answers, votes, and who approved."
+      command="plexus why <id>"
+    >
+      <form class="filters row" onSubmit={ask}>
+        <label class="field grow">
+          A task's id or key, or a run's thread
+          <input required value={id} onInput={(event) => setId(event.currentTarget.value)} />
+        </label>
+        <button class="primary">Explain</button>
+      </form>
+    </Page>
+  );
+}
+
+export function Why({ id }: { id: string }) {
+  const named = param("graph");
+  const data = useData("traces/why", { id, graph: named }, 5_000);
+  return (
+    <Page
+      title={`Why ${id}?`}
+      about={data.data?.subject}
+      command={`plexus why ${shellWord(id)}${named ? ` --graph ${shellWord(named)}` : ""}`}
+    >
+      <Loaded of={data}>
+        {({ state, task, graph, thread, trace, parts, missing }) => (
+          <>
+            <div class="row">
+              <Badge>{state}</Badge>
+              {graph && (
+                <a class="button" href={href(["runs", graph, thread!])}>
+                  Open the run
+                </a>
+              )}
+              {task && (
+                <a class="button" href={href(["tasks", task])}>
+                  Open the task
+                </a>
+              )}
+              {trace && (
+                <a class="button" href={href(["traces", trace])}>
+                  Open the trace
+                </a>
+              )}
+            </div>
+            <div class="why">
+              <div class="stack">{parts.filter((one) => !isRecord(one)).map(card)}</div>
+              <div class="stack">
+                {parts.filter(isRecord).map(card)}
+                {missing.length > 0 && (
+                  <Card title="What is not on record">
+                    {missing.map((line) => (
+                      <p key={line} class="muted">
+                        {line}
+                      </p>
+                    ))}
+                  </Card>
+                )}
+              </div>
+            </div>
+          </>
+        )}
+      </Loaded>
+    </Page>
+  );
+}
+
+function card({ part, title, facts }: Part) {
+  return (
+    <Card key={part} title={title}>
+      <ul>
+        {facts.map((fact, at) => (
+          <Fact key={at} {...fact} />
+        ))}
+      </ul>
+    </Card>
+  );
+}
+
+function Fact({ text, tone, at, value, why }: Part["facts"][number]) {
+  const [open, setOpen] = useState(false);
+  return (
+    <li>
+      <span class={tone}>{text}</span>{" "}
+      {at && (
+        <small class="muted">
+          <Time at={at} />
+        </small>
+      )}{" "}
+      {why && <a href={href(["why", why])}>Why that?</a>}{" "}
+      {value !== undefined && (
+        <button class="quiet" aria-expanded={open} onClick={() => setOpen(!open)}>
+          {open ? "Hide" : "Show"} data
+        </button>
+      )}
+      {open && <Json label={text} value={value} />}
+    </li>
+  );
+}

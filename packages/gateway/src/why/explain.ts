@@ -1,0 +1,63 @@
+import { MeshError, raceSignal } from "@plexus/core";
+import type { Mesh } from "@plexus/mesh";
+import type { Explanation } from "./explanation.ts";
+import { Findings } from "./findings.ts";
+import { ofLogs } from "./of-logs.ts";
+import { ofRun } from "./of-run.ts";
+import { ofTask } from "./of-task.ts";
+import { ofTrace } from "./of-trace.ts";
+import { findSubject } from "./subject.ts";
+
+export type { Explanation };
+
+/**
+ * What has led to a task or a run, from all that the mesh has on record. Rejects with `NO_TASK`.
+ * @param id a task's id or key, a thread, or the id of a run or trace
+ */
+export async function explain(
+  mesh: Mesh,
+  id: string,
+  options: { readonly graph?: string | undefined; readonly signal?: AbortSignal } = {},
+): Promise<Explanation> {
+  if (id.trim() === "") throw new MeshError("INVALID_INPUT", "The id to explain is empty.");
+  return raceSignal(gather(mesh, id, options.graph), options.signal);
+}
+
+async function gather(mesh: Mesh, id: string, graph: string | undefined): Promise<Explanation> {
+  const found = new Findings();
+  const { task, place } = await findSubject(mesh, id, graph, found);
+  const run = place && (await found.read("Its run", () => ofRun(mesh, place, found)));
+  const traceId = task && (await ofTask(mesh, task, found));
+  const trace = await found.read("Traces", async () => {
+    const kept = await mesh.traces.get(task?.id ?? run?.trace ?? run?.run ?? id);
+    if (!kept) {
+      const logs = traceId ? ` Its log lines have the trace id ${traceId}.` : "";
+      found.missing.add(
+        `The calls around it: its trace was not sampled, or is no longer kept. PLEXUS_TRACES=1 records all.${logs}`,
+      );
+    }
+    return kept;
+  });
+  const below = trace ? ofTrace(trace, { task: task?.id, run: run?.run }, found) : [];
+  await ofLogs(mesh, { task: task?.id, run: place && run && { ...place, ...run }, below }, found);
+  if (task && !found.has("inputs")) {
+    found.missing.add(
+      "Its input: the broker drops it when a task ends. With PLEXUS_TRACES_CONTENT=1 a sampled trace keeps it, unless it is protected.",
+    );
+  }
+  const subject = [
+    task && `Task of ${task.agent}.${task.capability}`,
+    place && `${task ? "with a run" : "Run"} of the graph ${place.graph}`,
+  ];
+  return {
+    id,
+    subject: subject.filter(Boolean).join(", "),
+    state: (task?.endedAt === undefined ? (run ?? task) : task)?.state ?? "unknown",
+    task: task?.id,
+    graph: place?.graph,
+    thread: place?.thread,
+    trace: trace?.id,
+    parts: found.parts,
+    missing: [...found.missing],
+  };
+}

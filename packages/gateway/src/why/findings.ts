@@ -1,0 +1,108 @@
+import { approvalIn, isMeshError, toJson } from "@plexus/core";
+import { TITLES, type Explanation, type Fact, type Part } from "./explanation.ts";
+
+const MAX_FACTS = 100;
+const MAX_VALUE = 16_000;
+const MAX_WORDS = 400;
+
+/** Collects what the records say, each thing once, within bounds. */
+export class Findings {
+  readonly missing = new Set<string>();
+  /** Numbers them, so that those of the inbox, which name the person, take their places. */
+  #toolApprovals = 0;
+  readonly #parts = new Map<Part, Map<unknown, Fact>>();
+
+  /** @param key what two records of the same thing have in common; the later one counts */
+  add(part: Part, fact: Fact, key: unknown = fact): void {
+    const facts = this.#parts.get(part) ?? new Map<unknown, Fact>();
+    this.#parts.set(part, facts.set(key, fact));
+    if (facts.size <= MAX_FACTS) return;
+    facts.delete(facts.keys().next().value);
+    this.missing.add(`"${TITLES[part]}" shows only the last ${MAX_FACTS} entries.`);
+  }
+
+  has(part: Part): boolean {
+    return this.#parts.has(part);
+  }
+
+  /** Takes the application's own words: a text, or a list of texts. */
+  reasons(why: unknown): void {
+    for (const text of [why].flat()) {
+      if (typeof text === "string") this.add("reasons", { text: text.slice(0, MAX_VALUE) }, text);
+    }
+  }
+
+  /** Sorts what a handler or a node has recorded. */
+  effect(name: string, value: unknown, at: number): void {
+    if (/^why(?:\W\d+)?$/.test(name)) this.reasons(value);
+    else if (typeof field(value, "model") === "string" && field(value, "finishReason")) {
+      this.answer(field(value, "model") as string, value, { at, value });
+    } else if (name.endsWith(".approval")) {
+      const { text, tone } = verdict("A person", value);
+      this.add(
+        "approvals",
+        { text: `${text} It was about the call of a tool.`, tone, at, value },
+        this.#toolApprovals++,
+      );
+    } else this.add("steps", { text: `It recorded "${name}".`, at, value });
+  }
+
+  /** What a model has said. */
+  answer(model: string, answer: unknown, fact: Omit<Fact, "text">): void {
+    const tools = [field(answer, "toolCalls") ?? []]
+      .flat()
+      .map((one) => `${words(field(one, "name"))} ${words(field(one, "input"))}`);
+    const text =
+      tools.length > 0
+        ? `${model} asked for the tool ${tools.join(", ")}`
+        : `${model} answered: ${words(field(answer, "text") ?? answer)}`;
+    this.add("models", { ...fact, text }, text);
+  }
+
+  /** What one record refuses does not keep the others from being told. */
+  async read<T>(what: string, read: () => Promise<T>): Promise<T | undefined> {
+    try {
+      return await read();
+    } catch (error) {
+      if (!isMeshError(error) || error.code === "NOT_CONNECTED") throw error;
+      this.missing.add(`${what} cannot be read: ${error.message}`);
+      return undefined;
+    }
+  }
+
+  get parts(): Explanation["parts"] {
+    return (Object.keys(TITLES) as Part[])
+      .filter((part) => this.has(part))
+      .map((part) => {
+        const facts = Array.from(this.#parts.get(part)!.values(), bounded);
+        if (part === "steps" || part === "models") facts.sort((a, b) => (a.at ?? 0) - (b.at ?? 0));
+        return { part, title: TITLES[part], facts };
+      });
+  }
+}
+
+export function field(value: unknown, name: string): unknown {
+  return (value as Record<string, unknown> | null | undefined)?.[name];
+}
+
+/** A value within a sentence. */
+export function words(value: unknown, most = MAX_WORDS): string {
+  const text = typeof value === "string" ? value : JSON.stringify(toJson(value ?? null));
+  return text.length > most ? `${text.slice(0, most)}…` : text;
+}
+
+/** A person's answer in words. */
+export function verdict(who: string, answer: unknown): Pick<Fact, "text" | "tone"> {
+  const approved = approvalIn(field(answer, "approved") ?? answer);
+  if (approved === undefined) return { text: `${who} answered "${words(answer)}".` };
+  const reason = field(answer, "reason");
+  const end = reason ? `: "${words(reason)}".` : ".";
+  return approved
+    ? { text: `${who} approved it${end}`, tone: "good" }
+    : { text: `${who} refused it${end}`, tone: "bad" };
+}
+
+function bounded(fact: Fact): Fact {
+  const value = words(fact.value, MAX_VALUE);
+  return value.length > MAX_VALUE ? { ...fact, value } : fact;
+}

@@ -1,0 +1,54 @@
+import type { Mesh, Question, SpanRecord } from "@plexus/mesh";
+import { verdict, words, type Findings } from "./findings.ts";
+
+/** Whose entries are wanted. */
+interface Owner {
+  readonly task: string | undefined;
+  readonly run:
+    | {
+        readonly graph: string;
+        readonly thread: string;
+        readonly run: string;
+        readonly since: number;
+        readonly until: number;
+      }
+    | undefined;
+  /** Its spans, and those of what it has caused. */
+  readonly below: readonly SpanRecord[];
+}
+
+/** Adds what the inbox, the ballots and the log of model calls know. */
+export async function ofLogs(mesh: Mesh, owner: Owner, found: Findings): Promise<void> {
+  await found.read("Questions to people", () => questions(mesh, owner, found));
+}
+
+/** Those of a run are in its own record. */
+async function questions(mesh: Mesh, { task }: Owner, found: Findings): Promise<void> {
+  if (task === undefined) return;
+  const { questions: all, unread = [] } = await mesh.questions.list({ task, state: "all" });
+  for (const why of unread) found.missing.add(`Some questions cannot be read: ${why}`);
+  let tools = 0;
+  for (const one of all.filter(({ graph }) => !graph).toReversed()) {
+    const { text, tone } = fateOf(one);
+    const value = { question: one.value, answer: one.answer };
+    const fact = {
+      text: `${text} The question: ${words(one.text)}`,
+      tone,
+      at: one.closedAt ?? one.askedAt,
+      value,
+    };
+    found.add(
+      "approvals",
+      fact,
+      one.kind === "tool" && one.state === "answered" ? tools++ : one.id,
+    );
+  }
+}
+
+function fateOf({ state, by = "A person", answer }: Question): ReturnType<typeof verdict> {
+  if (state === "answered") return verdict(by, answer);
+  if (state === "open") return { text: "It waits for a person's answer.", tone: "warn" };
+  if (state === "withdrawn") return { text: "A question was withdrawn." };
+  const instead = answer === undefined ? "" : `, so ${words(answer)} was taken`;
+  return { text: `No person answered in time${instead}.`, tone: "warn" };
+}

@@ -1,0 +1,58 @@
+import type { Mesh, TaskReport } from "@plexus/mesh";
+import type { Fact } from "./explanation.ts";
+import { field, words, type Findings } from "./findings.ts";
+import { reportOrNone } from "./subject.ts";
+
+/** Adds what the streams of tasks keep. Resolves with the id of its trace. */
+export async function ofTask(
+  mesh: Mesh,
+  task: TaskReport,
+  found: Findings,
+): Promise<string | undefined> {
+  const { id, agent, capability, client, input, result, history } = task;
+  const [origin, effects = []] = await Promise.all([
+    mesh.tasks.origin(id, agent),
+    found.read("What the task has recorded", () => mesh.tasks.effects(id, agent)),
+  ]);
+  const { parent } = origin ?? {};
+  const above = parent ? await reportOrNone(mesh, parent).catch(() => undefined) : undefined;
+  const during = above
+    ? `, while it worked on a task of ${above.agent}.${above.capability}`
+    : parent && `, while it handled message ${parent}`;
+  const text = `Process ${client} submitted it to ${agent}.${capability}${during ?? ""}.`;
+  found.add("causes", { text, at: task.submittedAt, why: above?.id });
+  if ("input" in task) found.add("inputs", { text: "The task's input", value: input }, "task");
+  found.reasons(field(input, "why"));
+  for (const { name, value, at } of effects) found.effect(name, value, at);
+  found.reasons(field(result, "why"));
+  for (const { attempt, code, message, at } of history) {
+    if (code === "INPUT_REQUIRED") continue;
+    found.add("steps", { text: `Attempt ${attempt} failed, ${code}: ${message}`, tone: "bad", at });
+  }
+  if (task.unreadable) found.missing.add(`Its result cannot be read: ${task.unreadable}`);
+  // Until the task has ended, its run tells better how it stands.
+  if (task.endedAt !== undefined || !found.has("outcome"))
+    found.add("outcome", outcome(task), "end");
+  return origin?.trace;
+}
+
+function outcome(task: TaskReport): Fact {
+  const { state, instance, attempt, result, error, waitsFor, endedAt: at } = task;
+  if (state === "completed") {
+    const summary = field(result, "summary");
+    const text =
+      typeof summary === "string"
+        ? words(summary)
+        : `${instance} completed it in attempt ${attempt}${result === undefined ? "." : `: ${words(result, 200)}`}`;
+    return { text, at, value: result };
+  }
+  if (error) {
+    const how = state === "failed" ? "failed" : `was ${state}`;
+    return { text: `It ${how}, ${error.code}: ${error.message}`, tone: "bad", at };
+  }
+  if (state === "working") return { text: `Nothing yet: ${instance} is working on it.` };
+  return {
+    text: `Nothing yet: it waits${waitsFor ? `. ${waitsFor.message}` : " in its queue."}`,
+    tone: "warn",
+  };
+}

@@ -1,0 +1,148 @@
+import { MeshError, isMeshError, quote } from "@plexus/core";
+import { hasTaskKey, type Mesh, type TaskReport } from "@plexus/mesh";
+import { graphContract, knownGraphs, readCourse, taskOf, taskThread } from "@plexus/workflow";
+import type { Findings } from "./findings.ts";
+import { messageOf } from "./of-trace.ts";
+
+/** A run: by default the last one on its thread. */
+export interface RunPlace {
+  readonly graph: string;
+  readonly thread: string;
+  readonly run?: string | undefined;
+}
+
+/** A task, a run, or a task with its run. */
+interface Subject {
+  readonly task: TaskReport | undefined;
+  readonly place: RunPlace | undefined;
+}
+
+/** Of an id that Plexus has made, as lists show it. */
+const PART = /^[0-9A-HJKMNP-TV-Z]{4,26}$/;
+/** Threads in which the id of a run is looked for, which nothing indexes. */
+const NEWEST = 200;
+
+/** What an id stands for. Rejects with `NO_TASK`, or `INVALID_INPUT` if it may be several things. */
+export async function findSubject(
+  mesh: Mesh,
+  id: string,
+  graph: string | undefined,
+  found: Findings,
+): Promise<Subject> {
+  const graphs = graph ? [graph] : ((await found.read("Runs", () => knownGraphs(mesh))) ?? []);
+  const placeOf = async (thread: string): Promise<RunPlace | undefined> => {
+    const there = await Promise.all(
+      graphs.map((one) =>
+        found.read(`Runs of ${one}`, () => mesh.threads(graphContract(one)).summary(thread)),
+      ),
+    );
+    const [first, ...more] = graphs.filter((_, at) => there[at]);
+    if (more.length === 0) return first === undefined ? undefined : { graph: first, thread };
+    throw several(thread, `a thread of ${[first, ...more].join(" or ")}: name one with --graph`);
+  };
+  const taskWith = (one: string | undefined) =>
+    found.read("Tasks", async () => (one ? reportOrNone(mesh, one) : undefined));
+
+  let place = await placeOf(id);
+  let task = await taskWith(taskOf(id) ?? id);
+  if (!task) {
+    const ids = (await found.read("Tasks", () => searchTasks(mesh, id, place !== undefined))) ?? [];
+    if (ids.length === 1) task = await taskWith(ids[0]);
+    else if (ids.length > 1 && !place)
+      throw several(id, `task ${ids.slice(0, 5).join(" or ")}: name one`);
+  }
+  if (!task && !place) {
+    const traced = await found.read("Traces", () => inTrace(mesh, id));
+    place = traced?.place ?? (await found.read("Runs", () => searchThreads(mesh, graphs, id)));
+    task = await taskWith(traced?.task ?? taskOf(place?.thread ?? ""));
+  }
+  if (task) place ??= await placeOf(taskThread(task.id));
+  if (task) place ??= await found.read("Runs", () => threadOfKey(mesh, graphs, task));
+  if (task ?? place) return { task, place };
+  const text = `Mesh ${mesh.mesh} keeps no task or run ${quote(id)}. Give a task's id or key (plexus task ls), or a run's thread (plexus workflow ls).`;
+  throw new MeshError("NO_TASK", [text, ...found.missing].join(" "));
+}
+
+export async function reportOrNone(mesh: Mesh, id: string): Promise<TaskReport | undefined> {
+  try {
+    return await mesh.tasks.report(id);
+  } catch (error) {
+    if (isMeshError(error, "NO_TASK")) return undefined;
+    throw error;
+  }
+}
+
+/** By key, or by a part of the id. */
+async function searchTasks(mesh: Mesh, text: string, briefly: boolean): Promise<string[]> {
+  const { tasks } = await mesh.tasks.search({
+    text,
+    limit: 10_000,
+    within: briefly ? 500 : undefined,
+  });
+  return tasks
+    .filter((task) => hasTaskKey(task, text) || isPart(text, task.id))
+    .map(({ id }) => id);
+}
+
+/** The run with this id, or the first task or run of the trace with this id. */
+async function inTrace(
+  mesh: Mesh,
+  id: string,
+): Promise<{ task?: string | undefined; place?: RunPlace }> {
+  const trace = await mesh.traces.get(id);
+  const any = trace?.id === id;
+  for (const span of trace?.spans ?? []) {
+    const {
+      "plexus.run": run,
+      "gen_ai.workflow.name": graph,
+      "gen_ai.conversation.id": thread,
+    } = span.attributes;
+    if (any && span.attributes["plexus.work"] === "task") return { task: messageOf(span) };
+    if (run && (any || run === id))
+      return { place: { graph: `${graph}`, thread: `${thread}`, run: `${run}` } };
+  }
+  return {};
+}
+
+/** By a part of a thread's id, or by the id of a recent run. */
+async function searchThreads(
+  mesh: Mesh,
+  graphs: readonly string[],
+  id: string,
+): Promise<RunPlace | undefined> {
+  const all = [];
+  for (const graph of graphs) {
+    const store = mesh.threads(graphContract(graph));
+    for await (const { thread, at } of store.summaries()) all.push({ graph, thread, at, store });
+  }
+  const named = all.filter(({ thread }) => PART.test(thread) && isPart(id, thread));
+  if (named.length > 1) throw several(id, `any of ${named.length} threads: write more of the id`);
+  if (named[0]) return named[0];
+  for (const { graph, thread, store } of all.toSorted((a, b) => b.at - a.at).slice(0, NEWEST)) {
+    const [first] = (await readCourse(store, thread, id)).events;
+    if (first?.type === "start" && first.run === id) return { graph, thread, run: id };
+  }
+  return undefined;
+}
+
+/** A recent thread that is named as the task's key, which is not stored. */
+async function threadOfKey(
+  mesh: Mesh,
+  graphs: readonly string[],
+  task: TaskReport,
+): Promise<RunPlace | undefined> {
+  for (const graph of graphs) {
+    const recent = await mesh.threads(graphContract(graph)).latest(10 * NEWEST);
+    const thread = recent.find((one) => hasTaskKey(task, one.thread))?.thread;
+    if (thread !== undefined) return { graph, thread };
+  }
+  return undefined;
+}
+
+function isPart(part: string, id: string): boolean {
+  return PART.test(part) && (id.startsWith(part) || id.endsWith(part));
+}
+
+function several(id: string, what: string): MeshError {
+  return new MeshError("INVALID_INPUT", `${quote(id)} may be ${what}.`);
+}
