@@ -47,7 +47,12 @@ export async function openShop(mesh: Mesh): Promise<AsyncDisposable> {
     .addEdge(START, "advise")
     .addEdge("advise", END)
     .compile();
-  await mesh.host(Stock, { count(_, context) { context.emit("counted", null); return 7; } });
+  await mesh.host(Stock, {
+    count(_, context) {
+      context.emit("counted", null);
+      return 7;
+    },
+  });
   await hostGraph(mesh, graph);
   await mesh.subscribe(Packed, () => undefined);
   await mesh.host(Shop, {

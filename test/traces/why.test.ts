@@ -1,0 +1,116 @@
+import { agent, role } from "@plexus/core";
+import { explain, type Explanation } from "@plexus/gateway/why";
+import { connect, type ConnectOptions } from "@plexus/mesh";
+import { startBroker } from "@plexus/testing";
+import { Command, hostGraph, remoteGraph } from "@plexus/workflow";
+import { afterAll, expect, test, vi } from "vitest";
+import { z } from "zod";
+import { plexus } from "../support/cli.ts";
+import { silent } from "../support/mesh.ts";
+import { startSecured } from "../support/secured.ts";
+import { Shop, openShop, refund } from "./shop.ts";
+
+const broker = await startBroker();
+afterAll(() => broker[Symbol.asyncDispose]());
+const join = (mesh: string, options: ConnectOptions = {}) =>
+  connect({ servers: broker.url, mesh, log: silent, http: false, ...options });
+const job = { input: z.string(), output: z.string(), durable: { retry: { attempts: 1 } } };
+const Clerk = agent("clerk", { forgettable: true, capabilities: { plan: job, pay: job } });
+const said = ({ parts }: Explanation, wanted: string) =>
+  parts.find(({ part }) => part === wanted)?.facts.map(({ text }) => text);
+
+test("without a trace, a task tells its cause, its reasons, who approved, and what is not on record", async () => {
+  await using mesh = await join("plain");
+  await mesh.host(Clerk, {
+    plan: async (input) => (await mesh.submit(Clerk, "pay", input, { key: "bill 7" })).result(),
+    async pay(_, context) {
+      await context.effect("why", () => "It is overdue.");
+      await context.effect("why", () => ["It is small."]);
+      await mesh.questions.ask("Pay it?", { schema: z.boolean() });
+      return context.traceId;
+    },
+  });
+  const plan = await mesh.submit(Clerk, "plan", "7");
+  const question = await vi.waitUntil(
+    async () => (await mesh.questions.list()).questions[0],
+    20_000,
+  );
+  const waiting = await explain(mesh, "bill 7");
+  expect(waiting.parts.find(({ part }) => part === "inputs")?.facts[0]?.value).toBe("7");
+  await mesh.questions.answer(question.id, true, { by: "ada" });
+  const trace = await plan.result();
+  const done = await explain(mesh, waiting.task!.slice(-8));
+  expect(said(done, "reasons")).toEqual(["It is overdue.", "It is small."]);
+  expect(said(done, "approvals")).toEqual(["ada approved it. The question: Pay it?"]);
+  expect(done.parts.find(({ part }) => part === "causes")?.facts[0]?.why).toBe(plan.id);
+  expect(done.missing.join("\n")).toMatch(new RegExp(`not sampled.*${trace}[^]*Its input`));
+  await expect(explain(mesh, "bill *")).rejects.toMatchObject({ code: "NO_TASK" });
+});
+
+test("a failed task shows its input and error, until its person is forgotten", async () => {
+  await using mesh = await join("failed");
+  await mesh.host(Clerk, {
+    plan: () => "",
+    async pay(input, context) {
+      throw new Error(await context.effect("why", () => input));
+    },
+  });
+  const task = await mesh.submit(Clerk, "pay", "measles", { about: "ada" });
+  await expect(task.result()).rejects.toThrow("measles");
+  const known = await explain(mesh, task.id);
+  expect([said(known, "reasons"), said(known, "outcome")]).toEqual([
+    ["measles"],
+    ["It failed, AGENT_FAILED: measles"],
+  ]);
+  await mesh.forget("ada");
+  expect(JSON.stringify(await explain(mesh, task.id))).not.toContain("measles");
+});
+
+test("a thread stands for its last run, and a run's id for that run", async () => {
+  await using mesh = await join("runs");
+  await hostGraph(mesh, refund);
+  const runs = remoteGraph(mesh, refund);
+  const { run } = await runs.invoke({ amount: 5 }, { thread: "t" });
+  await runs.invoke(new Command({ resume: false }), { thread: "t" });
+  await runs.invoke({ amount: 6 }, { thread: "t" });
+  expect(said(await explain(mesh, "t"), "approvals")).toEqual([
+    "It waits for a person's answer. The question: Refund 6?",
+  ]);
+  const first = await explain(mesh, run);
+  expect(first.state).toBe("completed");
+  expect(said(first, "approvals")).toEqual([
+    expect.stringContaining("refused it. The question: Refund 5?"),
+  ]);
+});
+
+test("a role gets what it may read, and is told the rest", async () => {
+  const roles = [role("clerk", { hosts: [Clerk] }), role("reader", { reads: [Clerk] })];
+  await using secured = await startSecured(roles, { log: silent });
+  const host = await secured.join("clerk", "clerk");
+  await host.host(Clerk, { plan: () => "", pay: () => "paid" });
+  const task = await host.submit(Clerk, "pay", "");
+  await task.result();
+  const told = await explain(await secured.join("reader", "reader"), task.id);
+  expect(said(told, "outcome")?.[0]).toContain("paid");
+  expect(told.missing.join("\n")).toContain('operates: ["traces"]');
+});
+
+test("plexus why and plexus trace print a task with its run, models and calls", async () => {
+  await using mesh = await join("cli", { traces: { content: true } });
+  await using _shop = await openShop(mesh);
+  const id = await mesh.get(Shop).order({ item: "tea\u001b[2Jpot" });
+  await mesh.traces.flush();
+  const run = (...args: string[]) => plexus([...args, "--server", broker.url, "--mesh", "cli"]);
+  const [why, trace, none] = await Promise.all([
+    run("why", id),
+    run("trace", id),
+    run("trace", "x"),
+  ]);
+  console.log(why.stdout, trace.stdout);
+  expect(why.stdout).toMatch(
+    /asked for the tool count[^]*answered: Seven are left[^]*the call shop.order[^]*the command stock.count/,
+  );
+  expect(why.stdout).not.toContain("\u001b");
+  expect(trace.stdout).toMatch(/chat small .* tokens/);
+  expect(none).toMatchObject({ code: 3, stderr: expect.stringContaining("PLEXUS_TRACES=1") });
+});
