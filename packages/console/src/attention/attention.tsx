@@ -1,33 +1,58 @@
-import { Action, Empty, Loaded, Page, Table, call, useData } from "../ui/index.ts";
+import { Badge, Card, Command, Empty, Failure, Page, count } from "../ui/index.ts";
+import { useConcerns } from "./concerns.tsx";
 
 export function Attention() {
-  const halts = useData("attention/halts", {});
+  const concerns = useConcerns();
+  const fine = concerns.filter(({ total, error }) => total === 0 && !error);
+  const unknown = concerns.filter(({ error }) => error);
   return (
-    <Page title="Needs attention" command="plexus agents">
-      <Loaded of={halts}>
-        {(page) => (
-          <Table
-            label="Halts"
-            rows={page}
-            rowKey={(halt) => halt.target}
-            empty={<Empty title="Nothing is halted">Stop an agent with plexus halt.</Empty>}
-            columns={[
-              { title: "Halted", cell: (halt) => halt.target },
-              {
-                title: "Action",
-                cell: ({ target }) => (
-                  <Action
-                    confirm={`Resume ${target}?`}
-                    run={() => call("attention/resume", { target })}
-                  >
-                    Resume
-                  </Action>
-                ),
-              },
-            ]}
-          />
-        )}
-      </Loaded>
+    <Page
+      title="Needs attention"
+      about="What waits for a person, and what will not mend itself."
+      command="plexus inbox"
+    >
+      {[...Map.groupBy(unknown, ({ error }) => error!.message)].map(([message, some]) => (
+        <Failure
+          key={message}
+          error={{
+            message: `${message} Not checked: ${some.map(({ title }) => title.toLowerCase()).join(", ")}.`,
+          }}
+        />
+      ))}
+      {concerns.map(
+        ({ title, total = 0, advice, command, more, list }) =>
+          total > 0 &&
+          list && (
+            <Card
+              key={title}
+              title={
+                <>
+                  {title} <Badge tone="bad">{count(total)}</Badge>
+                </>
+              }
+              actions={command && <Command text={command} />}
+            >
+              <p class="muted">
+                {advice} {more && <a href={more}>See all</a>}
+              </p>
+              {list}
+            </Card>
+          ),
+      )}
+      {fine.length === concerns.length && (
+        <Empty title="Nothing needs you now">
+          What does will appear here by itself.{" "}
+          <a href="#/agents">See the agents at work, or try one.</a>
+        </Empty>
+      )}
+      {concerns.some(({ total, error }) => total === undefined && !error) && (
+        <p class="loading">Checking…</p>
+      )}
+      <ul class="attention-fine row muted" aria-label="In order">
+        {fine.map(({ title }) => (
+          <li key={title}>No {title.toLowerCase()}</li>
+        ))}
+      </ul>
     </Page>
   );
 }

@@ -43,7 +43,7 @@ export function Navigation({ skip }: { skip: () => void }) {
       <a class="brand" href="#/">
         <img src="icon.svg" alt="" width={30} height={30} />
         <span>
-          Plexus <small>{mesh}</small>
+          Plexus <small>mesh {mesh}</small>
         </span>
       </a>
       <nav aria-label="Console">

@@ -1,0 +1,252 @@
+import type { ComponentChildren } from "preact";
+import type { Data } from "../frame/use-data.ts";
+import { Action, Table, Time, call, count, href, useData } from "../ui/index.ts";
+
+const SHOWN = 8;
+/** For what takes the broker many requests. */
+const SLOW_MS = 5_000;
+
+interface About {
+  readonly title: string;
+  /** What to do about it. */
+  readonly advice?: string;
+  readonly command?: string;
+  /** The page that has all of them. */
+  readonly more?: string;
+}
+
+type Rows<Row> =
+  | readonly Row[]
+  | { readonly rows: readonly Row[]; readonly total: number; readonly reading?: boolean };
+
+function concern<Row>(
+  about: About,
+  { data, error }: Data<Rows<Row>>,
+  draw?: (rows: readonly Row[], label: string) => ComponentChildren,
+) {
+  const found = data && ("rows" in data ? data : { rows: data, total: data.length });
+  const total = found?.reading ? found.total || undefined : found?.total;
+  return { ...about, error, total, list: found && draw?.(found.rows.slice(0, SHOWN), about.title) };
+}
+
+const button = (title: string, ...path: string[]) => (
+  <a class="button" href={href(path)}>
+    {title}
+  </a>
+);
+
+/** Each kind of thing that needs a person, the most pressing first. */
+export function useConcerns() {
+  return [
+    concern(
+      {
+        title: "Dead letters",
+        advice:
+          "These tasks have used up their attempts. Mend the cause and retry, or open one to edit its input.",
+        command: "plexus dlq ls",
+        more: href(["tasks"], { state: "dead" }),
+      },
+      useData("tasks/list", { state: "dead" }),
+      (rows, label) => (
+        <Table
+          label={label}
+          rows={rows}
+          rowKey={({ id }) => id}
+          columns={[
+            {
+              title: "Task",
+              cell: ({ id, agent, capability }) => (
+                <a href={href(["tasks", id])}>
+                  {agent}.{capability}
+                </a>
+              ),
+            },
+            { title: "Error", cell: ({ error }) => <span class="clip">{error?.message}</span> },
+            {
+              title: "Next",
+              number: true,
+              cell: ({ id }) => (
+                <>
+                  <Action done="The task is queued again." run={() => call("tasks/retry", { id })}>
+                    Retry
+                  </Action>{" "}
+                  <Action
+                    look="danger"
+                    confirm="The task stays failed, and cannot be retried."
+                    run={() => call("tasks/discard", { id })}
+                  >
+                    Discard
+                  </Action>
+                </>
+              ),
+            },
+          ]}
+        />
+      ),
+    ),
+    concern(
+      {
+        title: "Runs that repeat a failing step",
+        advice: "They count as running, but do not get on. Open one to see its step.",
+        command: "plexus workflow ls",
+      },
+      useData("runs/repeating", {}),
+      (rows, label) => (
+        <Table
+          label={label}
+          rows={rows}
+          rowKey={({ graph, id }) => `${graph}/${id}`}
+          columns={[
+            {
+              title: "Run",
+              cell: ({ graph, id }) => (
+                <a class="clip" href={href(["runs", graph, id])}>
+                  {graph} / {id}
+                </a>
+              ),
+            },
+            { title: "Step", cell: ({ node, attempts }) => `${node}, ${attempts} attempts` },
+            { title: "Error", cell: ({ error }) => <span class="clip">{error?.message}</span> },
+            {
+              title: "Next",
+              number: true,
+              cell: ({ graph, id }) => (
+                <Action
+                  look="danger"
+                  confirm={`Ends the run of ${id}.`}
+                  run={() => call("runs/cancel", { graph, id })}
+                >
+                  Cancel the run
+                </Action>
+              ),
+            },
+          ]}
+        />
+      ),
+    ),
+    // MODELS
+    concern(
+      {
+        title: "Partitions without an owner",
+        advice: "Commands for their keys wait until a host takes them over.",
+        command: "plexus shards",
+      },
+      useData("attention/partitions", {}, SLOW_MS),
+      (rows, label) => (
+        <Table
+          label={label}
+          rows={rows}
+          columns={[
+            { title: "Entity", cell: ({ entity }) => <strong>{entity}</strong> },
+            { title: "Partitions", cell: ({ ownerless, of }) => `${ownerless} of ${of}` },
+            {
+              title: "Next",
+              number: true,
+              cell: ({ entity, hosts }) =>
+                hosts
+                  ? button("Look at its hosts", "agents", entity)
+                  : "Start a process that hosts it",
+            },
+          ]}
+        />
+      ),
+    ),
+    concern(
+      {
+        title: "Lagging subscriptions",
+        advice: "Start the subscriber if it is idle, or add replicas if it is too slow.",
+        command: "plexus topic lag",
+      },
+      useData("attention/subscriptions", {}, SLOW_MS),
+      (rows, label) => (
+        <Table
+          label={label}
+          rows={rows}
+          columns={[
+            {
+              title: "Subscription",
+              cell: ({ subscription, topic }) => (
+                <>
+                  <strong>{subscription}</strong> of {topic}
+                </>
+              ),
+            },
+            { title: "Events behind", cell: ({ pending }) => count(pending) },
+            { title: "Active", cell: ({ lastActive }) => <Time at={lastActive} /> },
+            {
+              title: "Next",
+              number: true,
+              cell: ({ topic }) => button("Open the topic", "data", "topics", topic),
+            },
+          ]}
+        />
+      ),
+    ),
+    concern(
+      {
+        title: "Conflicts in workspaces",
+        advice: "These commits wait for a decision.",
+        more: href(["data"], { tab: "workspaces" }),
+      },
+      useData("attention/conflicts", {}, SLOW_MS),
+      (rows, label) => (
+        <Table
+          label={label}
+          rows={rows}
+          columns={[
+            { title: "Workspace", cell: ({ workspace }) => <strong>{workspace}</strong> },
+            {
+              title: "Commit",
+              cell: ({ by, message }) => (
+                <span class="clip">
+                  {by}: {message}
+                </span>
+              ),
+            },
+            {
+              title: "Next",
+              number: true,
+              cell: ({ workspace, id }) =>
+                button("Decide", "data", "workspaces", workspace, "conflicts", id),
+            },
+          ]}
+        />
+      ),
+    ),
+    concern(
+      {
+        title: "Halts",
+        advice: "Calls are refused and tasks wait until you resume.",
+        command: "plexus agents",
+      },
+      useData("attention/halts", {}),
+      (rows, label) => (
+        <Table
+          label={label}
+          rows={rows}
+          rowKey={({ target }) => target}
+          columns={[
+            {
+              title: "Halted",
+              cell: ({ target }) => <strong>{target === "*" ? "Everything" : target}</strong>,
+            },
+            { title: "By", cell: ({ by, reason }) => (reason ? `${by}: ${reason}` : by) },
+            { title: "Since", cell: ({ at }) => <Time at={at} /> },
+            {
+              title: "Next",
+              number: true,
+              cell: ({ target }) => (
+                <Action
+                  confirm="The work that has waited begins at once."
+                  run={() => call("attention/resume", { target })}
+                >
+                  Resume
+                </Action>
+              ),
+            },
+          ]}
+        />
+      ),
+    ),
+  ];
+}
