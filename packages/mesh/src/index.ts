@@ -50,6 +50,14 @@ export type { ShortStream } from "./nats/streams/replicas.ts";
 export { shutdownSignal } from "./base/shutdown-signal.ts";
 export type { Call, Client, ClientOptions } from "./calls/client.ts";
 export type { CallOptions } from "./calls/route.ts";
+export type { FiguresOptions } from "./api/agents.ts";
+export type {
+  AgentFigures,
+  InstanceFigures,
+  MeshFigures,
+  PairFigures,
+  WorkFigures,
+} from "./figures/figures.ts";
 export type { Budget } from "./runtime/message-chains.ts";
 export type { Allowance } from "./chains/budget.ts";
 export type { MeshStream, StreamOptions } from "./calls/stream-call.ts";

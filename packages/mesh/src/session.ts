@@ -20,6 +20,7 @@ import { Hosting, type HostingSite } from "./hosting/hosting.ts";
 import { Inbox } from "./runtime/inbox.ts";
 import { Leases } from "./leases/leases.ts";
 import { type Logger } from "./base/log.ts";
+import { OwnFigures } from "./base/own-figures.ts";
 import { Metrics } from "./base/metrics.ts";
 import { DomainWatch } from "./nats/streams/domain-watch.ts";
 import { HaltArchive } from "./nats/stores/halt-archive.ts";
@@ -153,6 +154,7 @@ export class Session extends Features implements HostingSite {
       ),
       directory: this.directory,
       halts: new Halts(),
+      figures: new OwnFigures(),
       get liveness() {
         return detector;
       },

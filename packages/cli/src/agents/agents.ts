@@ -2,12 +2,14 @@ import { Command } from "commander";
 import { drainCommand } from "./drain.ts";
 import { inspectCommand } from "./inspect.ts";
 import { listCommand } from "./list.ts";
+import { statsCommand } from "./stats.ts";
 
-/** `plexus agents ls|inspect|drain` */
+/** `plexus agents ls|inspect|stats|drain` */
 export function agentsCommand(): Command {
   return new Command("agents")
     .description("see and manage the agents of a mesh")
     .addCommand(listCommand())
     .addCommand(inspectCommand())
+    .addCommand(statsCommand())
     .addCommand(drainCommand());
 }

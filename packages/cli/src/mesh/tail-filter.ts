@@ -36,16 +36,26 @@ export function createFilter(
   const { pattern, kind, agent, name, sender, match } = filter;
   const expected = pattern?.split(".");
   return (message) =>
-    (kind === undefined || kind.includes(message.kind)) &&
+    (kind === undefined || kind.includes(message.kind) || kind.includes(shownKind(message))) &&
     (name === undefined || message.name === name) &&
     (sender === undefined || message.sender.startsWith(sender)) &&
     (expected === undefined || covers(expected, localSubject(mesh.mesh, message.subject))) &&
     (agent === undefined || concerns(mesh, agent, message)) &&
-    (match === undefined || message.name.includes(match) || contains(message, match));
+    (match === undefined ||
+      message.name.includes(match) ||
+      (message.kind === "state_update" && message.recipient?.includes(match)) ||
+      contains(message, match));
+}
+
+/** Tells the writes to states and journals apart, which travel as one kind. */
+export function shownKind({ kind, subject }: TappedMessage): string {
+  if (kind === "state_update") return subject.split(".")[1] === "journal" ? "journal" : "state";
+  return kind === "task_delegation" ? "task" : kind;
 }
 
 /** What a message says, on one line. */
-export function contentOf({ value, command, bytes }: TappedMessage): string {
+export function contentOf({ kind, value, command, bytes }: TappedMessage): string {
+  if (kind === "state_update" && bytes === 0) return "(removed)";
   if (command)
     return "input" in command
       ? toLine(command.input)

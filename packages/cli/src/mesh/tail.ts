@@ -8,7 +8,13 @@ import {
   type MeshOptions,
 } from "../arguments/mesh-options.ts";
 import { note, oneLine, paint, print, printJson, shorten } from "../terminal/output.ts";
-import { contentOf, createFilter, localSubject, type TailFilter } from "./tail-filter.ts";
+import {
+  contentOf,
+  createFilter,
+  localSubject,
+  shownKind,
+  type TailFilter,
+} from "./tail-filter.ts";
 import { visible } from "../terminal/terminal.ts";
 
 interface TailOptions extends MeshOptions, Omit<TailFilter, "pattern"> {
@@ -19,21 +25,22 @@ interface TailOptions extends MeshOptions, Omit<TailFilter, "pattern"> {
 /** Above this a reader of stdout has fallen behind: messages are left out and counted, memory does not grow. */
 const UNREAD_BYTES = 8 * 1024 * 1024;
 const SHORT = 160;
+const KIND_NAMES = ["task", "state", "journal", ...Object.keys(KINDS)];
 
 /** `plexus tail` */
 export function tailCommand(): Command {
   return meshCommand("tail", "show the messages of a mesh, decoded, as they pass")
     .argument(
       "[pattern]",
-      "subjects without the mesh's name: evt.bars.*, rpc.analyst, ctl (default: all)",
+      "subjects without the mesh's name: evt.bars.*, rpc.analyst, task, state.cart, journal (default: all)",
     )
     .addOption(
-      new Option("--kind <kinds>", `comma separated: ${Object.keys(KINDS).join(", ")}`).argParser(
+      new Option("--kind <kinds>", `comma separated: ${KIND_NAMES.join(", ")}`).argParser(
         kindsArgument,
       ),
     )
     .option("--agent <name>", "messages to and from this agent")
-    .option("--name <name>", "this capability, topic or control verb")
+    .option("--name <name>", "this capability, topic, state, journal or control verb")
     .option("--sender <id>", "from senders whose id begins so")
     .option("--match <text>", "messages whose name or content contains the text")
     .option("-n, --count <n>", "end after so many messages", countArgument)
@@ -48,10 +55,10 @@ export function tailCommand(): Command {
 }
 
 function kindsArgument(text: string): string[] {
-  const kinds = text.split(",").map((kind) => kind.trim().replace(/^task$/, "task_delegation"));
-  const unknown = kinds.find((kind) => !Object.hasOwn(KINDS, kind));
+  const kinds = text.split(",").map((kind) => kind.trim());
+  const unknown = kinds.find((kind) => !KIND_NAMES.includes(kind));
   if (unknown !== undefined) {
-    throw new InvalidArgumentError(`"${unknown}" is none of ${Object.keys(KINDS).join(", ")}.`);
+    throw new InvalidArgumentError(`"${unknown}" is none of ${KIND_NAMES.join(", ")}.`);
   }
   return kinds;
 }
@@ -114,6 +121,7 @@ const COLORS = {
   chunk: "green",
   error: "red",
   event: "blue",
+  state_update: "yellow",
   control: "magenta",
 } as const;
 
@@ -121,7 +129,7 @@ const COLORS = {
 function describe(mesh: Mesh, message: TappedMessage, full: boolean): string {
   const time = new Date(message.sentAt / 1_000).toISOString().slice(11, 23);
   const color = (COLORS as Record<string, (typeof COLORS)[keyof typeof COLORS]>)[message.kind];
-  const kind = (message.kind === "task_delegation" ? "task" : message.kind).padEnd(8);
+  const kind = shownKind(message).padEnd(8);
   const seq = message.kind === "chunk" ? `#${message.seq}` : "";
   const head = oneLine(`${message.sender} → ${target(mesh, message)}${seq}`);
   const text = contentOf(message);
@@ -135,6 +143,9 @@ function target(mesh: Mesh, { subject, name, recipient, command }: TappedMessage
   if (space === "ctl" && rest.length > 0 && ["results", "tasks"].includes(first))
     return `${rest[0]} ${name}`;
   switch (space) {
+    case "state":
+    case "journal":
+      return `${name}(${recipient})`;
     case "task":
       return `${first}.${name}`;
     case "rpc":

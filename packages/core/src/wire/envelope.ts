@@ -55,6 +55,7 @@ export function kindName(kind: number): KindName | undefined {
  * 14 load        uint; answer: calls the instance has in flight
  * 15 lineage     uint or bin, see {@link Heritage}; this field and the next one are written only by handlers: a root has none
  * 16 depth       uint; request: how many handlers wait for each other's answers, down to this one
+ * 17 origin      str; the agent whose handler has sent this call, task or command; written only behind a lineage
  */
 export interface EnvelopeFields {
   kind: Kind;
@@ -72,10 +73,11 @@ export interface EnvelopeFields {
   load?: number | undefined;
   lineage?: Heritage | undefined;
   depth?: number | undefined;
+  origin?: string | undefined;
 }
 
 /**
- * How many of them this version writes for a root, and for what a handler sends. It needs the first 13. A further field is for the second
+ * How many of them this version writes for a root, and for what a handler sends, besides an origin. It needs the first 13. A further field is for the second
  * kind: an array of more than 15 begins in another way (`frame-writer.ts`).
  */
 export const ROOT_FIELDS = 15;
@@ -83,6 +85,8 @@ export const FIELD_COUNT = 17;
 const REQUIRED_FIELDS = 13;
 const LINEAGE = 15;
 const DEPTH = 16;
+const ORIGIN = 17;
+const STR8 = 0xd9;
 /** MessagePack's nil. */
 export const NIL = 0xc0;
 
@@ -109,6 +113,7 @@ export class Envelope implements EnvelopeFields {
   readonly #payload: number;
   readonly #payloadEnd: number;
   readonly #lineage: number;
+  readonly #origin: number = 0;
 
   /** Reads the fields at the cursor. Throws `BAD_MESSAGE` if one has another type than the contract's. */
   constructor(bytes: Uint8Array, count: number) {
@@ -133,12 +138,33 @@ export class Envelope implements EnvelopeFields {
     this.seq = count > 13 ? (readUint(bytes) ?? 0) : 0;
     this.load = count > 14 ? (readUint(bytes) ?? 0) : 0;
     this.#lineage = count > DEPTH ? at : 0;
-    for (let field = LINEAGE; field < count; field++) at = skim(bytes, at, end);
+    for (let field = LINEAGE; field < count; field++) {
+      if (field === ORIGIN && (bytes[at] === STR8 || bytes[at]! >> 5 === 0b101)) this.#origin = at;
+      at = skim(bytes, at, end);
+    }
   }
 
   /** A view of the received bytes, not a copy. */
   get payload(): Uint8Array {
     return this.#bytes.subarray(this.#payload, this.#payloadEnd);
+  }
+
+  get payloadBytes(): number {
+    return this.#payloadEnd - this.#payload;
+  }
+
+  get origin(): string | undefined {
+    return this.#origin === 0 ? undefined : textAt(this.#bytes, this.#origin);
+  }
+
+  /** True only if this is its origin or, without one, its sender. It decodes nothing, and may miss what other writers have encoded. */
+  isFrom(name: string): boolean {
+    const bytes = this.#bytes;
+    const start = this.#origin || this.#sender;
+    if (bytes[start] !== STR8 || bytes[start + 1] !== name.length) return false;
+    for (let i = name.length - 1; i >= 0; i--)
+      if (bytes[start + 2 + i] !== name.charCodeAt(i)) return false;
+    return true;
   }
 
   /** What {@link decodePayload} makes of the payload. */

@@ -34,11 +34,12 @@ export class FrameWriter {
    */
   write(fields: EnvelopeFields): void {
     const { id, sender, recipient, name, parents, trace, contentType, payload, deadline } = fields;
-    const { lineage } = fields;
+    const { lineage, origin } = fields;
     const texts =
       id.length +
       sender.length +
       name.length +
+      (origin === undefined ? 0 : origin.length) +
       (recipient === undefined ? 0 : recipient.length) +
       (trace === undefined ? 0 : trace.length) +
       (contentType === undefined ? 0 : contentType.length);
@@ -52,7 +53,7 @@ export class FrameWriter {
     else {
       bytes[at++] = 0xdc; // more than 15 fields
       bytes[at++] = 0;
-      bytes[at++] = FIELD_COUNT;
+      bytes[at++] = origin === undefined ? FIELD_COUNT : FIELD_COUNT + 1;
     }
     bytes[at++] = WIRE_VERSION;
     bytes[at++] = fields.kind;
@@ -74,6 +75,7 @@ export class FrameWriter {
       at =
         typeof lineage === "number" ? putUint(bytes, at, lineage) : putBinary(bytes, at, lineage);
       at = putUint(bytes, at, fields.depth ?? 0);
+      if (origin !== undefined) at = putText(bytes, at, origin);
     }
     this.#length = at;
     this.#count++;

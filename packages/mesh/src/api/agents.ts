@@ -1,9 +1,21 @@
-import { toMs, type Agent, type Duration, type Entity } from "@plexus/core";
+import {
+  MeshError,
+  quote,
+  raceSignal,
+  toMs,
+  type Agent,
+  type Duration,
+  type Entity,
+} from "@plexus/core";
 import type { Access } from "../access.ts";
 import { openStream } from "../calls/client.ts";
 import type { CallOptions } from "../calls/route.ts";
 import type { MeshStream, StreamOptions } from "../calls/stream-call.ts";
 import { callOnce } from "../calls/unary-call.ts";
+import type { FigurePeriod } from "../base/tally.ts";
+import type { MeshFigures } from "../figures/figures.ts";
+import { takeReadings } from "../figures/readings.ts";
+import { summarize } from "../figures/summary.ts";
 import type { InstanceReport } from "../membership/instance-report.ts";
 import { waitForAgent, type WaitForOptions } from "../membership/wait-for.ts";
 import type { ShardInfo } from "../partitions/shards.ts";
@@ -15,6 +27,15 @@ import { askGuarded } from "../runtime/guarded-verbs.ts";
 
 /** A contract, or its name. */
 export type Named = Agent | Entity | string;
+
+/** Options of {@link MeshAgents.figures}. */
+export interface FiguresOptions {
+  /** Default `minute`. */
+  readonly period?: FigurePeriod | undefined;
+  /** The figures of an instance that is silent for so long are unknown. Default 2 s. */
+  readonly timeout?: Duration | undefined;
+  readonly signal?: AbortSignal | undefined;
+}
 
 /** The instances of a mesh, and agents whose contracts this process does not have. */
 export interface MeshAgents {
@@ -30,6 +51,8 @@ export interface MeshAgents {
   inspect(instance: string, options?: { timeout?: Duration }): Promise<InstanceReport>;
   /** How calls and tasks are spread over the instances, of one agent or of all. Instances that do not answer are left out. */
   balance(contract?: Agent | string): Promise<Balance>;
+  /** Response times, throughput, errors, bytes, CPU and memory of one agent or of all, and the delays of what is sent to them. */
+  figures(contract?: Named, options?: FiguresOptions): Promise<MeshFigures>;
   /** Asks an instance to drain: it leaves the mesh and finishes what it has. Resolves when it has accepted. */
   drain(instance: string, options?: { timeout?: Duration }): Promise<void>;
   /** Who owns the partitions of an entity, or of all entities of the mesh. */
@@ -88,6 +111,19 @@ export function createAgents(session: Session, access: Access): MeshAgents {
       const reports = (await Promise.all(asked)).filter((report) => report !== undefined);
       const agents = [...new Set(instances.map(({ agent }) => agent))];
       return session.tasks.balance(agents, reports);
+    },
+
+    async figures(
+      contract?: Named,
+      { period = "minute", timeout = "2s", signal }: FiguresOptions = {},
+    ) {
+      if (period !== "minute" && period !== "lifetime")
+        throw new MeshError(
+          "INVALID_INPUT",
+          `period is "minute" or "lifetime", not ${quote(period)}.`,
+        );
+      const readings = takeReadings(session.requireOpen(), list(contract), period, toMs(timeout));
+      return { period, ...summarize(await raceSignal(readings, signal), list()) };
     },
 
     async drain(instance: string, { timeout = "2s" }: { timeout?: Duration } = {}) {

@@ -372,6 +372,7 @@ export abstract class Exchange implements Pending {
           seq: this.credit,
           lineage: this.#lineage,
           depth: depthBelow(this.#bound),
+          origin: this.#scope?.agent,
         },
         runtime.inbox.nextReply,
       );

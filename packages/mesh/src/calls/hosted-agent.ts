@@ -13,8 +13,10 @@ import {
   type Envelope,
   type Kind,
 } from "@plexus/core";
-import { sendAnswer } from "../runtime/reply.ts";
+import { sendAnswer, type Answer } from "../runtime/reply.ts";
 import { CallLine, type WaitingCall } from "./caller-queue.ts";
+import { Activity } from "../base/activity.ts";
+import type { Busy } from "../base/own-figures.ts";
 import { nowUs } from "../base/clock.ts";
 import type { HostOptions, Presence } from "./host-options.ts";
 import { ForsakenCalls } from "./forsaken-calls.ts";
@@ -44,6 +46,8 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
   readonly forsaken: ForsakenCalls;
   readonly runtime: Runtime;
   readonly latency: HistogramCell;
+  readonly activity = new Activity();
+  readonly #calls = this.activity.of("call");
   /** Executes the agent's tasks, if it takes any. */
   tasks:
     | {
@@ -91,13 +95,18 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
       }
       const metrics = runtime.metrics.requests(contract.name, name, "server");
       const timeoutMs = routeTimeoutMs(capability);
-      this.served.set(name, { name, capability, handler, metrics, timeoutMs });
+      const tally = this.#calls.of(name);
+      this.served.set(name, { name, capability, handler, metrics, tally, timeoutMs });
     }
   }
 
   /** True once {@link drain} was called. */
   get draining(): boolean {
     return this.#draining !== undefined;
+  }
+
+  get busy(): Busy {
+    return [this.gate.running + (this.tasks?.load.running ?? 0), this.gate.queued];
   }
 
   /** Why the broker does not let this instance listen. */
@@ -108,7 +117,8 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
 
   /** Begins to listen. */
   listen(): void {
-    const { link, subjects } = this.runtime;
+    const { link, subjects, figures } = this.runtime;
+    figures.add(this.info.instance, this);
     const options = {
       paced: true,
       onRefused: (error: MeshError): void => this.#silenced(error),
@@ -185,14 +195,14 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
 
   /** Sends an answer to a request. Falls back to an error that says why when the answer itself cannot be sent. */
   respond(
-    { id, reply, name }: { id: string; reply: string | undefined; name: string },
+    { id, reply, name, tally }: Omit<Answer, "kind" | "value">,
     kind: Kind,
     value: unknown,
     seq = 0,
   ): MeshError | undefined {
     const { runtime, info, gate } = this;
     const load = gate.running + gate.queued - this.forsaken.count; // a handler that hangs for good keeps no caller away
-    return sendAnswer(runtime, info.instance, load, { id, reply, name, kind, value, seq });
+    return sendAnswer(runtime, info.instance, load, { id, reply, name, kind, value, seq, tally });
   }
 
   async #drain(): Promise<void> {
@@ -219,6 +229,7 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
     await this.runtime.link.settle();
     this.#control?.unsubscribe();
     this.#guarded?.close();
+    this.runtime.figures.remove(this.info.instance);
   }
 
   #receive(data: Uint8Array, subject: string, reply: string | undefined): void {
@@ -256,10 +267,13 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
       this.#refuse(envelope, reply, new MeshError("NO_CAPABILITY", text));
       return;
     }
-    this.latency.observe(Math.max(0, nowUs() - envelope.sentAt) / 1e6);
+    const delayUs = Math.max(0, nowUs() - envelope.sentAt);
+    this.latency.observe(delayUs / 1e6);
+    this.#calls.arrived(envelope, delayUs / 1_000);
     const halted = this.runtime.halts.refusal(this.contract.name, served.name);
     if (halted) {
       served.metrics.failed(halted.code).value++;
+      served.tally.add(undefined, true, envelope.payloadBytes);
       return this.#refuse(envelope, reply, halted);
     }
     const call = new ServedCall(this, served, envelope, reply);
@@ -268,6 +282,7 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
       return;
     }
     served.metrics.failed("OVERLOADED").value++;
+    served.tally.add(undefined, true, envelope.payloadBytes);
     const { concurrency, queueLimit } = this.gate;
     this.#refuse(
       envelope,
@@ -313,9 +328,11 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
       case "credit":
         this.running.get(envelope.id)?.grant(envelope.seq);
         return;
-      case "describe":
-        this.respond(answer, KINDS.response, this.report());
+      case "describe": {
+        const figures = this.runtime.figures.answer(this.info.instance, envelope);
+        this.respond(answer, KINDS.response, figures ?? this.report());
         return;
+      }
       case "missing":
         this.respond(answer, KINDS.response, this.#missing(envelope.value));
         return;

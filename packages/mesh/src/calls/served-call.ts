@@ -13,6 +13,7 @@ import { nowMs } from "../base/clock.ts";
 import { Scope, isThenable, runInScope, type Context } from "../runtime/handler-context.ts";
 import { controlFields } from "../runtime/control-message.ts";
 import { explain } from "../base/schema-issues.ts";
+import type { Tally } from "../base/tally.ts";
 import type { Gate } from "../base/gate.ts";
 import type { RequestMetrics } from "../base/metrics.ts";
 import type { ForsakenCalls } from "./forsaken-calls.ts";
@@ -29,6 +30,7 @@ export interface Served {
   readonly capability: Capability;
   readonly handler: AnyHandler;
   readonly metrics: RequestMetrics;
+  readonly tally: Tally;
   /** How long a call may take whose caller names no deadline. */
   readonly timeoutMs: number;
 }
@@ -92,6 +94,10 @@ export class ServedCall implements WaitingCall {
 
   get sender(): string {
     return this.#envelope.sender;
+  }
+
+  get tally(): Tally {
+    return this.#served.tally;
   }
 
   /** True until there is a slot for it. */
@@ -177,6 +183,7 @@ export class ServedCall implements WaitingCall {
     }
     const scope = new Scope(this.#envelope, this.deadlineMs, runtime.log);
     this.#scope = scope;
+    scope.agent = this.#host.contract.name;
     if (capability.stream) {
       this.#stream(scope, handler, parsed.data);
       return;
@@ -262,7 +269,7 @@ export class ServedCall implements WaitingCall {
       if (failure) faults.note(this.name, failure, this.arrivedMs);
       else faults.answered(this.name, this.#served.capability, value, this.arrivedMs);
     }
-    metrics.duration.observe((nowMs() - this.arrivedMs) / 1_000);
+    this.#count(failure !== undefined);
     this.#host.gate.release();
   }
 
@@ -279,7 +286,7 @@ export class ServedCall implements WaitingCall {
     metrics.failed(error.code).value++;
     this.#audit(error);
     if (!this.#late) host.faults.note(this.name, error, this.arrivedMs);
-    metrics.duration.observe((nowMs() - this.arrivedMs) / 1_000);
+    this.#count(true);
     if (error.code === "AGENT_FAILED") {
       host.runtime.log.warn(
         {
@@ -293,6 +300,13 @@ export class ServedCall implements WaitingCall {
     }
     host.respond(this, KINDS.error, error.toJSON());
     return true;
+  }
+
+  #count(failed: boolean): void {
+    const { metrics, tally } = this.#served;
+    const ms = nowMs() - this.arrivedMs;
+    metrics.duration.observe(ms / 1_000);
+    tally.add(ms, failed, this.#envelope.payloadBytes);
   }
 
   #audit(error: MeshError | undefined): void {

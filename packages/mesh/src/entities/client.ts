@@ -218,6 +218,7 @@ export class EntityCaller {
           rootTrace(envelopeId),
         payload: commandPayload(personal ? encryptSent(personal, command) : command),
         ...sent,
+        origin: currentScope()?.agent,
       }),
     );
     // Headers hold no line breaks, and ids of users may: so the id goes through the escape of keys, too.

@@ -268,6 +268,7 @@ export class EntityCall implements Pending {
           payload: this.#payload,
           lineage: this.#lineage,
           depth: depthBelow(this.#scope),
+          origin: this.#scope?.agent,
         },
         runtime.inbox.nextReply,
       );

@@ -65,6 +65,7 @@ export async function executeOnce(
     const { deadlineMs } = execution;
     const startedMs = nowMs();
     const scope = new CommandScope(active, command.id, arrived.envelope, deadlineMs, site.log);
+    scope.agent = site.entity;
     const outcome = await handle(site, scope, arrived, execution);
     const failed = "error" in outcome;
     if (failed && sequence !== undefined) {

@@ -109,9 +109,10 @@ export class Hosting {
     host.listen();
     this.agents.add(host);
     this.#micro.add(host);
-    const { served, faults, drainTimeoutMs } = host;
+    const { served, faults, drainTimeoutMs, activity } = host;
+    const { instance } = info;
     const slots = options.taskConcurrency ?? info.concurrency;
-    const work = { contract, instance: info.instance, served, faults, slots, drainTimeoutMs };
+    const work = { contract, instance, served, faults, slots, drainTimeoutMs, activity };
     const tasks = TaskWorker.needed(work) ? site.tasks.of(contract.name) : undefined;
     tasks?.listen();
     if (tasks) void watchStrays(runtime, host, "tasks");

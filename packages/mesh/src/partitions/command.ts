@@ -1,4 +1,4 @@
-import { MeshError, encodePayload, type Envelope } from "@plexus/core";
+import { MeshError, encodePayload, partitionOf, type Entity, type Envelope } from "@plexus/core";
 import type { PersonalKey } from "../base/personal-key.ts";
 
 /** A command on its way: as a request to the owner of its partition, or stored until it is executed. */
@@ -63,6 +63,17 @@ export function demandCommandId(id: string): string {
     "INVALID_INPUT",
     `The id of a command is a text of 1 to ${MAX_ID} characters.`,
   );
+}
+
+/** The key of a command that has come to this partition. Throws `INVALID_CONTRACT` if it belongs to another. */
+export function demandKeyIn(
+  { name, partitions }: Entity,
+  partition: number,
+  { recipient: key = "" }: Envelope,
+): string {
+  if (partitionOf(key, partitions) === partition) return key;
+  const text = `Entity ${name} has ${partitions} partitions here, and its caller takes it for another number.`;
+  throw new MeshError("INVALID_CONTRACT", text);
 }
 
 /** The control subject of a partition's owner, as an instance's: probed while a process waits, told when they give up. */

@@ -6,7 +6,6 @@ import {
   describeEntity,
   fromWireError,
   isMeshError,
-  partitionOf,
   settledWithin,
   toMeshError,
   toTimerMs,
@@ -15,10 +14,12 @@ import {
   type Envelope,
 } from "@plexus/core";
 import { sendAnswer } from "../runtime/reply.ts";
+import { Activity } from "../base/activity.ts";
+import type { Busy } from "../base/own-figures.ts";
+import { CommandFigures } from "./command-figures.ts";
 import { nowMs, nowUs } from "../base/clock.ts";
 import type { InstanceInfo } from "../runtime/directory.ts";
-import { partitionTarget } from "./command.ts";
-import { readSentCommand } from "./command.ts";
+import { demandKeyIn, partitionTarget, readSentCommand } from "./command.ts";
 import type { Outcome } from "./record.ts";
 import type { EntityServices } from "./services.ts";
 import type {
@@ -63,6 +64,8 @@ export class HostedEntity implements PartitionHome {
   readonly info: InstanceInfo;
   readonly instance: string;
   readonly served = new Map<string, ServedCommand>();
+  readonly activity = new Activity();
+  readonly #figures = new CommandFigures(this.activity.of("command"));
   readonly #standing: OwnerStanding;
   readonly #maker: PartitionMaker;
   readonly #runtime: Runtime;
@@ -127,6 +130,10 @@ export class HostedEntity implements PartitionHome {
     return this.#running;
   }
 
+  get busy(): Busy {
+    return [this.#figures.running, 0];
+  }
+
   /** Partitions owned. */
   get partitions(): number {
     return this.#owned.size;
@@ -147,6 +154,7 @@ export class HostedEntity implements PartitionHome {
   /** Can be reached, but owns nothing yet. */
   listen(): void {
     const { link, subjects } = this.#runtime;
+    this.#runtime.figures.add(this.instance, this);
     // Which partitions it will own is not known yet; whether it may listen to any is.
     this.#rehearsal = link.subscribe(
       subjects.rpcPartition(this.contract.name, "*", UNUSED),
@@ -250,6 +258,7 @@ export class HostedEntity implements PartitionHome {
     if (served === undefined) return;
     const { metrics, capability } = served;
     const error = "error" in outcome ? fromWireError(outcome.error) : undefined;
+    this.#figures.executed(request, command, startedMs, error !== undefined);
     (error === undefined ? metrics.ok : metrics.failed(error.code)).value++;
     this.#runtime.audit?.served(this.contract.name, command, request, error?.code ?? "ok");
     if ("error" in outcome) this.#standing.failed(command, error!, startedMs, place);
@@ -292,6 +301,7 @@ export class HostedEntity implements PartitionHome {
     await this.#runtime.link.settle();
     this.#control?.unsubscribe();
     this.#guarded?.close();
+    this.#runtime.figures.remove(this.instance);
   }
 
   #start(partition: number, epoch: number): void {
@@ -302,10 +312,7 @@ export class HostedEntity implements PartitionHome {
 
   #quiesce(partition: number, quiesced: () => void): void {
     const owned = this.#owned.get(partition);
-    if (owned === undefined) {
-      quiesced();
-      return;
-    }
+    if (owned === undefined) return quiesced();
     // What has arrived already is told that the partition has moved.
     for (const subscription of owned.subscriptions) void subscription.drain();
     owned.partition.quiesce(quiesced);
@@ -338,6 +345,7 @@ export class HostedEntity implements PartitionHome {
     const answer = { id, reply, name };
     this.#runtime.metrics.requestLatency.observe(Math.max(0, nowUs() - sentAt) / 1e6);
     this.#running++;
+    this.#figures.arrived(envelope);
     this.unanswered.add(answer);
     let outcome: Outcome;
     let counts = true;
@@ -345,7 +353,7 @@ export class HostedEntity implements PartitionHome {
       if (envelope.kind !== KINDS.request) {
         throw new MeshError("BAD_MESSAGE", "Only requests belong on this subject.");
       }
-      const key = this.#demandKeyOf(partition, envelope);
+      const key = demandKeyIn(this.contract, partition.partition, envelope);
       const timeoutMs = deadline === undefined ? DEFAULT_TIMEOUT_MS : (deadline - sentAt) / 1_000;
       const command = readSentCommand(envelope);
       counts = command.input !== undefined; // else it asks for the outcome of another one
@@ -365,21 +373,16 @@ export class HostedEntity implements PartitionHome {
       "error" in outcome
         ? { kind: KINDS.error, value: outcome.error }
         : { kind: KINDS.response, value: outcome.output };
-    sendAnswer(this.#runtime, this.instance, this.#running, { ...answer, ...told });
-  }
-
-  #demandKeyOf({ partition }: HostedPartition, { recipient: key = "" }: Envelope): string {
-    const { name: entity, partitions } = this.contract;
-    if (partitionOf(key, partitions) === partition) return key;
-    const text = `Entity ${entity} has ${partitions} partitions here, and its caller takes it for another number.`;
-    throw new MeshError("INVALID_CONTRACT", text);
+    const tally = this.#figures.answered(envelope, name);
+    sendAnswer(this.#runtime, this.instance, this.#running, { ...answer, ...told, tally });
   }
 
   #obey(envelope: Envelope, reply: string | undefined): void {
     const { id, name, kind } = envelope;
     const answer = { id, reply, name, kind: KINDS.response };
     if (kind === KINDS.control && name === "describe") {
-      sendAnswer(this.#runtime, this.instance, this.#running, { ...answer, value: this.report() });
+      const value = this.#runtime.figures.answer(this.instance, envelope) ?? this.report();
+      sendAnswer(this.#runtime, this.instance, this.#running, { ...answer, value });
     } else if (kind === KINDS.control && name === "state") {
       this.unanswered.add(answer);
       const answered = () => this.unanswered.delete(answer);

@@ -70,6 +70,8 @@ export class Scope implements TaskContext {
   span: RunningSpan | undefined;
   /** The handler has ended: what it left running is on its own. */
   ended = false;
+  /** Whose handler it is; none for a subscriber's. */
+  agent: string | undefined;
   #canceled: MeshError | undefined;
   #controller: AbortController | undefined;
   #listeners: Set<(reason: MeshError) => void> | undefined;

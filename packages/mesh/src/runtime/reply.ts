@@ -7,6 +7,7 @@ import {
   type WireError,
 } from "@plexus/core";
 import { nowUs } from "../base/clock.ts";
+import type { Tally } from "../base/tally.ts";
 import type { Runtime } from "./runtime.ts";
 
 /** An answer to a request. */
@@ -20,6 +21,8 @@ export interface Answer {
   readonly value: unknown;
   /** See the envelope's field of that name. */
   readonly seq?: number;
+  /** Counts its bytes. */
+  readonly tally?: Tally | undefined;
 }
 
 const MAX_MESSAGE = 1_000; // of an error that is too large to be sent as it is
@@ -33,12 +36,14 @@ export function sendAnswer(
   runtime: Runtime,
   instance: string,
   load: number,
-  { id, reply, name, kind, value, seq = 0 }: Answer,
+  { id, reply, name, kind, value, seq = 0, tally }: Answer,
 ): MeshError | undefined {
   if (reply === undefined) return undefined;
   const fields = { kind, id, sender: instance, name, sentAt: nowUs(), seq, load };
   try {
-    runtime.outbox.add(reply, { ...fields, payload: encodePayload(value) });
+    const payload = encodePayload(value);
+    runtime.outbox.add(reply, { ...fields, payload });
+    if (tally) tally.bytesOut += payload.length;
     return undefined;
   } catch (cause) {
     const error = toMeshError(cause);

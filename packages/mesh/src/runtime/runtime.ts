@@ -12,6 +12,7 @@ import type { Health } from "./health.ts";
 import type { Inbox } from "./inbox.ts";
 import type { Logger } from "../base/log.ts";
 import type { Chains } from "./message-chains.ts";
+import type { OwnFigures } from "../base/own-figures.ts";
 import type { Metrics } from "../base/metrics.ts";
 import type { Link } from "../nats/connection/link.ts";
 import type { Quorum } from "../nats/jetstream/quorum.ts";
@@ -72,6 +73,7 @@ export interface Runtime {
   spans: Spans | undefined;
   readonly personalKeys: PersonalKeys;
   readonly health: Health;
+  readonly figures: OwnFigures;
   readonly metrics: Metrics;
   readonly log: Logger;
   /** Runs `resume` once, when the connection is back; returns the function that takes it off the list. */

@@ -2,6 +2,7 @@ import { decodePayload, kindName, readFrame, type Envelope, type MeshError } fro
 import { nowMs } from "../base/clock.ts";
 import type { LinkSubscription } from "../nats/connection/link.ts";
 import { noteBadMessage, type Runtime } from "./runtime.ts";
+import { tappedWrite } from "./tapped-write.ts";
 
 /** One message as a bystander sees it. */
 export interface TappedMessage {
@@ -10,7 +11,7 @@ export interface TappedMessage {
   readonly id: string;
   readonly sender: string;
   readonly recipient: string | undefined;
-  /** Capability, topic or control verb. */
+  /** Capability, topic, control verb, state or journal. */
   readonly name: string;
   /** Microseconds since the epoch, sender's clock. */
   readonly sentAt: number;
@@ -95,8 +96,11 @@ export class TapListeners {
     const { link, subjects } = runtime;
     this.#runtime = runtime;
     this.#events = subjects.event("");
-    const showWork = (subject: string, bytes: Uint8Array): void => {
+    const showWork = (subject: string, bytes: Uint8Array): (() => void) | undefined => {
       if (STORED_WORK.test(subject)) this.show(subject, bytes);
+      // Only once it is stored: a write may lose against another one.
+      const write = tappedWrite(subject, bytes);
+      return write && write.length <= link.maxPayload ? () => this.show(subject, write) : undefined;
     };
     const asked = link.subscribe(subjects.onlookers, () => {
       link.onStoring = showWork;

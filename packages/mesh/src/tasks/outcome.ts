@@ -29,6 +29,7 @@ import {
 import { envelopeBytes } from "../runtime/stored-envelope.ts";
 import { OWN_LANE } from "./placement.ts";
 import { nextAttempt, submittedPolicy, type NextAttempt, type Refusals } from "./retry.ts";
+import type { Work } from "../base/activity.ts";
 import type { PersonalKey } from "../base/personal-key.ts";
 import { encryptText } from "../runtime/encrypted-task.ts";
 
@@ -55,6 +56,7 @@ export interface EndingOwner {
   readonly agent: string;
   readonly instance: string;
   readonly runs: { readonly size: number };
+  readonly work: Work;
   metrics(capability: string): TaskMetrics;
 }
 
@@ -86,9 +88,28 @@ export class TaskOutcome {
   readonly #run: EndingRun;
   /** Its result keeps where it came from. */
   #task: Envelope | undefined;
+  /** Undefined: it is no task that this agent takes. */
+  #bytesIn: number | undefined;
 
   constructor(run: EndingRun) {
     this.#run = run;
+  }
+
+  /** Notes how long the task has waited since it was due. */
+  begin(envelope: Envelope): void {
+    const { owner, attempt, delivered } = this.#run;
+    this.#bytesIn = envelope.payloadBytes;
+    if (attempt > 1 || delivered.deliveries > 1 || delivered.header(HISTORY)) return;
+    const dueMs = delivered.header("Nats-Scheduler") ? delivered.storedAt : envelope.sentAt / 1_000;
+    owner.work.arrived(envelope, nowUs() / 1_000 - dueMs);
+  }
+
+  #count(failed: boolean, bytesOut: number): void {
+    if (this.#bytesIn === undefined) return;
+    const { owner, address, startedMs } = this.#run;
+    const tally = owner.work.of(address.capability);
+    tally.add(nowMs() - startedMs, failed, this.#bytesIn);
+    tally.bytesOut += bytesOut;
   }
 
   /** What the handler has come to: recorded, put back for another attempt, or given up. */
@@ -139,6 +160,7 @@ export class TaskOutcome {
     await this.#run.record(services.store.tasks, () => js.publish(subject, next, { headers }));
     if (error.code !== "INPUT_REQUIRED")
       runtime.metrics.taskRetries.with({ agent, capability }).value++;
+    this.#count(error.code !== "INPUT_REQUIRED", 0);
     this.#run.announce();
     const { code, message } = error; // no details: news is small, and must not fail
     const told = { code, message: oneLine(message), retryable: true };
@@ -231,6 +253,7 @@ export class TaskOutcome {
     const metrics = owner.metrics(capability);
     const ended = "error" in outcome ? metrics.failed(outcome.error.code) : metrics.ok;
     ended.value++;
+    this.#count("error" in outcome, fields.payload.length);
     runtime.audit?.record({
       action: "task.end",
       target: task.name,

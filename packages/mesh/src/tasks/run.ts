@@ -216,6 +216,7 @@ export class TaskRun implements Execution, EndingRun {
       return;
     }
     const { served, durability } = known;
+    ending.begin(envelope);
     let input: unknown;
     try {
       if (isEncrypted(envelope.payload)) await this.#fetchKey(envelope);
@@ -308,6 +309,7 @@ export class TaskRun implements Execution, EndingRun {
       services.runtime.log,
     );
     this.#scope = scope;
+    scope.agent = this.owner.agent;
     let timer: NodeJS.Timeout | undefined;
     if (scope.deadlineMs < Infinity) {
       const late = new MeshError("TIMEOUT", `${served.name} did not end in time.`, {

@@ -314,6 +314,7 @@ export class TaskSubmitter implements HandleOwner {
       trace: this.services.runtime.spans?.sent("task", id, agent, name) ?? outgoingTrace(scope),
       ...content,
       seq: 1,
+      origin: scope?.agent,
     });
   }
 }

@@ -23,6 +23,7 @@ import { TaskRun } from "./run.ts";
 import type { RunOwner } from "./run.ts";
 import type { TaskServices } from "./services.ts";
 import { Abstention } from "./abstention.ts";
+import type { Activity, Work } from "../base/activity.ts";
 import { TurnShare } from "../base/time-slice.ts";
 
 /** What a worker needs of the hosted agent that it works for. */
@@ -32,6 +33,7 @@ export interface TaskHost {
   readonly served: ReadonlyMap<string, Served>;
   readonly faults: OwnFaults;
   readonly slots: number;
+  readonly activity: Activity;
   readonly drainTimeoutMs: number;
 }
 
@@ -48,6 +50,7 @@ export class TaskWorker implements RunOwner {
   readonly agent: string;
   readonly instance: string;
   readonly runs = new Map<string, TaskRun>();
+  readonly work: Work;
   readonly #host: TaskHost;
   readonly #durable = new Map<string, NonNullable<ReturnType<RunOwner["served"]>>>();
   readonly #ackWaitMs: number;
@@ -69,6 +72,7 @@ export class TaskWorker implements RunOwner {
     this.agent = host.contract.name;
     this.instance = host.instance;
     this.#host = host;
+    this.work = host.activity.of("task");
     this.#acks = new LateAck(services.runtime.link);
     this.#abstention = new Abstention(host.faults, {
       lanes: () => this.#lanes.values(),

@@ -47,8 +47,8 @@ export class Link {
   mostAsked = Infinity;
   /** How large streams without a size of their own are made, in bytes; undefined: the account decides. */
   streamBytes: number | undefined;
-  /** Is shown what is sent to a stream, while a process looks on. */
-  onStoring: ((subject: string, data: Uint8Array) => void) | undefined;
+  /** Is shown what is sent to a stream, while a process looks on. What it returns is called once that is stored. */
+  onStoring: ((subject: string, data: Uint8Array) => (() => void) | undefined) | undefined;
   readonly #events: LinkEvents;
   readonly #pacer = new Pacer();
   #patienceMs = PATIENCE_MS;

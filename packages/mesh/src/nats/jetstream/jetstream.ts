@@ -82,8 +82,10 @@ export class JetStream {
       );
     }
     await this.#requests.room();
-    this.#link.onStoring?.(subject, data);
-    return this.#confirmed({ subject, data, headers, witness, timeoutMs }, data.length);
+    const stored = this.#link.onStoring?.(subject, data);
+    const confirmed = this.#confirmed({ subject, data, headers, witness, timeoutMs }, data.length);
+    if (stored) confirmed.then(stored).catch(() => undefined);
+    return confirmed;
   }
 
   /**
@@ -97,6 +99,8 @@ export class JetStream {
     await this.#requests.room();
     const last = messages.length - 1;
     let bytes = 0;
+    const { onStoring } = this.#link;
+    const stored = onStoring && messages.map(({ subject, data }) => onStoring(subject, data));
     let sequence = 0;
     for (const [i, { subject, data, headers }] of messages.entries()) {
       bytes += data.length;
@@ -108,6 +112,7 @@ export class JetStream {
         throw new MeshError("NOT_CONNECTED", `${subject}: not sent, there is no broker.`);
       }
     }
+    for (const tell of stored ?? []) tell?.();
     return sequence;
   }
 

@@ -1,0 +1,76 @@
+/** Which work figures are of: that of the last 60 to 70 seconds, or all since each instance began. */
+export type FigurePeriod = "minute" | "lifetime";
+
+/** Counts as they travel. `timed` leaves out what was refused at the door. */
+export type Counts = [
+  count: number,
+  errors: number,
+  timed: number,
+  sumMs: number,
+  maxMs: number,
+  bytesIn: number,
+  bytesOut: number,
+];
+
+export const SLOT_MS = 10_000;
+/** Beside the one that is being filled. */
+export const SLOTS = 6;
+const MAX_MS = 4;
+
+export const noCounts = (): Counts => [0, 0, 0, 0, 0, 0, 0];
+
+export function addCounts(sum: Counts, more: Counts): Counts {
+  for (let i = 0; i < sum.length; i++)
+    sum[i] = i === MAX_MS ? Math.max(sum[i]!, more[i]!) : sum[i]! + more[i]!;
+  return sum;
+}
+
+/** Counts work of one sort. Counting reads no clock and allocates nothing: a timer turns the slots. */
+export class Tally {
+  #count = 0;
+  #errors = 0;
+  #timed = 0;
+  #sumMs = 0;
+  #maxMs = 0;
+  #bytesIn = 0;
+  bytesOut = 0;
+  readonly #slots: (Counts | undefined)[] = [];
+  readonly #earlier = noCounts();
+
+  /** @param ms undefined: it was refused, which says nothing about speed */
+  add(ms: number | undefined, failed: boolean, bytesIn: number): void {
+    this.#count++;
+    this.#bytesIn += bytesIn;
+    if (failed) this.#errors++;
+    if (ms === undefined) return;
+    this.#timed++;
+    this.#sumMs += ms;
+    if (ms > this.#maxMs) this.#maxMs = ms;
+  }
+
+  turn(): void {
+    this.#slots.push(this.#count + this.bytesOut > 0 ? this.#filling() : undefined);
+    this.#count = this.#errors = this.#timed = this.#sumMs = this.#maxMs = 0;
+    this.#bytesIn = this.bytesOut = 0;
+    const oldest = this.#slots.length > SLOTS && this.#slots.shift();
+    if (oldest) addCounts(this.#earlier, oldest);
+  }
+
+  over(period: FigurePeriod): Counts {
+    const sum = this.#filling();
+    for (const slot of this.#slots) if (slot) addCounts(sum, slot);
+    return period === "lifetime" ? addCounts(sum, this.#earlier) : sum;
+  }
+
+  #filling(): Counts {
+    return [
+      this.#count,
+      this.#errors,
+      this.#timed,
+      this.#sumMs,
+      this.#maxMs,
+      this.#bytesIn,
+      this.bytesOut,
+    ];
+  }
+}
