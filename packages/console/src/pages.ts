@@ -12,6 +12,8 @@ import { Task } from "./tasks/task.tsx";
 import { Tasks } from "./tasks/tasks.tsx";
 
 // Agents
+import { Agent } from "./agents/agent.tsx";
+import { Agents } from "./agents/agents.tsx";
 
 // Questions, Models
 
@@ -41,6 +43,8 @@ export const PAGES: readonly PageEntry[] = [
   ["/tasks/:id", Task],
 
   // Agents
+  ["/agents", Agents],
+  ["/agents/:name", Agent],
 
   // Questions, Models
 

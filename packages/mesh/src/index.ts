@@ -50,6 +50,8 @@ export type { ShortStream } from "./nats/streams/replicas.ts";
 export { shutdownSignal } from "./base/shutdown-signal.ts";
 export type { Call, Client, ClientOptions } from "./calls/client.ts";
 export type { CallOptions } from "./calls/route.ts";
+export { FIGURE_ORDERS, greatestFirst } from "./figures/order.ts";
+export type { WorkKind } from "./base/activity.ts";
 export type { FiguresOptions } from "./api/agents.ts";
 export type {
   AgentFigures,

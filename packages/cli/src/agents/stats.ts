@@ -1,12 +1,14 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { MeshError, didYouMean } from "@plexus/core";
-import type {
-  AgentFigures,
-  InstanceFigures,
-  Mesh,
-  MeshFigures,
-  PairFigures,
-  WorkFigures,
+import {
+  FIGURE_ORDERS,
+  greatestFirst,
+  type AgentFigures,
+  type InstanceFigures,
+  type Mesh,
+  type MeshFigures,
+  type PairFigures,
+  type WorkFigures,
 } from "@plexus/mesh";
 import { Option, type Command } from "commander";
 import {
@@ -20,19 +22,9 @@ import { printTable } from "../terminal/table.ts";
 
 type Compared = AgentFigures | InstanceFigures;
 
-const ORDERS = {
-  rate: ({ work }) => work?.perSecond,
-  errors: ({ work }) => work?.errors,
-  mean: ({ work }) => work?.meanMs,
-  max: ({ work }) => work?.maxMs,
-  bytes: ({ work }) => work && work.bytesIn + work.bytesOut,
-  cpu: ({ cpu }) => cpu,
-  memory: ({ memoryBytes }) => memoryBytes,
-} satisfies Record<string, (one: Compared) => number | null | undefined>;
-
 interface StatsOptions extends MeshOptions {
   readonly lifetime?: true;
-  readonly sort?: keyof typeof ORDERS;
+  readonly sort?: (typeof FIGURE_ORDERS)[number];
   readonly watch?: true;
 }
 
@@ -47,7 +39,7 @@ export function statsCommand(): Command {
   return meshCommand("stats", "compare agents: times, rates, errors, CPU, memory, delays")
     .argument("[agent]", "only this one, by capability and instance", nameArgument)
     .option("--lifetime", "since each instance began, instead of the last minute")
-    .addOption(new Option("--sort <figure>", "the greatest first").choices(Object.keys(ORDERS)))
+    .addOption(new Option("--sort <figure>", "the greatest first").choices(FIGURE_ORDERS))
     .option("-w, --watch", "again every two seconds, until Ctrl-C")
     .addHelpText(
       "after",
@@ -80,17 +72,13 @@ async function stats(
       period: lifetime ? "lifetime" : "minute",
       timeout,
     });
-    const figures = { ...found, agents: sorted(found.agents, sort) };
+    const figures = { ...found, agents: greatestFirst(found.agents, sort) };
     if (watch && !json) print(paint("dim", `\n${new Date().toISOString().slice(11, 19)}`));
     if (json) printJson(figures);
     else if (figures.agents.length === 0) print(`No agents in mesh ${mesh.mesh}.`);
     else show(figures, agent !== undefined, sort);
     if (watch) await sleep(AGAIN_MS, undefined, { signal }).catch(() => undefined);
   } while (options.watch && !signal.aborted);
-}
-
-function sorted<T extends Compared>(list: readonly T[], by: StatsOptions["sort"]): readonly T[] {
-  return by ? list.toSorted((a, b) => (ORDERS[by](b) ?? -1) - (ORDERS[by](a) ?? -1)) : list;
 }
 
 function show(
@@ -111,7 +99,7 @@ function show(
     );
     section(
       ["INSTANCE", ...WORK, "CPU", "MEMORY"],
-      sorted(instances, sort).map((one) => row(one.instance, one)),
+      greatestFirst(instances, sort).map((one) => row(one.instance, one)),
     );
   }
   section(PAIRS, pairs.filter(({ count }) => count > 0).map(pairRow));

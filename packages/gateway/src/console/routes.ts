@@ -8,6 +8,7 @@ import { runRoutes } from "./runs/routes.ts";
 import { taskRoutes } from "./tasks.ts";
 
 // Agents
+import { agentsRoutes } from "./agents/routes.ts";
 
 // Questions, Models
 
@@ -27,6 +28,7 @@ export const routes = (backend: Backend) => ({
   ...taskRoutes(backend),
 
   // Agents
+  ...agentsRoutes(backend),
 
   // Questions, Models
 

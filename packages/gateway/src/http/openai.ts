@@ -7,7 +7,7 @@ import type { Edge, Exchange } from "../server/edge.ts";
 import { EventStream, frame } from "../server/event-stream.ts";
 import { SENT, sendJson, signalOf } from "../server/exchange.ts";
 import { bodyAs, preferences } from "./request.ts";
-import { talkersOf, type Talker } from "./talkers.ts";
+import { talkersOf, type Talker } from "../facade/talkers.ts";
 
 const parts = z
   .array(z.object({ type: z.literal("text"), text: z.string() }))

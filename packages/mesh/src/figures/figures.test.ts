@@ -102,7 +102,7 @@ test("a slow command counts once, although its caller repeats it", async () => {
 });
 
 test("the delay shows a slow network, and a silent process is unknown", async () => {
-  await using proxy = await startProxy(meshes.broker.url);
+  await using proxy = await startProxy({ target: meshes.broker.url });
   await using far = await meshes.join({ servers: proxy.url });
   const near = await meshes.join();
   await far.host(Echo, { echo });

@@ -1,5 +1,5 @@
 import { MeshError } from "@plexus/core";
-import type { OfferedAgent } from "../facade/offer.ts";
+import type { OfferedAgent } from "./offer.ts";
 
 interface Schema {
   readonly type?: unknown;

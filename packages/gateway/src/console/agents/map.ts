@@ -1,0 +1,92 @@
+import type { PairFigures } from "@plexus/mesh";
+import type { AgentRow } from "./rows.ts";
+
+const MAX_AGENTS = 16;
+const MAX_PROCESSES = 4;
+const MAX_EDGES = 24;
+const REST = "other";
+
+/** An agent, a process that sends, or several of either. */
+export interface MapNode {
+  readonly id: string;
+  readonly label: string;
+  readonly kind: "agent" | "group" | "process";
+  /** Finds the members of a group. */
+  readonly search?: string;
+  readonly instances: number;
+  readonly troubled: boolean;
+}
+
+const total = <T>(list: readonly T[], of: (one: T) => number): number =>
+  list.reduce((sum, one) => sum + of(one), 0);
+
+/** At most `limit` groups: each name alone, else by its first word; then the last ones together. */
+function fold(names: readonly string[], limit: number): [stem: string, members: string[]][] {
+  const alone = names.map((name): [string, string[]] => [name, [name]]);
+  const families = [...Map.groupBy(names, (name) => /^.[a-z]*/i.exec(name)?.[0] ?? name)];
+  const groups = names.length > limit && families.length > 1 ? families : alone;
+  if (groups.length <= limit) return groups;
+  return [...groups.slice(0, limit - 1), ["", groups.slice(limit - 1).flatMap(([, some]) => some)]];
+}
+
+/**
+ * Who talks to whom, small enough to be read.
+ * @param shown with their partners
+ */
+export function mapOf(
+  all: readonly AgentRow[],
+  shown: readonly AgentRow[],
+  pairs: readonly PairFigures[],
+) {
+  const rows = new Map(all.map((row) => [row.name, row]));
+  const busiest = pairs.toSorted((a, b) => b.count - a.count);
+  // A process with an agent's name is drawn as that agent: its subscribers and timers send, too.
+  const isAgent = ({ from, fromKind, to }: PairFigures) =>
+    fromKind === "agent" || (from !== to && rows.has(from));
+  const agents = new Set([
+    ...busiest.flatMap((pair) => (isAgent(pair) ? [pair.to, pair.from] : [pair.to])),
+    ...shown.map(({ name }) => name),
+  ]);
+  const processes = new Set(busiest.filter((pair) => !isAgent(pair)).map(({ from }) => from));
+  const nodes: MapNode[] = [];
+  const ids = new Map<string, string>();
+
+  for (const [search, members] of fold([...agents], MAX_AGENTS)) {
+    const id = members.length === 1 ? members[0]! : `${search}*`;
+    for (const name of members) ids.set(name, id);
+    const live = members.flatMap((name) => rows.get(name) ?? []);
+    nodes.push({
+      id,
+      ...(members.length === 1
+        ? { kind: "agent", label: id }
+        : { kind: "group", label: `${members.length} ${search || REST} agents`, search }),
+      instances: total(live, ({ instances }) => instances),
+      troubled: live.some(({ state }) => state !== "ready"),
+    });
+  }
+  for (const [stem, members] of fold([...processes], MAX_PROCESSES)) {
+    const id = `:${stem}`;
+    for (const name of members) ids.set(`:${name}`, id);
+    const label =
+      members.length === 1 ? members[0]! : `${members.length} ${stem || REST} processes`;
+    nodes.push({ id, label, kind: "process", instances: 0, troubled: false });
+  }
+
+  const ends = (pair: PairFigures) => ({
+    from: ids.get(isAgent(pair) ? pair.from : `:${pair.from}`)!,
+    to: ids.get(pair.to)!,
+  });
+  const edges = [...Map.groupBy(busiest, (pair) => Object.values(ends(pair)).join(" "))]
+    .map(([id, same]) =>
+      Object.assign(ends(same[0]!), { id, perSecond: total(same, (one) => one.perSecond) }),
+    )
+    .toSorted((a, b) => b.perSecond - a.perSecond);
+  // In an order that does not follow the traffic, or the drawing would jump.
+  return {
+    nodes: nodes.toSorted(byId),
+    edges: edges.slice(0, MAX_EDGES).toSorted(byId),
+    leftOut: Math.max(0, edges.length - MAX_EDGES),
+  };
+}
+
+const byId = (a: { id: string }, b: { id: string }): number => (a.id < b.id ? -1 : 1);

@@ -1,0 +1,113 @@
+import { randomBytes } from "node:crypto";
+import { MeshError, fromJson, quote } from "@plexus/core";
+import type { Mesh, TaskEvent } from "@plexus/mesh";
+import { remoteGraph } from "@plexus/workflow";
+import { z } from "zod";
+import { learn } from "./contract.ts";
+
+export const trial = z.object({
+  name: z.string().max(200),
+  capability: z.string().max(200),
+  input: z.unknown().optional(),
+  /** Of an entity. */
+  key: z.string().optional(),
+  asTask: z.boolean().optional(),
+  /** A conversation, instead of an input. */
+  messages: z
+    .array(z.object({ role: z.enum(["user", "assistant"]), content: z.string() }))
+    .optional(),
+});
+type Trial = z.output<typeof trial>;
+
+/** What happens, piece by piece. */
+export interface Piece {
+  readonly trace?: string;
+  readonly task?: string;
+  readonly thread?: string;
+  readonly event?: TaskEvent;
+  readonly chunk?: unknown;
+  readonly result?: unknown;
+  /** The run waits for a person. */
+  readonly waits?: true;
+}
+
+/** Tasks and runs go on without a tab. */
+const FOLLOW = "1h";
+const hex = (bytes: number): string => randomBytes(bytes).toString("hex");
+
+/** Uses a capability, in a trace of its own that is recorded whatever the sampling. */
+export async function* tryOut(
+  mesh: Mesh,
+  asked: Trial,
+  signal: AbortSignal,
+): AsyncGenerator<Piece> {
+  const pieces = perform(mesh, await learn(mesh, asked.name), asked, signal);
+  const start = { name: `playground ${asked.name}.${asked.capability}` };
+  const span = mesh.traces.enter(start, `00-${hex(16)}-${hex(8)}-01`, (opened) => opened);
+  if (!span) return yield* pieces;
+  try {
+    yield { trace: span.traceId };
+    yield* { [Symbol.asyncIterator]: () => ({ next: () => span.run(() => pieces.next()) }) };
+  } catch (error) {
+    span.fail(error);
+    throw error;
+  } finally {
+    span.end();
+    await pieces.return(undefined);
+  }
+}
+
+async function* perform(
+  mesh: Mesh,
+  { offer, talkers, contract }: Awaited<ReturnType<typeof learn>>,
+  { name, capability, input, key, asTask, messages }: Trial,
+  signal: AbortSignal,
+): AsyncGenerator<Piece> {
+  const target = `${name}.${capability}`;
+  if (!Object.hasOwn(contract.capabilities, capability))
+    throw new MeshError("NO_CAPABILITY", `${name} has no ${quote(capability)}. Reload the page.`);
+  const usable = offer.described.capabilities[capability];
+  if (!usable)
+    throw new MeshError(
+      "UNAUTHORIZED",
+      `The gateway's role may not use ${target}. Add it to the role's calls or submits.`,
+    );
+  const { agent } = offer;
+  const options = { signal, detached: true };
+
+  if (messages) {
+    const talker = talkers.find((one) => one.capability === capability);
+    if (!talker || !agent)
+      throw new MeshError("INVALID_INPUT", `${target} does not stream text. Send it an input.`);
+    const stream = agent.stream(capability, talker.inputOf(messages), options);
+    for await (const chunk of stream) yield { chunk: talker.ofChunk!(chunk) };
+    yield { result: talker.ofOutput?.(await stream.result) ?? "" };
+  } else if (contract.graph) {
+    const thread = `playground-${hex(6)}`;
+    const given = fromJson(usable.input, input ?? {});
+    yield { thread };
+    const run = await remoteGraph(mesh, contract.graph).invoke(given, {
+      thread,
+      timeout: FOLLOW,
+      detach: signal,
+    });
+    yield run.status === "completed" ? { result: run.output } : { waits: true };
+  } else if (agent && asTask) {
+    const task = await mesh.submit(
+      agent.contract,
+      capability as never,
+      agent.read(capability, input) as never,
+    );
+    yield { task: task.id };
+    for await (const event of task.events({ signal, timeout: FOLLOW })) yield { event };
+    yield { result: (await task.result({ signal })) ?? null };
+  } else if (agent && usable.streaming) {
+    const stream = agent.stream(capability, input, options);
+    for await (const chunk of stream) yield { chunk: chunk ?? null };
+    yield { result: (await stream.result) ?? null };
+  } else {
+    yield {
+      result: (await offer.call(capability, agent ? input : { key, input }, options)) ?? null,
+    };
+  }
+}

@@ -1,0 +1,120 @@
+import { FIGURE_ORDERS, greatestFirst, type MeshFigures } from "@plexus/mesh";
+import { isToken } from "@plexus/core";
+import { z } from "zod";
+import { pageNumber, paged } from "../frame/paging.ts";
+import { read, stream, write, type Backend } from "../frame/route.ts";
+import { learn } from "./contract.ts";
+import { mapOf } from "./map.ts";
+import { trial, tryOut } from "./playground.ts";
+import { agentRows, stateOf, type AgentRow } from "./rows.ts";
+import { Survey } from "./survey.ts";
+
+const named = z.object({ name: z.string().refine(isToken, "this is no agent's name") });
+const halted = z.object({ target: z.string() });
+const filter = z.object({
+  q: z
+    .string()
+    .max(200)
+    .default("")
+    .transform((text) => text.trim().toLowerCase()),
+  sort: z
+    .string()
+    .optional()
+    .transform((text) => FIGURE_ORDERS.find((one) => one === text)),
+  period: z.string().optional(),
+  page: pageNumber,
+});
+
+const holds = (q: string, ...texts: string[]): boolean =>
+  texts.some((text) => text.toLowerCase().includes(q));
+
+/** What these agents send and get. */
+function trafficOf(
+  all: readonly AgentRow[],
+  shown: readonly AgentRow[],
+  figures: MeshFigures | undefined,
+  page: number,
+) {
+  const names = new Set(shown.map(({ name }) => name));
+  const pairs = figures?.pairs.filter(({ from, to }) => names.has(to) || names.has(from)) ?? [];
+  return { map: mapOf(all, shown, pairs), pairs: paged(pairs, page) };
+}
+
+export function agentsRoutes({ mesh }: Backend) {
+  const [minute, lifetime] = [new Survey(mesh, "minute"), new Survey(mesh, "lifetime")];
+  const figuresOf = (period?: string) => (period === "lifetime" ? lifetime : minute).latest();
+  return {
+    "agents/list": read(filter, async ({ q, sort, period, page }) => {
+      const figures = await figuresOf(period);
+      const all = agentRows(mesh, figures);
+      const shown = all.filter(({ name, state }) => holds(q, name, state));
+      return {
+        agents: paged(greatestFirst(shown, sort), page),
+        instances: shown.reduce((sum, { instances }) => sum + instances, 0),
+        halts: mesh.halts(),
+        ...trafficOf(all, shown, figures, page),
+      };
+    }),
+
+    "agents/show": read(filter.extend(named.shape), async ({ name, q, sort, period, page }) => {
+      const figures = await figuresOf(period);
+      const all = agentRows(mesh, figures);
+      const shown = all.filter((row) => row.name === name);
+      const own = figures?.agents.find(({ agent }) => agent === name);
+      const known = new Map(own?.instances.map((one) => [one.instance, one]));
+      const halts = mesh.halts().filter(({ agent = name }) => agent === name);
+      const instances = mesh.agents
+        .list(name)
+        .map((info) =>
+          Object.assign({ info, state: stateOf([info], halts) }, known.get(info.instance)),
+        )
+        .filter(({ info, state }) => holds(q, info.instance, info.host, info.version, state))
+        .toSorted((a, b) => (a.info.instance < b.info.instance ? -1 : 1));
+      return {
+        agent: shown[0],
+        capabilities: own?.capabilities ?? [],
+        instances: paged(greatestFirst(instances, sort), page),
+        halts,
+        ...trafficOf(all, shown, figures, page),
+      };
+    }),
+
+    "agents/contract": read(named, async ({ name }) => (await learn(mesh, name)).contract),
+
+    "agents/shards": read(named.extend({ page: pageNumber }), async ({ name, page }) => {
+      const shards = await mesh.agents.shards(name);
+      return paged(
+        shards.toSorted((a, b) => Number(a.state === "held") - Number(b.state === "held")),
+        page,
+      );
+    }),
+
+    "agents/drain": write(
+      z.object({ instance: z.string() }),
+      ({ instance }) => instance,
+      async ({ instance }) => {
+        await mesh.agents.drain(instance);
+        return { instance };
+      },
+    ),
+
+    "agents/halt": write(
+      halted.extend({ reason: z.string().trim().optional(), finish: z.boolean().default(false) }),
+      ({ target }) => target,
+      ({ target, reason, finish }, { viewer }) =>
+        mesh.halt(target, { by: viewer.name, finish, ...(reason && { reason }) }),
+    ),
+
+    "agents/resume": write(
+      halted,
+      ({ target }) => target,
+      async ({ target }) => ({ resumed: await mesh.resume(target) }),
+    ),
+
+    "agents/try": stream(
+      trial,
+      ({ name, capability }) => `${name}.${capability}`,
+      (asked, { signal }) => tryOut(mesh, asked, signal),
+    ),
+  };
+}

@@ -1,0 +1,45 @@
+import type { Halt, InstanceInfo, Mesh, MeshFigures } from "@plexus/mesh";
+
+export type AgentRow = ReturnType<typeof agentRows>[number];
+
+export function stateOf(instances: readonly InstanceInfo[], halts: readonly Halt[]) {
+  const own = halts.filter(({ agent }) => agent === undefined || agent === instances[0]!.agent);
+  const obeyed = instances.every(({ obeysHalts }) => obeysHalts);
+  if (own.length > 0)
+    return obeyed && own.some(({ capability }) => !capability) ? "halted" : "partly halted";
+  return instances.some(({ failing }) => failing) ? "failing" : "ready";
+}
+
+/** The agents as the registry has them now, with their last figures. */
+export function agentRows(mesh: Mesh, figures: MeshFigures | undefined) {
+  const known = new Map(figures?.agents.map((one) => [one.agent, one]));
+  const live = Map.groupBy(mesh.agents.list(), ({ agent }) => agent);
+  return [...live.keys()].toSorted().map((name) => {
+    const hosts = live.get(name)!;
+    const {
+      work,
+      running,
+      queued,
+      cpu,
+      memoryBytes,
+      sharesProcess,
+      instances = [],
+    } = known.get(name) ?? {};
+    return {
+      name,
+      state: stateOf(hosts, mesh.halts()),
+      instances: hosts.length,
+      unknown: instances.filter(({ unknown }) => unknown).length,
+      versions: [...Map.groupBy(hosts, ({ version }) => version)].map(([version, some]) => ({
+        version,
+        instances: some.length,
+      })),
+      work,
+      running,
+      queued,
+      cpu,
+      memoryBytes,
+      sharesProcess,
+    };
+  });
+}

@@ -1,0 +1,40 @@
+import { settledWithin } from "@plexus/core";
+import type { Mesh, MeshFigures } from "@plexus/mesh";
+
+const FRESH_MS = 1_500;
+/** A large mesh is asked less often, so that the gateway's work does not grow with it. */
+const MS_PER_INSTANCE = 10;
+/** A process that hangs does not hold up the page. */
+const PATIENCE_MS = 400;
+const STALE_MS = 10_000;
+
+/** The figures that all tabs share. Instances are asked only while a tab asks. */
+export class Survey {
+  readonly #mesh: Mesh;
+  readonly #period: MeshFigures["period"];
+  #last: Promise<MeshFigures> | undefined;
+  #dueMs = 0;
+  #asking: Promise<void> | undefined;
+
+  constructor(mesh: Mesh, period: MeshFigures["period"]) {
+    this.#mesh = mesh;
+    this.#period = period;
+  }
+
+  /** Undefined: they are on their way. */
+  async latest(): Promise<MeshFigures | undefined> {
+    const overdueMs = performance.now() - this.#dueMs;
+    if (overdueMs > STALE_MS) this.#last = undefined;
+    if (overdueMs > 0) await settledWithin((this.#asking ??= this.#ask()), PATIENCE_MS);
+    return this.#last;
+  }
+
+  async #ask(): Promise<void> {
+    const { agents } = this.#mesh;
+    const figures = agents.figures(undefined, { period: this.#period });
+    await Promise.allSettled([figures]);
+    this.#last = figures;
+    this.#dueMs = performance.now() + Math.max(FRESH_MS, agents.list().length * MS_PER_INSTANCE);
+    this.#asking = undefined;
+  }
+}
