@@ -17,7 +17,7 @@ const LAYERS: Record<string, { internal: string[]; external: RegExp }> = {
   workspace: { internal: ["core"], external: /^(zod|diff|node-diff3)$/ },
   mesh: {
     internal: ["core", "workflow", "workspace"],
-    external: /^(zod|@cfworker\/json-schema|pino|prom-client|@nats-io\/[\w-]+)$/,
+    external: /^(zod|@cfworker\/json-schema|pino|croner|prom-client|@nats-io\/[\w-]+)$/,
   },
   llm: {
     internal: ["core"],
@@ -90,6 +90,9 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
       "tokens",
       "questions",
       "traces",
+      "schedules",
+      "monitor",
+      "halts",
       "topics",
       "entities",
       "journals",
@@ -99,6 +102,18 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     ],
     roles: [".", "nats/diagnosis", ...MESH_BASE],
     search: ["tasks", ...MESH_BASE],
+    schedules: [
+      ".",
+      "entities",
+      "threads",
+      "tasks",
+      "leases",
+      "state",
+      "halts",
+      "trust",
+      ...MESH_BASE,
+    ],
+    monitor: [".", "tasks", ...MESH_BASE],
     isolation: ["search", "nats/streams", "tasks", "entities", "membership", ...MESH_BASE],
     hosting: [
       "isolation",

@@ -28,6 +28,10 @@ export const GROUPS: Readonly<Record<string, Readonly<Record<string, Entry>>>> =
       "submit durable tasks, and see what becomes of them",
       async () => (await import("./tasks/task.ts")).taskCommand(),
     ],
+    schedule: [
+      "begin tasks and runs at set times",
+      async () => (await import("./schedules/schedule.ts")).scheduleCommand(),
+    ],
     workflow: [
       "run graphs, and answer what they ask",
       async () => (await import("./workflow/workflow.ts")).workflowCommand(),
@@ -109,6 +113,10 @@ export const GROUPS: Readonly<Record<string, Readonly<Record<string, Entry>>>> =
     dlq: [
       "retry or discard tasks that have failed for good",
       async () => (await import("./dead-letters/dlq.ts")).dlqCommand(),
+    ],
+    queue: [
+      "count, pause and resume the queues of tasks",
+      async () => (await import("./tasks/queue.ts")).queueCommand(),
     ],
     halt: [
       "stop an agent, or all of them",

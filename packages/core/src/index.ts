@@ -190,7 +190,7 @@ export {
 export { rejectAtCaller } from "./base/caller-stack.ts";
 export { checkAuditEvent, timedEvent } from "./contracts/audit-event.ts";
 export type { AuditEvent, TimedEvent } from "./contracts/audit-event.ts";
-export { GRAPH_PREFIX, GRAPH_STREAMS, MODEL_BUCKETS, lineOf } from "./roles/grant.ts";
+export { GRAPH_PREFIX, GRAPH_STREAMS, SCHEDULES_OF, MODEL_BUCKETS, lineOf } from "./roles/grant.ts";
 export type { Grant, Operation, Right } from "./roles/grant.ts";
 export {
   only,
@@ -205,7 +205,14 @@ export { protectionsOf, scopesOf } from "./roles/scopes.ts";
 export { PROTECTIONS, stronger, type Protected, type Protection } from "./contracts/protection.ts";
 export { TrustAuthority, type TrustAuthorityState, type TrustSettings } from "./trust/authority.ts";
 export { type Principal } from "./trust/certificate.ts";
-export { Channels, TRUST_BUCKET, replyScope, scopedReply, type Channel } from "./trust/channel.ts";
+export {
+  Channels,
+  SCHEDULE_BUCKET,
+  TRUST_BUCKET,
+  replyScope,
+  scopedReply,
+  type Channel,
+} from "./trust/channel.ts";
 export { ruleOf, type KeyDirectory } from "./trust/directory.ts";
 export { Identity } from "./trust/identity.ts";
 export { Rejection, type RejectionReason } from "./trust/rejection.ts";

@@ -85,6 +85,15 @@ export type { DeadLetter, DeadLetterReport } from "./tasks/dead-letter.ts";
 export type { ListOptions } from "./tasks/list-options.ts";
 export type { FailedAttempt } from "./tasks/message.ts";
 export type { Handler, Handlers, HostOptions } from "./calls/host-options.ts";
+export type { MeshQueues, Queue } from "./api/queues.ts";
+export type { MeshSchedules } from "./api/schedules.ts";
+export type {
+  Firing,
+  GraphSchedule,
+  Schedule,
+  ScheduleTimes,
+  TaskSchedule,
+} from "./schedules/schedule.ts";
 export type { HaltOptions, HaltSubject } from "./halts/requests.ts";
 export type { Halt, HaltTarget } from "./runtime/halts.ts";
 export type { InstanceReport } from "./membership/instance-report.ts";

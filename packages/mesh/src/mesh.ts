@@ -19,6 +19,8 @@ import { createAgents, type MeshAgents } from "./api/agents.ts";
 import { MeshAudit } from "./api/audit.ts";
 import { EarlierNames } from "./api/earlier-names.ts";
 import { MeshQuestions } from "./api/questions.ts";
+import { MeshQueues } from "./api/queues.ts";
+import { MeshSchedules } from "./api/schedules.ts";
 import { MeshTasks } from "./api/tasks.ts";
 import { MeshTraces } from "./api/traces.ts";
 import { MeshTokens } from "./api/tokens.ts";
@@ -85,6 +87,10 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
   readonly agents: MeshAgents;
   /** The durable tasks: found, listed, and tried again when they have failed. */
   readonly tasks: MeshTasks;
+  /** The queues of tasks: counted, paused and resumed. */
+  readonly queues: MeshQueues;
+  /** Tasks and runs at set times. */
+  readonly schedules: MeshSchedules;
   /** The durable topics: listed, with what is stored and how far subscriptions are. */
   readonly topics: MeshTopics;
   /** Who did what: recorded, read, verified and exported. */
@@ -109,6 +115,8 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
     this.#access = new Access(session);
     this.agents = createAgents(session, this.#access);
     this.tasks = new MeshTasks(session);
+    this.queues = new MeshQueues(session);
+    this.schedules = new MeshSchedules(session);
     this.topics = createTopics(session);
     this.audit = new MeshAudit(session);
     this.traces = new MeshTraces(session);

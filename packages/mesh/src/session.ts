@@ -22,6 +22,7 @@ import { Leases } from "./leases/leases.ts";
 import { type Logger } from "./base/log.ts";
 import { OwnFigures } from "./base/own-figures.ts";
 import { Metrics } from "./base/metrics.ts";
+import { brokerCertificateEnd } from "./nats/connection/tls.ts";
 import { DomainWatch } from "./nats/streams/domain-watch.ts";
 import { HaltArchive } from "./nats/stores/halt-archive.ts";
 import { knownMeshes } from "./nats/streams/known-meshes.ts";
@@ -318,6 +319,10 @@ export class Session extends Features implements HostingSite {
       agents: this.hosting.agents,
       entities: this.hostedEntities,
       tasks: this.runningTasks(),
+      certificates: {
+        broker: brokerCertificateEnd(this.#runtime.link.connection),
+        identity: this.trust?.principal.expiresAt,
+      },
       directory: this.directory,
     });
   }

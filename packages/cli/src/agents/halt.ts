@@ -131,12 +131,12 @@ function notHalted(subject: string, left: readonly Halt[]): MeshError {
   return new MeshError("INVALID_INPUT", `There is no halt of ${what}. ${others}`);
 }
 
-function subjectOf(target: string | undefined, { all }: TargetOptions): string | undefined {
+export function subjectOf(target: string | undefined, { all }: TargetOptions): string | undefined {
   if (all && target !== undefined) throw new UsageError(`Name ${target} or --all, not both.`);
   return all ? EVERYTHING : target;
 }
 
-function targetArgument(text: string): string {
+export function targetArgument(text: string): string {
   const parts = text.split(".");
   if (parts.length <= 2 && parts.every(isToken)) return text;
   throw new InvalidArgumentError("Use agent or agent.capability.");

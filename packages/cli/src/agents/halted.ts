@@ -17,18 +17,24 @@ export function haltLine(halt: Halt): string {
   return `${what} is ${paint("red", "halted")} since ${since} by ${oneLine(by)}${how}${why}`;
 }
 
-/** The halt that keeps a capability from running, if there is one. */
+/** Which queue is paused, by whom and why, and how to go on. */
+export function pauseLine(pause: Halt): string {
+  const what = pause.agent === undefined ? "Every queue" : `Queue ${targetOf(pause)}`;
+  const why = pause.reason === undefined ? "" : ` (${oneLine(pause.reason)})`;
+  return `${what} is ${paint("yellow", "paused")} by ${oneLine(pause.by)}${why}. Go on with: plexus queue resume ${targetOf(pause)}`;
+}
+
+/** The halt that keeps a capability from running, if there is one. @param among or the pause, of these */
 export function haltOf(
   mesh: Mesh,
   { agent, capability }: { readonly agent: string; readonly capability: string },
+  among = mesh.halts(),
 ): Halt | undefined {
-  return mesh
-    .halts()
-    .find(
-      (halt) =>
-        halt.agent === undefined ||
-        (halt.agent === agent && (halt.capability ?? capability) === capability),
-    );
+  return among.find(
+    (halt) =>
+      halt.agent === undefined ||
+      (halt.agent === agent && (halt.capability ?? capability) === capability),
+  );
 }
 
 /** The halts that concern an instance, as a key of a document; none if there are none. */

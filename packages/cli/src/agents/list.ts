@@ -2,7 +2,7 @@ import { MeshError } from "@plexus/core";
 import type { InstanceInfo, Mesh } from "@plexus/mesh";
 import type { Command } from "commander";
 import { failingLines } from "./failing.ts";
-import { haltLine, haltsOf } from "./halted.ts";
+import { haltLine, pauseLine, haltsOf } from "./halted.ts";
 import { fired } from "../terminal/interrupt.ts";
 import {
   meshCommand,
@@ -89,6 +89,7 @@ function showAll(mesh: Mesh, instances: readonly InstanceInfo[], options: ListOp
   if (folded.length > 0) printGraphHosts(folded);
   for (const line of instances.flatMap(failingLines)) note(line);
   for (const halt of mesh.halts()) note(haltLine(halt));
+  for (const pause of mesh.queues.pauses()) note(pauseLine(pause));
 }
 
 function showChange(

@@ -4,6 +4,7 @@ import {
   connect,
   findDevMesh,
   parseServers,
+  type ConnectOptions,
   type Logger,
   type Mesh,
   type ServerOptions,
@@ -191,6 +192,22 @@ export async function joinMesh(
       throw error;
     throw new UsageError(error.message, { cause: error }); // a file or name among the options
   }
+}
+
+/** Joins as a service, with the log and the metrics of one. */
+export function joinAsService(
+  name: string,
+  { server, mesh, jsDomain, timeout }: MeshOptions,
+  more: ConnectOptions = {},
+): Promise<Mesh> {
+  return connect({
+    ...serverOptions(server),
+    ...(mesh && { mesh }),
+    ...(jsDomain && { domain: jsDomain }),
+    ...(timeout && { timeout }),
+    name: process.env["PLEXUS_NAME"] || name,
+    ...more,
+  });
 }
 
 /** What the runtime has to say, for a person at a terminal. */

@@ -11,7 +11,7 @@ import {
 import type { Mesh, SubmitOptions, TaskHandle } from "@plexus/mesh";
 import { Option, type Command } from "commander";
 import { question } from "./list.ts";
-import { haltLine, haltOf, targetOf } from "../agents/halted.ts";
+import { haltLine, haltOf, pauseLine, targetOf } from "../agents/halted.ts";
 import { describedBy } from "../arguments/contract-input.ts";
 import { UsageError } from "../terminal/exit-codes.ts";
 import { withFacts } from "../terminal/failure.ts";
@@ -152,6 +152,8 @@ async function submitTo(
     const described = await learn(mesh, agent, capability, say);
     const halt = haltOf(mesh, { agent, capability });
     if (halt) say(`${haltLine(halt)}\nThe task waits for: plexus resume ${targetOf(halt)}`);
+    const pause = haltOf(mesh, { agent, capability }, mesh.queues.pauses());
+    if (pause) say(pauseLine(pause));
     return mesh.tasks.submitByName(
       agent,
       capability,
@@ -190,7 +192,7 @@ function submission(options: TaskSubmitOptions): SubmitOptions {
  * Asks an instance whether the capability can be submitted: a task for one that no agent offers would wait for ever. When
  * there is no instance to ask it may come later, and the task waits for it.
  */
-async function learn(
+export async function learn(
   mesh: Mesh,
   agent: string,
   capability: string,

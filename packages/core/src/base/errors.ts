@@ -17,6 +17,7 @@ export const ERROR_CODES = {
     retryable: false,
     meaning: "No such trace: it was not sampled, or is no longer kept.",
   },
+  NO_SCHEDULE: { retryable: false, meaning: "No such schedule: never set, or removed." },
   NO_JOURNAL: { retryable: false, meaning: "No such journal: nothing was ever recorded there." },
   NO_FILE: {
     retryable: false,

@@ -23,6 +23,7 @@ export const RIGHTS = {
   submits: ["agent"],
   commands: ["entity", "workspaces"],
   runs: ["graph"],
+  schedules: ["agent", "graph"],
   publishes: ["topic"],
   subscribes: ["topic"],
   reads: ["journal", "state", "bucket", "agent", "entity", "graph", "workspaces"],
@@ -67,6 +68,8 @@ export interface Grant extends Resource {
   readonly right: Right;
 }
 
+/** Before an agent's name: the election for firing its schedules, and the scope of the roles that stand in it. */
+export const SCHEDULES_OF = "schedules:";
 /** Begins the name of a graph's entity. */
 export const GRAPH_PREFIX = "workflow-";
 /** The subjects of the topic on which hosts of graphs stream their runs. */

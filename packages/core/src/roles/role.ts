@@ -50,6 +50,8 @@ export interface RoleSpec {
   readonly commands?: readonly (Entity | Only<Entity>)[];
   /** Starts, answers, cancels and reads runs. An entity is one of `graphContract()`. */
   readonly runs?: readonly (GraphReference | Entity | Only<Entity>)[];
+  /** Sets and changes their schedules; a host fires them. Includes submitting and running. */
+  readonly schedules?: readonly (Agent | GraphReference)[];
   readonly publishes?: readonly (Topic | TopicPart)[];
   readonly subscribes?: readonly Topic[];
   /** Reads, watches, and projects in memory. Of an agent: its tasks and their results. */
@@ -174,7 +176,11 @@ function readContract(where: string, right: Right, entry: unknown): Resource {
   }
   if ((found.only || found.where) && !LIMITABLE.has(right))
     throw invalid(`${where} takes all of ${name}, without only().`);
-  if (right === "submits" || right === "deadLetters" || (right === "reads" && kind === "agent")) {
+  if (
+    right === "submits" ||
+    right === "deadLetters" ||
+    ((right === "reads" || right === "schedules") && kind === "agent")
+  ) {
     const plain = found.only?.find(
       (one) => !(entry as Only<Agent>).contract.capabilities[one]?.durable,
     );

@@ -1,6 +1,13 @@
 import { PROTECTIONS, type Protection } from "../contracts/protection.ts";
 import { ACCESSES, scopeOf, type ScopeAccess } from "../trust/scope.ts";
-import { GRAPH_STREAMS, type Grant, type Operation, type Resource, type Right } from "./grant.ts";
+import {
+  GRAPH_STREAMS,
+  SCHEDULES_OF,
+  type Grant,
+  type Operation,
+  type Resource,
+  type Right,
+} from "./grant.ts";
 import { ADMIN, demandRole, type Role } from "./role.ts";
 
 type Scopes = Record<string, ScopeAccess>;
@@ -54,6 +61,11 @@ export function protectionsOf(roles: readonly Role[]): Record<string, Protection
 function needs(grant: Grant): Scopes {
   const { right, kind, name } = grant;
   if (right === "operates") return OF_OPERATORS[name as Operation] ?? {};
+  if (right === "schedules")
+    return {
+      ...needs({ ...grant, right: kind === "graph" ? "runs" : "submits" }),
+      [SCHEDULES_OF + name]: "read",
+    };
   const access = ACCESS[right];
   if (access === undefined) return {};
   const scopes = { [scopeOfResource(grant)]: access };

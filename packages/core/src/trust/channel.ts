@@ -17,6 +17,8 @@ type Use = readonly [kind: Channel["kind"], scope: string, access: ScopeAccess];
 
 /** The bucket by which keyrings travel. No token, so no program's. */
 export const TRUST_BUCKET = "+trust";
+/** Its keys begin with an agent, whose protection they have. */
+export const SCHEDULE_BUCKET = "+schedules";
 /** They say who runs where, and the broker decides that in any case. */
 const PLAIN_BUCKETS = new Set(["registry", "leases", "locks", TRUST_BUCKET]);
 const PLAIN_CONTROL = new Set(["replicas", "domain", "recorded"]);
@@ -149,6 +151,8 @@ export class Channels {
     const [, address, bucket = ""] = BUCKET.exec(subject) ?? [];
     const name = bucket.slice(this.#prefix.length);
     if (address === undefined || PLAIN_BUCKETS.has(name)) return undefined;
+    if (name === SCHEDULE_BUCKET)
+      return this.#channel(["record", `agent:${address.split(".")[2]}`, "write"], address);
     // The keys of a forgettable contract are protected as the contract is.
     const [, kind = "bucket", owner = name] = /^keys~(\w+)~(.+)$/.exec(name) ?? [];
     return this.#channel(["record", `${kind}:${owner}`, "write"], address);

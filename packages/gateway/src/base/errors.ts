@@ -34,6 +34,7 @@ const CODES: Readonly<Record<number, readonly ErrorCode[]>> = {
     "NO_TASK",
     "NO_TOPIC",
     "NO_TRACE",
+    "NO_SCHEDULE",
     "NO_JOURNAL",
     "NO_FILE",
     "NO_RUN",

@@ -14,6 +14,7 @@ const LATENCY_BUCKETS = [
   0.0001, 0.00025, 0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10,
   30, 60,
 ];
+const WAIT_BUCKETS = [0.005, 0.025, 0.1, 0.5, 1, 2.5, 5, 15, 60, 300, 900, 3_600];
 
 /** Requests of one capability, seen from one side. */
 export interface RequestMetrics {
@@ -23,7 +24,9 @@ export interface RequestMetrics {
 }
 
 /** Tasks of one capability that ended here. */
-export type TaskMetrics = RequestMetrics;
+export interface TaskMetrics extends RequestMetrics {
+  readonly wait: HistogramCell;
+}
 
 /** The metrics of one mesh connection; leases and states add their own. Labels come from contracts and fixed sets, never from ids. */
 export class Metrics {
@@ -57,6 +60,18 @@ export class Metrics {
     "From the delivery of a task to its recorded result",
     ["agent", "capability"],
   );
+  readonly #taskWait = new ScrapedHistogram(
+    this.registry,
+    "plexus_task_wait_seconds",
+    "From when an attempt of a task was due to its delivery",
+    ["agent", "capability"],
+    WAIT_BUCKETS,
+  ).family;
+  readonly firings = this.#counter(
+    "plexus_schedule_firings_total",
+    "What became of the times of schedules",
+    ["agent", "outcome"],
+  );
   readonly taskRetries = this.#counter(
     "plexus_task_retries_total",
     "Attempts that will be repeated",
@@ -77,7 +92,16 @@ export class Metrics {
     "capability",
     "reason",
   ]);
-  readonly tasksRunning = this.#gauge("plexus_tasks_running", "Tasks being worked on", ["agent"]);
+  readonly tasksRunning = fastGauge(
+    this.registry,
+    "plexus_tasks_running",
+    "Tasks being worked on",
+    ["agent"],
+    () => this.#refresh(),
+  );
+  readonly taskSlots = this.#gauge("plexus_task_slots", "Tasks that can be worked on at once", [
+    "agent",
+  ]);
   readonly tasksUnrecorded = this.#gauge(
     "plexus_tasks_unrecorded",
     "Tasks that have ended here, and keep their slot as the broker refuses the result",
@@ -185,6 +209,11 @@ export class Metrics {
     "plexus_credentials_expiry_seconds",
     "When the credentials in use expire, since the epoch; 0 if they do not",
   ).with({});
+  readonly certificateExpiry = this.#gauge(
+    "plexus_certificate_expiry_seconds",
+    "When a certificate expires, since the epoch: that of the broker, or this process's identity",
+    ["kind"],
+  );
   readonly connected = this.#gauge("plexus_connected", "1 while connected to the broker").with({});
 
   /** @param refresh sets the gauges, before each scrape */
@@ -195,7 +224,12 @@ export class Metrics {
   tasksOf(agent: string, capability: string): TaskMetrics {
     const labels = { agent, capability };
     const outcome = (name: string) => this.#tasks.with({ ...labels, outcome: name });
-    return { duration: this.#taskDuration.with(labels), ok: outcome("ok"), failed: outcome };
+    return {
+      duration: this.#taskDuration.with(labels),
+      wait: this.#taskWait.with(labels),
+      ok: outcome("ok"),
+      failed: outcome,
+    };
   }
 
   requests(agent: string, capability: string, side: "client" | "server"): RequestMetrics {

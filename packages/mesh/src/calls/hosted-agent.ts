@@ -387,6 +387,7 @@ export function instanceInfo(
     pid: process.pid,
     startedAt: Date.now(),
     obeysHalts: true,
+    obeysPauses: true,
     ...isolationInfo(runtime, contract.name),
     ...(place.http === undefined ? {} : { http: place.http }),
   };

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { isMeshError } from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
 import { NOTHING_HALTED, decodeHalts, encodeHalts, following, type HaltRecord } from "./record.ts";
-import type { Halt, Halts } from "../runtime/halts.ts";
+import type { Halts, Orders } from "../runtime/halts.ts";
 import type { Logger } from "../base/log.ts";
 import type { HaltArchive } from "../nats/stores/halt-archive.ts";
 import type { RegistryChange, RegistryStore } from "../nats/stores/registry-store.ts";
@@ -40,13 +40,16 @@ export class Halting {
     this.#log = log;
   }
 
-  /** Replaces what is halted by what `next` makes of it, and resolves when the broker has it. */
-  async change(next: (now: readonly Halt[]) => readonly Halt[]): Promise<void> {
+  /** Replaces one list of the record by what `next` makes of it, and resolves when the broker has it. */
+  async change<K extends keyof Orders>(
+    list: K,
+    next: (now: Orders[K]) => Orders[K],
+  ): Promise<void> {
     const untilMs = nowMs() + PATIENCE_MS;
     for (let tries = 1; ; tries++) {
-      const halts = next(this.#known.halts);
-      if (halts === this.#known.halts) return;
-      const record = following(this.#known, halts);
+      const changed = next(this.#known[list]);
+      if (changed === this.#known[list]) return;
+      const record = following(this.#known, { [list]: changed });
       const { revision } = this.#stored;
       try {
         const insists = tries > INSIST_AFTER;
@@ -70,7 +73,7 @@ export class Halting {
       const versions = copies.map(({ value }) => decodeHalts(value)?.version ?? 0);
       if (versions.some((version) => version >= record.version)) return;
       if (copy === undefined) {
-        if (record.halts.length === 0) return;
+        if (record.halts.length + record.pauses.length + record.scheduled.length === 0) return;
         await this.#archive.make();
         continue;
       }
@@ -152,6 +155,6 @@ export class Halting {
   #learn(record: HaltRecord): void {
     if (record.version <= this.#known.version) return;
     this.#known = record;
-    this.#halts.replace(record.halts);
+    this.#halts.replace(record);
   }
 }

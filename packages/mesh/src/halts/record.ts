@@ -1,19 +1,20 @@
 import { MeshError, isToken, token } from "@plexus/core";
-import type { Halt, HaltTarget } from "../runtime/halts.ts";
+import type { Halt, HaltTarget, Orders } from "../runtime/halts.ts";
 
 /** All that is halted, as it is stored: the highest version counts, wherever it comes from. */
-export interface HaltRecord {
+export interface HaltRecord extends Orders {
   readonly version: number;
-  readonly halts: readonly Halt[];
 }
 
-export const NOTHING_HALTED: HaltRecord = { version: 0, halts: [] };
+export const NOTHING_HALTED: HaltRecord = { version: 0, halts: [], pauses: [], scheduled: [] };
 
 const MAX_TEXT = 500;
 
 /** What comes after `record`. By the clock, so that what is halted now counts more than what a process remembers that was away. */
-export function following(record: HaltRecord, halts: readonly Halt[]): HaltRecord {
+export function following(record: HaltRecord, changed: Partial<Orders>): HaltRecord {
+  const { halts, ...others } = { ...record, ...changed };
   return {
+    ...others,
     version: Math.max(record.version + 1, Date.now()),
     halts: halts.toSorted((a, b) => precision(a) - precision(b)),
   };
@@ -31,9 +32,19 @@ function precision({ agent, capability }: HaltTarget): number {
 /** Undefined for what is no record. */
 export function decodeHalts(data: Uint8Array): HaltRecord | undefined {
   try {
-    const { version, halts } = JSON.parse(Buffer.from(data).toString("utf8")) as HaltRecord;
+    const {
+      version,
+      halts,
+      pauses = [],
+      scheduled = [],
+    } = JSON.parse(Buffer.from(data).toString("utf8")) as HaltRecord;
     if (!Number.isSafeInteger(version) || !Array.isArray(halts)) return undefined;
-    return { version, halts: halts.filter(isHalt) };
+    return {
+      version,
+      halts: halts.filter(isHalt),
+      pauses: pauses.filter(isHalt),
+      scheduled: scheduled.filter(isToken),
+    };
   } catch {
     return undefined;
   }
@@ -53,10 +64,7 @@ export function parseTarget(name: string): HaltTarget {
 /** A text of an operator, as long as it may be. Throws `INVALID_INPUT`. */
 export function demandText(what: string, text: string): string {
   if (typeof text === "string" && text !== "" && text.length <= MAX_TEXT) return text;
-  throw new MeshError(
-    "INVALID_INPUT",
-    `${what} of a halt is a text of 1 to ${MAX_TEXT} characters.`,
-  );
+  throw new MeshError("INVALID_INPUT", `${what} is a text of 1 to ${MAX_TEXT} characters.`);
 }
 
 function isHalt(value: unknown): value is Halt {

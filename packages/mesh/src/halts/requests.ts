@@ -28,23 +28,36 @@ interface Operator {
   readonly audit: Auditor | undefined;
 }
 
-/** See `mesh.halt()`. */
+const ACTIONS = {
+  halts: { begin: "agent.halt", end: "agent.resume", noun: "halt" },
+  pauses: { begin: "queue.pause", end: "queue.resume", noun: "pause" },
+};
+
+/** Who acts. Default: the principal of this process, or else its name and host. */
+export function operatorName({ name, trust }: Operator, by: string | undefined): string {
+  return demandText("Who", by ?? trust?.principal.name ?? `${name}@${hostname()}`);
+}
+
+/** See `mesh.halt()` and `mesh.queues.pause()`. */
 export async function halt(
-  { name, trust, log, halting, audit }: Operator,
+  operator: Operator,
   subject: HaltSubject,
-  { reason, finish = false, by = trust?.principal.name ?? `${name}@${hostname()}` }: HaltOptions,
+  { reason, finish = false, by }: HaltOptions,
+  list: keyof typeof ACTIONS = "halts",
 ): Promise<Halt> {
+  const { log, halting, audit } = operator;
+  const { begin, noun } = ACTIONS[list];
   const target = targetOf(subject);
   const made: Halt = {
     ...target,
-    by: demandText("Who", by),
+    by: operatorName(operator, by),
     at: Date.now(),
     ...(reason === undefined ? {} : { reason: demandText("The reason", reason) }),
     ...(finish ? { finish } : {}),
   };
-  await halting.change((now) => [...now.filter((one) => !isSame(one, target)), made]);
-  audit?.record({ action: "agent.halt", target: nameOf(target), details: { finish } });
-  await keep(halting, log, "a restart of the broker may end this halt");
+  await halting.change(list, (now) => [...now.filter((one) => !isSame(one, target)), made]);
+  audit?.record({ action: begin, target: nameOf(target), details: { finish } });
+  await keep(halting, log, `a restart of the broker may end this ${noun}`);
   return made;
 }
 
@@ -52,15 +65,17 @@ export async function halt(
 export async function resume(
   { log, halting, audit }: Operator,
   subject: HaltSubject,
+  list: keyof typeof ACTIONS = "halts",
 ): Promise<Halt | undefined> {
+  const { end, noun } = ACTIONS[list];
   const target = targetOf(subject);
   let ended: Halt | undefined;
-  await halting.change((now) => {
+  await halting.change(list, (now) => {
     ended = now.find((one) => isSame(one, target));
     return ended === undefined ? now : now.filter((one) => one !== ended);
   });
-  if (ended) audit?.record({ action: "agent.resume", target: nameOf(target) });
-  if (ended) await keep(halting, log, "a restart of the broker may bring this halt back");
+  if (ended) audit?.record({ action: end, target: nameOf(target) });
+  if (ended) await keep(halting, log, `a restart of the broker may bring this ${noun} back`);
   return ended;
 }
 

@@ -11,21 +11,24 @@ export interface Gauged {
   /** Tasks being worked on, by agent, and how many of them have ended and cannot be recorded. */
   readonly tasks: Iterable<readonly [agent: string, running: number, unrecorded: number]>;
   readonly directory: Directory;
+  /** When certificates expire, by kind: milliseconds since the epoch. */
+  readonly certificates: Readonly<Record<string, number | undefined>>;
 }
 
 /** Sets the gauges to what they are now; a label whose last instance has gone is 0. */
 export function refreshGauges(metrics: Metrics, now: Gauged): void {
   const { inflight, queueDepth, partitionsOwned, activeKeys, instances } = metrics;
-  const { tasksRunning, tasksUnrecorded } = metrics;
+  const { tasksRunning, tasksUnrecorded, taskSlots } = metrics;
   const families: CellFamily[] = [inflight, queueDepth, partitionsOwned, activeKeys];
-  families.push(tasksRunning, tasksUnrecorded);
+  families.push(tasksRunning, tasksUnrecorded, taskSlots);
   for (const family of [...families, instances]) {
     for (const { cell } of family.cells) cell.value = 0;
   }
-  for (const { contract, gate } of now.agents) {
+  for (const { contract, gate, tasks } of now.agents) {
     const labels = { agent: contract.name };
     inflight.with(labels).value += gate.running;
     queueDepth.with(labels).value += gate.queued;
+    if (tasks) taskSlots.with(labels).value += tasks.load.slots;
   }
   for (const { contract, running, partitions, keys } of now.entities) {
     const labels = { agent: contract.name };
@@ -37,5 +40,7 @@ export function refreshGauges(metrics: Metrics, now: Gauged): void {
     tasksRunning.with({ agent }).value += running;
     tasksUnrecorded.with({ agent }).value += unrecorded;
   }
+  for (const [kind, atMs] of Object.entries(now.certificates))
+    metrics.certificateExpiry.with({ kind }).value = Math.round((atMs ?? 0) / 1_000);
   for (const [agent, count] of now.directory.counts()) instances.with({ agent }).value = count;
 }

@@ -159,6 +159,11 @@ export class TaskRouter {
     return [...new Set(await this.#read({}, (one) => searchIds(one, matches)))];
   }
 
+  /** What `read` finds in all streams of tasks that this user may read. */
+  inAllStreams<T>(read: (services: TaskServices) => Promise<T[]>): Promise<T[]> {
+    return this.#read({}, read);
+  }
+
   /** How the work of agents is spread. */
   balance(agents: readonly string[], reports: readonly InstanceReport[]): Promise<Balance> {
     return balanceOf((agent) => this.services(agent).store, agents, reports);

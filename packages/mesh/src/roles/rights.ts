@@ -1,5 +1,7 @@
 import {
   GRAPH_STREAMS,
+  SCHEDULES_OF,
+  SCHEDULE_BUCKET,
   escapeKey,
   keyBucket,
   type Grant,
@@ -60,6 +62,12 @@ const RULES: Readonly<Record<Right, Rule>> = {
     if (grant.only) return;
     readRecords(allow, grant);
     allow.subscribe(`${allow.mesh}.evt.${GRAPH_STREAMS}`);
+  },
+  schedules(allow, grant) {
+    RULES[grant.kind === "graph" ? "runs" : "submits"](allow, grant);
+    allow.bucket(SCHEDULE_BUCKET, `${grant.name}.*`);
+    allow.subscribe(`${allow.mesh}.kv.${SCHEDULE_BUCKET}.${grant.name}.*`);
+    allow.lease(escapeKey(SCHEDULES_OF + grant.name));
   },
   publishes(allow, grant) {
     allow.publish(`${allow.mesh}.evt.${grant.pattern}`);

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
-import { MeshError, keyBucket, type Grant, type Role } from "@plexus/core";
+import { MeshError, SCHEDULE_BUCKET, keyBucket, type Grant, type Role } from "@plexus/core";
 
 const SETTINGS = ["storage", "ttlMs", "maxBytes", "durable"] as const;
 
@@ -56,6 +56,8 @@ function keysOf({ kind, name, forgettable }: Grant): Store[] {
 function needs(grant: Grant): Store[] {
   const { right, kind, name } = grant;
   if (right === "calls" || right === "drains") return [];
+  if (right === "schedules")
+    return [{ kind: "bucket", name: SCHEDULE_BUCKET }, ...needs({ ...grant, right: "hosts" })];
   switch (kind) {
     case "agent":
       return grant.tasks ? [{ kind: "tasks", name }] : [];

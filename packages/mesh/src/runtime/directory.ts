@@ -20,6 +20,8 @@ export interface InstanceInfo {
   readonly http?: string;
   /** It obeys `plexus halt`; instances of versions before that do not. */
   readonly obeysHalts?: true;
+  /** It obeys `plexus queue pause`. */
+  readonly obeysPauses?: true;
   /** Its tasks or records are in streams of their own. */
   readonly isolated?: true;
   /** It drains, and tells the state of a key, only when asked on the subjects for that. */

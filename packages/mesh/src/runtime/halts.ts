@@ -21,12 +21,23 @@ export interface Halt {
 /** What is halted: an agent, one of its capabilities, or everything. */
 export type HaltTarget = Pick<Halt, "agent" | "capability">;
 
+/** What every process must know of operators' decisions. */
+export interface Orders {
+  readonly halts: readonly Halt[];
+  /** Queues from which no task is begun. */
+  readonly pauses: readonly Halt[];
+  /** Agents that have, or had, schedules. */
+  readonly scheduled: readonly string[];
+}
+
 /** What is halted in the mesh, as this process knows it. */
 export class Halts {
   /** Anything is. */
   active = false;
   /** Whether this process hosts an agent. */
   hosts: (agent: string) => boolean = () => false;
+  pauses: Orders["pauses"] = [];
+  scheduled: Orders["scheduled"] = [];
   #list: readonly Halt[] = [];
   readonly #listeners = new Set<() => void>();
 
@@ -34,7 +45,9 @@ export class Halts {
     return this.#list;
   }
 
-  replace(list: readonly Halt[]): void {
+  replace({ halts: list, pauses, scheduled }: Orders): void {
+    this.pauses = pauses;
+    this.scheduled = scheduled;
     this.#list = list;
     this.active = list.length > 0;
     for (const listener of this.#listeners) listener();
@@ -49,6 +62,12 @@ export class Halts {
   /** The widest halt that keeps a capability from beginning, or the whole agent if none is named. */
   of(agent: string, capability?: string): Halt | undefined {
     return this.active ? this.#list.find((halt) => covers(halt, agent, capability)) : undefined;
+  }
+
+  /** True if no task of a capability may begin: it is halted, or its queue is paused. */
+  holdsTasks(agent: string, capability: string): boolean {
+    if (this.of(agent, capability)) return true;
+    return this.pauses.length > 0 && this.pauses.some((pause) => covers(pause, agent, capability));
   }
 
   /** Why a capability does not begin; undefined if it may. */

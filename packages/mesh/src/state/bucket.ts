@@ -167,8 +167,8 @@ export class StoredBucket implements Bucket {
     this.#markerTtlMs = own.storage === "memory" ? MARKER_TTL_MS : undefined;
   }
 
-  /** For readers that decode values themselves. */
-  get stream(): Pick<KeyValueStream, "read" | "next" | "keys" | "info"> {
+  /** For features with keys and values of their own form. */
+  get stream(): KeyValueStream {
     return this.#store;
   }
 

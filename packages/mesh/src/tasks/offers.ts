@@ -75,7 +75,7 @@ export class Offers {
     const { directory, halts } = this.#runtime;
     const peers = directory.candidates(agent, capability);
     const sound = peers.filter(({ info }) => !Object.hasOwn(info.failing ?? {}, capability));
-    const away = sound.length === 0 || halts.of(agent, capability) !== undefined;
+    const away = sound.length === 0 || halts.holdsTasks(agent, capability);
     const asked = peers.slice(0, ASKED).map(async ({ id }) => {
       const report = await ask(this.#runtime, id, "describe", ANSWER_MS).catch(() => undefined);
       return report as InstanceReport | undefined;

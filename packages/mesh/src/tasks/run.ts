@@ -240,6 +240,9 @@ export class TaskRun implements Execution, EndingRun {
       return;
     }
     this.#began = true;
+    const { deliveries, storedAt } = this.#delivered;
+    if (deliveries === 1)
+      this.owner.metrics(capability).wait.observe(Math.max(0, this.#startedAt - storedAt) / 1_000);
     const outcome = await this.#execute(served, envelope, input);
     this.owner.executed(this, "error" in outcome ? outcome.error : undefined);
     if (this.#released) return;

@@ -216,7 +216,7 @@ export class TaskWorker implements RunOwner {
   /** @param lasting of the lanes of other instances none, as they end with them */
   #concerned({ capability, tenant }: TaskLane, lasting = false): boolean {
     if (!this.#durable.has(capability)) return false;
-    if (this.services.runtime.halts.of(this.agent, capability)) return false;
+    if (this.services.runtime.halts.holdsTasks(this.agent, capability)) return false;
     if (!tenant.startsWith(OWN_LANE)) return true;
     const instance = tenant.slice(OWN_LANE.length);
     if (instance === this.instance) return true;
@@ -366,7 +366,7 @@ export class TaskWorker implements RunOwner {
       return;
     }
     const run = new TaskRun(this, delivered);
-    if (this.services.runtime.halts.of(this.agent, run.address.capability)) {
+    if (this.services.runtime.halts.holdsTasks(this.agent, run.address.capability)) {
       void giveBack(this.services, delivered).then(() => this.#puller?.release());
       return;
     }

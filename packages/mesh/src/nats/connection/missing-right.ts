@@ -2,6 +2,7 @@ import {
   GRAPH_PREFIX,
   GRAPH_STREAMS,
   MODEL_BUCKETS,
+  SCHEDULE_BUCKET,
   Workspaces,
   lineOf,
   unescapeKey,
@@ -85,6 +86,8 @@ export function rightToSubject(
 /** The right to write a key. @param bucket without the mesh's name */
 export function rightToKey(bucket: string, key: readonly string[]): MissingRight | undefined {
   const [first = ""] = key;
+  if (bucket === SCHEDULE_BUCKET)
+    return meant(`change schedules of ${first}`, to(first, "schedules"));
   if (bucket === "registry") return first === "halts" ? toOperate("halt") : to(first, "hosts");
   return bucket === "leases" || bucket === "journals" ? toLease(key) : toBucket(bucket, "writes");
 }
@@ -163,6 +166,7 @@ function toBucket(name: string, ...rights: Right[]): MissingRight | undefined {
     const lines = [`${owner}, declared with forgettable: true`];
     return { lines, meaning: `use the keys of ${owner} (only an admin destroys them)` };
   }
+  if (name === SCHEDULE_BUCKET) return meant("use schedules", to(AGENT, "schedules"));
   if (name === "locks") return meant("take locks", named("lock", "<its name>", "locks"));
   if (name === "journals") return to("<the journal or entity>", "reads");
   if (name === "+traces") {

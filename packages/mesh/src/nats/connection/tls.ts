@@ -1,5 +1,5 @@
 import { X509Certificate, createPrivateKey } from "node:crypto";
-import { checkServerIdentity, type ConnectionOptions as TlsSettings } from "node:tls";
+import { TLSSocket, checkServerIdentity, type ConnectionOptions as TlsSettings } from "node:tls";
 import { OPTION_NAMES, type FileOption, type TlsOptions } from "./options.ts";
 import { Renewable, readOption, unusable, type OptionText } from "./option-file.ts";
 
@@ -27,6 +27,14 @@ export function prepareTls(
 /** What is checked of a server beside its certificate's issuer: its name, or its address where it has no name. */
 export function identityCheck(name: string): NonNullable<TlsSettings["checkServerIdentity"]> {
   return (_host, certificate) => checkServerIdentity(name, certificate);
+}
+
+/** When the certificate expires that the broker showed for this connection. The client has no public way to its socket. */
+export function brokerCertificateEnd(connection: object): number | undefined {
+  const { protocol } = connection as { protocol?: { transport?: { socket?: unknown } } };
+  const socket = protocol?.transport?.socket;
+  if (!(socket instanceof TLSSocket)) return undefined;
+  return Date.parse(socket.getPeerCertificate()?.valid_to) || undefined;
 }
 
 function readMaterial({ ca, cert, key }: TlsOptions): TlsMaterial {

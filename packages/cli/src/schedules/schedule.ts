@@ -1,0 +1,106 @@
+import { frontOf, type Mesh } from "@plexus/mesh";
+import { Command } from "commander";
+import {
+  inspectMesh,
+  joinAsService,
+  meshCommand,
+  nameArgument,
+  type MeshOptions,
+} from "../arguments/mesh-options.ts";
+import { localUser } from "../processes/local-user.ts";
+import { fired, interruptible } from "../terminal/interrupt.ts";
+import { print, printJson } from "../terminal/output.ts";
+import { setCommand } from "./set.ts";
+import { printSchedule, printSchedules } from "./view.ts";
+
+/** `plexus schedule set|ls|show|pause|resume|trigger|rm|serve` */
+export function scheduleCommand(): Command {
+  return new Command("schedule")
+    .description("begin tasks and runs at set times")
+    .addCommand(setCommand())
+    .addCommand(
+      meshCommand("ls", "list the schedules, and what is wrong with them")
+        .alias("list")
+        .action((options: MeshOptions) =>
+          inspectMesh(options, async (mesh, signal) => {
+            (options.json ? printJson : printSchedules)(await mesh.schedules.list({ signal }));
+          }),
+        ),
+    )
+    .addCommand(
+      about(
+        "show",
+        "show its next ten times, and its last ten",
+        (mesh, name) => mesh.schedules.get(name),
+        printSchedule,
+      ),
+    )
+    .addCommand(
+      about(
+        "pause",
+        "fire no more until it is resumed",
+        (mesh, name) => mesh.schedules.pause(name, { by: mesh.principal?.name ?? localUser() }),
+        ({ name }) => print(`Paused. Go on with: plexus schedule resume ${name}`),
+      ),
+    )
+    .addCommand(
+      about(
+        "resume",
+        "go on with the next time",
+        (mesh, name) => mesh.schedules.resume(name),
+        printSchedule,
+      ),
+    )
+    .addCommand(
+      about(
+        "trigger",
+        "fire once now, and print the task or thread",
+        async (mesh, name) => ({ id: await mesh.schedules.trigger(name) }),
+        ({ id }) => print(id),
+      ),
+    )
+    .addCommand(
+      about("rm", "remove it; what it has begun goes on", remove, ({ removed }) =>
+        print(`Removed ${removed}.`),
+      ).alias("remove"),
+    )
+    .addCommand(
+      meshCommand("serve", "also fire the schedules of agents without a host, until Ctrl-C").action(
+        serve,
+      ),
+    );
+}
+
+/** A command about one schedule. */
+function about<T>(
+  verb: string,
+  description: string,
+  act: (mesh: Mesh, name: string) => Promise<T>,
+  show: (result: T) => void,
+): Command {
+  return meshCommand(verb, description)
+    .argument("<name>", "name of the schedule", nameArgument)
+    .action((name: string, options: MeshOptions) =>
+      inspectMesh(options, async (mesh) =>
+        (options.json ? printJson : show)(await act(mesh, name)),
+      ),
+    );
+}
+
+async function remove({ schedules }: Mesh, name: string): Promise<{ removed: string }> {
+  await schedules.get(name); // a misspelt name is an error
+  await schedules.remove(name);
+  return { removed: name };
+}
+
+async function serve(options: MeshOptions): Promise<void> {
+  await using mesh = await joinAsService("scheduler", options);
+  await interruptible(async (signal) => {
+    const { length: schedules } = await mesh.schedules.list({ signal });
+    await using _serving = mesh.schedules.serve();
+    const metrics = await frontOf(mesh).serveMetrics();
+    if (options.json) printJson({ mesh: mesh.mesh, schedules, metrics });
+    else print(`Serving the schedules of mesh ${mesh.mesh}, now ${schedules}. Ctrl-C ends it.`);
+    await fired(signal);
+  });
+}

@@ -1,0 +1,76 @@
+import { isMeshError } from "@plexus/core";
+import type { Definition, Firing, ScheduleRecord } from "./schedule.ts";
+import { lastTime, timeAfter } from "./times.ts";
+
+/** What schedules do with tasks and runs. */
+export interface Work {
+  /** Resolves with the id once it is stored. For the same time, it begins nothing a second time. */
+  begin(schedule: Definition, due: number, manual?: boolean): Promise<string>;
+  isOpen(schedule: Definition, id: string): Promise<boolean>;
+  cancel(schedule: Definition, id: string): Promise<void>;
+}
+
+const HISTORY = 10;
+const MAX_ERROR = 500;
+const FINAL = ["INVALID_INPUT", "MESSAGE_TOO_LARGE", "FORGOTTEN"] as const;
+
+export function isDue({ owed, paused, due = Infinity }: ScheduleRecord, now: number): boolean {
+  return !paused && (owed !== undefined || due <= now);
+}
+
+/**
+ * The record that is to replace a due one by compare-and-set; the same record if there is nothing to do yet. A firing takes two steps:
+ * the first decides, the second carries out. So a stale leader can only repeat what is decided, which does no harm.
+ */
+export async function step(
+  record: ScheduleRecord,
+  now: number,
+  work: Work,
+): Promise<ScheduleRecord> {
+  try {
+    return await (record.owed === undefined
+      ? decide(record, now, work)
+      : carryOut(record, record.owed, work));
+  } catch (thrown) {
+    const error = (thrown as Error).message.slice(0, MAX_ERROR);
+    const { owed: due } = record;
+    if (due !== undefined && FINAL.some((code) => isMeshError(thrown, code)))
+      return noted({ ...record, owed: undefined, error }, { due, outcome: "failed", error });
+    return error === record.error ? record : { ...record, error };
+  }
+}
+
+export function noted(record: ScheduleRecord, firing: Firing): ScheduleRecord {
+  const history = [firing, ...record.history].slice(0, HISTORY);
+  if (firing.id === undefined) return { ...record, history };
+  return { ...record, history, fired: record.fired + 1, previous: firing.id, error: undefined };
+}
+
+async function decide(record: ScheduleRecord, now: number, work: Work): Promise<ScheduleRecord> {
+  const { when, overlap, previous } = record;
+  const minds = previous !== undefined && (overlap === "skip" || overlap === "wait");
+  const busy = minds && (await work.isOpen(record, previous));
+  if (busy && overlap === "wait") return record.waiting ? record : { ...record, waiting: true };
+  const current = { ...caughtUp(record, now), waiting: undefined };
+  const { due = Infinity } = current;
+  if (due > now) return current;
+  const passed = { ...current, due: timeAfter(when, due) };
+  return busy ? noted(passed, { due, outcome: "skipped" }) : { ...passed, owed: due };
+}
+
+/** Leaves out the missed times that are not made up for. */
+function caughtUp(record: ScheduleRecord, now: number): ScheduleRecord {
+  const { when, catchUp, due = Infinity } = record;
+  const limit = now - record.graceMs;
+  if (due > limit || catchUp === "all") return record;
+  const kept = catchUp === "none" ? timeAfter(when, limit, due) : lastTime(when, due, now);
+  return kept === due ? record : noted({ ...record, due: kept }, { due, outcome: "missed" });
+}
+
+async function carryOut(record: ScheduleRecord, due: number, work: Work): Promise<ScheduleRecord> {
+  const { overlap, previous } = record;
+  if (overlap === "cancel" && previous !== undefined && (await work.isOpen(record, previous)))
+    await work.cancel(record, previous);
+  const id = await work.begin(record, due);
+  return noted({ ...record, owed: undefined }, { due, outcome: "fired", id });
+}
