@@ -7,6 +7,7 @@ import { rateLimitCampaign } from "./rate-limit.ts";
 import { recoveryCampaign } from "./recovery.ts";
 import { simulatedReplicas } from "./replica-schedules.ts";
 import { replicaCampaign } from "./replicas.ts";
+import { scheduleCampaign } from "./schedules.ts";
 import { shardCampaign } from "./shards.ts";
 import { taskCampaign } from "./tasks.ts";
 import { workspaceCampaign } from "./workspaces.ts";
@@ -15,6 +16,7 @@ const campaigns: Record<string, Campaign> = {
   tasks: taskCampaign("single"),
   "tasks-cluster": taskCampaign("cluster"),
   recovery: recoveryCampaign,
+  schedules: scheduleCampaign,
   shards: shardCampaign,
   linearizability: linearizabilityCampaign,
   workspace: workspaceCampaign,

@@ -13,6 +13,7 @@ const PAGES = {
   "security/tokens": 1,
   "guides/topics": 1,
   "guides/tasks": 2,
+  "guides/schedules": 1,
   "guides/entities": 1,
   "guides/replication": 1,
   "guides/journals": 3,

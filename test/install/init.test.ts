@@ -11,7 +11,7 @@ const desk = new Project();
 afterAll(() => desk[Symbol.dispose]());
 beforeAll(async () => {
   await desk.init();
-  const packages = ["express@5", "@types/express@5", "hono@4", "@hono/node-server@1", "croner@9"];
+  const packages = ["express@5", "@types/express@5", "hono@4", "@hono/node-server@1"];
   await desk.run("npm", "install", ...packages);
   symlinkSync(join(root, "node_modules", "vitest"), desk.path("node_modules", "vitest"));
   for (const page of readdirSync(join(root, "docs", "recipes"))) {
@@ -184,18 +184,6 @@ describe("the recipe", { timeout: SLOW }, () => {
       `import { POST } from "./route.ts"; console.log(await (await POST(${request})).text());`,
     );
     expect(await mesh.start("next.mjs").waitForLine("refund")).toBe('{"refund":7}');
-  });
-
-  test("of recurring jobs runs each once on two replicas", async () => {
-    await using mesh = await running();
-    const runs: string[] = [];
-    const follow = async (): Promise<void> => {
-      for await (const line of mesh.start("jobs.ts", { DIGEST_CRON: "* * * * * *" }).lines())
-        runs.push(line);
-    };
-    void Promise.all([follow(), follow()]);
-    await expect.poll(() => runs.length, { timeout: 60_000 }).toBeGreaterThan(3);
-    expect([...new Set(runs)]).toEqual(runs);
   });
 
   test("for vitest passes", async () => {

@@ -23,6 +23,8 @@ import { Traces } from "./traces/traces.tsx";
 import { AskWhy, Why } from "./traces/why.tsx";
 
 // Schedules
+import { Schedule } from "./schedules/schedule.tsx";
+import { Schedules } from "./schedules/schedules.tsx";
 
 /** The first whose path matches is shown, with the path's `:parameters` as its properties. */
 export const PAGES: readonly PageEntry[] = [
@@ -55,4 +57,6 @@ export const PAGES: readonly PageEntry[] = [
   ["/why/:id", Why],
 
   // Schedules
+  ["/schedules", Schedules],
+  ["/schedules/:name", Schedule],
 ];

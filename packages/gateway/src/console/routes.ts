@@ -16,6 +16,7 @@ import { agentsRoutes } from "./agents/routes.ts";
 import { traceRoutes } from "./traces.ts";
 
 // Schedules
+import { scheduleRoutes } from "./schedules.ts";
 
 /** The console's API. The browser's code takes its types from here. */
 export const routes = (backend: Backend) => ({
@@ -36,4 +37,5 @@ export const routes = (backend: Backend) => ({
   ...traceRoutes(backend),
 
   // Schedules
+  ...scheduleRoutes(backend),
 });

@@ -1,0 +1,68 @@
+import {
+  Action,
+  Badge,
+  Empty,
+  Loaded,
+  Table,
+  call,
+  count,
+  duration,
+  href,
+  param,
+  useData,
+  type Output,
+} from "../ui/index.ts";
+
+type Queue = Output<"queues/list">["rows"][number];
+
+export function Queues() {
+  return (
+    <Loaded of={useData("queues/list", { page: param("page") }, 5_000)}>
+      {(page) => (
+        <Table
+          label="Queues"
+          rows={page}
+          rowKey={({ agent }) => agent}
+          empty={<Empty title="No queues yet">Host an agent that has a durable capability.</Empty>}
+          columns={[
+            {
+              title: "Agent",
+              cell: ({ agent }) => <a href={href(["tasks"], { agent })}>{agent}</a>,
+            },
+            { title: "State", cell: state },
+            { title: "Backlog", number: true, cell: ({ backlog }) => count(backlog) },
+            {
+              title: "Oldest",
+              number: true,
+              cell: ({ backlog, oldestMs }) => (backlog ? duration(oldestMs) : "–"),
+            },
+            { title: "Delayed", number: true, wide: true, cell: ({ delayed }) => count(delayed) },
+            { title: "Action", cell: action },
+          ]}
+        />
+      )}
+    </Loaded>
+  );
+}
+
+function state({ pauses: [pause], instances }: Queue) {
+  if (!pause) return instances ? <Badge>active</Badge> : <Badge tone="warn">no host</Badge>;
+  return (
+    <>
+      <Badge>paused</Badge> {pause.capability} by {pause.by}
+      {pause.reason && `: ${pause.reason}`}
+    </>
+  );
+}
+
+function action({ agent, pauses: [pause] }: Queue) {
+  const name = pause ? [pause.agent ?? "*", pause.capability].filter(Boolean).join(".") : agent;
+  const question = pause
+    ? `Resume ${pause.agent ? name : "all queues"}?`
+    : `Begin no further task of ${name}? What runs goes on.`;
+  return (
+    <Action confirm={question} run={() => call(pause ? "queues/resume" : "queues/pause", { name })}>
+      {pause ? "Resume" : "Pause"}
+    </Action>
+  );
+}
