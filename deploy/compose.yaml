@@ -3,6 +3,7 @@
 #   node scripts/setup.mjs                                               # builds what the image is made of
 #   docker compose -f deploy/compose.yaml up --build --scale agent=3
 #   docker compose -f deploy/compose.yaml run --rm cli agents ls
+#   docker compose -f deploy/compose.yaml --profile monitoring up --build # docs/operating/monitoring.md
 #
 # README.md says how to run agents of your own.
 
@@ -39,6 +40,12 @@ x-plexus: &plexus
     PLEXUS_LLM_API_KEY:
     PLEXUS_LLM_BASE_URL:
 
+x-monitoring: &monitoring
+  profiles: [monitoring]
+  restart: unless-stopped
+  cap_drop: [ALL]
+  security_opt: [no-new-privileges]
+
 services:
   nats-1:
     <<: *broker
@@ -74,7 +81,57 @@ services:
     profiles: [tools]
     entrypoint: [node, plexus]
 
+  monitor:
+    <<: [*plexus, *monitoring]
+    command: [plexus, monitor]
+    depends_on:
+      nats-1: { condition: service_healthy }
+
+  console:
+    <<: [*plexus, *monitoring]
+    image: ${PLEXUS_GATEWAY_IMAGE:-plexus-gateway}
+    build: { context: .., dockerfile: deploy/Dockerfile, args: { GATEWAY: "1" } }
+    command:
+      [
+        plexus,
+        gateway,
+        console.mts,
+        --host,
+        0.0.0.0,
+        --url,
+        "http://127.0.0.1:${CONSOLE_PORT:-4280}",
+      ]
+    volumes: ["./monitoring/console.ts:/plexus/console.mts:ro"]
+    ports: ["127.0.0.1:${CONSOLE_PORT:-4280}:4280"]
+    depends_on:
+      nats-1: { condition: service_healthy }
+
+  # These three let every visitor read: publish them no further.
+  prometheus:
+    <<: *monitoring
+    image: ${PROMETHEUS_IMAGE:-prom/prometheus}
+    volumes: ["./monitoring:/etc/prometheus:ro", "prometheus:/prometheus"]
+    ports: ["127.0.0.1:${PROMETHEUS_PORT:-9090}:9090"]
+
+  alertmanager:
+    <<: *monitoring
+    image: ${ALERTMANAGER_IMAGE:-prom/alertmanager}
+    volumes: ["./monitoring/alertmanager.yml:/etc/alertmanager/alertmanager.yml:ro"]
+    ports: ["127.0.0.1:${ALERTMANAGER_PORT:-9093}:9093"]
+
+  grafana:
+    <<: *monitoring
+    image: ${GRAFANA_IMAGE:-grafana/grafana}
+    environment:
+      GF_AUTH_ANONYMOUS_ENABLED: "true"
+      GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /etc/grafana/provisioning/dashboards/mesh.json
+    volumes:
+      - ./monitoring/grafana/dashboards:/etc/grafana/provisioning/dashboards:ro
+      - ./monitoring/grafana/datasources:/etc/grafana/provisioning/datasources:ro
+    ports: ["127.0.0.1:${GRAFANA_PORT:-3000}:3000"]
+
 volumes:
+  prometheus:
   nats-1:
   nats-2:
   nats-3:

@@ -113,7 +113,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
       "trust",
       ...MESH_BASE,
     ],
-    monitor: [".", "tasks", ...MESH_BASE],
+    monitor: [".", "nats/streams", "tasks", ...MESH_BASE],
     isolation: ["search", "nats/streams", "tasks", "entities", "membership", ...MESH_BASE],
     hosting: [
       "isolation",

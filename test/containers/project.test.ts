@@ -2,6 +2,7 @@ import { chmodSync, cpSync, readFileSync, realpathSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, inject, test } from "vitest";
 import { Project } from "../install/project.ts";
+import { hasPrometheus, prometheusProgram } from "../support/prometheus.ts";
 import { freePort } from "./cluster.ts";
 import { tool } from "./compose-tool.ts";
 import { build, buildRoot, which } from "./images.ts";
@@ -28,21 +29,12 @@ async function buildBuilder(project: Project): Promise<string> {
   return `${images!.base}-npm`;
 }
 
-/** Of the Prometheus on PATH, else of Debian's, which is unpacked and not installed. */
 async function buildPrometheus(): Promise<string> {
-  using scratch = new Project();
-  const prometheus = await which("prometheus").catch(async () => {
-    await scratch.run("sh", "-c", "apt-get download prometheus && dpkg -x prometheus*.deb .");
-    return scratch.path("usr/bin/prometheus");
-  });
+  const prometheus = await prometheusProgram("prometheus");
   const entry = 'ENTRYPOINT ["prometheus", "--config.file=/etc/prometheus/prometheus.yml"]';
   await buildRoot(`${images!.base}-prometheus`, { prometheus }, [entry]);
   return `${images!.base}-prometheus`;
 }
-
-const hasPrometheus = await Promise.any(["prometheus", "apt-get"].map(which)).catch(
-  () => undefined,
-);
 
 describe.skipIf(!images || !tool || !hasPrometheus)("a project of plexus init", () => {
   test("runs in containers, all of which Prometheus finds", async () => {

@@ -62,6 +62,10 @@ export const GROUPS: Readonly<Record<string, Readonly<Record<string, Entry>>>> =
       "show how calls and tasks are spread",
       async () => (await import("./mesh/load.ts")).loadCommand(),
     ],
+    monitor: [
+      "serve the metrics of the whole mesh to Prometheus",
+      async () => (await import("./mesh/monitor.ts")).monitorCommand(),
+    ],
     llm: [
       "test models; show their usage and budgets",
       async () => (await import("./llm/llm.ts")).llmCommand(),

@@ -85,6 +85,7 @@ export type { DeadLetter, DeadLetterReport } from "./tasks/dead-letter.ts";
 export type { ListOptions } from "./tasks/list-options.ts";
 export type { FailedAttempt } from "./tasks/message.ts";
 export type { Handler, Handlers, HostOptions } from "./calls/host-options.ts";
+export { monitorMesh } from "./monitor/monitor.ts";
 export type { MeshQueues, Queue } from "./api/queues.ts";
 export type { MeshSchedules } from "./api/schedules.ts";
 export type {

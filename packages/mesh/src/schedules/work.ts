@@ -38,7 +38,8 @@ export class ScheduledWork implements Work {
   }
 
   async isOpen(schedule: Definition, id: string): Promise<boolean> {
-    if ("graph" in schedule.target) return !ENDED.has(await this.#threads(schedule).stateOf(id));
+    if ("graph" in schedule.target)
+      return !ENDED.has((await this.#threads(schedule).summary(id))?.state);
     const found = await this.#session.tasks.services(agentOf(schedule)).store.find(id);
     return found !== undefined && "queued" in found;
   }
@@ -53,7 +54,7 @@ export class ScheduledWork implements Work {
   async #run(schedule: Definition, thread: string, input: unknown): Promise<string> {
     for (let waitMs = FIRST_WAIT_MS; waitMs < TIMEOUT_MS; waitMs *= 2) {
       await this.#tell(schedule, thread, "invoke", { input, waitMs });
-      if (await this.#threads(schedule).stateOf(thread)) return thread;
+      if (await this.#threads(schedule).summary(thread)) return thread;
     }
     throw new MeshError("TIMEOUT", `The run on thread ${thread} is not recorded yet.`);
   }

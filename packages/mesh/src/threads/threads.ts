@@ -98,12 +98,6 @@ export class ThreadStore implements Checkpointer, PartitionTable {
     return readStored({ records, snapshots, lastRecord, lastSnapshot, key }, range);
   }
 
-  /** How a thread stands; undefined: it has no record. */
-  async stateOf(thread: string): Promise<ThreadState | undefined> {
-    const [record] = await this.#last(thread);
-    return record && readThreadMessage(record).state;
-  }
-
   async *list(): AsyncIterable<string> {
     for await (const { thread } of this.summaries()) yield thread;
   }

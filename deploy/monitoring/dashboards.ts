@@ -1,0 +1,122 @@
+// `node deploy/monitoring/dashboards.ts` writes the files in grafana/dashboards.
+import { writeFileSync } from "node:fs";
+import { VizLegendOptionsBuilder } from "@grafana/grafana-foundation-sdk/common";
+import {
+  DashboardBuilder,
+  DatasourceVariableBuilder,
+  QueryVariableBuilder,
+  VariableRefresh,
+} from "@grafana/grafana-foundation-sdk/dashboard";
+import { DataqueryBuilder } from "@grafana/grafana-foundation-sdk/prometheus";
+import { PanelBuilder } from "@grafana/grafana-foundation-sdk/timeseries";
+
+/** An expression, and the labels that name its lines. */
+type Query = readonly [expr: string, by: string];
+type Panel = readonly [title: string, unit: string, query: Query];
+
+const SOURCE = { type: "prometheus", uid: "${source}" };
+const AGENT = '{agent=~"$agent"}';
+
+const max = (series: string, by: string): Query => [`max by (${by}) (${series})`, by];
+const sum = (series: string, by: string): Query => [`sum by (${by}) (${series})`, by];
+const rate = (series: string, by: string): Query => sum(`rate(${series}[$__rate_interval])`, by);
+const p95 = (buckets: string, by: string): Query => [
+  `histogram_quantile(0.95, ${rate(buckets, `${by}, le`)[0]})`,
+  by,
+];
+
+const PANELS: Record<string, readonly Panel[]> = {
+  mesh: [
+    ["Alerts", "short", sum('ALERTS{alertstate="firing",alertname=~"Plexus.+"}', "alertname")],
+    ["Connected processes", "short", sum("plexus_connected", "job")],
+    ["Copies of streams", "short", max("plexus_stream_copies", "stream")],
+    ["Questions that wait", "short", max("plexus_questions_waiting", "job")],
+    ["Oldest question", "s", max("plexus_question_oldest_age_seconds", "job")],
+    ["Lag of subscriptions", "short", max("plexus_subscription_lag", "topic, subscription")],
+    ["Schedules", "short", max("plexus_schedules", "state")],
+    ["Lateness of schedules", "s", max("plexus_schedule_late_seconds", "state")],
+    ["Firings", "ops", rate("plexus_schedule_firings_total", "outcome")],
+    ["Certificates expire in", "s", ["job:plexus_expiry_seconds:min - time()", "job, kind"]],
+    ["CPU", "percentunit", rate("process_cpu_seconds_total", "job")],
+    ["Memory", "bytes", sum("process_resident_memory_bytes", "job")],
+  ],
+  agents: [
+    ["Calls", "reqps", rate('plexus_requests_total{agent=~"$agent",side="server"}', "agent")],
+    ["Failed calls", "percentunit", max(`agent:plexus_request_errors:ratio_5m${AGENT}`, "agent")],
+    [
+      "Response time, p95",
+      "s",
+      max(`agent:plexus_request_duration_seconds:p95_5m${AGENT}`, "agent"),
+    ],
+    ["Backlog", "short", max(`plexus_task_backlog${AGENT}`, "agent")],
+    ["Oldest task", "s", max(`plexus_task_oldest_age_seconds${AGENT}`, "agent")],
+    ["Wait, p95", "s", max(`agent:plexus_task_wait_seconds:p95_5m${AGENT}`, "agent")],
+    ["Tasks ended", "ops", rate(`plexus_tasks_total${AGENT}`, "agent, outcome")],
+    ["Time of a task, p95", "s", p95(`plexus_task_duration_seconds_bucket${AGENT}`, "agent")],
+    ["Dead letters", "ops", rate(`plexus_task_dead_letters_total${AGENT}`, "agent, reason")],
+    ["Instances", "short", max(`plexus_registry_instances${AGENT}`, "agent")],
+    ["Utilisation", "percentunit", max(`agent:plexus_task_utilisation:ratio_5m${AGENT}`, "agent")],
+    ["Calls that wait", "short", sum(`plexus_queue_depth${AGENT}`, "agent")],
+  ],
+  models: [
+    [
+      "Cost in the last hour",
+      "currencyUSD",
+      sum("increase(plexus_llm_cost_usd_total[1h])", "model"),
+    ],
+    ["Tokens a second", "short", rate("plexus_llm_tokens_total", "model, kind")],
+    ["Attempts", "reqps", rate("plexus_llm_attempts_total", "model, outcome")],
+    ["Response time, p95", "s", p95("plexus_llm_attempt_duration_seconds_bucket", "model")],
+    ["Breakers: 0 closed, 1 half-open, 2 open", "short", max("plexus_breaker_state", "model")],
+    ["Cache", "reqps", rate("plexus_llm_cache_total", "outcome")],
+  ],
+};
+
+function dashboard(name: string, panels: readonly Panel[]): object {
+  const board = new DashboardBuilder(`Plexus: ${name}`)
+    .uid(`plexus-${name}`)
+    .tags(["plexus"])
+    .refresh("30s")
+    .time({ from: "now-1h", to: "now" })
+    .withVariable(new DatasourceVariableBuilder("source").type("prometheus"));
+  if (name === "agents") {
+    const agents = new QueryVariableBuilder("agent")
+      .datasource(SOURCE)
+      .query("label_values(agent)");
+    board.withVariable(
+      agents
+        .refresh(VariableRefresh.OnTimeRangeChanged)
+        .multi(true)
+        .includeAll(true)
+        .allValue(".+"),
+    );
+  }
+  for (const [n, [title, unit, [expr, by]]] of panels.entries()) {
+    const query = new DataqueryBuilder()
+      .refId("A")
+      .expr(expr)
+      .legendFormat(by.replaceAll(/\w+/g, "{{$&}}"));
+    const panel = new PanelBuilder()
+      .id(n + 1)
+      .title(title)
+      .unit(unit)
+      .min(0)
+      .span(8)
+      .height(8);
+    board.withPanel(
+      panel
+        .datasource(SOURCE)
+        .legend(new VizLegendOptionsBuilder().showLegend(true))
+        .withTarget(query),
+    );
+  }
+  return board.build();
+}
+
+export const dashboards = Object.entries(PANELS).map(([name, panels]) => ({
+  file: new URL(`grafana/dashboards/${name}.json`, import.meta.url),
+  json: JSON.stringify(dashboard(name, panels)),
+}));
+
+if (process.argv[1] === import.meta.filename)
+  for (const { file, json } of dashboards) writeFileSync(file, json);

@@ -1,0 +1,265 @@
+# Rules for Plexus. `critical` should wake a person; `warning` can wait for the morning.
+# With several meshes, give the targets of each a label `mesh`.
+groups:
+  - name: plexus
+    rules:
+      - record: agent:plexus_task_backlog:max
+        expr: |
+          max by (mesh, agent) (plexus_task_backlog)
+      - record: agent:plexus_task_oldest_age_seconds:max
+        expr: |
+          max by (mesh, agent) (plexus_task_oldest_age_seconds)
+      - record: agent:plexus_task_wait_seconds:p95_5m
+        expr: |
+          histogram_quantile(0.95, sum by (mesh, agent, le) (rate(plexus_task_wait_seconds_bucket[5m])))
+      - record: agent:plexus_task_utilisation:ratio_5m
+        expr: |
+          sum by (mesh, agent) (sum_over_time(plexus_tasks_running[5m]))
+          / (sum by (mesh, agent) (sum_over_time(plexus_task_slots[5m])) > 0)
+      - record: agent:plexus_request_duration_seconds:p95_5m
+        expr: |
+          histogram_quantile(0.95, sum by (mesh, agent, le) (rate(plexus_request_duration_seconds_bucket{side="server"}[5m])))
+      - record: subscription:plexus_subscription_lag:max
+        expr: |
+          max by (mesh, topic, subscription) (plexus_subscription_lag)
+      # Errors that are not the caller's own, as the worse of the two sides saw them.
+      - record: agent:plexus_request_errors:ratio_5m
+        expr: |
+          max by (mesh, agent) (
+            sum by (mesh, agent, side) (rate(plexus_requests_total{outcome!~"ok|INVALID_INPUT|UNAUTHORIZED|CANCELED|CONFLICT|HALTED|INPUT_REQUIRED"}[5m]))
+            / sum by (mesh, agent, side) (rate(plexus_requests_total[5m]))
+          )
+      - record: agent:plexus_request_errors:ratio_30m
+        expr: |
+          max by (mesh, agent) (
+            sum by (mesh, agent, side) (rate(plexus_requests_total{outcome!~"ok|INVALID_INPUT|UNAUTHORIZED|CANCELED|CONFLICT|HALTED|INPUT_REQUIRED"}[30m]))
+            / sum by (mesh, agent, side) (rate(plexus_requests_total[30m]))
+          )
+      - record: agent:plexus_request_errors:ratio_1h
+        expr: |
+          max by (mesh, agent) (
+            sum by (mesh, agent, side) (rate(plexus_requests_total{outcome!~"ok|INVALID_INPUT|UNAUTHORIZED|CANCELED|CONFLICT|HALTED|INPUT_REQUIRED"}[1h]))
+            / sum by (mesh, agent, side) (rate(plexus_requests_total[1h]))
+          )
+      - record: agent:plexus_request_errors:ratio_6h
+        expr: |
+          max by (mesh, agent) (
+            sum by (mesh, agent, side) (rate(plexus_requests_total{outcome!~"ok|INVALID_INPUT|UNAUTHORIZED|CANCELED|CONFLICT|HALTED|INPUT_REQUIRED"}[6h]))
+            / sum by (mesh, agent, side) (rate(plexus_requests_total[6h]))
+          )
+      - record: job:plexus_expiry_seconds:min
+        expr: |
+          min by (mesh, job, kind) (
+            label_replace(plexus_credentials_expiry_seconds > 0, "kind", "login", "", "")
+            or plexus_certificate_expiry_seconds > 0
+          )
+
+      # The backlog includes what runs: a long task alone is no reason to wake a person.
+      - alert: PlexusBacklogOld
+        expr: |
+          agent:plexus_task_oldest_age_seconds:max > 600
+          unless agent:plexus_task_backlog:max <= sum by (mesh, agent) (plexus_tasks_running)
+          unless on (mesh, agent) plexus_task_hosts == 0
+          unless on (mesh, agent) plexus_task_queue_paused == 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "Tasks of {{ $labels.agent }} wait, and the oldest has been due for {{ $value | humanizeDuration }}."
+          action: "Run `plexus load {{ $labels.agent }}`. If all slots are taken, start more instances, or cancel what hangs with `plexus task cancel`."
+
+      - alert: PlexusQueueWithoutHost
+        expr: |
+          agent:plexus_task_backlog:max > 0
+          and on (mesh, agent) plexus_task_hosts == 0
+          unless on (mesh, agent) plexus_task_queue_paused == 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} tasks wait for {{ $labels.agent }}, which no process hosts."
+          action: "Start the agent, and read why it ended in its log. The tasks are kept: `plexus queue ls`."
+
+      - alert: PlexusQueuePaused
+        expr: |
+          agent:plexus_task_backlog:max > 0
+          and on (mesh, agent) plexus_task_queue_paused == 1
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "The queue of {{ $labels.agent }} has been paused or halted for an hour."
+          action: "`plexus queue ls` and `plexus halt` say who did it and why. Ask that person before you resume it."
+
+      - alert: PlexusResultsRefused
+        expr: |
+          sum by (mesh, agent) (plexus_tasks_unrecorded) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "The broker refuses the results of {{ $labels.agent }}."
+          action: "`plexus doctor` names the full stream. Give it room. Do not restart the hosts: they hold the results."
+
+      # increase() alone misses a counter that appears with its first count.
+      - alert: PlexusDeadLetters
+        expr: |
+          sum by (mesh, agent) ((plexus_task_dead_letters_total unless last_over_time(plexus_task_dead_letters_total[1h] offset 15m)) or increase(plexus_task_dead_letters_total[15m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Tasks of {{ $labels.agent }} have failed for good."
+          action: "Read the errors with `plexus dlq ls --agent {{ $labels.agent }}`. Mend the cause, then `plexus dlq retry`."
+
+      # 0.01 is the budget: 99 % of calls succeed. At 14.4 times that, an hour uses 2 % of the budget of 30 days.
+      - alert: PlexusErrorBudgetBurnsFast
+        expr: |
+          agent:plexus_request_errors:ratio_1h > 14.4 * 0.01
+          and agent:plexus_request_errors:ratio_5m > 14.4 * 0.01
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the calls of {{ $labels.agent }} failed in the last hour."
+          action: "`plexus agents ls` marks failing instances: `plexus agents drain` them. If all fail, roll back the last deployment."
+
+      - alert: PlexusErrorBudgetBurns
+        expr: |
+          agent:plexus_request_errors:ratio_6h > 6 * 0.01
+          and agent:plexus_request_errors:ratio_30m > 6 * 0.01
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the calls of {{ $labels.agent }} failed in the last six hours."
+          action: "Watch the errors with `plexus tail --agent {{ $labels.agent }}`."
+
+      - alert: PlexusBreakerOpen
+        expr: |
+          max by (mesh, model) (max_over_time(plexus_breaker_state[1m])) == 2
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "Model {{ $labels.model }} fails, and its breaker is open."
+          action: "Run `plexus llm breakers`, and check the provider's status, your key and your credit. Without a fallback, `plexus queue pause` keeps tasks from failing."
+
+      - alert: PlexusModelBudgetLow
+        expr: |
+          sum by (mesh, threshold) ((plexus_llm_budget_alerts_total unless last_over_time(plexus_llm_budget_alerts_total[1h] offset 15m)) or increase(plexus_llm_budget_alerts_total[15m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "A budget for models has crossed its threshold {{ $labels.threshold }}."
+          action: "`plexus llm usage` shows who spends it. Raise it with `plexus llm budget set`, or `plexus halt` that agent."
+
+      - alert: PlexusLoopStopped
+        expr: |
+          sum by (mesh, loop) ((plexus_cascades_stopped_total unless last_over_time(plexus_cascades_stopped_total[1h] offset 15m)) or increase(plexus_cascades_stopped_total[15m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Agents trigger each other without end: {{ $labels.loop }}."
+          action: "The chain was cut. If it begins again and again, `plexus halt` one of its agents."
+
+      - alert: PlexusSubscriptionLags
+        expr: |
+          subscription:plexus_subscription_lag:max > 1000
+          and deriv(subscription:plexus_subscription_lag:max[10m]) >= 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Subscription {{ $labels.subscription }} of {{ $labels.topic }} is {{ $value }} events behind, and does not catch up."
+          action: "Run `plexus topic lag`. Start subscribers before the topic drops its oldest events."
+
+      - alert: PlexusEventsLost
+        expr: |
+          sum by (mesh, topic) ((plexus_events_given_up_total unless last_over_time(plexus_events_given_up_total[1h] offset 15m)) or increase(plexus_events_given_up_total[15m])) > 0
+          or sum by (mesh, topic) ((plexus_events_lost_total unless last_over_time(plexus_events_lost_total[1h] offset 15m)) or increase(plexus_events_lost_total[15m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Events of {{ $labels.topic }} were not handled."
+          action: "Read the subscribers' logs: they fail or are too slow. `plexus topic replay` shows the events of a durable topic."
+
+      - alert: PlexusQuestionWaits
+        expr: |
+          max by (mesh) (plexus_question_oldest_age_seconds) > 4 * 3600
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "A question has waited for a person for {{ $value | humanizeDuration }}."
+          action: "Answer or delegate it in the console, or with `plexus inbox`."
+
+      - alert: PlexusScheduleLate
+        expr: |
+          max by (mesh) (plexus_schedule_late_seconds{state!="waiting"}) > 120
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "A schedule has been due for {{ $value | humanizeDuration }} without firing."
+          action: "`plexus schedule ls` names it and the cause. Most often its agent has no host: start one."
+
+      - alert: PlexusScheduleBroken
+        expr: |
+          max by (mesh, state) (plexus_schedules{state=~"unattended|failing"}) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} schedules are {{ $labels.state }}."
+          action: "`plexus schedule ls` says what each needs before its next time."
+
+      - alert: PlexusReplicasMissing
+        expr: |
+          count by (mesh) (max by (mesh, stream) (plexus_stream_copies_wanted - plexus_stream_copies > 0 or plexus_stream_replicas_missing > 0))
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} streams lack a copy. The loss of one more broker may stop the mesh."
+          action: "Run `plexus doctor`, and bring the missing broker back with its disk. Restart no other broker until this has ended."
+
+      - alert: PlexusNoReplicas
+        expr: |
+          count by (mesh) (max by (mesh, stream) (plexus_stream_copies_wanted) == 1)
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} streams are kept by a single broker."
+          action: "Run three brokers, and check them with `plexus doctor`. If one broker is what you want, remove this rule."
+
+      - alert: PlexusDisconnected
+        expr: |
+          count by (mesh, job) (plexus_connected == 0)
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} processes of {{ $labels.job }} have no broker."
+          action: "Run `plexus doctor` with their credentials. They reconnect by themselves, so do not restart them."
+
+      # Only what has not been renewed lately: credentials may be short-lived on purpose.
+      - alert: PlexusCertificateExpires
+        expr: |
+          job:plexus_expiry_seconds:min - time() < 14 * 86400
+          and job:plexus_expiry_seconds:min == job:plexus_expiry_seconds:min offset 1d
+        labels: { severity: warning }
+        annotations:
+          summary: "The {{ $labels.kind }} certificate of {{ $labels.job }} expires in {{ $value | humanizeDuration }}."
+          action: "Login or identity: run `plexus auth issue`, or replace the client's TLS certificate. Broker: replace its certificate, and restart the brokers one by one."
+
+      - alert: PlexusCertificateExpiresNow
+        expr: |
+          job:plexus_expiry_seconds:min - time() < 4 * 3600
+          and job:plexus_expiry_seconds:min == job:plexus_expiry_seconds:min offset 8h
+          or job:plexus_expiry_seconds:min - time() < 60
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The {{ $labels.kind }} certificate of {{ $labels.job }} expires in {{ $value | humanizeDuration }}."
+          action: "Login or identity: run `plexus auth issue`, or replace the client's TLS certificate. Broker: replace its certificate, and restart the brokers one by one."
+
+      - alert: PlexusMonitorBlind
+        expr: |
+          max by (mesh, source) (plexus_monitor_up) == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The monitor cannot read the {{ $labels.source }}, so their alerts are silent."
+          action: "The log of `plexus monitor` has the reason, or the line that its role lacks."
+
+      - alert: PlexusMonitorDown
+        expr: |
+          absent(plexus_monitor_up)
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: "No monitor is scraped, so the alerts about queues and schedules are silent."
+          action: "Start `plexus monitor`, and look at Prometheus' targets."
