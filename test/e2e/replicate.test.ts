@@ -19,9 +19,9 @@ import { startSecured } from "../support/secured.ts";
 const meshes = useMeshes();
 
 const Notes = stateMachine("notes", {
-  initial: {} as Record<string, string>,
+  initial: {},
   command: z.tuple([z.string(), z.string()]),
-  apply(notes, [key, more], { client }) {
+  apply(notes: Record<string, string>, [key, more], { client }) {
     if (key === "locked") throw new MeshError("UNAUTHORIZED", `Not for ${client}.`);
     const text = (Object.hasOwn(notes, key) ? notes[key]! : "") + more;
     return { state: { ...notes, [key]: text }, result: text };

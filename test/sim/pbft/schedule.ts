@@ -38,6 +38,8 @@ interface Node {
   replica?: Replica | undefined;
   history: History;
   disk: Fact[];
+  /** How many of the last facts a crash takes with it. */
+  unflushed: number;
   side: number;
   /** The type of message that does not reach it in this round. */
   deafTo?: string | undefined;
@@ -91,7 +93,14 @@ export class Schedule {
       const fault = faulty.has(name) ? kind : undefined;
       const notary = sabotage?.mistake?.notary?.(notaryOf(name)) ?? notaryOf(name);
       for (let copies = fault === "twin" ? 2 : 1; copies > 0; copies--)
-        this.#nodes.push({ notary, fault, history: new History(), disk: [], side: 0 });
+        this.#nodes.push({
+          notary,
+          fault,
+          history: new History(),
+          disk: [],
+          unflushed: 0,
+          side: 0,
+        });
     }
     this.#sessions = ["ann", "ann", "bob"].map((name, index) => ({
       notary: notaryOf(name),
@@ -168,7 +177,7 @@ export class Schedule {
     for (const { replica } of this.#nodes)
       if (!stormy || this.#chance(0.9)) replica?.tick(this.#now);
     // In any order; in a storm, some stay for a later tick or round.
-    while (flying.length > 0 && !(stormy && this.#chance(0.01))) {
+    while (flying.length > 0 && !this.#chance(stormy ? 0.01 : 0)) {
       const at = Math.floor(this.#random() * flying.length);
       const [node, message] = flying[at]!;
       flying[at] = flying.at(-1)!;
@@ -216,7 +225,8 @@ export class Schedule {
   #restart(node: Node): void {
     const wiped = !keepsItsWord(node) && this.#chance(0.6);
     this.#count(wiped ? "restarted without disk" : "restarted with disk");
-    if (wiped) node.disk = [];
+    node.disk.length = wiped ? 0 : node.disk.length - node.unflushed;
+    node.unflushed = 0;
     this.#start(node);
   }
 
@@ -229,9 +239,11 @@ export class Schedule {
         if (fact.type === "stable")
           node.disk = node.disk.filter((old) => old.type === "view" || old.seq > fact.seq);
         node.disk.push(fact);
+        node.unflushed = fact.type === "committed" ? node.unflushed + 1 : 0;
         if (node.replica) mistake?.stored?.(fact, node.replica);
       },
       send: (message, to) => {
+        node.unflushed = 0;
         // Sabotage has to show in what is executed: a double vote would give it away too early.
         if (keepsItsWord(node) && !this.#sabotage) this.#referee.sent(message);
         this.#send(node, message, to);

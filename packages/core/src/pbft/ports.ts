@@ -24,7 +24,8 @@ export type Notice =
 
 /**
  * What a replica does to the world. Safety rests on one rule for drivers: the facts of a step reach the disk, all or none,
- * before any message of that step leaves.
+ * before any message of that step or a later one leaves. Only a reply need not wait for a `committed` fact: a quorum has
+ * stored that it has prepared the batch, so no other can get its number.
  */
 export interface Effects {
   store(fact: Fact): void;

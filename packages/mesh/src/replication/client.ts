@@ -106,7 +106,8 @@ export class ClientSession implements MachineClient {
   }
 
   #soon(): void {
-    this.#next ??= setImmediate(() => {
+    if (this.#next) return;
+    this.#next = setImmediate(() => {
       this.#next = undefined;
       // A request for which no caller waits may go: replicas never execute it after a later one.
       if (this.#sent?.calls.some((call) => this.#calls.has(call))) return;

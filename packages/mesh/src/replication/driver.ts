@@ -85,7 +85,7 @@ export class ReplicaDriver implements MachineReplica {
   }
 
   async close(): Promise<void> {
-    this.#flush();
+    this.#flush({ all: true });
     this.#stop();
     await this.closed;
   }
@@ -119,10 +119,11 @@ export class ReplicaDriver implements MachineReplica {
   }
 
   /** The only place from which messages leave: first the disk, then the network. */
-  #flush(): void {
+  #flush({ all = false } = {}): void {
     this.#flushing = undefined;
     this.#orStop(() => {
-      this.#disk.write(this.#unstored.splice(0));
+      if (all || this.#unsent.length > 0 || this.#unstored.some(({ type }) => type !== "committed"))
+        this.#disk.write(this.#unstored.splice(0));
       for (const reply of this.#replies.values())
         this.#transport.send(reply, toSession(reply.session));
       this.#replies.clear();
@@ -148,9 +149,10 @@ export class ReplicaDriver implements MachineReplica {
     if (this.#stopped) return;
     this.#stopped = true;
     clearInterval(this.#ticker);
+    clearImmediate(this.#flushing);
     this.#disk.close();
-    const done = (): void => this.#closed.resolve(reason);
-    this.#transport.close().then(done, done);
+    const tell = (): void => this.#closed.resolve(reason);
+    this.#transport.close().then(tell, tell);
   }
 
   #tell({ type, ...fields }: Notice): void {
