@@ -25,7 +25,7 @@ const LAYERS: Record<string, { internal: string[]; external: RegExp }> = {
   },
   workflow: { internal: ["core"], external: /^zod$/ },
   gateway: {
-    internal: ["core", "mesh", "workflow"],
+    internal: ["core", "mesh", "llm", "workflow"],
     external: /^(zod|hono|jose|@(hono|modelcontextprotocol|a2a-js|grpc|bufbuild)\/[\w-]+)$/,
   },
   console: {
@@ -163,6 +163,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     base: [],
   },
   llm: {
+    calls: ["answers", "base"],
     tools: ["answers", "base"],
     routing: ["answers", "providers", "spending", "resilience", "base"],
     answers: ["providers", "spending", "base"],
@@ -200,6 +201,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     demo: ["console", "authority", "arguments", "processes", "terminal"],
     dev: ["console", "authority", "arguments", "processes", "terminal"],
     gateway: ["dev", "arguments", "terminal"],
+    inbox: ["workflow", "arguments", "terminal"],
     init: ["terminal"],
     doctor: ["arguments", "terminal"],
     journals: ["arguments", "terminal"],

@@ -32,6 +32,10 @@ export const GROUPS: Readonly<Record<string, Readonly<Record<string, Entry>>>> =
       "begin tasks and runs at set times",
       async () => (await import("./schedules/schedule.ts")).scheduleCommand(),
     ],
+    inbox: [
+      "see and answer all that waits for a person",
+      async () => (await import("./inbox/inbox.ts")).inboxCommand(),
+    ],
     workflow: [
       "run graphs, and answer what they ask",
       async () => (await import("./workflow/workflow.ts")).workflowCommand(),

@@ -16,6 +16,9 @@ import { Agent } from "./agents/agent.tsx";
 import { Agents } from "./agents/agents.tsx";
 
 // Questions, Models
+import { Inbox } from "./inbox/inbox.tsx";
+import { ModelCall } from "./models/calls.tsx";
+import { Models } from "./models/models.tsx";
 
 // Traces
 import { Trace } from "./traces/trace.tsx";
@@ -49,6 +52,9 @@ export const PAGES: readonly PageEntry[] = [
   ["/agents/:name", Agent],
 
   // Questions, Models
+  ["/questions", Inbox],
+  ["/models", Models],
+  ["/models/:id", ModelCall],
 
   // Traces
   ["/traces", Traces],

@@ -21,6 +21,10 @@ export const PROTOCOLS: readonly Mount[] = [
   async (edge, { a2a }) => a2a && (await import("./a2a/mount.ts")).mountA2a(edge, a2a),
   async (edge, { import: { a2a } }) =>
     a2a && (await import("./a2a-import/mount.ts")).importA2a(edge, a2a),
+  // The inbox's rules. Under a role, only where an option has asked for the right.
+  async ({ mesh, closing }, options) =>
+    (!mesh.principal || options.questions || options.console) &&
+    void (await import("./facade/question-sweeper.ts")).sweepQuestions(mesh, closing),
   // The console
   async (edge, options) =>
     options.console && (await import("./console/mount.ts")).mountConsole(edge, options.console),

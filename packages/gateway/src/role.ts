@@ -18,6 +18,7 @@ const NEEDS: readonly ((options: CheckedOptions) => RoleSpec | false | undefined
   }),
   ({ callers }) => callers?.tokens && { operates: ["verify-tokens"] },
   // HTTP, webhooks and ANP
+  ({ questions }) => questions && { operates: ["questions"] },
   ({ anp }) => anp && { writes: [USED_SIGNATURES] },
   ({ webhooks }) => webhooks && webhookNeeds(webhooks),
 

@@ -21,7 +21,12 @@ export {
 export type { BudgetAlert, BudgetOptions, BudgetReport, BudgetScope } from "./spending/budgets.ts";
 export type { Amount, BudgetLimit } from "./base/amount.ts";
 export type { CacheOptions, CacheOutcome } from "./answers/cache.ts";
-export { readHealth } from "./routing/health.ts";
+export type { CallLogOptions } from "./calls/call-log.ts";
+export { readModelCalls, type ModelCallFilter } from "./calls/read-calls.ts";
+export { MODEL_CALLS, type ModelCall } from "./calls/record.ts";
+export type { RedactionRule } from "./calls/redaction.ts";
+export { isExhausted } from "./spending/exhaustion.ts";
+export { closeBreaker, readHealth } from "./routing/health.ts";
 export type { HealthReport } from "./routing/health.ts";
 export { readUsage, usageBucket } from "./spending/usage-ledger.ts";
 export type { UsageRow } from "./spending/usage-ledger.ts";

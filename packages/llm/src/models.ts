@@ -4,8 +4,16 @@ import { usd } from "./base/amount.ts";
 import { AnswerStream } from "./routing/answer-stream.ts";
 import { toRequest, type Answer, type Ask, type CallOptions } from "./answers/answer.ts";
 import { gaveUp } from "./resilience/attempt.ts";
-import { Budgets, checkBudgets, type BudgetAlert, type BudgetOptions } from "./spending/budgets.ts";
+import {
+  Budgets,
+  budgetBucket,
+  checkBudgets,
+  type BudgetAlert,
+  type BudgetOptions,
+} from "./spending/budgets.ts";
 import { Cache, type CacheOptions } from "./answers/cache.ts";
+import { openCallLog, type CallLog, type CallLogOptions } from "./calls/call-log.ts";
+import { Refusals } from "./spending/exhaustion.ts";
 import { tidy } from "./providers/check-deployment.ts";
 import { checkNumber } from "./base/check-number.ts";
 import { Deployment } from "./routing/deployment.ts";
@@ -37,6 +45,8 @@ export interface ModelsOptions {
   readonly roles?: Readonly<Record<string, string>>;
   readonly budgets?: BudgetOptions;
   readonly cache?: CacheOptions;
+  /** Logs each call, for the console and `plexus llm calls`. Default: PLEXUS_LLM_CALLS, else off. */
+  readonly calls?: boolean | CallLogOptions;
   /** The longest answer, in tokens, if a call does not say. It is reserved before the call. Default 4,096. */
   readonly maxTokens?: number;
   readonly onBudgetAlert?: (alert: BudgetAlert) => void;
@@ -84,6 +94,8 @@ class OpenModels implements Models {
   readonly #health: Health;
   readonly #budgets: Budgets;
   readonly #usage: UsageLedger;
+  readonly #calls: CallLog | undefined;
+  readonly #refusals: Refusals;
   readonly #cache: Cache;
   readonly #metrics: LlmMetrics;
   readonly #route: Route;
@@ -100,6 +112,8 @@ class OpenModels implements Models {
     checkGroups(specs);
     checkBudgets(options.budgets ?? {});
     checkNumber("INVALID_CONTRACT", "maxTokens", maxTokens, "a whole number, 1 or more");
+    this.#calls = openCallLog(fleet, log, options.calls);
+    this.#refusals = new Refusals(budgetBucket(fleet));
     this.#roles = options.roles ?? {};
     const byId = new Map<string, Deployment>();
     for (const [name, spec] of Object.entries(specs)) {
@@ -195,7 +209,7 @@ class OpenModels implements Models {
   stream(role: string, ask: Ask | string, options: CallOptions = {}): AnswerStream {
     const request = toRequest(ask);
     const group = this.#group(role);
-    const { call, end } = this.#call(role, group, options);
+    const { call, end } = this.#call(role, group, request, options);
     const parts = this.#route.stream(group.name, request, call);
     return new AnswerStream(parts, call.cost, (outcome, answer, error) => {
       end(answer, error);
@@ -221,6 +235,7 @@ class OpenModels implements Models {
       this.#cache.settle(),
       this.#budgets.close(),
       this.#usage.flush(),
+      this.#calls?.flush(),
       this.#health.close(),
     ]);
   }
@@ -247,7 +262,7 @@ class OpenModels implements Models {
     checking: Check | undefined,
   ): Promise<Answer> {
     const group = this.#group(role);
-    const { call, end } = this.#call(role, group, options);
+    const { call, end } = this.#call(role, group, request, options);
     const ask = async () => {
       const { reply, deployment } = await this.#route.generate(group.name, request, call, checking);
       return { reply, model: deployment.id };
@@ -311,6 +326,7 @@ class OpenModels implements Models {
   #call(
     role: string,
     group: Group,
+    request: ModelRequest,
     options: CallOptions,
   ): { call: Call; end: (answer: Answer | undefined, error?: unknown) => void } {
     const { timeout, wait, agent = role, tenant, run, confirm = false, idempotencyKey } = options;
@@ -342,11 +358,14 @@ class OpenModels implements Models {
       ...(idempotencyKey === undefined ? {} : { idempotencyKey }),
     };
     const endSpan = beginModelSpan(this.#fleet.client, agent, group, this.#deployments);
+    const logEnd = this.#calls?.begin(agent, group.name, request, call.cost);
     return {
       call,
-      end(answer, error) {
+      end: (answer, error) => {
         clearTimeout(timer);
         endSpan?.(answer, error);
+        logEnd?.(answer, error);
+        if (error) void this.#refusals.note(error);
       },
     };
   }

@@ -23,6 +23,7 @@ interface Part {
 export abstract class Features {
   abstract readonly leases: Leases;
   abstract readonly personalKeys: KeyCache;
+  usesForgettable = false;
   readonly #taskOptions: TaskOptions;
   #tasks: TaskRouter | undefined;
   #topics: Topics | undefined;

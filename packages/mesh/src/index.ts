@@ -200,3 +200,5 @@ export type {
   QuestionList,
   QuestionRule,
 } from "./questions/question.ts";
+export { choicesOf, type QuestionChoice } from "./questions/choices.ts";
+export { localPerson } from "./questions/local-person.ts";

@@ -139,6 +139,11 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
     return this.#session.trust?.principal;
   }
 
+  /** True once this process has used a `forgettable` contract: `@plexus/llm` then logs no prompts. */
+  get usesForgettable(): boolean {
+    return this.#session.usesForgettable;
+  }
+
   /** prom-client's registry with this connection's metrics. */
   get metrics(): MetricsRegistry {
     return this.#session.metrics.registry;

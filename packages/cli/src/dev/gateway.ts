@@ -46,7 +46,7 @@ export class DevGateway implements AsyncDisposable {
     const { join, view, byDefault, anyPort } = this.#options;
     await this.#running.disposeAsync();
     if (this.#closed || !(entry ?? byDefault)) return;
-    const { role: _, ...options } = entry || {};
+    const { role: _, ...options } = { questions: byDefault, ...(entry || undefined) };
     const { startGateway } = await import("@plexus/gateway");
     await using starting = new AsyncDisposableStack();
     const mesh = starting.use(await join());

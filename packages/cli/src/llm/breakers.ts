@@ -1,4 +1,5 @@
-import { readHealth, type HealthReport } from "@plexus/llm";
+import { closeBreaker, readHealth, type HealthReport } from "@plexus/llm";
+import { MeshError, quote } from "@plexus/core";
 import type { Command } from "commander";
 import { meshCommand, inspectMesh, type MeshOptions } from "../arguments/mesh-options.ts";
 import { paint, print, printJson } from "../terminal/output.ts";
@@ -9,12 +10,19 @@ const HEADER = ["MODEL", "KEY", "BREAKER", "LEFT ALONE FOR"];
 /** `plexus llm breakers` */
 export function llmBreakersCommand(): Command {
   return meshCommand("breakers", "show which models a mesh's agents are kept from")
+    .option("--close <model>", "let the agents call this model again now")
     .addHelpText(
       "after",
       "\nOnly models that have ever tripped, or asked to be left alone. KEY tells API keys apart. With --json: one array.",
     )
-    .action((options: MeshOptions) =>
+    .action(({ close, ...options }: MeshOptions & { close?: string }) =>
       inspectMesh(options, async (mesh) => {
+        if (close !== undefined) {
+          const tripped = (await readHealth(mesh)).filter(({ model }) => model === close);
+          if (tripped.length === 0)
+            throw new MeshError("INVALID_INPUT", `No breaker of ${quote(close)} has tripped.`);
+          for (const one of tripped) await closeBreaker(mesh, one);
+        }
         const reports = await readHealth(mesh);
         if (options.json) printJson(reports);
         else if (reports.length === 0) print(`Nothing has tripped in mesh ${mesh.mesh}.`);

@@ -1,14 +1,16 @@
 import { Command } from "commander";
 import { llmBreakersCommand } from "./breakers.ts";
 import { llmBudgetCommand } from "./budget.ts";
+import { llmCallsCommand } from "./calls.ts";
 import { llmTestCommand } from "./test-model.ts";
 import { llmUsageCommand } from "./usage.ts";
 
-/** `plexus llm test|usage|breakers|budget` */
+/** `plexus llm test|calls|usage|breakers|budget` */
 export function llmCommand(): Command {
   return new Command("llm")
     .description("try models, and see what a mesh's agents use, spend and are kept from")
     .addCommand(llmTestCommand())
+    .addCommand(llmCallsCommand())
     .addCommand(llmUsageCommand())
     .addCommand(llmBreakersCommand())
     .addCommand(llmBudgetCommand());

@@ -1,4 +1,5 @@
 import { fromJson, raceSignal, parseAnswer } from "@plexus/core";
+import { localPerson, type Mesh } from "@plexus/mesh";
 import { oneLine } from "../terminal/output.ts";
 import { schemaText } from "../terminal/schema-text.ts";
 import type { OutcomeOptions } from "./outcome-options.ts";
@@ -52,4 +53,9 @@ export async function schemaOf(
     signal,
   );
   return state?.answerSchemas?.[interrupt ?? state.interrupts[0]?.id ?? ""];
+}
+
+/** Who answers at this terminal. */
+export function answererIn(mesh: Mesh): { by: string } {
+  return { by: mesh.principal?.name ?? localPerson() };
 }

@@ -1,6 +1,6 @@
 import { Command } from "@plexus/workflow";
 import { oneLine, toText } from "../terminal/output.ts";
-import { answerTo, answersOf, schemaOf } from "./answers.ts";
+import { answerTo, answererIn, answersOf, schemaOf } from "./answers.ts";
 import { askLine } from "../terminal/question.ts";
 import { follow, showResult, type Running } from "./outcome.ts";
 import type { OutcomeOptions } from "./outcome-options.ts";
@@ -30,7 +30,8 @@ export async function settle(running: Running, options: OutcomeOptions): Promise
     if (text === undefined) break; // it stays open
     const command = new Command({ resume: answerTo(schema, text), interrupt: id });
     answered = true;
-    const progress = executed.graph.stream(command, { thread, mode: SHOWN, detach });
+    const answerer = answererIn(options.mesh);
+    const progress = executed.graph.stream(command, { thread, answerer, mode: SHOWN, detach });
     result = await follow({ progress, result: progress.result }, options);
   }
   await showResult(result, { ...options, answered });

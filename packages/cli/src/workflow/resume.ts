@@ -12,7 +12,7 @@ import { follow, openWaits, showResult } from "./outcome.ts";
 import type { OutcomeOptions } from "./outcome-options.ts";
 import { SHOWN } from "./progress.ts";
 import { graphArgument, nextCommands, wholeThread } from "./target.ts";
-import { answerTo, schemaOf } from "./answers.ts";
+import { answerTo, answererIn, schemaOf } from "./answers.ts";
 
 interface ResumeOptions extends MeshOptions {
   readonly answer?: string;
@@ -89,7 +89,12 @@ async function resume(
               resume: answerTo(await schemaOf(interrupt, outcome), answer),
               ...(interrupt && { interrupt }),
             });
-      const progress = graph.stream(input, { thread, mode: SHOWN, ...waits });
+      const progress = graph.stream(input, {
+        thread,
+        mode: SHOWN,
+        answerer: answererIn(mesh),
+        ...waits,
+      });
       try {
         await settle({ progress, result: progress.result }, outcome);
       } catch (error) {

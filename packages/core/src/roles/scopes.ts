@@ -38,6 +38,9 @@ const OF_OPERATORS: Partial<Record<Operation, Scopes>> = {
   tail: { "agent:*": "read", "topic:*": "read" },
 };
 
+/** Questions and prompts may quote any payload, so they get the strongest protection that a contract has. */
+const QUOTING = ["bucket:+questions", "bucket:model-calls"];
+
 /** The scopes whose keys a role gets, and what its signature counts for in each. */
 export function scopesOf(role: Role): Scopes {
   demandRole(role);
@@ -52,9 +55,15 @@ export function scopesOf(role: Role): Scopes {
 export function protectionsOf(roles: readonly Role[]): Record<string, Protection> {
   for (const role of roles) demandRole(role);
   const asking = roles.flatMap(({ grants }) => grants).filter(({ protection }) => protection);
+  const quoting = QUOTING.filter((scope) => roles.some((role) => scope in scopesOf(role)));
   return highest(
     PROTECTIONS,
-    asking.map((grant) => [scopeOfResource(grant), grant.protection!]),
+    asking.flatMap((grant) =>
+      [scopeOfResource(grant), ...quoting].map((scope): [string, Protection] => [
+        scope,
+        grant.protection!,
+      ]),
+    ),
   );
 }
 

@@ -45,6 +45,13 @@ export const rights = z.strictObject({
   states: z.array(z.string()).default([]),
   /** Admits it to the console, which shows the whole mesh, whatever the lists above say. A token also needs the scope `console:read` or `console:write`. */
   console: z.enum(["read", "write"]).optional(),
+  /** The graphs and programs whose questions it reads, or `"*"`. `relay`: it names who answers. `manage`: it forces and expires. */
+  questions: z
+    .strictObject({
+      from: z.array(z.string()),
+      may: z.array(z.enum(["answer", "relay", "manage"])).default([]),
+    })
+    .optional(),
   /** Whose queue its tasks wait in. */
   tenant: name.optional(),
   /** Requests at each gateway. */
@@ -108,6 +115,8 @@ export const settings = z.strictObject({
   host: z.string().min(1).default("127.0.0.1"),
   /** 0: any that is free. */
   port: z.int().min(0).max(65_535).default(4280),
+  /** Offers the inbox at `/questions`, and to webhooks. */
+  questions: z.boolean().default(false),
   /** Where callers reach it, the same for all replicas. */
   url: origin.optional(),
   /** Further names that the Host header may have. */

@@ -50,7 +50,8 @@ export class Issuer {
   /** Resolves with a text that says why, if the token does not hold. Rejects with 503 if the issuer's keys cannot be had. */
   async verify(token: string): Promise<Verified | string> {
     const { jwtVerify } = await import("jose");
-    const { issuer, scoped, tenantClaim, agents, topics, states, rate, budget } = this.options;
+    const { issuer, scoped, tenantClaim, agents, topics, states, questions, rate, budget } =
+      this.options;
     const rules = {
       issuer,
       algorithms: ALGORITHMS,
@@ -79,7 +80,16 @@ export class Issuer {
       expiresAt: claims.exp! * 1_000,
     };
     return {
-      identity: { ...who, agents, topics, states, rate, budget, ...(scoped && { scopes }) },
+      identity: {
+        ...who,
+        agents,
+        topics,
+        states,
+        questions,
+        rate,
+        budget,
+        ...(scoped && { scopes }),
+      },
       audiences: texts(claims.aud),
       scopes,
     };

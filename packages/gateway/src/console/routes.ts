@@ -11,6 +11,8 @@ import { taskRoutes } from "./tasks.ts";
 import { agentsRoutes } from "./agents/routes.ts";
 
 // Questions, Models
+import { modelRoutes } from "./models.ts";
+import { questionRoutes } from "./questions.ts";
 
 // Traces
 import { traceRoutes } from "./traces.ts";
@@ -32,6 +34,8 @@ export const routes = (backend: Backend) => ({
   ...agentsRoutes(backend),
 
   // Questions, Models
+  ...questionRoutes(backend),
+  ...modelRoutes(backend),
 
   // Traces
   ...traceRoutes(backend),

@@ -7,6 +7,8 @@ export type Routes = ReturnType<typeof routes>;
 
 export interface Session extends Viewer {
   readonly mesh: string;
+  /** The name by which questions are meant for the viewer. */
+  readonly person: string;
   /** By the console's own form, so that it can sign out. */
   readonly signedIn: boolean;
 }

@@ -9,6 +9,7 @@ import {
 } from "@plexus/core";
 import type { CallOptions as MeshCallOptions } from "@plexus/mesh";
 import { Refusal } from "../base/errors.ts";
+import { CallerInbox } from "./inbox.ts";
 import type { OfferedAgent } from "./offer.ts";
 import { Pass, type Identity, type Shared } from "./pass.ts";
 import { CallerStates } from "./states.ts";
@@ -38,6 +39,7 @@ export class Caller {
   readonly tasks: CallerTasks;
   readonly topics: CallerTopics;
   readonly states: CallerStates;
+  readonly inbox: CallerInbox;
   readonly #pass: Pass;
   readonly #views = new Map<string, Caller>();
   #listed: { readonly version: number; readonly agents: OfferedAgent[] } | undefined;
@@ -49,6 +51,7 @@ export class Caller {
     this.actor = this.#pass.actor;
     this.tasks = new CallerTasks(this.#pass);
     this.topics = new CallerTopics(this.#pass);
+    this.inbox = new CallerInbox(this.#pass);
     this.states = new CallerStates(this.#pass);
   }
 

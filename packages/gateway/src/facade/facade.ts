@@ -9,7 +9,13 @@ import type { Identity } from "./pass.ts";
 import { Quotas } from "./quotas.ts";
 
 /** A program on this machine, where the gateway asks for no proof. */
-export const LOCAL: Identity = { principal: "local", agents: ["*"], topics: ["*"], states: ["*"] };
+export const LOCAL: Identity = {
+  principal: "local",
+  agents: ["*"],
+  topics: ["*"],
+  states: ["*"],
+  questions: { from: ["*"], may: ["answer", "relay", "manage"] },
+};
 
 /** A gateway without its HTTP server. */
 export interface Facade {

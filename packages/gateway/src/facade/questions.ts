@@ -2,6 +2,7 @@ import { hash } from "node:crypto";
 import { MeshError, fromJson, isMeshError, toJson } from "@plexus/core";
 import type { Mesh, TaskStatus } from "@plexus/mesh";
 import { Command, remoteGraph, taskThread } from "@plexus/workflow";
+import { personOf } from "./inbox.ts";
 
 /** What a task asks a person. */
 export interface Question {
@@ -50,7 +51,8 @@ export async function answerQuestion(
   mesh: Mesh,
   status: TaskStatus,
   answer: unknown,
-  which?: string,
+  which: string | undefined,
+  via: string,
 ): Promise<void> {
   const find = async (id?: string) =>
     (await questionsOf(mesh, status))?.find((one) => one.id === (id ?? one.id));
@@ -66,7 +68,11 @@ export async function answerQuestion(
     interrupt,
   });
   const run = await remoteGraph(mesh, graphIn(status)!)
-    .invoke(command, { thread: taskThread(status.id), timeout: ANSWER_WAIT_MS })
+    .invoke(command, {
+      thread: taskThread(status.id),
+      timeout: ANSWER_WAIT_MS,
+      answerer: { by: personOf(via), via },
+    })
     .catch(async (error: unknown) => {
       // Once the answer is taken, the task tells how the run goes on.
       if (

@@ -119,7 +119,13 @@ export class CallerTasks {
     const { mesh } = this.#pass.shared;
     this.#pass.count();
     const record = await this.#own(id);
-    await answerQuestion(mesh, await mesh.tasks.get(id, record).status(), answer, question);
+    await answerQuestion(
+      mesh,
+      await mesh.tasks.get(id, record).status(),
+      answer,
+      question,
+      this.#pass.identity.principal,
+    );
     this.#pass.audit("answer", `${record.agent}.${record.capability}`, "ok", { id });
   }
 

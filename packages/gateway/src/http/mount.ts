@@ -3,6 +3,7 @@ import { webhooksOf } from "../webhooks/webhooks.ts";
 import { mountAgents } from "./agents.ts";
 import { mountOpenAi } from "./openai.ts";
 import { mountOpenApi } from "./openapi.ts";
+import { mountQuestions } from "./questions.ts";
 import { mountStates } from "./states.ts";
 import { subscriptions } from "./subscriptions.ts";
 import { mountTasks } from "./tasks.ts";
@@ -14,6 +15,7 @@ export function mountHttp(edge: Edge): void {
   const webhooks = webhooksOf(edge);
   mountAgents(edge);
   mountTasks(edge);
+  mountQuestions(edge);
   mountTopics(edge, subscribe);
   mountStates(edge, subscribe);
   mountOpenApi(edge);

@@ -4,8 +4,9 @@ import type { Caller } from "../facade/caller.ts";
 import type { Edge } from "../server/edge.ts";
 import { sendJson } from "../server/exchange.ts";
 import { webhooksOf } from "../webhooks/webhooks.ts";
+import { QUESTION_ACTIONS } from "./questions.ts";
 import { Answer } from "./tasks.ts";
-import { TaskWebhook, TopicWebhook } from "./webhooks.ts";
+import { QuestionWebhook, TaskWebhook, TopicWebhook } from "./webhooks.ts";
 
 interface Operation {
   readonly id: string;
@@ -81,8 +82,9 @@ function documentFor(edge: Edge, caller: Caller): object {
   const all = [
     ...ofAgents(caller, components),
     ...ofTasks(components),
+    ...(caller.inbox.may("read") ? ofInbox(components) : []),
     ...ofReading(caller, components),
-    ...(webhooksOf(edge) ? ofWebhooks(components) : []),
+    ...(webhooksOf(edge) ? ofWebhooks(caller, components) : []),
   ];
   for (const [route, { id, summary, parameters = [], body, responses }] of all) {
     const [method, path] = route.split(" ") as [string, string];
@@ -178,6 +180,49 @@ function* ofTasks(components: Components): Operations {
   ];
 }
 
+function* ofInbox(components: Components): Operations {
+  const question = components.refer(
+    "InboxQuestion",
+    object(
+      {
+        id: TEXT,
+        kind: TEXT,
+        from: TEXT,
+        state: TEXT,
+        text: TEXT,
+        value: {},
+        schema: {},
+        askedAt: WHOLE,
+        to: list(TEXT),
+      },
+      {
+        claim: object({ by: TEXT, until: WHOLE }),
+        expiresAt: WHOLE,
+        answer: {},
+        by: TEXT,
+        closedAt: WHOLE,
+      },
+    ),
+  );
+  const responses = ok(json(question));
+  const filters = ["state", "from", "for", "thread", "task", "cursor"].map((one) => query(one));
+  yield [
+    "get /questions",
+    {
+      id: "listQuestions",
+      summary: "What waits for a person",
+      parameters: [...filters, query("limit", WHOLE)],
+      responses: ok(json(object({ questions: list(question) }, { next: TEXT }))),
+    },
+  ];
+  yield ["get /questions/{id}", { id: "getQuestion", summary: "Reads a question", responses }];
+  for (const [name, { summary, schema }] of Object.entries(QUESTION_ACTIONS)) {
+    const id = `${name}Question`;
+    const body = components.refer(id, toJsonSchema(schema, "input"));
+    yield [`post /questions/{id}/${name}`, { id, summary, body, responses }];
+  }
+}
+
 function* ofReading({ topics, states }: Caller, components: Components): Operations {
   for (const { name, description, parameters, durable, schema } of topics.list()) {
     const value = components.refer(`topics.${name}.event`, schema);
@@ -230,10 +275,14 @@ function* ofReading({ topics, states }: Caller, components: Components): Operati
   }
 }
 
-function* ofWebhooks(components: Components): Operations {
+function* ofWebhooks({ inbox }: Caller, components: Components): Operations {
   const webhook = reference("Webhook");
   for (const [path, name, schema] of [
-    ["/webhooks", "TopicWebhook", TopicWebhook],
+    [
+      "/webhooks",
+      "TopicWebhook",
+      inbox.may("read") ? TopicWebhook.or(QuestionWebhook) : TopicWebhook,
+    ],
     ["/tasks/{task}/webhooks", "TaskWebhook", TaskWebhook],
   ] as const) {
     const body = components.refer(name, toJsonSchema(schema, "input"));

@@ -1,8 +1,8 @@
 import { quote } from "@plexus/core";
 import { z } from "zod";
 import { Refusal } from "../base/errors.ts";
-import type { Edge } from "../server/edge.ts";
-import { SENT, sendJson } from "../server/exchange.ts";
+import type { Edge, Exchange } from "../server/edge.ts";
+import { SENT, readJson, sendJson } from "../server/exchange.ts";
 import type { Webhook } from "../webhooks/webhook.ts";
 import type { Webhooks } from "../webhooks/webhooks.ts";
 import { bodyAs } from "./request.ts";
@@ -28,9 +28,25 @@ export const TopicWebhook = TaskWebhook.extend({
   after: z.int().min(0).max(1e15).optional(),
 });
 
+export const QuestionWebhook = TaskWebhook.extend({
+  questions: z.strictObject({ from: z.string().optional(), for: z.string().optional() }),
+  format: z.enum(["slack", "discord"]).optional(),
+});
+
+function schemaFor(c: Exchange) {
+  if (c.req.param("task") !== undefined) return TaskWebhook;
+  return Object.hasOwn(readJson(c) ?? {}, "questions") ? QuestionWebhook : TopicWebhook;
+}
+
 /** Without its credentials. */
-function shown({ id, url, task, topic, where, after, state, failure }: Webhook) {
-  return { id, url, ...(topic === undefined ? { task } : { topic, where, after }), state, failure };
+function shown({ id, url, task, questions, topic, where, after, state, failure }: Webhook) {
+  return {
+    id,
+    url,
+    ...(topic === undefined ? { task, questions } : { topic, where, after }),
+    state,
+    failure,
+  };
 }
 
 export function mountWebhookRoutes(edge: Edge, webhooks: Webhooks): void {
@@ -40,7 +56,7 @@ export function mountWebhookRoutes(edge: Edge, webhooks: Webhooks): void {
       const caller = await edge.caller(c);
       const task = c.req.param("task");
       const made = await webhooks.set(caller, {
-        ...bodyAs(c, task === undefined ? TopicWebhook : TaskWebhook),
+        ...bodyAs(c, schemaFor(c)),
         task,
       });
       return sendJson(

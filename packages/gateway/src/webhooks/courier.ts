@@ -5,6 +5,7 @@ import type { Caller } from "../facade/caller.ts";
 import type { Facade } from "../facade/facade.ts";
 import { shownTask, type TaskView } from "../facade/task-view.ts";
 import type { WebhookOptions } from "./options.ts";
+import { questionNews } from "./question-news.ts";
 import { standingOf } from "./standing.ts";
 import type { WebhookStore } from "./store.ts";
 import type { Format, Webhook } from "./webhook.ts";
@@ -24,6 +25,7 @@ const SAVE_MS = 1_000;
 /** A caller can look up for so long, and of so many webhooks, how they have ended. */
 const ENDED_MS = 86_400_000;
 const MAX_ENDED = 32;
+const INBOX_MS = 1_000;
 const MAX_MESSAGE = 200;
 
 const ownFormat: Format = (task) => ({ type: `task.${task.state}`, data: shownTask(task) });
@@ -45,13 +47,11 @@ export class Courier {
 
   /** Until the webhook is forgotten or the signal fires. Never rejects. */
   async run(): Promise<void> {
-    const { task, topic, serial } = this.#webhook;
+    const { serial } = this.#webhook;
     const { store, facade } = this.#depot;
     try {
       while (this.#webhook.state === "active") {
-        await (task === undefined ? this.#followTopic(topic!) : this.#followTask(task)).catch(
-          (error: unknown) => this.#failed(error),
-        );
+        await this.#follow().catch((error: unknown) => this.#failed(error));
       }
       await this.#save();
       await sleep(Math.max(0, this.#webhook.endedAt! + ENDED_MS - Date.now()), this.#signal);
@@ -60,6 +60,25 @@ export class Courier {
       if (!this.#signal.aborted) facade.mesh.log.warn({ err }, "an ended webhook was not removed");
     }
     await this.#save();
+  }
+
+  #follow(): Promise<void> {
+    const { task, topic } = this.#webhook;
+    if (task !== undefined) return this.#followTask(task);
+    return topic === undefined ? this.#tellOfInbox() : this.#followTopic(topic);
+  }
+
+  async #tellOfInbox(): Promise<void> {
+    for await (const { id, told, message } of questionNews(this.#caller().inbox, this.#webhook)) {
+      if (message) await this.#post(message.what, message.body);
+      const { [id]: _, ...others } = this.#webhook.told ?? {};
+      this.#note({
+        told: told ? { ...others, [id]: told } : others,
+        after: this.#webhook.after + 1,
+      });
+    }
+    if (this.#webhook.failure) this.#note({ failure: undefined });
+    await sleep(INBOX_MS, this.#signal);
   }
 
   async #followTask(id: string): Promise<void> {

@@ -20,8 +20,16 @@ export function standingOf({ identity, task }: Webhook, { callers }: Settings): 
         : callers?.certificates;
     const own = listed?.filter((one) => one.name === name && one.tenant === tenant) ?? [];
     const all = (right: "agents" | "topics") => own.flatMap((one) => one[right]);
+    const from = own.flatMap((one) => one.questions?.from ?? []);
     if (own.length > 0)
-      return { principal, tenant, agents: all("agents"), topics: all("topics"), states: [] };
+      return {
+        principal,
+        tenant,
+        agents: all("agents"),
+        topics: all("topics"),
+        states: [],
+        questions: from.length > 0 ? { from, may: [] } : undefined,
+      };
   }
   throw new MeshError(
     "UNAUTHORIZED",

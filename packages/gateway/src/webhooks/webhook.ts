@@ -2,7 +2,7 @@ import type { Where } from "../facade/feeds.ts";
 import type { Identity } from "../facade/pass.ts";
 import type { TaskView } from "../facade/task-view.ts";
 
-/** What a caller asks for: the questions and the end of a `task`, or the events of a `topic`. */
+/** What a caller asks for: the questions and the end of a `task`, the events of a `topic`, or the `questions` of the inbox. */
 export interface WebhookRequest {
   /** Replaces the webhook that has this id and task. Default: a new one. */
   readonly id?: string | undefined;
@@ -12,6 +12,9 @@ export interface WebhookRequest {
   readonly secret?: string | undefined;
   readonly task?: string | undefined;
   readonly topic?: string | undefined;
+  readonly questions?:
+    | { readonly from?: string | undefined; readonly for?: string | undefined }
+    | undefined;
   readonly where?: Where | undefined;
   /** The position of the last event that the receiver has. Default: that of the webhook it replaces, or of the newest event. */
   readonly after?: number | undefined;
@@ -33,8 +36,13 @@ export interface Webhook extends WebhookRequest {
   readonly endedAt?: number;
   /** Stands for the open questions, once they are delivered. */
   readonly asked?: string | undefined;
+  /** Of the inbox, by question. */
+  readonly told?: Readonly<Record<string, Told>> | undefined;
   readonly failure?: { readonly attempts: number; readonly message: string } | undefined;
 }
 
 /** Makes the JSON that tells of a task. */
 export type Format = (task: TaskView, webhook: Webhook) => unknown;
+
+/** What a receiver knows of an open question: how many messages it had, the reminders, and digests of people and claim. */
+export type Told = readonly [messages: number, reminders: number, to: string, claim: string];

@@ -75,13 +75,14 @@ export class Webhooks {
         id,
         secret: request.secret ?? earlier?.secret ?? `whsec_${randomBytes(32).toString("base64")}`,
         after: request.after ?? (earlier && earlier.topic === topic ? earlier.after : newest),
+        told: request.questions && earlier?.told,
         serial: randomUUID(),
         identity: caller.identity,
         state: "active",
       };
       return this.#bounded([...all.filter((one) => one !== earlier), webhook], task);
     });
-    this.#audit(caller, "webhook.set", `${task ?? topic} ${new URL(url).origin}`);
+    this.#audit(caller, "webhook.set", `${task ?? topic ?? "questions"} ${new URL(url).origin}`);
     return webhook;
   }
 
@@ -102,7 +103,7 @@ export class Webhooks {
       found = all.find((one) => one.id === id && isOf(one, caller, task));
       return found ? all.filter((one) => one !== found) : all;
     });
-    if (found) this.#audit(caller, "webhook.delete", task ?? found.topic!);
+    if (found) this.#audit(caller, "webhook.delete", task ?? found.topic ?? "questions");
     return found !== undefined;
   }
 
@@ -116,7 +117,7 @@ export class Webhooks {
     const active = all.filter(({ state }) => state === "active");
     if (active.length > perCaller) throw tooMany(`${perCaller} active webhooks`);
     if (active.filter((one) => one.task === task).length > MAX_ALIKE)
-      throw tooMany(`${MAX_ALIKE} webhooks for ${task ? "one task" : "topics"}`);
+      throw tooMany(`${MAX_ALIKE} webhooks for ${task ? "one task" : "topics and the inbox"}`);
     const fitting = [all, active].find((some) => bytesOf(some) <= MAX_BYTES_OF_CALLER);
     if (fitting) return fitting;
     throw tooMany(`${MAX_BYTES_OF_CALLER} bytes of webhooks`);
@@ -174,15 +175,17 @@ async function admit(caller: Caller, task: string | undefined): Promise<void> {
 /** A token with few scopes must not reach what another token of the same person has set. */
 function isOf({ task, topic }: Webhook, caller: Caller, wanted: string | undefined): boolean {
   if (task !== undefined || wanted !== undefined) return task === wanted;
+  if (topic === undefined) return !caller.identity.scopes || caller.inbox.may("read");
   return !caller.identity.scopes || caller.topics.list().some(({ name }) => name === topic);
 }
 
 /** Where a new webhook begins. Rejects unless the caller may read its source. */
 async function newestOf(
   caller: Caller,
-  { task, topic = "", where }: WebhookRequest,
+  { task, topic = "", where, questions }: WebhookRequest,
 ): Promise<number> {
-  if (task !== undefined) return admit(caller, task).then(() => 0);
+  if (questions) caller.inbox.demand("read");
+  if (task !== undefined || questions) return admit(caller, task).then(() => 0);
   if (caller.topics.contract(topic, where).durable)
     return (await caller.topics.last(topic, where))?.position ?? 0;
   throw invalid(

@@ -13,6 +13,8 @@ export interface Fleet {
   readonly meter: Meter;
   /** Where approvals and changes of budgets are recorded. */
   readonly audit?: { record(event: AuditEvent): void };
+  /** Then no prompt is logged: it could outlive the forgetting of its person. */
+  readonly usesForgettable?: boolean;
   /** Where models write unless they have a log of their own. */
   readonly log?: Log;
   /** What the requests that the running handler belongs to allow it to spend. Absent: there is no such limit. */
@@ -57,6 +59,8 @@ export interface Bucket {
     value: unknown,
     options?: { readonly revision?: number; readonly ttl?: Duration },
   ): Promise<number>;
+  /** Whether a process has used it. Asking does not make it. */
+  exists?(): Promise<boolean>;
   keys(): Promise<string[]>;
   /** Tells what stands there, then every change. Resolves with what ends it. */
   watch(listener: (entry: Entry) => void, key?: string): Promise<() => void>;

@@ -176,6 +176,7 @@ function buckets(fleet: Pick<Fleet, "bucket">): { breakers: Bucket; cooling: Buc
 /** All deployments that have ever tripped, or are cooling down. */
 export async function readHealth(fleet: Pick<Fleet, "bucket">): Promise<HealthReport[]> {
   const { breakers, cooling } = buckets(fleet);
+  if ((await breakers.exists?.()) === false) return [];
   const keys = new Set([...(await breakers.keys()), ...(await cooling.keys())]);
   return Promise.all(
     [...keys].toSorted().map(async (sharedKey) => {
@@ -188,4 +189,16 @@ export async function readHealth(fleet: Pick<Fleet, "bucket">): Promise<HealthRe
       return Object.assign(report, trial, cool && { coolingMs: cool.value as number });
     }),
   );
+}
+
+/** Lets all processes call a deployment again, without waiting for a trial. False: its breaker has never tripped. */
+export async function closeBreaker(
+  fleet: Pick<Fleet, "bucket" | "audit">,
+  { model, key }: Pick<HealthReport, "model" | "key">,
+): Promise<boolean> {
+  const { breakers } = buckets(fleet);
+  if ((await breakers.get(`${model}.${key}`)) === undefined) return false;
+  await breakers.put(`${model}.${key}`, { state: "closed" } satisfies SharedState);
+  fleet.audit?.record({ action: "breaker.close", target: model });
+  return true;
 }

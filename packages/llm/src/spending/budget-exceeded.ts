@@ -46,6 +46,10 @@ export class BudgetExceeded extends MeshError {
     this.#settling = settling;
   }
 
+  get need(): Amount {
+    return this.#refusal.need;
+  }
+
   /** The same with the way to the call, for the budget of a request. */
   onTheWay({ chain }: Allowance): BudgetExceeded {
     return new BudgetExceeded(this.#refusal, this.#settling, { chain });

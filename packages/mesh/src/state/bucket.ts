@@ -194,6 +194,11 @@ export class StoredBucket implements Bucket {
     }
   }
 
+  /** Whether a process has used it. Asking does not make it. */
+  async exists(): Promise<boolean> {
+    return (await this.#store.info()) !== undefined;
+  }
+
   async keys(): Promise<string[]> {
     return (await this.entries()).map(({ key }) => key);
   }

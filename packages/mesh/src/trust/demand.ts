@@ -1,13 +1,19 @@
 import { MeshError, ruleOf, scopeOf, stronger, type Protected } from "@plexus/core";
 import type { Trust } from "../runtime/trust.ts";
 
-/** Throws `UNAUTHORIZED` unless messages of a contract get the protection that it declares. */
+/** Throws `UNAUTHORIZED` unless messages of a contract get the protection that it declares. Notes one that is forgettable. */
 export function demandProtection(
-  { trust }: { readonly trust: Trust | undefined },
-  contract: Protected & { readonly kind: string; readonly name: string },
+  session: { readonly trust: Trust | undefined; usesForgettable?: boolean },
+  contract: Protected & {
+    readonly kind: string;
+    readonly name: string;
+    readonly forgettable?: boolean;
+  },
 ): void {
+  if (contract?.forgettable) session.usesForgettable = true;
   const wanted = contract?.protection;
   if (wanted === undefined) return;
+  const { trust } = session;
   const given =
     trust === undefined ? "none" : ruleOf(trust.directory, scopeOf(contract)).protection;
   if (stronger(given, wanted) === given) return;

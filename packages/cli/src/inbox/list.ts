@@ -1,0 +1,114 @@
+import type { Question, QuestionFilter } from "@plexus/mesh";
+import { Option, type Command } from "commander";
+import {
+  countArgument,
+  inspectMesh,
+  meshCommand,
+  type MeshOptions,
+} from "../arguments/mesh-options.ts";
+import { PLEXUS } from "../terminal/command-name.ts";
+import {
+  ago,
+  harmless,
+  note,
+  oneLine,
+  paint,
+  print,
+  printJson,
+  shorten,
+  toLine,
+  toText,
+  uptime,
+} from "../terminal/output.ts";
+import { printTable } from "../terminal/table.ts";
+import { answersOf } from "../workflow/answers.ts";
+
+/** `plexus inbox ls` */
+export function listCommand(): Command {
+  return meshCommand("ls", "list the questions, the newest first")
+    .alias("list")
+    .addOption(new Option("--state <state>", "default: open").choices(["open", "closed", "all"]))
+    .option("--from <name>", "only those of this graph or program")
+    .option("--thread <thread>", "only those of this thread")
+    .option("--for <person>", "only those that this person may answer")
+    .option("-n, --limit <n>", "so many (default: 100)", countArgument)
+    .addHelpText("after", "\nWith --json: one array.")
+    .action((options: MeshOptions & QuestionFilter) =>
+      inspectMesh(options, async (mesh) => {
+        const { questions, next, unread = [] } = await mesh.questions.list(options);
+        if (options.json) printJson(questions);
+        else if (questions.length === 0)
+          print(
+            `No ${options.state === "all" ? "" : `${options.state ?? "open"} `}questions found in mesh ${mesh.mesh}.`,
+          );
+        else {
+          printTable(["ID", "FROM", "ASKED", "STATE", "QUESTION"], questions.map(cells), {
+            wrap: ["QUESTION", "STATE"],
+          });
+          note(`Next: ${PLEXUS} inbox show <id>, ${PLEXUS} inbox answer <id> <answer>`);
+        }
+        if (next) note("There are more: use --limit.");
+        for (const line of unread) note(oneLine(line));
+      }),
+    );
+}
+
+/** `plexus inbox show` */
+export function showCommand(): Command {
+  return meshCommand("show", "show a question, and which answers it takes")
+    .argument("<id>", "of the question")
+    .action((id: string, options: MeshOptions) =>
+      inspectMesh(options, async (mesh) => {
+        const question = await mesh.questions.get(id);
+        if (options.json) return printJson(question);
+        const {
+          value,
+          from,
+          thread,
+          task,
+          askedAt,
+          expiresAt,
+          reminders,
+          problem,
+          schema,
+          answer,
+          via,
+        } = question;
+        const facts = {
+          from,
+          thread,
+          task,
+          asked: ago(askedAt),
+          state: standing(question),
+          via,
+          expires: expiresAt && `in ${uptime(Math.max(0, expiresAt - Date.now()) / 1_000)}`,
+          reminders,
+          problem,
+          takes: answersOf(schema),
+          answer: toLine(answer),
+        };
+        print(`${harmless(toText(value))}\n`);
+        for (const [name, fact] of Object.entries(facts))
+          if (fact) print(`${paint("dim", name.padEnd(10))} ${oneLine(String(fact))}`);
+      }),
+    );
+}
+
+/** Its state, with the people that it concerns. */
+export function standing({ state, by, claim, to }: Question): string {
+  if (state !== "open") return oneLine(by ? `${state} by ${by}` : state);
+  return oneLine(
+    claim ? `claimed by ${claim.by}` : to.length > 0 ? `open for ${to.join(", ")}` : state,
+  );
+}
+
+function cells(question: Question): string[] {
+  const { id, from, askedAt, text } = question;
+  return [
+    paint("bold", id),
+    oneLine(from),
+    ago(askedAt),
+    standing(question),
+    shorten(oneLine(text), 160),
+  ];
+}

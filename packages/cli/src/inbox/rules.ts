@@ -1,0 +1,83 @@
+import { MeshError, parseAnswer, quote } from "@plexus/core";
+import type { Mesh, QuestionRule } from "@plexus/mesh";
+import { Command } from "commander";
+import {
+  durationArgument,
+  inspectMesh,
+  meshCommand,
+  withMesh,
+  type MeshOptions,
+} from "../arguments/mesh-options.ts";
+import { note, oneLine, print, printJson, toLine } from "../terminal/output.ts";
+import { printTable } from "../terminal/table.ts";
+
+const FROM = "a graph or program; '*': all without a rule of their own";
+
+/** `plexus inbox rule ls|set|rm` */
+export function ruleCommand(): Command {
+  const list = meshCommand("ls", "list the rules").action((options: MeshOptions) =>
+    inspectMesh(options, (mesh) => printRules(mesh, options)),
+  );
+  const set = meshCommand("set", "set a rule, also for questions that are open already")
+    .argument("<from>", FROM)
+    .option("--remind <duration>", "remind so often", durationArgument)
+    .option("--expires <duration>", "end a question so long after it was asked", durationArgument)
+    .option("--otherwise <answer>", "the answer then; without one, its run is canceled")
+    .action((from: string, options: MeshOptions & QuestionRule & { otherwise?: string }) =>
+      withMesh(options, async (mesh) => {
+        const { remind, expires, otherwise: text } = options;
+        await mesh.questions.setRule({
+          from,
+          remind,
+          expires,
+          otherwise: text && parseAnswer(text),
+        });
+        await printRules(mesh, options);
+        if (!options.json)
+          note(
+            "A gateway applies the rules, as does plexus dev. Without one, run: plexus inbox sweep",
+          );
+      }),
+    );
+  const remove = meshCommand("rm", "remove a rule")
+    .argument("<from>", FROM)
+    .action((from: string, options: MeshOptions) =>
+      withMesh(options, async (mesh) => {
+        if (!(await mesh.questions.removeRule(from)))
+          throw new MeshError("INVALID_INPUT", `There is no rule for ${quote(from)}.`);
+        await printRules(mesh, options);
+      }),
+    );
+  return new Command("rule")
+    .description("remind of questions, and expire them")
+    .addCommand(list)
+    .addCommand(set)
+    .addCommand(remove);
+}
+
+/** `plexus inbox sweep` */
+export function sweepCommand(): Command {
+  return meshCommand("sweep", "expire what is overdue, in a mesh without a gateway").action(
+    (options: MeshOptions) =>
+      withMesh(options, async (mesh, signal) => {
+        const expired = await mesh.questions.sweep({ signal });
+        if (options.json) printJson({ expired });
+        else print(`Questions that have expired: ${expired}.`);
+      }),
+  );
+}
+
+async function printRules(mesh: Mesh, { json }: MeshOptions): Promise<void> {
+  const rules = await mesh.questions.rules();
+  if (json) return printJson(rules);
+  if (rules.length === 0) return print(`The inbox of mesh ${mesh.mesh} has no rules.`);
+  printTable(
+    ["FROM", "REMIND", "EXPIRES", "OTHERWISE"],
+    rules.map(({ from, remind = "-", expires = "-", otherwise }) => [
+      oneLine(from),
+      String(remind),
+      String(expires),
+      oneLine(toLine(otherwise)) || "-",
+    ]),
+  );
+}

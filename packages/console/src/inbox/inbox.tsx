@@ -1,0 +1,132 @@
+import {
+  Badge,
+  Card,
+  Empty,
+  Loaded,
+  Page,
+  Table,
+  Tabs,
+  Time,
+  href,
+  param,
+  useData,
+  withParams,
+  Filters,
+  Search,
+} from "../ui/index.ts";
+import { whyLink, type Question } from "./card.tsx";
+import { QuestionCards } from "./questions.tsx";
+
+export function Inbox() {
+  const tab = param("tab");
+  const command = tab === "rules" ? " rule ls" : tab === "closed" ? " --state closed" : "";
+  return (
+    <Page
+      title="Inbox"
+      about="What workflows, tools and programs ask of people."
+      command={`plexus inbox${command}`}
+    >
+      <Tabs label="Inbox" tabs={{ open: "Waiting", closed: "Answered", rules: "Rules" }} />
+      {tab === "rules" ? <Rules /> : <List key={tab} state={tab === "closed" ? tab : "open"} />}
+    </Page>
+  );
+}
+
+function List({ state }: { state: "open" | "closed" }) {
+  const filter = { from: param("from"), for: param("for") };
+  const cursor = param("page");
+  const list = useData("questions/list", { ...filter, state, cursor });
+  return (
+    <>
+      <Filters>
+        <Search name="from" label="Asked by" placeholder="Name of a graph or program" />
+        <Search name="for" label="For" placeholder="Name of a person" />
+      </Filters>
+      <Loaded of={list}>
+        {({ questions, next, unread }) => (
+          <>
+            {unread && <p class="notice warn">{unread.join(" ")}</p>}
+            {state === "closed" ? (
+              <Closed questions={questions} />
+            ) : (
+              <QuestionCards
+                key={JSON.stringify([filter, cursor])}
+                questions={questions}
+                empty={
+                  <Empty title="No question waits here">
+                    Ask one with ctx.interrupt() in a workflow, or with mesh.questions.ask() in any
+                    program.
+                  </Empty>
+                }
+              />
+            )}
+            <div class="row">
+              {cursor && (
+                <a class="button" href={href(["questions"], { ...filter, tab: state })}>
+                  Newest
+                </a>
+              )}
+              {next && (
+                <a class="button" href={withParams({ page: next })}>
+                  Older
+                </a>
+              )}
+            </div>
+          </>
+        )}
+      </Loaded>
+    </>
+  );
+}
+
+function Closed({ questions }: { questions: readonly Question[] }) {
+  return (
+    <Card>
+      <Table
+        label="Answered questions"
+        rows={questions}
+        empty={<Empty title="No answers yet">Answer a question under Waiting.</Empty>}
+        columns={[
+          { title: "Question", cell: ({ text }) => text },
+          { title: "Asked by", cell: ({ from }) => from, wide: true },
+          { title: "State", cell: ({ state }) => <Badge>{state}</Badge> },
+          {
+            title: "Answer",
+            cell: ({ answer }) => (
+              <span class="mono">{JSON.stringify(answer)?.slice(0, 300) ?? "–"}</span>
+            ),
+          },
+          { title: "By", cell: ({ by, via }) => <span title={via}>{by ?? "–"}</span> },
+          { title: "When", cell: ({ closedAt }) => <Time at={closedAt} /> },
+          { title: "Cause", cell: (one) => (whyLink(one) ? <a href={whyLink(one)}>Why?</a> : "–") },
+        ]}
+      />
+    </Card>
+  );
+}
+
+function Rules() {
+  return (
+    <Card>
+      <Loaded of={useData("questions/rules", {})}>
+        {(rules) => (
+          <Table
+            label="Rules"
+            rows={rules}
+            empty={
+              <Empty title="No rules" command="plexus inbox rule set '*' --remind 4h">
+                A rule reminds of questions, or lets them expire.
+              </Empty>
+            }
+            columns={[
+              { title: "Asked by", cell: ({ from }) => from },
+              { title: "Remind every", cell: ({ remind }) => remind ?? "–" },
+              { title: "Expire after", cell: ({ expires }) => expires ?? "–" },
+              { title: "Answer then", cell: ({ otherwise }) => JSON.stringify(otherwise) ?? "–" },
+            ]}
+          />
+        )}
+      </Loaded>
+    </Card>
+  );
+}

@@ -1,0 +1,56 @@
+import { Facts, Json, Table } from "../ui/index.ts";
+
+const MAX_ITEMS = 20;
+
+export const isRecord = (value: unknown): value is Record<string, unknown> =>
+  typeof value === "object" && value !== null && !Array.isArray(value);
+
+/** `orderId` as "Order id". */
+const words = (name: string) =>
+  name
+    .replaceAll(/(?<=[a-z])[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`)
+    .replace(/^./, (letter) => letter.toUpperCase());
+
+const plain = (value: unknown) =>
+  typeof value === "boolean"
+    ? value
+      ? "yes"
+      : "no"
+    : typeof value === "string"
+      ? value
+      : JSON.stringify(value);
+
+/** Data for a person who decides on it: fields as facts, lists as tables, and as JSON what is neither. Nothing is left out. */
+export function Readable({ value, label }: { value: unknown; label: string }) {
+  if (typeof value !== "object") return <p class="question-text">{plain(value)}</p>;
+  if (Array.isArray(value) && value.length <= MAX_ITEMS && value.every(isRecord)) {
+    const columns = [...new Set(value.flatMap(Object.keys))].map((name) => ({
+      title: words(name),
+      cell: (row: Record<string, unknown>) => plain(row[name]),
+    }));
+    return <Table label={label} rows={value} columns={columns} empty="none" />;
+  }
+  const fields = isRecord(value)
+    ? Object.entries(value).map(([name, one]) => [words(name), one] as const)
+    : [];
+  if (!isRecord(value) || fields.length > MAX_ITEMS || new Map(fields).size < fields.length)
+    return <Json value={value} label={label} />;
+  const short = fields.filter(
+    ([, one]) => !one || (typeof one !== "object" && plain(one).length < 60),
+  );
+  return (
+    <>
+      {short.length > 0 && (
+        <Facts of={Object.fromEntries(short.map(([name, one]) => [name, plain(one)]))} />
+      )}
+      {fields
+        .filter((field) => !short.includes(field))
+        .map(([name, one]) => (
+          <div key={name} class="question-part">
+            <p class="muted">{name}</p>
+            <Readable value={one} label={name} />
+          </div>
+        ))}
+    </>
+  );
+}

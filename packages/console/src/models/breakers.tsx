@@ -1,0 +1,39 @@
+import { Action, Badge, Empty, Table, call, duration, type Output } from "../ui/index.ts";
+
+type Breakers = Output<"models/breakers">;
+
+export function BreakerTable({ rows }: { rows: Breakers | Breakers["rows"] }) {
+  return (
+    <Table
+      label="Breakers"
+      rows={rows}
+      rowKey={({ model, key }) => model + key}
+      empty={
+        <Empty title="No breaker has tripped" command="plexus llm test">
+          A model that keeps failing appears here.
+        </Empty>
+      }
+      columns={[
+        { title: "Model", cell: ({ model }) => model },
+        { title: "Key", wide: true, cell: ({ key }) => <code>{key}</code> },
+        {
+          title: "Breaker",
+          cell: ({ breaker }) => <Badge>{breaker === "probing" ? "half-open" : breaker}</Badge>,
+        },
+        { title: "Provider's pause", cell: ({ coolingMs }) => duration(coolingMs) },
+        {
+          title: "Action",
+          cell: ({ model, key, breaker }) =>
+            breaker !== "closed" && (
+              <Action
+                confirm={`Let all agents call ${model} again now? Otherwise one of them tries it from time to time.`}
+                run={() => call("models/close-breaker", { model, key })}
+              >
+                Close breaker
+              </Action>
+            ),
+        },
+      ]}
+    />
+  );
+}

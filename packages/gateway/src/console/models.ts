@@ -1,0 +1,159 @@
+import { MeshError, quote } from "@plexus/core";
+import {
+  budgetBucket,
+  closeBreaker,
+  isExhausted,
+  listBudgets,
+  readHealth,
+  readModelCalls,
+  readUsage,
+  releaseBudget,
+  setBudget,
+  usageBucket,
+  type Amount,
+  type Bucket,
+} from "@plexus/llm";
+import { z } from "zod";
+import { pageNumber, paged } from "./frame/paging.ts";
+import { read, write, type Backend } from "./frame/route.ts";
+
+const text = z.string().optional();
+const Budget = z.object({
+  name: z
+    .string()
+    .regex(
+      /^(mesh|(agent|tenant|run):[^~]+)$/,
+      "expected mesh, agent:NAME, tenant:NAME or run:NAME",
+    ),
+});
+const amount = z.number().nonnegative().optional();
+/** Budgets of runs can be many thousands: their list is kept so many times as long as it took to read. */
+const REST = 30;
+
+export function modelRoutes({ mesh }: Backend) {
+  const [budgets, usage] = [budgetBucket(mesh), usageBucket(mesh)];
+  let kept: { rows: ReturnType<typeof budgetRows>; until: number } | undefined;
+  const allBudgets = () => {
+    const begun = performance.now();
+    if (kept && begun < kept.until) return kept.rows;
+    const next = (kept = { rows: budgetRows(budgets), until: Infinity });
+    next.rows.then(
+      ({ length }) => (next.until = length < 100 ? 0 : begun + (performance.now() - begun) * REST),
+      () => (next.until = 0),
+    );
+    return next.rows;
+  };
+  return {
+    "models/calls": read(
+      z.object({ q: text, agent: text, model: text, outcome: text, page: pageNumber }),
+      async ({ q, agent, model, outcome, page }) => {
+        const all = await readModelCalls(mesh, { limit: Infinity, content: false });
+        const calls = all.filter(
+          (call) =>
+            (!agent || call.agent === agent) &&
+            (!model || call.model === model) &&
+            (!outcome || call.outcome === outcome) &&
+            (!q ||
+              [call.id, call.thread, call.handled, call.trace].some((one) => one?.includes(q))),
+        );
+        const names = (field: "agent" | "model" | "outcome") =>
+          [...new Set(all.flatMap((call) => call[field] ?? []))].toSorted().slice(0, 200);
+        return {
+          ...paged(calls, page),
+          names: { agent: names("agent"), model: names("model"), outcome: names("outcome") },
+          failed: calls.filter((call) => call.outcome !== "ok").length,
+          cached: calls.filter(({ cache = "miss" }) => cache !== "miss").length,
+          tokens: calls.reduce(
+            (sum, call) => sum + call.usage.inputTokens + call.usage.outputTokens,
+            0,
+          ),
+          costUsd: calls.reduce((sum, call) => sum + call.costUsd, 0),
+        };
+      },
+    ),
+    "models/call": read(z.object({ id: z.string() }), async ({ id }) => {
+      const [call] = await readModelCalls(mesh, { id });
+      if (call) return call;
+      throw new MeshError(
+        "INVALID_INPUT",
+        `The log has no call ${quote(id)}, or keeps it no longer.`,
+      );
+    }),
+    "models/usage": read(z.object({ day: text, page: pageNumber }), async ({ day, page }) =>
+      paged((await usage.exists?.()) ? await readUsage(usage, day) : [], page),
+    ),
+    "models/budgets": read(
+      z.object({ exhausted: z.boolean().optional(), page: pageNumber }),
+      async ({ exhausted, page }) =>
+        paged(
+          (await allBudgets()).filter((one) => one.exhausted || !exhausted),
+          page,
+        ),
+    ),
+    "models/breakers": read(
+      z.object({ open: z.boolean().optional(), page: pageNumber }),
+      async ({ open, page }) =>
+        paged(
+          (await readHealth(mesh)).filter(({ breaker }) => breaker !== "closed" || !open),
+          page,
+        ),
+    ),
+    "models/set-budget": write(
+      Budget.extend({ usd: amount, tokens: amount }).refine(
+        (one) => (one.usd ?? one.tokens) !== undefined,
+        "expected dollars, tokens or both",
+      ),
+      ({ name }) => name,
+      async ({ name, usd, tokens }) => {
+        await setBudget(budgets, name, {
+          ...(usd !== undefined && { usd }),
+          ...(tokens !== undefined && { tokens }),
+        });
+        kept = undefined;
+      },
+    ),
+    "models/release-budget": write(
+      Budget,
+      ({ name }) => name,
+      async ({ name }) => {
+        await releaseBudget(budgets, name);
+        kept = undefined;
+      },
+    ),
+    "models/close-breaker": write(
+      z.object({ model: z.string(), key: z.string() }),
+      ({ model }) => model,
+      (which) => closeBreaker(mesh, which),
+    ),
+  };
+}
+
+/** Those that need a person come first. */
+async function budgetRows(bucket: Bucket) {
+  const reports = (await bucket.exists?.()) ? await listBudgets(bucket) : [];
+  const rows = await Promise.all(
+    reports.map(async (report) => {
+      const { name, limit, spent, held } = report;
+      const used = Math.min(
+        1,
+        Math.max(spent.nanoUsd / limit.nanoUsd || 0, spent.tokens / limit.tokens || 0),
+      );
+      return {
+        name,
+        limit: plain(limit),
+        spent: plain(spent),
+        held: plain(held),
+        used,
+        exhausted: await isExhausted(bucket, report),
+      };
+    }),
+  );
+  return rows.toSorted((a, b) => Number(b.exhausted) - Number(a.exhausted) || b.used - a.used);
+}
+
+function plain({ nanoUsd, tokens }: Amount): { usd?: number; tokens?: number } {
+  return {
+    ...(nanoUsd < Infinity && { usd: nanoUsd / 1e9 }),
+    ...(tokens < Infinity && { tokens }),
+  };
+}

@@ -1,0 +1,54 @@
+import { MeshError } from "@plexus/core";
+import { choicesOf, type AnswerOptions, type Question } from "@plexus/mesh";
+import { z } from "zod";
+import { personOf } from "../facade/inbox.ts";
+import { read, write, type Act, type Backend } from "./frame/route.ts";
+
+const text = z.string().optional();
+const One = z.object({ id: z.string(), force: z.boolean().optional() });
+const idOf = ({ id }: { id: string }) => id;
+
+function who({ viewer }: Act, force?: boolean): AnswerOptions & { by: string } {
+  return { by: personOf(viewer.name), via: `console ${viewer.name}`, force };
+}
+
+/** Reads are shared among viewers, and a choice's answer may name the viewer: so the browser gets only the labels. */
+function shown(question: Question) {
+  return { ...question, choices: choicesOf(question, "").map(({ label }) => label) };
+}
+
+export const questionRoutes = ({ mesh: { questions } }: Backend) => ({
+  "questions/list": read(
+    z.object({
+      state: z.enum(["open", "closed", "all"]).optional(),
+      from: text,
+      for: text,
+      graph: text,
+      thread: text,
+      task: text,
+      cursor: text,
+      limit: z.int().min(1).max(100).default(20),
+    }),
+    async (filter, { signal }) => {
+      const page = await questions.list({ ...filter, signal });
+      return { ...page, questions: page.questions.map(shown) };
+    },
+  ),
+  "questions/rules": read(z.object({}), () => questions.rules()),
+  "questions/answer": write(
+    One.extend({ answer: z.unknown() }),
+    idOf,
+    async ({ id, answer }, act) => shown(await questions.answer(id, answer, who(act))),
+  ),
+  "questions/choose": write(One.extend({ choice: z.int() }), idOf, async ({ id, choice }, act) => {
+    const chosen = choicesOf(await questions.get(id), who(act).by)[choice];
+    if (!chosen) throw new MeshError("INVALID_INPUT", `Question ${id} has no such choice.`);
+    return shown(await questions.answer(id, chosen.answer, who(act)));
+  }),
+  "questions/claim": write(One, idOf, ({ id, force }, act) => questions.claim(id, who(act, force))),
+  "questions/release": write(One, idOf, ({ id }, act) => questions.release(id, who(act))),
+  "questions/delegate": write(One.extend({ to: z.array(z.string()) }), idOf, ({ id, to }, act) =>
+    questions.delegate(id, to, who(act, true)),
+  ),
+  "questions/remind": write(One, idOf, ({ id }) => questions.remind(id)),
+});

@@ -1,0 +1,83 @@
+import { MeshError, isMeshError, quote } from "@plexus/core";
+import {
+  localPerson,
+  missingScope,
+  type AnswerOptions,
+  type MeshQuestions,
+  type Question,
+  type QuestionFilter,
+  type QuestionList,
+} from "@plexus/mesh";
+import type { Pass } from "./pass.ts";
+
+/** The name by which questions are meant for a caller: `ada` for `key:ada`. */
+export function personOf(principal: string): string {
+  return principal === "local" ? localPerson() : principal.replace(/^(key|token|certificate):/, "");
+}
+
+/** The inbox, as far as one caller may use it. */
+export class CallerInbox {
+  readonly #pass: Pass;
+
+  constructor(pass: Pass) {
+    this.#pass = pass;
+  }
+
+  may(right: "read" | "answer" | "relay" | "manage"): boolean {
+    const { questions, scopes } = this.#pass.identity;
+    if (!this.#pass.shared.settings.questions || !questions) return false;
+    if (scopes && missingScope(scopes, [`questions:${right}`])) return false;
+    return right === "read" || questions.may.includes(right);
+  }
+
+  /** Throws `UNAUTHORIZED`. */
+  demand(right: Parameters<CallerInbox["may"]>[0]): void {
+    if (this.may(right)) return;
+    const text = this.#pass.shared.settings.questions
+      ? `You may not ${right} questions. That needs questions: { from, may } among your rights, and for a token the scope questions:${right}.`
+      : "This gateway does not offer the inbox. Start it with the option questions: true.";
+    throw new MeshError("UNAUTHORIZED", text);
+  }
+
+  async list(
+    filter: QuestionFilter & { readonly from?: string | undefined },
+  ): Promise<QuestionList> {
+    this.demand("read");
+    this.#pass.count();
+    if (filter.from !== undefined && !this.#sees(filter.from)) return { questions: [] };
+    const from = filter.from ?? (this.#sees("*") ? undefined : this.#pass.identity.questions!.from);
+    const { unread: _, ...page } = await this.#pass.shared.mesh.questions.list({ ...filter, from });
+    return page;
+  }
+
+  async get(id: string): Promise<Question> {
+    this.demand("read");
+    this.#pass.count();
+    const question = await this.#pass.shared.mesh.questions.get(id).catch((error: unknown) => {
+      if (!isMeshError(error, "NO_QUESTION")) throw error;
+    });
+    if (question && this.#sees(question.from)) return question;
+    throw new MeshError("NO_QUESTION", `There is no question ${quote(id)} for you.`);
+  }
+
+  /** Changes a question in the caller's name, or in that of a person for whom it relays. */
+  async change(
+    action: string,
+    id: string,
+    { by, force }: AnswerOptions,
+    act: (questions: MeshQuestions, who: AnswerOptions) => Promise<Question>,
+  ): Promise<Question> {
+    const via = this.#pass.identity.principal;
+    const own = personOf(via);
+    this.demand(force || action === "expire" ? "manage" : "answer");
+    if (by !== undefined && by !== own) this.demand("relay");
+    await this.get(id);
+    const changed = await act(this.#pass.shared.mesh.questions, { by: by ?? own, via, force });
+    this.#pass.audit(`question.${action}`, id);
+    return changed;
+  }
+
+  #sees(from: string): boolean {
+    return this.#pass.identity.questions!.from.some((one) => one === "*" || one === from);
+  }
+}

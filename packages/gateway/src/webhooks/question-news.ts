@@ -1,0 +1,69 @@
+import { hash } from "node:crypto";
+import { isMeshError } from "@plexus/core";
+import type { Question } from "@plexus/mesh";
+import type { CallerInbox } from "../facade/inbox.ts";
+import type { Told, Webhook } from "./webhook.ts";
+
+interface News {
+  readonly id: string;
+  /** Undefined: the question need not be remembered. */
+  readonly told?: Told;
+  /** `what` is the same in each repetition. */
+  readonly message?: { readonly what: string; readonly body: unknown };
+}
+
+/** Of more open questions, the older ones are told when newer ones have closed. */
+const MAX_FOLLOWED = 500;
+const MAX_CHAT_TEXT = 1_900;
+
+/** How the inbox differs from what a webhook was told. */
+export async function* questionNews(
+  inbox: CallerInbox,
+  { questions: filter, told: known = {}, format }: Webhook,
+): AsyncGenerator<News> {
+  const { questions } = await inbox.list({ ...filter, limit: MAX_FOLLOWED });
+  const message = (event: string, question: Question, count: number) => ({
+    what: `${question.id} ${count} ${event}`,
+    body: bodyOf(event, question, format),
+  });
+  const open = new Set(questions.map(({ id }) => id));
+  for (const [id, [count]] of Object.entries(known)) {
+    if (open.has(id)) continue;
+    const question = await inbox.get(id).catch((error: unknown) => {
+      if (!isMeshError(error, "NO_QUESTION")) throw error;
+    });
+    yield question && question.state !== "open"
+      ? { id, message: message(question.state, question, count + 1) }
+      : { id };
+  }
+  for (const question of questions.toReversed()) {
+    const { id, reminders, to, claim } = question;
+    const before = known[id];
+    const told: Told = [(before?.[0] ?? 0) + 1, reminders, mark(to.join("\n")), mark(claim?.by)];
+    const event = before ? changeOf(before, told) : "asked";
+    if (event) yield { id, told, message: message(event, question, told[0]) };
+  }
+}
+
+const mark = (text = ""): string => text && hash("sha256", text).slice(0, 6);
+
+function changeOf([, reminders, to, claim]: Told, now: Told): string | undefined {
+  if (now[2] !== to) return "delegated";
+  if (now[3] !== claim) return now[3] ? "claimed" : "released";
+  return now[1] === reminders ? undefined : "reminded";
+}
+
+/** A model may have written the question, so it must not be able to mention a whole channel. */
+function bodyOf(event: string, question: Question, format: string | undefined): unknown {
+  const { id, from, state, to, claim, by = claim?.by, answer } = question;
+  const people = by ? ` by ${by}` : to.length > 0 ? `, for ${to.join(", ")}` : "";
+  const last = state === "open" ? `plexus inbox show ${id}` : (JSON.stringify(answer) ?? "");
+  const text = `Question of ${from}, ${event}${people}: ${question.text}\n${last}`
+    .trim()
+    .slice(0, MAX_CHAT_TEXT)
+    .toWellFormed();
+  if (format === "discord") return { content: text, allowed_mentions: { parse: [] } };
+  if (format === "slack")
+    return { text: text.replaceAll("&", "&amp;").replaceAll("<", "&lt;").replaceAll(">", "&gt;") };
+  return { type: `question.${event}`, text, data: question };
+}

@@ -1,0 +1,181 @@
+import { randomBytes } from "node:crypto";
+import {
+  MeshError,
+  isMeshError,
+  quote,
+  toMeshError,
+  toMs,
+  tracing,
+  type Duration,
+} from "@plexus/core";
+import type { Answer } from "../answers/answer.ts";
+import { usd } from "../base/amount.ts";
+import type { Bucket, Fleet } from "../base/fleet.ts";
+import type { Log } from "../base/log.ts";
+import type { ModelRequest, Usage } from "../base/model.ts";
+import { contentOf } from "./content.ts";
+import {
+  INDEX,
+  PAGE_SIZE,
+  callsBucket,
+  type CallContent,
+  type ModelCall,
+  type Page,
+} from "./record.ts";
+import { Redaction, type RedactionRule } from "./redaction.ts";
+
+/** What the log of calls keeps. */
+export interface CallLogOptions {
+  /** Prompts and answers, too; never in a process that uses a forgettable contract. Default: as PLEXUS_LLM_CALLS says, else false. */
+  readonly content?: boolean;
+  readonly redact?: readonly RedactionRule[];
+  /** Default 24 h. */
+  readonly keep?: Duration;
+}
+
+/** What a call has been charged so far. */
+interface Charged {
+  readonly usage: Usage;
+  readonly nanoUsd: number;
+  readonly attempts: number;
+}
+
+const WRITE_AFTER_MS = 250;
+const MAX_WAITING = 1_000;
+const MAX_PAGES = 500;
+const newId = (): string => randomBytes(8).toString("hex");
+
+/** Undefined: it is off. Throws `INVALID_CONTRACT`. */
+export function openCallLog(
+  fleet: Fleet,
+  log: Log,
+  given: boolean | CallLogOptions | undefined,
+): CallLog | undefined {
+  const mode = process.env["PLEXUS_LLM_CALLS"] || "off";
+  if (!["off", "figures", "content"].includes(mode)) {
+    throw new MeshError(
+      "INVALID_CONTRACT",
+      `PLEXUS_LLM_CALLS is off, figures or content, not ${quote(mode)}.`,
+    );
+  }
+  if (!(given ?? mode !== "off")) return undefined;
+  const options = typeof given === "boolean" ? {} : (given ?? {});
+  const { content = mode === "content", redact = [], keep = "24h", ...rest } = options;
+  if (typeof content !== "boolean" || Object.keys(rest).length > 0 || toMs(keep) < 1_000) {
+    throw new MeshError(
+      "INVALID_CONTRACT",
+      `calls is true, false or { content: boolean, redact: [rules], keep: 1s or more }, not ${quote(given)}.`,
+    );
+  }
+  const redaction = new Redaction(redact);
+  return new CallLog(fleet, log, toMs(keep), content ? redaction : undefined);
+}
+
+/** Writes calls a little after they have ended. No call waits for it, or fails by it. */
+export class CallLog {
+  readonly #fleet: Fleet;
+  readonly #log: Log;
+  readonly #bucket: Bucket;
+  readonly #keepMs: number;
+  readonly #redaction: Redaction | undefined;
+  readonly #waiting: { call: ModelCall; content: CallContent | undefined }[] = [];
+  #page = { key: newId(), calls: [] as ModelCall[] };
+  #timer: NodeJS.Timeout | undefined;
+  #writing = Promise.resolve();
+  #warned = false;
+  #refused = false;
+
+  /** @param redaction undefined: no contents are kept */
+  constructor(fleet: Fleet, log: Log, keepMs: number, redaction: Redaction | undefined) {
+    this.#fleet = fleet;
+    this.#log = log;
+    this.#bucket = callsBucket(fleet);
+    this.#keepMs = keepMs;
+    this.#redaction = redaction;
+    tracing.used = true;
+  }
+
+  /** Returns what is called at the end of the call. */
+  begin(
+    agent: string,
+    group: string,
+    { messages }: ModelRequest,
+    cost: Charged,
+  ): (answer: Answer | undefined, error: unknown) => void {
+    const begun = { id: newId(), at: Date.now(), agent, group, ...tracing.origin() };
+    const startMs = performance.now();
+    return (answer, error) => {
+      if (this.#refused) return;
+      if (this.#waiting.length >= MAX_WAITING)
+        return this.#warn(new Error("The broker takes them too slowly."));
+      const call = {
+        ...begun,
+        ms: Math.round(performance.now() - startMs),
+        outcome: answer ? "ok" : error ? toMeshError(error).code : "CANCELED",
+        usage: cost.usage,
+        costUsd: usd(cost.nanoUsd),
+        attempts: cost.attempts,
+        ...(answer && { model: answer.model }),
+        ...(answer?.cache && { cache: answer.cache }),
+      };
+      let content: CallContent | undefined;
+      try {
+        if (this.#redaction && !this.#fleet.usesForgettable)
+          content = contentOf(this.#redaction, messages, answer, error);
+      } catch (err) {
+        this.#warn(err); // a rule has thrown, so nothing is known to be clean
+      }
+      this.#waiting.push({ call, content });
+      if (this.#waiting.length === PAGE_SIZE) void this.flush();
+      else this.#timer ??= setTimeout(() => void this.flush(), WRITE_AFTER_MS).unref();
+    };
+  }
+
+  /** Never rejects. */
+  flush(): Promise<void> {
+    clearTimeout(this.#timer);
+    this.#timer = undefined;
+    return (this.#writing = this.#writing
+      .then(() => this.#write())
+      .catch((error: unknown) => this.#warn(error)));
+  }
+
+  async #write(): Promise<void> {
+    const ttl = this.#keepMs;
+    while (this.#waiting.length > 0 && !this.#refused) {
+      if (this.#page.calls.length === PAGE_SIZE) this.#page = { key: newId(), calls: [] };
+      const { key, calls } = this.#page;
+      const batch = this.#waiting.splice(0, PAGE_SIZE - calls.length);
+      calls.push(...batch.map(({ call }) => call));
+      await Promise.allSettled(
+        batch.flatMap(({ call, content }) =>
+          content ? this.#bucket.put(call.id, content, { ttl }) : [],
+        ),
+      );
+      await this.#bucket.put(key, { keepMs: ttl, calls } satisfies Page, { ttl });
+      await this.#register(key);
+    }
+  }
+
+  /** After each write: a broker that has restarted has lost the index. */
+  async #register(page: string): Promise<void> {
+    for (;;) {
+      const { value = [], revision = 0 } = (await this.#bucket.get(INDEX)) ?? {};
+      const pages = value as string[];
+      if (pages.includes(page)) return;
+      try {
+        return void (await this.#bucket.put(INDEX, [page, ...pages].slice(0, MAX_PAGES), {
+          revision,
+        }));
+      } catch (error) {
+        if (!isMeshError(error, "CONFLICT")) throw error;
+      }
+    }
+  }
+
+  #warn(err: unknown): void {
+    this.#refused ||= isMeshError(err, "UNAUTHORIZED") || isMeshError(err, "LIMIT_EXCEEDED");
+    if (!this.#warned) this.#log.warn({ err }, "calls of models are missing in their log");
+    this.#warned = true;
+  }
+}

@@ -1,0 +1,55 @@
+import type { RunningStep } from "@plexus/core";
+import type { Answer } from "../answers/answer.ts";
+import type { Bucket, Fleet } from "../base/fleet.ts";
+import type { Message, ToolCall } from "../base/model.ts";
+
+/** The bucket of the log, for roles: `writes: [MODEL_CALLS]`. When it is full, the broker forgets the oldest. */
+export const MODEL_CALLS = {
+  bucket: "model-calls",
+  storage: "memory",
+  maxBytes: 32 * 1_048_576,
+} as const;
+
+/** What was said in a call, after redaction. */
+export interface CallContent {
+  readonly prompt?: readonly Message[];
+  readonly answer?: string;
+  readonly toolCalls?: readonly ToolCall[];
+  readonly error?: string;
+}
+
+/** One call of a model, with all its attempts. */
+export interface ModelCall
+  extends
+    CallContent,
+    Partial<RunningStep>,
+    Pick<Answer, "usage" | "costUsd" | "attempts" | "cache"> {
+  readonly id: string;
+  /** When it began, in milliseconds since the epoch. */
+  readonly at: number;
+  readonly ms: number;
+  readonly agent: string;
+  readonly group: string;
+  /** The deployment that has answered. */
+  readonly model?: string;
+  /** `ok`, or an error code. */
+  readonly outcome: string;
+  readonly trace?: string;
+  /** The id of the call, task or event whose handler made it. */
+  readonly handled?: string;
+}
+
+/** Calls of one process, without their contents: those stand under the calls' ids. */
+export interface Page {
+  readonly keepMs: number;
+  readonly calls: readonly ModelCall[];
+}
+
+/** The key of the list of pages, the newest first. */
+export const INDEX = "pages";
+export const PAGE_SIZE = 50;
+
+export function callsBucket(fleet: Pick<Fleet, "bucket">): Bucket {
+  const { bucket, ...options } = MODEL_CALLS;
+  return fleet.bucket(bucket, options);
+}

@@ -1,0 +1,37 @@
+import { fitsIn, total, type Amount } from "../base/amount.ts";
+import type { Bucket } from "../base/fleet.ts";
+import { BudgetExceeded } from "./budget-exceeded.ts";
+import type { BudgetReport } from "./budgets.ts";
+
+const QUIET_MS = 10_000;
+const keyOf = (budget: string): string => `${budget}~!refused`;
+
+/** A call reserves the most that it can cost, so a budget refuses calls before all is spent. Only this note tells an operator. */
+export class Refusals {
+  readonly #bucket: Bucket;
+  readonly #noted = new Set<string>();
+
+  constructor(bucket: Bucket) {
+    this.#bucket = bucket;
+  }
+
+  /** Never rejects. */
+  async note(error: unknown): Promise<void> {
+    if (!(error instanceof BudgetExceeded)) return;
+    const { budget, chain } = error.details as { budget: string; chain?: unknown };
+    if (chain !== undefined || this.#noted.has(budget)) return; // that of a request ends with it
+    this.#noted.add(budget);
+    setTimeout(() => this.#noted.delete(budget), QUIET_MS).unref();
+    await this.#bucket.put(keyOf(budget), error.need).catch(() => undefined);
+  }
+}
+
+/** True if a budget is spent, or still has no room for the last call that it has refused. */
+export async function isExhausted(
+  bucket: Bucket,
+  { name, limit, spent, held }: BudgetReport,
+): Promise<boolean> {
+  if (spent.nanoUsd >= limit.nanoUsd || spent.tokens >= limit.tokens) return true;
+  const need = (await bucket.get(keyOf(name)))?.value as Amount | undefined;
+  return need !== undefined && !fitsIn(total([spent, held, need]), limit);
+}

@@ -1,0 +1,55 @@
+import type { Question } from "./question.ts";
+
+/** An answer that takes one click. */
+export interface QuestionChoice {
+  readonly label: string;
+  readonly answer: unknown;
+}
+
+interface Schema {
+  readonly type?: unknown;
+  readonly const?: unknown;
+  readonly enum?: readonly unknown[];
+  readonly anyOf?: readonly Schema[];
+  readonly properties?: Readonly<Record<string, Schema>>;
+  readonly required?: readonly string[];
+}
+
+const MAX_CHOICES = 6;
+const APPROVES = /^(approved?|accept(ed)?|allow(ed)?|confirm(ed)?|ok)$/i;
+
+/** The buttons for a question; none if it needs a form. @param by fills a field of that name */
+export function choicesOf(
+  { schema, value }: Pick<Question, "schema" | "value">,
+  by: string,
+): QuestionChoice[] {
+  const { type, anyOf = [], properties = {}, required = [], enum: listed } = schema as Schema;
+  if (type === "boolean" || anyOf.some((one) => one.type === "boolean"))
+    return yesOrNo((yes) => yes);
+  const values =
+    listed ?? (anyOf.every((one) => "const" in one) ? anyOf.map((one) => one.const) : []);
+  if (values.length > 0 && values.length <= MAX_CHOICES)
+    return values.map((answer) => ({ label: String(answer), answer }));
+  const verdict = Object.keys(properties).find(
+    (name) => APPROVES.test(name) && properties[name]!.type === "boolean",
+  );
+  if (verdict === undefined) return [];
+  // An answer may have to repeat what it is about, such as the id of an order.
+  const known: Record<string, unknown> = { ...(typeof value === "object" && value), by };
+  const others = required.filter((name) => name !== verdict);
+  if (
+    !others.every((name) => typeof known[name] === "string" && properties[name]?.type === "string")
+  )
+    return [];
+  return yesOrNo((yes) => ({
+    ...Object.fromEntries(others.map((name) => [name, known[name]])),
+    [verdict]: yes,
+  }));
+}
+
+function yesOrNo(answer: (yes: boolean) => unknown): QuestionChoice[] {
+  return [
+    { label: "Approve", answer: answer(true) },
+    { label: "Reject", answer: answer(false) },
+  ];
+}
