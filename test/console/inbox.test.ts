@@ -85,9 +85,9 @@ describe.skipIf(noBrowser)("Inbox and Models", { timeout: 180_000 }, () => {
     await page.keyboard.press("Enter");
     await page.getByText("exhausted").waitFor({ state: "detached" });
     await expect.poll(outcome).toBe("ok");
-    server.always({ status: 500 });
+    server.always({ kind: "status", status: 500 });
     await expect.poll(outcome, { interval: 1, timeout: 20_000 }).toBe("BREAKER_OPEN");
-    server.always({});
+    server.always({ kind: "reply" });
     await t.visit("/models?tab=breakers");
     await t.confirm("Close breaker");
     await page.getByRole("row", { name: "closed" }).waitFor();

@@ -55,7 +55,7 @@ test("webhooks tell of a question until it expires, through a failure and a chan
   const origin = `http://127.0.0.1:${(receiver.address() as AddressInfo).port}`;
   const options = {
     questions: true,
-    outgoing: { allow: [origin] },
+    outgoing: { trust: [origin] },
     webhooks: { pause: 10, takeover: 2_000 },
   };
   const mesh = await meshes.join();

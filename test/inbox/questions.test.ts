@@ -186,6 +186,7 @@ test("tools wait in the inbox, inside and outside workflows, and each loop for i
     [outside, false, 1],
     [() => remoteGraph(mesh, graph).invoke({}), true, 2],
   ] as const) {
+    server.next({ kind: "reply", toolCalls: [{ name: "pay", input: {} }] });
     const running = run();
     const { id, kind } = await nextQuestion(mesh);
     await mesh.questions.answer(id, answer);

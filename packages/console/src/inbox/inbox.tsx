@@ -98,7 +98,10 @@ function Closed({ questions }: { questions: readonly Question[] }) {
           },
           { title: "By", cell: ({ by, via }) => <span title={via}>{by ?? "–"}</span> },
           { title: "When", cell: ({ closedAt }) => <Time at={closedAt} /> },
-          { title: "Cause", cell: (one) => (whyLink(one) ? <a href={whyLink(one)}>Why?</a> : "–") },
+          {
+            title: "Cause",
+            cell: (one) => (whyLink(one) ? <a href={whyLink(one)!}>Why?</a> : "–"),
+          },
         ]}
       />
     </Card>

@@ -1,3 +1,4 @@
+import { personOf } from "../facade/inbox.ts";
 import type { Edge } from "../server/edge.ts";
 import { sendJson } from "../server/exchange.ts";
 import { Access } from "./frame/access.ts";
@@ -35,12 +36,20 @@ export function mountConsole(edge: Edge, { local }: ConsoleOptions): void {
     c.env.outgoing.setHeaders(HEADERS);
     access.demandOwnPage(c);
     if (name === "sign-out") return sendJson(c, 200, access.signOut(c));
-    if (name === "sign-in")
-      return sendJson(c, 200, { ...(await access.signIn(c)), mesh: mesh.mesh, signedIn: true });
+    if (name === "sign-in") {
+      const one = await access.signIn(c);
+      return sendJson(c, 200, {
+        ...one,
+        person: personOf(one.name),
+        mesh: mesh.mesh,
+        signedIn: true,
+      });
+    }
     const viewer = await access.viewerOf(c);
     if (name === "session")
       return sendJson(c, 200, {
         ...viewer,
+        person: personOf(viewer.name),
         mesh: mesh.mesh,
         signedIn: Boolean(access.keptSecret(c)),
       });

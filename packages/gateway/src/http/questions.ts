@@ -12,7 +12,10 @@ const Who = z.strictObject({
   force: z.boolean().optional(),
 });
 const Time = z
-  .union([z.string(), z.number()])
+  .union([
+    z.number().nonnegative(),
+    z.string().regex(/^\d+(\.\d+)?(ms|[smhd])$/, 'expected a duration such as "2h"'),
+  ])
   .transform((time) => time as Duration)
   .optional();
 
