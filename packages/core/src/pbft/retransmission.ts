@@ -80,7 +80,7 @@ export class Retransmission {
           const own = votes.get(self.notary.name);
           if (own) yield own;
         }
-        if (self.isPrimary && batch?.length)
+        if (accepted.from === self.notary.name && batch?.length)
           yield { type: "proposal", prePrepare: accepted, batch };
       }
     }
