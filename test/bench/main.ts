@@ -1,5 +1,6 @@
 import { parseArgs } from "node:util";
 import { callers } from "./callers.ts";
+import { consolePages } from "./console.ts";
 import { entities } from "./entities.ts";
 import { events } from "./events.ts";
 import { journal } from "./journal.ts";
@@ -41,6 +42,7 @@ const benches: Record<string, Bench> = {
   workflow,
   runs,
   gateway,
+  console: consolePages,
   growth,
   start,
 };

@@ -16,14 +16,16 @@ import {
   useData,
   type Output,
 } from "../ui/index.ts";
-import type { Shown } from "./shown.ts";
+import { useCost } from "./cost.ts";
+import type { View } from "./shown.ts";
 
 type Side = Output<"runs/compare">["sides"][number];
 type Line = readonly [title: string, of: (side: Side) => ComponentChildren];
 
-export function Compare({ at }: Shown) {
+export function Compare({ at, cost }: View) {
   const { graph, id } = at;
   const other = param("with");
+  const otherCost = useCost(other);
   const others = useData("runs/list", { graph, q: param("q") }, 10_000).data?.rows ?? [];
   const compared = useData("runs/compare", other ? { ...at, other } : undefined, 10_000);
   return (
@@ -43,7 +45,7 @@ export function Compare({ at }: Shown) {
             <>
               <Table<Line>
                 label="Both runs"
-                rows={linesOf(sides)}
+                rows={linesOf(sides, (side) => (side.id === id ? cost : otherCost)(side))}
                 columns={[
                   { title: "What", cell: ([title]) => <strong>{title}</strong> },
                   ...sides.map((side) => ({ title: side.id, cell: ([, of]: Line) => of(side) })),
@@ -51,7 +53,7 @@ export function Compare({ at }: Shown) {
               />
               {differences.length === 0 && <p class="notice good">No channel differs.</p>}
               {differences.map(({ channel, before, after }) => (
-                <Card key={channel} title={`${channel} differs`}>
+                <Card key={channel} title={`Differences in ${channel}`}>
                   <div class="columns">
                     {withoutCommon(before, after).map(([value, left], n) => (
                       <div>
@@ -75,7 +77,7 @@ export function Compare({ at }: Shown) {
   );
 }
 
-function linesOf(sides: readonly Side[]): Line[] {
+function linesOf(sides: readonly Side[], cost: Line[1]): Line[] {
   const names = new Set(sides.flatMap(({ nodes }) => nodes.map(({ node }) => node)));
   return [
     [
@@ -88,6 +90,7 @@ function linesOf(sides: readonly Side[]): Line[] {
     ],
     ["Version", ({ version }) => version],
     ["Time", ({ at, startedAt }) => duration(at - startedAt)],
+    ["Cost", cost],
     ...Array.from(names, (name): Line => [
       `Node ${name}`,
       ({ nodes }) => {

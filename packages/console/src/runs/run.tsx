@@ -1,3 +1,4 @@
+import { Questions } from "../inbox/questions.tsx";
 import {
   Badge,
   Card,
@@ -19,6 +20,7 @@ import {
 import { RunActions, Waits } from "./actions.tsx";
 import { Compare } from "./compare.tsx";
 import { Conversation } from "./conversation.tsx";
+import { useCost } from "./cost.ts";
 import type { Shown } from "./shown.ts";
 import { Steps } from "./steps.tsx";
 
@@ -36,6 +38,7 @@ export function Run({ graph, id }: { graph: string; id: string }) {
     "with",
   ].map(param);
   const shown = useData("runs/show", { graph, id, checkpoint, node, step, page });
+  const cost = useCost(shown.data?.id);
   const View = VIEWS.get(tab!) ?? Steps;
   const words = [graph, id, ...(checkpoint ? ["--checkpoint", checkpoint] : [])];
   if (View === Steps) words.push("--steps");
@@ -58,10 +61,11 @@ export function Run({ graph, id }: { graph: string; id: string }) {
                     of={{
                       State: <Badge>{run.status}</Badge>,
                       Graph: <a href={href(["runs"], { graph })}>{graph}</a>,
-                      Version: run.version || undefined,
+                      Version: run.version !== "0.0.0" && run.version,
                       Changed: <Time at={run.at} />,
                       Time: duration(run.at - run.startedAt),
                       Steps: count(run.executions),
+                      Cost: cost(run),
                     }}
                   />
                   <div class="row">
@@ -98,6 +102,7 @@ export function Run({ graph, id }: { graph: string; id: string }) {
                   <Waits {...parts} />
                 )}
               </Card>
+              {!checkpoint && <Questions graph={graph} thread={id} />}
               <Tabs
                 label="Views of the run"
                 tabs={{
@@ -107,7 +112,7 @@ export function Run({ graph, id }: { graph: string; id: string }) {
                   compare: "Compare",
                 }}
               />
-              <View {...parts} />
+              <View {...parts} cost={cost} />
             </>
           );
         }}

@@ -10,21 +10,23 @@ import {
   Table,
   Time,
   duration,
+  href,
   param,
+  usd,
   useData,
   withParams,
 } from "../ui/index.ts";
 import { Fork } from "./actions.tsx";
 import { RunGraph } from "./graph.tsx";
-import type { Shown } from "./shown.ts";
+import type { View } from "./shown.ts";
 
-type Step = NonNullable<Shown["run"]["step"]>;
+type Step = NonNullable<View["run"]["step"]>;
 
 const keyOf = ({ from, task }: Step) => `${from}-${task}`;
 const nameOf = ({ node, undoes }: Step) => (undoes ? `undo ${node}` : node);
 const timeOf = ({ startedAt, endedAt }: Step) => duration(endedAt && endedAt - startedAt);
 
-export function Steps({ at, run }: Shown) {
+export function Steps({ at, run, cost }: View) {
   const node = param("node");
   const chosen = run.step && keyOf(run.step);
   return (
@@ -64,6 +66,7 @@ export function Steps({ at, run }: Shown) {
                 ),
               },
               { title: "Time", cell: timeOf, number: true },
+              { title: "Cost", cell: cost, number: true },
             ]}
             empty={<Empty title="No steps">The tab State shows what the thread holds.</Empty>}
           />
@@ -71,13 +74,13 @@ export function Steps({ at, run }: Shown) {
             <a href={withParams({ checkpoint: run.since, step: undefined })}>Earlier steps</a>
           )}
         </div>
-        {run.step && <StepCard key={chosen} at={at} run={run} step={run.step} />}
+        {run.step && <StepCard key={chosen} at={at} run={run} step={run.step} cost={cost} />}
       </div>
     </>
   );
 }
 
-function StepCard({ at: { graph, id }, run, step }: Shown & { step: Step }) {
+function StepCard({ at: { graph, id }, run, step, cost }: View & { step: Step }) {
   const { task, from, to } = step;
   const details = useData("runs/step", { graph, id, task, from, to }, 0);
   const card = useRef<HTMLDivElement>(null);
@@ -96,6 +99,7 @@ function StepCard({ at: { graph, id }, run, step }: Shown & { step: Step }) {
           of={{
             Began: <Time at={step.startedAt} />,
             Time: timeOf(step),
+            Cost: cost(step),
             "Next attempt": step.retryAt && <Time at={step.retryAt} />,
             Checkpoint: <a href={withParams({ checkpoint: from, tab: "state" })}>{from}</a>,
           }}
@@ -129,6 +133,18 @@ function StepCard({ at: { graph, id }, run, step }: Shown & { step: Step }) {
             </>
           )}
         </Loaded>
+        <Table
+          label="Model calls"
+          rows={run.calls}
+          columns={[
+            {
+              title: "Model call",
+              cell: (call) => <a href={href(["models", call.id])}>{call.model ?? call.outcome}</a>,
+            },
+            { title: "Time", cell: ({ ms }) => duration(ms), number: true },
+            { title: "Cost", cell: ({ costUsd }) => usd(costUsd), number: true },
+          ]}
+        />
       </Card>
     </div>
   );

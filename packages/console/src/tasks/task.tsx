@@ -1,5 +1,6 @@
 import { useState } from "preact/hooks";
 import { SchemaForm } from "../form/schema-form.tsx";
+import { Questions } from "../inbox/questions.tsx";
 import {
   Action,
   Card,
@@ -72,6 +73,7 @@ export function Task({ id }: { id: string }) {
                 </div>
               </div>
             </Card>
+            <Questions task={id} />
             <div class="columns">
               <TaskInput task={task} />
               <Outcome task={task} />

@@ -2,6 +2,7 @@ import { MeshError, fromJson, isMeshError } from "@plexus/core";
 import type { Mesh, TaskFilter } from "@plexus/mesh";
 import { graphContract, hostedGraphs, taskThread } from "@plexus/workflow";
 import { z } from "zod";
+import { learn } from "./agents/contract.ts";
 import { PAGE_SIZE, pageNumber } from "./frame/paging.ts";
 import { read, write, type Backend } from "./frame/route.ts";
 
@@ -82,12 +83,8 @@ function filterOf({ agent, capability, state, q }: z.output<typeof filter>): Tas
 /** Of a dead letter's input, as a live host tells it. */
 async function schemaOf(mesh: Mesh, id: string): Promise<unknown> {
   const { agent, capability } = await mesh.tasks.deadLetters.get(id);
-  const asked = mesh
-    .agents(agent)
-    .slice(0, 3)
-    .map(({ instance }) => mesh.agents.inspect(instance, { timeout: 2_000 }));
-  return (await Promise.any(asked).catch(() => undefined))?.description.capabilities[capability]
-    ?.input;
+  const learnt = await learn(mesh, agent).catch(() => undefined);
+  return learnt?.contract.capabilities[capability]?.input;
 }
 
 function unlessRefused(error: unknown): undefined {

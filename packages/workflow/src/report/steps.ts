@@ -25,7 +25,7 @@ export interface RunStep {
   endedAt?: number | undefined;
   retryAt?: number | undefined;
   failures: number;
-  /** Of its last failure, cut short. */
+  /** Of its last failure, cut short and without the name of its node. */
   error?: Pick<WireError, "code" | "message">;
 }
 
@@ -72,7 +72,7 @@ export class StepLog {
         if (step.state !== "failed") step.state = "stopped";
         step.endedAt ??= at;
       } else {
-        step.state = openState(task);
+        step.state = this.#reader.position === 0 ? "waiting" : openState(task); // a fork, until it is resumed
         step.endedAt = undefined;
         if (task.state.is === "backoff") step.retryAt = task.state.until;
       }
@@ -95,14 +95,21 @@ export class StepLog {
     if (event.retryAt !== undefined) return;
     const isFatal = run.error ?? locate(plan, run, step.task)?.task.state.is === "failed";
     if (event.instead && !isFatal) end("tolerated", event.instead.goto);
-    else Object.assign(step, { state: "failed", endedAt: at });
+    else {
+      // With the subgraphs around it, unless one of these tolerates it later.
+      for (let one: RunStep | undefined = step; one; one = this.#around(one.task)) {
+        Object.assign(one, { state: "failed", endedAt: at, error: step.error });
+      }
+    }
   }
 
   #begin(id: string): void {
     const { plan, run, position, at } = this.#reader;
     const task = locate(plan, run, id)?.task;
-    if (task === undefined || this.#open.has(id)) return;
-    const around = this.#open.get(id.slice(0, Math.max(0, id.lastIndexOf("/"))));
+    const again = this.#open.get(id);
+    if (again) Object.assign(again, { state: "running", endedAt: undefined });
+    if (task === undefined || again) return;
+    const around = this.#around(id);
     const step: RunStep = {
       task: id,
       run: run.run,
@@ -116,6 +123,10 @@ export class StepLog {
     };
     this.#open.set(id, step);
     this.steps.push(step);
+  }
+
+  #around(task: string): RunStep | undefined {
+    return this.#open.get(task.slice(0, Math.max(0, task.lastIndexOf("/"))));
   }
 
   /** What was under way in the snapshot that the reader began with. */
@@ -144,5 +155,5 @@ function openState({ state }: Task): RunStep["state"] {
 }
 
 function brief({ code, message }: WireError): Pick<WireError, "code" | "message"> {
-  return { code, message: message.slice(0, MAX_MESSAGE) };
+  return { code, message: message.replace(/^Node [^\s:]+: /, "").slice(0, MAX_MESSAGE) };
 }

@@ -13,7 +13,7 @@ export interface RunAddress {
 
 /** Of a longer thread, the last so many records are shown at a time, or some more. */
 const WINDOW = 12_000;
-const HOST_MS = 700;
+const HOST_MS = 5_000;
 
 /** Reads the runs that tabs look at, and again only when they have changed. */
 export class RunReports {
@@ -40,7 +40,8 @@ export class RunReports {
       readRun(store, id, { checkpoint, from: checkpoint - WINDOW }),
     )) as RunReport;
     // The owner has recorded these, also where a reducer has ended the run.
-    const isKnown = wanted === undefined && (summary.state === "failed" || summary.position === 0);
+    const isKnown =
+      checkpoint === summary.position && (summary.state === "failed" || summary.position === 0);
     return { ...report, status: isKnown ? stateOf(summary) : report.state.status };
   }
 
@@ -55,7 +56,7 @@ export class RunReports {
     return { ...state.values, ...told };
   }
 
-  /** The values that take a graph's own reducers, if a host tells them soon. */
+  /** The values that take a graph's own reducers, if a host tells them. */
   async reduced(
     { graph, id, checkpoint }: RunAddress & { readonly checkpoint: number },
     channels: readonly string[],

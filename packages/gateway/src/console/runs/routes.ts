@@ -1,9 +1,10 @@
 import { isConversation } from "@plexus/core";
-import { diffStates, readStep, type RunReport } from "@plexus/workflow";
+import { diffStates, readStep, type RunReport, type RunStep } from "@plexus/workflow";
 import { z } from "zod";
 import { pageNumber, paged } from "../frame/paging.ts";
 import { read, type Backend } from "../frame/route.ts";
 import { runActions, thread, threadAt } from "./actions.ts";
+import { RunCosts, tracedCosts } from "./costs.ts";
 import { byNode, keyOf } from "./figures.ts";
 import { culprit } from "./graph-runs.ts";
 import { RunList } from "./list.ts";
@@ -23,7 +24,10 @@ export function runRoutes({ mesh }: Backend) {
   const reports = new RunReports(mesh, list);
   const side = async (address: RunAddress) => {
     const report = await reports.get(address);
-    return [overviewOf(report), { values: await reports.values(address) }] as const;
+    return [
+      overviewOf(report, await RunCosts.of(mesh, address)),
+      { values: await reports.values(address) },
+    ] as const;
   };
   return {
     "runs/list": read(z.object({ graph: text, state: text, q: text, page: pageNumber }), (query) =>
@@ -33,7 +37,8 @@ export function runRoutes({ mesh }: Backend) {
     "runs/show": read(
       threadAt.extend({ node: text, step: text, page: pageIfAny }),
       async (input) => {
-        const report = await reports.get(input);
+        const [report, costs] = await Promise.all([reports.get(input), RunCosts.of(mesh, input)]);
+        const priced = (one: RunStep) => ({ ...one, usd: costs.usd(one) });
         const { state, shapes, chosen, since, unreadable, retriable, status } = report;
         const steps = report.steps.filter(({ node }) => (input.node ?? node) === node);
         const step =
@@ -41,9 +46,10 @@ export function runRoutes({ mesh }: Backend) {
           culprit(steps, state.run) ??
           steps.at(-1);
         const page = input.page ?? Math.floor(steps.indexOf(step!) / STEPS) + 1;
+        const shown = paged(steps, page, STEPS);
         const isOpen = ["running", "waiting"].includes(state.status);
         return {
-          ...overviewOf(report),
+          ...overviewOf(report, costs),
           shapes,
           chosen,
           since,
@@ -54,8 +60,9 @@ export function runRoutes({ mesh }: Backend) {
           hosted: reports.isHosted(input.graph),
           resumable: retriable || state.paused !== undefined || (status === "forked" && isOpen),
           talks: Object.values(state.values).some(isConversation),
-          steps: paged(steps, page, STEPS),
-          step,
+          steps: { ...shown, rows: shown.rows.map(priced) },
+          step: step && priced(step),
+          calls: step ? costs.calls(step).slice(0, SHOWN) : [],
         };
       },
     ),
@@ -73,6 +80,9 @@ export function runRoutes({ mesh }: Backend) {
           earlier: Math.max(0, found.happened.length - SHOWN),
         };
       },
+    ),
+    "runs/traced": read(thread.pick({ id: true }), ({ id }, { signal }) =>
+      tracedCosts(mesh, id, signal),
     ),
     "runs/state": read(threadAt, (address) => reports.values(address)),
     "runs/conversation": read(threadAt.extend({ page: pageNumber }), async (input) => {
@@ -93,7 +103,10 @@ export function runRoutes({ mesh }: Backend) {
 }
 
 /** Of the last run on a thread. */
-function overviewOf({ state, steps, status, version }: RunReport & { status: string }) {
+function overviewOf(
+  { state, steps, status, version }: RunReport & { status: string },
+  costs: RunCosts,
+) {
   const { thread: id, run, at, error } = state;
   const own = steps.filter((step) => step.run === run);
   const startedAt = own[0]?.startedAt ?? at;
@@ -106,6 +119,7 @@ function overviewOf({ state, steps, status, version }: RunReport & { status: str
     at,
     startedAt,
     executions: own.length,
+    usd: costs.usd({ run }),
     nodes: byNode(own),
   };
 }

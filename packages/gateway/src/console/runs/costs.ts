@@ -1,0 +1,44 @@
+import { readModelCalls, type ModelCall } from "@plexus/llm";
+import type { Mesh } from "@plexus/mesh";
+import type { RunStep } from "@plexus/workflow";
+import type { RunAddress } from "./reports.ts";
+
+/** The model calls that the nodes of a thread have made, as far as the log of calls has them. */
+export class RunCosts {
+  readonly #calls: ReadonlyMap<string, ModelCall[]>;
+
+  private constructor(calls: readonly ModelCall[]) {
+    this.#calls = Map.groupBy(calls, ({ run = "" }) => run);
+  }
+
+  /** A log that cannot be read does not hide the run: its costs are unknown then. */
+  static async of(mesh: Mesh, { graph, id: thread }: RunAddress): Promise<RunCosts> {
+    const filter = { graph, thread, limit: Infinity, content: false };
+    return new RunCosts(await readModelCalls(mesh, filter).catch(() => []));
+  }
+
+  /** Of a whole run, or of one step with the steps of its subgraph. Newest first. */
+  calls({ run, task }: Pick<RunStep, "run"> & { readonly task?: string }): ModelCall[] {
+    const all = this.#calls.get(run) ?? [];
+    return task === undefined ? all : all.filter(({ step }) => `${step}/`.startsWith(`${task}/`));
+  }
+
+  /** Undefined: no call is logged, or none has a price. */
+  usd(of: Parameters<RunCosts["calls"]>[0]): number | undefined {
+    const priced = this.calls(of).flatMap(({ costUsd }) => costUsd ?? []);
+    return priced.length === 0 ? undefined : priced.reduce((sum, one) => sum + one);
+  }
+}
+
+/** The priced model calls in a thread's newest trace, each with the step that has led to it, in whichever process. */
+export async function tracedCosts(mesh: Mesh, thread: string, signal: AbortSignal) {
+  const { spans = [] } = (await mesh.traces.get(thread, { signal })) ?? {};
+  const steps = new Map<string | undefined, { run: string; task: string } | undefined>();
+  return spans.flatMap(({ id, parent, attributes }) => {
+    const { "plexus.run": run, "plexus.step": task, "plexus.cost_usd": usd } = attributes;
+    const isStep = task !== undefined && attributes["gen_ai.conversation.id"] === thread;
+    const step = isStep ? { run: String(run), task: String(task) } : steps.get(parent);
+    steps.set(id, step);
+    return step && typeof usd === "number" ? [{ ...step, usd }] : [];
+  });
+}

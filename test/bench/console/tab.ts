@@ -1,0 +1,38 @@
+import { readFileSync } from "node:fs";
+import type { Browser, Page } from "playwright-core";
+
+const PATIENCE_MS = 60_000;
+
+/** Nothing is loading; and a list that still reads older rows shows its newest. */
+export const USABLE = "main:has(h1):not(:has(.loading)):is(:not(:has(.reading)), :has(tbody tr))";
+export const COMPLETE = "main:has(h1):not(:has(.loading, .reading))";
+
+/** Seconds from the start of the navigation to the first frame in which a selector matches. */
+export async function secondsUntil(page: Page, selector: string): Promise<number> {
+  return page.evaluate<number>(`new Promise((resolve) => {
+    const look = () => document.querySelector(${JSON.stringify(selector)}) || performance.now() > ${PATIENCE_MS}
+      ? resolve(performance.now() / 1000) : requestAnimationFrame(look);
+    look();
+  })`);
+}
+
+/** The private memory of the largest renderer, without the code that all tabs share (Linux). */
+export async function tabMegabytes(browser: Browser): Promise<number> {
+  const session = await browser.newBrowserCDPSession();
+  const { processInfo } = await session.send("SystemInfo.getProcessInfo");
+  await session.detach();
+  return Math.max(
+    ...processInfo.filter(({ type }) => type === "renderer").map(({ id }) => privateMegabytes(id)),
+  );
+}
+
+function privateMegabytes(pid: number): number {
+  try {
+    return (
+      (Number(/RssAnon:\s*(\d+)/.exec(readFileSync(`/proc/${pid}/status`, "utf8"))![1]) * 1_024) /
+      1e6
+    );
+  } catch {
+    return 0; // that of the tab before has just ended
+  }
+}
