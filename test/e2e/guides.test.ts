@@ -12,6 +12,7 @@ const PAGES = {
   "guides/calls": 1,
   "security/tokens": 1,
   "guides/topics": 1,
+  "guides/inbox": 1,
   "guides/tasks": 2,
   "guides/schedules": 1,
   "guides/entities": 1,

@@ -4,7 +4,7 @@ import { END, START, StateGraph, graphTask, hostGraph, remoteGraph } from "@plex
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { plexus } from "../support/cli.ts";
-import { upTo, useMeshes } from "../support/mesh.ts";
+import { silent, upTo, useMeshes } from "../support/mesh.ts";
 import { deployment, useModels } from "../support/models.ts";
 import { startSecured } from "../support/secured.ts";
 import { askRefund, nextQuestion, race, refund, refundGraph } from "./support.ts";
@@ -164,8 +164,7 @@ test("tools wait in the inbox, inside and outside workflows, and each loop for i
   const server = await models.server();
   const llm = await models.open({ groups: { default: { deployments: [deployment(server)] } } });
   let paid = 0;
-  const pay = tool({
-    name: "pay",
+  const pay = tool("pay", {
     description: "Pays",
     input: z.object({}),
     approve: true,
@@ -243,7 +242,7 @@ test("under roles, a person needs the graph for its questions and the inbox for 
 
   const groups = { default: { deployments: [deployment(await models.server())] } };
   for (const fleet of [host, bob]) {
-    await using llm = await models.open({ fleet, groups, calls: { content: true } });
+    await using llm = await models.open({ fleet, groups, log: silent, calls: { content: true } });
     await llm.generate(fleet.principal!.name, "Hello"); // also where the log is refused
   }
   expect(await readModelCalls(ada)).toMatchObject([{ agent: "host", prompt: [{ text: "Hello" }] }]);

@@ -22,7 +22,10 @@ export function ruleCommand(): Command {
     .argument("<from>", FROM)
     .option("--remind <duration>", "remind so often", durationArgument)
     .option("--expires <duration>", "end a question so long after it was asked", durationArgument)
-    .option("--otherwise <answer>", "the answer then; without one, its run is canceled")
+    .option(
+      "--otherwise <answer>",
+      "the answer then, as JSON that the questions take; without one, runs are canceled",
+    )
     .action((from: string, options: MeshOptions & QuestionRule & { otherwise?: string }) =>
       withMesh(options, async (mesh) => {
         const { remind, expires, otherwise: text } = options;

@@ -128,25 +128,27 @@ export function modelRoutes({ mesh }: Backend) {
   };
 }
 
-/** Those that need a person come first. */
+/** Those that need a person come first. The budget of a request is its caller's matter. */
 async function budgetRows(bucket: Bucket) {
   const reports = (await bucket.exists?.()) ? await listBudgets(bucket) : [];
   const rows = await Promise.all(
-    reports.map(async (report) => {
-      const { name, limit, spent, held } = report;
-      const used = Math.min(
-        1,
-        Math.max(spent.nanoUsd / limit.nanoUsd || 0, spent.tokens / limit.tokens || 0),
-      );
-      return {
-        name,
-        limit: plain(limit),
-        spent: plain(spent),
-        held: plain(held),
-        used,
-        exhausted: await isExhausted(bucket, report),
-      };
-    }),
+    reports
+      .filter(({ name }) => !name.startsWith("request:"))
+      .map(async (report) => {
+        const { name, limit, spent, held } = report;
+        const used = Math.min(
+          1,
+          Math.max(spent.nanoUsd / limit.nanoUsd || 0, spent.tokens / limit.tokens || 0),
+        );
+        return {
+          name,
+          limit: plain(limit),
+          spent: plain(spent),
+          held: plain(held),
+          used,
+          exhausted: await isExhausted(bucket, report),
+        };
+      }),
   );
   return rows.toSorted((a, b) => Number(b.exhausted) - Number(a.exhausted) || b.used - a.used);
 }

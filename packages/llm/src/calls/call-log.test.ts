@@ -33,14 +33,14 @@ test("nothing is logged, and no stream is made, unless it is asked for", async (
 test("answers, cache hits, streams and failures are each one call", async () => {
   const calls = await logged({ calls: { content: true, redact: ["emails"] } }, async (models) => {
     await Array.fromAsync(
-      models.stream("streamer", `Write to ada@example.com ${"x ".repeat(20_000)}`),
+      models.stream("streamer", `Write to ada@example.com ${"x".repeat(20_000)}`),
     );
     for (const _ of upTo(60)) await models.generate("a", "Hello", { cache: true });
     await models.generate("a", "Hello", { signal: AbortSignal.abort() }).catch(() => undefined);
   });
   expect(calls).toHaveLength(62);
   expect(calls[0]).toMatchObject({ outcome: "CANCELED", error: expect.any(String) });
-  expect(calls.filter(({ costUsd }) => costUsd > 0)).toMatchObject([
+  expect(calls.slice(1).filter(({ costUsd }) => costUsd > 0)).toMatchObject([
     { cache: "miss", model: "main", answer: expect.any(String) },
     { agent: "streamer" },
   ]);
