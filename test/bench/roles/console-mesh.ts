@@ -63,7 +63,7 @@ function intended(error: MeshError): void {
 /** Fills a mesh with synthetic work, and stays as its host. */
 const consoleMesh = {
   async open({ servers, namespace }: Place) {
-    process.env["PLEXUS_LOG"] = "error"; // runs fail on purpose
+    process.env["PLEXUS_LOG_LEVEL"] = "error"; // runs fail on purpose
     mesh = await connect({
       servers,
       mesh: namespace,

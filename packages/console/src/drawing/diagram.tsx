@@ -136,7 +136,7 @@ function Drawing({ label, nodes, edges: all, selected }: DiagramProps) {
             </g>
           );
           return href ? (
-            <a key={id} href={href} aria-label={words} aria-current={id === selected}>
+            <a key={id} href={href} aria-current={id === selected}>
               {box}
             </a>
           ) : (
