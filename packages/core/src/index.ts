@@ -190,7 +190,14 @@ export {
 export { rejectAtCaller } from "./base/caller-stack.ts";
 export { checkAuditEvent, timedEvent } from "./contracts/audit-event.ts";
 export type { AuditEvent, TimedEvent } from "./contracts/audit-event.ts";
-export { GRAPH_PREFIX, GRAPH_STREAMS, SCHEDULES_OF, MODEL_BUCKETS, lineOf } from "./roles/grant.ts";
+export {
+  GRAPH_PREFIX,
+  GRAPH_STREAMS,
+  OBSERVED_BUCKETS,
+  SCHEDULES_OF,
+  MODEL_BUCKETS,
+  lineOf,
+} from "./roles/grant.ts";
 export type { Grant, Operation, Right } from "./roles/grant.ts";
 export {
   only,

@@ -1,8 +1,10 @@
-import { Badge, Card, Command, Empty, Failure, Page, count } from "../ui/index.ts";
+import { QuestionCards } from "../inbox/questions.tsx";
+import { Badge, Card, Command, Empty, Failure, Page, count, useData } from "../ui/index.ts";
 import { useConcerns } from "./concerns.tsx";
 
 export function Attention() {
-  const concerns = useConcerns();
+  const asked = useData("questions/list", { limit: 3 });
+  const concerns = useConcerns({ ...asked, data: asked.data?.questions });
   const fine = concerns.filter(({ total, error }) => total === 0 && !error);
   const unknown = concerns.filter(({ error }) => error);
   return (
@@ -19,6 +21,8 @@ export function Attention() {
           }}
         />
       ))}
+      <QuestionCards questions={asked.data?.questions ?? []} />
+      {asked.data?.next && <a href="#/questions">More questions wait in the inbox</a>}
       {concerns.map(
         ({ title, total = 0, advice, command, more, list }) =>
           total > 0 &&

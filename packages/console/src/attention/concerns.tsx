@@ -1,5 +1,7 @@
 import type { ComponentChildren } from "preact";
 import type { Data } from "../frame/use-data.ts";
+import { BreakerTable } from "../models/breakers.tsx";
+import { BudgetTable } from "../models/budgets.tsx";
 import { Action, Table, Time, call, count, href, useData } from "../ui/index.ts";
 
 const SHOWN = 8;
@@ -36,8 +38,9 @@ const button = (title: string, ...path: string[]) => (
 );
 
 /** Each kind of thing that needs a person, the most pressing first. */
-export function useConcerns() {
+export function useConcerns(questions: Data<readonly unknown[]>) {
   return [
+    concern({ title: "Open questions" }, questions),
     concern(
       {
         title: "Dead letters",
@@ -124,7 +127,26 @@ export function useConcerns() {
         />
       ),
     ),
-    // MODELS
+    concern(
+      {
+        title: "Exhausted budgets",
+        advice: "Their model calls are refused until you raise the limit.",
+        command: "plexus llm budget ls",
+        more: href(["models"], { tab: "budgets" }),
+      },
+      useData("models/budgets", { exhausted: true }, SLOW_MS),
+      (rows) => <BudgetTable rows={rows} />,
+    ),
+    concern(
+      {
+        title: "Open breakers",
+        advice:
+          "These models have failed again and again, and get no calls for now. Check the provider and the key.",
+        command: "plexus llm breakers",
+      },
+      useData("models/breakers", { open: true }, SLOW_MS),
+      (rows) => <BreakerTable rows={rows} />,
+    ),
     concern(
       {
         title: "Partitions without an owner",

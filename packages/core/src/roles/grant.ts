@@ -4,6 +4,7 @@ import type { Protection } from "../contracts/protection.ts";
 /** What an operator may do to the whole mesh. */
 export const OPERATIONS = [
   "inspect",
+  "observe",
   "drain",
   "halt",
   "tail",
@@ -83,6 +84,18 @@ export const MODEL_BUCKETS: readonly Resource[] = [
   { kind: "bucket", name: "cache", storage: "memory", maxBytes: 64 * 1024 * 1024 },
   { kind: "bucket", name: "budgets", storage: "file" },
   { kind: "bucket", name: "usage", storage: "file" },
+];
+
+/** What `observe` reads where it exists: questions, schedules, and the figures of models. */
+export const OBSERVED_BUCKETS = [
+  "+questions",
+  "+schedules",
+  "breakers",
+  "cooldowns",
+  "budgets",
+  "usage",
+  "model-calls",
+  "+traces",
 ];
 
 /** A grant as a line of a role, with names in the place of contracts: `calls: [risk]`. */

@@ -2,6 +2,7 @@ import { PROTECTIONS, type Protection } from "../contracts/protection.ts";
 import { ACCESSES, scopeOf, type ScopeAccess } from "../trust/scope.ts";
 import {
   GRAPH_STREAMS,
+  OBSERVED_BUCKETS,
   SCHEDULES_OF,
   type Grant,
   type Operation,
@@ -29,6 +30,7 @@ const ACCESS: Partial<Record<Right, ScopeAccess>> = {
 };
 
 const OF_OPERATORS: Partial<Record<Operation, Scopes>> = {
+  observe: Object.fromEntries(OBSERVED_BUCKETS.map((name) => [`bucket:${name}`, "read"])),
   drain: { "agent:*": "serve" },
   questions: { "bucket:+questions": "write" },
   tokens: { "bucket:+tokens": "write" },

@@ -1,5 +1,8 @@
 import { demandRole, role, type Grant, type Role } from "@plexus/core";
 
+/** The buckets that a page changes. */
+const STEERED = new Set(["breakers", "cooldowns", "budgets"]);
+
 /** Options of {@link consoleRole}. */
 export interface ConsoleRoleOptions {
   /** It may also answer, retry, cancel, call and drain. Default false. */
@@ -22,7 +25,7 @@ export function consoleRole(
   for (const one of roles) demandRole(one);
   const own = role(name, {
     description: write ? "Shows and steers the mesh" : "Shows the mesh",
-    operates: write ? ["inspect", "drain", "halt"] : ["inspect"],
+    operates: write ? ["inspect", "observe", "questions", "drain", "halt"] : ["inspect", "observe"],
   });
   const derived = roles.flatMap(({ grants }) => grants).flatMap((grant) => grantsFor(grant, write));
   const grants = [...own.grants, ...derived, ...(gateway?.grants ?? [])];
@@ -32,6 +35,7 @@ export function consoleRole(
 function grantsFor(grant: Grant, write: boolean): Grant[] {
   const { only: _, where: __, follower: ___, ...whole } = grant;
   const as = (...rights: Grant["right"][]) => rights.map((right) => ({ ...whole, right }));
+  if (write && grant.right === "schedules") return [grant];
   switch (grant.kind) {
     case "agent":
       if (!grant.tasks) return write ? as("calls") : [];
@@ -50,13 +54,8 @@ function grantsFor(grant: Grant, write: boolean): Grant[] {
     case "state":
       return as("reads");
     case "bucket":
-      // Other buckets hold secrets, and no page shows them.
-      return MODELS.has(grant.name) ? as(write ? "writes" : "reads") : [];
-    case "operation":
-      return grant.name === "record-traces" ? [{ ...grant, name: "traces" }] : [];
+      return write && STEERED.has(grant.name) ? as("writes") : [];
     default:
       return [];
   }
 }
-
-const MODELS = new Set(["breakers", "cooldowns", "budgets", "usage"]);

@@ -1,5 +1,6 @@
 import {
   GRAPH_STREAMS,
+  OBSERVED_BUCKETS,
   SCHEDULES_OF,
   SCHEDULE_BUCKET,
   escapeKey,
@@ -130,6 +131,9 @@ const OPERATIONS: Readonly<Record<Operation, (allow: AllowedSubjects, mesh: stri
     for (const verb of ["STREAM.INFO", "CONSUMER.LIST", "CONSUMER.NAMES"]) allow.request(verb, "*");
     allow.request("CONSUMER.INFO", "*.*");
     allow.bucket("locks");
+  },
+  observe(allow) {
+    for (const name of OBSERVED_BUCKETS) allow.watchedBucket(name);
   },
   drain: (allow) => drain(allow, "*"),
   halt(allow, mesh) {

@@ -1,3 +1,4 @@
+import { randomBytes } from "node:crypto";
 import { agents, OrderDesk } from "../contracts/contracts.ts";
 import { type Order, type StrategyName, toOrder } from "../strategies/decision.ts";
 import { EventTimeJoin, type JoinedInput } from "../analysis/event-time-join.ts";
@@ -77,8 +78,12 @@ export function openStrategy(station: Station, name: StrategyName): Part {
     if (large === undefined) return;
     owesClient = false;
     const task = { ...large, dueAt: input.signal.dueAt, sentAt: nowMicros() };
-    mesh
-      .submit(OrderDesk, "execute", task, { key: large.order.id, anyInput: true })
+    // This one is traced, however few of the others are.
+    const traceparent = `00-${randomBytes(16).toString("hex")}-${randomBytes(8).toString("hex")}-01`;
+    const propose = () =>
+      mesh.submit(OrderDesk, "execute", task, { key: large.order.id, anyInput: true });
+    mesh.traces
+      .span("propose a client's order", propose, { traceparent })
       .catch((error: unknown) => station.fail(error));
   }
 

@@ -1,0 +1,24 @@
+import { expect, test } from "vitest";
+import { startPlexus } from "../support/cli.ts";
+import { noBrowser, openBrowser } from "./support.ts";
+
+test.skipIf(noBrowser)(
+  "a newcomer approves the demo's large order, and reads why it was proposed",
+  async () => {
+    await using demo = startPlexus(["demo", "--stay", "--symbols", "0", "--rate", "3000"]);
+    await using browser = await openBrowser();
+    const { page, check } = browser;
+    await demo.waitForLine(/keeps running/, 100_000);
+    await page.goto(/http\S+/.exec(await demo.waitForLine(/waits for your approval/))![0]);
+    await page.getByRole("button", { name: "Approve" }).waitFor();
+    await check("demo");
+    await page.getByRole("button", { name: "Approve" }).click();
+    const told = await demo.waitForLine(/The large order is filled/);
+    await page.getByRole("link", { name: /why/i }).first().click();
+    await page.getByText("above its slow average").first().waitFor();
+    await check("demo-why");
+    expect(told).toContain(page.url().split("?")[0]);
+    expect(await demo.kill("SIGINT")).toMatchObject({ code: 0 });
+  },
+  180_000,
+);

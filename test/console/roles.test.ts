@@ -1,0 +1,103 @@
+import { agent, journal, role, state, topic } from "@plexus/core";
+import { consoleRole, startGateway } from "@plexus/gateway";
+import { connect, type Mesh } from "@plexus/mesh";
+import { startBroker } from "@plexus/testing";
+import { remoteGraph } from "@plexus/workflow";
+import { jetstreamManager } from "@nats-io/jetstream";
+import { connect as connectNats } from "@nats-io/transport-node";
+import { expect, test } from "vitest";
+import { z } from "zod";
+import { hostRefunds, jsonOf } from "../support/http.ts";
+import { silent } from "../support/mesh.ts";
+import { startSecured } from "../support/secured.ts";
+import { askConsole } from "./support.ts";
+
+const LISTS = Object.entries({
+  attention: "partitions subscriptions conflicts halts",
+  data: "topics journals states workspaces",
+  models: "calls usage budgets breakers",
+  questions: "list rules",
+  runs: "list repeating",
+  ...Object.fromEntries(
+    ["tasks", "agents", "schedules", "queues", "traces"].map((page) => [page, "list"]),
+  ),
+}).flatMap(([page, routes]) => routes.split(" ").map((route) => `${page}/${route}`));
+
+async function serve(mesh: Mesh) {
+  const gateway = await startGateway(mesh, {
+    port: 0,
+    http: false,
+    mcp: false,
+    a2a: false,
+    console: { local: "write" },
+  });
+  const ask = (route: string, input?: object) =>
+    jsonOf(askConsole(`${gateway.url}/console/`, route, input));
+  const failures = async () => {
+    const answers = await Promise.all(LISTS.map((route) => ask(route)));
+    return answers.flatMap(({ error }, at) => (error ? `${LISTS[at]}: ${error.message}` : []));
+  };
+  return { ...gateway, ask, failures };
+}
+
+test("looking at every page of an empty mesh creates no stream", async () => {
+  await using broker = await startBroker();
+  await using mesh = await connect({ servers: broker.url, log: silent });
+  await using served = await serve(mesh);
+  await using nats = await connectNats({ servers: broker.url });
+  const { streams } = await jetstreamManager(nats);
+  const before = await streams.names().next();
+  expect(await served.failures()).toEqual([]);
+  expect(await streams.names().next()).toEqual(before);
+});
+
+test("the console's role shows a confidential mesh, and changes it only with write", async () => {
+  const Mail = agent("mail", {
+    capabilities: { send: { input: z.string(), output: z.string(), durable: true } },
+  });
+  const News = topic("news.{desk}", { schema: z.object({ desk: z.string() }), durable: {} });
+  const Flags = state("flags", { schema: z.string() });
+  const Ledger = journal("ledger", { events: { moved: z.number() } });
+  const refund = { graph: "refund" };
+  const app = role("app", {
+    hosts: [Mail, refund, "workspaces"],
+    runs: [refund],
+    publishes: [News],
+    writes: [Flags, Ledger, "workspaces"],
+  });
+  await using secured = await startSecured(
+    [app, consoleRole("viewer", [app]), consoleRole("operator", [app], { write: true })],
+    { protection: "confidential", log: silent },
+  );
+  const mesh = await secured.join("app", "app");
+  await Promise.all([
+    hostRefunds(mesh),
+    mesh.hostWorkspaces(),
+    mesh.publish(News, { desk: "north" }),
+    mesh.state(Flags).set("dark", "on"),
+    mesh.journal(Ledger).append("ada", { type: "moved", data: 7 }),
+  ]);
+  await remoteGraph(mesh, "refund").invoke({ sure: false });
+  await mesh.workspace("shop").write("a.txt", "one");
+
+  for (const [name, refusal] of [
+    ["viewer", "UNAUTHORIZED"],
+    ["operator", undefined],
+  ] as const) {
+    await using served = await serve(await secured.join(name, name));
+    const { ask, failures } = served;
+    expect.soft(await failures()).toEqual([]);
+    expect
+      .soft(await ask("data/topic", { name: News.name }))
+      .toMatchObject({ events: { rows: [{ value: { desk: "north" } }] } });
+    expect
+      .soft(await ask("data/journal", { name: "ledger" }))
+      .toMatchObject({ events: { rows: [{ value: 7 }] } });
+    expect
+      .soft(await ask("data/state", { name: "flags" }))
+      .toMatchObject({ rows: [{ value: "on" }] });
+    expect.soft(await ask("data/file", { name: "shop", path: "a.txt" })).toEqual({ text: "one" });
+    const [{ id }] = (await ask("questions/list")).questions;
+    expect((await ask("questions/answer", { id, answer: true })).error?.code).toBe(refusal);
+  }
+});
