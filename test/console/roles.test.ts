@@ -2,12 +2,12 @@ import { agent, journal, role, state, topic } from "@plexus/core";
 import { consoleRole, startGateway } from "@plexus/gateway";
 import { connect, type Mesh } from "@plexus/mesh";
 import { startBroker } from "@plexus/testing";
-import { remoteGraph } from "@plexus/workflow";
+import { END, START, StateGraph, hostGraph, remoteGraph } from "@plexus/workflow";
 import { jetstreamManager } from "@nats-io/jetstream";
 import { connect as connectNats } from "@nats-io/transport-node";
 import { expect, test } from "vitest";
 import { z } from "zod";
-import { hostRefunds, jsonOf } from "../support/http.ts";
+import { jsonOf } from "../support/http.ts";
 import { silent } from "../support/mesh.ts";
 import { startSecured } from "../support/secured.ts";
 import { askConsole } from "./support.ts";
@@ -58,7 +58,11 @@ test("the console's role shows a confidential mesh, and changes it only with wri
   const News = topic("news.{desk}", { schema: z.object({ desk: z.string() }), durable: {} });
   const Flags = state("flags", { schema: z.string() });
   const Ledger = journal("ledger", { events: { moved: z.number() } });
-  const refund = { graph: "refund" };
+  const refund = new StateGraph({ sure: z.boolean() }, { name: "refund" })
+    .addNode("ask", (_, ctx) => ({ sure: ctx.interrupt("Pay?", z.boolean()) }))
+    .addEdge(START, "ask")
+    .addEdge("ask", END)
+    .compile();
   const app = role("app", {
     hosts: [Mail, refund, "workspaces"],
     runs: [refund],
@@ -71,7 +75,7 @@ test("the console's role shows a confidential mesh, and changes it only with wri
   );
   const mesh = await secured.join("app", "app");
   await Promise.all([
-    hostRefunds(mesh),
+    hostGraph(mesh, refund),
     mesh.hostWorkspaces(),
     mesh.publish(News, { desk: "north" }),
     mesh.state(Flags).set("dark", "on"),

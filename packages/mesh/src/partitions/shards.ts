@@ -23,7 +23,7 @@ export async function listShards(
   live: (instance: string) => InstanceInfo | undefined,
   entity?: string,
 ): Promise<ShardInfo[]> {
-  const keys = await store.keys(entity === undefined ? "shards" : `shards.${entity}`);
+  const keys = await store.keysIfAny(entity === undefined ? "shards" : `shards.${entity}`);
   const shards = keys.map(async (key): Promise<ShardInfo | undefined> => {
     const partition = key.split(".").length === 3 ? partitionOfKey(key) : undefined;
     const entry = partition === undefined ? undefined : await store.read(key);

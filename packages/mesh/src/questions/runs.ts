@@ -69,7 +69,7 @@ export class Runs {
 
   /** All graphs that have ever been hosted. */
   async graphs(): Promise<string[]> {
-    const keys = await this.#session.leases.store.keys("shards");
+    const keys = await this.#session.leases.store.keysIfAny("shards");
     return [...new Set(keys.flatMap((key) => graphOf(key.split(".")[1]!) ?? []))];
   }
 

@@ -29,6 +29,14 @@ function dollars(cents: number): string {
   return `$${(cents / 100).toFixed(2).replaceAll(/\B(?=(?:\d{3})+\.)/g, ",")}`;
 }
 
+/** What a person is asked about a large order. */
+export function approvalQuestion(
+  { symbol, targetShares }: Order,
+  { notionalCents }: Review,
+): string {
+  return `Large order: buy ${symbol}, up to ${targetShares} shares worth ${dollars(notionalCents)}?`;
+}
+
 /** Which strategy has proposed an order, and on which signal. */
 export function proposal({
   strategy,

@@ -18,13 +18,13 @@ import { Order } from "../strategies/decision.ts";
 import {
   Analyst,
   Approval,
-  type ApprovalRequest,
+  ApprovalRequest,
   isVotedDown,
   Opinion,
   opinionOf,
   Review,
 } from "../books/large-order.ts";
-import { reviewedProposal } from "../books/order-story.ts";
+import { reviewedProposal, approvalQuestion } from "../books/order-story.ts";
 
 /** Why a large order is refused. */
 type Refusal = "voted-down" | "not-approved";
@@ -79,9 +79,14 @@ export function largeOrderGraph(
     )
     .addNode(
       "approve",
-      ({ order: { id, strategy, symbol }, review: { notionalCents }, opinions }, ctx) => {
+      ({ order, review, opinions }, ctx) => {
+        const { id, strategy, symbol } = order;
+        const { notionalCents } = review;
         const request: ApprovalRequest = { order: id, strategy, symbol, notionalCents, opinions };
-        const approval = ctx.interrupt(request, Approval);
+        const approval = ctx.interrupt(
+          { question: approvalQuestion(order, review), ...request },
+          Approval,
+        );
         return new Command({
           update: { approval },
           goto: approval.approved ? "execute" : "refuse",
@@ -134,7 +139,7 @@ export async function seeThrough(
     // An answer that is not taken is asked for again.
     const moot = new AbortController();
     const resume = await Promise.race([
-      ask(question.value as ApprovalRequest, moot.signal),
+      ask(ApprovalRequest.parse(question.value), moot.signal),
       outcomeOf(graph, thread, moot.signal),
     ]).finally(() => moot.abort());
     if ("status" in resume) return resume; // a person has answered the run itself, in the console or the inbox

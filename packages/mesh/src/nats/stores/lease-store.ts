@@ -83,6 +83,11 @@ export class LeaseStore {
     return outageAsNotConnected(this.#values.write(key, record, { revision, timeoutMs }));
   }
 
+  /** {@link keys} for a look that must not create the stream. */
+  async keysIfAny(prefix: string): Promise<string[]> {
+    return (await this.#values.info()) ? this.keys(prefix) : [];
+  }
+
   /** The keys below a prefix that were ever written; `a` for `a.1` and `a.2`. */
   keys(prefix: string): Promise<string[]> {
     return outageAsNotConnected(this.#values.keys(`${prefix}.>`));
