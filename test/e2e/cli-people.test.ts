@@ -1,4 +1,4 @@
-import { agent, entity } from "@plexus/core";
+import { agent, entity, journal, state } from "@plexus/core";
 import { END, START, StateGraph, append, hostGraph } from "@plexus/workflow";
 import { expect, test, vi } from "vitest";
 import { z } from "zod";
@@ -67,6 +67,15 @@ test("an entity is called, watched and read, with dates, bigints and bytes in on
   await mesh.tasks.submitByName("mill", "grind", "corn");
   await tail.waitForLine(`vault(sent).put  ${shown}`);
   await tail.waitForLine(/ task +\S+ → mill\.grind {2}'corn'$/);
+  await mesh.state(state("sacks", { schema: z.number() })).set("a b", 3);
+  await mesh
+    .journal(journal("days", { events: { ground: z.number() } }))
+    .append("mon", { type: "ground", data: 3 });
+  await tail.waitForLine(/ state +\S+ → sacks\(a b\) {2}3$/);
+  await tail.waitForLine(/ journal +\S+ → days\(mon\) .*type: 'ground', data: 3/);
+  const stats = await run("agents", "stats", "mill", "--lifetime");
+  expect(stats.stdout).toMatch(/^grind +task +1 +\S+\/s +0 .* 5 B +5 B$/m);
+  expect(tooWide(stats.stdout)).toEqual([]);
 
   const { sequence } = await mesh.entities.state("vault", "a.b c");
   await mesh.get(Vault, "a.b c").put(thing);

@@ -1,4 +1,4 @@
-import { agent, topic } from "@plexus/core";
+import { agent, journal, state, topic } from "@plexus/core";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
 import { inTurn, useMeshes } from "../../../../test/support/mesh.ts";
@@ -115,4 +115,37 @@ test("a process that connects is asked at once, not with the next round", async 
     await late.inspect("nobody").catch(() => undefined);
     expect(senders).toContain(late.client);
   }, 10_000);
+});
+
+test("writes to states and journals are seen once they are stored, forgettable ones encrypted", async () => {
+  const writer = await meshes.join();
+  const notes = writer.state(state("notes", { schema: z.string() }));
+  const events = { wrote: z.string() };
+  const diary = writer.journal(journal("diary", { events }));
+  const { seen } = await look([writer]);
+  await writer.state(state("people", { schema: z.string(), forgettable: true })).set("a", "secret");
+  await writer
+    .journal(journal("visits", { events, forgettable: true }))
+    .append("a", { type: "wrote", data: "secret" });
+  await notes.set("a b", "one");
+  await diary.append("k", { type: "wrote", data: "first" });
+  await expect(
+    diary.append("k", { type: "wrote", data: "late" }, { expect: 0 }),
+  ).rejects.toMatchObject({ code: "CONFLICT" });
+  await Promise.all(["x", "y", "z"].map((key) => diary.append(key, { type: "wrote", data: key })));
+  await notes.delete("a b");
+  const writes = () =>
+    seen
+      .filter(({ kind }) => kind === "state_update")
+      .map((one) => [one.name, one.recipient, one.value]);
+  await expect
+    .poll(writes)
+    .toEqual([
+      ["people", "a", { "=encrypted": expect.any(Uint8Array) }],
+      ["visits", "a", [{ type: "=encrypted", data: expect.any(Uint8Array) }]],
+      ["notes", "a b", "one"],
+      ["diary", "k", [{ type: "wrote", data: "first" }]],
+      ...["x", "y", "z"].map((key) => ["diary", key, [{ type: "wrote", data: key }]]),
+      ["notes", "a b", undefined],
+    ]);
 });
