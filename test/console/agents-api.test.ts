@@ -73,6 +73,7 @@ test("under roles, figures need no right, and playground and tail only their own
   const trial = { name: "desk", capability: "echo", input: "hi" };
   for (const asTask of [true, false])
     expect(await operator.ask("try", { ...trial, asTask })).toContain('{"result":"hi"}');
+  expect(await viewer.ask("contract", trial)).toContain('"durable":true');
   expect(await viewer.ask("try", trial)).toContain("role may not use desk.echo");
   await expect.poll(() => viewer.ask("list")).toContain('"from":"ada"');
 

@@ -9,7 +9,11 @@ import { AgentMap, Pairs } from "./traffic.tsx";
 export function Agent({ name }: { name: string }) {
   const shown = useData("agents/show", { ...filters(), name });
   const agent = shown.data?.agent;
-  const described = useData("agents/contract", agent && { name }, 10_000);
+  const described = useData(
+    "agents/contract",
+    agent && { name, edition: agent.state + agent.newestAt },
+    0,
+  );
   const {
     kind = "agent",
     graph,

@@ -46,7 +46,7 @@ export function Agents() {
               {param("tab") === "pairs" ? (
                 <Pairs pairs={pairs} />
               ) : (
-                <Card>
+                <div class="stack">
                   <Table<AgentRow>
                     label="Agents"
                     rows={agents}
@@ -66,7 +66,7 @@ export function Agents() {
                     ]}
                   />
                   <Footnote rows={agents.rows} />
-                </Card>
+                </div>
               )}
             </>
           )

@@ -92,5 +92,10 @@ export function hostsText({ instances, versions, unknown }: AgentRow): string {
 }
 
 export function Footnote({ rows }: { rows: readonly Figures[] }) {
-  return rows.some(star) ? <p class="muted">* Of processes that host other agents, too.</p> : null;
+  return (
+    <p class="muted">
+      {param("period") ? "Since each instance began." : "Of the last minute."} Mean and max are
+      response times.{rows.some(star) && " * Of processes that host other agents, too."}
+    </p>
+  );
 }

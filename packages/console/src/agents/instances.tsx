@@ -22,7 +22,7 @@ export function Instances({ agent, instances, capabilities }: Shown) {
   return (
     <>
       <FigureFilters placeholder="Instance, host, version or state" />
-      <Card>
+      <div class="stack">
         <Table<Shown["instances"]["rows"][number]>
           label="Instances"
           rows={instances}
@@ -75,7 +75,7 @@ export function Instances({ agent, instances, capabilities }: Shown) {
             },
           ]}
         />
-      </Card>
+      </div>
       {used.length > 0 && (
         <Card title="By capability">
           <Table<(typeof used)[number]>

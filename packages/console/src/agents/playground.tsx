@@ -63,7 +63,7 @@ export function Playground({
   return (
     <>
       <Choice names={names} />
-      <div class="columns">
+      <div class="columns agents-playground">
         <Card title={capability}>
           {description && <p class="muted">{description}</p>}
           <ReadOnly />

@@ -56,7 +56,7 @@ export function AgentMap({ map: { nodes, edges, leftOut } }: Pick<Listing, "map"
 
 export function Pairs({ pairs }: Pick<Listing, "pairs">) {
   return (
-    <Card>
+    <div class="stack">
       <Table
         label="Delays"
         rows={pairs}
@@ -83,6 +83,6 @@ export function Pairs({ pairs }: Pick<Listing, "pairs">) {
       <p class="muted">
         From the sender's clock to the receiver's; for durable work, with the time in its queue.
       </p>
-    </Card>
+    </div>
   );
 }

@@ -7,6 +7,8 @@ export function Field(props: FieldProps) {
   const { shape, label, required, value, set } = props;
   const [added, setAdded] = useState(value !== undefined);
   const Parts = PARTS[shape.control];
+  // The tag of a variant: there is nothing to choose.
+  if (required && typeof value === "string" && value === shape.const) return null;
   if (!Parts) return <Control {...props} />;
   const toggle = (): void => {
     setAdded(!added);

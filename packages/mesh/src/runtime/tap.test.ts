@@ -130,10 +130,10 @@ test("writes to states and journals are seen once they are stored, forgettable o
   await notes.set("a b", "one");
   await diary.append("k", { type: "wrote", data: "first" });
   await expect(
-    diary.append("k", { type: "wrote", data: "late" }, { expect: 0 }),
+    diary.append("k", { type: "wrote", data: "late" }, { expected: "none" }),
   ).rejects.toMatchObject({ code: "CONFLICT" });
   await Promise.all(["x", "y", "z"].map((key) => diary.append(key, { type: "wrote", data: key })));
-  await notes.delete("a b");
+  await notes.remove("a b");
   const writes = () =>
     seen
       .filter(({ kind }) => kind === "state_update")

@@ -1,5 +1,5 @@
 import { toJsonSchema } from "@plexus/core";
-import type { z } from "zod";
+import { z } from "zod";
 
 const MAX_LENGTH = 4_096;
 
@@ -12,4 +12,13 @@ export function describedSchema(schema: z.ZodType): unknown {
   } catch {
     return undefined;
   }
+}
+
+/** {@link describedSchema} of an update to any of a graph's own channels. */
+export function describedUpdates(plan: {
+  readonly publicKeys: readonly string[];
+  readonly channels: ReadonlyMap<string, { readonly schema: z.ZodType }>;
+}): unknown {
+  const members = plan.publicKeys.map((key) => [key, plan.channels.get(key)!.schema] as const);
+  return describedSchema(z.object(Object.fromEntries(members)).partial());
 }

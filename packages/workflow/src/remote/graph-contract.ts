@@ -69,6 +69,8 @@ export interface GraphDescription {
   readonly drawing: string;
   /** JSON Schema of its input, if it declares one. */
   readonly input?: unknown;
+  /** Otherwise that of updates to its channels, which is what it takes then. */
+  readonly updates?: unknown;
 }
 
 const PREFIX = "workflow-";

@@ -24,7 +24,7 @@ import type { StateSnapshot } from "../runner/history.ts";
 import type { GraphHostOptions, GraphMesh, HostedGraph } from "./graph-port.ts";
 import { assertSameInput, fingerprintOf } from "../runner/same-input.ts";
 import { isAbandoned, reviveTask, taskOf, wakeTask } from "./task-thread.ts";
-import { describedSchema } from "../model/described-schema.ts";
+import { describedSchema, describedUpdates } from "../model/described-schema.ts";
 
 const MAX_WAIT_MS = 60_000;
 /** Of an answer; what is larger is read from what is recorded. */
@@ -161,7 +161,9 @@ class GraphKeeper implements ThreadKeeper {
           hash,
           mermaid: chart,
           drawing,
-          ...(input && { input: describedSchema(input) }),
+          ...(input
+            ? { input: describedSchema(input) }
+            : { updates: describedUpdates(this.#graph.plan) }),
         };
       },
     };

@@ -1,12 +1,13 @@
-import { MeshError } from "@plexus/core";
+import { MeshError, raceSignal } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
-import { graphOf } from "@plexus/workflow";
-import { offerOf } from "../../facade/offer.ts";
+import { graphOf, remoteGraph } from "@plexus/workflow";
+import type { OfferedAgent } from "../../facade/offer.ts";
 import { talkersOf } from "../../facade/talkers.ts";
 
 const MAX_ASKED = 3; // one may hang, or be just leaving
+const GRAPH_MS = 10_000;
 
-/** An agent as the instances of its newest version describe it, and how the gateway uses it. */
+/** An agent as the instances of its newest version describe it. */
 export async function learn(mesh: Mesh, agent: string) {
   const live = mesh.agents.list(agent).toSorted((a, b) => b.startedAt - a.startedAt);
   const [newest] = live;
@@ -17,11 +18,30 @@ export async function learn(mesh: Mesh, agent: string) {
   );
   const asked = alike.slice(0, MAX_ASKED).map(({ instance }) => mesh.agents.inspect(instance));
   const report = await Promise.any(asked).catch(() => asked[0]!);
-  const offer = await offerOf(mesh, report);
-  const { kind } = offer.described;
-  const { description, capabilities } = kind === "graph" ? offer.described : report.description;
-  const talkers = talkersOf(offer.described).filter(({ ofChunk }) => ofChunk);
-  const graph = kind === "graph" ? graphOf(agent) : undefined;
+  const graph = report.shards && graphOf(agent);
+  const kind = graph ? "graph" : report.shards ? "entity" : "agent";
+  const capabilities = graph ? await runOf(mesh, graph) : report.description.capabilities;
+  const described: OfferedAgent = { ...report.description, capabilities, kind };
+  const talkers = talkersOf(described).filter(({ ofChunk }) => ofChunk);
   const chats = talkers.map(({ capability }) => capability);
-  return { offer, talkers, contract: { kind, graph, description, capabilities, chats } };
+  return { report, talkers, contract: { ...described, graph, chats } };
+}
+
+/** A graph has one capability. Without the right to ask it, or while it is halted, its input is any object. */
+async function runOf(mesh: Mesh, graph: string): Promise<OfferedAgent["capabilities"]> {
+  const told = await raceSignal(
+    remoteGraph(mesh, graph).describe(),
+    AbortSignal.timeout(GRAPH_MS),
+  ).catch(() => undefined);
+  const input = told?.input ?? told?.updates ?? { type: "object" };
+  return {
+    run: {
+      description: "",
+      idempotent: false,
+      streaming: false,
+      durable: false,
+      input,
+      output: {},
+    },
+  };
 }

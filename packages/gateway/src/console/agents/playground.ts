@@ -1,8 +1,9 @@
 import { randomBytes } from "node:crypto";
-import { MeshError, fromJson, quote } from "@plexus/core";
+import { MeshError, fromJson, isMeshError, quote } from "@plexus/core";
 import type { Mesh, TaskEvent } from "@plexus/mesh";
 import { remoteGraph } from "@plexus/workflow";
 import { z } from "zod";
+import { offerOf } from "../../facade/offer.ts";
 import { learn } from "./contract.ts";
 
 export const trial = z.object({
@@ -59,15 +60,30 @@ export async function* tryOut(
 
 async function* perform(
   mesh: Mesh,
-  { offer, talkers, contract }: Awaited<ReturnType<typeof learn>>,
+  { report, talkers, contract }: Awaited<ReturnType<typeof learn>>,
   { name, capability, input, key, asTask, messages }: Trial,
   signal: AbortSignal,
 ): AsyncGenerator<Piece> {
   const target = `${name}.${capability}`;
   if (!Object.hasOwn(contract.capabilities, capability))
     throw new MeshError("NO_CAPABILITY", `${name} has no ${quote(capability)}. Reload the page.`);
-  const usable = offer.described.capabilities[capability];
-  if (!usable)
+  if (contract.graph) {
+    const thread = `playground-${hex(6)}`;
+    const given = fromJson(contract.capabilities[capability]!.input, input ?? {});
+    yield { thread };
+    const run = await remoteGraph(mesh, contract.graph).invoke(given, {
+      thread,
+      timeout: FOLLOW,
+      detach: signal,
+    });
+    return yield run.status === "completed" ? { result: run.output } : { waits: true };
+  }
+  // An agent of which the role may use nothing makes no contract.
+  const offer = await offerOf(mesh, report).catch((error: unknown) =>
+    isMeshError(error, "INVALID_CONTRACT") ? undefined : Promise.reject(error),
+  );
+  const usable = offer?.described.capabilities[capability];
+  if (!offer || !usable)
     throw new MeshError(
       "UNAUTHORIZED",
       `The gateway's role may not use ${target}. Add it to the role's calls or submits.`,
@@ -82,16 +98,6 @@ async function* perform(
     const stream = agent.stream(capability, talker.inputOf(messages), options);
     for await (const chunk of stream) yield { chunk: talker.ofChunk!(chunk) };
     yield { result: talker.ofOutput?.(await stream.result) ?? "" };
-  } else if (contract.graph) {
-    const thread = `playground-${hex(6)}`;
-    const given = fromJson(usable.input, input ?? {});
-    yield { thread };
-    const run = await remoteGraph(mesh, contract.graph).invoke(given, {
-      thread,
-      timeout: FOLLOW,
-      detach: signal,
-    });
-    yield run.status === "completed" ? { result: run.output } : { waits: true };
   } else if (agent && asTask) {
     const task = await mesh.submit(
       agent.contract,

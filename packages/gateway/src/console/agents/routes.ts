@@ -79,7 +79,11 @@ export function agentsRoutes({ mesh }: Backend) {
       };
     }),
 
-    "agents/contract": read(named, async ({ name }) => (await learn(mesh, name)).contract),
+    // Asking a graph counts as its work, so tabs ask again only when `edition` changes.
+    "agents/contract": read(
+      named.extend({ edition: z.string().optional() }),
+      async ({ name }) => (await learn(mesh, name)).contract,
+    ),
 
     "agents/shards": read(named.extend({ page: pageNumber }), async ({ name, page }) => {
       const shards = await mesh.agents.shards(name);

@@ -29,6 +29,7 @@ export function agentRows(mesh: Mesh, figures: MeshFigures | undefined) {
       name,
       state: stateOf(hosts, mesh.halts()),
       instances: hosts.length,
+      newestAt: Math.max(...hosts.map(({ startedAt }) => startedAt)),
       unknown: instances.filter(({ unknown }) => unknown).length,
       versions: [...Map.groupBy(hosts, ({ version }) => version)].map(([version, some]) => ({
         version,
