@@ -62,7 +62,7 @@ export function Agent({ name }: { name: string }) {
             [
               "traffic",
               <>
-                <AgentMap map={data.map} />
+                <AgentMap {...data} />
                 <Pairs pairs={data.pairs} />
               </>,
             ],

@@ -28,7 +28,7 @@ export function Agents() {
       <Halts halts={data?.halts ?? []} />
       <FigureFilters placeholder="Name or state" />
       <Loaded of={list}>
-        {({ agents, map, pairs }) =>
+        {({ agents, map, pairs, reading }) =>
           agents.total === 0 ? (
             <Card>
               {param("q") ? (
@@ -41,7 +41,7 @@ export function Agents() {
             </Card>
           ) : (
             <>
-              <AgentMap map={map} />
+              <AgentMap map={map} reading={reading} />
               <Tabs label="Figures" tabs={{ agents: "By agent", pairs: "Delays between them" }} />
               {param("tab") === "pairs" ? (
                 <Pairs pairs={pairs} />

@@ -3,7 +3,10 @@ import { Card, Empty, Table, bytes, count, duration, href } from "../ui/index.ts
 import { plural, rate, type Listing } from "./figures.tsx";
 
 /** Who talks to whom. Agents that have no partner stand below the drawing. */
-export function AgentMap({ map: { nodes, edges, leftOut } }: Pick<Listing, "map">) {
+export function AgentMap({
+  map: { nodes, edges, leftOut },
+  reading,
+}: Pick<Listing, "map" | "reading">) {
   const linked = new Set(edges.flatMap(({ from, to }) => [from, to]));
   const drawn = nodes.map(({ id, label, kind, search, instances, troubled }) =>
     kind === "process"
@@ -33,7 +36,9 @@ export function AgentMap({ map: { nodes, edges, leftOut } }: Pick<Listing, "map"
         />
       ) : (
         <p class="muted">
-          No calls, tasks or commands yet. Open an agent, and send one from its playground.
+          {reading
+            ? "Asking the instances…"
+            : "No calls, tasks or commands yet. Open an agent, and send one from its playground."}
         </p>
       )}
       {apart.length > 0 && (

@@ -37,7 +37,7 @@ function trafficOf(
 ) {
   const names = new Set(shown.map(({ name }) => name));
   const pairs = figures?.pairs.filter(({ from, to }) => names.has(to) || names.has(from)) ?? [];
-  return { map: mapOf(all, shown, pairs), pairs: paged(pairs, page) };
+  return { map: mapOf(all, shown, pairs), pairs: paged(pairs, page), reading: !figures };
 }
 
 export function agentsRoutes({ mesh }: Backend) {
