@@ -104,6 +104,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     search: ["tasks", ...MESH_BASE],
     schedules: [
       ".",
+      "membership",
       "entities",
       "threads",
       "tasks",
@@ -207,7 +208,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     journals: ["arguments", "terminal"],
     llm: ["arguments", "terminal"],
     mesh: ["arguments", "terminal"],
-    schedules: ["tasks", "arguments", "processes", "terminal"],
+    schedules: ["arguments", "processes", "terminal"],
     tasks: ["agents", "dead-letters", "processes", "arguments", "terminal"],
     tokens: ["arguments", "terminal"],
     topics: ["arguments", "terminal"],

@@ -38,5 +38,11 @@ describe.skipIf(noBrowser)("the page Schedules", () => {
     await t.page.getByRole("button", { name: "Resume" }).waitFor();
     expect(queues.pauses()).toMatchObject([{ agent: "jobs" }]);
     await t.check("queues");
+
+    await schedules.resume("weekly");
+    await t.visit("/");
+    await t.page.getByText("Start a host of graph report").waitFor();
+    await t.confirm("Resume");
+    await expect.poll(() => queues.pauses()).toEqual([]);
   });
 });

@@ -149,7 +149,13 @@ describe.concurrent("a schedule", { timeout: 90_000 }, () => {
 
   test("that is wrong is refused at once", async ({ expect }) => {
     await using mesh = await join();
+    await mesh.host(
+      agent("plain", { capabilities: { run: { input: z.any(), output: z.void() } } }),
+      { run: () => undefined },
+    );
     const wrong: [object, string][] = [
+      [{ every: "1h", agent: "plain" }, "durable: true"],
+      [{ every: "1h", agent: "plain", capability: "rum" }, "no capability"],
       [{}, "exactly one of"],
       [{ cron: "61 * * * *" }, "no cron expression"],
       [{ cron: "2030-01-01T00:00:00" }, "no cron expression"],

@@ -10,7 +10,7 @@ import {
 } from "../arguments/mesh-options.ts";
 import { readInput } from "../arguments/read-input.ts";
 import { timeArgument } from "../arguments/time-argument.ts";
-import { learn } from "../tasks/submit.ts";
+import { describedBy } from "../arguments/contract-input.ts";
 import { UsageError } from "../terminal/exit-codes.ts";
 import { print, printJson } from "../terminal/output.ts";
 import { printSchedule, timeIn } from "./view.ts";
@@ -117,7 +117,7 @@ async function set(name: string, what: string[], options: SetOptions): Promise<v
 }
 
 async function taskOf(mesh: Mesh, [agent = "", capability = ""]: string[], json: unknown) {
-  const described = await learn(mesh, agent, capability, () => undefined);
+  const described = await describedBy(mesh, agent, capability);
   return { agent, capability, input: fromJson(described?.input ?? {}, json) };
 }
 

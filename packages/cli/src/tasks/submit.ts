@@ -192,7 +192,7 @@ function submission(options: TaskSubmitOptions): SubmitOptions {
  * Asks an instance whether the capability can be submitted: a task for one that no agent offers would wait for ever. When
  * there is no instance to ask it may come later, and the task waits for it.
  */
-export async function learn(
+async function learn(
   mesh: Mesh,
   agent: string,
   capability: string,

@@ -3,6 +3,7 @@ import type { Data } from "../frame/use-data.ts";
 import { BreakerTable } from "../models/breakers.tsx";
 import { BudgetTable } from "../models/budgets.tsx";
 import { Action, Table, Time, call, count, href, useData } from "../ui/index.ts";
+import { pausedName, queueButton } from "../schedules/queues.tsx";
 
 const SHOWN = 8;
 /** For what takes the broker many requests. */
@@ -230,6 +231,54 @@ export function useConcerns(questions: Data<readonly unknown[]>) {
               number: true,
               cell: ({ workspace, id }) =>
                 button("Decide", "data", "workspaces", workspace, "conflicts", id),
+            },
+          ]}
+        />
+      ),
+    ),
+    concern(
+      {
+        title: "Schedules that do not fire",
+        command: "plexus schedule ls",
+        more: href(["schedules"]),
+      },
+      useData("schedules/list", { troubled: true }, SLOW_MS),
+      (rows, label) => (
+        <Table
+          label={label}
+          rows={rows}
+          columns={[
+            {
+              title: "Schedule",
+              cell: ({ name }) => <a href={href(["schedules", name])}>{name}</a>,
+            },
+            { title: "Next", cell: ({ problem }) => problem },
+          ]}
+        />
+      ),
+    ),
+    concern(
+      {
+        title: "Paused queues",
+        advice: "Their tasks wait until you resume.",
+        command: "plexus queue ls",
+      },
+      useData("queues/pauses", {}),
+      (rows, label) => (
+        <Table
+          label={label}
+          rows={rows}
+          rowKey={pausedName}
+          columns={[
+            {
+              title: "Queue",
+              cell: (pause) => <strong>{pause.agent ? pausedName(pause) : "All"}</strong>,
+            },
+            { title: "By", cell: ({ by, reason }) => (reason ? `${by}: ${reason}` : by) },
+            {
+              title: "Next",
+              number: true,
+              cell: (pause) => queueButton({ agent: "*", pauses: [pause] }),
             },
           ]}
         />

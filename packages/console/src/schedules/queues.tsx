@@ -37,7 +37,7 @@ export function Queues() {
               cell: ({ backlog, oldestMs }) => (backlog ? duration(oldestMs) : "–"),
             },
             { title: "Delayed", number: true, wide: true, cell: ({ delayed }) => count(delayed) },
-            { title: "Action", cell: action },
+            { title: "Action", cell: queueButton },
           ]}
         />
       )}
@@ -55,8 +55,12 @@ function state({ pauses: [pause], instances }: Queue) {
   );
 }
 
-function action({ agent, pauses: [pause] }: Queue) {
-  const name = pause ? [pause.agent ?? "*", pause.capability].filter(Boolean).join(".") : agent;
+export function pausedName({ agent = "*", capability }: Queue["pauses"][number]): string {
+  return capability ? `${agent}.${capability}` : agent;
+}
+
+export function queueButton({ agent, pauses: [pause] }: Pick<Queue, "agent" | "pauses">) {
+  const name = pause ? pausedName(pause) : agent;
   const question = pause
     ? `Resume ${pause.agent ? name : "all queues"}?`
     : `Begin no further task of ${name}? What runs goes on.`;

@@ -48,6 +48,7 @@ export const scheduleRoutes = ({ mesh: { schedules, queues } }: Backend) => {
     "queues/list": read(z.object({ page: pageNumber }), async ({ page }) =>
       paged(await queues.list(), page),
     ),
+    "queues/pauses": read(z.object({}), () => queues.pauses()),
     "queues/pause": write(named, nameOf, ({ name }, { viewer }) =>
       queues.pause(name, { by: viewer.name }),
     ),

@@ -11,6 +11,8 @@ import {
 } from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
 import { operatorName } from "../halts/requests.ts";
+import type { InstanceReport } from "../membership/instance-report.ts";
+import { ask } from "../runtime/control-request.ts";
 import type { Session } from "../session.ts";
 import { demandProtection } from "../trust/demand.ts";
 import { TERM_MS, type Attendance } from "./attendance.ts";
@@ -34,6 +36,7 @@ const SHOWN = 10;
 const MAX_NAMES = 100_000; // a removal leaves a mark
 const MAX_TRIES = 50;
 const JUST_NOW_MS = 60_000;
+const ANSWER_MS = 1_000;
 const PAUSE_MS = 25;
 
 /** What `mesh.schedules` does, loaded with its first use. */
@@ -72,7 +75,7 @@ export class Schedules {
     const definition = define(name, spec);
     if ("agent" in spec && typeof spec.agent === "object")
       demandProtection(this.#session, spec.agent);
-    else this.#demandOffered(definition);
+    else await this.#demandOffered(definition);
     const [key, agent] = [keyOf(definition), agentOf(definition)];
     const record = await persistently(async () => {
       const { now, keys } = await this.#store.open();
@@ -154,12 +157,20 @@ export class Schedules {
     });
   }
 
-  #demandOffered({ target }: Definition): void {
+  /** Tasks that no host takes would pile up without a word. */
+  async #demandOffered({ target }: Definition): Promise<void> {
     const { directory } = this.#session;
     if ("graph" in target || !directory.has(target.agent)) return;
     const { agent, capability } = target;
-    const offered = [...directory.offeredBy(agent)];
-    if (offered.includes(capability)) return;
+    const [host] = directory.candidates(agent, capability);
+    if (host) {
+      const asked = ask(this.#session.requireOpen(), host.id, "describe", ANSWER_MS);
+      const report = (await asked.catch(() => undefined)) as InstanceReport | undefined;
+      if (report?.description.capabilities[capability]?.durable !== false) return;
+      const text = `${agent}.${capability} cannot be scheduled: declare it \`durable: true\` in the contract.`;
+      throw new MeshError("INVALID_CONTRACT", text);
+    }
+    const offered = directory.offeredBy(agent);
     throw new MeshError(
       "NO_CAPABILITY",
       `Agent ${agent} has no capability ${capability}.${didYouMean(capability, offered)}`,

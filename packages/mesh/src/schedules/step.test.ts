@@ -11,10 +11,10 @@ function recordOf(name: string, due: number, spec: Partial<TaskSchedule>): Sched
   return { ...define(name, { agent: "a", capability: "c", ...spec }), due, fired: 0, history: [] };
 }
 
-function workOf(begin: (name: string, due: number) => unknown, open = false): Work {
+function workOf(begin: (name: string, due: number) => unknown): Work {
   return {
     begin: async ({ name }, due) => String(begin(name, due)),
-    isOpen: async () => open,
+    isOpen: async () => false,
     cancel: async () => undefined,
   };
 }
@@ -91,3 +91,11 @@ test.each([1, 2])(
     }
   },
 );
+
+test("a pause lets a decided firing end, and begins no further one", async () => {
+  const work = workOf(() => "id");
+  const decided = await step(recordOf("s", 1_000, { every: "1s" }), 1_000, work);
+  let record: ScheduleRecord = { ...decided, paused: { by: "ada", at: 1_000 } };
+  while (isDue(record, 5_000)) record = await step(record, 5_000, work);
+  expect(record).toMatchObject({ fired: 1, owed: undefined });
+});

@@ -14,8 +14,13 @@ const HISTORY = 10;
 const MAX_ERROR = 500;
 const FINAL = ["INVALID_INPUT", "MESSAGE_TOO_LARGE", "FORGOTTEN"] as const;
 
-export function isDue({ owed, paused, due = Infinity }: ScheduleRecord, now: number): boolean {
-  return !paused && (owed !== undefined || due <= now);
+/** A pause lets a firing end that is under way: after a long one, the key of its task would be forgotten. */
+export function isDue(
+  { owed, paused, error, due = Infinity }: ScheduleRecord,
+  now: number,
+): boolean {
+  if (paused) return owed !== undefined && error === undefined;
+  return owed !== undefined || due <= now;
 }
 
 /**
