@@ -1,2 +1,5 @@
 // The console of compose.yaml. It admits session tokens with the scope console:read or console:write.
-export default { agents: {}, gateway: { console: true, callers: { tokens: { agents: [] } } } };
+export default {
+  agents: {},
+  gateway: { console: true, callers: { tokens: { agents: [], console: "write" } } },
+};

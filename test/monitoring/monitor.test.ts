@@ -86,15 +86,18 @@ test("a monitor makes no stream, and a host tells its slots and how long tasks h
 
 test("a monitor says what its role cannot read, and shows no figure for it", async () => {
   const roles = [
-    role("monitor", { operates: ["inspect", "questions"], reads: [Jobs], schedules: [Jobs] }),
+    role("monitor", { operates: ["inspect", "questions", "read-schedules"], reads: [Jobs] }),
     role("blind", {}),
   ];
   await using secured = await startSecured(roles, { log: silent });
   const [monitor, blind] = [await secured.join("m", "monitor"), await secured.join("b", "blind")];
   for (const mesh of [monitor, blind]) monitorMesh(mesh);
-  await monitor.submit(Jobs, "run", 1);
+  const { schedules } = await secured.join("a", "admin");
+  await schedules.set("s", { every: "1h", agent: Jobs, capability: "run", input: 1 });
+  await schedules.trigger("s");
+  await expect(monitor.schedules.pause("s")).rejects.toMatchObject({ code: "UNAUTHORIZED" });
   const seen = await scrape(monitor);
-  expect(seen["task_backlog{agent=jobs}"]).toBe(1);
+  expect(seen).toMatchObject({ "task_backlog{agent=jobs}": 1, "schedules{state=unattended}": 1 });
   expect(Object.keys(seen).filter((name) => name.startsWith("monitor_up") && !seen[name])).toEqual(
     [],
   );

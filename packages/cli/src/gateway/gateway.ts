@@ -1,10 +1,10 @@
-import { connect, frontOf } from "@plexus/mesh";
+import { frontOf } from "@plexus/mesh";
 import { Command, Option } from "commander";
 import {
+  joinAsService,
   meshCommand,
   nameArgument,
   portArgument,
-  serverOptions,
   type MeshOptions,
 } from "../arguments/mesh-options.ts";
 import { UsageError } from "../terminal/exit-codes.ts";
@@ -38,7 +38,7 @@ export function gatewayCommand(): Command {
 }
 
 async function serve(file: string | undefined, flags: ServeOptions): Promise<void> {
-  const { host, port, url, server, jsDomain, timeout, json } = flags;
+  const { host, port, url, json } = flags;
   const { options, mesh: declared } = await declaredGateway(file, {
     ...(host && { host }),
     ...(port !== undefined && { port }),
@@ -46,14 +46,7 @@ async function serve(file: string | undefined, flags: ServeOptions): Promise<voi
   });
   const name = flags.mesh ?? declared;
   const { startGateway } = await import("@plexus/gateway");
-  // Unlike other commands it is a service, with the log and the metrics of one.
-  await using mesh = await connect({
-    ...serverOptions(server),
-    ...(name && { mesh: name }),
-    ...(jsDomain && { domain: jsDomain }),
-    ...(timeout && { timeout }),
-    name: process.env["PLEXUS_NAME"] || "gateway",
-  });
+  await using mesh = await joinAsService("gateway", { ...flags, ...(name && { mesh: name }) });
   await interruptible(async (signal) => {
     await using gateway = await startGateway(mesh, options);
     boundYoungHeap();

@@ -7,6 +7,7 @@ export const OPERATIONS = [
   "observe",
   "drain",
   "halt",
+  "read-schedules",
   "tail",
   "audit",
   "questions",

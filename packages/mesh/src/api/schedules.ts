@@ -14,8 +14,8 @@ interface Waiting {
   readonly signal?: AbortSignal | undefined;
 }
 
-interface Acting extends Waiting {
-  /** For whom this process acts. Default: for itself. */
+interface Pausing extends Waiting {
+  /** Shown with the pause. Default: this process. */
   readonly by?: string | undefined;
 }
 
@@ -52,23 +52,23 @@ export class MeshSchedules {
   }
 
   /** Fires no more until {@link resume}. What it has begun goes on. */
-  pause(name: string, options: Acting = {}): Promise<Schedule> {
+  pause(name: string, options: Pausing = {}): Promise<Schedule> {
     return this.#use(options, (all) => all.pause(name, options.by));
   }
 
   /** Goes on with the next time. Those of the pause are not made up for, except that of a one-off. */
-  resume(name: string, options: Acting = {}): Promise<Schedule> {
-    return this.#use(options, (all) => all.resume(name, options.by));
+  resume(name: string, options: Waiting = {}): Promise<Schedule> {
+    return this.#use(options, (all) => all.resume(name));
   }
 
   /** Fires once now, whatever the pause and the overlap policy say. Resolves with the task's id, or the run's thread. */
-  trigger(name: string, options: Acting = {}): Promise<string> {
-    return this.#use(options, (all) => all.trigger(name, options.by));
+  trigger(name: string, options: Waiting = {}): Promise<string> {
+    return this.#use(options, (all) => all.trigger(name));
   }
 
   /** False: there was none. What it has begun goes on. */
-  remove(name: string, options: Acting = {}): Promise<boolean> {
-    return this.#use(options, (all) => all.remove(name, options.by));
+  remove(name: string, options: Waiting = {}): Promise<boolean> {
+    return this.#use(options, (all) => all.remove(name));
   }
 
   /** The first ten times of a rule after `from`. Stores nothing. */

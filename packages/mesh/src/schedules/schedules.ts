@@ -100,7 +100,7 @@ export class Schedules {
       await this.#store.replace(stored, next);
       return next;
     });
-    this.#audit("set", record, undefined);
+    this.#audit("set", record);
     return this.#awaitLeader(record);
   }
 
@@ -124,35 +124,35 @@ export class Schedules {
       ...old,
       paused: old.paused ?? { by: who, at },
     }));
-    this.#audit("pause", record, by);
+    this.#audit("pause", record);
     return this.#standing(record);
   }
 
-  async resume(name: string, by: string | undefined): Promise<Schedule> {
+  async resume(name: string): Promise<Schedule> {
     const record = await this.#change(name, (old, now) => {
       const { when, due = Infinity, paused } = old;
       if (!paused || due > now || "at" in when) return { ...old, paused: undefined };
       return { ...old, paused: undefined, waiting: undefined, due: timeAfter(when, now, due) };
     });
-    this.#audit("resume", record, by);
+    this.#audit("resume", record);
     return this.#awaitLeader(record);
   }
 
-  async trigger(name: string, by: string | undefined): Promise<string> {
+  async trigger(name: string): Promise<string> {
     const record = await this.#change(name, (old) => old); // refused before anything is begun
     const { now: due } = await this.#store.open();
     const id = await this.#work.begin(record, due, true);
-    this.#audit("trigger", record, by);
+    this.#audit("trigger", record);
     await this.#change(name, (old) => noted(old, { due, outcome: "fired", id, manual: true }));
     return id;
   }
 
-  remove(name: string, by: string | undefined): Promise<boolean> {
+  remove(name: string): Promise<boolean> {
     return persistently(async () => {
       const stored = await this.#find(name);
       if (!stored?.record) return false;
       await this.#store.replace(stored, undefined);
-      this.#audit("remove", stored.record, by);
+      this.#audit("remove", stored.record);
       return true;
     });
   }
@@ -244,12 +244,11 @@ export class Schedules {
     return records.map((record) => standingOf(record, around.get(agentOf(record))!, count));
   }
 
-  #audit(verb: string, schedule: Definition, actor: string | undefined): void {
+  #audit(verb: string, schedule: Definition): void {
     const details = { agent: agentOf(schedule), when: inWords(schedule.when) };
     this.#session.audit?.record({
       action: `schedule.${verb}`,
       target: schedule.name,
-      actor,
       details,
     });
   }
