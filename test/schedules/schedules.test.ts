@@ -1,4 +1,5 @@
 import { agent, role } from "@plexus/core";
+import { consoleRole } from "@plexus/gateway";
 import { connect, type Mesh, type TaskSchedule } from "@plexus/mesh";
 import { startBroker, type Broker } from "@plexus/testing";
 import { END, START, StateGraph, hostGraph, remoteGraph } from "@plexus/workflow";
@@ -197,7 +198,7 @@ describe.concurrent("a schedule", { timeout: 90_000 }, () => {
     await using secured = await startSecured(
       [
         role("host", { hosts: [Secret, asking, Jobs], schedules: [Secret, asking] }),
-        role("planner", { schedules: [Secret, asking] }),
+        consoleRole("planner", [role("author", { schedules: [Secret, asking] })], { write: true }),
         role("other", { schedules: [Jobs] }),
         role("none", { submits: [Jobs] }),
       ],

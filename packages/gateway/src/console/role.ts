@@ -35,7 +35,10 @@ export function consoleRole(
 function grantsFor(grant: Grant, write: boolean): Grant[] {
   const { only: _, where: __, follower: ___, ...whole } = grant;
   const as = (...rights: Grant["right"][]) => rights.map((right) => ({ ...whole, right }));
-  if (write && grant.right === "schedules") return [grant];
+  if (grant.right === "schedules")
+    return write
+      ? [grant]
+      : [...as("reads"), { right: "operates", kind: "operation", name: "read-schedules" }];
   switch (grant.kind) {
     case "agent":
       if (!grant.tasks) return write ? as("calls") : [];
