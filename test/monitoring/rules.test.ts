@@ -40,10 +40,10 @@ const queries = dashboards
     shown: all(legendFormat, /\{\{(\w+)/g),
   }));
 
-describe.skipIf(!hasPrometheus)("promtool", { timeout: 300_000 }, () => {
-  const promtool = async (...args: string[]): Promise<string> =>
-    (await promisify(execFile)(await prometheusProgram("promtool"), args, { cwd })).stdout;
+const promtool = async (...args: string[]): Promise<string> =>
+  (await promisify(execFile)(await prometheusProgram("promtool"), args, { cwd })).stdout;
 
+describe.skipIf(!hasPrometheus)("promtool", { timeout: 300_000 }, () => {
   test("takes the configuration, and sees each alert fire", async () => {
     expect(await promtool("check", "config", "prometheus.yml")).toContain(
       `${rules.length} rules found`,
@@ -82,7 +82,7 @@ test("each metric and label of rules and dashboards is one that a process has", 
   const mesh = await meshes.join({ http: {} });
   monitorMesh(mesh);
   await using model = await startModelServer();
-  await using _models = await openModels({
+  await using _ = await openModels({
     fleet: mesh,
     groups: { default: { deployments: [{ model: "stub", baseUrl: model.url }] } },
   });
@@ -97,10 +97,10 @@ test("each metric and label of rules and dashboards is one that a process has", 
     else known.set(name, labels);
   }
   for (const rule of rules) {
-    expect(unknownIn(rule, known), rule.name).toEqual([]);
+    expect(unknownIn(rule, known)).toEqual([]);
     known.set(rule.name, all(rule.expr, GROUPING)[0]?.split(", ") ?? []);
   }
-  for (const query of queries) expect(unknownIn(query, known), query.expr).toEqual([]);
+  for (const query of queries) expect(unknownIn(query, known)).toEqual([]);
   const wrong = { expr: 'sum by (a) (plexus_connected{b="x"}) / plexus_none', shown: ["c"] };
   expect(unknownIn(wrong, known).toSorted()).toEqual(["a", "b", "c", "plexus_none"]);
 });

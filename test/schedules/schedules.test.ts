@@ -1,6 +1,6 @@
 import { agent, role } from "@plexus/core";
 import { consoleRole } from "@plexus/gateway";
-import { connect, type Mesh, type TaskSchedule } from "@plexus/mesh";
+import { connect, type Mesh } from "@plexus/mesh";
 import { startBroker, type Broker } from "@plexus/testing";
 import { END, START, StateGraph, hostGraph, remoteGraph } from "@plexus/workflow";
 import { afterAll, beforeAll, describe, test } from "vitest";
@@ -80,7 +80,7 @@ describe.concurrent("a schedule", { timeout: 90_000 }, () => {
     const once = { ...TARGET, at: new Date() };
     expect(await mesh.schedules.set("s", once)).toMatchObject({ state: "unattended" });
     expect(warnings.join()).toContain("Start a host of agent jobs");
-    await using _serving = mesh.schedules.serve();
+    await using _ = mesh.schedules.serve();
     await expect.poll(stateOf(mesh), PATIENT).toBe("done");
     expect(await mesh.schedules.set("s", once)).toMatchObject({
       state: "done",
@@ -171,9 +171,7 @@ describe.concurrent("a schedule", { timeout: 90_000 }, () => {
       [{ every: "1h", input: { text: "x".repeat(40_000) } }, "Send a reference"],
     ];
     for (const [spec, text] of wrong)
-      await expect(mesh.schedules.set("s", { ...TARGET, ...spec } as TaskSchedule)).rejects.toThrow(
-        text,
-      );
+      await expect(mesh.schedules.set("s", { ...TARGET, ...spec })).rejects.toThrow(text);
     expect(await mesh.schedules.list()).toEqual([]);
   });
 

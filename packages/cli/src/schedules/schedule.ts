@@ -97,7 +97,7 @@ async function serve(options: MeshOptions): Promise<void> {
   await using mesh = await joinAsService("scheduler", options);
   await interruptible(async (signal) => {
     const { length: schedules } = await mesh.schedules.list({ signal });
-    await using _serving = mesh.schedules.serve();
+    await using _ = mesh.schedules.serve();
     const metrics = await frontOf(mesh).serveMetrics();
     if (options.json) printJson({ mesh: mesh.mesh, schedules, metrics });
     else print(`Serving the schedules of mesh ${mesh.mesh}, now ${schedules}. Ctrl-C ends it.`);

@@ -125,5 +125,5 @@ async function runOf(mesh: Mesh, graph: string, json: unknown) {
   if (mesh.agents(GRAPH_PREFIX + graph).length === 0) return { graph, input: fromJson({}, json) };
   const { remoteGraph } = await import("@plexus/workflow");
   const { input = {} } = await remoteGraph(mesh, graph).describe();
-  return { graph, input: fromJson(input as Parameters<typeof fromJson>[0], json) };
+  return { graph, input: fromJson(input, json) };
 }

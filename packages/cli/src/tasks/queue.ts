@@ -69,7 +69,9 @@ async function pause(mesh: Mesh, subject: string, { reason, json }: PauseOptions
   else print(pauseLine(paused));
   const hosted = mesh
     .agents()
-    .flatMap(({ agent, capabilities }) => [agent, ...capabilities.map((one) => `${agent}.${one}`)]);
+    .flatMap(({ agent, capabilities }) =>
+      capabilities.map((one) => `${agent}.${one}`).concat(agent),
+    );
   if (subject !== "*" && !hosted.includes(subject))
     note(`plexus: no process hosts ${subject} now.${didYouMean(subject, hosted)}`);
 }

@@ -37,7 +37,8 @@ export function decodeHalts(data: Uint8Array): HaltRecord | undefined {
       halts,
       pauses = [],
       scheduled = [],
-    } = JSON.parse(Buffer.from(data).toString("utf8")) as HaltRecord;
+    } = JSON.parse(Buffer.from(data).toString("utf8")) as Pick<HaltRecord, "version"> &
+      Partial<Orders>;
     if (!Number.isSafeInteger(version) || !Array.isArray(halts)) return undefined;
     return {
       version,
