@@ -33,6 +33,7 @@ const { packages } = JSON.parse(readFileSync("package-lock.json", "utf8"));
 // The gateway's libraries are nearly as large as all the rest, and agents need none of them.
 const needed = new Set();
 for (const { link, resolved } of Object.values(packages)) {
+  if (resolved === "packages/console") continue; // its libraries are in its finished files
   if (link && (resolved !== "packages/gateway" || process.env.GATEWAY === "1")) need(resolved);
 }
 for (const [path, { dev, optional, link, resolved }] of Object.entries(packages)) {
@@ -41,10 +42,12 @@ for (const [path, { dev, optional, link, resolved }] of Object.entries(packages)
   else if (path.includes("node_modules")) {
     if (needed.has(path)) copy(path, isUsed);
   } else {
-    copy(join(path, "dist"), isUsed);
+    if (path !== "packages/console") copy(join(path, "dist"), isUsed);
     copy(join(path, "package.json"), () => true);
   }
 }
+if (process.env.GATEWAY === "1")
+  copy("dist/lib/console-site.js", () => true, "packages/console/dist/site.js");
 copy("deploy/image", () => true, "image");
 // `docker run plexus plexus agents ls`, `docker run plexus trading risk`
 for (const [name, file] of Object.entries(commands)) linkTo(file, name);

@@ -7,7 +7,7 @@ import { testKey, useGateways } from "../support/gateway.ts";
 import { noBrowser, openBrowser } from "./support.ts";
 
 const t = useGateways();
-const [READ, WRITE] = ["/console/api/attention/halts", "/console/api/attention/resume"];
+const [READ, WRITE] = ["/console/api/attention/halts", "/console/api/agents/resume"];
 const ALL = { target: "*" };
 const bare = { mcp: false, a2a: false, http: false } as const;
 const ada = testKey("ada", { agents: [], console: "write" });
@@ -75,7 +75,7 @@ test("keys and tokens get what they are admitted to, and the audit trail says wh
     expect(await tries(shown)).toEqual([401, 401]);
   }
   await mesh.audit.flush();
-  const entries = await Array.fromAsync(mesh.audit.read({ action: "console.attention.resume" }));
+  const entries = await Array.fromAsync(mesh.audit.read({ action: "console.agents.resume" }));
   const said = entries.map(({ actor, outcome }) => `${actor} ${outcome}`);
   expect(said).toEqual(
     expect.arrayContaining([

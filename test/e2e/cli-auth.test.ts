@@ -168,4 +168,13 @@ test("dev --secure names the line that a role lacks, applies the edit, and keeps
   await first.kill("SIGINT");
   await using second = startPlexus(["dev", "--secure", "--port", "0"], {}, folder);
   await second.waitForLine("clerk is back", 50_000);
+  const [, pages, key] = /(http\S+)#\/\?sign-in=(\S+)/.exec(
+    String((await second.lines().next()).value),
+  )!;
+  const ask = (headers: object) =>
+    fetch(`${pages}api/data/states`, {
+      method: "POST",
+      headers: { "content-type": "application/json", ...headers },
+    });
+  expect([(await ask({})).status, (await ask({ "x-api-key": key })).status]).toEqual([401, 200]);
 }, 120_000);

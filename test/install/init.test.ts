@@ -66,6 +66,8 @@ describe("plexus init", { timeout: SLOW }, () => {
       spawnNode(bin, { cwd: desk.folder, args: ["dev", "--port", String(pickPort())] });
     await using first = start();
     await first.waitForLine("npx plexus");
+    const [pages] = /http\S+\/console\//.exec(String((await first.lines().next()).value))!;
+    expect(await (await fetch(`${pages}app.js`)).text()).toContain("Needs attention");
     const args = ["task", "submit", "desk", "resolve", '{"text":"refund 120"}'];
     const id = (await plexus(...args)).trim();
     await expect

@@ -1,4 +1,4 @@
-import { isMeshError } from "@plexus/core";
+import { isMeshError, type Role } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import { localUser } from "../processes/local-user.ts";
 
@@ -18,6 +18,11 @@ export interface LocalConsole extends AsyncDisposable {
   readonly url: string;
   /** The address of one of its pages: `pageAt("why", id)`. */
   pageAt(...path: string[]): string;
+}
+
+/** Lets the console see and steer what these roles work with. */
+export async function localConsoleRole(roles: readonly Role[]): Promise<Role> {
+  return (await import("@plexus/gateway")).consoleRole(CONSOLE, roles, { write: true });
 }
 
 /** Serves the console, and nothing else, on loopback. */

@@ -5,7 +5,7 @@ import { startBroker } from "@plexus/testing";
 import { forgetAccess } from "../arguments/access-options.ts";
 import { joinMesh, readableLog, serverOptions } from "../arguments/mesh-options.ts";
 import { startSecured, type Secured } from "../authority/secured.ts";
-import { CONSOLE, localConsole, type LocalConsole } from "../console/local.ts";
+import { CONSOLE, localConsole, localConsoleRole, type LocalConsole } from "../console/local.ts";
 import { reviveBroker } from "../processes/broker-restart.ts";
 import { reviewAudit, type DemoAudit, type DemoSecurity } from "./security.ts";
 
@@ -24,8 +24,8 @@ export interface DemoBroker extends AsyncDisposable {
   accessFor(name: string, role: string): Promise<Record<string, string>>;
   /** Connects this process; on a secured broker, in this role. */
   join(role: string): Promise<Mesh>;
-  /** Serves the console, on a connection of its own. */
-  console(): Promise<LocalConsole & { readonly mesh: Mesh }>;
+  /** Serves the console, on a connection of its own, and says where. Undefined: the demo runs without one. */
+  console(): Promise<(LocalConsole & { readonly mesh: Mesh }) | undefined>;
   /** Verifies the audit trail of a secured broker, and says what it holds. */
   audit(): Promise<DemoAudit | undefined>;
 }
@@ -52,7 +52,7 @@ export async function demoBroker(
       mesh,
       kill: undefined,
       ...entrance(server, mesh, say),
-      console: () => serveConsole(server, mesh, true),
+      console: () => announced(serveConsole(server, mesh, true), say),
       async [Symbol.asyncDispose]() {
         if (version === undefined) return; // no server has answered, so nothing was left there
         await eraseMesh(mesh, { servers, ...credentials, timeoutMs: ERASE_MS }).catch(
@@ -63,17 +63,13 @@ export async function demoBroker(
   }
   forgetAccess();
   const mesh = "demo";
-  const { consoleRole } = await import("@plexus/gateway");
   const secured =
     security &&
-    (await startSecured(
-      [...security.roles, consoleRole(CONSOLE, security.roles, { write: true })],
-      {
-        mesh,
-        protection: security.protection,
-        log: { ...readableLog(say), warn: () => undefined },
-      },
-    ));
+    (await startSecured([...security.roles, await localConsoleRole(security.roles)], {
+      mesh,
+      protection: security.protection,
+      log: { ...readableLog(say), warn: () => undefined },
+    }));
   const broker = secured?.brokers[0] ?? (await startBroker({ jetstream: true }));
   const stopReviving = reviveBroker(broker, say);
   return {
@@ -83,13 +79,25 @@ export async function demoBroker(
     mesh,
     ...entrance(broker.url, mesh, say, secured),
     console: async () =>
-      serveConsole(broker.url, mesh, Boolean(secured), await secured?.issue(CONSOLE, CONSOLE)),
+      announced(
+        serveConsole(broker.url, mesh, Boolean(secured), await secured?.issue(CONSOLE, CONSOLE)),
+        say,
+      ),
     kill: () => broker.kill(),
     async [Symbol.asyncDispose]() {
       await stopReviving();
       await (secured ?? broker)[Symbol.asyncDispose]();
     },
   };
+}
+
+async function announced<T extends LocalConsole>(
+  starting: Promise<T>,
+  say: (line: string) => void,
+) {
+  const served = await starting.catch((error: Error) => void say(`No console: ${error.message}`));
+  if (served) say(`Console: ${served.url}`);
+  return served;
 }
 
 async function serveConsole(server: string, name: string, keyed: boolean, creds?: string) {

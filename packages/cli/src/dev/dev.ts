@@ -135,14 +135,14 @@ async function dev(
       http: false,
       log: readableLog(note),
     });
-  const { url } = running.use(
+  const pages = running.use(
     await localConsole(security ? running.use(await joinAs(CONSOLE)) : mesh, {
       port: options.port === 0 ? 0 : undefined,
       right: "write",
       keyed: !broker.facts.embedded || security !== undefined,
-    }),
+    }).catch((error: Error) => void note(`plexus: no console runs: ${error.message}`)),
   );
-  view.show({ event: "broker", mesh: meshName, ...broker.facts, console: url });
+  view.show({ event: "broker", mesh: meshName, ...broker.facts, console: pages?.url });
 
   if (file !== undefined) {
     const env = { PLEXUS_SERVERS: broker.url, PLEXUS_MESH: meshName, PLEXUS_DOMAIN: domain };

@@ -7,7 +7,7 @@ import { Folder } from "../authority/folder.ts";
 import { renewable } from "../authority/principals.ts";
 import { OWN_PRINCIPAL, type PrincipalEntry } from "../authority/state.ts";
 import { Steward } from "../authority/steward.ts";
-import { CONSOLE } from "../console/local.ts";
+import { CONSOLE, localConsoleRole } from "../console/local.ts";
 import { UsageError } from "../terminal/exit-codes.ts";
 import { note } from "../terminal/output.ts";
 import { GATEWAY, type GatewayEntry, type LoadedMesh } from "./mesh-file.ts";
@@ -52,8 +52,7 @@ export class DevSecurity implements AsyncDisposable {
     const wanted = new Map(
       Object.entries(agents).map(([name, { role }]) => [name, roleOf(name, role)]),
     );
-    const { consoleRole } = await import("@plexus/gateway");
-    wanted.set(CONSOLE, consoleRole(CONSOLE, [...wanted.values()], { write: true }));
+    wanted.set(CONSOLE, await localConsoleRole([...wanted.values()]));
     if (gateway) {
       if (wanted.has(GATEWAY))
         throw new UsageError(

@@ -8,7 +8,11 @@ import { ownStyle } from "../terminal/terminal.ts";
 /** What `plexus dev` tells. */
 export type DevEvent =
   | ProcessEvent
-  | ({ readonly event: "broker"; readonly mesh: string; readonly console: string } & BrokerFacts)
+  | ({
+      readonly event: "broker";
+      readonly mesh: string;
+      readonly console: string | undefined;
+    } & BrokerFacts)
   | {
       readonly event: "ready";
       readonly process: string;
@@ -74,7 +78,7 @@ function linesOf(
 ): string[] {
   const line = describe(event);
   if (event.event === "broker") {
-    const first = [`console at ${paint("cyan", event.console)}`, line];
+    const first = event.console ? [`console at ${paint("cyan", event.console)}`, line] : [line];
     return event.embedded
       ? [...first, aboutStore(event), ...(event.authority ? [SECURED] : [])]
       : first;

@@ -309,7 +309,7 @@ export function useConcerns(questions: Data<readonly unknown[]>) {
               cell: ({ target }) => (
                 <Action
                   confirm="The work that has waited begins at once."
-                  run={() => call("attention/resume", { target })}
+                  run={() => call("agents/resume", { target })}
                 >
                   Resume
                 </Action>

@@ -1,7 +1,7 @@
 import { Workspaces } from "@plexus/core";
 import { storedDataOf, type TopicLag } from "@plexus/mesh";
 import { z } from "zod";
-import { read, write, type Backend } from "./frame/route.ts";
+import { read, type Backend } from "./frame/route.ts";
 
 /** A subscription lags with so many events before it, or with any while it has taken none for so long. */
 const LAG_EVENTS = 1_000;
@@ -44,19 +44,12 @@ export const attentionRoutes = ({ mesh }: Backend) => ({
     return (await Promise.all(open)).flat();
   }),
   "attention/halts": read(nothing, () =>
-    mesh
-      .halts()
-      .map(({ agent = "*", capability, by, at, reason }) => ({
-        target: capability ? `${agent}.${capability}` : agent,
-        by,
-        at,
-        reason,
-      })),
-  ),
-  "attention/resume": write(
-    z.object({ target: z.string() }),
-    ({ target }) => target,
-    ({ target }) => mesh.resume(target),
+    mesh.halts().map(({ agent = "*", capability, by, at, reason }) => ({
+      target: capability ? `${agent}.${capability}` : agent,
+      by,
+      at,
+      reason,
+    })),
   ),
 });
 

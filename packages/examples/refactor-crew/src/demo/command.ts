@@ -90,7 +90,7 @@ async function runCrew(options: CrewOptions, stop: AbortSignal): Promise<ExitCod
   const view = new CrewView();
   say(`Plexus crew demo: ${agents} agents refactor one project, ${where}; seed ${seed}`);
   if (security) say(securityInWords(security));
-  if (broker && !json) say(`Console: ${stack.use(await broker.console()).url}`);
+  if (broker && !json) stack.use(await broker.console());
   if (model !== undefined) say(`Changes by ${model}, or by rules where it fails.`);
   stop.addEventListener("abort", () =>
     say("Stopping: the agents leave. Press Ctrl-C again to leave at once."),

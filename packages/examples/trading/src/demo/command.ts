@@ -110,7 +110,6 @@ async function runDemo(
   if (security) say(securityInWords(security));
   const staying = stays(options);
   await using pages = options.json && !staying ? undefined : await broker.console();
-  if (pages) say(`Console: ${pages.url}`);
   await using guide = pages && plan.clientOrder ? await startGuide(pages, say) : undefined;
   if (model !== undefined) say(`Headlines and commentary by ${model}.`);
   if (faults) say(`The model is a stub at ${faults.address}, which fails 30 % of the time.`);
@@ -173,6 +172,10 @@ async function runDemo(
     chaos?.[Symbol.dispose]();
     stop.removeEventListener("abort", stopping);
     onStay(code);
+    if (!security)
+      say(
+        `\nThe plexus command reaches this mesh with --server ${broker.address} --mesh ${broker.mesh}.`,
+      );
     say(`\n${guide.next()}\nThe mesh keeps running until you press Ctrl-C.`);
     await fired(stop);
   } else
