@@ -16,7 +16,7 @@ const Bank = agent("bank", {
 });
 const Orders = topic("orders", { schema: z.number(), durable: {} });
 const refund = new StateGraph({ cents: z.number() }, { name: "refund" })
-  .addNode("pay", down, { retry: { attempts: 99, backoff: { first: 1, factor: 20 } } })
+  .addNode("pay", down, { retry: { attempts: 99, first: "50ms", max: "2s" } })
   .addEdge(START, "pay")
   .addEdge("pay", END)
   .compile();
