@@ -109,12 +109,13 @@ test.skipIf(noBrowser)("a viewer signs in and out under a proxy's path", async (
   await mesh.halt("*");
   await using proxy = createServer((asked, answer) => {
     const { method, headers, url: path = "" } = asked;
-    if (!path.startsWith("/ops/")) return void answer.writeHead(404).end();
-    asked.pipe(
-      request(url + path.slice(4), { method, headers }, (got) =>
-        got.pipe(answer.writeHead(got.statusCode!, got.headers)),
-      ).on("error", () => answer.destroy()),
-    );
+    if (!path.startsWith("/ops/")) answer.writeHead(404).end();
+    else
+      asked.pipe(
+        request(url + path.slice(4), { method, headers }, (got) =>
+          got.pipe(answer.writeHead(got.statusCode!, got.headers)),
+        ).on("error", () => answer.destroy()),
+      );
   });
   await once(proxy.listen(0, "127.0.0.1"), "listening");
   const base = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}/ops/console`;

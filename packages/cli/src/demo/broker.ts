@@ -95,7 +95,10 @@ async function announced<T extends LocalConsole>(
   starting: Promise<T>,
   say: (line: string) => void,
 ) {
-  const served = await starting.catch((error: Error) => void say(`No console: ${error.message}`));
+  const served = await starting.catch((error: Error) => {
+    say(`No console: ${error.message}`);
+    return undefined;
+  });
   if (served) say(`Console: ${served.url}`);
   return served;
 }

@@ -140,7 +140,10 @@ async function dev(
       port: options.port === 0 ? 0 : undefined,
       right: "write",
       keyed: !broker.facts.embedded || security !== undefined,
-    }).catch((error: Error) => void note(`plexus: no console runs: ${error.message}`)),
+    }).catch((error: Error) => {
+      note(`plexus: no console runs: ${error.message}`);
+      return undefined;
+    }),
   );
   view.show({ event: "broker", mesh: meshName, ...broker.facts, console: pages?.url });
 

@@ -34,7 +34,8 @@ export function consoleRole(
 
 function grantsFor(grant: Grant, write: boolean): Grant[] {
   const { only: _, where: __, follower: ___, ...whole } = grant;
-  const as = (...rights: Grant["right"][]) => rights.map((right) => ({ ...whole, right }));
+  const as = (...rights: Grant["right"][]) =>
+    rights.map((right) => Object.assign({}, whole, { right }));
   if (grant.right === "schedules")
     return write
       ? [grant]
