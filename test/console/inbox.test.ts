@@ -47,7 +47,7 @@ describe.skipIf(noBrowser)("Inbox and Models", { timeout: 180_000 }, () => {
     const { answer, by } = await mesh.questions.wait(order.id);
     expect(answer).toEqual({ order: "o-1", approved: false, by });
     await page.getByRole("link", { name: "Answered" }).click();
-    await page.getByRole("row", { name: /Buy 70.*answered/ }).waitFor();
+    await page.getByRole("row", { name: /Buy 70.*rejected/ }).waitFor();
     await t.check("inbox-answered");
   });
 

@@ -43,7 +43,7 @@ export function QuestionCard({ question, onAnswered }: Props) {
     claim,
     to,
     reminders,
-    problem,
+    verdict,
     by,
     answer,
   } = question;
@@ -64,7 +64,7 @@ export function QuestionCard({ question, onAnswered }: Props) {
             {title}
           </h2>
           <Badge tone={claim && "info"}>
-            {claim ? `claimed by ${claim.by}` : open ? "waiting" : state}
+            {claim ? `claimed by ${claim.by}` : open ? "waiting" : verdict}
           </Badge>
         </div>
         <p class="muted">
@@ -87,16 +87,18 @@ export function QuestionCard({ question, onAnswered }: Props) {
         </p>
       </div>
       {details !== text && <Readable value={details} label="Question" />}
-      {problem && <p class="notice warn">The last answer was not taken: {problem}</p>}
+
       {open ? (
         <Answering question={question} onAnswered={onAnswered} />
       ) : (
         <div class="question-end stack">
           <strong>
-            {state.replace(/^./, (letter) => letter.toUpperCase())}
+            {verdict.replace(/^./, (letter) => letter.toUpperCase())}
             {by && ` by ${by}`}, <Time at={question.closedAt} />
           </strong>
-          {answer !== undefined && <Readable value={answer} label="Answer" />}
+          {answer !== undefined && (verdict === state || isRecord(answer)) && (
+            <Readable value={answer} label="Answer" />
+          )}
           {why && (
             <div class="row">
               <a class="button primary" href={why}>
@@ -110,7 +112,10 @@ export function QuestionCard({ question, onAnswered }: Props) {
   );
 }
 
-function Answering({ question: { id, schema, choices, claim, to }, onAnswered }: Props) {
+function Answering({
+  question: { id, schema, choices, claim, to, problem: refusal },
+  onAnswered,
+}: Props) {
   const [form, setForm] = useState(choices.length === 0);
   const [people, setPeople] = useState(to.join(", "));
   const [error, setError] = useState<Problem>();
@@ -137,7 +142,7 @@ function Answering({ question: { id, schema, choices, claim, to }, onAnswered }:
     <div class="question-end stack">
       {form && (
         <SchemaForm
-          schema={schema}
+          schema={JSON.stringify(schema) === "{}" ? { type: "string" } : schema}
           label="Answer"
           submit="Send answer"
           disabled={!canWrite || !mine || busy}
@@ -145,6 +150,7 @@ function Answering({ question: { id, schema, choices, claim, to }, onAnswered }:
         />
       )}
       <Failure error={error} />
+      {refusal && !error && <p class="notice warn">The last answer was not taken: {refusal}</p>}
       <div class="row spread">
         <div class="row">
           {!form &&

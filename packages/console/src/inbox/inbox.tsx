@@ -1,6 +1,5 @@
 import {
   Badge,
-  Card,
   Empty,
   Loaded,
   Page,
@@ -81,55 +80,51 @@ function List({ state }: { state: "open" | "closed" }) {
 
 function Closed({ questions }: { questions: readonly Question[] }) {
   return (
-    <Card>
-      <Table
-        label="Answered questions"
-        rows={questions}
-        empty={<Empty title="No answers yet">Answer a question under Waiting.</Empty>}
-        columns={[
-          { title: "Question", cell: ({ text }) => text },
-          { title: "Asked by", cell: ({ from }) => from, wide: true },
-          { title: "State", cell: ({ state }) => <Badge>{state}</Badge> },
-          {
-            title: "Answer",
-            cell: ({ answer }) => (
-              <span class="mono">{JSON.stringify(answer)?.slice(0, 300) ?? "–"}</span>
-            ),
-          },
-          { title: "By", cell: ({ by, via }) => <span title={via}>{by ?? "–"}</span> },
-          { title: "When", cell: ({ closedAt }) => <Time at={closedAt} /> },
-          {
-            title: "Cause",
-            cell: (one) => (whyLink(one) ? <a href={whyLink(one)!}>Why?</a> : "–"),
-          },
-        ]}
-      />
-    </Card>
+    <Table
+      label="Answered questions"
+      rows={questions}
+      empty={<Empty title="No answers yet">Answer a question under Waiting.</Empty>}
+      columns={[
+        { title: "Question", cell: ({ text }) => text },
+        { title: "Asked by", cell: ({ from }) => from, wide: true },
+        { title: "State", cell: ({ verdict }) => <Badge>{verdict}</Badge> },
+        {
+          title: "Answer",
+          cell: ({ answer }) => (
+            <span class="mono">{JSON.stringify(answer)?.slice(0, 300) ?? "–"}</span>
+          ),
+        },
+        { title: "By", cell: ({ by, via }) => <span title={via}>{by ?? "–"}</span> },
+        { title: "When", cell: ({ closedAt }) => <Time at={closedAt} /> },
+        {
+          title: "Cause",
+          cell: (one) => (whyLink(one) ? <a href={whyLink(one)!}>Why?</a> : "–"),
+        },
+      ]}
+    />
   );
 }
 
 function Rules() {
   return (
-    <Card>
-      <Loaded of={useData("questions/rules", {})}>
-        {(rules) => (
-          <Table
-            label="Rules"
-            rows={rules}
-            empty={
-              <Empty title="No rules" command="plexus inbox rule set '*' --remind 4h">
-                A rule reminds of questions, or lets them expire.
-              </Empty>
-            }
-            columns={[
-              { title: "Asked by", cell: ({ from }) => from },
-              { title: "Remind every", cell: ({ remind }) => remind ?? "–" },
-              { title: "Expire after", cell: ({ expires }) => expires ?? "–" },
-              { title: "Answer then", cell: ({ otherwise }) => JSON.stringify(otherwise) ?? "–" },
-            ]}
-          />
-        )}
-      </Loaded>
-    </Card>
+    <Loaded of={useData("questions/rules", {})}>
+      {(rules) => (
+        <Table
+          label="Rules"
+          rows={rules}
+          empty={
+            <Empty title="No rules" command="plexus inbox rule set '*' --remind 4h">
+              A rule reminds of questions, or lets them expire.
+            </Empty>
+          }
+          columns={[
+            { title: "Asked by", cell: ({ from }) => from },
+            { title: "Remind every", cell: ({ remind }) => remind ?? "–" },
+            { title: "Expire after", cell: ({ expires }) => expires ?? "–" },
+            { title: "Answer then", cell: ({ otherwise }) => JSON.stringify(otherwise) ?? "–" },
+          ]}
+        />
+      )}
+    </Loaded>
   );
 }

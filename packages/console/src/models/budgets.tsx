@@ -25,9 +25,10 @@ export function BudgetTable({ rows }: { rows: Budgets | Budgets["rows"] }) {
       columns={[
         {
           title: "Budget",
-          cell: ({ name, exhausted }) => (
+          cell: ({ name, exhausted, used }) => (
             <>
               {name} {exhausted && <Badge>exhausted</Badge>}
+              {exhausted && used < 1 && <span class="muted"> too little left for a call</span>}
             </>
           ),
         },

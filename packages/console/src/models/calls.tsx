@@ -57,47 +57,45 @@ export function Calls() {
                 }}
               />
             )}
-            <Card>
-              <Table
-                label="Calls"
-                rows={page}
-                rowKey={({ id }) => id}
-                empty={
-                  page.names.agent.length > 0 ? (
-                    <Empty title="No call matches">Clear a filter.</Empty>
-                  ) : (
-                    <Empty title="No calls are logged" command={OPT_IN}>
-                      Agents that are started with this variable log each call with its prompt and
-                      answer. Usage counts without it.
-                    </Empty>
-                  )
-                }
-                columns={[
-                  {
-                    title: "Call",
-                    cell: ({ id }) => (
-                      <a class="mono" href={href(["models", id])}>
-                        {id.slice(0, 8)}
-                      </a>
-                    ),
-                  },
-                  { title: "When", cell: ({ at }) => <Time at={at} /> },
-                  { title: "Agent", cell: ({ agent }) => agent },
-                  { title: "Model", cell: ({ model }) => model ?? "–" },
-                  { title: "Outcome", cell: outcomeOf },
-                  { title: "Cache", wide: true, cell: ({ cache }) => cache ?? "–" },
-                  { title: "Time", number: true, wide: true, cell: ({ ms }) => duration(ms) },
-                  {
-                    title: "Tokens in / out",
-                    number: true,
-                    wide: true,
-                    cell: ({ usage }) =>
-                      `${count(usage.inputTokens)} / ${count(usage.outputTokens)}`,
-                  },
-                  { title: "Cost", number: true, cell: ({ costUsd }) => usd(costUsd) },
-                ]}
-              />
-            </Card>
+
+            <Table
+              label="Calls"
+              rows={page}
+              rowKey={({ id }) => id}
+              empty={
+                page.names.agent.length > 0 ? (
+                  <Empty title="No call matches">Clear a filter.</Empty>
+                ) : (
+                  <Empty title="No calls are logged" command={OPT_IN}>
+                    Agents that are started with this variable log each call with its prompt and
+                    answer. Usage counts without it.
+                  </Empty>
+                )
+              }
+              columns={[
+                {
+                  title: "Call",
+                  cell: ({ id }) => (
+                    <a class="mono" href={href(["models", id])}>
+                      {id.slice(0, 8)}
+                    </a>
+                  ),
+                },
+                { title: "When", cell: ({ at }) => <Time at={at} /> },
+                { title: "Agent", cell: ({ agent }) => agent },
+                { title: "Model", cell: ({ model }) => model ?? "–" },
+                { title: "Outcome", cell: outcomeOf },
+                { title: "Cache", wide: true, cell: ({ cache }) => cache ?? "–" },
+                { title: "Time", number: true, wide: true, cell: ({ ms }) => duration(ms) },
+                {
+                  title: "Tokens in / out",
+                  number: true,
+                  wide: true,
+                  cell: ({ usage }) => `${count(usage.inputTokens)} / ${count(usage.outputTokens)}`,
+                },
+                { title: "Cost", number: true, cell: ({ costUsd }) => usd(costUsd) },
+              ]}
+            />
           </>
         )}
       </Loaded>

@@ -1,5 +1,4 @@
 import {
-  Card,
   Empty,
   Filters,
   Loaded,
@@ -42,21 +41,17 @@ export function Models() {
 
 function Budgets() {
   return (
-    <Card>
-      <Loaded of={useData("models/budgets", { page: param("page") })}>
-        {(rows) => <BudgetTable rows={rows} />}
-      </Loaded>
-    </Card>
+    <Loaded of={useData("models/budgets", { page: param("page") })}>
+      {(rows) => <BudgetTable rows={rows} />}
+    </Loaded>
   );
 }
 
 function Breakers() {
   return (
-    <Card>
-      <Loaded of={useData("models/breakers", { page: param("page") })}>
-        {(rows) => <BreakerTable rows={rows} />}
-      </Loaded>
-    </Card>
+    <Loaded of={useData("models/breakers", { page: param("page") })}>
+      {(rows) => <BreakerTable rows={rows} />}
+    </Loaded>
   );
 }
 
@@ -69,34 +64,33 @@ function Usage() {
       <Filters>
         <Select name="day" label="Day (UTC)" options={days} />
       </Filters>
-      <Card>
-        <Loaded of={useData("models/usage", { day: param("day"), page: param("page") }, 10_000)}>
-          {(rows) => (
-            <Table
-              label="Usage"
-              rows={rows}
-              empty={
-                <Empty title="No model was used">
-                  {"Agents count here when they call openModels({ fleet: mesh })."}
-                </Empty>
-              }
-              columns={[
-                { title: "Agent", cell: ({ agent }) => agent },
-                { title: "Model", cell: ({ model }) => model },
-                { title: "Attempts", number: true, cell: ({ calls }) => count(calls) },
-                { title: "Failed", number: true, cell: ({ failed }) => count(failed) },
-                { title: "Tokens in", number: true, cell: ({ inputTokens }) => count(inputTokens) },
-                {
-                  title: "Tokens out",
-                  number: true,
-                  cell: ({ outputTokens }) => count(outputTokens),
-                },
-                { title: "Cost", number: true, cell: ({ nanoUsd }) => usd(nanoUsd / 1e9) },
-              ]}
-            />
-          )}
-        </Loaded>
-      </Card>
+
+      <Loaded of={useData("models/usage", { day: param("day"), page: param("page") }, 10_000)}>
+        {(rows) => (
+          <Table
+            label="Usage"
+            rows={rows}
+            empty={
+              <Empty title="No model was used">
+                {"Agents count here when they call openModels({ fleet: mesh })."}
+              </Empty>
+            }
+            columns={[
+              { title: "Agent", cell: ({ agent }) => agent },
+              { title: "Model", cell: ({ model }) => model },
+              { title: "Attempts", number: true, cell: ({ calls }) => count(calls) },
+              { title: "Failed", number: true, cell: ({ failed }) => count(failed) },
+              { title: "Tokens in", number: true, cell: ({ inputTokens }) => count(inputTokens) },
+              {
+                title: "Tokens out",
+                number: true,
+                cell: ({ outputTokens }) => count(outputTokens),
+              },
+              { title: "Cost", number: true, cell: ({ nanoUsd }) => usd(nanoUsd / 1e9) },
+            ]}
+          />
+        )}
+      </Loaded>
     </>
   );
 }

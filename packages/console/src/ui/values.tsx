@@ -3,7 +3,7 @@ import type { ComponentChildren } from "preact";
 export type Tone = "good" | "warn" | "bad" | "info" | "plain";
 
 const TONES: readonly (readonly [Tone, RegExp])[] = [
-  ["good", /^(ok|done|completed|succeeded|ready|closed|answered|active)$/],
+  ["good", /^(ok|done|completed|succeeded|ready|closed|answered|approved|active)$/],
   ["bad", /^(failed|error|dead|open|exhausted|halted|rejected|expired)$/],
   ["warn", /^(waiting|interrupted|input.required|retrying|paused|draining|half.open)$/],
   ["info", /^(running|working|claimed)$/],

@@ -1,4 +1,4 @@
-import { MeshError } from "@plexus/core";
+import { MeshError, approvalIn } from "@plexus/core";
 import { choicesOf, type AnswerOptions, type Question } from "@plexus/mesh";
 import { z } from "zod";
 import { personOf } from "../facade/inbox.ts";
@@ -14,7 +14,9 @@ function who({ viewer }: Act, force?: boolean): AnswerOptions & { by: string } {
 
 /** Reads are shared among viewers, and a choice's answer may name the viewer: so the browser gets only the labels. */
 function shown(question: Question) {
-  return { ...question, choices: choicesOf(question, "").map(({ label }) => label) };
+  const approved = question.state === "answered" ? approvalIn(question.answer) : undefined;
+  const verdict = approved === undefined ? question.state : approved ? "approved" : "rejected";
+  return { ...question, verdict, choices: choicesOf(question, "").map(({ label }) => label) };
 }
 
 export const questionRoutes = ({ mesh: { questions } }: Backend) => ({
