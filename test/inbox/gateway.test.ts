@@ -48,7 +48,7 @@ test("webhooks tell of a question until it expires, through a failure and a chan
   await using receiver = createServer((request, response) => {
     void json(request).then((body) => {
       if (requests++ > 0) got[request.url!]!.push(body);
-      response.writeHead(requests > 1 ? 200 : 503, { connection: "close" }).end();
+      return response.writeHead(requests > 1 ? 200 : 503, { connection: "close" }).end();
     });
   }).listen(0, "127.0.0.1");
   await once(receiver, "listening");

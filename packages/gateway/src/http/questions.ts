@@ -26,7 +26,7 @@ function action<Body extends AnswerOptions>(
 ) {
   return {
     summary,
-    body: z.preprocess((given) => given ?? {}, body as z.ZodType<AnswerOptions>),
+    body: z.preprocess((given) => given ?? {}, body),
     schema: body,
     act,
   };
@@ -82,7 +82,7 @@ export function mountQuestions(edge: Edge): void {
   for (const [name, { body, act }] of Object.entries(QUESTION_ACTIONS)) {
     app.post(`/questions/:id/${name}`, async (c) => {
       const { inbox } = await edge.caller(c);
-      const [id, given] = [c.req.param("id"), bodyAs(c, body)];
+      const [id, given] = [c.req.param("id"), bodyAs<z.ZodType<AnswerOptions>>(c, body)];
       return sendJson(
         c,
         200,

@@ -16,13 +16,13 @@ export class Refusals {
   }
 
   /** Never rejects. */
-  async note(error: unknown): Promise<void> {
-    if (!(error instanceof BudgetExceeded)) return;
-    const { budget, chain } = error.details as { budget: string; chain?: unknown };
+  async note(thrown: unknown): Promise<void> {
+    if (!(thrown instanceof BudgetExceeded)) return;
+    const { budget, chain } = thrown.details as { budget: string; chain?: unknown };
     if (chain !== undefined || this.#noted.has(budget)) return; // that of a request ends with it
     this.#noted.add(budget);
     setTimeout(() => this.#noted.delete(budget), QUIET_MS).unref();
-    await this.#bucket.put(keyOf(budget), error.need).catch(() => undefined);
+    await this.#bucket.put(keyOf(budget), thrown.need).catch(() => undefined);
   }
 }
 

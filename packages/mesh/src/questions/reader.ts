@@ -120,7 +120,6 @@ export class QuestionReader {
   }
 
   #promising(threads: readonly Thread[], state: string): Thread[] {
-    const asks = (one: Thread): boolean => isUnderWay(one) && !one.lacks;
     if (state === "open") return threads.filter(asks).toSorted(newestFirst);
     const noted = new Set(this.notes.all.map(({ id }) => markOf(id)));
     return threads
@@ -148,6 +147,7 @@ export class QuestionReader {
   }
 }
 
+const asks = (one: Thread): boolean => isUnderWay(one) && !one.lacks;
 const newestFirst = (a: Thread, b: Thread): number => b.at - a.at;
 const orderOf = (at: number, id: string): string =>
   `${String(Math.floor(at)).padStart(14, "0")}-${id}`;

@@ -128,12 +128,13 @@ export class Runs {
       for (const one of open) one.closed = { state: "withdrawn", at: one.askedAt };
     }
     const mark = markOf(digest(graph, thread));
-    return found.map((one) => ({
-      ...one,
-      graph,
-      thread,
-      id: mark + digest(graph, thread, one.key).slice(MARK),
-    }));
+    return found.map((one) =>
+      Object.assign(one, {
+        graph,
+        thread,
+        id: mark + digest(graph, thread, one.key).slice(MARK),
+      }),
+    );
   }
 
   /** Undefined: the thread has no such question. */

@@ -151,12 +151,19 @@ export class ThreadStore implements Checkpointer, PartitionTable {
     const info = await this.#ask(() => js.api(`STREAM.INFO.${store.journal}`, {}));
     const { last_seq: sequence } = info["state"] as { last_seq: number };
     if (after === undefined || sequence < after || sequence - after > MAX_BEHIND) {
-      return { threads: await Array.fromAsync(this.summaries()), sequence, all: true };
+      // A replica may not have the last records yet: the next call reads them again.
+      const sure = runtime.link.clustered ? Math.max(0, sequence - SUBJECTS) : sequence;
+      return { threads: await Array.fromAsync(this.summaries()), sequence: sure, all: true };
     }
     const subject = `${runtime.subjects.logOf(this.#contract.name).slice(0, -1)}>`;
     const changed = new Map<string, ThreadSummary>();
     for (let from = after + 1; from <= sequence;) {
       const batch = await this.#ask(() => js.batch(store.journal, subject, from, SUBJECTS));
+      if (batch.length === 0 && runtime.link.clustered) {
+        // Only the leader knows that there is no more.
+        const next = await this.#ask(() => js.next(store.journal, subject, from));
+        if (next) batch.push(next);
+      }
       for (const one of await this.#summarize(batch)) changed.set(one.thread, one);
       from = (batch.at(-1)?.sequence ?? sequence) + 1;
     }
