@@ -1,2 +1,3 @@
 export { defineMesh } from "./dev/mesh-file.ts";
 export type { AgentEntry, MeshDefinition } from "./dev/mesh-file.ts";
+export type { ScalePolicy } from "./scaling/policy.ts";

@@ -5,6 +5,7 @@ import type { GatewayOptions } from "@plexus/gateway";
 import { z } from "zod";
 import { UsageError } from "../terminal/exit-codes.ts";
 import { fileExists } from "../arguments/load-module.ts";
+import { policySchema, type ScalePolicy } from "../scaling/policy.ts";
 import { loadAfresh } from "./load-afresh.ts";
 
 /** One agent of a mesh file. */
@@ -17,6 +18,8 @@ export interface AgentEntry {
   readonly role?: Role;
   /** How many processes. Default 1. */
   readonly replicas?: number;
+  /** Has the autoscaler set the number of processes, in the place of `replicas`. */
+  readonly scale?: ScalePolicy;
   /** Added to the environment. */
   readonly env?: Readonly<Record<string, string>>;
   /** Arguments of the script. */
@@ -40,6 +43,8 @@ export interface MeshDefinition {
   readonly agents: Readonly<Record<string, AgentEntry>>;
   /** For `plexus gateway` and `plexus dev`. False: `plexus dev` runs none. */
   readonly gateway?: GatewayEntry | false;
+  /** `budget`: what all replicas with a `scale` may cost together at any moment. */
+  readonly autoscale?: { readonly budget?: number };
 }
 
 /**
@@ -66,10 +71,12 @@ const schema = z
         graphs: z.boolean().optional(),
         role: z.custom<Role>(isRole, 'must be made by role("name", { … })').optional(),
         replicas: z.int().min(1).max(MAX_REPLICAS).default(1),
+        scale: policySchema.optional(),
         env: z.record(z.string(), z.string()).default({}),
         args: z.array(z.string()).default([]),
       }),
     ),
+    autoscale: z.strictObject({ budget: z.number().positive().optional() }).optional(),
     // The gateway checks its own options.
     gateway: z
       .custom<GatewayEntry | false>(

@@ -1,0 +1,96 @@
+import { isToken, toMs, type Duration } from "@plexus/core";
+import { z } from "zod";
+
+/** How the autoscaler sizes one entry of a mesh file. */
+export interface ScalePolicy {
+  /** Default 1. From 0, a task or a schedule starts the first replica; a call does not. */
+  readonly min?: number;
+  readonly max: number;
+  /** The agents and entities whose load counts; a graph is `workflow-<name>`. Default: the entry's name. */
+  readonly agents?: readonly string[];
+  /** The one that asks for the most replicas wins. Default, without a schedule: `{ utilization: 0.7 }`. */
+  readonly target?: {
+    /** Tasks for each replica, those that run included. */
+    readonly backlog?: number;
+    /** What 95 % of tasks wait at most for a slot. */
+    readonly wait?: Duration;
+    /** The share of slots that is in use, above 0 and below 1. */
+    readonly utilization?: number;
+  };
+  /** Raises `min` from each time of `cron`. Default time zone: UTC. */
+  readonly schedule?: readonly {
+    readonly cron: string;
+    readonly for: Duration;
+    readonly timeZone?: string;
+    readonly min: number;
+  }[];
+  /** For how long a need must last. Default: up 2 s, down 1 min. */
+  readonly stabilize?: { readonly up?: Duration; readonly down?: Duration };
+  /** Most replicas that come or go within `every` (5 s). Default: up 4 or twice as many, down all. */
+  readonly step?: { readonly up?: number; readonly down?: number; readonly every?: Duration };
+  /** For how long there must be no work before the last replica goes. Default: `stabilize.down`. */
+  readonly zeroAfter?: Duration;
+  /** Each partition that would move adds this to `stabilize.down`. Default 1 s. */
+  readonly shardCost?: Duration;
+  /** Of one replica, in the unit of `autoscale.budget`. Default 1. */
+  readonly cost?: number;
+}
+
+const MAX_REPLICAS = 10_000;
+
+const milliseconds = z.custom<Duration>().transform((duration, context) => {
+  try {
+    return toMs(duration);
+  } catch {
+    context.addIssue({ code: "custom", message: 'must be milliseconds, or "500ms", "5s", "2m"' });
+    return z.NEVER;
+  }
+});
+const lasting = milliseconds.refine((ms) => ms > 0, "must be more than 0");
+const count = z.int().min(1).max(MAX_REPLICAS);
+
+export const policySchema = z
+  .strictObject({
+    min: z.int().min(0).default(1),
+    max: count,
+    agents: z.array(z.string().refine(isToken, "must be an agent's name")).min(1).optional(),
+    target: z
+      .strictObject({
+        backlog: z.number().positive().optional(),
+        wait: lasting.optional(),
+        utilization: z.number().positive().lt(1, "must be below 1: 0.7 is 70 %").optional(),
+      })
+      .default({}),
+    schedule: z
+      .array(
+        z.strictObject({
+          cron: z.string(),
+          for: lasting,
+          timeZone: z.string().default("UTC"),
+          min: count,
+        }),
+      )
+      .default([]),
+    stabilize: z
+      .strictObject({ up: milliseconds.default(2_000), down: milliseconds.default(60_000) })
+      .prefault({}),
+    step: z
+      .strictObject({ up: count.optional(), down: count.optional(), every: lasting.default(5_000) })
+      .prefault({}),
+    zeroAfter: milliseconds.optional(),
+    shardCost: milliseconds.default(1_000),
+    cost: z.number().min(0).default(1),
+  })
+  .refine(({ min, max }) => min <= max, { path: ["min"], error: "must not be above max" })
+  .refine(({ schedule, max }) => schedule.every(({ min }) => min <= max), {
+    path: ["schedule"],
+    error: "has a min above max",
+  })
+  .overwrite((policy) =>
+    policy.schedule.length > 0 || Object.values(policy.target).some(Boolean)
+      ? policy
+      : { ...policy, target: { utilization: 0.7 } },
+  );
+
+/** A policy as read: defaults filled in, durations in milliseconds. */
+export type Policy = z.output<typeof policySchema>;
