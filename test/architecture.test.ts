@@ -222,7 +222,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     terminal: [],
   },
   trading: {
-    demo: ["desk", "agents", "contracts", "analysis", "market", "base"],
+    demo: ["desk", "agents", "contracts", "books", "analysis", "market", "base"],
     desk: ["agents", "contracts", "books", "strategies", "analysis", "market", "base"],
     agents: ["contracts", "books", "strategies", "analysis", "market", "base"],
     contracts: ["books", "strategies", "analysis", "market", "base"],
