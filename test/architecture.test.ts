@@ -66,6 +66,7 @@ const CONSOLE_PAGES = [...new Set(sourcesOf("gateway").map(dirname))].filter((fo
  */
 const FOLDERS: Record<string, Record<string, string[]>> = {
   core: {
+    decisions: ["trust", "contracts", "json", "base"],
     roles: ["trust", "workspace", "contracts", "base"],
     workspace: ["contracts", "base"],
     trust: ["contracts", "wire", "base"],
@@ -83,6 +84,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     api: [
       ".",
       "audit",
+      "decisions",
       "calls",
       "figures",
       "tasks",
@@ -126,7 +128,8 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
       "membership",
       ...MESH_BASE,
     ],
-    workspace: ["partitions", ...MESH_BASE],
+    decisions: ["trust", ...MESH_BASE],
+    workspace: ["decisions", "partitions", ...MESH_BASE],
     entities: ["journals", "partitions", ...MESH_BASE],
     forgetting: ["journals", "threads", "partitions", "nats/streams", ...MESH_BASE],
     threads: ["partitions", ...MESH_BASE],
@@ -197,6 +200,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     agents: ["arguments", "processes", "terminal"],
     audit: ["arguments", "terminal"],
     auth: ["authority", "arguments", "terminal"],
+    decisions: ["arguments", "terminal"],
     "dead-letters": ["arguments", "terminal"],
     console: ["arguments", "processes", "terminal"],
     demo: ["console", "authority", "arguments", "processes", "terminal"],

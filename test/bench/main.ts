@@ -1,6 +1,7 @@
 import { parseArgs } from "node:util";
 import { callers } from "./callers.ts";
 import { consolePages } from "./console.ts";
+import { decide } from "./decide.ts";
 import { entities } from "./entities.ts";
 import { events } from "./events.ts";
 import { journal } from "./journal.ts";
@@ -39,6 +40,7 @@ const benches: Record<string, Bench> = {
   journal,
   replicate,
   workspace,
+  decide,
   workflow,
   runs,
   gateway,

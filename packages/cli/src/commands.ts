@@ -92,6 +92,10 @@ export const GROUPS: Readonly<Record<string, Readonly<Record<string, Entry>>>> =
       "list shared states and their values",
       async () => (await import("./mesh/state.ts")).stateCommand(),
     ],
+    decide: [
+      "show votes and their weights; verify a proof",
+      async () => (await import("./decisions/decide.ts")).decideCommand(),
+    ],
     audit: [
       "show who did what; verify and export the record",
       async () => (await import("./audit/audit.ts")).auditCommand(),

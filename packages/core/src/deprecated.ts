@@ -6,7 +6,7 @@ import {
   resolveConflict,
 } from "./workspace/machine.ts";
 import { normalizePath } from "./workspace/path.ts";
-import { rankedVoteWinner } from "./workspace/ranked-vote.ts";
+import { rankedVoteWinner } from "./decisions/ranked-vote.ts";
 import { assertStrategy } from "./workspace/strategy.ts";
 
 /** @deprecated Use {@link rankedVoteWinner}. */

@@ -114,8 +114,13 @@ export type { Conduct } from "./resilience/fault.ts";
 export { Leeway } from "./resilience/leeway.ts";
 export { ChunkSequence, CreditWindow } from "./wire/credit.ts";
 export type { ChunkVerdict } from "./wire/credit.ts";
-export { rankedVoteWinner } from "./workspace/ranked-vote.ts";
-export type { Ranking, VotingMethod } from "./workspace/ranked-vote.ts";
+export type { VotingRule } from "./decisions/count.ts";
+export type { ClosedDecision, DecisionRecord, DecisionVote } from "./decisions/decision.ts";
+export type { DecideOptions, Decider, Voter, VoterContext } from "./decisions/options.ts";
+export type { DecisionCheck } from "./decisions/proof.ts";
+export { BallotPaper, type DecisionProof } from "./decisions/records.ts";
+export { rankedVoteWinner } from "./decisions/ranked-vote.ts";
+export type { Ranking, VotingMethod } from "./decisions/ranked-vote.ts";
 export { assertCommit } from "./workspace/commit-check.ts";
 export { CommitAnswer, Workspaces } from "./workspace/contract.ts";
 export {

@@ -1,5 +1,6 @@
 import type { LocalWorkspaces } from "@plexus/workspace";
 import { Buckets } from "./state/bucket.ts";
+import { Decisions } from "./decisions/decisions.ts";
 import { Entities } from "./entities/entities.ts";
 import type { HostedEntity } from "./partitions/partition-host.ts";
 import { Journals } from "./journals/journals.ts";
@@ -31,6 +32,7 @@ export abstract class Features {
   #buckets: Buckets | undefined;
   #journals: Journals | undefined;
   #states: States | undefined;
+  #decisions: Decisions | undefined;
   #locks: Locks | undefined;
   #workspaces: WorkspaceStore | undefined;
 
@@ -81,6 +83,11 @@ export abstract class Features {
     return (this.#locks ??= new Locks(runtime, this.leases, queue, this.ended));
   }
 
+  get decisions(): Decisions {
+    const runtime = this.requireOpen();
+    return (this.#decisions ??= new Decisions(runtime));
+  }
+
   get states(): States {
     const runtime = this.requireOpen();
     return (this.#states ??= new States(runtime));
@@ -88,7 +95,7 @@ export abstract class Features {
 
   get workspaces(): LocalWorkspaces {
     const runtime = this.requireOpen();
-    return (this.#workspaces ??= new WorkspaceStore(runtime)).workspaces;
+    return (this.#workspaces ??= new WorkspaceStore(runtime, () => this.decisions)).workspaces;
   }
 
   protected runningTasks(): ReturnType<TaskRouter["running"]> | [] {
@@ -110,6 +117,7 @@ export abstract class Features {
       this.#buckets,
       this.#journals,
       this.#states,
+      this.#decisions,
       this.personalKeys,
       this.#workspaces,
     ];

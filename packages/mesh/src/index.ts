@@ -12,6 +12,14 @@ export type { DevMesh } from "./dev-mesh.ts";
 export type { MeshAgents } from "./api/agents.ts";
 export type { MeshAudit, ReadAuditOptions, VerifyAuditOptions } from "./api/audit.ts";
 export type { AuditOptions } from "./audit/policy.ts";
+export type {
+  FindDecisionOptions,
+  ListDecisionsOptions,
+  MeshDecisions,
+  VoterWeight,
+  WeightChange,
+} from "./api/decisions.ts";
+export { verifyDecision } from "./decisions/offline.ts";
 export { verifyAuditExport } from "./audit/offline.ts";
 export type { MeshEntities, RecordedEntityEvent } from "./api/entities.ts";
 export type { MeshTasks } from "./api/tasks.ts";

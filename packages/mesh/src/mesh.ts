@@ -3,6 +3,8 @@ import {
   token,
   type Agent,
   type Checkpointer,
+  type ClosedDecision,
+  type DecideOptions,
   type Entity,
   type Journal,
   MeshError,
@@ -17,6 +19,7 @@ import type { z } from "zod";
 import { Access } from "./access.ts";
 import { createAgents, type MeshAgents } from "./api/agents.ts";
 import { MeshAudit } from "./api/audit.ts";
+import { MeshDecisions } from "./api/decisions.ts";
 import { EarlierNames } from "./api/earlier-names.ts";
 import { MeshQuestions } from "./api/questions.ts";
 import { MeshQueues } from "./api/queues.ts";
@@ -95,6 +98,8 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
   readonly topics: MeshTopics;
   /** Who did what: recorded, read, verified and exported. */
   readonly audit: MeshAudit;
+  /** What was decided by votes, and how much each voter counts. */
+  readonly decisions: MeshDecisions;
   /** Spans of your own, and the traces that the broker keeps. */
   readonly traces: MeshTraces;
   /** The inbox: all that waits for a person. */
@@ -121,6 +126,7 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
     this.audit = new MeshAudit(session);
     this.traces = new MeshTraces(session);
     this.questions = new MeshQuestions(session, this);
+    this.decisions = new MeshDecisions(session);
     this.tokens = new MeshTokens(session);
     this.entities = new MeshEntities(session);
     this.mesh = session.mesh;
@@ -318,6 +324,15 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
   /** The locks that a process holds or waits for, and what for. */
   locks(): Promise<LockInfo[]> {
     return this.#session.explained(this.#session.locks.list());
+  }
+
+  /** Asks agents, models or people, each on its own, and counts their signed ballots. If no answer wins, `status` is `undecided`. */
+  async decide<const Value = unknown, Question = unknown>(
+    question: Question,
+    options: DecideOptions<Value, Question>,
+  ): Promise<ClosedDecision<Value>> {
+    const decision = this.#session.decisions.decide(question, options as DecideOptions, this);
+    return decision as Promise<ClosedDecision<Value>>;
   }
 
   /** Stands for election: of all processes of the mesh that do, for one name, one runs `onElected` at a time. */

@@ -58,6 +58,8 @@ export { network } from "./patterns/network.ts";
 export type { NetworkAgentSpec, NetworkChannels, NetworkOptions } from "./patterns/network.ts";
 export { sequential } from "./patterns/sequential.ts";
 export type { SequentialOptions } from "./patterns/sequential.ts";
+export { decideNode, type DecideNodeOptions } from "./remote/decide-node.ts";
+export { vote, type VoteOptions } from "./patterns/vote.ts";
 export { concurrent } from "./patterns/concurrent.ts";
 export type {
   AggregateInput,

@@ -26,6 +26,7 @@ const EXIT_OF: Record<ErrorCode, ExitCode> = {
   NO_TOPIC: EXIT.notFound,
   NO_TRACE: EXIT.notFound,
   NO_JOURNAL: EXIT.notFound,
+  NO_DECISION: EXIT.notFound,
   NO_FILE: EXIT.notFound,
   NOT_CONNECTED: EXIT.unavailable,
   UNAUTHORIZED: EXIT.unavailable,

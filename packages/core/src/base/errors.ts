@@ -19,6 +19,7 @@ export const ERROR_CODES = {
   },
   NO_SCHEDULE: { retryable: false, meaning: "No such schedule: never set, or removed." },
   NO_JOURNAL: { retryable: false, meaning: "No such journal: nothing was ever recorded there." },
+  NO_DECISION: { retryable: false, meaning: "No such decision: never asked, or no longer kept." },
   NO_FILE: {
     retryable: false,
     meaning: "No such file, or version of it, in this workspace.",

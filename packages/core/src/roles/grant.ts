@@ -10,6 +10,7 @@ export const OPERATIONS = [
   "read-schedules",
   "tail",
   "audit",
+  "decisions",
   "questions",
   "tokens",
   "verify-tokens",
@@ -35,6 +36,8 @@ export const RIGHTS = {
   replicates: ["machine"],
   locks: ["lock"],
   leases: ["lease"],
+  decides: ["decision"],
+  votes: ["decision"],
   drains: ["agent", "entity", "graph", "workspaces"],
   deadLetters: ["agent"],
   operates: ["operation"],
@@ -105,7 +108,7 @@ export function lineOf({ right, kind, name, only, where, follower }: Grant): str
   if (kind === "graph") thing = name.slice(GRAPH_PREFIX.length);
   else if (kind === "workspaces") thing = '"workspaces"';
   else if (kind === "bucket") thing = `{ bucket: "${name}" }`;
-  else if (["lock", "lease", "operation"].includes(kind)) thing = JSON.stringify(name);
+  else if (["lock", "lease", "decision", "operation"].includes(kind)) thing = JSON.stringify(name);
   if (only) thing = `only(${thing}, "${only.join('", "')}")`;
   if (where) thing = `only(${thing}, ${JSON.stringify(where)})`;
   if (follower) thing = `{ source: ${thing}, name: "${follower}" }`;

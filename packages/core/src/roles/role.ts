@@ -6,6 +6,7 @@ import { assertParts } from "../contracts/declaration.ts";
 import type { Entity } from "../contracts/entity.ts";
 import type { Journal } from "../contracts/journal.ts";
 import type { StateMachine } from "../contracts/state-machine.ts";
+import { protectionIn, type Protected } from "../contracts/protection.ts";
 import type { State } from "../contracts/state.ts";
 import type { Topic } from "../contracts/topic.ts";
 import {
@@ -68,6 +69,10 @@ export interface RoleSpec {
   readonly locks?: readonly string[];
   /** Names of leases and elections; `*` for all. */
   readonly leases?: readonly string[];
+  /** Topics of decisions: asks, reads and reports outcomes. */
+  readonly decides?: readonly (string | (Protected & { readonly topic: string }))[];
+  /** Topics of decisions: casts ballots in its own name, and reads none. */
+  readonly votes?: readonly string[];
   /** Shares breakers, rate limits, budgets, usage and the cache of models. */
   readonly models?: boolean;
   readonly drains?: readonly Hostable[];
@@ -144,6 +149,7 @@ function takes(right: Right, { kind }: Resource): boolean {
 
 function read(where: string, right: Right, entry: unknown): Resource {
   if (right === "locks" || right === "leases") return readName(where, RIGHTS[right][0], entry);
+  if (right === "decides" || right === "votes") return readDecisions(where, entry);
   if (right === "operates") {
     if (OPERATIONS.includes(entry as Operation))
       return { kind: "operation", name: entry as Operation };
@@ -155,6 +161,18 @@ function read(where: string, right: Right, entry: unknown): Resource {
   if (source === undefined)
     throw invalid(`${where} takes { source, name }. To follow without a name, use reads.`);
   return { ...readContract(where, right, source), follower: token(`${where}: name`, name) };
+}
+
+function readDecisions(where: string, entry: unknown): Resource {
+  const spec = (typeof entry === "object" && entry ? entry : { topic: entry }) as Protected & {
+    topic: string;
+  };
+  demandKeys(where, spec, ["topic", "protection"]);
+  return {
+    kind: "decision",
+    name: token(`${where}: topic`, spec.topic),
+    ...protectionIn(where, spec),
+  };
 }
 
 function readName(where: string, kind: "lock" | "lease", name: unknown): Resource {

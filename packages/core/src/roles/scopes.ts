@@ -16,6 +16,8 @@ type Scopes = Record<string, ScopeAccess>;
 const ACCESS: Partial<Record<Right, ScopeAccess>> = {
   hosts: "serve",
   drains: "serve",
+  decides: "serve",
+  votes: "write",
   calls: "write",
   submits: "write",
   deadLetters: "serve", // a retry queues the task in its submitter's name
@@ -31,6 +33,7 @@ const ACCESS: Partial<Record<Right, ScopeAccess>> = {
 
 const OF_OPERATORS: Partial<Record<Operation, Scopes>> = {
   observe: Object.fromEntries(OBSERVED_BUCKETS.map((name) => [`bucket:${name}`, "read"])),
+  decisions: { "decision:*": "read" },
   drain: { "agent:*": "serve" },
   questions: { "bucket:+questions": "write" },
   tokens: { "bucket:+tokens": "write" },

@@ -127,6 +127,8 @@ export class Channels {
       case "log":
       case "snap":
         return ["record", agent, "serve"];
+      case "ballot":
+        return ["record", `decision:${name}`, rest[1] === "b" ? "write" : "serve"];
       case "blob":
         return ["record", "agent:workspace", "write"];
       case "journal":

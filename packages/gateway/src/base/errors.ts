@@ -36,6 +36,7 @@ const CODES: Readonly<Record<number, readonly ErrorCode[]>> = {
     "NO_TRACE",
     "NO_SCHEDULE",
     "NO_JOURNAL",
+    "NO_DECISION",
     "NO_FILE",
     "NO_RUN",
     "NO_QUESTION",

@@ -57,6 +57,8 @@ function grantsFor(grant: Grant, write: boolean): Grant[] {
     case "journal":
     case "state":
       return as("reads");
+    case "decision":
+      return [{ right: "operates", kind: "operation", name: "decisions" }];
     case "bucket":
       return write && STEERED.has(grant.name) ? as("writes") : [];
     default:

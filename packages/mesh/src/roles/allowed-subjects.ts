@@ -3,11 +3,13 @@ import { createSubjects, isIsolated, type Isolation, type Subjects } from "@plex
 /** Collects the subjects of one role. */
 export class AllowedSubjects {
   readonly mesh: string;
+  readonly principal: string;
   readonly published = new Set<string>();
   readonly subscribed = new Set<string>();
   readonly #isolated: Isolation;
 
-  constructor(mesh: string, isolated: Isolation) {
+  constructor(mesh: string, isolated: Isolation, principal: string) {
+    this.principal = principal;
     this.mesh = mesh;
     this.#isolated = isolated;
   }

@@ -64,7 +64,7 @@ export async function checkRole(
   rules.set("create streams", (allow) => allow.request("STREAM.CREATE", "*"));
   rules.set("read the answers to others", (allow) => allow.subscribe(`_INBOX.${mesh.mesh}.*.>`));
   const rights = [...rules].map(([right, rule]) => {
-    const allow = new AllowedSubjects(mesh.mesh, isolated);
+    const allow = new AllowedSubjects(mesh.mesh, isolated, principal);
     rule(allow);
     const publish = [...allow.published].filter(isHarmless).map((one) => inDomain(one, domain));
     return { right, publish, subscribe: [...allow.subscribed] };

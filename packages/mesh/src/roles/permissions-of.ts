@@ -28,7 +28,7 @@ export function permissionsOf(role: Role, scope: RoleScope): RolePermissions {
   const { mesh = "plexus", principal, isolated = false, domain } = scope ?? {};
   if (principal !== "{{name()}}") token("Principal", principal);
   if (domain !== undefined) token("JetStream domain", domain);
-  const allow = new AllowedSubjects(token("Mesh name", mesh), isolationFrom(isolated));
+  const allow = new AllowedSubjects(token("Mesh name", mesh), isolationFrom(isolated), principal);
   if (role.name === ADMIN.name) return { publish: [">"], subscribe: [">"] };
   join(allow, principal);
   for (const grant of role.grants) permit(allow, grant);

@@ -4,6 +4,7 @@ import type { Mesh } from "../mesh.ts";
 import { sessionOf } from "../session-of.ts";
 import { JetStream } from "../nats/jetstream/jetstream.ts";
 import { AuditStore } from "../nats/stores/audit-store.ts";
+import { BallotStore } from "../nats/stores/ballot-store.ts";
 import { BlobStore } from "../nats/stores/blob-store.ts";
 import { openBucket } from "../nats/stores/bucket-store.ts";
 import { JournalStore } from "../nats/stores/journal-store.ts";
@@ -131,6 +132,8 @@ function create(session: Session, js: JetStream, store: Store): Promise<unknown>
   const { name } = store;
   const schema = z.never();
   switch (store.kind) {
+    case "ballots":
+      return new BallotStore(link, subjects.mesh).open();
     case "blobs":
       return new BlobStore(js, link, subjects).open();
     case "leases":

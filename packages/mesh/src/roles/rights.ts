@@ -115,6 +115,14 @@ const RULES: Readonly<Record<Right, Rule>> = {
     allow.watchedBucket("locks", "*"); // tickets have random keys
   },
   leases: (allow, grant) => allow.lease(keyOf(grant)),
+  decides(allow, { name }) {
+    allow.read(`${allow.mesh}-ballots`);
+    allow.publish(`${allow.mesh}.ballot.${name}.>`);
+  },
+  votes(allow, { name }) {
+    allow.request("STREAM.INFO", `${allow.mesh}-ballots`);
+    allow.publish(`${allow.mesh}.ballot.${name}.b.*.*.${allow.principal}`);
+  },
   drains: (allow, { name }) => drain(allow, name),
   deadLetters(allow, grant) {
     const { root, stream } = allow.home(grant.name);
@@ -135,6 +143,7 @@ const OPERATIONS: Readonly<Record<Operation, (allow: AllowedSubjects, mesh: stri
   observe(allow) {
     for (const name of OBSERVED_BUCKETS) allow.watchedBucket(name);
   },
+  decisions: (allow, mesh) => allow.read(`${mesh}-ballots`),
   drain: (allow) => drain(allow, "*"),
   halt(allow, mesh) {
     allow.publish(`$KV.${mesh}-registry.halts`);

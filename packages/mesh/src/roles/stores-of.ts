@@ -9,6 +9,7 @@ export interface Store extends Pick<Grant, "name" | (typeof SETTINGS)[number]> {
     | "tasks"
     | "records"
     | "blobs"
+    | "ballots"
     | "leases"
     | "audit"
     | "traces"
@@ -80,6 +81,8 @@ function needs(grant: Grant): Store[] {
     case "state":
     case "bucket":
       return [{ ...grant, kind }];
+    case "decision":
+      return [{ kind: "ballots", name: "" }];
     case "lock":
       return [LOCKS];
     case "operation":

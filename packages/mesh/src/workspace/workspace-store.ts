@@ -1,4 +1,4 @@
-import { Workspaces, escapeKey, partitionOf } from "@plexus/core";
+import { Workspaces, escapeKey, isMeshError, partitionOf, type DecideOptions } from "@plexus/core";
 import {
   LocalWorkspaces,
   type ContentStore,
@@ -6,6 +6,7 @@ import {
   type WorkspaceMesh,
   type WorkspaceRecords,
 } from "@plexus/workspace";
+import type { Decisions } from "../decisions/decisions.ts";
 import { Deadline } from "../runtime/deadline.ts";
 import type { Logger } from "../base/log.ts";
 import { isNoStream } from "../nats/jetstream/error.ts";
@@ -19,14 +20,18 @@ import { demandAgreement, runtimeOf } from "../runtime/isolation.ts";
 import { EntityStore } from "../nats/stores/entity-store.ts";
 
 const TIMEOUT_MS = 30_000;
+const VOTES = "workspace"; // the topic of decisions
+const VOTE_MS = 2_000; // the workspace's other commands wait meanwhile
 const BATCH = 256; // records
 
 /** Where the workspaces of a mesh are kept: contents in a stream of their own, commits in the journal of entities. */
 export class WorkspaceStore extends StoreClient<BlobStore> implements WorkspaceMesh {
   readonly workspaces = new LocalWorkspaces(this);
   readonly #ended = new AbortController();
+  readonly #decisions: () => Decisions;
+  #votesRefused = false;
 
-  constructor(runtime: Runtime) {
+  constructor(runtime: Runtime, decisions: () => Decisions) {
     const { link, subjects, client } = runtime;
     const js = new JetStream(link, `${subjects.inbox(client)}.wsjs`);
     const store = new BlobStore(js, link, subjects);
@@ -35,6 +40,7 @@ export class WorkspaceStore extends StoreClient<BlobStore> implements WorkspaceM
       return store.open();
     };
     super(runtimeOf(runtime, Workspaces.name), js, store, { reopen, patienceMs: TIMEOUT_MS });
+    this.#decisions = decisions;
   }
 
   get log(): Logger {
@@ -55,6 +61,20 @@ export class WorkspaceStore extends StoreClient<BlobStore> implements WorkspaceM
     },
     get: (name) => this.retryUntilDecided(() => this.store.get(name)),
   };
+
+  async decide(question: string, options: DecideOptions): Promise<unknown> {
+    const decisions = this.#decisions();
+    if (this.#votesRefused || !decisions.mayDecide(VOTES)) return undefined;
+    try {
+      const signal = AbortSignal.timeout(VOTE_MS);
+      return (await decisions.decide(question, { ...options, topic: VOTES, signal })).value;
+    } catch (error) {
+      this.#votesRefused =
+        isMeshError(error, "UNAUTHORIZED") || isMeshError(error, "LIMIT_EXCEEDED");
+      this.log.warn({ err: error }, "a vote is counted without a proof");
+      return undefined;
+    }
+  }
 
   records(workspace: string): WorkspaceRecords {
     const { js } = this;

@@ -1,4 +1,10 @@
-import type { Duration, RecordedEvent, WorkspaceState, Workspaces } from "@plexus/core";
+import type {
+  DecideOptions,
+  Duration,
+  RecordedEvent,
+  WorkspaceState,
+  Workspaces,
+} from "@plexus/core";
 import type { z } from "zod";
 import type { ContentName } from "./content-name.ts";
 
@@ -17,6 +23,8 @@ export interface WorkspaceMesh {
   readonly ended: AbortSignal;
   readonly contents: ContentStore;
   records(workspace: string): WorkspaceRecords;
+  /** The winner of a vote, which the mesh stores with its proof; undefined: it cannot store one. */
+  decide?(question: string, options: DecideOptions): Promise<unknown>;
 }
 
 /** Contents of files, by their hashes. */

@@ -153,6 +153,8 @@ test("agents vote, and the first among their candidates is committed", async () 
     resolve: { strategy: "vote", voters: 3 },
   });
   expect(conflicts[0]!.resolved).toMatchObject({ by: "vote", decisions: [{ winner: "ours" }] });
+  const { decisions } = await meshes.join();
+  expect(await decisions.list()).toMatchObject([{ topic: "workspace", value: "ours" }]);
   expect(conflicts[0]!.resolved!.ballots).toHaveLength(3);
   expect((await ada.read("plan.md")).text).toBe("bob's\n");
   await Promise.all(judges.map((judge) => judge.close()));

@@ -3,7 +3,6 @@ import {
   clashesOf,
   assertCommit,
   assertStrategy,
-  rankedVoteWinner,
   filesOf,
   findFile,
   isMeshError,
@@ -26,6 +25,7 @@ import {
   type Verdict,
   type WorkspaceState,
 } from "@plexus/core";
+import { winnerOf } from "./vote.ts";
 import { mergeLines, textOf } from "../base/text-merge.ts";
 import { WorkspaceJournal, changeIn } from "../journal/journal.ts";
 import type { CommandContext, WorkspaceHandlers } from "../base/mesh-port.ts";
@@ -39,8 +39,6 @@ const MAX_WORDS = 200; // characters of a message that a note repeats
 const MAX_WALK = 10_000; // commits of one file that a base may be behind
 const PAGE = 256 * 1024; // bytes of one answer to a listing, a bucket more at most
 const FILE = 160; // bytes of a file in it, without its path
-/** Of a vote that is a tie: what is there stays. */
-const CANDIDATES = ["theirs", "merged", "ours"];
 
 /** The commands of workspaces, as the owner of one executes them: one at a time. */
 export function workspaceHandlers(services: WorkspaceServices): WorkspaceHandlers {
@@ -74,17 +72,8 @@ export function workspaceHandlers(services: WorkspaceServices): WorkspaceHandler
 
   /** Counts the ballots of a vote. */
   const count = async (context: CommandContext, conflict: OpenConflict): Promise<CommitAnswer> => {
-    const { clashes, ballots } = conflict;
-    const contested = clashes.filter(({ strategy }) => strategy.strategy === "vote");
-    const candidates = CANDIDATES.filter(
-      (name) => name !== "merged" || contested.every(({ merged }) => merged !== undefined),
-    );
-    const rankings = ballots.map(({ ranking }) => ranking);
-    const winner = rankedVoteWinner(
-      candidates,
-      rankings,
-      contested[0]?.strategy.method,
-    ) as Decision["winner"];
+    const contested = conflict.clashes.filter(isVote);
+    const winner = await winnerOf(services.mesh, context.key, conflict, contested);
     const decided = (outcome: Decision["winner"]): Promise<CommitAnswer> => {
       const decisions = contested.map(({ path }) => ({ path, winner: outcome }));
       return decide(context, conflict, "vote", decisions);

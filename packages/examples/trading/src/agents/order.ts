@@ -4,6 +4,7 @@ import { bookKey, type Order } from "../strategies/decision.ts";
 import { fill } from "../books/fill.ts";
 import type { LargeOrder } from "../contracts/large-order-graph.ts";
 import { nowMicros } from "../base/micros.ts";
+import { isVotedDownOn } from "./order-vote.ts";
 import type { Part } from "./part.ts";
 import { since, type Station } from "./station.ts";
 import { troubled } from "./trouble.ts";
@@ -64,6 +65,7 @@ export function openOrder(station: Station): Part {
     const approvals = new ApprovalDesk(station);
     const graph = largeOrderGraph({
       execute,
+      votedDown: (order, opinions, signal) => isVotedDownOn(mesh, order, opinions, signal),
       async refuse(order, reason, signal) {
         const { id } = order;
         const answer = await mesh

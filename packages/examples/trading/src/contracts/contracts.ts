@@ -135,3 +135,6 @@ export const Adviser = agent("adviser", {
 
 /** Name of the graph that large orders pass. */
 export const LARGE_ORDER = "large-order";
+
+/** The topic of the analysts' decisions. */
+export const ORDER_VOTES = "large-orders";

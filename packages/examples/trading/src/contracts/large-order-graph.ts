@@ -29,8 +29,10 @@ import { reviewedProposal, approvalQuestion } from "../books/order-story.ts";
 /** Why a large order is refused. */
 type Refusal = "voted-down" | "not-approved";
 
-/** What becomes of an order in the end. Both know an order by its id: told again, they answer as before. */
+/** What becomes of an order in the end. Each knows an order by its id: told again, it answers as before. */
 export interface Endings {
+  /** Puts the opinions to a decision of the mesh. Default: they are counted here, without a proof. */
+  votedDown?(order: Order, opinions: readonly Opinion[], signal: AbortSignal): Promise<boolean>;
   execute(order: Order, signal: AbortSignal): Promise<OrderAnswer>;
   refuse(order: Order, reason: Refusal, signal: AbortSignal): Promise<OrderAnswer>;
 }
@@ -72,7 +74,8 @@ export function largeOrderGraph(
       "vote",
       async ({ order, opinions, review }, ctx) => {
         await ctx.effect("why", () => reviewedProposal(order, review, opinions));
-        if (isVotedDown(opinions)) return new Command({ goto: "refuse" });
+        const down = await endings.votedDown?.(order, opinions, ctx.signal);
+        if (down ?? isVotedDown(opinions)) return new Command({ goto: "refuse" });
         return new Command({ goto: review.approval ? "approve" : "execute" });
       },
       { ends: ["approve", "execute", "refuse"] },

@@ -4,6 +4,7 @@ import {
   agents,
   entities,
   LARGE_ORDER,
+  ORDER_VOTES,
   OrderDesk,
   Portfolio,
   Risk,
@@ -30,6 +31,7 @@ export const roles: readonly Role[] = [
   ),
   seat("order", {
     hosts: [largeOrders],
+    decides: [ORDER_VOTES],
     runs: [largeOrders],
     commands: [only(Risk, "assess", "refuse"), only(Portfolio, "record")],
     publishes: [ApprovalRequests],

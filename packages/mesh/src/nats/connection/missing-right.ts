@@ -66,6 +66,8 @@ export function rightToSubject(
       return name === "state" ? named("state", part, "reads") : to(part, "hosts");
     case "pbft":
       return meant(`take part in machine ${name}`, named("machine", name, "replicates"));
+    case "ballot":
+      return named("decision", name, part === "b" ? "votes" : "decides");
     case "blob":
       return to(Workspaces.name, "writes");
     case "kv":
@@ -123,6 +125,14 @@ function toOwnStream(verb: string, stream: string): MissingRight | undefined {
   const [part, owner] = stream.split("~");
   const of = owner === undefined ? "" : ` of ${owner}`;
   switch (part) {
+    case "ballots": {
+      const { lines } = named("decision", "<the topic>", "decides", "votes");
+      const reading = toOperate("decisions").lines;
+      return {
+        lines: verb === "STREAM.INFO" ? [...reading, ...lines] : reading,
+        meaning: "use decisions",
+      };
+    }
     case "tasks":
     case "results":
     case "effects":

@@ -1,0 +1,74 @@
+import { sign, verify } from "node:crypto";
+import { canonicalJson } from "../json/canonical-json.ts";
+import { allowedUntil } from "../trust/directory.ts";
+import { bytesOf, label, newSecret, publicKeyOf, signingKey, verifyingKey } from "../trust/keys.ts";
+import type { Verifier } from "../trust/verifier.ts";
+
+/** What each record of a decision ends with. */
+export interface Signed {
+  readonly at: number;
+  readonly signer: string;
+  readonly signature: string;
+}
+
+/** An identity, or a key that a process has made for itself. */
+export interface RecordSigner {
+  readonly name: string;
+  sign(purpose: string, bytes: Uint8Array): Uint8Array;
+}
+
+const PURPOSE = "decision";
+const KEY = "key=";
+
+export function newSigner(): RecordSigner {
+  const secret = newSecret();
+  const key = signingKey(secret);
+  return {
+    name: KEY + publicKeyOf(secret),
+    sign: (purpose, bytes) => sign(null, Buffer.concat([label(purpose), bytes]), key),
+  };
+}
+
+/** True for a signer that no authority vouches for. */
+export function isBareKey(signer: string): boolean {
+  return signer.startsWith(KEY);
+}
+
+export function signRecord<const Body extends { readonly kind: string }>(
+  signer: RecordSigner,
+  body: Body,
+  at: number,
+): Body & Signed {
+  const record = { ...body, at, signer: signer.name };
+  const signature = signer.sign(PURPOSE, Buffer.from(canonicalJson(record)));
+  return { ...record, signature: Buffer.from(signature).toString("base64url") };
+}
+
+/**
+ * True if the signer that a record names has signed exactly this.
+ * @param topic a principal's role must also decide in this topic
+ */
+export function isSigned(
+  { signature, ...record }: Signed,
+  verifier: Verifier | undefined,
+  topic?: string,
+): boolean {
+  try {
+    const bytes = Buffer.from(canonicalJson(record));
+    const proof = bytesOf(signature);
+    if (proof.toString("base64url") !== signature) return false;
+    if (isBareKey(record.signer)) {
+      const key = verifyingKey(record.signer.slice(KEY.length));
+      return verify(null, Buffer.concat([label(PURPOSE), bytes]), key, proof);
+    }
+    if (verifier === undefined) return false;
+    const { name, role, signedAt } = verifier.verify(PURPOSE, bytes, proof);
+    if (name !== record.signer) return false;
+    return (
+      topic === undefined ||
+      allowedUntil(verifier.directory, role, `decision:${topic}`, "serve") > signedAt
+    );
+  } catch {
+    return false;
+  }
+}

@@ -1,0 +1,209 @@
+import {
+  BallotPaper,
+  MeshError,
+  isMeshError,
+  jsonDigest,
+  quote,
+  raceSignal,
+  token,
+  type DecisionRecord,
+} from "@plexus/core";
+import { seatsOf, termsFor, weightOf, type Standing } from "@plexus/core/decisions";
+import { z } from "zod";
+import { explained, normalised } from "../decisions/answers.ts";
+import { recordIn, topicOf } from "../decisions/ballot-box.ts";
+import { keys } from "../decisions/keys.ts";
+import { Poll } from "../decisions/poll.ts";
+import { DEFAULT_TOPIC } from "../decisions/terms.ts";
+import { demandKey } from "../runtime/key.ts";
+import type { Session } from "../session.ts";
+
+interface Abortable {
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** Where a decision is looked for. */
+export interface FindDecisionOptions extends Abortable {
+  /** Default: any. */
+  readonly topic?: string | undefined;
+}
+
+/** Options of {@link MeshDecisions.list}. */
+export interface ListDecisionsOptions extends FindDecisionOptions {
+  /** Only the closed decisions of this thread. */
+  readonly thread?: string | undefined;
+  /** Only the closed decisions of the task or call with this id. */
+  readonly handled?: string | undefined;
+  /** Default 20, at most 1,000. */
+  readonly limit?: number | undefined;
+}
+
+/** How much a voter counts in a topic. Older outcomes count less in `right` and `wrong`. */
+export interface VoterWeight {
+  readonly voter: string;
+  readonly weight: number;
+  readonly right: number;
+  readonly wrong: number;
+}
+
+/** A reported outcome, and what each of its voters weighed afterwards. */
+export interface WeightChange {
+  readonly decision: string;
+  readonly answer: unknown;
+  readonly by: string;
+  readonly at: number;
+  readonly voters: readonly { voter: string; right: boolean; weight: number }[];
+}
+
+const Named = z.object({ id: z.string().max(1_024) });
+
+/** The decisions of a mesh, and the weights of their voters. */
+export class MeshDecisions {
+  readonly #session: Session;
+
+  constructor(session: Session) {
+    this.#session = session;
+  }
+
+  /** Who this process signs as: the name in its identity, else a key that lasts as long as this connection. */
+  get signer(): string {
+    return this.#session.decisions.signer.name;
+  }
+
+  /** Reads and checks a decision. Rejects with `NO_DECISION`, or `UNTRUSTED` if its records do not hold. */
+  get(id: string, { topic, signal }: FindDecisionOptions = {}): Promise<DecisionRecord> {
+    return raceSignal(
+      this.#find(id, topic).then((poll) => poll.read()),
+      signal,
+    );
+  }
+
+  /** The newest first, without those whose records do not hold. */
+  async list(options: ListDecisionsOptions = {}): Promise<DecisionRecord[]> {
+    const { thread, handled, signal } = options;
+    const topic = options.topic === undefined ? "*" : token("Topic", options.topic);
+    const key =
+      (thread ?? handled) === undefined
+        ? keys.motion(topic)
+        : keys.closings(topic, thread, handled);
+    const newest = this.#session.decisions.newest(key, limitOf(options), (stored) => {
+      const named = recordIn(stored, Named);
+      return named && { id: named.id, topic: topicOf(stored.subject) };
+    });
+    const found: DecisionRecord[] = [];
+    for (const one of await raceSignal(newest, signal)) {
+      try {
+        found.push(await this.get(one.id, { topic: one.topic, signal }));
+      } catch (error) {
+        if (!isMeshError(error, "UNTRUSTED") && !isMeshError(error, "NO_DECISION")) throw error;
+      }
+    }
+    return found;
+  }
+
+  /**
+   * Signs and stores this process's own ballot; null abstains. Rejects with `DUPLICATE` if the broker has one for the seat,
+   * `DEADLINE_EXCEEDED`, `UNAUTHORIZED` if the seat is another signer's, or `INVALID_INPUT`.
+   */
+  async cast(
+    paper: BallotPaper,
+    answer: unknown,
+    { why, signal }: Abortable & { readonly why?: string } = {},
+  ): Promise<void> {
+    const box = this.#session.decisions;
+    if (!BallotPaper.safeParse(paper).success) {
+      throw new MeshError(
+        "INVALID_INPUT",
+        "cast() takes the BallotPaper that a voter with a signer is called with.",
+      );
+    }
+    const { motion, voter } = paper;
+    const seat = seatsOf(motion).find((one) => one.voter === voter);
+    const which = `Seat ${quote(voter)} of decision ${quote(motion.id)}`;
+    if (seat?.signer !== this.signer)
+      throw new MeshError("UNAUTHORIZED", `${which} is not for ${this.signer}.`);
+    if (seat !== motion.judge && Date.now() > motion.deadline)
+      throw new MeshError("DEADLINE_EXCEEDED", `${which} is past its deadline.`);
+    const digest = jsonDigest(motion);
+    const said = explained(termsFor(motion, voter), { answer, why });
+    const ballot = box.sign({ kind: "ballot", motion: digest, voter, ...said });
+    if (await raceSignal(box.put(keys.seat({ motion, digest }, seat), ballot), signal)) return;
+    throw new MeshError("DUPLICATE", `${which} has a ballot already.`);
+  }
+
+  /** Tells which answer was right, and so changes the voters' weights, once. Rejects with `DUPLICATE` if another one was reported. */
+  async report(id: string, answer: unknown, options: FindDecisionOptions = {}): Promise<void> {
+    const box = this.#session.decisions;
+    const decision = await this.get(id, options);
+    const { proof, topic } = decision;
+    box.demandDecider(topic);
+    if (!proof) throw new MeshError("CONFLICT", `Decision ${quote(id)} is still open.`);
+    if (answer === null) throw new MeshError("INVALID_INPUT", "The right answer cannot be null.");
+    const right = normalised({ rule: "majority", choices: proof.motion.choices }, answer);
+    await raceSignal(box.standings.report(decision, proof.closing.motion, right), options.signal);
+    this.#session.audit?.record({ action: "decision.report", target: id, details: { topic } });
+  }
+
+  /** The heaviest first. A voter without a reported outcome weighs 1. */
+  async weights(topic = DEFAULT_TOPIC, { signal }: Abortable = {}): Promise<VoterWeight[]> {
+    const { standing } = await raceSignal(
+      this.#session.decisions.standings.latest(token("Topic", topic)),
+      signal,
+    );
+    return weighed(standing, standing).toSorted((a, b) => b.weight - a.weight);
+  }
+
+  /** How the weights came about, the newest first. */
+  async history(
+    topic = DEFAULT_TOPIC,
+    options: Pick<ListDecisionsOptions, "limit" | "signal"> = {},
+  ): Promise<WeightChange[]> {
+    const reports = this.#session.decisions.standings.history(
+      token("Topic", topic),
+      limitOf(options),
+    );
+    return (await raceSignal(reports, options.signal)).map(
+      ({ id, answer, signer, at, marks, standing }) => ({
+        decision: id,
+        answer,
+        by: signer,
+        at,
+        voters: weighed(marks, standing),
+      }),
+    );
+  }
+
+  async #find(id: string, topic: string | undefined): Promise<Poll> {
+    const box = this.#session.decisions;
+    demandKey(id);
+    const topics =
+      topic === undefined ? await box.topics(keys.motion("*", id)) : [token("Topic", topic)];
+    if (topics.length > 1) {
+      throw new MeshError(
+        "INVALID_INPUT",
+        `There is a decision ${quote(id)} in each of ${topics.join(", ")}. Name the topic.`,
+      );
+    }
+    const stored = topics[0] && (await box.read(keys.motion(topics[0], id)));
+    if (stored) return Poll.of(box, stored);
+    throw new MeshError(
+      "NO_DECISION",
+      `There is no decision ${quote(id)}. See which there are: plexus decide list`,
+    );
+  }
+}
+
+function weighed<T extends { voter: string }>(
+  voters: readonly T[],
+  standing: Standing,
+): (T & { weight: number })[] {
+  return voters.map((one) => ({ ...one, weight: weightOf(standing, one.voter) }));
+}
+
+function limitOf({ limit = 20 }: ListDecisionsOptions): number {
+  if (Number.isInteger(limit) && limit >= 1 && limit <= 1_000) return limit;
+  throw new MeshError(
+    "INVALID_INPUT",
+    `limit is a whole number from 1 to 1,000, not ${quote(limit)}.`,
+  );
+}

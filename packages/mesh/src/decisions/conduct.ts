@@ -1,0 +1,131 @@
+import { setMaxListeners } from "node:events";
+import {
+  MeshError,
+  isMeshError,
+  onAbort,
+  quote,
+  withoutSecrets,
+  type ClosedDecision,
+  type DecideOptions,
+  type DecisionVote,
+} from "@plexus/core";
+import { decisionOf, foldBallots, termsFor, type Seat } from "@plexus/core/decisions";
+import { MAX_WHY } from "./answers.ts";
+import type { Poll, Said } from "./poll.ts";
+import { askVoter, type Reach } from "./voters.ts";
+
+/** What an asker brings to a poll. */
+export interface Asking {
+  readonly reach: Reach | undefined;
+  readonly question: unknown;
+  readonly options: DecideOptions;
+  /** Fires when the asker gives up. */
+  readonly signal: AbortSignal;
+  /** True if a failure is the asker's own, and so must not cost a voter its seat. */
+  readonly isOwnFault: (error: unknown) => boolean;
+}
+
+const UNNEEDED = new MeshError("CANCELED", "The decision no longer needs this answer.");
+const SILENT: Said = { why: "no answer before the deadline" };
+/** For fetching what people have answered in time, while no asker was alive. */
+const FETCH_MS = 5_000;
+
+/** Asks the voters whose seats are empty, then the judge if no answer has won, and closes the poll. */
+export async function conduct(poll: Poll, asking: Asking): Promise<ClosedDecision> {
+  const { motion, filled } = poll;
+  const { options, signal } = asking;
+  const undo: (() => Promise<unknown>)[] = [];
+  const full = (seats: Seat[]): boolean => seats.every(({ voter }) => filled.has(voter));
+
+  /** Asks until it is `enough`. At the deadline, it marks the empty seats, so the broker refuses what comes later. */
+  async function round(
+    seats: Seat[],
+    deadline: number,
+    enough: () => boolean,
+    votes?: readonly DecisionVote[],
+  ): Promise<void> {
+    signal.throwIfAborted();
+    if (enough()) return;
+    const { promise: done, resolve, reject } = Promise.withResolvers<void>();
+    const over = new AbortController();
+    setMaxListeners(0, over.signal);
+    const awaited = new Set(seats.filter(({ voter }) => !filled.has(voter)));
+    const leftMs = deadline - Date.now();
+
+    async function record(seat: Seat, said: Said | undefined, at = Date.now()): Promise<void> {
+      if (!awaited.delete(seat)) return;
+      if (said === undefined) await poll.readSeats([seat]);
+      if (!filled.has(seat.voter))
+        await poll.fill(
+          seat,
+          at > deadline ? SILENT : (said ?? { why: "it has cast no ballot" }),
+          at,
+        );
+      if (enough()) resolve();
+    }
+
+    async function hear(seat: Seat): Promise<void> {
+      const voter = seat === motion.judge ? options.judge! : options.voters[seat.voter]!;
+      if (leftMs <= 0 && !("person" in voter)) return record(seat, SILENT);
+      const { rule, choices } = termsFor(motion, seat.voter);
+      const heard = await askVoter(asking.reach, voter, {
+        poll,
+        question: asking.question,
+        form: { rule, choices, schema: options.schema },
+        context: { id: motion.id, voter: seat.voter, signal: over.signal, ...(votes && { votes }) },
+        deadline,
+        atEnd: (one) => undo.push(one),
+      }).catch((error: unknown) => {
+        if (!awaited.has(seat)) return undefined;
+        if (asking.isOwnFault(error)) throw error;
+        return { why: failureText(error), at: Date.now() };
+      });
+      const { at, ...said } = heard ?? {};
+      return record(seat, heard && said, at);
+    }
+
+    const timer = setTimeout(
+      () => {
+        for (const seat of awaited) record(seat, SILENT).catch(reject);
+      },
+      leftMs > 0 ? leftMs : FETCH_MS,
+    );
+    const unlisten = onAbort(signal, () => {
+      awaited.clear();
+      reject(signal.reason);
+    });
+    try {
+      for (const seat of awaited) hear(seat).catch(reject);
+      await done;
+    } finally {
+      clearTimeout(timer);
+      unlisten();
+      awaited.clear();
+      over.abort(UNNEEDED);
+    }
+  }
+
+  const { seats, judge, deadline } = motion;
+  await round(seats, deadline, () => full(seats) || (options.early !== false && isSettled(poll)));
+  if (judge && foldBallots(motion, filled).value === undefined) {
+    const { votes } = decisionOf(motion, filled);
+    await round([judge], Date.now() + deadline - motion.at, () => full([judge]), votes);
+  }
+  const decision = await poll.close();
+  await Promise.allSettled(undo.map((one) => one())); // a question that is not withdrawn expires
+  return decision;
+}
+
+/** A judge gets to see all answers, even when it is certain that none wins. */
+function isSettled({ motion, filled }: Poll): boolean {
+  const { certain, value } = foldBallots(motion, filled);
+  return certain && (value !== undefined || motion.judge === undefined);
+}
+
+function failureText(error: unknown): string {
+  const { message } = error instanceof Error ? error : { message: quote(error) };
+  return withoutSecrets(isMeshError(error) ? `${error.code}: ${message}` : message).slice(
+    0,
+    MAX_WHY,
+  );
+}

@@ -1,0 +1,103 @@
+import type { Agent, Duration, Voter, VoterContext, VotingRule } from "@plexus/core";
+import { z } from "zod";
+import { blankOf, explained, normalised, readReply, textOf, type Form } from "./answers.ts";
+import type { Tabled } from "./keys.ts";
+import type { Said } from "./poll.ts";
+
+type Call = (input: unknown, options: { signal: AbortSignal }) => Promise<unknown>;
+
+/** How agents and people are reached: a mesh. */
+export interface Reach {
+  get(agent: Agent): object;
+  readonly agents: {
+    invoke(agent: string, capability: string, ...call: Parameters<Call>): Promise<unknown>;
+  };
+  readonly questions: {
+    post(
+      value: unknown,
+      options: { schema: z.ZodType; key: string; to: string; from: string; expires: Duration },
+    ): Promise<{ readonly id: string }>;
+    wait(
+      id: string,
+      options: { schema: z.ZodType; signal: AbortSignal },
+    ): Promise<{ readonly answer: unknown; readonly by?: string | undefined; readonly at: number }>;
+    withdraw(id: string): Promise<unknown>;
+  };
+}
+
+/** One voter's turn. */
+export interface Turn {
+  readonly poll: Tabled;
+  readonly question: unknown;
+  readonly form: Form;
+  readonly context: VoterContext;
+  readonly deadline: number;
+  /** Takes what has to be undone when the decision ends. */
+  readonly atEnd: (undo: () => Promise<unknown>) => void;
+}
+
+const RANK = "Rank the choices, the best first, each once.";
+const HOW: Partial<Record<VotingRule, string>> = {
+  approval: "List each choice that you approve of, once.",
+  borda: RANK,
+  instantRunoff: RANK,
+};
+
+/** Asks a voter. Undefined: it has stored its ballot itself. `at`: when a person has answered. */
+export async function askVoter(
+  reach: Reach | undefined,
+  voter: Voter,
+  turn: Turn,
+): Promise<(Said & { at?: number }) | undefined> {
+  const { poll, question, form, context } = turn;
+  const { signal } = context;
+  if (typeof voter === "function") return readReply(form, await voter(question, context));
+  if ("agent" in voter) {
+    const { agent, capability, signer } = voter;
+    const call: Call =
+      typeof agent === "string"
+        ? (input, options) => reach!.agents.invoke(agent, capability, input, options)
+        : (reach!.get(agent) as Record<string, Call>)[capability]!;
+    if (signer === undefined) return readReply(form, await call(question, { signal }));
+    await call({ motion: poll.motion, voter: context.voter }, { signal });
+    return undefined;
+  }
+  const [schema, rest] = blankOf(form);
+  const how = HOW[form.rule];
+  const votes = context.votes?.map(({ voter: name, answer, why }) => ({
+    voter: name,
+    answer,
+    why,
+  }));
+  const asked = poll.motion.question;
+  if ("model" in voter) {
+    const system = `Give a brief reason, then your answer. ${how ?? "Keep the answer as short as it can be."}`;
+    const prompt =
+      textOf(asked) +
+      (votes ? `\n\nYou are the judge. The voters did not agree: ${textOf(votes)}` : "");
+    const { object, model } = await voter.model.object(
+      voter.role ?? context.voter,
+      { system, prompt, schema: z.object({ why: z.string(), answer: schema }) },
+      { signal, cache: false }, // or two voters could share one answer
+    );
+    return { ...explained(rest, object as object), by: model };
+  }
+  const { questions } = reach!;
+  const title =
+    typeof asked === "string"
+      ? { question: asked }
+      : { question: "How do you vote?", about: asked };
+  const posted = questions.post(
+    { ...title, decision: context.id, ...(how && { how }), ...(votes && { votes }) },
+    {
+      schema,
+      key: `${poll.digest}/${context.voter}`,
+      to: voter.person,
+      from: "decide",
+      expires: Math.max(1, turn.deadline - Date.now()),
+    },
+  );
+  turn.atEnd(async () => questions.withdraw((await posted).id));
+  const { answer, by, at } = await questions.wait((await posted).id, { schema, signal });
+  return { answer: normalised(rest, answer), by, at };
+}

@@ -1,0 +1,58 @@
+import {
+  jsonDigest,
+  toJson,
+  type ClosedDecision,
+  type DecideOptions,
+  type Decider,
+} from "@plexus/core";
+import type { NodeFunction } from "../graph/node.ts";
+import type { NodeContext } from "../model/context.ts";
+
+/** What a node leaves to its author: id, thread and signal are the run's. */
+export type NodeTerms<Value, Question> = Omit<
+  DecideOptions<Value, Question>,
+  "id" | "thread" | "signal"
+>;
+
+/** Options of {@link decideNode}. */
+export interface DecideNodeOptions<State, Update, Value, Question> extends NodeTerms<
+  Value,
+  Question
+> {
+  readonly question: (state: State) => Question;
+  readonly output: (decision: ClosedDecision<Value>, state: State) => Update;
+}
+
+/** A node that puts a question to a vote. A retry, or the process that resumes the run, continues the same decision. */
+export function decideNode<State, Update, const Value = unknown, Question = unknown>(
+  mesh: Decider,
+  { question, output, ...terms }: DecideNodeOptions<State, Update, Value, Question>,
+): NodeFunction<Update, State> {
+  return async (state, context) =>
+    output(await decideOnce(mesh, context, question(state), terms), state);
+}
+
+/** The one decision of a node's execution. The thread records its id, and the question as it was first asked. */
+export async function decideOnce<Value, Question>(
+  mesh: Decider,
+  context: NodeContext,
+  question: Question,
+  terms: NodeTerms<Value, Question>,
+): Promise<ClosedDecision<Value>> {
+  const { thread, signal, execution, node } = context;
+  const first = await context.effect("decision", () => ({
+    // Two graphs may use the same ids for a thread and its run.
+    decision: jsonDigest([execution, node, Object.keys(terms.voters), toJson(question)]).slice(
+      0,
+      26,
+    ),
+    topic: terms.topic,
+    question,
+  }));
+  return mesh.decide<Value, Question>(first.question, {
+    ...terms,
+    id: first.decision,
+    thread,
+    signal,
+  });
+}
