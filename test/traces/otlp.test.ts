@@ -92,7 +92,7 @@ test("the application's SDK exports the whole trace by OTLP, and the broker keep
   });
   await expect(mesh.get(Shop).order({ item: "" })).rejects.toThrow("nothing");
   expect((await exported()).at(-2)).toMatchObject({
-    status: { code: 2, message: "nothing was ordered" },
+    status: { code: 2, message: "Error: nothing was ordered" },
   });
   expect(await mesh.traces.list()).toEqual([]);
 });

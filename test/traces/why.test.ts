@@ -60,7 +60,7 @@ test("a failed task shows its input and error, until its person is forgotten", a
   const known = await explain(mesh, task.id);
   expect([said(known, "reasons"), said(known, "outcome")]).toEqual([
     ["measles"],
-    ["It failed, AGENT_FAILED: measles"],
+    ["It failed, AGENT_FAILED: Error: measles"],
   ]);
   await mesh.forget("ada");
   expect(JSON.stringify(await explain(mesh, task.id))).not.toContain("measles");

@@ -1,6 +1,5 @@
 import {
   Badge,
-  Card,
   Empty,
   Filters,
   Loaded,
@@ -54,40 +53,39 @@ export function Traces() {
         <Select name="outcome" label="Outcome" options={["failed"]} />
         <Select name="slower" label="Slower than" all="Any time" options={Object.keys(SLOWER)} />
       </Filters>
-      <Card>
-        <Loaded of={list}>
-          {(rows) => (
-            <Table
-              label="Traces"
-              rows={rows}
-              rowKey={({ id }) => id}
-              empty={
-                flags.length > 0 ? (
-                  <Empty title="No trace matches">Try fewer filters.</Empty>
-                ) : (
-                  <NoTraces title="No traces yet" />
-                )
-              }
-              columns={[
-                {
-                  title: "Trace",
-                  cell: ({ id, name }) => <a href={href(["traces", id])}>{name}</a>,
-                },
-                { title: "Outcome", cell: (one) => <Badge>{one.failed ? "failed" : "ok"}</Badge> },
-                { title: "Began", cell: ({ at }) => <Time at={at} /> },
-                { title: "Took", number: true, cell: ({ ms }) => duration(ms) },
-                { title: "Spans", number: true, wide: true, cell: (one) => one.count },
-                {
-                  title: "Cost",
-                  number: true,
-                  wide: true,
-                  cell: ({ costUsd }) => (costUsd ? usd(costUsd) : "–"),
-                },
-              ]}
-            />
-          )}
-        </Loaded>
-      </Card>
+
+      <Loaded of={list}>
+        {(rows) => (
+          <Table
+            label="Traces"
+            rows={rows}
+            rowKey={({ id }) => id}
+            empty={
+              flags.length > 0 ? (
+                <Empty title="No trace matches">Try fewer filters.</Empty>
+              ) : (
+                <NoTraces title="No traces yet" />
+              )
+            }
+            columns={[
+              {
+                title: "Trace",
+                cell: ({ id, name }) => <a href={href(["traces", id])}>{name}</a>,
+              },
+              { title: "Outcome", cell: (one) => <Badge>{one.failed ? "failed" : "ok"}</Badge> },
+              { title: "Began", cell: ({ at }) => <Time at={at} /> },
+              { title: "Took", number: true, cell: ({ ms }) => duration(ms) },
+              { title: "Spans", number: true, wide: true, cell: (one) => one.count },
+              {
+                title: "Cost",
+                number: true,
+                wide: true,
+                cell: ({ costUsd }) => (costUsd ? usd(costUsd) : "–"),
+              },
+            ]}
+          />
+        )}
+      </Loaded>
     </Page>
   );
 }

@@ -99,15 +99,19 @@ function card({ part, title, facts }: Part) {
     <Card key={part} title={title}>
       <ul>
         {facts.map((fact, at) => (
-          <Fact key={at} {...fact} />
+          <Fact
+            key={at}
+            {...fact}
+            shown={part === "inputs" && JSON.stringify(fact.value ?? 0).length < 200}
+          />
         ))}
       </ul>
     </Card>
   );
 }
 
-function Fact({ text, tone, at, value, why }: Part["facts"][number]) {
-  const [open, setOpen] = useState(false);
+function Fact({ text, tone, at, value, why, shown }: Part["facts"][number] & { shown: boolean }) {
+  const [open, setOpen] = useState(shown);
   return (
     <li>
       <span class={tone}>{text}</span>{" "}

@@ -44,6 +44,17 @@ export class Findings {
         { text: `${text} It was about the call of a tool.`, tone, at, value },
         this.#toolApprovals++,
       );
+    } else if (
+      name.includes("tool") &&
+      field(value, "name") &&
+      field(value, "output") !== undefined
+    ) {
+      const how = field(value, "failed") ? "failed" : "answered";
+      this.add("steps", {
+        text: `The tool ${words(field(value, "name"))} ${how}: ${words(field(value, "output"), 100)}`,
+        at,
+        value,
+      });
     } else this.add("steps", { text: `It recorded "${name}".`, at, value });
   }
 
@@ -54,8 +65,8 @@ export class Findings {
       .map((one) => `${words(field(one, "name"))} ${words(field(one, "input"))}`);
     const text =
       tools.length > 0
-        ? `${model} asked for the tool ${tools.join(", ")}`
-        : `${model} answered: ${words(field(answer, "text") ?? answer)}`;
+        ? `Model ${model} asked for the tool ${tools.join(", ")}`
+        : `Model ${model} answered: ${words(field(answer, "text") ?? answer)}`;
     this.add("models", { ...fact, text }, text);
   }
 

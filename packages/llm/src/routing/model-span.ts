@@ -4,6 +4,9 @@ import type { Answer } from "../answers/answer.ts";
 import type { Deployment } from "./deployment.ts";
 import type { Group } from "./group.ts";
 
+/** Of a deployment that names only an address. */
+const COMPATIBLE = "openai";
+
 /** Begins the span of a model call, and returns what ends it; undefined: its trace is not recorded. */
 export function beginModelSpan(
   client: string,
@@ -19,7 +22,7 @@ export function beginModelSpan(
       attributes: {
         "gen_ai.operation.name": "chat",
         "gen_ai.agent.name": agent,
-        "gen_ai.provider.name": first.provider,
+        "gen_ai.provider.name": first.provider ?? COMPATIBLE,
         "gen_ai.request.model": first.model,
         "plexus.model_group": group.name,
       },
@@ -32,7 +35,7 @@ export function beginModelSpan(
     const { provider, model } = deployments.find(({ id }) => id === answer.model)?.spec ?? first;
     span.name = `chat ${model}`;
     span.set({
-      "gen_ai.provider.name": provider,
+      "gen_ai.provider.name": provider ?? COMPATIBLE,
       "gen_ai.request.model": model,
       "gen_ai.response.model": model,
       "gen_ai.usage.input_tokens": answer.usage.inputTokens,

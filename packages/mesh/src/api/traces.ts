@@ -5,12 +5,14 @@ import {
   type OpenSpan,
   type SpanAttributes,
   type SpanStart,
+  raceSignal,
 } from "@plexus/core";
 import { fromOutside, isTraceparent, traceIdOf } from "../base/traceparent.ts";
 import { runInSpan } from "../runtime/handler-context.ts";
 import type { Session } from "../session.ts";
 import { findTrace, listTraces, type TraceFilter } from "../traces/reader.ts";
 import type { Trace, TraceSummary } from "../traces/tree.ts";
+import { Batches, type Batch } from "../traces/batches.ts";
 
 /** Options of {@link MeshTraces.span}. */
 export interface SpanOptions {
@@ -22,6 +24,7 @@ export interface SpanOptions {
 /** The traces of a mesh: spans of your own, and what the broker keeps. */
 export class MeshTraces {
   readonly #session: Session;
+  readonly #batches = new Batches();
 
   constructor(session: Session) {
     this.#session = session;
@@ -55,19 +58,22 @@ export class MeshTraces {
     if (!(limit >= 1)) {
       throw new MeshError("INVALID_INPUT", `limit is 1 or more, not ${quote(limit)}.`);
     }
-    await this.flush();
-    return this.#session.explained(listTraces(this.#session.requireOpen(), filter));
+    return listTraces(await this.#read(filter.signal), filter);
   }
 
   /** A trace by its id or traceparent, or by the id of a task, message, run or thread in it; undefined: none is kept. */
   async get(id: string, options: Pick<TraceFilter, "signal"> = {}): Promise<Trace | undefined> {
-    await this.flush();
     const wanted = isTraceparent(id) ? traceIdOf(id) : id;
-    return this.#session.explained(findTrace(this.#session.requireOpen(), wanted, options.signal));
+    return findTrace(await this.#read(options.signal), wanted);
   }
 
   /** Stores the spans that have ended in this process now, and not within a quarter of a second. */
   async flush(): Promise<void> {
     await this.#session.tracer?.writer?.flush();
+  }
+
+  #read(signal: AbortSignal | undefined): Promise<readonly Batch[]> {
+    const read = this.flush().then(() => this.#batches.read(this.#session.requireOpen()));
+    return raceSignal(this.#session.explained(read), signal);
   }
 }

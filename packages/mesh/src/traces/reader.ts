@@ -1,8 +1,7 @@
-import { JetStream } from "../nats/jetstream/jetstream.ts";
-import { openTraceStore } from "../nats/stores/trace-store.ts";
-import { newId, type Runtime } from "../runtime/runtime.ts";
+import { setImmediate as others } from "node:timers/promises";
+import type { Batch } from "./batches.ts";
 import { spansIn, type SpanRecord } from "./record.ts";
-import { inTreeOrder, withSpan, type Trace, type TraceSummary } from "./tree.ts";
+import { inTreeOrder, merged, summaryOf, type Trace, type TraceSummary } from "./tree.ts";
 
 /** Which traces are listed. */
 export interface TraceFilter {
@@ -19,23 +18,28 @@ export interface TraceFilter {
   readonly signal?: AbortSignal | undefined;
 }
 
-const PAGE = 1_000;
+/** Before a batch of more bytes is parsed, the process turns to its other work. */
+const LARGE = 16_384;
 const MAX_SPANS = 2_000;
 const IDS = ["messaging.message.id", "gen_ai.conversation.id", "plexus.run"];
 
 /** Newest first. */
-export async function listTraces(runtime: Runtime, filter: TraceFilter): Promise<TraceSummary[]> {
+export async function listTraces(
+  batches: readonly Batch[],
+  filter: TraceFilter,
+): Promise<TraceSummary[]> {
   const { failed = false, slowerMs = 0, before = Infinity, limit = 50 } = filter;
   const search = filter.search?.toLowerCase();
-  const all = new Map<string, TraceSummary>();
   const matching = new Set<string>();
-  for await (const batch of batches(runtime, filter.signal)) {
-    for (const span of spansIn(batch)) {
-      all.set(span.trace, withSpan(all.get(span.trace), span));
+  for (const batch of batches) {
+    if (batch.traces && !search) continue;
+    if (batch.bytes.length > LARGE) await others();
+    const spans = spansIn(batch.bytes);
+    batch.traces ??= merged(spans.map(summaryOf));
+    for (const span of spans)
       if (search && wordsOf(span).includes(search)) matching.add(span.trace);
-    }
   }
-  return [...all.values()]
+  return merged(batches.flatMap(({ traces = [] }) => traces))
     .filter((one) => one.at < before && one.ms >= slowerMs && (!failed || one.failed > 0))
     .filter(({ id }) => !search || matching.has(id))
     .toSorted((a, b) => b.at - a.at)
@@ -43,12 +47,8 @@ export async function listTraces(runtime: Runtime, filter: TraceFilter): Promise
 }
 
 /** The trace with this id, or the newest in which a task, message, run or thread has it. */
-export async function findTrace(
-  runtime: Runtime,
-  id: string,
-  signal: AbortSignal | undefined,
-): Promise<Trace | undefined> {
-  const all = await Array.fromAsync(batches(runtime, signal));
+export function findTrace(batches: readonly Batch[], id: string): Trace | undefined {
+  const all = batches.map(({ bytes }) => bytes);
   const hasId = ({ trace, attributes }: SpanRecord): boolean =>
     trace === id || IDS.some((name) => attributes[name] === id);
   let wanted: string | undefined;
@@ -56,38 +56,14 @@ export async function findTrace(
     wanted ??= spansIn(batch, JSON.stringify(id)).findLast(hasId)?.trace;
   }
   if (wanted === undefined) return undefined;
-  let summary: TraceSummary | undefined;
-  const spans: SpanRecord[] = [];
-  for (const batch of all) {
-    for (const span of spansIn(batch, wanted)) {
-      if (span.trace !== wanted) continue;
-      summary = withSpan(summary, span);
-      if (spans.length < MAX_SPANS) spans.push(span);
-    }
-  }
-  return summary && { ...summary, spans: inTreeOrder(spans) };
+  const spans = all
+    .flatMap((batch) => spansIn(batch, wanted))
+    .filter(({ trace }) => trace === wanted);
+  const first = spans.toSorted((a, b) => a.at - b.at).slice(0, MAX_SPANS);
+  return { ...merged(spans.map(summaryOf))[0]!, spans: inTreeOrder(first) };
 }
 
 function wordsOf({ trace, name, process, error, attributes }: SpanRecord): string {
   const ids = IDS.map((one) => attributes[one]);
   return [trace, name, process, error?.code, error?.message, ...ids].join(" ").toLowerCase();
-}
-
-/** What is stored now, oldest first. Reading makes no stream. */
-async function* batches(runtime: Runtime, signal: AbortSignal | undefined): AsyncGenerator<Buffer> {
-  const { link, subjects, client } = runtime;
-  const js = new JetStream(link, `${subjects.inbox(client)}.${newId()}`);
-  try {
-    const store = openTraceStore(runtime, js);
-    const state = (await store.info())?.state;
-    if (!state?.messages) return;
-    for (let from = state.first_seq; from <= state.last_seq;) {
-      signal?.throwIfAborted();
-      const page = await store.page(from, PAGE);
-      for (const { value } of page) yield Buffer.from(value.buffer, value.byteOffset, value.length);
-      from = (page.at(-1)?.revision ?? Infinity) + 1;
-    }
-  } finally {
-    js.close();
-  }
 }

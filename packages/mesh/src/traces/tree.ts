@@ -21,25 +21,33 @@ export interface Trace extends TraceSummary {
   readonly spans: readonly (SpanRecord & { readonly depth: number })[];
 }
 
-/** A summary with one more span. */
-export function withSpan(known: TraceSummary | undefined, span: SpanRecord): TraceSummary {
-  const {
-    name = span.name,
-    at = span.at,
-    ms = 0,
-    count = 0,
-    failed = 0,
-    costUsd = 0,
-  } = known ?? {};
-  const first = Math.min(at, span.at);
+/** A trace, as far as one span tells. */
+export function summaryOf({ trace, name, at, ms, error, attributes }: SpanRecord): TraceSummary {
+  const costUsd = Number(attributes["plexus.cost_usd"]) || 0;
+  return { id: trace, name, at, ms, count: 1, failed: error ? 1 : 0, costUsd };
+}
+
+/** One summary for each trace. */
+export function merged(parts: readonly TraceSummary[]): TraceSummary[] {
+  const all = new Map<string, TraceSummary>();
+  for (const part of parts) {
+    const known = all.get(part.id);
+    all.set(part.id, known ? both(known, part) : part);
+  }
+  return [...all.values()];
+}
+
+function both(a: TraceSummary, b: TraceSummary): TraceSummary {
+  const { id, name, at } = a.at <= b.at ? a : b;
+  const ms = Math.max(a.at - at + a.ms, b.at - at + b.ms);
   return {
-    id: span.trace,
-    name: span.at < at ? span.name : name,
-    at: first,
-    ms: Math.max(at + ms, span.at + span.ms) - first,
-    count: count + 1,
-    failed: failed + (span.error ? 1 : 0),
-    costUsd: costUsd + (Number(span.attributes["plexus.cost_usd"]) || 0),
+    id,
+    name,
+    at,
+    ms,
+    count: a.count + b.count,
+    failed: a.failed + b.failed,
+    costUsd: a.costUsd + b.costUsd,
   };
 }
 
