@@ -31,7 +31,7 @@ export async function openShop(mesh: Mesh): Promise<AsyncDisposable> {
   server.always(({ messages }) =>
     messages.length === 1
       ? { kind: "reply", toolCalls: [{ name: "count", input: {} }] }
-      : { kind: "reply", text: "Seven are left: <b>ship it</b>." },
+      : { kind: "reply", text: "Seven are left: <b>ship it</b>.\u001b[2J" },
   );
   const groups = { default: { deployments: [deployment(server, { model: "small" })] } };
   const models = stack.use(await openModels({ fleet: mesh, groups }));

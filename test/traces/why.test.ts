@@ -98,7 +98,7 @@ test("a role gets what it may read, and is told the rest", async () => {
 test("plexus why and plexus trace print a task with its run, models and calls", async () => {
   await using mesh = await join("cli", { traces: { content: true } });
   await using _shop = await openShop(mesh);
-  const id = await mesh.get(Shop).order({ item: "tea\u001b[2Jpot" });
+  const id = await mesh.get(Shop).order({ item: "teapot" });
   await mesh.traces.flush();
   const run = (...args: string[]) => plexus([...args, "--server", broker.url, "--mesh", "cli"]);
   const [why, trace, none] = await Promise.all([

@@ -1,11 +1,13 @@
-import { MeshError, raceSignal } from "@plexus/core";
+import { MeshError, raceSignal, ulidToHex } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import type { Explanation } from "./explanation.ts";
 import { Findings } from "./findings.ts";
-import { ofLogs } from "./of-logs.ts";
+import { ofModels } from "./of-models.ts";
+import { ofQuestions } from "./of-questions.ts";
 import { ofRun } from "./of-run.ts";
 import { ofTask } from "./of-task.ts";
 import { ofTrace } from "./of-trace.ts";
+import { ofVotes } from "./of-votes.ts";
 import { findSubject } from "./subject.ts";
 
 export type { Explanation };
@@ -39,7 +41,18 @@ async function gather(mesh: Mesh, id: string, graph: string | undefined): Promis
     return kept;
   });
   const below = trace ? ofTrace(trace, { task: task?.id, run: run?.run }, found) : [];
-  await ofLogs(mesh, { task: task?.id, run: place && run && { ...place, ...run }, below }, found);
+  const reach = {
+    task: task?.id,
+    run: place && run && { ...place, ...run },
+    trace: trace?.id ?? traceId,
+    root: task !== undefined && traceId === ulidToHex(task.id),
+    below,
+  };
+  await Promise.all([
+    found.read("Model calls", () => ofModels(mesh, reach, found)),
+    found.read("Votes", () => ofVotes(mesh, reach, found)),
+    task && found.read("Questions to people", () => ofQuestions(mesh, task.id, found)),
+  ]);
   if (task && !found.has("inputs")) {
     found.missing.add(
       "Its input: the broker drops it when a task ends. With PLEXUS_TRACES_CONTENT=1 a sampled trace keeps it, unless it is protected.",

@@ -1,5 +1,5 @@
 import { MeshError, isMeshError, quote } from "@plexus/core";
-import { hasTaskKey, type Mesh, type TaskReport } from "@plexus/mesh";
+import { hasTaskKey, type Mesh, type SpanRecord, type TaskReport } from "@plexus/mesh";
 import { graphContract, knownGraphs, readCourse, taskOf, taskThread } from "@plexus/workflow";
 import type { Findings } from "./findings.ts";
 import { messageOf } from "./of-trace.ts";
@@ -9,6 +9,17 @@ export interface RunPlace {
   readonly graph: string;
   readonly thread: string;
   readonly run?: string | undefined;
+}
+
+/** How far the work of a task or run reaches, for finding it in the mesh's logs. */
+export interface Reach {
+  readonly task: string | undefined;
+  readonly run: (RunPlace & { readonly since: number; readonly until: number }) | undefined;
+  readonly trace: string | undefined;
+  /** The task has begun its trace, so all in there follows from it. */
+  readonly root: boolean;
+  /** Its spans, and those of what it has caused. */
+  readonly below: readonly SpanRecord[];
 }
 
 /** A task, a run, or a task with its run. */

@@ -1,30 +1,8 @@
-import type { Mesh, Question, SpanRecord } from "@plexus/mesh";
+import type { Mesh, Question } from "@plexus/mesh";
 import { verdict, words, type Findings } from "./findings.ts";
 
-/** Whose entries are wanted. */
-interface Owner {
-  readonly task: string | undefined;
-  readonly run:
-    | {
-        readonly graph: string;
-        readonly thread: string;
-        readonly run: string;
-        readonly since: number;
-        readonly until: number;
-      }
-    | undefined;
-  /** Its spans, and those of what it has caused. */
-  readonly below: readonly SpanRecord[];
-}
-
-/** Adds what the inbox, the ballots and the log of model calls know. */
-export async function ofLogs(mesh: Mesh, owner: Owner, found: Findings): Promise<void> {
-  await found.read("Questions to people", () => questions(mesh, owner, found));
-}
-
-/** Those of a run are in its own record. */
-async function questions(mesh: Mesh, { task }: Owner, found: Findings): Promise<void> {
-  if (task === undefined) return;
+/** Adds what a task has asked people. The questions of a run are in its own record. */
+export async function ofQuestions(mesh: Mesh, task: string, found: Findings): Promise<void> {
   const { questions: all, unread = [] } = await mesh.questions.list({ task, state: "all" });
   for (const why of unread) found.missing.add(`Some questions cannot be read: ${why}`);
   let tools = 0;
