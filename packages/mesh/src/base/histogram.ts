@@ -30,9 +30,11 @@ export class HistogramCell {
     this.count++;
   }
 
-  example(value: number, trace: string): void {
-    const bucket = this.bounds.findLastIndex((bound) => value > bound) + 1;
-    const timestamp = Date.now() / 1_000;
+  /** @param timestamp seconds since the epoch */
+  example(value: number, trace: string, timestamp: number): void {
+    const { bounds } = this;
+    let bucket = 0;
+    while (bucket < bounds.length && value > bounds[bucket]!) bucket++;
     (this.exemplars ??= [])[bucket] = { labelSet: { trace_id: trace }, value, timestamp };
   }
 }

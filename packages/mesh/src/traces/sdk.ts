@@ -84,7 +84,7 @@ export class Sdk {
   }
 }
 
-export function traceparentIn(span: SdkSpan): string {
+function traceparentIn(span: SdkSpan): string {
   const { traceId, spanId, traceFlags } = span.spanContext();
   return traceparentOf(traceId, spanId, (traceFlags & 1) === 1);
 }

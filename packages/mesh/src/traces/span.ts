@@ -7,10 +7,10 @@ import {
 } from "@plexus/core";
 import { nowUs } from "../base/clock.ts";
 import type { HistogramCell } from "../base/histogram.ts";
-import { DISCREET, isSampled, spanIdOf, traceIdOf, traceparentOf } from "../base/traceparent.ts";
+import { DISCREET, spanIdOf, traceparentOf } from "../base/traceparent.ts";
 import { runInSpan } from "../runtime/handler-context.ts";
 import type { SpanRecord } from "./record.ts";
-import { traceparentIn, type Sdk, type SdkSpan } from "./sdk.ts";
+import type { Sdk, SdkSpan } from "./sdk.ts";
 import type { SpanWriter } from "./writer.ts";
 
 /** Where the spans of a connection go. */
@@ -38,6 +38,8 @@ export class Span implements OpenSpan {
   /** Gets this span as an exemplar. */
   histogram: HistogramCell | undefined;
   readonly #id: string;
+  /** False: the SDK's sampler has decided against it. */
+  readonly #sampled: boolean;
   readonly #kind: SpanRecord["kind"];
   readonly #parent: string | undefined;
   readonly #input: unknown;
@@ -60,12 +62,12 @@ export class Span implements OpenSpan {
     this.#attributes = start.attributes ?? {};
     this.#parent = parent && spanIdOf(parent);
     this.#exported = recorder.sdk?.start(start, parent);
-    const own = this.#exported
-      ? traceparentIn(this.#exported)
-      : traceparentOf(traceId, randomHex() + randomHex(), true);
-    this.traceparent = discreet && isSampled(own) ? own.slice(0, -2) + DISCREET : own;
-    this.traceId = traceIdOf(this.traceparent);
-    this.#id = spanIdOf(this.traceparent);
+    const given = this.#exported?.spanContext();
+    this.traceId = given?.traceId ?? traceId;
+    this.#id = given?.spanId ?? randomHex() + randomHex();
+    this.#sampled = given === undefined || (given.traceFlags & 1) === 1;
+    const own = traceparentOf(this.traceId, this.#id, this.#sampled);
+    this.traceparent = discreet && this.#sampled ? own.slice(0, -2) + DISCREET : own;
     this.#input = this.#content(start.input);
   }
 
@@ -103,9 +105,13 @@ export class Span implements OpenSpan {
     this.ended = true;
     this.#exported?.updateName(this.name);
     this.#exported?.end();
-    if (!isSampled(this.traceparent)) return; // the SDK's sampler has decided against it
+    if (!this.#sampled) return;
     const ms = Math.max(0, nowUs() - this.#startUs) / 1_000;
-    this.histogram?.example(ms / 1_000, this.traceId);
+    this.histogram?.example(
+      ms / 1_000,
+      this.traceId,
+      Math.round(this.#startUs / 1_000 + ms) / 1_000,
+    );
     this.recorder.writer?.add({
       trace: this.traceId,
       id: this.#id,
