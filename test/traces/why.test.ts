@@ -1,12 +1,14 @@
 import { agent, role } from "@plexus/core";
 import { explain, type Explanation } from "@plexus/gateway/why";
+import { openModels } from "@plexus/llm";
 import { connect, type ConnectOptions } from "@plexus/mesh";
-import { startBroker } from "@plexus/testing";
+import { startBroker, startModelServer } from "@plexus/testing";
 import { Command, hostGraph, remoteGraph } from "@plexus/workflow";
 import { afterAll, expect, test, vi } from "vitest";
 import { z } from "zod";
 import { plexus } from "../support/cli.ts";
 import { silent } from "../support/mesh.ts";
+import { deployment } from "../support/models.ts";
 import { startSecured } from "../support/secured.ts";
 import { Shop, openShop, refund } from "./shop.ts";
 
@@ -15,7 +17,7 @@ afterAll(() => broker[Symbol.asyncDispose]());
 const join = (mesh: string, options: ConnectOptions = {}) =>
   connect({ servers: broker.url, mesh, log: silent, http: false, ...options });
 const job = { input: z.string(), output: z.string(), durable: { retry: { attempts: 1 } } };
-const Clerk = agent("clerk", { forgettable: true, capabilities: { plan: job, pay: job } });
+const Clerk = agent("clerk", { capabilities: { plan: job, pay: job } });
 const said = ({ parts }: Explanation, wanted: string) =>
   parts.find(({ part }) => part === wanted)?.facts.map(({ text }) => text);
 
@@ -47,15 +49,43 @@ test("without a trace, a task tells its cause, its reasons, who approved, and wh
   await expect(explain(mesh, "bill *")).rejects.toMatchObject({ code: "NO_TASK" });
 });
 
+test("without a trace, a task shows its own votes and the model calls of the agents that it has asked", async () => {
+  await using mesh = await join("votes");
+  await using server = await startModelServer();
+  const groups = { default: { deployments: [deployment(server)] } };
+  const models = await openModels({ fleet: mesh, groups, calls: { content: true } });
+  await mesh.host(Clerk, {
+    async plan(input) {
+      const why = await mesh.get(Clerk).pay(input);
+      const voters = { ann: () => ({ answer: "yes", why }), bob: () => null };
+      return (await mesh.decide(input, { voters, early: false })).id;
+    },
+    pay: async (input) => (await models.generate("clerk", input)).text,
+  });
+  for (const key of ["first", "second"]) {
+    server.next({ kind: "reply", text: `The ${key} is due.` });
+    await (await mesh.submit(Clerk, "plan", "Pay?", { key })).result();
+  }
+  await models[Symbol.asyncDispose]();
+  const told = await explain(mesh, "first");
+  expect(said(told, "models")).toEqual(["Model main answered: The first is due."]);
+  expect(said(told, "votes")).toEqual([
+    'The vote on "Pay?" came out "yes", by the rule "majority".',
+    'ann voted "yes": The first is due.',
+    "bob abstained.",
+  ]);
+});
+
 test("a failed task shows its input and error, until its person is forgotten", async () => {
   await using mesh = await join("failed");
-  await mesh.host(Clerk, {
+  const Care = agent("care", { forgettable: true, capabilities: Clerk.capabilities });
+  await mesh.host(Care, {
     plan: () => "",
     async pay(input, context) {
       throw new Error(await context.effect("why", () => input));
     },
   });
-  const task = await mesh.submit(Clerk, "pay", "measles", { about: "ada" });
+  const task = await mesh.submit(Care, "pay", "measles", { about: "ada" });
   await expect(task.result()).rejects.toThrow("measles");
   const known = await explain(mesh, task.id);
   expect([said(known, "reasons"), said(known, "outcome")]).toEqual([
