@@ -120,7 +120,7 @@ async function dev(
     mesh: meshName,
     ...(domain && { domain }),
     ...(creds && { creds }),
-    ...(traces && { traces }),
+    ...(traces && process.env["PLEXUS_TRACES"] === "1" && { traces }),
   };
   await using running = new AsyncDisposableStack();
   for (const folder of new Set([process.cwd(), resolve(dirname(file ?? "."))]))
