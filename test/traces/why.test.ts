@@ -136,7 +136,6 @@ test("plexus why and plexus trace print a task with its run, models and calls", 
     run("trace", id),
     run("trace", "x"),
   ]);
-  console.log(why.stdout, trace.stdout);
   expect(why.stdout).toMatch(
     /asked for the tool count[^]*answered: Seven are left[^]*the call shop.order[^]*the command stock.count/,
   );
