@@ -1,3 +1,4 @@
+import { hash } from "node:crypto";
 import type {
   JSONValue,
   LanguageModelV4CallOptions,
@@ -45,7 +46,9 @@ export function toCallOptions(
           })),
           toolChoice: { type: toolChoice ?? "auto" } satisfies LanguageModelV4ToolChoice,
         }),
-    ...(idempotencyKey === undefined ? {} : { headers: { "Idempotency-Key": idempotencyKey } }),
+    ...(idempotencyKey === undefined
+      ? {}
+      : { headers: { "Idempotency-Key": asHeader(idempotencyKey) } }),
   };
 }
 
@@ -130,4 +133,9 @@ function toPrompt(message: Message, model: string): LanguageModelV4Message {
         })),
       };
   }
+}
+
+/** A key may hold the name of a thread, which is any text. */
+function asHeader(key: string): string {
+  return /^[ -~]{1,255}$/.test(key) ? key : hash("sha256", key);
 }

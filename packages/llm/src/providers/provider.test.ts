@@ -51,6 +51,16 @@ describe.each(providers)("a model of %s", (provider, baseUrl) => {
   const model = (): Model =>
     providerModel({ provider, model: "stub-model", baseUrl: baseUrl(server.port), apiKey: "key" });
 
+  test.each(["注文 7", "two\nlines"])(
+    "takes the idempotency key %j, which no header can hold",
+    async (idempotencyKey) => {
+      server.next({ kind: "reply", text: "Hi!" });
+      expect(await model().generate(hello, { signal, idempotencyKey })).toMatchObject({
+        text: "Hi!",
+      });
+    },
+  );
+
   test("answers with text and usage", async () => {
     const usage = { inputTokens: 12, outputTokens: 3 };
     server.next({ kind: "reply", text: "Hi!", usage });
