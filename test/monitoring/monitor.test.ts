@@ -86,7 +86,7 @@ test("a monitor makes no stream, and a host tells its slots and how long tasks h
 
 test("a monitor says what its role cannot read, and shows no figure for it", async () => {
   const roles = [
-    role("monitor", { operates: ["inspect", "questions", "read-schedules"], reads: [Jobs] }),
+    role("monitor", { operates: ["inspect", "observe"], reads: [Jobs] }),
     role("blind", {}),
   ];
   await using secured = await startSecured(roles, { log: silent });

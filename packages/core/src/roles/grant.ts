@@ -7,7 +7,6 @@ export const OPERATIONS = [
   "observe",
   "drain",
   "halt",
-  "read-schedules",
   "tail",
   "audit",
   "decisions",

@@ -36,10 +36,7 @@ function grantsFor(grant: Grant, write: boolean): Grant[] {
   const { only: _, where: __, follower: ___, ...whole } = grant;
   const as = (...rights: Grant["right"][]) =>
     rights.map((right) => Object.assign({}, whole, { right }));
-  if (grant.right === "schedules")
-    return write
-      ? [grant]
-      : [...as("reads"), { right: "operates", kind: "operation", name: "read-schedules" }];
+  if (write && grant.right === "schedules") return [grant];
   switch (grant.kind) {
     case "agent":
       if (!grant.tasks) return write ? as("calls") : [];

@@ -149,7 +149,6 @@ const OPERATIONS: Readonly<Record<Operation, (allow: AllowedSubjects, mesh: stri
     allow.publish(`$KV.${mesh}-registry.halts`);
     allow.bucket("leases", "halts");
   },
-  "read-schedules": (allow) => allow.bucket(SCHEDULE_BUCKET),
   tail(allow, mesh) {
     allow.publish(`${mesh}.tap`);
     allow.subscribe(`${mesh}.tap.>`, `${mesh}.evt.>`);
