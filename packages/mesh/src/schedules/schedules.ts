@@ -13,6 +13,7 @@ import { nowMs } from "../base/clock.ts";
 import { operatorName } from "../halts/requests.ts";
 import type { InstanceReport } from "../membership/instance-report.ts";
 import { ask } from "../runtime/control-request.ts";
+import { retryUntilDecided } from "../runtime/retry-until-decided.ts";
 import type { Session } from "../session.ts";
 import { demandProtection } from "../trust/demand.ts";
 import { TERM_MS, type Attendance } from "./attendance.ts";
@@ -37,6 +38,7 @@ const MAX_NAMES = 100_000; // a removal leaves a mark
 const MAX_TRIES = 50;
 const JUST_NOW_MS = 60_000;
 const ANSWER_MS = 1_000;
+const PATIENCE_MS = 10_000;
 const PAUSE_MS = 25;
 
 /** What `mesh.schedules` does, loaded with its first use. */
@@ -223,10 +225,16 @@ export class Schedules {
 
   async #isAttended(agent: string): Promise<boolean> {
     const { store } = this.#session.leases;
-    const [lease, now] = await Promise.all([
-      store.read(escapeKey(SCHEDULES_OF + agent)),
-      store.time(),
-    ]);
+    // A read of the leases gives up soon, and expects to be repeated.
+    const [lease, now] = await retryUntilDecided(
+      this.#session.requireOpen(),
+      () => Promise.all([store.read(escapeKey(SCHEDULES_OF + agent)), store.time()]),
+      {
+        untilMs: nowMs() + PATIENCE_MS,
+        closed: () => this.#session.ended.aborted,
+        reopen: () => Promise.resolve(),
+      },
+    );
     return lease !== undefined && !lease.removed && now - lease.storedAt < 2 * TERM_MS;
   }
 
