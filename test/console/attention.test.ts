@@ -1,5 +1,5 @@
 import { MeshError, agent, topic } from "@plexus/core";
-import { budgetBucket, openModels, setBudget } from "@plexus/llm";
+import { budgetBucket, openModels, readHealth, setBudget } from "@plexus/llm";
 import { END, START, StateGraph, hostGraph, remoteGraph } from "@plexus/workflow";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { z } from "zod";
@@ -51,7 +51,8 @@ describe.skipIf(noBrowser)("the page Needs attention", () => {
       fleet: mesh,
       groups: { fast: { deployments: [{ model: "stub", baseUrl }] } },
     });
-    await Promise.allSettled(upTo(8).map((n) => llm.generate("fast", `${n}`, { timeout: "1s" })));
+    while ((await readHealth(mesh)).every(({ breaker }) => breaker === "closed"))
+      await Promise.allSettled(upTo(8).map((n) => llm.generate("fast", `${n}`, { timeout: "1s" })));
     await setBudget(budgetBucket(mesh), "tenant:acme", { tokens: 0 });
     await mesh.halt("mailer");
 
