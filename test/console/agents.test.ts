@@ -160,7 +160,7 @@ describe.skipIf(noBrowser)("the page Agents", () => {
     await t.visit("/agents/workflow-review");
     await field("symbol").fill("DAX");
     await press("Start run");
-    await result("DAX!");
+    expect(await field("Result").innerText()).toContain("DAX!");
   });
 
   it("chats with the whole conversation, and stops the handler", async () => {
@@ -176,6 +176,7 @@ describe.skipIf(noBrowser)("the page Agents", () => {
     }
     await press("Stop");
     await stopped.opened;
+    expect(await field("Message").inputValue()).toBe("");
     await t.check("chat");
   });
 

@@ -15,7 +15,7 @@ beforeAll(() => void (hasRelease && releasedBuild()), 300_000);
 test.skipIf(!hasRelease)(
   "instances of the last release take calls that name their agent, and have unknown figures",
   async () => {
-    await using _host = await startHost(meshes, "released", "old");
+    await using _ = await startHost(meshes, "released", "old");
     const mesh = await meshes.join();
     await mesh.host(Front, { ask: (symbol) => mesh.get(Desk).price(symbol) });
     expect(JSON.stringify(await mesh.get(Front).ask("SPX"))).toContain("old");

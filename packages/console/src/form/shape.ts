@@ -50,7 +50,8 @@ export function shapeOf(given: unknown, root = given, depth = 0): Shape {
   const schema: Schema = isRecord(named) ? { ...named, ...own } : own;
   const { type } = schema;
   const part: Shape["part"] = (inner) => shapeOf(inner, root, depth + 1);
-  const types = typeof type === "object" ? type.map((one) => ({ ...schema, type: one })) : [];
+  const only = (one: string): Schema => ({ ...schema, type: one });
+  const types = typeof type === "object" ? type.map(only) : [];
   const variants = (schema.anyOf ?? schema.oneOf ?? types).map(part);
   const choices = choicesOf(schema, variants);
   const control = choices.length > 0 ? "choice" : controlOf(schema, variants);

@@ -36,7 +36,7 @@ function read(bytes: Uint8Array): Envelope[] {
 
 function fieldsOf(envelope: Envelope): Required<EnvelopeFields> {
   const { kind, id, sender, recipient, name, sentAt, deadline } = envelope;
-  const { parents, trace, contentType, payload, seq, load, lineage, depth } = envelope;
+  const { parents, trace, contentType, payload, seq, load, lineage, depth, origin } = envelope;
   return {
     kind,
     id,
@@ -53,6 +53,7 @@ function fieldsOf(envelope: Envelope): Required<EnvelopeFields> {
     load,
     lineage,
     depth,
+    origin,
   };
 }
 
@@ -82,8 +83,16 @@ const text = fc.oneof(
 );
 const uint = fc.oneof(fc.nat(200), fc.nat(), fc.maxSafeNat());
 const anyHeritage = fc.oneof(
-  fc.record({ lineage: fc.constant(undefined), depth: fc.constant(0) }),
-  fc.record({ lineage: fc.oneof(fc.nat(), fc.uint8Array({ maxLength: 300 })), depth: fc.nat(300) }),
+  fc.record({
+    lineage: fc.constant(undefined),
+    depth: fc.constant(0),
+    origin: fc.constant(undefined),
+  }),
+  fc.record({
+    lineage: fc.oneof(fc.nat(), fc.uint8Array({ maxLength: 300 })),
+    depth: fc.nat(300),
+    origin: fc.option(fc.string({ maxLength: 64 }), { nil: undefined }),
+  }),
 );
 const plainFields = fc.record(
   {
@@ -208,6 +217,7 @@ describe("a frame", () => {
       load: 0,
       lineage: undefined,
       depth: 0,
+      origin: undefined,
     });
   });
 

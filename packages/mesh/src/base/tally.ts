@@ -21,7 +21,7 @@ export const noCounts = (): Counts => [0, 0, 0, 0, 0, 0, 0];
 
 export function addCounts(sum: Counts, more: Counts): Counts {
   for (let i = 0; i < sum.length; i++)
-    sum[i] = i === MAX_MS ? Math.max(sum[i]!, more[i]!) : sum[i]! + more[i]!;
+    sum[i] = i === MAX_MS ? Math.max(sum[i], more[i]) : sum[i]! + more[i]!;
   return sum;
 }
 

@@ -45,7 +45,10 @@ export async function* tryOut(
   const pieces = perform(mesh, await learn(mesh, asked.name), asked, signal);
   const start = { name: `playground ${asked.name}.${asked.capability}` };
   const span = mesh.traces.enter(start, `00-${hex(16)}-${hex(8)}-01`, (opened) => opened);
-  if (!span) return yield* pieces;
+  if (!span) {
+    yield* pieces;
+    return;
+  }
   try {
     yield { trace: span.traceId };
     yield* { [Symbol.asyncIterator]: () => ({ next: () => span.run(() => pieces.next()) }) };
@@ -76,7 +79,8 @@ async function* perform(
       timeout: FOLLOW,
       detach: signal,
     });
-    return yield run.status === "completed" ? { result: run.output } : { waits: true };
+    yield run.status === "completed" ? { result: run.output } : { waits: true };
+    return;
   }
   // An agent of which the role may use nothing makes no contract.
   const offer = await offerOf(mesh, report).catch((error: unknown) =>

@@ -82,9 +82,9 @@ export class JetStream {
       );
     }
     await this.#requests.room();
-    const stored = this.#link.onStoring?.(subject, data);
+    const tell = this.#link.onStoring?.(subject, data);
     const confirmed = this.#confirmed({ subject, data, headers, witness, timeoutMs }, data.length);
-    if (stored) confirmed.then(stored).catch(() => undefined);
+    if (tell) confirmed.then(tell).catch(() => undefined);
     return confirmed;
   }
 
@@ -100,7 +100,7 @@ export class JetStream {
     const last = messages.length - 1;
     let bytes = 0;
     const { onStoring } = this.#link;
-    const stored = onStoring && messages.map(({ subject, data }) => onStoring(subject, data));
+    const tellers = onStoring && messages.map(({ subject, data }) => onStoring(subject, data));
     let sequence = 0;
     for (const [i, { subject, data, headers }] of messages.entries()) {
       bytes += data.length;
@@ -112,7 +112,7 @@ export class JetStream {
         throw new MeshError("NOT_CONNECTED", `${subject}: not sent, there is no broker.`);
       }
     }
-    for (const tell of stored ?? []) tell?.();
+    for (const tell of tellers ?? []) tell?.();
     return sequence;
   }
 
