@@ -11,7 +11,7 @@ test.skipIf(noBrowser)(
     await t.visit("/traces/unknown");
     await page.getByText("No trace of this is kept").waitFor();
 
-    await using _shop = await openShop(mesh);
+    await using _ = await openShop(mesh);
     await mesh.get(Shop).order({ item: "teapot" });
     await expect(mesh.get(Shop).order({ item: "" })).rejects.toThrow("nothing");
     await mesh.traces.flush();

@@ -71,7 +71,7 @@ function indented(spans: Exported[]): string[] {
 test("the application's SDK exports the whole trace by OTLP, and the broker keeps none", async () => {
   const exported = await registerSdk();
   await using mesh = await join("otlp");
-  await using _shop = await openShop(mesh);
+  await using _ = await openShop(mesh);
   await mesh.get(Shop).order({ item: "teapot" });
   await expect
     .poll(async () => indented(await exported()), { timeout: 10_000 })

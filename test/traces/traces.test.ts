@@ -24,7 +24,7 @@ const tree = (trace: Trace | undefined) =>
 
 test("a request from outside is one trace through a call, a task, a graph, a model, a tool, an entity and an event", async () => {
   await using host = await join("whole", { traces: { sample: 0 } });
-  await using _shop = await openShop(host);
+  await using _ = await openShop(host);
   await using edge = await join("whole", { traces: { sample: 0 } });
   await using gateway = await startGateway(edge, { port: 0, mcp: false, a2a: false });
   const response = await fetch(`${gateway.url}/agents/shop/order`, {
@@ -137,7 +137,7 @@ test("contents are kept on request, but nothing of a person who may be forgotten
 });
 
 test("a scrape that accepts OpenMetrics gets exemplars, and the plain one stays as it is", async () => {
-  const port = await pickPort();
+  const port = pickPort();
   await using mesh = await join("exemplars", { http: { port } });
   await hostEcho(mesh);
   const trace = await mesh.get(Echo).say("");

@@ -16,6 +16,7 @@ const broker = await startBroker();
 afterAll(() => broker[Symbol.asyncDispose]());
 const join = (mesh: string, options: ConnectOptions = {}) =>
   connect({ servers: broker.url, mesh, log: silent, http: false, ...options });
+const cli = (...args: string[]) => plexus([...args, "--server", broker.url, "--mesh", "cli"]);
 const job = { input: z.string(), output: z.string(), durable: { retry: { attempts: 1 } } };
 const Clerk = agent("clerk", { capabilities: { plan: job, pay: job } });
 const said = ({ parts }: Explanation, wanted: string) =>
@@ -127,14 +128,13 @@ test("a role gets what it may read, and is told the rest", async () => {
 
 test("plexus why and plexus trace print a task with its run, models and calls", async () => {
   await using mesh = await join("cli", { traces: { content: true } });
-  await using _shop = await openShop(mesh);
+  await using _ = await openShop(mesh);
   const id = await mesh.get(Shop).order({ item: "teapot" });
   await mesh.traces.flush();
-  const run = (...args: string[]) => plexus([...args, "--server", broker.url, "--mesh", "cli"]);
   const [why, trace, none] = await Promise.all([
-    run("why", id),
-    run("trace", id),
-    run("trace", "x"),
+    cli("why", id),
+    cli("trace", id),
+    cli("trace", "x"),
   ]);
   expect(why.stdout).toMatch(
     /asked for the tool count[^]*answered: Seven are left[^]*the call shop.order[^]*the command stock.count/,
