@@ -15,7 +15,12 @@ const commands = {
   demo: (tools, args) => script(tools, [cli, "demo", ...args]),
   plexus: (tools, args) => script(tools, [cli, ...args]),
   bench: (tools, args) => script(tools, [bench, ...args]),
-  chaos: (tools, args) => script(tools, ["--conditions=plexus-source", chaos, ...args]),
+  chaos: async (tools, args) => {
+    const campaigns = () => script(tools, ["--conditions=plexus-source", chaos, ...args]);
+    const names = args.filter((arg) => /^[a-z]|^--help/.test(arg));
+    if (names.length > 0 && !names.includes("autoscale")) return campaigns();
+    return (await import("./engine.mjs")).withEngine(campaigns);
+  },
 };
 
 async function script({ node, env }, args) {

@@ -1,4 +1,5 @@
 import { parseArgs } from "node:util";
+import { autoscaleCampaign } from "./autoscale/campaign.ts";
 import type { Campaign } from "./campaign.ts";
 import { failingCampaign } from "./failing.ts";
 import { graphCampaign } from "./graphs.ts";
@@ -17,6 +18,7 @@ const campaigns: Record<string, Campaign> = {
   "tasks-cluster": taskCampaign("cluster"),
   recovery: recoveryCampaign,
   schedules: scheduleCampaign,
+  autoscale: autoscaleCampaign,
   shards: shardCampaign,
   linearizability: linearizabilityCampaign,
   workspace: workspaceCampaign,

@@ -130,6 +130,10 @@ export const GROUPS: Readonly<Record<string, Readonly<Record<string, Entry>>>> =
       "count, pause and resume the queues of tasks",
       async () => (await import("./tasks/queue.ts")).queueCommand(),
     ],
+    autoscale: [
+      "start and stop replicas as the load asks",
+      async () => (await import("./autoscale/autoscale.ts")).autoscaleCommand(),
+    ],
     halt: [
       "stop an agent, or all of them",
       async () => (await import("./agents/halt.ts")).haltCommand(),

@@ -11,6 +11,8 @@ import {
 import type { Command } from "commander";
 import { defaultCredentials } from "../arguments/access-options.ts";
 import { CONSOLE, localConsole } from "../console/local.ts";
+import { startAutoscaler } from "../scaling/autoscaler.ts";
+import { planOf } from "../scaling/policy.ts";
 import { devBroker } from "./broker.ts";
 import { DevGateway } from "./gateway.ts";
 import { devView } from "./view.ts";
@@ -70,6 +72,7 @@ export function devCommand(): Command {
       `
 Brings its own broker, unless --server names one (PLEXUS_SERVERS is not read). Processes that crash are started again with
 growing delays; a change in a file that an agent imports restarts its replicas one after the other, each draining first.
+Agents with a scale: { … } get as many replicas as their load asks for.
 The first line has the address of the console.
 A gateway offers the agents by HTTP, MCP and A2A; with --secure or --server only if the mesh file has gateway: { … }.
 Commands and scripts in the project's folder find this mesh by themselves.
@@ -155,7 +158,8 @@ async function dev(
       anyPort: options.port === 0,
       join: () => joinAs(GATEWAY),
     });
-    const project = running.use(
+    let autoscaler: AsyncDisposable | undefined;
+    const project: Project = running.use(
       new Project({
         file: resolve(file),
         definition,
@@ -166,8 +170,19 @@ async function dev(
         view,
         env,
         watch,
+        onApplied: () => autoscale(),
       }),
     );
+    const plan = () => planOf(project.definition);
+    const autoscale = (): void => {
+      if (plan().policies.size === 0 || running.disposed) return;
+      // On a shared broker, a laptop must not take the place of the mesh's own autoscaler.
+      const own = !broker.facts.embedded && { election: "autoscaler-dev" };
+      autoscaler ??= running.use(
+        startAutoscaler({ mesh, driver: project, plan, show: view.show, ...own }),
+      );
+    };
+    autoscale();
     await Promise.race([running.use(gateway).apply(definition), fired(signal)]);
     if (!json) await Promise.race([introduce(project, mesh, where, signal), fired(signal)]);
   } else if (options.agents && !json) {

@@ -5,6 +5,7 @@ import type { GatewayOptions } from "@plexus/gateway";
 import { z } from "zod";
 import { UsageError } from "../terminal/exit-codes.ts";
 import { fileExists } from "../arguments/load-module.ts";
+import { exceeds } from "../scaling/budget.ts";
 import { policySchema, type ScalePolicy } from "../scaling/policy.ts";
 import { loadAfresh } from "./load-afresh.ts";
 
@@ -92,7 +93,17 @@ const schema = z
   .refine(({ agents, gateway }) => gateway || Object.keys(agents).length > 0, {
     path: ["agents"],
     error: "must name at least one agent",
-  });
+  })
+  .refine(
+    ({ agents, autoscale }) => {
+      const least = Object.values(agents).reduce(
+        (sum, { scale }) => sum + (scale ? scale.min * scale.cost : 0),
+        0,
+      );
+      return !exceeds(least, autoscale?.budget ?? Infinity);
+    },
+    { path: ["autoscale", "budget"], error: "must cover the min of all agents" },
+  );
 
 /** A mesh file as read: everything filled in, module paths absolute. */
 export type LoadedMesh = z.output<typeof schema>;

@@ -4,6 +4,7 @@ import { isDeepStrictEqual } from "node:util";
 import { settledWithin, type Role } from "@plexus/core";
 import type { InstanceInfo, Mesh } from "@plexus/mesh";
 import { Supervisor, type ProcessEvent, type ProcessSpec } from "../processes/supervisor.ts";
+import type { Driver, Replicas } from "../scaling/drivers/driver.ts";
 import type { DevGateway } from "./gateway.ts";
 import { ImportWatch, type Changes } from "./import-watch.ts";
 import { loadMeshFile, type LoadedMesh } from "./mesh-file.ts";
@@ -19,6 +20,7 @@ const MESH_FILE = "mesh file";
 /** A process, and the file that it is about. */
 interface ModuleProcess extends ProcessSpec {
   readonly module: string;
+  readonly entry: string;
   /** With another role it starts again: what it was refused may have been part of its start. */
   readonly role?: Role | undefined;
 }
@@ -27,41 +29,56 @@ interface ProjectOptions {
   readonly file: string;
   readonly definition: LoadedMesh;
   /** Of the files that the mesh file has imported. */
-  readonly stamps: ReadonlyMap<string, string>;
-  readonly security: DevSecurity | undefined;
-  readonly gateway: DevGateway;
+  readonly stamps?: ReadonlyMap<string, string>;
+  readonly security?: DevSecurity | undefined;
+  readonly gateway?: DevGateway;
   readonly mesh: Mesh;
   readonly view: DevView;
   /** Tells the processes where the mesh is. */
   readonly env: Readonly<Record<string, string>>;
   readonly watch: boolean;
+  /** Entries with a policy begin without a process, not with their minimum. */
+  readonly idle?: boolean;
+  readonly stopTimeoutMs?: number;
+  /** Hears that the mesh file was read again. */
+  readonly onApplied?: () => void;
 }
 
-/** Keeps the processes of a mesh file running, each with its sources as they are now. */
-export class Project implements AsyncDisposable {
+/** Keeps the processes of a mesh file running, each with its sources as they are now. It is the autoscaler's local driver. */
+export class Project implements Driver, AsyncDisposable {
   /** Resolves when every process has joined the mesh, has ended, or has had its time. */
   readonly started: Promise<unknown>;
   readonly #options: ProjectOptions;
-  readonly #supervisor = new Supervisor({
-    onEvent: (event) => this.#note(event),
-    beforeStart: (name) => this.#watchAnew(name),
-  });
+  readonly #supervisor: Supervisor;
   readonly #reloader = new Reloader((name) => this.#restart(name));
   readonly #imports: ImportWatch | undefined;
   readonly #pids = new Map<number, string>();
   readonly #starting = new Map<string, () => void>();
   readonly #stopListening: () => void;
+  /** What the autoscaler has set, by entry. */
+  readonly #counts = new Map<string, number>();
+  /** Processes that have ended by themselves, as after `plexus agents drain`. */
+  readonly #ended = new Set<string>();
+  #definition: LoadedMesh;
   #specs: Map<string, ModuleProcess>;
   #applied = Promise.resolve();
   #closed = false;
 
   constructor(options: ProjectOptions) {
-    const { file, definition, mesh, watch } = options;
+    const { file, definition, mesh, watch, stamps = new Map(), stopTimeoutMs } = options;
     this.#options = options;
-    this.#specs = processSpecs(definition, options.security);
+    this.#definition = definition;
+    this.#supervisor = new Supervisor({
+      onEvent: (event) => this.#note(event),
+      beforeStart: (name) => this.#watchAnew(name),
+      ...(stopTimeoutMs && { stopTimeoutMs }),
+    });
+    for (const [entry, { scale }] of Object.entries(definition.agents))
+      if (scale) this.#counts.set(entry, options.idle ? 0 : Math.max(1, scale.min));
+    this.#specs = processSpecs(definition, options.security, this.#counts);
     this.#imports = watch ? new ImportWatch((changes) => this.#changed(changes)) : undefined;
     this.#imports?.begin(MESH_FILE, file);
-    this.#imports?.add(MESH_FILE, options.stamps);
+    this.#imports?.add(MESH_FILE, stamps);
     this.#stopListening = mesh.watch(({ type, instance }) => {
       if (type === "joined") this.#joined(instance);
     });
@@ -71,6 +88,30 @@ export class Project implements AsyncDisposable {
   /** Which process hosts an instance, if one of these does. By pid as well: a module may give connect() a name of its own. */
   processOf({ host, pid, name }: InstanceInfo): string | undefined {
     return (host === hostname() ? this.#pids.get(pid) : undefined) ?? this.#specs.get(name)?.name;
+  }
+
+  /** The mesh file as it was read last. */
+  get definition(): LoadedMesh {
+    return this.#definition;
+  }
+
+  async read(entry: string): Promise<Replicas> {
+    const own = [...this.#specs.values()].filter((spec) => spec.entry === entry);
+    const count = own.filter(({ name }) => !this.#ended.has(name)).length;
+    return { count, exclusive: true };
+  }
+
+  /** A process waits for the one of its name that still drains, so there are never more than the maximum. */
+  async set(entry: string, count: number): Promise<number> {
+    const before = this.#specs;
+    this.#counts.set(entry, count);
+    this.#specs = processSpecs(this.#definition, this.#options.security, this.#counts);
+    for (const [name, spec] of new Map([...before, ...this.#specs])) {
+      if (spec.entry !== entry) continue;
+      if (this.#ended.delete(name) || before.has(name) !== this.#specs.has(name))
+        void this.#restart(name);
+    }
+    return count;
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
@@ -88,7 +129,12 @@ export class Project implements AsyncDisposable {
   }
 
   #note(event: ProcessEvent): void {
-    if (event.event === "started") this.#pids.set(event.pid, event.process);
+    if (event.event === "started") {
+      for (const [pid, name] of this.#pids) if (name === event.process) this.#pids.delete(pid);
+      this.#pids.set(event.pid, event.process);
+      this.#ended.delete(event.process);
+    }
+    if (event.event === "ended") this.#ended.add(event.process);
     if (event.event === "ended") this.#starting.get(event.process)?.();
     this.#options.view.show(event);
   }
@@ -130,8 +176,10 @@ export class Project implements AsyncDisposable {
       if (loaded.mesh !== definition.mesh)
         throw new Error("Another name of the mesh needs a new plexus dev.");
       await security?.apply(loaded);
-      void this.#options.gateway.apply(loaded);
-      this.#specs = processSpecs(loaded, security);
+      void this.#options.gateway?.apply(loaded);
+      this.#definition = loaded;
+      this.#specs = processSpecs(loaded, security, this.#counts);
+      this.#options.onApplied?.();
       view.show({ event: "mesh-file-changed", file });
     } catch (error) {
       view.show({ event: "mesh-file-changed", file, problem: (error as Error).message });
@@ -174,11 +222,13 @@ export class Project implements AsyncDisposable {
 export function processSpecs(
   { agents }: LoadedMesh,
   security?: DevSecurity,
+  counts?: ReadonlyMap<string, number>,
 ): Map<string, ModuleProcess> {
   const specs = Object.entries(agents).flatMap(
-    ([agent, { module, graphs, replicas, env, args, role }]) =>
-      Array.from({ length: replicas }, (_, index) => ({
-        name: replicas === 1 ? agent : `${agent}-${index + 1}`,
+    ([agent, { module, graphs, replicas, scale, env, args, role }]) =>
+      Array.from({ length: scale ? (counts?.get(agent) ?? 1) : replicas }, (_, index) => ({
+        entry: agent,
+        name: replicas === 1 && !scale ? agent : `${agent}-${index + 1}`,
         module,
         script: graphs ? process.argv[1]! : module,
         env: security ? { ...env, PLEXUS_CREDS: security.fileOf(agent) } : env,

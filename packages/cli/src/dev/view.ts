@@ -3,11 +3,14 @@ import { shown } from "./store.ts";
 import { note, paint, print, printJson } from "../terminal/output.ts";
 import { CrashOutput } from "./crash-output.ts";
 import type { ProcessEvent } from "../processes/supervisor.ts";
+import type { ScalingEvent } from "../scaling/autoscaler.ts";
+import { inWords } from "../scaling/decision.ts";
 import { ownStyle } from "../terminal/terminal.ts";
 
 /** What `plexus dev` tells. */
 export type DevEvent =
   | ProcessEvent
+  | ScalingEvent
   | ({
       readonly event: "broker";
       readonly mesh: string;
@@ -116,6 +119,11 @@ function describe(event: DevEvent): string {
     case "gateway":
       if ("problem" in event) return paint("yellow", `no gateway runs: ${event.problem}`);
       return `gateway at ${event.url} (HTTP, MCP, A2A)${event.taken ? paint("yellow", ": its own port is taken") : ""}`;
+    case "decision":
+      return event.problem ? paint("yellow", inWords(event)) : inWords(event);
+    case "autoscaler":
+      if ("problem" in event) return paint("yellow", `autoscaler: ${event.problem}`);
+      return paint("dim", `this autoscaler ${event.leading ? "leads" : "does not lead"}`);
     case "started":
       return paint("dim", `started, pid ${event.pid}`);
     case "ready":

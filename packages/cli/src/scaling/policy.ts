@@ -1,5 +1,6 @@
 import { isToken, toMs, type Duration } from "@plexus/core";
 import { z } from "zod";
+import { isWindow } from "./windows.ts";
 
 /** How the autoscaler sizes one entry of a mesh file. */
 export interface ScalePolicy {
@@ -63,12 +64,17 @@ export const policySchema = z
       .default({}),
     schedule: z
       .array(
-        z.strictObject({
-          cron: z.string(),
-          for: lasting,
-          timeZone: z.string().default("UTC"),
-          min: count,
-        }),
+        z
+          .strictObject({
+            cron: z.string(),
+            for: lasting,
+            timeZone: z.string().default("UTC"),
+            min: count,
+          })
+          .refine(
+            isWindow,
+            'needs a cron like "0 8 * * MON-FRI", and a timeZone like "Europe/Berlin"',
+          ),
       )
       .default([]),
     stabilize: z
@@ -94,3 +100,19 @@ export const policySchema = z
 
 /** A policy as read: defaults filled in, durations in milliseconds. */
 export type Policy = z.output<typeof policySchema>;
+
+/** What the autoscaler takes from a mesh file. */
+export interface Plan {
+  readonly policies: ReadonlyMap<string, Policy>;
+  readonly budget?: number | undefined;
+}
+
+export function planOf(file: {
+  readonly agents: Readonly<Record<string, { readonly scale?: Policy | undefined }>>;
+  readonly autoscale?: Pick<Plan, "budget"> | undefined;
+}): Plan {
+  const entries = Object.entries(file.agents).flatMap(([name, { scale }]) =>
+    scale ? [[name, scale] as const] : [],
+  );
+  return { policies: new Map(entries), budget: file.autoscale?.budget };
+}

@@ -20,9 +20,15 @@ export interface InstanceReport extends InstanceInfo {
 
 type RequestReport = Readonly<Record<string, { readonly ok: number; readonly meanMs: number }>>;
 
-type TaskReport = Readonly<
-  Record<string, { readonly ended: number; readonly ok: number; readonly meanMs: number }>
->;
+type TaskReport = Readonly<Record<string, TaskCounts>>;
+
+interface TaskCounts {
+  readonly ended: number;
+  readonly ok: number;
+  readonly meanMs: number;
+  /** A histogram of what tasks have waited for a slot. Older versions do not tell. */
+  readonly waits?: readonly (readonly [upToMs: number, count: number])[];
+}
 
 /** Tasks that ended, but for those that were canceled or had a wrong input: that says nothing of who executes them. */
 export function taskReport(
@@ -32,10 +38,12 @@ export function taskReport(
   const tasks: Record<string, TaskReport[string]> = {};
   for (const name of names) {
     const metrics = of(name);
-    const { duration, ok } = metrics;
+    const { duration, ok, wait } = metrics;
     const others = metrics.failed("CANCELED").value + metrics.failed("INVALID_INPUT").value;
     const meanMs = duration.count === 0 ? 0 : (duration.sum / duration.count) * 1_000;
-    tasks[name] = { ended: duration.count - others, ok: ok.value, meanMs };
+    const bounds = [...wait.bounds, 2 * wait.bounds.at(-1)!];
+    const waits = bounds.map((bound, at) => [bound * 1_000, wait.counts[at]!] as const);
+    tasks[name] = { ended: duration.count - others, ok: ok.value, meanMs, waits };
   }
   return tasks;
 }

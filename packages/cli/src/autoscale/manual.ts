@@ -1,0 +1,86 @@
+import { MeshError, didYouMean, toMs, type Duration } from "@plexus/core";
+import type { Mesh } from "@plexus/mesh";
+import { InvalidArgumentError, type Command } from "commander";
+import {
+  durationArgument,
+  inspectMesh,
+  meshCommand,
+  nameArgument,
+  withMesh,
+  type MeshOptions,
+} from "../arguments/mesh-options.ts";
+import { localUser } from "../processes/local-user.ts";
+import { Records, pinInWords } from "../scaling/records.ts";
+import { ago, note, oneLine, print, printJson, shorten } from "../terminal/output.ts";
+import { inWords } from "../scaling/decision.ts";
+
+interface PinOptions extends MeshOptions {
+  readonly for?: Duration;
+  readonly reason?: string;
+}
+
+const SILENT_MS = 45_000;
+const SILENT = "plexus: no autoscaler seems to run. `plexus autoscale` starts one.";
+
+export function statusCommand(): Command {
+  return meshCommand("status", "show the leader's last decisions, with their reasons").action(
+    (options: MeshOptions) =>
+      inspectMesh(options, async (mesh) => {
+        const status = await new Records(mesh).status();
+        if (options.json) return printJson(status ?? { decisions: [] });
+        if (!status || Date.now() - status.atMs > SILENT_MS) note(SILENT);
+        if (status) print(oneLine(`Decided ${ago(status.atMs)} by ${status.leader}:`));
+        for (const decision of status?.decisions ?? []) print(oneLine(inWords(decision)));
+      }),
+  );
+}
+
+export function pinCommand(): Command {
+  return meshCommand("pin", "set the replicas by hand, whatever policy and budget say")
+    .argument("<agent>", "an entry of the mesh file", nameArgument)
+    .argument("<replicas>", "0 to 9999", (text) => {
+      if (!/^\d{1,4}$/.test(text)) throw new InvalidArgumentError("Use 0 to 9999.");
+      return Number(text);
+    })
+    .option("--for <duration>", "default: until it is released", durationArgument)
+    .option("--reason <text>", "shown with the pin")
+    .action((name: string, replicas: number, options: PinOptions) =>
+      withMesh(options, (mesh) => pin(mesh, name, replicas, options)),
+    );
+}
+
+async function pin(mesh: Mesh, name: string, replicas: number, options: PinOptions): Promise<void> {
+  const records = new Records(mesh);
+  const status = await records.status();
+  const names = status?.decisions.map((one) => one.name) ?? [];
+  if (!status || Date.now() - status.atMs > SILENT_MS) note(SILENT);
+  else if (!names.includes(name))
+    throw new MeshError(
+      "INVALID_INPUT",
+      `The autoscaler has no policy for ${name}.${didYouMean(name, names) || ` It scales: ${names.join(", ")}.`}`,
+    );
+  const pinned = {
+    replicas,
+    by: mesh.principal?.name ?? localUser(),
+    ...(options.reason && { reason: shorten(options.reason, 200) }),
+    ...(options.for !== undefined && { untilMs: Date.now() + toMs(options.for) }),
+  };
+  const words = pinInWords(name, pinned);
+  await records.pin(name, pinned);
+  if (options.json) printJson({ name, pinned });
+  else print(oneLine(`${name} is ${words}.`));
+}
+
+export function releaseCommand(): Command {
+  return meshCommand("release", "end a pin: the policy decides again")
+    .argument("<agent>", "an entry of the mesh file", nameArgument)
+    .action((name: string, options: MeshOptions) =>
+      withMesh(options, async (mesh) => {
+        const records = new Records(mesh);
+        const released = await records.pinOf(name);
+        if (released) await records.pin(name, undefined);
+        if (options.json) printJson({ name, released: released ?? null });
+        else print(released ? `The policy of ${name} decides again.` : `${name} is not pinned.`);
+      }),
+    );
+}

@@ -1,0 +1,98 @@
+import { hostname } from "node:os";
+import { sleep } from "@plexus/core";
+import type { Election, Mesh } from "@plexus/mesh";
+import type { Driver } from "./drivers/driver.ts";
+import type { Plan } from "./policy.ts";
+import { AUTOSCALER, Records } from "./records.ts";
+import { Term, type Outcome } from "./term.ts";
+
+export type ScalingEvent =
+  | ({ readonly event: "decision" } & Outcome)
+  | { readonly event: "autoscaler"; readonly leading: boolean }
+  | { readonly event: "autoscaler"; readonly problem: string };
+
+interface AutoscalerOptions {
+  readonly mesh: Mesh;
+  readonly driver: Driver;
+  /** Asked before each round. */
+  readonly plan: () => Plan;
+  readonly show: (event: ScalingEvent) => void;
+  readonly intervalMs?: number;
+  readonly election?: string;
+}
+
+/** How often a leader that changes nothing says so. */
+const REPORT_MS = 5_000;
+
+/** Stands for election, and scales while it leads. */
+export function startAutoscaler(options: AutoscalerOptions): Election {
+  const { mesh, show, election = AUTOSCALER } = options;
+  return mesh.elect(election, {
+    onRefused: ({ message }) => show({ event: "autoscaler", problem: message }),
+    async onElected({ signal }) {
+      show({ event: "autoscaler", leading: true });
+      await lead(options, signal);
+      show({ event: "autoscaler", leading: false });
+    },
+  });
+}
+
+/** Shows every decision, and carries none out. */
+export async function dryRun(options: AutoscalerOptions, signal: AbortSignal): Promise<void> {
+  for await (const outcomes of rounds(options, true, signal))
+    for (const outcome of outcomes) options.show({ event: "decision", ...outcome });
+}
+
+async function* rounds(options: AutoscalerOptions, dry: boolean, signal: AbortSignal) {
+  const { mesh, driver, plan, intervalMs = 1_000 } = options;
+  const term = new Term(mesh, driver, dry, signal);
+  try {
+    for (;;) {
+      yield await term.round(plan());
+      await sleep(intervalMs, signal);
+    }
+  } catch (error) {
+    if (!signal.aborted) throw error;
+  }
+}
+
+async function lead(options: AutoscalerOptions, signal: AbortSignal): Promise<void> {
+  const { mesh, show, election = AUTOSCALER } = options;
+  const records = new Records(mesh);
+  const leader = `process ${process.pid} on ${hostname()}`;
+  let before = new Map<string, Outcome>();
+  let reportedMs = -Infinity;
+  for await (const outcomes of rounds(options, false, signal)) {
+    const news = outcomes.filter(({ name, from, to, pinned, problem }) => {
+      const old = before.get(name);
+      return from !== to || pinned !== (old?.pinned ?? false) || problem !== old?.problem;
+    });
+    before = new Map(outcomes.map((one) => [one.name, one]));
+    if (
+      election === AUTOSCALER &&
+      (news.length > 0 || performance.now() - reportedMs > REPORT_MS)
+    ) {
+      reportedMs = performance.now();
+      const decisions = outcomes.map(({ loads: _, ...decision }) => decision);
+      await records
+        .report({ leader, atMs: Date.now(), decisions })
+        .catch(({ message }: Error) => show({ event: "autoscaler", problem: message }));
+    }
+    for (const outcome of news) show({ event: "decision", ...outcome });
+    for (const outcome of outcomes) measure(mesh, outcome);
+  }
+  for (const name of before.keys()) measure(mesh, { name, to: 0, need: 0, pinned: false });
+}
+
+function measure(
+  { meter }: Mesh,
+  { name, to, need, pinned, problem }: Omit<Outcome, "from" | "reasons" | "loads">,
+): void {
+  const set = (metric: string, help: string, value: number): void => {
+    meter.gauge(metric, help, ["entry"]).with({ entry: name }).value = value;
+  };
+  set("plexus_autoscaler_replicas", "Replicas that the autoscaler has set", to);
+  set("plexus_autoscaler_needed", "Replicas that the load asks for", need);
+  set("plexus_autoscaler_pinned", "1 while an operator's number holds", Number(pinned));
+  set("plexus_autoscaler_failing", "1 while it cannot look or act", Number(problem !== undefined));
+}

@@ -1,0 +1,26 @@
+/** What an entry asks of the budget. */
+interface Claim {
+  /** It gets these whatever they cost. */
+  readonly least: number;
+  readonly wanted: number;
+  readonly cost: number;
+}
+
+const ROUNDING = 1e-9;
+
+export const exceeds = (cost: number, budget: number): boolean => cost > budget + ROUNDING;
+
+/** The replicas for each claim. Each further one goes to the claim that has cost least so far, so shares do not swing with the load. */
+export function shareBudget(claims: readonly Claim[], budget: number): number[] {
+  const granted = claims.map(({ least }) => least);
+  let spent = claims.reduce((sum, { least, cost }) => sum + least * cost, 0);
+  const further = claims.flatMap(({ least, wanted, cost }, at) =>
+    Array.from({ length: wanted - least }, (_, more) => ({ at, cost, has: (least + more) * cost })),
+  );
+  for (const { at, cost } of further.toSorted((a, b) => a.has - b.has)) {
+    if (cost > 0 && exceeds(spent + cost, budget)) continue;
+    spent += cost;
+    granted[at]!++;
+  }
+  return granted;
+}

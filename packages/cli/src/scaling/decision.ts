@@ -1,0 +1,162 @@
+import { shareBudget } from "./budget.ts";
+import { follow, type Load, type Trend } from "./load.ts";
+import { inSeconds, needsOf, type Need } from "./need.ts";
+import type { Policy } from "./policy.ts";
+import { isOpen } from "./windows.ts";
+
+/** All that a decision about one entry of a mesh file rests on. */
+export interface Situation {
+  readonly name: string;
+  readonly policy: Policy;
+  /** As the driver has them, those that are starting included. */
+  readonly replicas: number;
+  /** One for each of its agents; a text says why they are unknown. */
+  readonly loads: readonly Load[] | string;
+  /** Wins over everything. */
+  readonly fixed?: Need | undefined;
+  /** Of the decision before. */
+  readonly memory?: Memory | undefined;
+}
+
+export interface Memory {
+  readonly trends: ReadonlyMap<string, Trend>;
+  /** What was needed and what there was, each up to a time. */
+  readonly past: readonly { untilMs: number; need: number; replicas: number }[];
+  readonly workedMs: number;
+}
+
+export interface Decision {
+  readonly name: string;
+  readonly from: number;
+  readonly to: number;
+  /** What the load asks for, before all limits. */
+  readonly need: number;
+  /** The need, then each rule that has changed the number. */
+  readonly reasons: readonly string[];
+  readonly memory: Memory;
+}
+
+const STEP_UP = 4;
+
+/** How many replicas each entry is to have. Pure: it reads no clock, and keeps nothing. */
+export function decide(
+  situations: readonly Situation[],
+  nowMs: number,
+  budget?: number,
+): Decision[] {
+  const decisions = situations.map((one) => decideOne(one, nowMs));
+  if (budget === undefined) return decisions;
+  const claims = situations.map(({ policy: { min, cost }, fixed }, at) => {
+    const wanted = decisions[at]!.to;
+    return { least: fixed ? wanted : min, wanted, cost };
+  });
+  for (const [at, to] of shareBudget(claims, budget).entries()) {
+    const one = decisions[at]!;
+    if (to < one.to)
+      decisions[at] = {
+        ...one,
+        to,
+        reasons: [...one.reasons, `the budget of ${budget} allows ${to}`],
+      };
+  }
+  return decisions;
+}
+
+function decideOne(situation: Situation, nowMs: number): Decision {
+  const { name, policy, replicas: from, fixed, memory: before } = situation;
+  const { stabilize, step, shardCost } = policy;
+  const loads = typeof situation.loads === "string" ? [] : situation.loads;
+  const trends = new Map(
+    loads.map((load) => [load.agent, follow(before?.trends.get(load.agent), load, nowMs)]),
+  );
+  const works = loads.length === 0 || loads.some(hasWork);
+  const workedMs = works ? nowMs : (before?.workedMs ?? nowMs);
+  const { replicas: need, why } = fixed ?? greatestNeed(situation, trends);
+
+  const partitions = loads.reduce((sum, load) => sum + load.partitions, 0);
+  const keptMs = Math.max(stabilize.up, step.every, stabilize.down + partitions * shardCost);
+  // Without a memory, what there is counts as needed until now: a new leader changes nothing in haste.
+  const past = (before?.past ?? [{ untilMs: nowMs - 1, need: from, replicas: from }]).filter(
+    ({ untilMs }) => untilMs >= nowMs - keptMs,
+  );
+  if (past.at(-1)?.need === need && past.at(-1)?.replicas === from) past.pop();
+  past.push({ untilMs: nowMs, need, replicas: from });
+  const within = (ms: number, what: "need" | "replicas", pick: typeof Math.max): number =>
+    past.reduce(
+      (found, one) => (one.untilMs > nowMs - ms ? pick(found, one[what]) : found),
+      past.at(-1)![what],
+    );
+
+  const memory = { trends, past, workedMs };
+  if (fixed) return { name, from, to: need, need, reasons: [why], memory };
+
+  let to = need;
+  const reasons = [`${why}: needs ${need}`];
+  const change = (next: number, reason: string): void => {
+    if (next !== to) reasons.push(reason);
+    to = next;
+  };
+  if (need > from) {
+    change(
+      Math.max(from, 1, within(stabilize.up, "need", Math.min)),
+      `the need has not lasted ${inSeconds(stabilize.up)}`,
+    );
+    const base = within(step.every, "replicas", Math.min);
+    const most = step.up ?? Math.max(STEP_UP, base);
+    change(
+      Math.min(to, Math.max(from, base + most)),
+      `at most ${most} more in ${inSeconds(step.every)}`,
+    );
+  } else if (need < from && from > policy.min) {
+    const peak = (ms: number): number => Math.min(from, within(ms, "need", Math.max));
+    change(peak(stabilize.down), `more were needed within ${inSeconds(stabilize.down)}`);
+    const moved = Math.round((partitions * (from - Math.max(to, policy.min, 1))) / from);
+    const calmMs = stabilize.down + moved * shardCost;
+    change(peak(calmMs), `moving ${moved} partitions takes ${inSeconds(calmMs)} of less load`);
+    const least = within(step.every, "replicas", Math.max) - (step.down ?? Infinity);
+    change(
+      Math.max(to, Math.min(from, least)),
+      `at most ${step.down} fewer in ${inSeconds(step.every)}`,
+    );
+    const zeroAfter = policy.zeroAfter ?? stabilize.down;
+    if (to === 0 && policy.min === 0 && nowMs - workedMs < zeroAfter)
+      change(1, `the last one goes after ${inSeconds(zeroAfter)} without work`);
+  }
+  change(Math.max(to, policy.min), `the minimum is ${policy.min}`);
+  for (const window of policy.schedule)
+    if (window.min > to && isOpen(window, nowMs))
+      change(window.min, `the schedule "${window.cron}" asks for ${window.min}`);
+  if (loads.some(({ expecting }) => expecting))
+    change(Math.max(to, 1), "one stays for delayed tasks or schedules");
+  if (policy.schedule.length === 0 && loads.some(({ queueless }) => queueless))
+    change(Math.max(to, 1), "one stays, since it has no queue that could wake it");
+  change(Math.min(to, policy.max), `the maximum is ${policy.max}`);
+  return { name, from, to, need, reasons, memory };
+}
+
+function hasWork({ backlog, running, ended, calls }: Load): boolean {
+  return backlog + running + ended + calls > 0;
+}
+
+function greatestNeed({ policy, replicas, loads }: Situation, trends: Memory["trends"]): Need {
+  if (typeof loads === "string") return { replicas, why: `the load is unknown (${loads})` };
+  const needs = loads.flatMap((load): Need[] => {
+    const { agent, ready } = load;
+    if (load.held) return [{ replicas, why: `${agent} is paused or halted` }];
+    if (ready === 0 && load.queueless && replicas > 0)
+      return [{ replicas, why: `no agent ${agent} has joined (scale.agents takes other names)` }];
+    if (!hasWork(load)) return [];
+    // More of what cannot start would not help.
+    if (ready === 0 && replicas > 0) return [{ replicas, why: "no replica is ready yet" }];
+    const any = { replicas: 1, why: `${agent} has work` };
+    return [...needsOf(policy, replicas, load, trends.get(agent)!), any];
+  });
+  return needs.reduce(
+    (most, one) => (one.replicas > most.replicas ? one : most),
+    needs[0] ?? { replicas: 0, why: "no work" },
+  );
+}
+
+export function inWords({ name, from, to, reasons }: Omit<Decision, "memory">): string {
+  return `${name} ${from === to ? `stays at ${to}` : `${from} → ${to}`}: ${reasons.join("; ")}`;
+}

@@ -1,0 +1,131 @@
+import { isMeshError } from "@plexus/core";
+import type { InstanceInfo, InstanceReport, Mesh } from "@plexus/mesh";
+import type { Load } from "./load.ts";
+
+/** Of more instances, these stand for all. */
+const MAX_ASKED = 32;
+const SCHEDULES_MS = 5_000;
+
+/** What an instance has counted since it began. */
+interface Totals {
+  readonly atMs: number;
+  readonly ended: number;
+  readonly workMs: number;
+  readonly callMs: number;
+  readonly waits: readonly (readonly [upToMs: number, count: number])[];
+}
+
+const sum = <T>(list: readonly T[], of: (one: T) => number): number =>
+  list.reduce((total, one) => total + of(one), 0);
+
+/** Reads the load of agents: their queues from the broker, the rest from their instances. */
+export class Observer {
+  readonly #mesh: Mesh;
+  #totals = new Map<string, Totals>();
+  #scheduled = { atMs: -Infinity, agents: new Set<string | undefined>() };
+
+  constructor(mesh: Mesh) {
+    this.#mesh = mesh;
+  }
+
+  /** A text says why an agent's load is unknown. */
+  async read(agents: readonly string[]): Promise<Map<string, Load | string>> {
+    const mesh = this.#mesh;
+    const live = Map.groupBy(mesh.agents(), ({ agent }) => agent);
+    const before = this.#totals;
+    this.#totals = new Map();
+    const [queues, scheduled, ...work] = await Promise.all([
+      mesh.queues.list().then((all) => new Map(all.map((queue) => [queue.agent, queue]))),
+      this.#withSchedules(),
+      ...agents.map((agent) => this.#work(live.get(agent) ?? [], before)),
+    ]);
+    const stops = [...mesh.halts(), ...mesh.queues.pauses()];
+    const loadOf = (agent: string, done: (typeof work)[number]): Load | string => {
+      if (typeof done === "string") return done;
+      const { backlog = 0, oldestMs = 0, delayed = 0 } = queues.get(agent) ?? {};
+      if (done.running > 0 && !queues.has(agent)) return `this role needs reads: [${agent}]`;
+      return {
+        agent,
+        backlog,
+        oldestMs,
+        ...done,
+        held: stops.some((stop) => (stop.agent ?? agent) === agent),
+        expecting: delayed > 0 || scheduled.has(agent),
+        queueless: !queues.has(agent),
+      };
+    };
+    return new Map(agents.map((agent, at) => [agent, loadOf(agent, work[at]!)]));
+  }
+
+  async #withSchedules(): Promise<ReadonlySet<string | undefined>> {
+    if (performance.now() - this.#scheduled.atMs > SCHEDULES_MS) {
+      const all = await this.#mesh.schedules.list().catch((error: unknown) => {
+        if (!isMeshError(error, "UNAUTHORIZED")) throw error;
+        return [];
+      });
+      const due = all.filter(({ state }) => state !== "paused" && state !== "done");
+      this.#scheduled = {
+        atMs: performance.now(),
+        agents: new Set(due.map(({ target }) => ("agent" in target ? target.agent : undefined))),
+      };
+    }
+    return this.#scheduled.agents;
+  }
+
+  async #work(instances: readonly InstanceInfo[], before: ReadonlyMap<string, Totals>) {
+    const answers = await Promise.allSettled(
+      instances.slice(0, MAX_ASKED).map(async ({ instance }) => {
+        const report = await this.#mesh.agents.inspect(instance);
+        const now = totalsOf(report);
+        this.#totals.set(instance, now);
+        return { report, now, old: before.get(instance) ?? now };
+      }),
+    );
+    const known = answers.flatMap((one) => (one.status === "fulfilled" ? [one.value] : []));
+    if (known.length === 0 && answers[0]?.status === "rejected")
+      return (answers[0].reason as Error).message;
+    const mean = (of: (one: (typeof known)[number]) => number): number =>
+      sum(known, (one) => Math.max(0, of(one))) / Math.max(1, known.length);
+    const all: typeof mean = (of) => mean(of) * instances.length;
+    const waits = new Map<number, number>();
+    for (const { now, old } of known)
+      for (const [at, [upToMs, count]] of now.waits.entries())
+        waits.set(upToMs, (waits.get(upToMs) ?? 0) + count - (old.waits[at]?.[1] ?? 0));
+    return {
+      ready: instances.length,
+      slots: mean(({ report }) => report.tasks?.slots ?? 0),
+      running: Math.round(all(({ report }) => report.tasks?.running ?? 0)),
+      ended: Math.round(all(({ now, old }) => now.ended - old.ended)),
+      workMs: Math.round(all(({ now, old }) => now.workMs - old.workMs)),
+      waitMs: percentile95(waits),
+      calls: all(({ report: { running, queued, concurrency }, now, old }) => {
+        const timed = (now.callMs - old.callMs) / Math.max(1, now.atMs - old.atMs);
+        return Math.max(running + queued, Math.min(timed, concurrency)) / Math.max(1, concurrency);
+      }),
+      partitions: Math.round(all(({ report }) => report.shards?.partitions ?? 0)),
+    };
+  }
+}
+
+function totalsOf({ taskResults = {}, requests }: InstanceReport): Totals {
+  const tasks = Object.values(taskResults);
+  return {
+    atMs: performance.now(),
+    ended: sum(tasks, ({ ended }) => ended),
+    workMs: sum(tasks, ({ ended, meanMs }) => ended * meanMs),
+    callMs: sum(Object.values(requests), ({ ok, meanMs }) => ok * meanMs),
+    waits: tasks.flatMap(({ waits = [] }) => waits),
+  };
+}
+
+/** Takes waits to be spread evenly within a bucket. */
+function percentile95(buckets: ReadonlyMap<number, number>): number {
+  let left = 0.95 * sum([...buckets.values()], (count) => count);
+  let fromMs = 0;
+  for (const [upToMs, count] of buckets) {
+    if (count > 0 && count >= left) return Math.round(fromMs + ((upToMs - fromMs) * left) / count);
+    left -= count;
+    fromMs = upToMs;
+  }
+  return 0;
+}

@@ -1,0 +1,59 @@
+import type { Bucket, Mesh } from "@plexus/mesh";
+import type { Decision } from "./decision.ts";
+
+/** The name of the election, and of the bucket. */
+export const AUTOSCALER = "autoscaler";
+
+/** A number of replicas that an operator has set. */
+export interface Pin {
+  readonly replicas: number;
+  readonly by: string;
+  readonly reason?: string;
+  readonly untilMs?: number;
+}
+
+/** What the leader has decided last. */
+interface Status {
+  readonly leader: string;
+  readonly atMs: number;
+  readonly decisions: readonly Omit<Decision, "memory">[];
+}
+
+/** What autoscalers and operators share, on the broker. */
+export class Records {
+  readonly #mesh: Mesh;
+  readonly #bucket: Bucket;
+
+  constructor(mesh: Mesh) {
+    this.#mesh = mesh;
+    this.#bucket = mesh.bucket(AUTOSCALER);
+  }
+
+  async pinOf(name: string): Promise<Pin | undefined> {
+    const pin = (await this.#bucket.get(`pin-${name}`))?.value as Pin | undefined;
+    return (pin?.untilMs ?? Infinity) > Date.now() ? pin : undefined;
+  }
+
+  /** Undefined releases. */
+  async pin(name: string, pin: Pin | undefined): Promise<void> {
+    await this.#bucket.put(`pin-${name}`, pin);
+    this.#mesh.audit.record({
+      action: pin ? "scale.pin" : "scale.release",
+      target: name,
+      details: { ...pin },
+    });
+  }
+
+  async status(): Promise<Status | undefined> {
+    return (await this.#bucket.get("status"))?.value as Status | undefined;
+  }
+
+  async report(status: Status): Promise<void> {
+    await this.#bucket.put("status", status);
+  }
+}
+
+export function pinInWords(name: string, { replicas, by, reason, untilMs }: Pin): string {
+  const until = untilMs ? new Date(untilMs).toISOString() : `\`plexus autoscale release ${name}\``;
+  return `pinned at ${replicas} by ${by}${reason ? ` (${reason})` : ""} until ${until}`;
+}

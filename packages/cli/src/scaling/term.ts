@@ -1,0 +1,120 @@
+import type { Mesh } from "@plexus/mesh";
+import { decide, type Decision, type Memory, type Situation } from "./decision.ts";
+import type { Driver } from "./drivers/driver.ts";
+import type { Load } from "./load.ts";
+import { Observer } from "./observer.ts";
+import type { Plan, Policy } from "./policy.ts";
+import { Records, pinInWords } from "./records.ts";
+
+/** A decision as it was carried out. */
+export interface Outcome extends Omit<Decision, "memory"> {
+  readonly loads: Situation["loads"];
+  readonly pinned: boolean;
+  readonly problem?: string | undefined;
+}
+
+interface Known {
+  replicas: number;
+  /** The least and most that the driver has unless an operator interferes. They differ after a change that failed. */
+  expected?: readonly [number, number];
+  memory?: Memory;
+  problem?: string | undefined;
+}
+
+/** Looks, decides and acts, for as long as one autoscaler leads. */
+export class Term {
+  readonly #mesh: Mesh;
+  readonly #driver: Driver;
+  readonly #dryRun: boolean;
+  readonly #signal: AbortSignal;
+  readonly #observer: Observer;
+  readonly #records: Records;
+  readonly #known = new Map<string, Known>();
+
+  constructor(mesh: Mesh, driver: Driver, dryRun: boolean, signal: AbortSignal) {
+    this.#mesh = mesh;
+    this.#driver = driver;
+    this.#dryRun = dryRun;
+    this.#signal = signal;
+    this.#observer = new Observer(mesh);
+    this.#records = new Records(mesh);
+  }
+
+  async round({ policies, budget }: Plan): Promise<Outcome[]> {
+    for (const name of this.#known.keys()) if (!policies.has(name)) this.#known.delete(name);
+    const agentsOf = (name: string) => policies.get(name)!.agents ?? [name];
+    const seen = await this.#observer
+      .read([...new Set([...policies.keys()].flatMap(agentsOf))])
+      .catch((error: Error) => error.message);
+    const nowMs = Date.now();
+    const situations = await Promise.all(
+      [...policies].map(([name, policy]) => {
+        const loads = agentsOf(name).map((agent) =>
+          typeof seen === "string" ? seen : seen.get(agent)!,
+        );
+        return this.#situation(
+          name,
+          policy,
+          loads.find((one) => typeof one === "string") ?? (loads as Load[]),
+        );
+      }),
+    );
+    this.#signal.throwIfAborted();
+    return Promise.all(
+      decide(situations, nowMs, budget).map((one, at) => this.#carryOut(one, situations[at]!)),
+    );
+  }
+
+  async #situation(name: string, policy: Policy, loads: Situation["loads"]): Promise<Situation> {
+    const known = this.#known.get(name) ?? { replicas: 0 };
+    this.#known.set(name, known);
+    known.problem = undefined;
+    const fixed = await this.#look(name, known).catch((error: Error) => {
+      known.problem = error.message;
+      return { replicas: known.replicas, why: error.message };
+    });
+    return { name, policy, loads, fixed, replicas: known.replicas, memory: known.memory };
+  }
+
+  /** Counts the replicas, and resolves with what an operator wants. */
+  async #look(name: string, known: Known): Promise<Situation["fixed"]> {
+    const { count, failed, exclusive } = await this.#driver.read(name, this.#signal);
+    known.replicas = count;
+    const [least, most] = known.expected ?? [count, count];
+    this.#signal.throwIfAborted();
+    if (!this.#dryRun && !exclusive && (count > most || (count < least && !failed)))
+      await this.#records.pin(name, { replicas: count, by: "a change from outside" });
+    known.expected = [count, count];
+    const pin = await this.#records.pinOf(name);
+    return pin && { replicas: pin.replicas, why: pinInWords(name, pin) };
+  }
+
+  async #carryOut(
+    { memory, ...decision }: Decision,
+    { loads, fixed }: Situation,
+  ): Promise<Outcome> {
+    const { name, from, reasons } = decision;
+    const known = this.#known.get(name)!;
+    // What has never been counted has no past.
+    if (known.expected) known.memory = memory;
+    const problem = known.problem ?? (typeof loads === "string" ? loads : undefined);
+    const outcome = { ...decision, loads, problem, pinned: !!fixed && !known.problem };
+    if (decision.to === from || this.#dryRun) return outcome;
+    try {
+      known.expected = [Math.min(from, decision.to), Math.max(from, decision.to)];
+      const to = await this.#driver.set(name, decision.to, this.#signal);
+      known.expected = [to, to];
+      known.replicas = to;
+      if (to !== from)
+        this.#mesh.audit.record({
+          action: "scale.change",
+          target: name,
+          details: { from, to, why: reasons.join("; ") },
+        });
+      return { ...outcome, to };
+    } catch (error) {
+      const { message } = error as Error;
+      return { ...outcome, to: from, reasons: [...reasons, message], problem: message };
+    }
+  }
+}
