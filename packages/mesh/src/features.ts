@@ -40,6 +40,8 @@ export abstract class Features {
     this.#taskOptions = tasks;
   }
 
+  abstract get closing(): boolean;
+
   abstract get ended(): AbortSignal;
 
   abstract requireOpen(): Runtime;
@@ -85,7 +87,7 @@ export abstract class Features {
 
   get decisions(): Decisions {
     const runtime = this.requireOpen();
-    return (this.#decisions ??= new Decisions(runtime));
+    return (this.#decisions ??= new Decisions(runtime, () => this.closing));
   }
 
   get states(): States {

@@ -22,7 +22,7 @@ export function decideListCommand(): Command {
     .action((options: ShowOptions) =>
       inspectMesh(options, async (mesh, signal) => {
         const found = await mesh.decisions.list({ ...options, signal });
-        if (options.json) return printJson(found.map(({ proof: _, ...decision }) => decision));
+        if (options.json) return printJson(found);
         if (found.length === 0)
           return print(
             `No such decisions in mesh ${mesh.mesh}. A program makes one with mesh.decide().`,

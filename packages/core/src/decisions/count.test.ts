@@ -1,4 +1,4 @@
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import {
   TIE_RULES,
@@ -78,7 +78,9 @@ test.each(VOTING_RULES)(
         let futures = [votes];
         for (const weight of missing) {
           futures = futures.flatMap((cast) =>
-            answers.map((answer) => (answer === undefined ? cast : [{ answer, weight }, ...cast])),
+            answers.map((answer) =>
+              answer === undefined ? cast : cast.toSpliced(0, 0, { answer, weight }),
+            ),
           );
         }
         return futures.every((all) => countVotes({ rule, ...terms }, all).value === value);

@@ -7,6 +7,7 @@ export function jsonDigest(value: unknown): string {
 
 /** JSON with properties in the order of their names and without those that are undefined (as RFC 8785 orders them). */
 export function canonicalJson(value: unknown): string {
+  if (typeof value !== "object") return JSON.stringify(value);
   return JSON.stringify(value, (_key, inner: unknown) => {
     if (typeof inner !== "object" || inner === null || Array.isArray(inner)) return inner;
     return Object.fromEntries(

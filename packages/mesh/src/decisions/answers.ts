@@ -14,6 +14,7 @@ const described = new WeakMap<z.ZodType, unknown>();
 
 /** A value as it is after a way through JSON. Throws `INVALID_INPUT`. */
 export function asJson(what: string, value: unknown): unknown {
+  if (typeof value === "string" || typeof value === "boolean") return value;
   try {
     return JSON.parse(
       JSON.stringify(toJson(value), (_, inner: unknown) => {

@@ -1,4 +1,4 @@
-import { agent, type DecideOptions, type VoterContext } from "@plexus/core";
+import { MeshError, agent, type DecideOptions, type VoterContext } from "@plexus/core";
 import { expect, test, vi } from "vitest";
 import { z } from "zod";
 import { fired, useMeshes } from "../../../../test/support/mesh.ts";
@@ -62,6 +62,22 @@ test("failures and silence leave no quorum; only then the judge is asked, and se
   });
   for (const { proof } of [judged, silent]) expect(verifyDecision(proof).problems).toEqual([]);
   expect(await mesh.decisions.list()).toEqual([silent, judged]);
+});
+
+test("an asker that leaves costs no voter its seat, and a voter's error is no veto", async () => {
+  const [first, mesh] = [await meshes.join(), await meshes.join()];
+  const Juror = agent("juror", {
+    capabilities: { vote: { input: z.string(), output: z.string() } },
+  });
+  await mesh.host(Juror, { vote: () => first.close().then(yes) });
+  await first.agents.waitFor(Juror);
+  const voters = {
+    a: { agent: Juror, capability: "vote" },
+    b: () => Promise.reject(new MeshError("NOT_CONNECTED", "So it says.")),
+  };
+  const options = { id: "l", voters, quorum: 1 };
+  await expect(first.decide("?", options)).rejects.toBeInstanceOf(MeshError);
+  expect((await mesh.decide("?", options)).value).toBe("yes");
 });
 
 test("askers that race with different answers get one result", async () => {

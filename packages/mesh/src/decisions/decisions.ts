@@ -14,7 +14,7 @@ import { nowMs } from "../base/clock.ts";
 import { currentScope } from "../runtime/handler-context.ts";
 import { demandKey } from "../runtime/key.ts";
 import { closedError } from "../runtime/retry-until-decided.ts";
-import { newId } from "../runtime/runtime.ts";
+import { newId, type Runtime } from "../runtime/runtime.ts";
 import { normalised, revived } from "./answers.ts";
 import { BallotBox } from "./ballot-box.ts";
 import { conduct, type Asking } from "./conduct.ts";
@@ -31,6 +31,12 @@ const LAST_MOMENT_MS = 100;
 export class Decisions extends BallotBox {
   readonly standings: Standings = new Standings(this);
   readonly #running = new Set<AbortController>();
+  readonly #closing: () => boolean;
+
+  constructor(runtime: Runtime, closing: () => boolean) {
+    super(runtime);
+    this.#closing = closing;
+  }
 
   /** @param reach not needed if all voters are functions */
   async decide(question: unknown, options: DecideOptions, reach?: Reach): Promise<ClosedDecision> {
@@ -50,7 +56,7 @@ export class Decisions extends BallotBox {
     );
     const isOwnFault = (error: unknown): boolean =>
       !this.runtime.link.connected ||
-      isMeshError(error, "NOT_CONNECTED") ||
+      this.#closing() ||
       (isMeshError(error, "TIMEOUT") &&
         nowMs() + LAST_MOMENT_MS >= (scope?.deadlineMs ?? Infinity));
     this.#running.add(stop);
