@@ -88,7 +88,8 @@ async function run(
   if (options.dryRun) {
     note("plexus: a dry run, so no replica is started or stopped. Ctrl-C ends it.");
     const show = options.json ? view.show : withoutRepeats(view);
-    return dryRun({ ...common, show, driver: driver ?? liveInstances(mesh, plan) }, signal);
+    await dryRun({ ...common, show, driver: driver ?? liveInstances(mesh, plan) }, signal);
+    return;
   }
 
   const agents = Object.fromEntries(names.map((name) => [name, definition.agents[name]!]));
@@ -145,7 +146,7 @@ async function demandAny(
 ): Promise<void> {
   await Promise.any(names.map((name) => driver.read(name, signal))).catch(
     ({ errors }: AggregateError) => {
-      throw errors[0];
+      throw new UsageError((errors[0] as Error).message);
     },
   );
 }

@@ -51,7 +51,7 @@ export class Observer {
         ...done,
         held: stops.some((stop) => (stop.agent ?? agent) === agent),
         expecting: delayed > 0 || scheduled.has(agent),
-        queueless: !queues.has(agent),
+        queueless: !queues.has(agent) || done.partitions > 0,
       };
     };
     return new Map(agents.map((agent, at) => [agent, loadOf(agent, work[at]!)]));
