@@ -1,6 +1,6 @@
 import { sleep } from "./clock.ts";
 import { VISITED, WATCHED, unvisited } from "./console/pages.ts";
-import { COMPLETE, USABLE, secondsUntil, tabMegabytes } from "./console/tab.ts";
+import { COMPLETE, USABLE, secondsUntil, slowestRequests, tabMegabytes } from "./console/tab.ts";
 import type { Place } from "./contenders/contender.ts";
 import { cpuSeconds } from "./processes.ts";
 import { Remote } from "./remote.ts";
@@ -72,7 +72,7 @@ async function sample(_: "plexus", { quick, brokerPid, ...place }: Site): Promis
     const usable = await secondsUntil(page, USABLE);
     found.push({ name: `usable ${path}`, unit: "s", value: usable });
     console.error(
-      `${path}: ${usable.toFixed(2)} s, with ${(cpu() - before).toFixed(2)} s of CPU in gateway and broker`,
+      `${path}: ${usable.toFixed(2)} s, with ${(cpu() - before).toFixed(2)} s of CPU in gateway and broker; ${await slowestRequests(page)}`,
     );
     if (await page.locator(".reading").count()) {
       found.push({

@@ -13,6 +13,7 @@ import {
 } from "@plexus/workflow";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { z } from "zod";
+import { plexus } from "../support/cli.ts";
 import { askConsole, noBrowser, openConsole, type TestConsole } from "./support.ts";
 
 let t: TestConsole;
@@ -157,6 +158,30 @@ describe.skipIf(noBrowser)("the console", () => {
       await expect
         .poll(() => ask("runs/repeating"), { timeout: 10_000 })
         .toMatchObject({ rows: [] });
+    });
+
+    it("names commands that do the same", async () => {
+      const show = async (...words: string[]): Promise<unknown> =>
+        JSON.parse(
+          (
+            await plexus([
+              "workflow",
+              "show",
+              "refund",
+              ODD,
+              ...words,
+              "--json",
+              "--server",
+              t.broker.url,
+            ])
+          ).stdout,
+        );
+      const [steps, differences] = await Promise.all([show("--steps"), show("--compare", "held")]);
+      expect(steps).toMatchObject([
+        { node: "assess" },
+        { node: "pay", state: "done", failures: 1 },
+      ]);
+      expect(differences).toContainEqual({ channel: "risk", before: 280, after: 35 });
     });
 
     it("shows a run without any host of its graph, and says what is not there", async () => {

@@ -36,3 +36,9 @@ function privateMegabytes(pid: number): number {
     return 0; // that of the tab before has just ended
   }
 }
+
+/** The requests that a page has waited for longest. */
+export function slowestRequests(page: Page): Promise<string> {
+  return page.evaluate(`performance.getEntriesByType("resource").sort((a, b) => b.duration - a.duration).slice(0, 2)
+    .map(({ name, duration }) => name.split("/console/")[1] + " " + Math.round(duration) + " ms").join(", ")`);
+}

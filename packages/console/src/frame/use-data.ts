@@ -49,7 +49,10 @@ export function useData<N extends Named<"read">>(
         ? 50
         : Math.max(everyMs, Math.min(10_000, 4 * (performance.now() - began)));
       if (everyMs > 0)
-        timer = window.setTimeout(() => live.value && !document.hidden && void load(), wait);
+        timer = window.setTimeout(
+          () => (isPart || live.value) && !document.hidden && void load(),
+          wait,
+        );
     };
     void load();
     return () => {

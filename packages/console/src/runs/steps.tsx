@@ -32,7 +32,7 @@ export function Steps({ at, run, cost }: View) {
   return (
     <>
       <RunGraph run={run} />
-      <div class="columns">
+      <div class="columns run-columns">
         <div class="stack run-steps">
           {node && (
             <p>

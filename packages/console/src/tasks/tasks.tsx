@@ -53,14 +53,16 @@ export function Tasks() {
         <Search name="q" label="Search" placeholder="Id, key or error text" />
         <Select name="agent" label="Agent" options={agents} />
         <Select name="capability" label="Capability" options={capabilities} />
-        <Bulk action="retry" filter={filter} flags={flags} any={anyDead} />
-        <Bulk action="discard" filter={filter} flags={flags} any={anyDead} />
-        <Bulk
-          action="cancel"
-          filter={filter}
-          flags={flags}
-          any={has("submitted", "working", "input_required")}
-        />
+        <div class="row">
+          <Bulk action="retry" filter={filter} flags={flags} any={anyDead} />
+          <Bulk action="discard" filter={filter} flags={flags} any={anyDead} />
+          <Bulk
+            action="cancel"
+            filter={filter}
+            flags={flags}
+            any={has("submitted", "working", "input_required")}
+          />
+        </div>
       </Filters>
       <StateTabs states={STATES} counts={counts} reading={list.data?.reading} />
       <Loaded of={list}>

@@ -37,7 +37,8 @@ export async function eligible(
   filter: TaskQuery,
 ): Promise<FoundTask[]> {
   demandAction(action);
-  const state = filter.state ?? (action === "cancel" ? undefined : "dead");
+  // Dead letters alone are less to read, but a result has more of an error's text.
+  const state = filter.state ?? (action === "cancel" || filter.text ? undefined : "dead");
   const found = await tasks.search({ ...filter, state, limit: Infinity });
   return found.tasks
     .filter((task) => (action === "cancel" ? task.endedAt === undefined : task.dead))

@@ -25,7 +25,6 @@ export class StreamDigest<T extends Entry> {
   extent: Extent = { first_seq: 1, last_seq: 0, messages: 0 };
   readonly #js: JetStream;
   readonly #stream: string;
-  readonly #subject: string;
   readonly #digest: (message: StoredMessage) => T | undefined;
   #created: unknown;
   /** The lowest sequence that has been read. */
@@ -33,15 +32,9 @@ export class StreamDigest<T extends Entry> {
   #span = BATCH;
   #full = false;
 
-  constructor(
-    js: JetStream,
-    stream: string,
-    subject: string,
-    digest: (message: StoredMessage) => T | undefined,
-  ) {
+  constructor(js: JetStream, stream: string, digest: (message: StoredMessage) => T | undefined) {
     this.#js = js;
     this.#stream = stream;
-    this.#subject = subject;
     this.#digest = digest;
   }
 
@@ -86,7 +79,7 @@ export class StreamDigest<T extends Entry> {
   /** Drops what was removed from the middle of the stream, by the names of its subjects. */
   async reconcile(idOf: (subject: string) => string): Promise<void> {
     if (this.entries.size === 0) return;
-    const there = new Set((await this.#js.subjects(this.#stream, this.#subject)).map(idOf));
+    const there = new Set((await this.#js.subjects(this.#stream, ">")).map(idOf));
     this.drop(({ id }) => !there.has(id));
   }
 
@@ -100,7 +93,8 @@ export class StreamDigest<T extends Entry> {
     let count = 0;
     for (let from = start; from < end;) {
       const most = Math.min(BATCH, end - from);
-      const batch = await this.#js.batch(this.#stream, this.#subject, from, most);
+      // With a filter, the broker would go through all subjects for each batch.
+      const batch = await this.#js.batch(this.#stream, ">", from, most);
       for (const message of batch) {
         const entry = message.sequence < end ? this.#digest(message) : undefined;
         if (entry === undefined) continue;

@@ -37,19 +37,18 @@ export class TaskDigest {
 
   constructor(services: TaskServices) {
     this.#services = services;
-    const { js, store, runtime } = services;
-    const digest = (stream: string, on: string, read: (message: StoredMessage) => TaskStatus) =>
-      new StreamDigest<Entry>(js, stream, on, (message) =>
+    const { js, store } = services;
+    // Barriers and requests for lanes are empty, and so unreadable.
+    const digest = (stream: string, read: (message: StoredMessage) => TaskStatus) =>
+      new StreamDigest<Entry>(js, stream, (message) =>
         ifReadable(() => {
           const task = Object.assign(read(message), { changedAt: message.storedAt });
           return { id: task.id, sequence: message.sequence, task };
         }),
       );
-    this.#queued = digest(store.tasks, runtime.subjects.task("*", "*", "*", "*", "*"), ofQueued);
-    this.#ended = digest(store.results, store.endOf("*"), ofResult);
-    this.#dead = digest(store.dead, runtime.subjects.dead("*", "*", ">"), (message) =>
-      ofLetter(summarize(message)),
-    );
+    this.#queued = digest(store.tasks, ofQueued);
+    this.#ended = digest(store.results, ofResult);
+    this.#dead = digest(store.dead, (message) => ofLetter(summarize(message)));
     this.streams = [this.#queued, this.#ended, this.#dead];
   }
 

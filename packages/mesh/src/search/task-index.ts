@@ -43,10 +43,22 @@ type Everywhere = <T>(
 /** What has been read is dropped when it was not searched for so long. */
 const KEEP_MS = 120_000;
 
+const FILTERS = 4;
+
+/** What a filter has found in one set of streams. */
+interface Matched {
+  readonly key: string;
+  readonly found: FoundTask[];
+  readonly counts: Record<string, number>;
+  readonly agents: Set<string>;
+  readonly capabilities: Set<string>;
+}
+
 /** One set of streams, of which one thing is read at a time. */
 interface Place {
   readonly digest: TaskDigest;
   turn: Promise<unknown>;
+  matched: readonly Matched[];
   sorted?: { readonly version: number; readonly tasks: readonly FoundTask[] };
   readonly expiry: NodeJS.Timeout;
 }
@@ -63,7 +75,7 @@ export class TaskIndex {
   }
 
   async search(query: TaskQuery): Promise<FoundTasks> {
-    const { agent, state, text, limit = 100, offset = 0, within, onPartial } = query;
+    const { agent, limit = 100, offset = 0, within, onPartial } = query;
     const matches = matcherOf(query);
     if (limit !== Infinity) checkListOptions({ limit });
     if (!Number.isInteger(offset) || offset < 0) {
@@ -76,35 +88,74 @@ export class TaskIndex {
     ]);
     const streams = places.flatMap(({ digest }) => streamsFor(digest, query));
     const reading = streams.some((one) => one.reading);
+    const parts = await Promise.all(places.map((place) => this.#match(place, query, matches)));
     const counts: Record<string, number> = {};
-    const found: FoundTask[] = [];
-    const [agents, capabilities] = [new Set<string>(), new Set<string>()];
-    for (const place of places) {
-      const { working, letters } = place.digest;
-      const all =
-        state === "dead" ? Array.from(letters.entries.values(), (one) => one.task) : sorted(place);
-      for (let task of all) {
-        agents.add(task.agent);
-        if ((agent ?? task.agent) === task.agent) capabilities.add(task.capability);
-        if (task.state === "submitted") task = withRun(task, working.get(task.id));
-        if (text && isHidden(task.error ?? task.waitsFor)) task = await this.#clear(task);
-        if (!matches(task)) continue;
-        if (state !== "dead") counts[task.state] = (counts[task.state] ?? 0) + 1;
-        if (task.dead) counts["dead"] = (counts["dead"] ?? 0) + 1;
-        if (state === undefined || state === "dead" || state === task.state) found.push(task);
-      }
+    for (const [name, count] of parts.flatMap((part) => Object.entries(part.counts))) {
+      counts[name] = (counts[name] ?? 0) + count;
     }
-    if (places.length > 1 || state === "dead") found.sort(newestFirst);
+    const found =
+      parts.length === 1
+        ? parts[0]!.found
+        : parts.flatMap((part) => part.found).toSorted(newestFirst);
+    const names = (of: "agents" | "capabilities") =>
+      [...new Set(parts.flatMap((part) => [...part[of]]))].toSorted();
     const page = found.slice(offset, offset + limit);
     return {
       tasks: await Array.fromAsync(page, (task) => this.#clear(task)),
       total: found.length,
       counts,
-      agents: [...agents].toSorted(),
-      capabilities: [...capabilities].toSorted(),
+      agents: names("agents"),
+      capabilities: names("capabilities"),
       reading,
       truncated: streams.some((one) => one.truncated),
     };
+  }
+
+  /** While nothing changes, the same filter is not tested again. */
+  async #match(
+    place: Place,
+    { agent, capability, state, text }: TaskFilter,
+    matches: (task: FoundTask) => boolean,
+  ): Promise<Matched> {
+    const { working, letters } = place.digest;
+    const key = JSON.stringify([
+      versionOf(place),
+      agent,
+      capability,
+      state,
+      text,
+      ...working.values(),
+    ]);
+    const known = place.matched.find((one) => one.key === key);
+    if (known) return known;
+    const matched: Matched = {
+      key,
+      found: [],
+      counts: {},
+      agents: new Set(),
+      capabilities: new Set(),
+    };
+    const { found, counts, agents, capabilities } = matched;
+    const all =
+      state === "dead"
+        ? Array.from(letters.entries.values(), (one) => one.task).toSorted(newestFirst)
+        : sorted(place);
+    let isPersonal = false;
+    for (let task of all) {
+      agents.add(task.agent);
+      if ((agent ?? task.agent) === task.agent) capabilities.add(task.capability);
+      if (task.state === "submitted") task = withRun(task, working.get(task.id));
+      if (text && isHidden(task.error ?? task.waitsFor)) {
+        task = await this.#clear(task);
+        isPersonal = true;
+      }
+      if (!matches(task)) continue;
+      if (state !== "dead") counts[task.state] = (counts[task.state] ?? 0) + 1;
+      if (task.dead) counts["dead"] = (counts["dead"] ?? 0) + 1;
+      if (state === undefined || state === "dead" || state === task.state) found.push(task);
+    }
+    if (!isPersonal) place.matched = [matched, ...place.matched].slice(0, FILTERS);
+    return matched;
   }
 
   async #clear(task: FoundTask): Promise<FoundTask> {
@@ -136,7 +187,7 @@ export class TaskIndex {
     let place = this.#places.get(name);
     if (place === undefined) {
       const expiry = setTimeout(() => this.#places.delete(name), KEEP_MS).unref();
-      place = { digest: new TaskDigest(services), turn: Promise.resolve(), expiry };
+      place = { digest: new TaskDigest(services), turn: Promise.resolve(), matched: [], expiry };
       this.#places.set(name, place);
     }
     place.expiry.refresh();
@@ -148,8 +199,12 @@ function streamsFor(digest: TaskDigest, { state }: TaskFilter): TaskDigest["stre
   return state === "dead" ? [digest.letters] : digest.streams;
 }
 
+function versionOf({ digest }: Place): number {
+  return digest.streams.reduce((sum, one) => sum + one.version, 0);
+}
+
 function sorted(place: Place): readonly FoundTask[] {
-  const version = place.digest.streams.reduce((sum, one) => sum + one.version, 0);
+  const version = versionOf(place);
   if (place.sorted?.version !== version) {
     place.sorted = { version, tasks: [...place.digest.tasks()].toSorted(newestFirst) };
   }

@@ -35,6 +35,14 @@ export interface ThreadSummary {
   readonly at: number;
 }
 
+/** All threads, as they stood at a sequence or later. */
+interface Reading {
+  readonly threads: ThreadSummary[];
+  readonly sequence: number;
+}
+
+const readings = new WeakMap<EntityServices, Map<string, Promise<Reading>>>();
+
 const PATIENCE_MS = 30_000;
 const MAX_BEHIND = 50_000; // messages
 const SUBJECTS = 256; // whose last messages are asked for at once
@@ -116,10 +124,15 @@ export class ThreadStore implements Checkpointer, PartitionTable {
       if (kind === undefined || !tokens.has(token)) tokens.set(token, subject);
     }
     const all = [...tokens.values()];
-    for (let from = 0; from < all.length; from += SUBJECTS) {
-      const some = all.slice(from, from + SUBJECTS);
-      const last = await this.#ask(() => js.lastOf(store.journal, some));
-      yield* await this.#summarize(last);
+    const lastFrom = async (from: number): Promise<StoredMessage[]> =>
+      from < all.length
+        ? this.#ask(() => js.lastOf(store.journal, all.slice(from, from + SUBJECTS)))
+        : [];
+    for (let from = 0, next = lastFrom(0); from < all.length; from += SUBJECTS) {
+      const last = next;
+      next = lastFrom(from + SUBJECTS); // the broker looks for these meanwhile
+      next.catch(() => undefined);
+      yield* await this.#summarize(await last);
     }
   }
 
@@ -150,14 +163,13 @@ export class ThreadStore implements Checkpointer, PartitionTable {
     await this.#open();
     const info = await this.#ask(() => js.api(`STREAM.INFO.${store.journal}`, {}));
     const { last_seq: sequence } = info["state"] as { last_seq: number };
-    if (after === undefined || sequence < after || sequence - after > MAX_BEHIND) {
-      // A replica may not have the last records yet: the next call reads them again.
-      const sure = runtime.link.clustered ? Math.max(0, sequence - SUBJECTS) : sequence;
-      return { threads: await Array.fromAsync(this.summaries()), sequence: sure, all: true };
-    }
+    const all = after === undefined || sequence < after || sequence - after > MAX_BEHIND;
+    // A replica may not have the last records yet, so they are read again below.
+    const sure = runtime.link.clustered ? Math.max(0, sequence - SUBJECTS) : sequence;
+    const known = all ? await this.#readAll(sure) : { threads: [], sequence: after };
     const subject = `${runtime.subjects.logOf(this.#contract.name).slice(0, -1)}>`;
-    const changed = new Map<string, ThreadSummary>();
-    for (let from = after + 1; from <= sequence;) {
+    const changed = new Map(known.threads.map((one) => [one.thread, one]));
+    for (let from = known.sequence + 1; from <= sequence;) {
       const batch = await this.#ask(() => js.batch(store.journal, subject, from, SUBJECTS));
       if (batch.length === 0 && runtime.link.clustered) {
         // Only the leader knows that there is no more.
@@ -167,7 +179,20 @@ export class ThreadStore implements Checkpointer, PartitionTable {
       for (const one of await this.#summarize(batch)) changed.set(one.thread, one);
       from = (batch.at(-1)?.sequence ?? sequence) + 1;
     }
-    return { threads: [...changed.values()], sequence, all: false };
+    return { threads: [...changed.values()], sequence, all };
+  }
+
+  /** Callers of one connection that come at the same time, as the inbox and the list of runs do, share one reading. */
+  #readAll(sequence: number): Promise<Reading> {
+    const { name } = this.#contract;
+    const underWay = readings.get(this.#services) ?? new Map<string, Promise<Reading>>();
+    const reading =
+      underWay.get(name) ??
+      Array.fromAsync(this.summaries())
+        .then((threads) => ({ threads, sequence }))
+        .finally(() => underWay.delete(name));
+    readings.set(this.#services, underWay.set(name, reading));
+    return reading;
   }
 
   /** What the last of each thread's messages tells. A snapshot tells something only if it begins a fork. */

@@ -21,7 +21,7 @@ export interface RunStep {
   readonly from: number;
   to: number;
   /** In ms since the epoch. */
-  readonly startedAt: number;
+  startedAt: number;
   endedAt?: number | undefined;
   retryAt?: number | undefined;
   failures: number;
@@ -51,6 +51,10 @@ export class StepLog {
       this.#open.clear();
       this.chosen.clear();
       this.#choose(START, event.goto);
+    }
+    if (event.type === "takeover") {
+      // The first steps of a fork begin when it is resumed.
+      for (const step of this.#open.values()) if (step.to === 0) step.startedAt = this.#reader.at;
     }
     const step = "task" in event ? this.#open.get(event.task) : undefined;
     if (step) this.#advance(step, event);

@@ -1,4 +1,4 @@
-import { settledWithin, toMeshError } from "@plexus/core";
+import { settledWithin, toMeshError, type MeshError } from "@plexus/core";
 import type { ThreadStore, ThreadSummary } from "@plexus/mesh";
 import { readRun, type RunStep } from "@plexus/workflow";
 
@@ -15,7 +15,7 @@ export interface ListedRun {
 
 /** After so long a first list shows the newest runs, and the tab asks for the rest. */
 const FIRST_MS = 200;
-const LATEST_RECORDS = 300;
+const LATEST_RECORDS = 100;
 /** Nothing tells of a thread that is forgotten or deleted, so all are read again now and then. */
 const ALL_AGAIN_MS = 120_000;
 const AFTER_FAILURE_MS = 10_000;
@@ -26,7 +26,7 @@ const MOST = 100_000;
 export class GraphRuns {
   runs = new Map<string, ListedRun>();
   /** Why they cannot be read. */
-  problem: string | undefined;
+  problem: MeshError | undefined;
   readonly name: string;
   readonly #store: ThreadStore;
   #sequence: number | undefined;
@@ -70,7 +70,7 @@ export class GraphRuns {
       this.#sequence = news.sequence;
       this.problem = undefined;
     } catch (error) {
-      this.problem = toMeshError(error).message;
+      this.problem = toMeshError(error);
       this.#failedAt = Date.now();
     }
   }

@@ -53,13 +53,17 @@ export class RunList {
       counts,
       graphs: names,
       reading: graphs.some((one) => one.reading),
-      problems: graphs.flatMap(({ name, problem }) => (problem ? `${name}: ${problem}` : [])),
+      problems: graphs.flatMap(({ name, problem }) =>
+        problem ? `${name}: ${problem.message}` : [],
+      ),
     };
   }
 
   /** The runs that go on and on with a step that fails. */
   async repeating(page: number) {
     const graphs = await this.#fresh(await this.#names());
+    // "None" would be a wrong answer.
+    if (graphs[0]?.problem && graphs.every(({ problem }) => problem)) throw graphs[0].problem;
     const moving = runsOf(graphs).filter(
       ({ summary: { state } }) => state === "busy" || typeof state === "object",
     );
@@ -79,7 +83,9 @@ export class RunList {
 
   /** Rejects with `NO_RUN` for an unknown graph, whose streams a read would create. */
   async storeOf(graph: string): Promise<ThreadStore> {
-    if (!(await this.#names()).includes(graph) && !(await this.#names(0)).includes(graph)) {
+    const isKnown =
+      hostedGraphs(this.#mesh).includes(graph) || (await this.#names()).includes(graph);
+    if (!isKnown && !(await this.#names(0)).includes(graph)) {
       throw new MeshError("NO_RUN", `No process has hosted a graph ${quote(graph)} in this mesh.`);
     }
     return this.#mesh.threads(graphContract(graph));
