@@ -26,8 +26,10 @@ export function Compare({ at, cost }: View) {
   const { graph, id } = at;
   const other = param("with");
   const otherCost = useCost(other);
-  const others = useData("runs/list", { graph, q: param("q") }, 10_000).data?.rows ?? [];
   const compared = useData("runs/compare", other ? { ...at, other } : undefined, 10_000);
+  // The comparison first: the list may be long to read.
+  const choice = other && !compared.data && !compared.error ? undefined : { graph, q: param("q") };
+  const others = useData("runs/list", choice, 10_000).data?.rows ?? [];
   return (
     <>
       <Filters>
