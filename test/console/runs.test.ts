@@ -16,6 +16,8 @@ import { z } from "zod";
 import { plexus } from "../support/cli.ts";
 import { askConsole, noBrowser, openConsole, type TestConsole } from "./support.ts";
 
+const ODD = "case 7/ä?#%";
+
 let t: TestConsole;
 let llm: Awaited<ReturnType<typeof openModels>>;
 let isDown = true;
@@ -55,6 +57,8 @@ const begin = (thread: string, amount: number) =>
   remoteGraph(t.mesh, refund)
     .invoke({ amount, messages: [{ role: "user", text: "My money, please." }] }, { thread })
     .catch(() => undefined);
+const statusOf = async (thread: string) =>
+  (await remoteGraph(t.mesh, refund).getState(thread)).status;
 const see = (text: string | RegExp) => t.page.getByRole("main").getByText(text).first().waitFor();
 const value = (name: string, hasText: string) =>
   t.page.getByRole("group", { name, exact: true }).filter({ hasText }).waitFor();
@@ -64,12 +68,27 @@ const press = (name: string) => t.page.getByRole("button", { name, exact: true }
 const state = (word: string) => t.page.locator(".facts .badge", { hasText: word }).waitFor();
 const ask = async (route: string, input = {}) => (await askConsole(t.url, route, input)).json();
 
+const show = async (...words: string[]): Promise<unknown> =>
+  JSON.parse(
+    (
+      await plexus([
+        "workflow",
+        "show",
+        "refund",
+        ODD,
+        ...words,
+        "--json",
+        "--server",
+        t.broker.url,
+      ])
+    ).stdout,
+  );
+
 describe.skipIf(noBrowser)("the console", () => {
   beforeAll(async () => void (t = await openConsole({ mesh: { traces: { store: true } } })));
   afterAll(() => t.close());
 
   describe("page Runs", () => {
-    const ODD = "case 7/ä?#%";
     let host: HostedGraph;
     const models = new AsyncDisposableStack();
     afterAll(() => models.disposeAsync());
@@ -101,6 +120,7 @@ describe.skipIf(noBrowser)("the console", () => {
       await press("Resume");
       await state("completed");
       await value("Output", '"amount": 0');
+      expect(await statusOf(ODD)).toBe("completed");
     });
 
     it("forks before a step, and compares the fork with its origin", async () => {
@@ -117,6 +137,7 @@ describe.skipIf(noBrowser)("the console", () => {
       await follow("Conversation");
       await see("My money, please.");
       await t.check("conversation");
+      expect(await t.page.getByRole("article").count()).toBe(2);
     });
 
     it("answers a run's question, and sends the event that another waits for", async () => {
@@ -126,6 +147,7 @@ describe.skipIf(noBrowser)("the console", () => {
       await t.visit("/runs/refund/held");
       await t.confirm("Send the event");
       await state("completed");
+      expect([await statusOf("large"), await statusOf("held")]).toEqual(["completed", "completed"]);
     });
 
     it("adds to a step what the agents have spent that it asked", async () => {
@@ -146,6 +168,7 @@ describe.skipIf(noBrowser)("the console", () => {
       await t.mesh.traces.flush();
       await t.visit("/runs/panel/advice");
       await value("Steps", "$0.50");
+      expect(await t.page.locator(".facts").first().innerText()).toContain("$0.50");
     });
 
     it("knows a run that repeats a failing step until it is canceled", async () => {
@@ -161,21 +184,6 @@ describe.skipIf(noBrowser)("the console", () => {
     });
 
     it("names commands that do the same", async () => {
-      const show = async (...words: string[]): Promise<unknown> =>
-        JSON.parse(
-          (
-            await plexus([
-              "workflow",
-              "show",
-              "refund",
-              ODD,
-              ...words,
-              "--json",
-              "--server",
-              t.broker.url,
-            ])
-          ).stdout,
-        );
       const [steps, differences] = await Promise.all([show("--steps"), show("--compare", "held")]);
       expect(steps).toMatchObject([
         { node: "assess" },
@@ -240,6 +248,7 @@ describe.skipIf(noBrowser)("the console", () => {
       await t.page.getByRole("textbox", { name: /^to\b/i }).fill("ada@example.com");
       await press("Retry with this input");
       await value("Result", "sent to ada@example.com in 1970");
+      await expect(t.mesh.tasks.deadLetters.get(id)).rejects.toMatchObject({ code: "NO_TASK" });
     });
 
     it("retries those of a filter that it has counted, and no later one", async () => {

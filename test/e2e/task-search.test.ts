@@ -118,10 +118,11 @@ test("a role searches what it may read, and changes what it may change", async (
   );
 });
 
+const run = (...words: string[]) =>
+  plexus(["task", ...words, "--server", broker.url, "--mesh", "cli", "--json"]);
+
 test("the command line searches, edits, and counts before it cancels", async () => {
   await using mesh = await hostBank(await open("cli"));
-  const run = (...words: string[]) =>
-    plexus(["task", ...words, "--server", broker.url, "--mesh", "cli", "--json"]);
   const [bob] = [await pay(mesh, "bob"), await pay(mesh, "cy")];
   const queued = await mesh.submit(Other, "pay", "x", { key: "k" });
   await mesh.submit(Other, "pay", "y");

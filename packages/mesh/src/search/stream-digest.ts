@@ -95,6 +95,9 @@ export class StreamDigest<T extends Entry> {
       const most = Math.min(BATCH, end - from);
       // With a filter, the broker would go through all subjects for each batch.
       const batch = await this.#js.batch(this.#stream, ">", from, most);
+      // A replica may be behind: only the leader knows that there is no more.
+      const next = batch.length === 0 && (await this.#js.next(this.#stream, ">", from));
+      if (next) batch.push(next);
       for (const message of batch) {
         const entry = message.sequence < end ? this.#digest(message) : undefined;
         if (entry === undefined) continue;

@@ -98,7 +98,7 @@ export class TaskIndex {
         ? parts[0]!.found
         : parts.flatMap((part) => part.found).toSorted(newestFirst);
     const names = (of: "agents" | "capabilities") =>
-      [...new Set(parts.flatMap((part) => [...part[of]]))].toSorted();
+      [...new Set(parts.flatMap((part) => Array.from(part[of])))].toSorted();
     const page = found.slice(offset, offset + limit);
     return {
       tasks: await Array.fromAsync(page, (task) => this.#clear(task)),
