@@ -37,7 +37,7 @@ const LAYERS: Record<string, { internal: string[]; external: RegExp }> = {
     internal: ["core", "mesh", "llm", "testing", "workflow", "gateway"],
     external: /^(?!@nats-io\/).+$/,
   },
-  bundle: { internal: ["core", "mesh", "cli", "console"], external: /^rolldown$/ },
+  bundle: { internal: ["core", "mesh", "cli", "console"], external: /^rolldown(-plugin-dts)?$/ },
   agreement: { internal: ["core", "mesh", "llm", "testing"], external: /^zod$/ },
   trading: {
     internal: ["core", "mesh", "llm", "workflow", "testing", "cli"],

@@ -1,4 +1,5 @@
 import { dirname, join } from "node:path";
+import { fileURLToPath } from "node:url";
 import { build, type Plugin } from "rolldown";
 import { dts } from "rolldown-plugin-dts";
 import { LIBRARIES, isExternal, root } from "./layout.ts";
@@ -21,7 +22,7 @@ const built: Plugin = {
       if (specifier.startsWith("."))
         return join(dirname(importer), specifier.replace(/\.[jt]s$/, ".d.ts"));
       if (specifier.startsWith("@plexus/"))
-        return declarationOf(`${specifier.slice("@plexus/".length)}/dist/index`);
+        return fileURLToPath(import.meta.resolve(specifier)).replace(/\.js$/, ".d.ts");
       if (specifier === "prom-client") return declarationOf("../node_modules/prom-client/index"); // bundled, and part of the API
       throw new Error(
         `The types of ${importer} need ${specifier}, on which the package does not depend.`,
