@@ -102,6 +102,7 @@ describe.skipIf(noBrowser)("the console", () => {
         },
       };
       llm = models.use(await openModels({ fleet: t.mesh, groups, calls: true }));
+      await llm.generate("clerk", "Hello."); // loads its libraries before there is a lease to lose
       host = await hostGraph(t.mesh, refund);
       void begin("stuck", 13);
       await Promise.all([begin(ODD, 40), begin("large", 900), begin("held", 5)]);
@@ -126,7 +127,8 @@ describe.skipIf(noBrowser)("the console", () => {
     it("forks before a step, and compares the fork with its origin", async () => {
       await follow("assess");
       await value("Output", "We owe 40.");
-      await value("Steps", "$0.25");
+      const steps = t.page.getByRole("table", { name: "Steps" });
+      await expect.poll(() => steps.innerText(), { timeout: 10_000 }).toContain("$0.25");
       await t.confirm("Fork before this step");
       await state("forked");
       await follow("Compare");
