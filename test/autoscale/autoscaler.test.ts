@@ -12,7 +12,7 @@ const Clerk = agent("clerk", {
   capabilities: { file: { input: z.number(), output: z.number(), durable: true } },
 });
 const Scaler = role("scaler", {
-  operates: ["inspect", "read-schedules"],
+  operates: ["inspect", "observe"],
   reads: [Clerk],
   leases: ["autoscaler"],
   writes: [{ bucket: "autoscaler" }],
