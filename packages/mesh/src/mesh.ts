@@ -77,6 +77,8 @@ export async function connect(options: ConnectOptions = {}): Promise<Mesh> {
   return new Mesh(await Session.open(options));
 }
 
+// Longer than other files: it is the table of contents of the public API, and each member only hands on.
+
 /** One process's place in a mesh. */
 export class Mesh extends EarlierNames implements AsyncDisposable {
   /** Name of the mesh. */

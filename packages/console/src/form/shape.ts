@@ -36,7 +36,7 @@ export interface Shape extends Schema {
 /** Below this a form cannot be read, and a schema that holds itself would never end. */
 const DEEPEST = 6;
 
-export const isRecord = (value: unknown): value is Record<string, unknown> =>
+const isRecord = (value: unknown): value is Record<string, unknown> =>
   typeof value === "object" && value !== null && !Array.isArray(value);
 
 export const memberOf = (value: unknown, name: string): unknown =>

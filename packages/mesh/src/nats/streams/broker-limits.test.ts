@@ -383,8 +383,12 @@ test("a lease that is lost for lack of storage says so", async () => {
   await using full = await site(accountWith({ max_file: 100_000 }));
   const mesh = await full.join();
   const { signal } = await mesh.lease("door", { ttl: "2s" });
-  for (let size = 2 ** 15; size >= 1;)
-    await mesh.publish(Notes, "x".repeat(size)).catch(() => (size /= 2));
+  const fits = (size: number) =>
+    mesh.publish(Notes, "x".repeat(size)).then(
+      () => true,
+      () => false,
+    );
+  for (let size = 2 ** 15; size >= 1;) if (!(await fits(size))) size /= 2;
   await expect.poll(() => String(signal.reason)).toContain("max_file");
 });
 
