@@ -26,6 +26,13 @@ const clone = createHash("sha256").update(root).digest("hex").slice(0, 8);
  * these load, instead of an official image.
  */
 export async function buildImages(): Promise<Images> {
+  const images = await buildBases();
+  await build(images.plexus, root, "deploy/Dockerfile", { BASE: images.base });
+  return images;
+}
+
+/** All but the image of Plexus, which takes longest. */
+export async function buildBases(): Promise<Images> {
   const images = {
     plexus: `plexus-test:${clone}`,
     nats: `plexus-test-nats:${clone}`,
@@ -38,7 +45,6 @@ export async function buildImages(): Promise<Images> {
     buildRoot(images.base, { node: process.execPath }, []),
     buildRoot(images.nats, programs, ['ENTRYPOINT ["nats-server"]']),
   ]);
-  await build(images.plexus, root, "deploy/Dockerfile", { BASE: images.base });
   return images;
 }
 

@@ -1,7 +1,8 @@
 import { join } from "node:path";
 import { pickPort, startBroker } from "@plexus/testing";
 
-export const AGENTS = join(import.meta.dirname, "..", "..", "containers", "agents");
+const ROOT = join(import.meta.dirname, "..", "..", "..");
+export const AGENTS = join(ROOT, "test", "containers", "agents");
 
 /** A broker, and a place for replicas of the clerk. */
 export interface Fleet {
@@ -15,14 +16,15 @@ export async function processes(stack: AsyncDisposableStack): Promise<Fleet> {
   return { url: stack.use(await startBroker()).url, flags: [] };
 }
 
+/** They run this repository's build, mounted. */
 export async function containers(stack: AsyncDisposableStack): Promise<Fleet> {
   process.env["TESTCONTAINERS_RYUK_DISABLED"] = "true"; // it would have to be pulled
   const { getContainerRuntimeClient } = await import("testcontainers");
   const { Container } = await import("../../containers/container.ts");
-  const { buildImages } = await import("../../containers/images.ts");
+  const { buildBases } = await import("../../containers/images.ts");
   const { OWN } = await import("../../containers/leftovers.ts");
   const { dockerode } = (await getContainerRuntimeClient()).container;
-  const images = await buildImages();
+  const images = await buildBases();
   const network = await dockerode.createNetwork({ Name: OWN });
   stack.defer(() => network.remove());
   const port = await pickPort();
@@ -44,11 +46,16 @@ export async function containers(stack: AsyncDisposableStack): Promise<Fleet> {
   });
   await dockerode.createContainer({
     name: `${OWN}-clerk`,
-    Image: images.plexus,
-    Cmd: ["agents/clerk.ts"],
+    Image: images.base,
+    Cmd: [
+      "node",
+      "--import",
+      join(ROOT, "deploy/image/first-process.mjs"),
+      join(AGENTS, "clerk.ts"),
+    ],
     Env: ["PLEXUS_SERVERS=nats://nats:4222"],
     Labels: { "plexus.workload": OWN },
-    HostConfig: { NetworkMode: OWN, Binds: [`${AGENTS}:/plexus/agents:ro`] },
+    HostConfig: { NetworkMode: OWN, Binds: [`${ROOT}:${ROOT}:ro`] },
   });
   return {
     url: `nats://127.0.0.1:${port}`,

@@ -98,9 +98,11 @@ export class Observer {
       ended: Math.round(all(({ now, old }) => now.ended - old.ended)),
       workMs: Math.round(all(({ now, old }) => now.workMs - old.workMs)),
       waitMs: percentile95(waits),
-      calls: all(({ report: { running, queued, concurrency }, now, old }) => {
+      calls: all(({ report: { running, queued, runs = 0, concurrency }, now, old }) => {
         const timed = (now.callMs - old.callMs) / Math.max(1, now.atMs - old.atMs);
-        return Math.max(running + queued, Math.min(timed, concurrency)) / Math.max(1, concurrency);
+        return (
+          Math.max(running + queued, runs, Math.min(timed, concurrency)) / Math.max(1, concurrency)
+        );
       }),
       partitions: Math.round(all(({ report }) => report.shards?.partitions ?? 0)),
     };

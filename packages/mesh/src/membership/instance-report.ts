@@ -6,6 +6,8 @@ import type { RequestMetrics, TaskMetrics } from "../base/metrics.ts";
 export interface InstanceReport extends InstanceInfo {
   readonly description: ReturnType<typeof describeAgent>;
   readonly running: number;
+  /** What a host of a graph executes, whether or not a caller waits. */
+  readonly runs?: number;
   readonly queued: number;
   /** Undefined for an agent that takes no tasks. */
   readonly tasks: { readonly running: number; readonly slots: number } | undefined;

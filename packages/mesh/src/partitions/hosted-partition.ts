@@ -32,6 +32,10 @@ export abstract class HostedPartition implements LogOwner {
   readonly underway = new InFlightCommands();
   /** Keys in memory. */
   abstract readonly size: number;
+  /** Threads that are being executed. */
+  get runs(): number {
+    return 0;
+  }
   protected readonly halts: Halts;
   protected phase: "opening" | "open" | "quiescing" | "ended" = "opening";
   /** Why the broker does not let it open. Callers are told, as waiting would not help them. */

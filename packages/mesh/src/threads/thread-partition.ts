@@ -71,6 +71,10 @@ export class ThreadPartition extends HostedPartition implements WriterHome {
     return this.#table.size;
   }
 
+  override get runs(): number {
+    return this.#writers.size;
+  }
+
   async execute(arrived: Arrived, deadlineMs: number): Promise<Outcome> {
     this.demandOpen();
     const { key, command, envelope, name } = arrived;

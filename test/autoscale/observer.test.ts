@@ -1,0 +1,44 @@
+import { agent, entity, type Checkpointer } from "@plexus/core";
+import { connect } from "@plexus/mesh";
+import { startBroker } from "@plexus/testing";
+import { expect, test, vi } from "vitest";
+import { z } from "zod";
+import { Observer } from "../../packages/cli/src/scaling/observer.ts";
+
+const any = { input: z.unknown(), output: z.unknown() };
+const Clerk = agent("clerk", { capabilities: { file: { ...any, durable: true } } });
+const Threads = entity("threads", {
+  partitions: 1,
+  state: z.null(),
+  initial: null,
+  events: {},
+  fold: {},
+  commands: { stop: any },
+});
+
+test("the load tells of waits, pauses, schedules, and runs for which no caller waits", async () => {
+  await using broker = await startBroker();
+  await using mesh = await connect({ servers: broker.url, http: false });
+  await mesh.host(Clerk, { file: () => null }, { taskConcurrency: 3 });
+  await mesh.schedules.set("daily", { every: "1d", agent: Clerk, capability: "file", input: 1 });
+  const observer = new Observer(mesh);
+  const load = async (name: string) => (await observer.read([name])).get(name);
+  await mesh.queues.pause("clerk");
+  const task = await mesh.submit(Clerk, "file", 1);
+  await expect
+    .poll(() => load("clerk"))
+    .toMatchObject({ backlog: 1, slots: 3, held: true, expecting: true });
+  await mesh.queues.resume("clerk");
+  await task.result();
+  await expect.poll(() => load("clerk")).toMatchObject({ ended: 1, held: false });
+  await (await mesh.submit(Clerk, "file", 2)).result();
+  expect(await load("clerk")).toMatchObject({ waitMs: expect.toSatisfy((ms: number) => ms > 0) });
+
+  let store: Checkpointer;
+  await mesh.hostThreads(Threads, (one) => {
+    store = one;
+    return { handlers: {}, resume: async () => {}, leave: async () => {} };
+  });
+  await using _ = await vi.waitFor(() => store.own("t"), 15_000);
+  expect(await load("threads")).toMatchObject({ calls: 1 / 128, partitions: 1, queueless: true });
+});
