@@ -27,7 +27,7 @@ export async function containers(stack: AsyncDisposableStack): Promise<Fleet> {
   const images = await buildBases();
   const network = await dockerode.createNetwork({ Name: OWN });
   stack.defer(() => network.remove());
-  const port = await pickPort();
+  const port = pickPort();
   stack.use(
     await Container.start({
       image: images.nats,

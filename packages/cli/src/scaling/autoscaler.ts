@@ -73,7 +73,10 @@ async function lead(options: AutoscalerOptions, signal: AbortSignal): Promise<vo
       (news.length > 0 || performance.now() - reportedMs > REPORT_MS)
     ) {
       reportedMs = performance.now();
-      const decisions = outcomes.map(({ loads: _, ...decision }) => decision);
+      const decisions = outcomes.map((outcome) => {
+        const { loads: _, ...decision } = outcome;
+        return decision;
+      });
       await records
         .report({ leader, atMs: Date.now(), decisions })
         .catch(({ message }: Error) => show({ event: "autoscaler", problem: message }));

@@ -143,10 +143,9 @@ describe.each([{ backlog: 12 }, { wait: 1_000 }, { utilization: 0.7 }])(
         });
         const high = result.changes.filter(({ second }) => second > 300 && second <= 1_500);
         const rises = high.map(({ from, to }) => to > from);
-        expect(
-          rises.filter((up, at) => up !== (rises[at - 1] ?? up)).length,
-          high.map(({ second, to }) => `${second}:${to}`).join(" "),
-        ).toBeLessThanOrEqual(2);
+        expect(rises.filter((up, at) => up !== (rises[at - 1] ?? up)).length).toBeLessThanOrEqual(
+          2,
+        );
         expect(result.left).toBe(0);
         expect(result.changes.at(-1)!.to).toBe(0);
         expect(result.waitP95Ms).toBeLessThan(1_000);
