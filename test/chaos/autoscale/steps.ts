@@ -74,7 +74,7 @@ export async function stepLoad(fleet: Fleet, { seed, log }: CampaignOptions) {
         atMs < seconds * 1_000;
         atMs -= (Math.log(1 - random()) * 1_000) / (factor * RATE)
       ) {
-        if (atMs > now()) await sleep(atMs - now());
+        if (atMs > now()) await sleep(Math.max(1, atMs - now()));
         results.push(
           submit(atMs, submitted++, TASK_MS * (0.5 + random())).catch((error: Error) =>
             log(error.message),
