@@ -108,6 +108,30 @@ test.each([
   expect((await streamed(cited, cited, chunk({}, "stop"))).sources).toEqual([url]);
 });
 
+test("an answer of Google keeps its sources, whole and streamed", async () => {
+  const groundingMetadata = { groundingChunks: [{ web: { uri: url, title: "A" } }] };
+  const body = {
+    candidates: [
+      { content: { parts: [{ text: "Yes" }] }, finishReason: "STOP", groundingMetadata },
+    ],
+  };
+  const server = await models.server();
+  server.next({ kind: "exact", body });
+  server.next({ kind: "exact", events: [body] });
+  const deployments = [
+    deployment(server, {
+      provider: "google",
+      baseUrl: `http://127.0.0.1:${server.port}/v1beta`,
+      timeout: "20s",
+    }),
+  ];
+  const llm = await models.open({ groups: { default: { deployments } } });
+  expect((await llm.generate("a", "Hello")).sources).toEqual([url]);
+  const stream = llm.stream("a", "Hello");
+  await Array.fromAsync(stream);
+  expect((await stream.answer).sources).toEqual([url]);
+});
+
 test("calls of tools that come with one id get one each", async () => {
   const calls = ["a", "b"].map((name) => ({ id: "null", function: { name, arguments: "{}" } }));
   const choices = [{ message: { tool_calls: calls }, finish_reason: "tool_calls" }];

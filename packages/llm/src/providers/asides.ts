@@ -1,4 +1,4 @@
-import type { LanguageModelV4Usage } from "@ai-sdk/provider";
+import type { LanguageModelV4Source, LanguageModelV4Usage } from "@ai-sdk/provider";
 import { holdsError } from "./error-body.ts";
 
 type Block = Record<string, unknown>;
@@ -57,6 +57,12 @@ export class Asides {
     this.filtered ||= choices?.[0]?.finish_reason === "content_filter";
     this.#usage = groq?.usage ?? this.#usage;
     return this;
+  }
+
+  /** Takes in a source that the SDK has read, as it does Google's and Anthropic's. */
+  found(source: LanguageModelV4Source): void {
+    if (source.sourceType === "url" && !this.sources.includes(source.url))
+      this.sources = [...this.sources, source.url];
   }
 
   /** Perplexity repeats its whole list in each chunk; OpenAI and OpenRouter annotate piece by piece. */

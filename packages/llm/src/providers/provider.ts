@@ -117,6 +117,7 @@ export function providerModel(spec: DeploymentSpec): Model {
         );
       }
       const asides = new Asides().read(result.response?.body);
+      for (const part of result.content) if (part.type === "source") asides.found(part);
       const reply = toReply(request, { ...result, asides, headers: result.response?.headers });
       return { ...reply, text: readAnswer(request, reply.text) };
     },

@@ -43,6 +43,7 @@ export async function* readStream(
         yield { type: "alive" };
       } else if (part.type === "tool-input-delta") yield { type: "alive" };
       else if (part.type === "tool-call") calls.push(part);
+      else if (part.type === "source") asides.found(part);
       else if (part.type === "raw") asides.read(part.rawValue);
       else if (part.type === "error") broken ??= streamFailure(part.error, context);
       else if (part.type === "finish") {
