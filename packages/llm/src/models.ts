@@ -19,7 +19,7 @@ import { checkNumber } from "./base/check-number.ts";
 import { Deployment } from "./routing/deployment.ts";
 import { environmentGroups } from "./routing/environment.ts";
 import { Failure } from "./base/failure.ts";
-import type { Fleet } from "./base/fleet.ts";
+import { newMember, type Fleet } from "./base/fleet.ts";
 import { checkGroups, type Group, type GroupSpec } from "./routing/group.ts";
 import { Health } from "./routing/health.ts";
 import { LlmMetrics } from "./routing/metrics.ts";
@@ -32,6 +32,7 @@ import { Route, type Call, type Check } from "./routing/route.ts";
 import { JsonForm, repairRequest } from "./answers/structured.ts";
 import { CallCost, UsageMeter } from "./routing/metering.ts";
 import { runTools, type LoopAnswer, type LoopAsk, type LoopOptions } from "./tools/loop.ts";
+import { idleBudgets } from "./spending/idle-budgets.ts";
 import { UsageLedger } from "./spending/usage-ledger.ts";
 import { beginModelSpan } from "./routing/model-span.ts";
 
@@ -139,13 +140,20 @@ class OpenModels implements Models {
       metrics.breaker(id, "closed");
       breaker.onChange((state) => metrics.breaker(id, state));
     }
-    this.#health = new Health(fleet, this.#deployments, log);
-    this.#budgets = new Budgets(fleet, options.budgets ?? {}, (alert) => {
-      metrics.alert(alert.threshold);
-      log.warn(alert, "a budget's threshold was crossed");
-      options.onBudgetAlert?.(alert);
-    });
-    this.#usage = new UsageLedger(fleet);
+    for (const text of idleBudgets(options.budgets ?? {})) log.warn({}, text);
+    const member = newMember(fleet);
+    this.#health = new Health(fleet, this.#deployments, log, member);
+    this.#budgets = new Budgets(
+      fleet,
+      options.budgets ?? {},
+      (alert) => {
+        metrics.alert(alert.threshold);
+        log.warn(alert, "a budget's threshold was crossed");
+        options.onBudgetAlert?.(alert);
+      },
+      member,
+    );
+    this.#usage = UsageLedger.of(fleet, log);
     this.#cache = new Cache(fleet, options.cache ?? {});
     const limited = this.#deployments.filter(({ spec }) => spec.rpm || spec.tpm);
     const bucket = limited.length === 0 ? undefined : fleet.bucket("rates", { storage: "memory" });

@@ -23,6 +23,15 @@ export interface Fleet {
   handling?(): Handling | undefined;
 }
 
+const members = new WeakMap<Fleet, number>();
+
+/** A name of its own for each `openModels()`: two on one connection must not take each other's grants and probes for theirs. */
+export function newMember(fleet: Fleet): string {
+  const before = members.get(fleet) ?? 0;
+  members.set(fleet, before + 1);
+  return before === 0 ? fleet.client : `${fleet.client}.m${before}`;
+}
+
 /** The time of a handler. */
 export interface Handling {
   /** Infinity: it has no deadline. */

@@ -43,8 +43,8 @@ export class Health {
   readonly #shared = new Map<string, Shared>();
   readonly #stops: (() => void)[] = [];
 
-  constructor(fleet: Fleet, deployments: readonly Deployment[], log: Log) {
-    this.#client = fleet.client;
+  constructor(fleet: Fleet, deployments: readonly Deployment[], log: Log, member: string) {
+    this.#client = member;
     this.#log = log;
     ({ breakers: this.#breakers, cooling: this.#cooling } = buckets(fleet));
     for (const deployment of deployments) {

@@ -104,9 +104,14 @@ export class Budgets {
   readonly #leaving = new Set<Promise<void>>();
   #left = 0;
 
-  constructor(fleet: Fleet, options: BudgetOptions, alert: (alert: BudgetAlert) => void) {
+  constructor(
+    fleet: Fleet,
+    options: BudgetOptions,
+    alert: (alert: BudgetAlert) => void,
+    member = fleet.client,
+  ) {
     this.#bucket = budgetBucket(fleet);
-    this.#client = fleet.client;
+    this.#client = member;
     this.#fleet = fleet;
     this.#options = options;
     this.#alert = alert;

@@ -1,4 +1,5 @@
 import type { Bucket, Fleet } from "../base/fleet.ts";
+import type { Log } from "../base/log.ts";
 import type { Usage } from "../base/model.ts";
 
 /** What one agent has used of one deployment. */
@@ -17,6 +18,7 @@ interface DayRecord {
 }
 
 const WRITE_EVERY_MS = 2_000;
+const ledgers = new WeakMap<Fleet, UsageLedger>();
 
 /**
  * Usage by agent, model and day. Each process adds up its own calls and writes the sums a little later. The ledger is for people to
@@ -25,16 +27,23 @@ const WRITE_EVERY_MS = 2_000;
 export class UsageLedger {
   readonly #bucket: Bucket;
   readonly #client: string;
-  readonly #today: () => string;
+  readonly #log: Log;
+  #failing = false;
   #day = "";
   #rows = new Map<string, { -readonly [K in keyof UsageRow]: UsageRow[K] }>();
   #timer: NodeJS.Timeout | undefined;
   #writing: Promise<unknown> = Promise.resolve();
 
-  constructor(fleet: Fleet, today = (): string => new Date().toISOString().slice(0, 10)) {
+  /** One for each connection, whose record it replaces. */
+  static of(fleet: Fleet, log: Log): UsageLedger {
+    if (!ledgers.has(fleet)) ledgers.set(fleet, new UsageLedger(fleet, log));
+    return ledgers.get(fleet)!;
+  }
+
+  private constructor(fleet: Fleet, log: Log) {
     this.#bucket = usageBucket(fleet);
     this.#client = fleet.client;
-    this.#today = today;
+    this.#log = log;
   }
 
   /** Adds an attempt, and what it was charged. */
@@ -43,7 +52,7 @@ export class UsageLedger {
     usage: Usage | undefined,
     nanoUsd: number,
   ): void {
-    const day = this.#today();
+    const day = new Date().toISOString().slice(0, 10);
     if (day !== this.#day) {
       void this.flush();
       this.#rows = new Map();
@@ -72,7 +81,14 @@ export class UsageLedger {
     const key = `${this.#day}.${this.#client}`;
     const written = this.#writing.then(() => this.#bucket.put(key, record));
     // The next write holds everything that this one does.
-    this.#writing = written.catch(() => undefined);
+    this.#writing = written.then(
+      () => (this.#failing = false),
+      (err: unknown) => {
+        if (!this.#failing)
+          this.#log.warn({ err }, "the usage of models is not recorded; the next call tries again");
+        this.#failing = true;
+      },
+    );
     return this.#writing.then(() => undefined);
   }
 }
