@@ -65,7 +65,8 @@ async function lead(options: AutoscalerOptions, signal: AbortSignal): Promise<vo
   for await (const outcomes of rounds(options, false, signal)) {
     const news = outcomes.filter(({ name, from, to, pinned, problem }) => {
       const old = before.get(name);
-      return from !== to || pinned !== (old?.pinned ?? false) || problem !== old?.problem;
+      const moved = from !== to || to !== (old?.to ?? to);
+      return moved || pinned !== (old?.pinned ?? false) || problem !== old?.problem;
     });
     before = new Map(outcomes.map((one) => [one.name, one]));
     if (

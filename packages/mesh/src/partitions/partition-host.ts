@@ -141,7 +141,7 @@ export class HostedEntity implements PartitionHome {
 
   /** Keys in memory. */
   get keys(): number {
-    return this.#owned.values().reduce((sum, { partition }) => sum + partition.size, 0);
+    return [...this.#owned.values()].reduce((sum, { partition }) => sum + partition.size, 0);
   }
 
   /** Why the broker does not let this instance listen. */
@@ -275,7 +275,7 @@ export class HostedEntity implements PartitionHome {
       ...this.#standing.faults.report,
       description: describeEntity(this.contract),
       running: this.#running,
-      runs: this.#owned.values().reduce((sum, { partition }) => sum + partition.runs, 0),
+      runs: [...this.#owned.values()].reduce((sum, { partition }) => sum + partition.runs, 0),
       queued: 0,
       tasks: undefined,
       shards: { partitions: this.partitions, keys: this.keys },
