@@ -205,6 +205,29 @@ test("plexus inbox lists and answers", async () => {
   expect(await questions.wait(id)).toMatchObject({ answer: true, by: "ada" });
 }, 60_000);
 
+test("plexus inbox keeps a rule's other settings, and tells of what does not fit", async () => {
+  const { questions } = await meshes.join();
+  const env = { PLEXUS_SERVERS: meshes.broker.url, PLEXUS_MESH: meshes.name };
+  const inbox = async (line: string) =>
+    (await plexus(["inbox", ...line.split(" ")], { env })).stderr;
+  const { id } = await questions.post("How many?", { schema: z.number(), from: "app" });
+  const rule = { from: "app", expires: 1, otherwise: false };
+  await questions.setRule(rule);
+  const [typo, unfit, long] = await Promise.all(
+    [
+      "rule set app --otherwise flase",
+      "rule set app --remind 4h",
+      `answer ${id} 9007199254740993`,
+      `delegate ${id} bob,eve`,
+    ].map(inbox),
+  );
+  expect(typo).toContain("yes, no or JSON");
+  expect(unfit).toContain(`${id} will not expire`);
+  expect(long).toContain("exact only up to");
+  expect(await questions.rules()).toEqual([{ ...rule, remind: "4h" }]);
+  expect((await questions.get(id)).to).toEqual(["bob", "eve"]);
+}, 60_000);
+
 test("under roles, a person needs the graph for its questions and the inbox for the others", async () => {
   const Vault = agent("vault", {
     protection: "confidential",

@@ -175,6 +175,44 @@ describe.concurrent("a schedule", { timeout: 90_000 }, () => {
     expect(await mesh.schedules.list()).toEqual([]);
   });
 
+  test("and a pause tell of mistaken names and inputs", async ({ expect }) => {
+    const warnings: string[] = [];
+    const log: typeof silent = {
+      ...silent,
+      warn: (_, text) => void warnings.push(text),
+      child: () => log,
+    };
+    await using mesh = await join(undefined, log);
+    const set = (spec: object) =>
+      mesh.schedules.set("s", { agent: "jobs", capability: "run", every: "1h", ...spec });
+    await set({ input: 5 });
+    await hostJobs(mesh);
+    await expect(set({ input: 5 })).rejects.toThrow("would refuse the input");
+    for (const one of [Jobs, "jobs"])
+      await expect(set({ agent: one, input: { due: "" }, timeField: "du" })).rejects.toThrow(
+        "Did you mean due?",
+      );
+    await expect(mesh.tasks.get(await mesh.schedules.trigger("s")).result()).rejects.toMatchObject({
+      code: "INVALID_INPUT",
+    });
+    await expect.poll(stateOf(mesh), PATIENT).toBe("active");
+    const where = ["--server", broker.url, "--mesh", mesh.mesh];
+    expect((await plexus(["schedule", "ls", ...where])).stderr).toContain("last task has failed");
+    await mesh.schedules.remove("s");
+    expect((await set({ agent: "job" })).problem).toContain("Did you mean jobs?");
+    await mesh.host(
+      agent("plain", { capabilities: { run: { input: z.any(), output: z.void() } } }),
+      { run: () => undefined },
+    );
+    for (const target of ["job", "plain.run", "jobs"]) await mesh.queues.pause(target);
+    await mesh.queues.resume("jobs.run");
+    expect(warnings.filter((one) => one.includes("pause"))).toEqual(
+      ["Did you mean jobs?", "not durable", 'resume "jobs"'].map((text): unknown =>
+        expect.stringContaining(text),
+      ),
+    );
+  });
+
   test("survives a restart of everything, as does the pause of a queue", async ({ expect }) => {
     await using own = await startBroker();
     {

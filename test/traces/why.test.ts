@@ -114,8 +114,29 @@ test("a thread stands for its last run, and a run's id for that run", async () =
   ]);
 });
 
+test("an expiry is no approval, and a withdrawal names its person", async () => {
+  await using mesh = await join("ended");
+  await hostGraph(mesh, refund);
+  const ask = async (thread: string) => {
+    await remoteGraph(mesh, refund).invoke({ amount: 5 }, { thread });
+    return (await mesh.questions.list({ thread })).questions[0]!.id;
+  };
+  await mesh.questions.expire(await ask("a"), { otherwise: true, by: "zed" });
+  await mesh.questions.withdraw(await ask("b"), { by: "ada" });
+  expect(said(await explain(mesh, "a"), "approvals")).toEqual([
+    "zed made a question expire, so true was taken. The question: Refund 5?",
+  ]);
+  expect(said(await explain(mesh, "b"), "approvals")).toEqual([
+    "ada withdrew a question. The question: Refund 5?",
+  ]);
+});
+
 test("a role gets what it may read, and is told the rest", async () => {
-  const roles = [role("clerk", { hosts: [Clerk] }), role("reader", { reads: [Clerk] })];
+  const roles = [
+    role("clerk", { hosts: [Clerk] }),
+    role("reader", { reads: [Clerk] }),
+    role("caller", { calls: [Clerk] }),
+  ];
   await using secured = await startSecured(roles, { log: silent });
   const host = await secured.join("clerk", "clerk");
   await host.host(Clerk, { plan: () => "", pay: () => "paid" });
@@ -124,6 +145,11 @@ test("a role gets what it may read, and is told the rest", async () => {
   const told = await explain(await secured.join("reader", "reader"), task.id);
   expect(said(told, "outcome")?.[0]).toContain("paid");
   expect(told.missing.join("\n")).toContain('operates: ["traces"]');
+  expect(told.missing.join("\n")).toMatch(/only hosts may.*hosts: \[clerk]/);
+  const caller = await secured.join("caller", "caller");
+  await expect(explain(caller, "x")).rejects.toMatchObject({ code: "UNAUTHORIZED" });
+  await expect(caller.questions.get("x")).rejects.toMatchObject({ code: "UNAUTHORIZED" });
+  expect(await caller.questions.list()).toMatchObject({ denied: true });
 });
 
 test("plexus why and plexus trace print a task with its run, models and calls", async () => {

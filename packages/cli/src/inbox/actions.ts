@@ -1,4 +1,4 @@
-import { parseAnswer, type Duration } from "@plexus/core";
+import { MeshError, parseAnswer, type Duration } from "@plexus/core";
 import { choicesOf, type MeshQuestions, type Question } from "@plexus/mesh";
 import type { Command } from "commander";
 import {
@@ -27,6 +27,8 @@ type Act = (
   rest: string[],
 ) => Promise<Question>;
 
+const BY = ["--by <person>", "who does it (default: your identity, or your user name)"] as const;
+
 /** `plexus inbox answer|claim|release|delegate|remind|expire|withdraw` */
 export function actionCommands(): Command[] {
   return [
@@ -38,8 +40,12 @@ export function actionCommands(): Command[] {
     ).option("--for <duration>", "how long (default: 15m)", durationArgument),
     personal("release", "end a claim", (questions, id, options) => questions.release(id, options)),
     personal("delegate", "hand a question to other people", (questions, id, options, to) =>
-      questions.delegate(id, to, options),
-    ).argument("[people...]", "none: to all"),
+      questions.delegate(
+        id,
+        to.flatMap((one) => one.split(",").filter((name, at) => at === 0 || name !== "")),
+        options,
+      ),
+    ).argument("[people...]", "with spaces or commas between them; none: to all"),
     action("remind", "have webhooks tell of a question again", (questions, id) =>
       questions.remind(id),
     ),
@@ -53,13 +59,13 @@ export function actionCommands(): Command[] {
       .option("--otherwise <answer>", "the answer then; without one, its run is canceled"),
     action("withdraw", "take a question back, and cancel its run", (questions, id, options) =>
       questions.withdraw(id, options),
-    ),
+    ).option(...BY),
   ];
 }
 
 function personal(name: string, description: string, act: Act): Command {
   return action(name, description, act)
-    .option("--by <person>", "who does it (default: your identity, or your user name)")
+    .option(...BY)
     .option("--force", "also if it is claimed by, or meant for, another person");
 }
 
@@ -90,7 +96,17 @@ function typedAnswer(question: Question, text: string, by: string): unknown {
   const choice = choicesOf(question, by).find((one) => one.label === label);
   if (choice) return choice.answer;
   const parsed = parseAnswer(text);
-  return (question.schema as { type?: unknown }).type === "string" && typeof parsed !== "string"
-    ? text
-    : parsed;
+  const { type, anyOf = [{ type }] } = question.schema as {
+    type?: unknown;
+    anyOf?: { type?: unknown }[];
+  };
+  const takes = (name: string): boolean => anyOf.some((one) => [one.type].flat().includes(name));
+  const isTooLong = typeof parsed === "string" && /^-?[1-9]\d*$/.test(text);
+  if (isTooLong && !takes("string") && (takes("number") || takes("integer"))) {
+    throw new MeshError(
+      "INVALID_INPUT",
+      `The question takes a number, and numbers are exact only up to ±${Number.MAX_SAFE_INTEGER}. It stays open.`,
+    );
+  }
+  return type === "string" && typeof parsed !== "string" ? text : parsed;
 }

@@ -1,3 +1,4 @@
+import { MeshError } from "@plexus/core";
 import type { Question, QuestionFilter } from "@plexus/mesh";
 import { Option, type Command } from "commander";
 import {
@@ -35,7 +36,12 @@ export function listCommand(): Command {
     .addHelpText("after", "\nWith --json: one array.")
     .action((options: MeshOptions & QuestionFilter) =>
       inspectMesh(options, async (mesh) => {
-        const { questions, next, unread = [] } = await mesh.questions.list(options);
+        const { questions, next, unread = [], denied } = await mesh.questions.list(options);
+        if (denied)
+          throw new MeshError(
+            "UNAUTHORIZED",
+            `This user may read no questions. ${unread.join(" ")}`,
+          );
         if (options.json) printJson(questions);
         else if (questions.length === 0)
           print(
@@ -84,6 +90,7 @@ export function showCommand(): Command {
           expires: expiresAt && `in ${uptime(Math.max(0, expiresAt - Date.now()) / 1_000)}`,
           reminders,
           problem,
+          rule: question.ruleProblem,
           takes: answersOf(schema),
           answer: toLine(answer),
         };

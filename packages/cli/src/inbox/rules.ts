@@ -8,9 +8,11 @@ import {
   withMesh,
   type MeshOptions,
 } from "../arguments/mesh-options.ts";
+import { UsageError } from "../terminal/exit-codes.ts";
 import { note, oneLine, print, printJson, toLine } from "../terminal/output.ts";
 import { printTable } from "../terminal/table.ts";
 
+const MAX_CHECKED = 1_000;
 const FROM = "a graph or program; '*': all without a rule of their own";
 
 /** `plexus inbox rule ls|set|rm` */
@@ -18,24 +20,26 @@ export function ruleCommand(): Command {
   const list = meshCommand("ls", "list the rules").action((options: MeshOptions) =>
     inspectMesh(options, (mesh) => printRules(mesh, options)),
   );
-  const set = meshCommand("set", "set a rule, also for questions that are open already")
+  const set = meshCommand("set", "set a rule, also for open questions; what you do not name stays")
     .argument("<from>", FROM)
     .option("--remind <duration>", "remind so often", durationArgument)
     .option("--expires <duration>", "end a question so long after it was asked", durationArgument)
     .option(
       "--otherwise <answer>",
-      "the answer then, as JSON that the questions take; without one, runs are canceled",
+      "the answer then: yes, no, or JSON that the questions take; without one, runs are canceled",
     )
     .action((from: string, options: MeshOptions & QuestionRule & { otherwise?: string }) =>
       withMesh(options, async (mesh) => {
         const { remind, expires, otherwise: text } = options;
+        const old = (await mesh.questions.rules()).find((one) => one.from === from.trim());
         await mesh.questions.setRule({
           from,
-          remind,
-          expires,
-          otherwise: text && parseAnswer(text),
+          remind: remind ?? old?.remind,
+          expires: expires ?? old?.expires,
+          otherwise: text === undefined ? old?.otherwise : answerIn(text),
         });
         await printRules(mesh, options);
+        await noteUnfit(mesh);
         if (!options.json)
           note(
             "A gateway applies the rules, as does plexus dev. Without one, run: plexus inbox sweep",
@@ -66,8 +70,28 @@ export function sweepCommand(): Command {
         const expired = await mesh.questions.sweep({ signal });
         if (options.json) printJson({ expired });
         else print(`Questions that have expired: ${expired}.`);
+        await noteUnfit(mesh);
       }),
   );
+}
+
+/** A rule has no schema that would tell a text from a typing error. */
+function answerIn(text: string): unknown {
+  if (/^(yes|no)$/i.test(text)) return /^y/i.test(text);
+  const answer = parseAnswer(text);
+  if (answer !== text) return answer;
+  throw new UsageError(
+    `--otherwise is yes, no or JSON, not ${quote(text)}. Write a text as '"text"'.`,
+  );
+}
+
+async function noteUnfit({ questions: inbox }: Mesh): Promise<void> {
+  if ((await inbox.rules()).every(({ otherwise }) => otherwise === undefined)) return;
+  const { questions } = await inbox.list({ limit: MAX_CHECKED });
+  for (const [problem, some] of Map.groupBy(questions, (one) => one.ruleProblem)) {
+    const more = some.length > 1 ? ` and ${some.length - 1} more` : "";
+    if (problem) note(oneLine(`Question ${some[0]!.id}${more} will not expire. ${problem}`));
+  }
 }
 
 async function printRules(mesh: Mesh, { json }: MeshOptions): Promise<void> {

@@ -18,7 +18,7 @@ export function llmCallsCommand(): Command {
   return meshCommand("calls", "list the logged calls of models, or show one with prompt and answer")
     .argument("[call]", "its id")
     .option("--agent <name>", "only those of this agent")
-    .option("--model <id>", "only those that this model has answered")
+    .option("--model <id>", "only those for which this model was asked")
     .option("--thread <thread>", "only those of this thread of a workflow")
     .option("--failed", "only those that have failed")
     .option("-n, --limit <n>", "the newest, so many (default: 100)", countArgument)
@@ -36,8 +36,14 @@ export function llmCallsCommand(): Command {
             `The log has no call ${quote(id)}, or keeps it no longer.`,
           );
         if (options.json) return printJson(id ? calls[0] : calls);
-        if (calls.length === 0)
-          return print(`No such calls are logged in mesh ${mesh.mesh}. ${HOW}`);
+        if (calls.length === 0) {
+          const [any] = await readModelCalls(mesh, { limit: 1, content: false });
+          return print(
+            any
+              ? `Mesh ${mesh.mesh} has logged calls, but none matches these options.`
+              : `No calls are logged in mesh ${mesh.mesh}. ${HOW}`,
+          );
+        }
         printTable(HEADER, calls.toReversed().map(cells), {
           spare: ["CACHE", "TIME", "IN", "OUT"],
         });

@@ -1,3 +1,4 @@
+import { MeshError, isMeshError } from "@plexus/core";
 import { frontOf, monitorMesh } from "@plexus/mesh";
 import type { Command } from "commander";
 import {
@@ -30,9 +31,16 @@ async function monitor(options: MeshOptions & { host?: string; port?: number }):
   await using mesh = await joinAsService("monitor", options, byVariable ? {} : { http });
   monitorMesh(mesh);
   await interruptible(async (signal) => {
-    const metrics = await frontOf(mesh).serveMetrics();
+    const metrics = await frontOf(mesh).serveMetrics().catch(withOwnAdvice);
     if (json) printJson({ mesh: mesh.mesh, metrics });
     else print(`Metrics of mesh ${mesh.mesh} at ${metrics}/metrics. Ctrl-C ends it.`);
     await fired(signal);
   });
+}
+
+/** Unlike a host, the monitor has a fixed port by default. */
+function withOwnAdvice(error: unknown): never {
+  if (!isMeshError(error, "INVALID_CONTRACT") || !(error.cause instanceof Error)) throw error;
+  const text = `Cannot serve /metrics: ${error.cause.message}. Choose another --port or --host; --port 0 takes any free port.`;
+  throw new MeshError(error.code, text);
 }

@@ -1,6 +1,6 @@
 import type { InstanceInfo, TappedMessage } from "@plexus/mesh";
 import { expect, test } from "vitest";
-import { createFilter, localSubject, type TailFilter } from "./tail-filter.ts";
+import { createFilter, hintAt, localSubject, type TailFilter } from "./tail-filter.ts";
 
 const instances = [{ agent: "analyst", instance: "desk-abc-1" }] as InstanceInfo[];
 const mesh = {
@@ -66,4 +66,10 @@ test("text is found in the decoded content", () => {
   expect(passes({ match: "12n" }, { value })).toBe(true);
   expect(passes({ match: "bars" }, { value })).toBe(true);
   expect(passes({ match: "small" }, { value })).toBe(false);
+});
+
+test("a pattern that shows nothing, or no answers, gets a hint", () => {
+  expect(hintAt("jobs")).toMatch(/rpc.jobs.*--agent jobs/);
+  expect(hintAt("rpc.jobs")).toContain("--agent jobs");
+  expect(hintAt("evt.bars")).toBeUndefined();
 });

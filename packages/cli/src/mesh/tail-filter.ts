@@ -21,11 +21,22 @@ export interface TailFilter {
   readonly match?: string;
 }
 
+const SPACES = new Set(["*", ">", "cmd", "evt", "state", "journal", "ctl", "inbox", "drain"]);
+
 /** A subject without the mesh's name: `rpc.analyst.score`, `evt.bars`, `ctl.<instance>`, answers `inbox.<client>`. */
 export function localSubject(mesh: string, subject: string): string {
   const inbox = `_INBOX.${mesh}.`;
   if (subject.startsWith(inbox)) return `inbox.${subject.slice(inbox.length)}`;
   return subject.startsWith(`${mesh}.`) ? sharedForm(subject).slice(mesh.length + 1) : subject;
+}
+
+/** What a person who types this pattern may not expect. */
+export function hintAt(pattern: string): string | undefined {
+  const [space = "", agent = "<name>"] = pattern.split(".");
+  if (space === "rpc" || space === "task")
+    return `Answers have other subjects. To see them, too: plexus tail --agent ${/[*>]/.test(agent) ? "<name>" : agent}`;
+  if (SPACES.has(space)) return undefined;
+  return `A pattern begins with rpc, task, cmd, evt, state or journal, such as rpc.${pattern}. For an agent with its answers: plexus tail --agent ${space}`;
 }
 
 /** Makes the test that a message must pass. */

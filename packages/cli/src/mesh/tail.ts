@@ -11,6 +11,7 @@ import { note, oneLine, paint, print, printJson, shorten } from "../terminal/out
 import {
   contentOf,
   createFilter,
+  hintAt,
   localSubject,
   shownKind,
   type TailFilter,
@@ -73,6 +74,8 @@ function tail(
   const wanted = createFilter(mesh, { ...options, ...(pattern === undefined ? {} : { pattern }) });
   // Nearly every command of this tool asks for contracts first: a person sees that only on request.
   const showsContracts = options.json ?? options.full ?? options.name ?? options.kind ?? pattern;
+  const hint = pattern && !options.json && hintAt(pattern);
+  if (hint) note(oneLine(hint));
   let shown = 0;
   let leftOut = 0;
   return new Promise((resolve, reject) => {

@@ -1,4 +1,4 @@
-import { frontOf, type Mesh } from "@plexus/mesh";
+import { frontOf, type Mesh, type Schedule } from "@plexus/mesh";
 import { Command } from "commander";
 import {
   inspectMesh,
@@ -13,6 +13,8 @@ import { print, printJson } from "../terminal/output.ts";
 import { setCommand } from "./set.ts";
 import { printSchedule, printSchedules } from "./view.ts";
 
+const MAX_LOOKED_UP = 200;
+
 /** `plexus schedule set|ls|show|pause|resume|trigger|rm|serve` */
 export function scheduleCommand(): Command {
   return new Command("schedule")
@@ -23,7 +25,11 @@ export function scheduleCommand(): Command {
         .alias("list")
         .action((options: MeshOptions) =>
           inspectMesh(options, async (mesh, signal) => {
-            (options.json ? printJson : printSchedules)(await mesh.schedules.list({ signal }));
+            const all = await mesh.schedules.list({ signal });
+            const told = all.map(async (one, at) =>
+              at < MAX_LOOKED_UP ? withFailure(mesh, one) : one,
+            );
+            (options.json ? printJson : printSchedules)(await Promise.all(told));
           }),
         ),
     )
@@ -31,7 +37,7 @@ export function scheduleCommand(): Command {
       about(
         "show",
         "show its next ten times, and its last ten",
-        (mesh, name) => mesh.schedules.get(name),
+        async (mesh, name) => withFailure(mesh, await mesh.schedules.get(name)),
         printSchedule,
       ),
     )
@@ -85,6 +91,18 @@ function about<T>(
         (options.json ? printJson : show)(await act(mesh, name)),
       ),
     );
+}
+
+/** A schedule itself knows only that its task was stored. */
+async function withFailure(mesh: Mesh, schedule: Schedule): Promise<Schedule> {
+  const id = schedule.history.find((one) => one.id)?.id;
+  if (id === undefined || schedule.problem || "graph" in schedule.target) return schedule;
+  const { state, error } = (await mesh.tasks.report(id).catch(() => undefined)) ?? {};
+  if (!error || (state !== "failed" && state !== "rejected")) return schedule;
+  return {
+    ...schedule,
+    problem: `Its last task has failed with ${error.code}. See: plexus why ${id}`,
+  };
 }
 
 async function remove({ schedules }: Mesh, name: string): Promise<{ removed: string }> {

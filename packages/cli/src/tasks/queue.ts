@@ -1,4 +1,4 @@
-import { MeshError, didYouMean } from "@plexus/core";
+import { MeshError } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import { Command } from "commander";
 import { subjectOf, targetArgument } from "../agents/halt.ts";
@@ -67,13 +67,6 @@ async function pause(mesh: Mesh, subject: string, { reason, json }: PauseOptions
   });
   if (json) printJson({ paused });
   else print(pauseLine(paused));
-  const hosted = mesh
-    .agents()
-    .flatMap(({ agent, capabilities }) =>
-      capabilities.map((one) => `${agent}.${one}`).concat(agent),
-    );
-  if (subject !== "*" && !hosted.includes(subject))
-    note(`plexus: no process hosts ${subject} now.${didYouMean(subject, hosted)}`);
 }
 
 async function resume(mesh: Mesh, subject: string, { json }: PauseOptions): Promise<void> {

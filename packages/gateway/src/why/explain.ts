@@ -1,4 +1,4 @@
-import { MeshError, raceSignal, ulidToHex } from "@plexus/core";
+import { MeshError, isMeshError, quote, raceSignal, ulidToHex } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import type { Explanation } from "./explanation.ts";
 import { Findings } from "./findings.ts";
@@ -13,7 +13,7 @@ import { findSubject } from "./subject.ts";
 export type { Explanation };
 
 /**
- * What has led to a task or a run, from all that the mesh has on record. Rejects with `NO_TASK`.
+ * What has led to a task or a run, from all that the mesh has on record. Rejects with `NO_TASK`, or `UNAUTHORIZED` if it may not look.
  * @param id a task's id or key, a thread, or the id of a run or trace
  */
 export async function explain(
@@ -27,7 +27,11 @@ export async function explain(
 
 async function gather(mesh: Mesh, id: string, graph: string | undefined): Promise<Explanation> {
   const found = new Findings();
-  const { task, place } = await findSubject(mesh, id, graph, found);
+  const { task, place } = await findSubject(mesh, id, graph, found).catch((error: unknown) => {
+    if (!isMeshError(error, "NO_TASK") || !found.denied.has("Tasks")) throw error;
+    const text = `${quote(id)} is in nothing that this user may read.`;
+    throw new MeshError("UNAUTHORIZED", [text, ...found.missing].join(" "));
+  });
   const run = place && (await found.read("Its run", () => ofRun(mesh, place, found)));
   const traceId = task && (await ofTask(mesh, task, found));
   const trace = await found.read("Traces", async () => {

@@ -8,6 +8,8 @@ const MAX_WORDS = 400;
 /** Collects what the records say, each thing once, within bounds. */
 export class Findings {
   readonly missing = new Set<string>();
+  /** What this user may not read. */
+  readonly denied = new Set<string>();
   /** Numbers them, so that those of the inbox, which name the person, take their places. */
   #toolApprovals = 0;
   readonly #parts = new Map<Part, Map<unknown, Fact>>();
@@ -76,6 +78,7 @@ export class Findings {
       return await read();
     } catch (error) {
       if (!isMeshError(error) || error.code === "NOT_CONNECTED") throw error;
+      if (error.code === "UNAUTHORIZED") this.denied.add(what);
       this.missing.add(`${what} cannot be read: ${error.message}`);
       return undefined;
     }

@@ -1,12 +1,35 @@
 import type { Mesh, Question } from "@plexus/mesh";
 import { verdict, words, type Findings } from "./findings.ts";
+import type { RunPlace } from "./subject.ts";
 
-/** Adds what a task has asked people. The questions of a run are in its own record. */
+/** Adds what a task has asked people. */
 export async function ofQuestions(mesh: Mesh, task: string, found: Findings): Promise<void> {
-  const { questions: all, unread = [] } = await mesh.questions.list({ task, state: "all" });
+  const { questions, unread = [] } = await mesh.questions.list({ task, state: "all" });
   for (const why of unread) found.missing.add(`Some questions cannot be read: ${why}`);
+  add(
+    questions.filter(({ graph }) => !graph),
+    found,
+  );
+}
+
+/** Adds the questions of a run that have ended without an answer. The others are in its own record. */
+export async function ofUnanswered(
+  mesh: Mesh,
+  { graph, thread, run }: RunPlace,
+  found: Findings,
+): Promise<void> {
+  const { questions } = await mesh.questions.list({ graph, thread, state: "closed" });
+  add(
+    questions.filter(
+      (one) => one.run === run && one.state !== "answered" && one.answer === undefined,
+    ),
+    found,
+  );
+}
+
+function add(questions: readonly Question[], found: Findings): void {
   let tools = 0;
-  for (const one of all.filter(({ graph }) => !graph).toReversed()) {
+  for (const one of questions.toReversed()) {
     const { text, tone } = fateOf(one);
     const value = { question: one.value, answer: one.answer };
     const fact = {
@@ -18,15 +41,24 @@ export async function ofQuestions(mesh: Mesh, task: string, found: Findings): Pr
     found.add(
       "approvals",
       fact,
-      one.kind === "tool" && one.state === "answered" ? tools++ : one.id,
+      one.kind === "tool" && one.answer !== undefined ? tools++ : one.id,
     );
   }
 }
 
-function fateOf({ state, by = "A person", answer }: Question): ReturnType<typeof verdict> {
-  if (state === "answered") return verdict(by, answer);
+/** What has become of a question, in words. */
+export function fateOf({
+  state,
+  by,
+  answer,
+}: Pick<Question, "state" | "answer"> & { readonly by?: string | undefined }): ReturnType<
+  typeof verdict
+> {
+  if (state === "answered") return verdict(by ?? "A person", answer);
   if (state === "open") return { text: "It waits for a person's answer.", tone: "warn" };
-  if (state === "withdrawn") return { text: "A question was withdrawn." };
+  if (state === "withdrawn")
+    return { text: by ? `${by} withdrew a question.` : "A question was withdrawn." };
   const instead = answer === undefined ? "" : `, so ${words(answer)} was taken`;
-  return { text: `No person answered in time${instead}.`, tone: "warn" };
+  const how = by ? `${by} made a question expire` : "No person answered in time";
+  return { text: `${how}${instead}.`, tone: "warn" };
 }

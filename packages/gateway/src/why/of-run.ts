@@ -8,6 +8,7 @@ import {
 } from "@plexus/workflow";
 import type { Fact } from "./explanation.ts";
 import { field, verdict, words, type Findings } from "./findings.ts";
+import { fateOf, ofUnanswered } from "./of-questions.ts";
 import type { RunPlace } from "./subject.ts";
 
 /** Adds what a thread has recorded of one run. */
@@ -18,6 +19,10 @@ export async function ofRun(mesh: Mesh, { graph, thread, run }: RunPlace, found:
   const asked = new Map<string, unknown>();
   for (const event of events) note(event, asked, found);
   const { state } = report;
+  if (asked.size > 0 && events.some(({ type }) => type === "cancel" || type === "due"))
+    await found.read("Questions to people", () =>
+      ofUnanswered(mesh, { graph, thread, run: state.run }, found),
+    );
   for (const { value } of state.interrupts) {
     const text = `It waits for a person's answer.${questionIn(value)}`;
     found.add("approvals", { text, tone: "warn", value });
@@ -73,15 +78,17 @@ function note(event: CourseEvent, asked: Map<string, unknown>, found: Findings):
     }
     case "answer": {
       const [question, answer] = [asked.get(event.task), event.value];
-      const { by } = event;
+      const { by, expired } = event;
       const claimed = field(answer, "by");
-      if (!by)
+      if (!by && !expired)
         found.missing.add(
           claimed
             ? "The name of the person is from the answer itself: it did not come through the inbox."
             : "Who answered was not recorded: the answer did not come through the inbox.",
         );
-      const { text, tone } = verdict(words(by ?? claimed ?? "A person"), answer);
+      const { text, tone } = expired
+        ? fateOf({ state: "expired", by, answer })
+        : verdict(words(by ?? claimed ?? "A person"), answer);
       return found.add("approvals", {
         text: text + questionIn(question),
         tone,

@@ -47,6 +47,19 @@ test("answers, cache hits, streams and failures are each one call", async () => 
   expect(JSON.stringify(calls.at(-1)!.prompt)).toMatch(/Write to \[hidden\].*are not kept/);
 });
 
+test("a failed call is found by each model that was asked", async () => {
+  const server = await stubs.server();
+  const deployments = ["one", "two"].map((id) => ({ ...deployment(server), id }));
+  for (const _ of deployments) server.next({ kind: "status", status: 401 });
+  const calls = await logged({ calls: true, groups: { default: { deployments } } }, (models) =>
+    hello(models).catch(() => undefined),
+  );
+  expect(calls).toMatchObject([{ model: expect.any(String) }]);
+  const fleet = await meshes.join();
+  for (const { id } of deployments)
+    expect(await readModelCalls(fleet, { model: id, failed: true })).toEqual(calls);
+});
+
 test("no words are kept without content, with a rule that throws, or beside a forgettable contract", async () => {
   await logged({ calls: true });
   await logged({ calls: { content: true, redact: [(text) => JSON.parse(text) as string] } });

@@ -38,6 +38,7 @@ interface Charged {
   readonly usage: Usage;
   readonly nanoUsd: number;
   readonly attempts: number;
+  readonly tried: readonly string[];
 }
 
 const WRITE_AFTER_MS = 250;
@@ -108,6 +109,8 @@ export class CallLog {
       if (this.#refused) return;
       if (this.#waiting.length >= MAX_WAITING)
         return this.#warn(new Error("The broker takes them too slowly."));
+      const model = answer?.model ?? cost.tried.at(-1);
+      const tried = [...new Set(cost.tried)];
       const call = {
         ...begun,
         ms: Math.round(performance.now() - startMs),
@@ -115,7 +118,8 @@ export class CallLog {
         usage: cost.usage,
         costUsd: usd(cost.nanoUsd),
         attempts: cost.attempts,
-        ...(answer && { model: answer.model }),
+        ...(model && { model }),
+        ...(tried.length > 1 && { tried }),
         ...(answer?.cache && { cache: answer.cache }),
       };
       let content: CallContent | undefined;

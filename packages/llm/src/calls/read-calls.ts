@@ -46,7 +46,11 @@ export async function readModelCalls(
     .flat()
     .filter(
       (call) =>
-        named.every((field) => call[field] === filter[field]) && failed !== (call.outcome === "ok"),
+        named.every(
+          (field) =>
+            call[field] === filter[field] ||
+            (field === "model" && call.tried?.includes(filter.model!)),
+        ) && failed !== (call.outcome === "ok"),
     )
     .toSorted((a, b) => b.at - a.at)
     .slice(0, limit);

@@ -30,8 +30,10 @@ export interface ModelCall
   readonly ms: number;
   readonly agent: string;
   readonly group: string;
-  /** The deployment that has answered. */
+  /** The deployment that has answered, or else was asked last. */
   readonly model?: string;
+  /** All that were asked, if there were several. */
+  readonly tried?: readonly string[];
   /** `ok`, or an error code. */
   readonly outcome: string;
   readonly trace?: string;

@@ -17,6 +17,8 @@ export class CallCost {
   nanoUsd = 0;
   usage = NO_USAGE;
   attempts = 0;
+  /** The deployments that were asked. */
+  readonly tried: string[] = [];
 
   add(usage: Usage, cost: number): void {
     this.nanoUsd += cost;
@@ -208,6 +210,7 @@ class MeteredAttempt {
     const { id } = this.#deployment;
     metrics.attempt(id, outcome, performance.now() - this.#startedMs);
     this.#call.cost.attempts++;
+    this.#call.cost.tried.push(id);
     const told = toldUsd === undefined ? undefined : nanoUsd(toldUsd);
     const cost = usage === undefined ? 0 : (told ?? prices.get(this.#deployment)!(usage) ?? 0);
     const tokens = usage === undefined ? 0 : usage.inputTokens + usage.outputTokens;

@@ -82,7 +82,7 @@ export class MeshQuestions {
   }
 
   list(filter: QuestionFilter = {}): Promise<QuestionList> {
-    return this.#use(filter, ({ reader }) => reader.list(filter));
+    return this.#use(filter, (inbox) => inbox.list(filter));
   }
 
   get(id: string, options: Abortable = {}): Promise<Question> {

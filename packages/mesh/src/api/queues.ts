@@ -1,4 +1,13 @@
-import { halt, resume, type HaltOptions, type HaltSubject } from "../halts/requests.ts";
+import { didYouMean } from "@plexus/core";
+import {
+  halt,
+  nameOf,
+  resume,
+  targetOf,
+  type HaltOptions,
+  type HaltSubject,
+} from "../halts/requests.ts";
+import { capabilitiesOf } from "../membership/described.ts";
 import { Backlogs, type Backlog } from "../monitor/backlog.ts";
 import type { Halt } from "../runtime/halts.ts";
 import type { Session } from "../session.ts";
@@ -57,17 +66,60 @@ export class MeshQueues {
           `${instance} is of an older version and goes on taking tasks: halt or drain it`,
         );
     }
+    const doubt = await this.#doubt(pause);
+    if (doubt) log.warn({ pause: nameOf(pause) }, doubt);
     return pause;
   }
 
   /** Ends the pause of exactly this, and resolves with it; undefined: there was none. */
   async resume(subject: HaltSubject): Promise<Halt | undefined> {
-    this.#session.requireNotClosing();
-    return resume(this.#session, subject, "pauses");
+    const { log } = this.#session.requireNotClosing();
+    const ended = await resume(this.#session, subject, "pauses");
+    const target = targetOf(subject);
+    const name = nameOf(target);
+    const others = this.pauses().filter((one) => nameOf(one) !== name);
+    const holding = others.filter(
+      (one) => overlap(one.agent, target.agent) && overlap(one.capability, target.capability),
+    );
+    for (const pause of holding.map(nameOf))
+      log.warn(
+        { pause },
+        `the pause of ${pause} still holds tasks of ${name}: resume "${pause}" to end it`,
+      );
+    if (!ended && holding.length === 0) {
+      const near = didYouMean(name, others.map(nameOf));
+      if (near) log.warn({ pause: name }, `${name} is not paused.${near}`);
+    }
+    return ended;
   }
 
   /** What is paused. */
   pauses(): readonly Halt[] {
     return this.#session.requireOpen().halts.pauses;
   }
+
+  /** Why a pause may hold nothing. It stands all the same: the hosts may be down on purpose. */
+  async #doubt(pause: Halt): Promise<string | undefined> {
+    const { agent, capability } = pause;
+    if (agent === undefined) return undefined;
+    const name = nameOf(pause);
+    const hosts = new Map<string, string>();
+    for (const { info } of this.#session.directory.peers()) {
+      hosts.set(info.agent, info.instance);
+      for (const one of info.capabilities) hosts.set(`${info.agent}.${one}`, info.instance);
+    }
+    const host = hosts.get(name);
+    if (!host)
+      return `${name} is paused, but no process hosts it now.${didYouMean(name, [...hosts.keys()])}`;
+    const offered = await capabilitiesOf(this.#session.requireOpen(), host);
+    if (
+      !offered ||
+      Object.entries(offered).some(([one, { durable }]) => durable && overlap(capability, one))
+    )
+      return undefined;
+    return `${name} is not durable, so its pause holds nothing. To refuse calls, halt it.`;
+  }
 }
+
+/** Undefined stands for all. */
+const overlap = (a: string | undefined, b: string | undefined): boolean => (a ?? b) === (b ?? a);

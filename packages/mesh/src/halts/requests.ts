@@ -86,7 +86,7 @@ async function keep(halting: Halting, log: Logger, danger: string): Promise<void
   });
 }
 
-function targetOf(subject: HaltSubject): HaltTarget {
+export function targetOf(subject: HaltSubject): HaltTarget {
   const name = typeof subject === "object" ? subject?.name : subject;
   if (typeof name === "string") return parseTarget(name);
   const text =
@@ -94,7 +94,7 @@ function targetOf(subject: HaltSubject): HaltTarget {
   throw new MeshError("INVALID_INPUT", text);
 }
 
-function nameOf({ agent = "*", capability }: HaltTarget): string {
+export function nameOf({ agent = "*", capability }: HaltTarget): string {
   return capability === undefined ? agent : `${agent}.${capability}`;
 }
 

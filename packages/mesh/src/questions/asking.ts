@@ -14,8 +14,9 @@ import {
   tracing,
 } from "@plexus/core";
 import { z } from "zod";
+import { problemOf } from "../base/json-schema-problem.ts";
 import type { Session } from "../session.ts";
-import { checkName, checkPeople, checkSize, invalid, problemOf } from "./checks.ts";
+import { checkName, checkPeople, checkSize, invalid } from "./checks.ts";
 import type { Expiry } from "./expiry.ts";
 import type { AskOptions, Question, QuestionAnswer } from "./question.ts";
 import type { QuestionReader } from "./reader.ts";

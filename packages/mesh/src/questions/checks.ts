@@ -1,44 +1,10 @@
-import { Validator, type OutputUnit, type Schema } from "@cfworker/json-schema";
-import { MeshError, encodePayload, quote, toJson } from "@plexus/core";
+import { MeshError, encodePayload, quote } from "@plexus/core";
 import type { Question } from "./question.ts";
 
 const MAX_BYTES = 32_768;
 const MAX_PEOPLE = 32;
-/** They only say that something inside is wrong. */
-const SUMMARIES = new Set([
-  "properties",
-  "items",
-  "prefixItems",
-  "anyOf",
-  "allOf",
-  "$ref",
-  "false",
-]);
 
 export const invalid = (text: string): MeshError => new MeshError("INVALID_INPUT", text);
-
-/** Why a JSON Schema does not take an answer; undefined: it does. */
-export function problemOf(schema: unknown, answer: unknown): string | undefined {
-  const json: unknown = JSON.parse(JSON.stringify(toJson(answer)));
-  let errors: OutputUnit[];
-  try {
-    ({ errors } = new Validator(structuredClone(schema) as Schema, "2020-12").validate(json));
-  } catch {
-    return undefined; // a pattern that only zod reads: the node or program that asks checks, too
-  }
-  if (errors.length === 0) return undefined;
-  const telling = errors.filter(({ keyword }) => !SUMMARIES.has(keyword));
-  const lines = (telling.length > 0 ? telling : errors)
-    .slice(0, 4)
-    .map(({ instanceLocation, error }) => {
-      const place = instanceLocation.slice(2).replaceAll("/", ".");
-      const text = error
-        .replace(/^Instance type "(\w+)" is invalid\. (.*)\.$/, "$2, not $1.")
-        .replace(/^Instance/, "It");
-      return place ? `${place}: ${text}` : text;
-    });
-  return lines.join(" ");
-}
 
 export function notTaken(problem: string): MeshError {
   return invalid(`The answer is not taken, and the question stays open. ${problem}`);

@@ -1,7 +1,8 @@
 import { randomUUID } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";
 import { MeshError, fromJson, isMeshError, toJson } from "@plexus/core";
-import { checkSize, demandOpen, notTaken, problemOf } from "./checks.ts";
+import { problemOf } from "../base/json-schema-problem.ts";
+import { checkSize, demandOpen, notTaken } from "./checks.ts";
 import type { Note } from "./notes.ts";
 import type { Question } from "./question.ts";
 import type { QuestionReader } from "./reader.ts";

@@ -1,20 +1,19 @@
-import { approvalIn, toJson, toMs, type Duration } from "@plexus/core";
+import { MeshError, approvalIn, isMeshError, toJson, toMs, type Duration } from "@plexus/core";
 import type { GraphMesh } from "@plexus/workflow/questions";
+import { problemOf } from "../base/json-schema-problem.ts";
 import type { Session } from "../session.ts";
 import { Asking } from "./asking.ts";
-import {
-  checkName,
-  checkPeople,
-  checkSize,
-  demandOpen,
-  invalid,
-  notTaken,
-  problemOf,
-} from "./checks.ts";
+import { checkName, checkPeople, checkSize, demandOpen, invalid, notTaken } from "./checks.ts";
 import { close, type Ending } from "./closing.ts";
 import { Expiry } from "./expiry.ts";
 import type { Note } from "./notes.ts";
-import type { AnswerOptions, Question, QuestionRule } from "./question.ts";
+import type {
+  AnswerOptions,
+  Question,
+  QuestionFilter,
+  QuestionList,
+  QuestionRule,
+} from "./question.ts";
 import { QuestionReader } from "./reader.ts";
 import { viewOf, type Sources } from "./view.ts";
 
@@ -32,8 +31,14 @@ export class QuestionInbox {
     this.asking = new Asking(session, this.reader, this.expiry);
   }
 
+  async list(filter: QuestionFilter): Promise<QuestionList> {
+    const list = await this.reader.list(filter);
+    const denied = list.unread && list.questions.length === 0 && (await this.#denial());
+    return denied ? { ...list, denied: true } : list;
+  }
+
   async get(id: string): Promise<Question> {
-    return viewOf(await this.reader.find(id));
+    return viewOf(await this.#find(id));
   }
 
   answer(id: string, answer: unknown, options: AnswerOptions): Promise<Question> {
@@ -152,9 +157,33 @@ export class QuestionInbox {
 
   /** An answer that comes too late does not count, even if no process has applied the rules yet. */
   async #current(id: string, signal: AbortSignal | undefined): Promise<Sources> {
-    const sources = await this.reader.find(id);
+    const sources = await this.#find(id);
     signal?.throwIfAborted();
     return (await this.expiry.apply(sources)) ? this.reader.find(id) : sources;
+  }
+
+  #find(id: string): Promise<Sources> {
+    return this.reader.find(id).catch(async (error: unknown) => {
+      throw (isMeshError(error, "NO_QUESTION") && (await this.#denial())) || error;
+    });
+  }
+
+  /** Undefined: this process may read the questions of programs, or those of some graph. */
+  async #denial(): Promise<MeshError | undefined> {
+    const { notes, runs, hasNotes } = this.reader;
+    const refusal: unknown = hasNotes
+      ? await notes.refresh().catch((error: unknown) => error)
+      : new MeshError(
+          "UNAUTHORIZED",
+          'This role may read no questions. It needs operates: ["questions"], or a graph in runs.',
+        );
+    if (!isMeshError(refusal, "UNAUTHORIZED")) return undefined;
+    for (const graph of await runs.graphs().catch(() => [])) {
+      const unread = new Set<string>();
+      await this.reader.threads({ graph, thread: "any" }, unread);
+      if (unread.size === 0) return undefined;
+    }
+    return refusal;
   }
 
   #person({ by }: AnswerOptions): string {

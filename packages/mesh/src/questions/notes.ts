@@ -44,13 +44,24 @@ export class Notes {
   readonly #places = new Map<string, { revision: number; items: readonly unknown[] }>();
   #made: string | undefined;
   #sequence = 0;
+  #reading: Promise<unknown> = Promise.resolve();
+  #queued: Promise<void> | undefined;
 
   constructor(bucket: StoredBucket) {
     this.#bucket = bucket;
   }
 
-  /** Reads what has changed since the last time. */
-  async refresh(): Promise<void> {
+  /** Reads what has changed since the last time. One reading at a time: a late "no bucket" would clear what another has read. */
+  refresh(): Promise<void> {
+    this.#queued ??= this.#reading.then(() => {
+      this.#queued = undefined;
+      return this.#read();
+    });
+    this.#reading = this.#queued.catch(() => undefined);
+    return this.#queued;
+  }
+
+  async #read(): Promise<void> {
     const { stream } = this.#bucket;
     const info = await stream.info();
     if (info?.created !== this.#made) {
@@ -65,7 +76,6 @@ export class Notes {
       this.#keep(one.key, one.revision, one.removed ? [] : (decodePayload(one.value) as unknown[]));
       this.#sequence = Math.max(this.#sequence, one.revision);
     }
-    this.#sequence = Math.max(this.#sequence, last);
   }
 
   get all(): Note[] {

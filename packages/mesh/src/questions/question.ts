@@ -26,6 +26,8 @@ export interface Question {
   readonly expiresAt?: number;
   /** Why the last answer was not taken. */
   readonly problem?: string;
+  /** Why its rule cannot expire it. */
+  readonly ruleProblem?: string;
   readonly answer?: unknown;
   readonly by?: string;
   /** The program that has passed the answer on. */
@@ -101,6 +103,8 @@ export interface QuestionList {
   readonly next?: string;
   /** What this process could not read, and why. */
   readonly unread?: string[];
+  /** This process may read no questions at all. */
+  readonly denied?: true;
 }
 
 /** What becomes of questions that stay open. Times count from when each was asked. */

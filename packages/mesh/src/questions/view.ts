@@ -1,6 +1,6 @@
 import { toJson, toMs } from "@plexus/core";
 import { taskOf } from "@plexus/workflow/questions";
-import { problemOf } from "./checks.ts";
+import { problemOf } from "../base/json-schema-problem.ts";
 import type { Note } from "./notes.ts";
 import type { Question, QuestionRule } from "./question.ts";
 import type { Located } from "./runs.ts";
@@ -44,6 +44,14 @@ export function expiryOf(sources: Sources): Note["expiry"] {
   return { at: askedAt + toMs(expires), otherwise };
 }
 
+function ruleProblemOf(sources: Sources): string | undefined {
+  const { from, schema } = askedOf(sources);
+  const rule = ruleFor(sources.rules, from);
+  if (sources.note?.expiry || rule?.otherwise === undefined) return undefined;
+  const problem = problemOf(schema, rule.otherwise);
+  return problem && `The answer of the rule for ${rule.from} does not fit: ${problem}`;
+}
+
 /** How a question has ended. One that a program gave a time has ended then, also if that program has died. */
 export function closedOf({ run, note }: Sources): Note["closed"] {
   const { closed, expiry } = note ?? {};
@@ -81,6 +89,7 @@ export function viewOf(sources: Sources): Question {
           claim: note?.claim && note.claim.until > now ? note.claim : undefined,
           expiresAt: earlier(run?.until, expiryOf(sources)?.at),
           problem: (run ?? note!).problem,
+          ruleProblem: ruleProblemOf(sources),
         }),
   };
   return Object.fromEntries(

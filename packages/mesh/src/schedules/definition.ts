@@ -6,6 +6,7 @@ import {
   didYouMean,
   encodePayload,
   quote,
+  toJsonSchema,
   token,
   type Priority,
 } from "@plexus/core";
@@ -72,9 +73,20 @@ export function define(name: string, spec: Spec): Definition {
     catchUp: oneOf("catchUp", spec.catchUp ?? "latest", CATCH_UPS),
     graceMs: secondOrMore("grace", spec.grace ?? "10s"),
   };
+  if (schema && timeField !== undefined) demandTimeField(definition, toJsonSchema(schema, "input"));
   const error = schema?.safeParse(inputAt(definition, Date.now())).error;
   if (error) throw outsideSchema(`schedule ${name}`, error);
   return definition;
+}
+
+/** An object's schema drops unknown fields without a word. @param schema JSON Schema of the input */
+export function demandTimeField({ timeField }: Definition, schema: unknown): void {
+  const { properties, additionalProperties } = schema as Record<string, object | undefined>;
+  if (timeField === undefined || !properties || additionalProperties) return;
+  const fields = Object.keys(properties);
+  if (fields.includes(timeField)) return;
+  const advice = didYouMean(timeField, fields) || ` It has ${fields.join(", ") || "none"}.`;
+  throw invalid(`timeField: the input has no field ${quote(timeField)}.${advice}`);
 }
 
 export function inputAt({ input, timeField }: Definition, due: number): unknown {

@@ -27,7 +27,7 @@ interface ScheduleOptions extends ScheduleTimes {
   readonly timeField?: string | undefined;
 }
 
-/** A schedule of tasks. With the agent's name instead of its contract, only the agent checks the input. */
+/** A schedule of tasks. With the agent's name instead of its contract, the input is checked only if a host runs. */
 export interface TaskSchedule<
   A extends Agent = Agent,
   K extends keyof A["capabilities"] & string = string,

@@ -11,13 +11,13 @@ import {
 } from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
 import { operatorName } from "../halts/requests.ts";
-import type { InstanceReport } from "../membership/instance-report.ts";
-import { ask } from "../runtime/control-request.ts";
+import { capabilitiesOf } from "../membership/described.ts";
+import { problemOf } from "../base/json-schema-problem.ts";
 import { retryUntilDecided } from "../runtime/retry-until-decided.ts";
 import type { Session } from "../session.ts";
 import { demandProtection } from "../trust/demand.ts";
 import { TERM_MS, type Attendance } from "./attendance.ts";
-import { agentOf, define } from "./definition.ts";
+import { agentOf, define, demandTimeField, inputAt } from "./definition.ts";
 import { ScheduleLeader } from "./leader.ts";
 import type {
   Definition,
@@ -37,7 +37,6 @@ const SHOWN = 10;
 const MAX_NAMES = 100_000; // a removal leaves a mark
 const MAX_TRIES = 50;
 const JUST_NOW_MS = 60_000;
-const ANSWER_MS = 1_000;
 const PATIENCE_MS = 10_000;
 const PAUSE_MS = 25;
 
@@ -160,15 +159,16 @@ export class Schedules {
   }
 
   /** Tasks that no host takes would pile up without a word. */
-  async #demandOffered({ target }: Definition): Promise<void> {
+  async #demandOffered(definition: Definition): Promise<void> {
+    const { target } = definition;
     const { directory } = this.#session;
     if ("graph" in target || !directory.has(target.agent)) return;
     const { agent, capability } = target;
     const [host] = directory.candidates(agent, capability);
     if (host) {
-      const asked = ask(this.#session.requireOpen(), host.id, "describe", ANSWER_MS);
-      const report = (await asked.catch(() => undefined)) as InstanceReport | undefined;
-      if (report?.description.capabilities[capability]?.durable !== false) return;
+      const described = (await capabilitiesOf(this.#session.requireOpen(), host.id))?.[capability];
+      if (described?.durable !== false)
+        return this.#demandInput(definition, described?.input ?? {});
       const text = `${agent}.${capability} cannot be scheduled: declare it \`durable: true\` in the contract.`;
       throw new MeshError("INVALID_CONTRACT", text);
     }
@@ -176,6 +176,23 @@ export class Schedules {
     throw new MeshError(
       "NO_CAPABILITY",
       `Agent ${agent} has no capability ${capability}.${didYouMean(capability, offered)}`,
+    );
+  }
+
+  #demandInput(definition: Definition, schema: unknown): void {
+    demandTimeField(definition, schema);
+    const { name } = definition;
+    const input = inputAt(definition, Date.now()) ?? null;
+    const problem = problemOf(schema, input);
+    if (problem === undefined) return;
+    if (input !== null)
+      throw invalid(
+        `Agent ${agentOf(definition)} would refuse the input of schedule ${name}: ${problem}`,
+      );
+    // JSON Schema does not say whether the input as a whole is optional.
+    this.#session.log.warn(
+      { schedule: name },
+      `schedule ${name} has no input, so its tasks fail unless that is optional`,
     );
   }
 
@@ -244,9 +261,13 @@ export class Schedules {
 
   async #standings(records: readonly ScheduleRecord[], count: number): Promise<Schedule[]> {
     const { now } = await this.#store.open();
+    const { directory, trust } = this.#session;
+    const live = Array.from(directory.peers(), ({ info }) => info);
     const asked = [...new Set(records.map(agentOf))].map(async (agent) => {
-      const hosted = this.#session.directory.has(agent);
-      return [agent, { now, hosted, attended: await this.#isAttended(agent) }] as const;
+      return [
+        agent,
+        { now, live, secured: Boolean(trust), attended: await this.#isAttended(agent) },
+      ] as const;
     });
     const around = new Map(await Promise.all(asked));
     return records.map((record) => standingOf(record, around.get(agentOf(record))!, count));

@@ -1,3 +1,4 @@
+import { GRAPH_PREFIX, didYouMean } from "@plexus/core";
 import { agentOf } from "./definition.ts";
 import type { Schedule, ScheduleRecord } from "./schedule.ts";
 import { inWords, timeAfter, timesFrom } from "./times.ts";
@@ -7,8 +8,9 @@ interface Circumstances {
   readonly now: number;
   /** A process fires the schedules of its agent. */
   readonly attended: boolean;
-  /** Its agent has live instances. */
-  readonly hosted: boolean;
+  /** The instances of the mesh. Those that obey pauses fire schedules, too. */
+  readonly live: readonly { readonly agent: string; readonly obeysPauses?: true }[];
+  readonly secured: boolean;
 }
 
 /** A schedule as users see it, with so many of its next times. */
@@ -29,24 +31,41 @@ export function standingOf(record: ScheduleRecord, around: Circumstances, count:
 
 function stateOf(
   record: ScheduleRecord,
-  { attended, hosted }: Circumstances,
+  around: Circumstances,
   lateMs: number,
 ): Pick<Schedule, "state" | "problem"> {
   const { target, error } = record;
   const open = (record.owed ?? record.due) !== undefined;
   const what = "graph" in target ? `graph ${target.graph}` : `agent ${target.agent}`;
   if (record.paused) return { state: "paused" };
-  if (open && !attended) {
-    const line = `schedules: [${"graph" in target ? target.graph : agentOf(record)}]`;
-    const problem = hosted
-      ? `No process fires it: the hosts of ${what} are of an older version, or their role lacks \`${line}\`. Mend and restart them, or run \`plexus schedule serve\`.`
-      : `No process fires it. Start a host of ${what}.`;
-    return { state: "unattended", problem };
-  }
+  if (open && !around.attended)
+    return { state: "unattended", problem: whyUnattended(record, what, around) };
   if (error !== undefined) return { state: "failing", problem: error };
   if (!open) return { state: "done" };
   if (record.waiting) return { state: "waiting" };
   if (lateMs <= record.graceMs) return { state: "active" };
   const problem = `It is ${Math.round(lateMs / 1_000)} s behind. Run \`plexus doctor\`, and read the logs of ${what}.`;
   return { state: "late", problem };
+}
+
+function whyUnattended(
+  record: ScheduleRecord,
+  what: string,
+  { live, secured }: Circumstances,
+): string {
+  const { target } = record;
+  const [isGraph, name] = "graph" in target ? [true, target.graph] : [false, target.agent];
+  const hosts = live.filter(({ agent }) => agent === agentOf(record));
+  if (hosts.length === 0) {
+    const others = [...new Set(live.map(({ agent }) => agent))]
+      .filter((one) => one.startsWith(GRAPH_PREFIX) === isGraph)
+      .map((one) => one.slice(isGraph ? GRAPH_PREFIX.length : 0));
+    return `No process fires it. Start a host of ${what}.${didYouMean(name, others)}`;
+  }
+  if (!hosts.some(({ obeysPauses }) => obeysPauses))
+    return `No process fires it: the hosts of ${what} are of an older version. Update them, or run \`plexus schedule serve\`.`;
+  const advice = secured
+    ? `give their role \`schedules: [${name}]\` and restart them`
+    : "read their logs, and set it again";
+  return `No process fires it at the moment. After a restart, the hosts of ${what} take a few seconds to elect one. If it lasts, ${advice}.`;
 }

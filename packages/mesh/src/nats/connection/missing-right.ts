@@ -138,6 +138,11 @@ function toOwnStream(verb: string, stream: string): MissingRight | undefined {
     case "effects":
     case "dead":
       if (verb === "CONSUMER.MSG") return to(owner ?? AGENT, "hosts");
+      if (part === "effects" && verb !== "STREAM.INFO")
+        return meant(
+          `read the effects of tasks${of}, as only hosts may`,
+          to(owner ?? AGENT, "hosts"),
+        );
       if (
         part === "dead" ? verb !== "STREAM.INFO" : part === "results" && verb === "STREAM.PURGE"
       ) {

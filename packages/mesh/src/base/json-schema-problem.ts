@@ -1,0 +1,36 @@
+import { Validator, type OutputUnit, type Schema } from "@cfworker/json-schema";
+import { toJson } from "@plexus/core";
+
+/** They only say that something inside is wrong. */
+const SUMMARIES = new Set([
+  "properties",
+  "items",
+  "prefixItems",
+  "anyOf",
+  "allOf",
+  "$ref",
+  "false",
+]);
+
+/** Why a JSON Schema does not take a value; undefined: it does. */
+export function problemOf(schema: unknown, value: unknown): string | undefined {
+  const json: unknown = JSON.parse(JSON.stringify(toJson(value)));
+  let errors: OutputUnit[];
+  try {
+    ({ errors } = new Validator(structuredClone(schema) as Schema, "2020-12").validate(json));
+  } catch {
+    return undefined; // a pattern that only zod reads: its receiver checks, too
+  }
+  if (errors.length === 0) return undefined;
+  const telling = errors.filter(({ keyword }) => !SUMMARIES.has(keyword));
+  const lines = (telling.length > 0 ? telling : errors)
+    .slice(0, 4)
+    .map(({ instanceLocation, error }) => {
+      const place = instanceLocation.slice(2).replaceAll("/", ".");
+      const text = error
+        .replace(/^Instance type "(\w+)" is invalid\. (.*)\.$/, "$2, not $1.")
+        .replace(/^Instance/, "It");
+      return place ? `${place}: ${text}` : text;
+    });
+  return lines.join(" ");
+}
