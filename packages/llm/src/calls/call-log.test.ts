@@ -49,7 +49,7 @@ test("answers, cache hits, streams and failures are each one call", async () => 
 
 test("a failed call is found by each model that was asked", async () => {
   const server = await stubs.server();
-  const deployments = ["one", "two"].map((id) => ({ ...deployment(server), id }));
+  const deployments = ["one", "two"].map((id) => deployment(server, { id }));
   for (const _ of deployments) server.next({ kind: "status", status: 401 });
   const calls = await logged({ calls: true, groups: { default: { deployments } } }, (models) =>
     hello(models).catch(() => undefined),
