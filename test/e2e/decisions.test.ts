@@ -1,12 +1,13 @@
 import { mkdtempDisposable } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { spawnNode } from "@plexus/testing";
+import { connect } from "@plexus/mesh";
+import { spawnNode, startBroker } from "@plexus/testing";
 import { END, START, StateGraph, decideNode, vote } from "@plexus/workflow";
 import { expect, test, vi } from "vitest";
 import { z } from "zod";
 import { plexus } from "../support/cli.ts";
-import { useMeshes } from "../support/mesh.ts";
+import { silent, useMeshes } from "../support/mesh.ts";
 
 const meshes = useMeshes();
 
@@ -90,3 +91,52 @@ test("the example of five models says that they are stand-ins, and proves their 
     /STAND-INS(.*?"scripted"){5}\nResult: 9\.9.*proof: valid.*NOT valid.*NOT valid/s,
   );
 });
+
+test(
+  "a person votes through the inbox; lists and weights say what they leave out",
+  { timeout: 60_000 },
+  async () => {
+    const mesh = await meshes.join();
+    const env = { PLEXUS_SERVERS: meshes.broker.url, PLEXUS_MESH: meshes.name };
+    const run = (line: string) => plexus(line.split(" "), { env });
+    await mesh.decide("?", { voters: { a: () => 1 } });
+    const decided = mesh.decide("Ship?", {
+      id: "p",
+      topic: "law",
+      choices: ["yes", "no"],
+      voters: { ada: { person: "ada" } },
+    });
+    const open = async () => (await mesh.questions.list()).questions;
+    await expect.poll(open, { timeout: 20_000 }).toHaveLength(1);
+    expect(await run(`inbox answer ${(await open())[0]!.id} yes --by ada`)).toMatchObject({
+      code: 0,
+    });
+    expect((await decided).value).toBe("yes");
+    expect((await run("decide report p later --all-wrong")).stdout).toContain("Topic law");
+    expect((await run("decide weights")).stdout).toMatch(/Topic general.*Other topics: law/s);
+    expect((await run("decide list --limit 1")).stderr).toContain("there are more");
+  },
+);
+
+test.each(["plexus.ballot.>", "$JS.API.STREAM.CREATE.plexus-ballots"])(
+  "a workspace counts its vote although the broker denies %s",
+  async (denied) => {
+    const login = { user: "clerk", password: "c" };
+    const users = [{ ...login, permissions: { publish: { allow: [">"], deny: [denied] } } }];
+    await using broker = await startBroker({ config: { authorization: { users } } });
+    await using mesh = await connect({ servers: broker.url, ...login, log: silent });
+    await mesh.hostWorkspaces();
+    const as = (agent: string) => mesh.workspace("shop", { agent });
+    const [ada, bob] = [as("ada"), as("bob")];
+    await ada.write("plan.md", "base");
+    await bob.read("plan.md");
+    await ada.write("plan.md", "ada's");
+    const judge = await as("cleo").judge(() => ["ours"]);
+    await bob.write("plan.md", "bob's", { resolve: { strategy: "vote", voters: 1 } });
+    await judge.close();
+    expect((await ada.read("plan.md")).text).toBe("bob's");
+    await expect(mesh.decide("?", { voters: { a: () => 1 } })).rejects.toThrow(
+      /plexus.ballot(s|.general)/,
+    );
+  },
+);

@@ -10,7 +10,7 @@ const PAGES = {
   "security/forgetting": 1,
   "security/audit": 1,
   "guides/calls": 1,
-  "guides/agreement": 2,
+  "guides/agreement": 3,
   "security/tokens": 1,
   "guides/topics": 1,
   "guides/inbox": 1,

@@ -263,3 +263,12 @@ test("plexus auth keygen writes a private key that works, and never over another
   await group.host("a", { key });
   expect(await (await group.client({ key })).execute(["k", "1"])).toBe("1");
 });
+
+test("a restricted user is told the subjects of the one machine", async () => {
+  const login = { user: "clerk", password: "c" };
+  const users = [{ ...login, permissions: { subscribe: "_INBOX.>" } }];
+  await using broker = await startBroker({ config: { authorization: { users } } });
+  await expect(site({}, { servers: broker.url, ...login }).host("a")).rejects.toThrow(
+    "may not take part in machine notes. Allow it to subscribe to plexus.pbft.notes.>.",
+  );
+});

@@ -13,6 +13,8 @@ interface ShowOptions extends MeshOptions {
   readonly proof?: string;
 }
 
+const MAX_LISTED = 1_000;
+
 /** `plexus decide list` */
 export function decideListCommand(): Command {
   return meshCommand("list", "list decisions, the newest first")
@@ -21,7 +23,14 @@ export function decideListCommand(): Command {
     .option("--limit <n>", "how many", Number, 20)
     .action((options: ShowOptions) =>
       inspectMesh(options, async (mesh, signal) => {
-        const found = await mesh.decisions.list({ ...options, signal });
+        const { limit = 20 } = options;
+        const beyond = Number.isInteger(limit) && limit >= 1 && limit < MAX_LISTED ? 1 : 0;
+        const read = await mesh.decisions.list({ ...options, limit: limit + beyond, signal });
+        const found = read.slice(0, limit);
+        if (read.length > limit)
+          note(`These are the newest ${limit}; there are more. Raise --limit, or name a --topic.`);
+        else if (found.length === MAX_LISTED)
+          note(`These are the newest ${limit}; there may be more. Name a --topic or a --thread.`);
         if (options.json) return printJson(found);
         if (found.length === 0)
           return print(

@@ -7,6 +7,7 @@ import { said } from "./words.ts";
 
 interface WeightOptions extends MeshOptions {
   readonly topic?: string;
+  readonly allWrong?: boolean;
   readonly history?: boolean;
 }
 
@@ -19,11 +20,16 @@ export function decideReportCommand(): Command {
     .argument("<id>", "of the decision")
     .argument("<answer>", "a text, or JSON")
     .option("--topic <topic>", "if several topics have this id")
+    .option("--all-wrong", "confirm an answer that matches no choice or ballot")
     .action((id: string, text: string, options: WeightOptions) =>
       inspectMesh(options, async (mesh, signal) => {
         const { topic, scores } = await mesh.decisions.get(id, { topic: options.topic, signal });
         const known = scores.some(({ answer }) => answer === text);
-        await mesh.decisions.report(id, known ? text : jsonOrText(text), { topic, signal });
+        await mesh.decisions.report(id, known ? text : jsonOrText(text), {
+          topic,
+          allWrong: options.allWrong,
+          signal,
+        });
         await showWeights(mesh, topic, options);
       }),
     );
@@ -35,15 +41,22 @@ export function decideWeightsCommand(): Command {
     .argument("[topic]", "of decisions", "general")
     .option("--history", "show the last 100 outcomes instead")
     .action((topic: string, options: WeightOptions) =>
-      inspectMesh(options, (mesh) =>
-        (options.history ? showHistory : showWeights)(mesh, topic, options),
-      ),
+      inspectMesh(options, async (mesh, signal) => {
+        await (options.history ? showHistory : showWeights)(mesh, topic, options);
+        if (options.json) return;
+        const others = (await mesh.decisions.topics({ signal })).filter((one) => one !== topic);
+        if (others.length > 0)
+          print(
+            `\nOther topics: ${oneLine(others.join(", "))}. See one: plexus decide weights <topic>`,
+          );
+      }),
     );
 }
 
 async function showWeights(mesh: Mesh, topic: string, { json }: WeightOptions): Promise<void> {
   const weights = await mesh.decisions.weights(topic);
   if (json) return printJson(weights);
+  print(`Topic ${topic}`);
   if (weights.length === 0) return print(NONE);
   printTable(
     ["VOTER", "WEIGHT", "RIGHT", "WRONG"],
@@ -59,6 +72,7 @@ async function showWeights(mesh: Mesh, topic: string, { json }: WeightOptions): 
 async function showHistory(mesh: Mesh, topic: string, { json }: WeightOptions): Promise<void> {
   const changes = await mesh.decisions.history(topic, { limit: 100 });
   if (json) return printJson(changes);
+  print(`Topic ${topic}`);
   if (changes.length === 0) return print(NONE);
   printTable(
     ["DECISION", "REPORTED", "ANSWER", "WEIGHTS"],

@@ -64,6 +64,7 @@ export function fitsTerms(
   const items = takesLists(rule) ? answer : [answer];
   if (answer === undefined || !Array.isArray(items)) return false;
   if (choices === undefined) return true;
+  if (items.length === 1 && choices.includes(items[0])) return true;
   const left = new Set(choices.map(canonicalJson));
   return items.every((item) => left.delete(canonicalJson(item)));
 }

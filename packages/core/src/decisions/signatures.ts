@@ -41,7 +41,7 @@ export function signRecord<const Body extends { readonly kind: string }>(
 ): Body & Signed {
   const record = { ...body, at, signer: signer.name };
   const signature = signer.sign(PURPOSE, Buffer.from(canonicalJson(record)));
-  return { ...record, signature: Buffer.from(signature).toString("base64url") };
+  return Object.assign(record, { signature: Buffer.from(signature).toString("base64url") });
 }
 
 /**

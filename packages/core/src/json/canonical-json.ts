@@ -1,17 +1,25 @@
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 
 /** SHA-256, in hexadecimal, of a value's canonical JSON: the order of an object's properties does not count. */
 export function jsonDigest(value: unknown): string {
-  return createHash("sha256").update(canonicalJson(value)).digest("hex");
+  return hash("sha256", canonicalJson(value), "hex");
 }
 
 /** JSON with properties in the order of their names and without those that are undefined (as RFC 8785 orders them). */
 export function canonicalJson(value: unknown): string {
-  if (typeof value !== "object") return JSON.stringify(value);
-  return JSON.stringify(value, (_key, inner: unknown) => {
-    if (typeof inner !== "object" || inner === null || Array.isArray(inner)) return inner;
-    return Object.fromEntries(
-      Object.entries(inner).toSorted(([a], [b]) => (a < b ? -1 : a > b ? 1 : 0)),
-    );
-  });
+  return JSON.stringify(ordered(value));
+}
+
+/** A copy is faster than a replacer, which keeps `JSON.stringify` off its fast path. */
+function ordered(given: unknown): unknown {
+  if (typeof given !== "object" || given === null) return given;
+  const value: unknown =
+    "toJSON" in given && typeof given.toJSON === "function" ? given.toJSON() : given;
+  if (typeof value !== "object" || value === null) return value;
+  if (Array.isArray(value)) return value.map(ordered);
+  const copy: Record<string, unknown> = Object.hasOwn(value, "__proto__")
+    ? Object.create(null)
+    : {};
+  for (const key of Object.keys(value).toSorted()) copy[key] = ordered((value as typeof copy)[key]);
+  return copy;
 }

@@ -10,10 +10,11 @@ import {
 } from "@plexus/core";
 import { seatsOf, termsFor, weightOf, type Standing } from "@plexus/core/decisions";
 import { z } from "zod";
-import { explained, normalised } from "../decisions/answers.ts";
+import { explained } from "../decisions/answers.ts";
 import { recordIn, topicOf } from "../decisions/ballot-box.ts";
 import { keys } from "../decisions/keys.ts";
 import { Poll } from "../decisions/poll.ts";
+import { rightAnswer } from "../decisions/right-answer.ts";
 import { DEFAULT_TOPIC } from "../decisions/terms.ts";
 import { demandKey } from "../runtime/key.ts";
 import type { Session } from "../session.ts";
@@ -131,15 +132,21 @@ export class MeshDecisions {
     throw new MeshError("DUPLICATE", `${which} has a ballot already.`);
   }
 
-  /** Tells which answer was right, and so changes the voters' weights, once. Rejects with `DUPLICATE` if another one was reported. */
-  async report(id: string, answer: unknown, options: FindDecisionOptions = {}): Promise<void> {
+  /**
+   * Tells which answer was right, and so changes the voters' weights, once. Rejects with `DUPLICATE` if another one was reported,
+   * and with `INVALID_INPUT` if it matches no choice or ballot, unless `allWrong` confirms that.
+   */
+  async report(
+    id: string,
+    answer: unknown,
+    options: FindDecisionOptions & { readonly allWrong?: boolean | undefined } = {},
+  ): Promise<void> {
     const box = this.#session.decisions;
     const decision = await this.get(id, options);
     const { proof, topic } = decision;
     box.demandDecider(topic);
     if (!proof) throw new MeshError("CONFLICT", `Decision ${quote(id)} is still open.`);
-    if (answer === null) throw new MeshError("INVALID_INPUT", "The right answer cannot be null.");
-    const right = normalised({ rule: "majority", choices: proof.motion.choices }, answer);
+    const right = rightAnswer(decision, answer, options.allWrong);
     await raceSignal(box.standings.report(decision, proof.closing.motion, right), options.signal);
     this.#session.audit?.record({ action: "decision.report", target: id, details: { topic } });
   }
@@ -151,6 +158,12 @@ export class MeshDecisions {
       signal,
     );
     return weighed(standing, standing).toSorted((a, b) => b.weight - a.weight);
+  }
+
+  /** The topics in which outcomes are reported. */
+  async topics({ signal }: Abortable = {}): Promise<string[]> {
+    const topics = await raceSignal(this.#session.decisions.topics(keys.report("*")), signal);
+    return [...new Set(topics)].toSorted();
   }
 
   /** How the weights came about, the newest first. */

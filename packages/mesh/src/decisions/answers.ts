@@ -15,6 +15,7 @@ const described = new WeakMap<z.ZodType, unknown>();
 /** A value as it is after a way through JSON. Throws `INVALID_INPUT`. */
 export function asJson(what: string, value: unknown): unknown {
   if (typeof value === "string" || typeof value === "boolean") return value;
+  if (Number.isFinite(value)) return value || 0;
   try {
     return JSON.parse(
       JSON.stringify(toJson(value), (_, inner: unknown) => {
@@ -42,11 +43,24 @@ export function revived(schema: z.ZodType | undefined, value: unknown): unknown 
 export function readReply(form: Form, reply: unknown): Said {
   if (typeof reply !== "object" || reply === null || !("answer" in reply))
     return { answer: normalised(form, reply) };
-  const whole = form.schema?.safeParse(reply).success ?? (form.choices && fitsTerms(form, reply));
-  return whole ? { answer: normalised(form, reply) } : explained(form, reply);
+  if (isAnswer(form, reply)) return { answer: normalised(form, reply) };
+  const { answer, why, confidence: _, ...more } = reply as Record<string, unknown>;
+  if (Object.values(more).every((field) => field === undefined)) return explained(form, reply);
+  // Further fields may change what the answer means, as a unit does. Only the asker's terms can say that they do not.
+  const whole = { answer, ...more };
+  const free = answer !== null && !form.schema && !form.choices;
+  if (free || isAnswer(form, whole)) return explained(form, { answer: whole, why });
+  const left = `(not counted: ${Object.keys(more).join(", ")})`;
+  return explained(form, { answer, why: typeof why === "string" ? `${why} ${left}` : left });
 }
 
-/** Of all that a voter adds to its answer, only the reason is kept. */
+function isAnswer(form: Form, value: object): boolean {
+  return (
+    form.schema?.safeParse(value).success ?? (form.choices !== undefined && fitsTerms(form, value))
+  );
+}
+
+/** An answer as it is counted, with its reason. */
 export function explained(form: Form, { answer, why }: { answer?: unknown; why?: unknown }): Said {
   return {
     answer: normalised(form, answer),
@@ -86,10 +100,31 @@ function itemOf({ schema, choices }: Form, item: unknown): unknown {
 /** What a model or a person fills in, and what is left to check afterwards: a schema must not transform twice. */
 export function blankOf({ rule, choices, schema }: Form): [blank: z.ZodType, rest: Form] {
   let item: z.ZodType = schema ?? z.string().trim();
-  if (choices?.length === 2 && choices.every((choice) => typeof choice === "boolean"))
-    item = z.boolean();
+  if (isYesOrNo(choices)) item = z.boolean();
   else if (choices) item = z.enum(choices.map(textOf));
   return [takesLists(rule) ? z.array(item) : item, { rule, choices }];
+}
+
+/** A model's reply, with the spellings of choices that a function may use. The model still sees only the blank. */
+export function modelReply(form: Form, blank: z.ZodType): z.ZodType {
+  const { choices } = form;
+  const strict = z.object({ why: z.string(), answer: blank });
+  if (choices === undefined) return strict;
+  const spelled = (item: unknown): unknown => {
+    if (choices.some((choice) => textOf(choice) === item) && !isYesOrNo(choices)) return item;
+    const choice = itemOf({ rule: form.rule, choices }, form.schema?.safeParse(item).data ?? item);
+    return isYesOrNo(choices) ? choice : textOf(choice);
+  };
+  return z.preprocess((reply) => {
+    const { answer } = (reply ?? {}) as { answer?: unknown };
+    if (answer === undefined) return reply;
+    const listed = takesLists(form.rule) && Array.isArray(answer);
+    return { ...(reply as object), answer: listed ? answer.map(spelled) : spelled(answer) };
+  }, strict);
+}
+
+function isYesOrNo(choices: Form["choices"]): boolean {
+  return choices?.length === 2 && choices.every((choice) => typeof choice === "boolean");
 }
 
 export function textOf(value: unknown): string {

@@ -92,10 +92,11 @@ export class BallotBox extends StoreClient<BallotStore> {
 
   /** Undefined: it is stored. Else what was there first, which a cluster may show a moment after it has refused this. */
   async putOrRead(key: string, record: Signed): Promise<StoredMessage | undefined> {
+    if (await this.put(key, record)) return undefined;
     return this.retryUntilDecided(async () => {
-      if (await this.put(key, record)) return undefined;
       const found = await this.read(key);
       if (found) return found;
+      if (await this.put(key, record)) return undefined;
       throw new MeshError("TIMEOUT", `The broker neither takes nor shows ${key}.`);
     });
   }

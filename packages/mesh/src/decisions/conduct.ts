@@ -50,6 +50,8 @@ export async function conduct(poll: Poll, asking: Asking): Promise<ClosedDecisio
     const over = new AbortController();
     setMaxListeners(0, over.signal);
     const awaited = new Set(seats.filter(({ voter }) => !filled.has(voter)));
+    let counting = false;
+    let thinking = 0;
     const leftMs = deadline - Date.now();
 
     async function record(seat: Seat, said: Said | undefined, at = Date.now()): Promise<void> {
@@ -61,6 +63,11 @@ export async function conduct(poll: Poll, asking: Asking): Promise<ClosedDecisio
           at > deadline ? SILENT : (said ?? { why: "it has cast no ballot" }),
           at,
         );
+      // One count serves all ballots that the broker confirms together.
+      if (counting) return;
+      counting = true;
+      await Promise.resolve();
+      counting = false;
       if (enough()) resolve();
     }
 
@@ -68,6 +75,7 @@ export async function conduct(poll: Poll, asking: Asking): Promise<ClosedDecisio
       const voter = seat === motion.judge ? options.judge! : options.voters[seat.voter]!;
       if (leftMs <= 0 && !("person" in voter)) return record(seat, SILENT);
       const { rule, choices } = termsFor(motion, seat.voter);
+      thinking++;
       const heard = await askVoter(asking.reach, voter, {
         poll,
         question: asking.question,
@@ -80,8 +88,10 @@ export async function conduct(poll: Poll, asking: Asking): Promise<ClosedDecisio
         if (asking.isOwnFault(error)) throw error;
         return { why: failureText(error), at: Date.now() };
       });
-      const { at, ...said } = heard ?? {};
-      return record(seat, heard && said, at);
+      thinking--;
+      if (heard?.at === undefined) return record(seat, heard);
+      const { at, ...said } = heard;
+      return record(seat, said, at);
     }
 
     const timer = setTimeout(
@@ -101,7 +111,7 @@ export async function conduct(poll: Poll, asking: Asking): Promise<ClosedDecisio
       clearTimeout(timer);
       unlisten();
       awaited.clear();
-      over.abort(UNNEEDED);
+      if (thinking > 0) over.abort(UNNEEDED);
     }
   }
 
@@ -112,12 +122,13 @@ export async function conduct(poll: Poll, asking: Asking): Promise<ClosedDecisio
     await round([judge], Date.now() + deadline - motion.at, () => full([judge]), votes);
   }
   const decision = await poll.close();
-  await Promise.allSettled(undo.map((one) => one())); // a question that is not withdrawn expires
+  if (undo.length > 0) await Promise.allSettled(undo.map((one) => one())); // a question that is not withdrawn expires
   return decision;
 }
 
 /** A judge gets to see all answers, even when it is certain that none wins. */
 function isSettled({ motion, filled }: Poll): boolean {
+  if (filled.size === 0) return false;
   const { certain, value } = foldBallots(motion, filled);
   return certain && (value !== undefined || motion.judge === undefined);
 }

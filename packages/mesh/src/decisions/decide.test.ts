@@ -171,3 +171,49 @@ test("bad options are refused before anything is stored", async () => {
   expect(await mesh.decisions.list()).toEqual([]);
   await expect(mesh.decisions.get("x")).rejects.toMatchObject({ code: "NO_DECISION" });
 });
+
+test("a report matches as ballots do, and only a confirmed one marks all voters wrong", async () => {
+  const mesh = await meshes.join();
+  const { decisions } = mesh;
+  const options = {
+    voters: { a: () => "PARIS", b: () => "Rome" },
+    schema: z.string().toLowerCase(),
+  };
+  for (const id of ["1", "2"]) await mesh.decide("?", { ...options, id });
+  await decisions.report("1", " Paris");
+  await expect(decisions.report("2", "Oslo")).rejects.toThrow(/none of.*paris.*allWrong/);
+  await expect(decisions.report("2", "rome", { allWrong: true })).rejects.toThrow("Not all");
+  await decisions.report("2", "Oslo", { allWrong: true });
+  expect(await decisions.history()).toMatchObject([
+    { answer: "Oslo", voters: [{ right: false }, { right: false }] },
+    { answer: "paris", voters: [{ right: true }, { right: false }] },
+  ]);
+});
+
+test("fields beside an answer count, or the ballot says that they do not", async () => {
+  const mesh = await meshes.join();
+  const kg = { answer: 5, unit: "kg" };
+  const voters = { a: () => ({ ...kg, why: "weighed" }), b: () => ({ answer: 5, unit: "lb" }) };
+  expect((await mesh.decide("?", { voters })).reason).toBe("tie");
+  expect((await mesh.decide("?", { voters: { ...voters, c: () => kg } })).value).toEqual(kg);
+  const { votes } = await mesh.decide("?", { voters, choices: [5, 6] });
+  expect(votes[0]).toMatchObject({ answer: 5, why: "weighed (not counted: unit)" });
+});
+
+test.each([
+  [{ choices }, " Yes", "yes"],
+  [{ choices }, "maybe", undefined],
+  [{ choices: [true, false] }, "False", false],
+  [{ choices: [1, 2] }, 2, 2],
+  [{ choices, rule: "borda" }, ["NO", "Yes"], "no"],
+])("a model may spell a choice as a function may: %j, %j", async (terms, answer, value) => {
+  let shown: unknown;
+  const object = async (_: string, { schema }: { schema: z.ZodType }) => {
+    shown = z.toJSONSchema(schema, { io: "input" });
+    return { object: schema.parse({ why: "", answer }), model: "m" };
+  };
+  const options = { ...terms, voters: { a: { model: { object } } } } as DecideOptions;
+  expect((await (await meshes.join()).decide("?", options)).value).toBe(value);
+  expect(shown).toMatchObject({ required: ["why", "answer"] });
+  expect(JSON.stringify(shown)).toMatch(/enum|boolean/);
+});

@@ -1,6 +1,14 @@
 import type { Agent, Duration, Voter, VoterContext, VotingRule } from "@plexus/core";
-import { z } from "zod";
-import { blankOf, explained, normalised, readReply, textOf, type Form } from "./answers.ts";
+import type { z } from "zod";
+import {
+  blankOf,
+  explained,
+  modelReply,
+  normalised,
+  readReply,
+  textOf,
+  type Form,
+} from "./answers.ts";
 import type { Tabled } from "./keys.ts";
 import type { Said } from "./poll.ts";
 
@@ -77,7 +85,7 @@ export async function askVoter(
       (votes ? `\n\nYou are the judge. The voters did not agree: ${textOf(votes)}` : "");
     const { object, model } = await voter.model.object(
       voter.role ?? context.voter,
-      { system, prompt, schema: z.object({ why: z.string(), answer: schema }) },
+      { system, prompt, schema: modelReply(form, schema) },
       { signal, cache: false }, // or two voters could share one answer
     );
     return { ...explained(rest, object as object), by: model };

@@ -9,6 +9,7 @@ import {
 import type { Service } from "@plexus/core/pbft";
 import type { Logger } from "../base/log.ts";
 import { demandStorable } from "./storable.ts";
+import { Undoable } from "./undoable.ts";
 
 /** Of one request. */
 export const MAX_COMMANDS = 256;
@@ -31,16 +32,16 @@ export function encoded(value: unknown): Uint8Array {
 export class MachineService implements Service {
   readonly #machine: StateMachine;
   readonly #log: Logger;
-  #state: unknown;
+  readonly #state: Undoable;
 
   constructor(machine: StateMachine, log: Logger) {
     this.#machine = machine;
     this.#log = log;
-    this.restore(encoded(machine.initial));
+    this.#state = new Undoable(encoded(machine.initial));
   }
 
   get state(): unknown {
-    return decodePayload(encoded(this.#state));
+    return decodePayload(encoded(this.#state.current));
   }
 
   execute(operation: Uint8Array, client: string): Uint8Array {
@@ -56,42 +57,47 @@ export class MachineService implements Service {
   }
 
   snapshot(): Uint8Array {
-    const bytes = encoded(this.#state);
-    this.restore(bytes); // what encoding loses, such as undefined properties, all replicas lose at the same point
-    return bytes;
+    return this.#state.snapshot();
   }
 
   restore(snapshot: Uint8Array): void {
-    this.#state = decodePayload(Buffer.from(snapshot));
+    this.#state.restore(snapshot);
   }
 
   #outcome(bytes: Uint8Array, client: string): Uint8Array {
+    const step = (state: unknown) => this.#apply(state, bytes, client);
+    let next, outcome;
     try {
-      const command = this.#machine.command.safeParse(decodePayload(Buffer.from(bytes)));
-      if (!command.success)
-        throw new MeshError("INVALID_INPUT", "The command does not match the replicas' schema.");
-      const next = this.#machine.apply(this.#state, command.data, { client });
-      if (next instanceof Promise) next.catch(() => undefined);
-      if (next?.state === undefined)
-        throw new MeshError(
-          "INVALID_OUTPUT",
-          "apply must return { state, result }, and cannot be async.",
-        );
-      demandStorable(next.state, this.#state);
-      const outcome = encoded({ result: next.result });
+      next = step(this.#state.current);
+      demandStorable(next.state, this.#state.current);
+      outcome = encoded({ result: next.result });
       if (outcome.length > MAX_RESULT_BYTES)
         throw new MeshError(
           "MESSAGE_TOO_LARGE",
           "The result is larger than 1 MiB. Ask for it in parts.",
         );
-      this.#state = next.state;
-      return outcome;
     } catch (error) {
+      this.#state.undo(step, error);
       const code = isMeshError(error) ? error.code : "AGENT_FAILED";
       return encoded({
         error: { code, message: this.#describe(error).slice(0, MAX_ERROR_LENGTH) },
       });
     }
+    this.#state.accept(step, next.state);
+    return outcome;
+  }
+
+  #apply(state: unknown, bytes: Uint8Array, client: string): ReturnType<StateMachine["apply"]> {
+    const command = this.#machine.command.safeParse(decodePayload(Buffer.from(bytes)));
+    if (!command.success)
+      throw new MeshError("INVALID_INPUT", "The command does not match the replicas' schema.");
+    const next = this.#machine.apply(state, command.data, { client });
+    if (next instanceof Promise) next.catch(() => undefined);
+    if (next?.state !== undefined) return next;
+    throw new MeshError(
+      "INVALID_OUTPUT",
+      "apply must return { state, result }, and cannot be async.",
+    );
   }
 
   /** Replicas must agree on the text, and versions of Node.js word their own errors differently. */

@@ -39,6 +39,8 @@ const OF_ONE_NAME = new Set([
   "state",
   "stored",
   "kv",
+  "pbft",
+  "ballot",
 ]);
 /** Where it is kept what is halted: no agent, lease or task is called so. */
 const HALTS = /^(?:\$KV\.[^.]+-(?:registry|leases)|[^.]+\.task)\.halts$/;
@@ -172,6 +174,8 @@ export function meaningOf({ operation, subject }: Denial): string {
   if (second === "of")
     return meaningOf({ operation, subject: subject.replace(/\.of(?:\.[^.]*)?/, "") });
   if (second === "drain") return `${operation === "publish" ? "drain" : "host"} ${name}`;
+  if (second === "pbft") return `take part in machine ${name}`;
+  if (second === "ballot") return `decide or vote in topic ${name}`;
   if (isInbox(first, second)) return operation === "publish" ? "answer calls" : "receive answers";
   if (first === "$JS") return `acknowledge what stream ${name} delivers`;
   if (first === "$KV") return meaningOfKey(second, name, [part, third]);
