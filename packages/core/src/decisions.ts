@@ -22,6 +22,7 @@ export {
   isSigned,
   newSigner,
   signRecord,
+  signTogether,
   type RecordSigner,
   type Signed,
 } from "./decisions/signatures.ts";

@@ -1,4 +1,4 @@
-import { sign, verify } from "node:crypto";
+import { hash, sign, verify } from "node:crypto";
 import { canonicalJson } from "../json/canonical-json.ts";
 import { allowedUntil } from "../trust/directory.ts";
 import { bytesOf, label, newSecret, publicKeyOf, signingKey, verifyingKey } from "../trust/keys.ts";
@@ -45,6 +45,29 @@ export function signRecord<const Body extends { readonly kind: string }>(
 }
 
 /**
+ * Signs the list of the records' digests, once. Each `signature` carries that list behind dots, with its own place left empty,
+ * so each record can be checked alone. A list is never taken for a record, which is an object.
+ */
+export function signTogether<Body extends { readonly kind: string; readonly at: number }>(
+  signer: RecordSigner,
+  bodies: readonly Body[],
+): (Body & Signed)[] {
+  if (bodies.length === 1) return bodies.map((body) => signRecord(signer, body, body.at));
+  const records = bodies.map((body) => ({ ...body, signer: signer.name }));
+  const digests = records.map(digestOf);
+  const shared = Buffer.from(signer.sign(PURPOSE, Buffer.from(canonicalJson(digests)))).toString(
+    "base64url",
+  );
+  return records.map((record, place) =>
+    Object.assign(record, { signature: `${shared}.${digests.with(place, "").join(".")}` }),
+  );
+}
+
+function digestOf(record: object): string {
+  return hash("sha256", canonicalJson(record), "base64url");
+}
+
+/**
  * True if the signer that a record names has signed exactly this.
  * @param topic a principal's role must also decide in this topic
  */
@@ -54,9 +77,14 @@ export function isSigned(
   topic?: string,
 ): boolean {
   try {
-    const bytes = Buffer.from(canonicalJson(record));
-    const proof = bytesOf(signature);
-    if (proof.toString("base64url") !== signature) return false;
+    const [shared = "", ...digests] = signature.split(".");
+    const place = digests.indexOf("");
+    if (digests.length > 0 && place < 0) return false;
+    const bytes = Buffer.from(
+      canonicalJson(place < 0 ? record : digests.with(place, digestOf(record))),
+    );
+    const proof = bytesOf(shared);
+    if (proof.toString("base64url") !== shared) return false;
     if (isBareKey(record.signer)) {
       const key = verifyingKey(record.signer.slice(KEY.length));
       return verify(null, Buffer.concat([label(PURPOSE), bytes]), key, proof);

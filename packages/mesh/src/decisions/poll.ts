@@ -1,3 +1,4 @@
+import { setImmediate as turn } from "node:timers/promises";
 import {
   MeshError,
   jsonDigest,
@@ -20,6 +21,7 @@ import {
   isSigned,
   ownSigner,
   seatsOf,
+  signTogether,
   type Seat,
   type Signed,
 } from "@plexus/core/decisions";
@@ -29,6 +31,11 @@ import { keys } from "./keys.ts";
 
 /** What a voter has said; without an `answer`, why it has not. */
 export type Said = Pick<SignedBallot, "answer" | "why" | "by">;
+
+type Unsigned = Omit<SignedBallot, "signer" | "signature">;
+
+/** Each ballot carries the digests of the others. */
+const MAX_SIGNED_TOGETHER = 8;
 
 /** One decision's records in the stream. Only what the broker has stored is counted, and all that others wrote is checked. */
 export class Poll {
@@ -41,6 +48,7 @@ export class Poll {
   readonly #askers: Set<string>;
   /** By the broker's clock. */
   #openedAt: number | undefined;
+  #batch: { ballots: Unsigned[]; signed: Promise<SignedBallot[]> } | undefined;
 
   constructor(box: BallotBox, motion: Motion) {
     this.#box = box;
@@ -92,9 +100,9 @@ export class Poll {
   }
 
   /** Fills a seat. If it is taken, what is there counts instead. */
-  async fill(seat: Seat, said: Said, at?: number): Promise<void> {
+  async fill(seat: Seat, said: Said, at = Date.now()): Promise<void> {
     const { voter } = seat;
-    const ballot = this.#box.sign({ kind: "ballot", motion: this.digest, voter, ...said }, at);
+    const ballot = await this.#sign({ kind: "ballot", motion: this.digest, voter, ...said, at });
     const earlier = await this.#box.putOrRead(keys.seat(this, seat), ballot);
     this.filled.set(voter, earlier ? await this.#examine(seat, earlier) : ballot);
   }
@@ -115,6 +123,20 @@ export class Poll {
     });
     const earlier = await this.#box.putOrRead(keys.closing(this), closing);
     return earlier ? this.#closedBy(earlier) : closedDecision(this.#proof(ballots, closing));
+  }
+
+  /** Signing is the largest cost of a decision, so the answers of one turn of the event loop share a signature. */
+  async #sign(ballot: Unsigned): Promise<SignedBallot> {
+    if (!this.#batch || this.#batch.ballots.length === MAX_SIGNED_TOGETHER) {
+      const ballots: Unsigned[] = [];
+      const signed = turn().then(() => {
+        this.#batch = undefined;
+        return signTogether(this.#box.signer, ballots);
+      });
+      this.#batch = { ballots, signed };
+    }
+    const place = this.#batch.ballots.push(ballot) - 1;
+    return (await this.#batch.signed)[place]!;
   }
 
   #ballots(): SignedBallot[] {
