@@ -11,6 +11,8 @@ test.skipIf(noBrowser)(
     await demo.waitForLine(/keeps running/, 100_000);
     await page.goto(/http\S+/.exec(await demo.waitForLine(/waits for your approval/))![0]);
     await page.getByRole("button", { name: "Approve" }).waitFor();
+    await page.getByText("The replay of market data is over").waitFor();
+    await page.getByText(/^plexus inbox --server \S+ --mesh demo$/).waitFor();
     await check("demo");
     await page.getByRole("button", { name: "Approve" }).click();
     const told = await demo.waitForLine(/The large order is filled/);
@@ -18,6 +20,11 @@ test.skipIf(noBrowser)(
     await page.getByText("above its slow average").first().waitFor();
     await check("demo-why");
     expect(told).toContain(page.url().split("?")[0]);
+    await page.getByText(/a large order \(above \$/).waitFor();
+    await page.getByRole("link", { name: "Tasks", exact: true }).click();
+    await page.getByText("The desk bought").first().waitFor();
+    await page.getByRole("link", { name: "Traces", exact: true }).click();
+    await page.getByRole("link", { name: "propose a client's order" }).waitFor();
     expect(await demo.kill("SIGINT")).toMatchObject({ code: 0 });
   },
   180_000,

@@ -5,7 +5,10 @@ import { noBrowser, openConsole } from "./support.ts";
 test.skipIf(noBrowser)(
   "a person goes from the traces to a span, and on to why it happened",
   async () => {
-    const t = await openConsole({ mesh: { traces: { content: true } } });
+    const t = await openConsole({
+      mesh: { traces: { content: true } },
+      gateway: { console: { server: "nats://ada:synthetic@127.0.0.1:1" } },
+    });
     onTestFinished(() => t.close());
     const { page, mesh } = t;
     await t.visit("/traces/unknown");
@@ -14,10 +17,15 @@ test.skipIf(noBrowser)(
     await using _ = await openShop(mesh);
     await mesh.get(Shop).order({ item: "teapot" });
     await expect(mesh.get(Shop).order({ item: "" })).rejects.toThrow("nothing");
+    for (let n = 0; n < 8; n++) await mesh.traces.span("heartbeat", () => Promise.resolve());
     await mesh.traces.flush();
     await t.visit("/traces");
     const orders = page.getByRole("link", { name: "call shop.order" });
     await orders.nth(1).waitFor();
+    expect(await page.locator(".command").textContent()).toBe(
+      `plexus trace --server nats://127.0.0.1:1 --mesh ${mesh.mesh}`,
+    );
+    await page.getByRole("link", { name: "7 more like it" }).waitFor();
     await t.check("traces");
     await page.getByRole("searchbox").fill("chat");
     await orders.nth(1).waitFor({ state: "detached" });

@@ -21,6 +21,7 @@ export function consoleCommand(): Command {
           port,
           right: write ? "write" : "read",
           keyed: true,
+          server: options.server,
         });
         if (json) printJson({ mesh: mesh.mesh, url: served.url });
         else

@@ -6,12 +6,18 @@ import { localUser } from "../processes/local-user.ts";
 export const CONSOLE = "plexus-console";
 const PORT = 4290;
 
+/** Gives the line above every page, if there is one now. */
+export type Notice = () => string | undefined;
+
 interface LocalConsoleOptions {
   /** Default: the usual one if it is free, else any. */
   readonly port?: number | undefined;
   readonly right: "read" | "write";
   /** The broker may ask for proof, so the console does: its address has a key in it. */
   readonly keyed: boolean;
+  /** For the commands that its pages show. */
+  readonly server: string | undefined;
+  readonly notice?: Notice | undefined;
 }
 
 export interface LocalConsole extends AsyncDisposable {
@@ -28,7 +34,7 @@ export async function localConsoleRole(roles: readonly Role[]): Promise<Role> {
 /** Serves the console, and nothing else, on loopback. */
 export async function localConsole(
   mesh: Mesh,
-  { port, right, keyed }: LocalConsoleOptions,
+  { port, right, keyed, server, notice }: LocalConsoleOptions,
 ): Promise<LocalConsole> {
   const { createApiKey, startGateway } = await import("@plexus/gateway");
   const { key, hash } = createApiKey();
@@ -45,7 +51,7 @@ export async function localConsole(
       webhooks: false,
       secret: undefined,
       limits: { drain: "1s" },
-      console: { local: right },
+      console: { local: right, server, notice },
       ...(keyed && { callers: { keys: [{ name, hash, agents: [], console: right }] } }),
     });
   const gateway = await start(port ?? PORT).catch((error: unknown) => {

@@ -5,7 +5,13 @@ import { startBroker } from "@plexus/testing";
 import { forgetAccess } from "../arguments/access-options.ts";
 import { joinMesh, readableLog, serverOptions } from "../arguments/mesh-options.ts";
 import { startSecured, type Secured } from "../authority/secured.ts";
-import { CONSOLE, localConsole, localConsoleRole, type LocalConsole } from "../console/local.ts";
+import {
+  CONSOLE,
+  localConsole,
+  localConsoleRole,
+  type LocalConsole,
+  type Notice,
+} from "../console/local.ts";
 import { reviveBroker } from "../processes/broker-restart.ts";
 import { reviewAudit, type DemoAudit, type DemoSecurity } from "./security.ts";
 
@@ -25,7 +31,7 @@ export interface DemoBroker extends AsyncDisposable {
   /** Connects this process; on a secured broker, in this role. */
   join(role: string): Promise<Mesh>;
   /** Serves the console, on a connection of its own, and says where. Undefined: the demo runs without one. */
-  console(): Promise<(LocalConsole & { readonly mesh: Mesh }) | undefined>;
+  console(notice?: Notice): Promise<(LocalConsole & { readonly mesh: Mesh }) | undefined>;
   /** Verifies the audit trail of a secured broker, and says what it holds. */
   audit(): Promise<DemoAudit | undefined>;
 }
@@ -52,7 +58,7 @@ export async function demoBroker(
       mesh,
       kill: undefined,
       ...entrance(server, mesh, say),
-      console: () => announced(serveConsole(server, mesh, true), say),
+      console: (notice) => announced(serveConsole(server, mesh, true, notice), say),
       async [Symbol.asyncDispose]() {
         if (version === undefined) return; // no server has answered, so nothing was left there
         await eraseMesh(mesh, { servers, ...credentials, timeoutMs: ERASE_MS }).catch(
@@ -78,9 +84,15 @@ export async function demoBroker(
     version: broker.version,
     mesh,
     ...entrance(broker.url, mesh, say, secured),
-    console: async () =>
+    console: async (notice) =>
       announced(
-        serveConsole(broker.url, mesh, Boolean(secured), await secured?.issue(CONSOLE, CONSOLE)),
+        serveConsole(
+          broker.url,
+          mesh,
+          Boolean(secured),
+          notice,
+          await secured?.issue(CONSOLE, CONSOLE),
+        ),
         say,
       ),
     kill: () => broker.kill(),
@@ -103,7 +115,13 @@ async function announced<T extends LocalConsole>(
   return served;
 }
 
-async function serveConsole(server: string, name: string, keyed: boolean, creds?: string) {
+async function serveConsole(
+  server: string,
+  name: string,
+  keyed: boolean,
+  notice?: Notice,
+  creds?: string,
+) {
   await using opening = new AsyncDisposableStack();
   const mesh = opening.use(
     await connectMesh({
@@ -115,7 +133,7 @@ async function serveConsole(server: string, name: string, keyed: boolean, creds?
       log: readableLog(() => undefined),
     }),
   );
-  const served = opening.use(await localConsole(mesh, { right: "write", keyed }));
+  const served = opening.use(await localConsole(mesh, { right: "write", keyed, server, notice }));
   const opened = opening.move();
   return { ...served, mesh, [Symbol.asyncDispose]: () => opened.disposeAsync() };
 }

@@ -142,6 +142,7 @@ async function dev(
     await localConsole(security ? running.use(await joinAs(CONSOLE)) : mesh, {
       port: options.port === 0 ? 0 : undefined,
       right: "write",
+      server: broker.url,
       keyed: !broker.facts.embedded || security !== undefined,
     }).catch((error: Error) => {
       note(`plexus: no console runs: ${error.message}`);

@@ -104,7 +104,7 @@ function remarks({ process, error, attributes }: SpanRecord): string {
     process,
     attributes["http.response.status_code"],
     Number(attempt) > 1 && `attempt ${attempt}`,
-    attributes["plexus.waits"] && "waits",
+    attributes["plexus.waits"] && "paused here",
     tokens && `${tokens} + ${attributes["gen_ai.usage.output_tokens"]} tokens`,
     cost && `$${Number(cost).toFixed(6)}`,
   ];

@@ -41,6 +41,12 @@ export function AgentMap({
             : "No calls, tasks or commands yet. Open an agent, and send one from its playground."}
         </p>
       )}
+      {!reading && (
+        <p class="muted">
+          Arrows are calls, tasks and commands. Events on topics draw none
+          {apart.length > 0 && ", so these agents may be at work, too"}.
+        </p>
+      )}
       {apart.length > 0 && (
         <div class="row">
           {apart.map((node) => (

@@ -45,7 +45,7 @@ export function Attention() {
       )}
       {fine.length === concerns.length && (
         <Empty title="Nothing needs you now">
-          What does will appear here by itself.{" "}
+          Questions and failures appear here as they happen.{" "}
           <a href="#/agents">See the agents at work, or try one.</a>
         </Empty>
       )}

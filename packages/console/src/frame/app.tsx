@@ -7,6 +7,7 @@ import { post, session, type Problem } from "./api.ts";
 import { Navigation } from "./navigation.tsx";
 import { match, param, place, setParams, type PageEntry } from "./router.ts";
 import { SignIn } from "./sign-in.tsx";
+import { useData } from "./use-data.ts";
 
 const focusPage = () => document.querySelector("main")?.focus({ preventScroll: true });
 
@@ -30,11 +31,17 @@ export function App({ pages }: { pages: readonly PageEntry[] }) {
     <div class="app">
       <Navigation skip={focusPage} />
       <main tabIndex={-1}>
+        {session.value.hasNotice && <Notice />}
         <Current key={path} pages={pages} path={path} />
         <Toast />
       </main>
     </div>
   );
+}
+
+function Notice() {
+  const text = useData("notice", {}).data?.text;
+  return text ? <p class="notice">{text}</p> : null;
 }
 
 function Current({ pages, path }: { pages: readonly PageEntry[]; path: string }) {

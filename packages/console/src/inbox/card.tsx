@@ -151,7 +151,7 @@ function Answering({
       )}
       <Failure error={error} />
       {refusal && !error && <p class="notice warn">The last answer was not taken: {refusal}</p>}
-      <div class="row spread">
+      <div class={form ? "row spread" : "row spread question-choices"}>
         <div class="row">
           {!form &&
             choices.map((label, choice) => (
@@ -201,6 +201,11 @@ function Answering({
           )}
         </div>
       </div>
+      {canWrite && mine && !claim && (
+        <small class="muted">
+          You can answer at once. Claim reserves the question for you; Delegate hands it to others.
+        </small>
+      )}
     </div>
   );
 }

@@ -15,6 +15,7 @@ import {
 } from "../ui/index.ts";
 import { whyLink, type Question } from "./card.tsx";
 import { QuestionCards } from "./questions.tsx";
+import { inBrief } from "./readable.tsx";
 
 export function Inbox() {
   const tab = param("tab");
@@ -85,13 +86,15 @@ function Closed({ questions }: { questions: readonly Question[] }) {
       rows={questions}
       empty={<Empty title="No answers yet">Answer a question under Waiting.</Empty>}
       columns={[
-        { title: "Question", cell: ({ text }) => text },
+        { title: "Question", cell: ({ text }) => <span class="question-brief">{text}</span> },
         { title: "Asked by", cell: ({ from }) => from, wide: true },
         { title: "State", cell: ({ verdict }) => <Badge>{verdict}</Badge> },
         {
           title: "Answer",
           cell: ({ answer }) => (
-            <span class="mono">{JSON.stringify(answer)?.slice(0, 300) ?? "–"}</span>
+            <span class="clip" title={inBrief(answer)}>
+              {inBrief(answer)}
+            </span>
           ),
         },
         { title: "By", cell: ({ by, via }) => <span title={via}>{by ?? "–"}</span> },

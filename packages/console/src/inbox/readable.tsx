@@ -20,6 +20,25 @@ const plain = (value: unknown) =>
       ? value
       : JSON.stringify(value);
 
+/** `priceCents: 123456` as "Price", "1,234.56". */
+const fact = ([name, value]: [string, unknown]): [string, unknown] =>
+  /[a-z](?<!In)Cents$/.test(name) && Number.isInteger(value)
+    ? [
+        words(name.slice(0, -5)),
+        (Number(value) / 100).toLocaleString("en", { minimumFractionDigits: 2 }),
+      ]
+    : [words(name), value];
+
+/** Data in a cell of a table. */
+export const inBrief = (value: unknown = "–") =>
+  (isRecord(value)
+    ? Object.entries(value)
+        .map(fact)
+        .map(([name, one]) => `${name}: ${plain(one)}`)
+        .join(", ")
+    : plain(value)
+  ).slice(0, 300);
+
 /** Data for a person who decides on it: fields as facts, lists as tables, and as JSON what is neither. Nothing is left out. */
 export function Readable({ value, label }: { value: unknown; label: string }) {
   if (typeof value !== "object") return <p class="question-text">{plain(value)}</p>;
@@ -28,11 +47,17 @@ export function Readable({ value, label }: { value: unknown; label: string }) {
       title: words(name),
       cell: (row: Record<string, unknown>) => plain(row[name]),
     }));
-    return <Table label={label} rows={value} columns={columns} empty="none" />;
+    return (
+      <Table
+        label={label}
+        rows={value}
+        columns={columns}
+        compact={columns.length <= 3}
+        empty="none"
+      />
+    );
   }
-  const fields = isRecord(value)
-    ? Object.entries(value).map(([name, one]) => [words(name), one] as const)
-    : [];
+  const fields = isRecord(value) ? Object.entries(value).map(fact) : [];
   if (!isRecord(value) || fields.length > MAX_ITEMS || new Map(fields).size < fields.length)
     return <Json value={value} label={label} />;
   const short = fields.filter(

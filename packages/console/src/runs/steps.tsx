@@ -45,7 +45,7 @@ export function Steps({ at, run, cost }: View) {
             rows={run.steps}
             rowKey={keyOf}
             columns={[
-              { title: "Step", cell: ({ task }) => task.replaceAll(/:\d+/g, ""), wide: true },
+              { title: "Round", cell: ({ task }) => task.replaceAll(/:\d+/g, ""), wide: true },
               {
                 title: "Node",
                 cell: (step) => (
@@ -70,6 +70,9 @@ export function Steps({ at, run, cost }: View) {
             ]}
             empty={<Empty title="No steps">The tab State shows what the thread holds.</Empty>}
           />
+          {run.steps.rows.some(({ task }) => /:[1-9]/.test(task)) && (
+            <p class="muted">Steps of one round run side by side.</p>
+          )}
           {run.since > 0 && (
             <a href={withParams({ checkpoint: run.since, step: undefined })}>Earlier steps</a>
           )}

@@ -16,6 +16,7 @@ import {
 } from "../ui/index.ts";
 import { Bulk } from "./bulk.tsx";
 import { StateTabs } from "./state-tabs.tsx";
+import { useGists } from "./use-gists.ts";
 
 type Row = Output<"tasks/list">["rows"][number];
 
@@ -34,6 +35,7 @@ export function Tasks() {
   const [agent, capability, state, q] = ["agent", "capability", "state", "q"].map(param);
   const filter = { agent, capability, state, q };
   const list = useData("tasks/list", { ...filter, page: param("page") });
+  const gistOf = useGists(list.data?.rows);
   // A list of dead letters reads nothing else.
   const others = useData("tasks/list", state === "dead" ? { agent, capability, q } : undefined);
   const { counts, agents = [], capabilities = [] } = others.data ?? list.data ?? {};
@@ -89,7 +91,10 @@ export function Tasks() {
                 },
                 { title: "Capability", cell: (task) => `${task.agent}.${task.capability}` },
                 { title: "State", cell: (task) => <TaskState task={task} /> },
-                { title: "Note", cell: (task) => <span class="clip">{remark(task)}</span> },
+                {
+                  title: "Note",
+                  cell: (task) => <span class="clip">{remark(task) || gistOf(task) || "–"}</span>,
+                },
                 { title: "Attempt", cell: ({ attempt }) => attempt, number: true, wide: true },
                 {
                   title: "Changed",
@@ -138,5 +143,5 @@ function remark({ error, waitsFor, progress, note = "", dueAt }: Row) {
         due <Time at={dueAt} />
       </>
     );
-  return progress === undefined ? "–" : `${Math.round(progress * 100)} % ${note}`;
+  return progress === undefined ? "" : `${Math.round(progress * 100)} % ${note}`;
 }

@@ -80,7 +80,7 @@ function Span({ span, trace }: { span: Whole["spans"][number]; trace: Whole }) {
         <span style={{ paddingLeft: `${Math.min(depth, 12) * 2}%` }}>
           <span class="sr-only">Level {depth + 1}: </span>
           {name} {error && <Badge tone="bad">{error.code}</Badge>}
-          {has["plexus.waits"] && <Badge tone="warn">waits</Badge>}
+          {has["plexus.waits"] && <Badge>paused here</Badge>}
         </span>
         <span class="muted">{duration(span.ms)}</span>
         <span class="span-track">

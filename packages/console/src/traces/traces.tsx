@@ -8,6 +8,7 @@ import {
   Select,
   Table,
   Time,
+  count,
   duration,
   href,
   param,
@@ -70,7 +71,22 @@ export function Traces() {
             columns={[
               {
                 title: "Trace",
-                cell: ({ id, name }) => <a href={href(["traces", id])}>{name}</a>,
+                cell: ({ id, name, more, failed: errors }) => (
+                  <div class="row spread">
+                    <a href={href(["traces", id])}>{name}</a>
+                    {more && (
+                      <a
+                        class="badge"
+                        href={href(["traces"], {
+                          q: name.slice(0, 200),
+                          outcome: errors ? "failed" : undefined,
+                        })}
+                      >
+                        {count(more)} more like it
+                      </a>
+                    )}
+                  </div>
+                ),
               },
               { title: "Outcome", cell: (one) => <Badge>{one.failed ? "failed" : "ok"}</Badge> },
               { title: "Began", cell: ({ at }) => <Time at={at} /> },

@@ -1,7 +1,8 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import type { Problem } from "../frame/api.ts";
+import { session, type Problem } from "../frame/api.ts";
 import type { Data } from "../frame/use-data.ts";
+import { shellWord } from "./format.ts";
 import { Icon } from "./values.tsx";
 
 interface Box {
@@ -44,7 +45,15 @@ export function Page({ title, command, about, back, actions, children }: PagePro
   );
 }
 
-export function Command({ text }: { text: string }) {
+/** With the flags that lead it to this mesh. */
+function aimed(command: string): string {
+  if (!session.value || !/^plexus (?!--help|dev$)/.test(command)) return command;
+  const { server, mesh } = session.value;
+  return `${command}${server ? ` --server ${shellWord(server)}` : ""} --mesh ${mesh}`;
+}
+
+export function Command({ text: bare }: { text: string }) {
+  const text = aimed(bare);
   const [copied, setCopied] = useState<string>();
   return (
     <span class="command">

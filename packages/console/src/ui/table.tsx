@@ -17,10 +17,12 @@ interface TableProps<Row> {
     /** Left out on narrow screens. */
     wide?: boolean;
   }[];
+  /** Stays a table on a phone. */
+  compact?: boolean;
   empty?: ComponentChildren;
 }
 
-export function Table<Row>({ label, rows, rowKey, columns, empty }: TableProps<Row>) {
+export function Table<Row>({ label, rows, rowKey, columns, compact, empty }: TableProps<Row>) {
   const shown = "rows" in rows ? rows.rows : rows;
   if (shown.length === 0) return <>{empty}</>;
   const looks = columns.map(
@@ -28,7 +30,7 @@ export function Table<Row>({ label, rows, rowKey, columns, empty }: TableProps<R
   );
   return (
     <>
-      <div class="table" role="group" aria-label={label} tabIndex={0}>
+      <div class={compact ? "table compact" : "table"} role="group" aria-label={label} tabIndex={0}>
         <table aria-label={label}>
           <thead>
             <tr>

@@ -1,3 +1,4 @@
+import { parseServers } from "@plexus/mesh";
 import { personOf } from "../facade/inbox.ts";
 import type { Edge } from "../server/edge.ts";
 import { sendJson } from "../server/exchange.ts";
@@ -20,9 +21,18 @@ const HEADERS = new Map([
 ]);
 
 /** Serves the console. Its files and its routes are loaded by the first request for them. */
-export function mountConsole(edge: Edge, { local }: ConsoleOptions): void {
+export function mountConsole(edge: Edge, { local, server, notice }: ConsoleOptions): void {
   const { app, mesh } = edge;
   const access = new Access(edge, local);
+  const about = {
+    mesh: mesh.mesh,
+    server:
+      server &&
+      parseServers(server)
+        .servers.map((url) => url.replace(/[?#].*/, ""))
+        .join(","),
+    hasNotice: notice && true,
+  };
   let dispatch: Promise<Dispatch> | undefined;
   for (const path of ["/", "/console"]) app.get(path, (c) => c.redirect("console/"));
   for (const [name, type] of Object.entries(FILES)) {
@@ -41,7 +51,7 @@ export function mountConsole(edge: Edge, { local }: ConsoleOptions): void {
       return sendJson(c, 200, {
         ...one,
         person: personOf(one.name),
-        mesh: mesh.mesh,
+        ...about,
         signedIn: true,
       });
     }
@@ -50,10 +60,12 @@ export function mountConsole(edge: Edge, { local }: ConsoleOptions): void {
       return sendJson(c, 200, {
         ...viewer,
         person: personOf(viewer.name),
-        mesh: mesh.mesh,
+        ...about,
         signedIn: Boolean(access.keptSecret(c)),
       });
-    dispatch ??= import("./routes.ts").then(({ routes }) => new Dispatch(edge, routes(edge)));
+    dispatch ??= import("./routes.ts").then(
+      ({ routes }) => new Dispatch(edge, routes(edge, notice)),
+    );
     return (await dispatch).answer(c, name, viewer);
   });
 }

@@ -1,4 +1,5 @@
-import type { Backend } from "./frame/route.ts";
+import { z } from "zod";
+import { read, type Backend } from "./frame/route.ts";
 // Needs attention, Data
 import { attentionRoutes } from "./attention.ts";
 import { recordRoutes } from "./data/records.ts";
@@ -21,7 +22,8 @@ import { traceRoutes } from "./traces.ts";
 import { scheduleRoutes } from "./schedules.ts";
 
 /** The console's API. The browser's code takes its types from here. */
-export const routes = (backend: Backend) => ({
+export const routes = (backend: Backend, notice?: () => string | undefined) => ({
+  notice: read(z.object({}), () => ({ text: notice?.() })),
   // Needs attention, Data
   ...attentionRoutes(backend),
   ...recordRoutes(backend),

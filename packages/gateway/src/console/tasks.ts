@@ -2,12 +2,16 @@ import { MeshError, fromJson, isMeshError } from "@plexus/core";
 import type { Mesh, TaskFilter } from "@plexus/mesh";
 import { graphContract, hostedGraphs, taskThread } from "@plexus/workflow";
 import { z } from "zod";
+import { field } from "../why/findings.ts";
+import { gist } from "../why/gist.ts";
 import { learn } from "./agents/contract.ts";
 import { PAGE_SIZE, pageNumber } from "./frame/paging.ts";
 import { read, write, type Backend } from "./frame/route.ts";
 
 /** A list answers with the newest tasks after so long, and the tab asks for the rest. */
 const FIRST_MS = 200;
+/** Reading what tasks hold ends after so long: their data may be large. */
+const GISTS_MS = 1_000;
 const MOST_AT_ONCE = 500;
 
 const name = z.string().max(1_024);
@@ -33,6 +37,17 @@ export const taskRoutes = ({ mesh }: Backend) => ({
     const page = Math.max(1, Math.min(input.page, Math.ceil(found.total / PAGE_SIZE)));
     const { tasks: rows, ...rest } = page === input.page ? found : await search(page);
     return { ...rest, rows, page, size: PAGE_SIZE, only };
+  }),
+  // The broker keeps no keys, so a task's data tell it from its like.
+  "tasks/gists": read(z.object({ ids: z.array(name).max(PAGE_SIZE) }), async ({ ids }) => {
+    const until = performance.now() + GISTS_MS;
+    const gists: string[] = [];
+    for (const id of ids) {
+      if (performance.now() > until) break;
+      const report = await mesh.tasks.report(id).catch(() => undefined);
+      gists.push(gist(field(report?.result, "summary") ?? report?.result ?? report?.input ?? ""));
+    }
+    return gists;
   }),
   "tasks/show": read(one, ({ id }) => mesh.tasks.report(id)),
   "tasks/run": read(one, async ({ id }) => {

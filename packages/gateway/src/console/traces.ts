@@ -1,3 +1,4 @@
+import type { TraceSummary } from "@plexus/mesh";
 import { z } from "zod";
 import { explain } from "../why/explain.ts";
 import { pageNumber, paged } from "./frame/paging.ts";
@@ -10,12 +11,25 @@ const Filter = z.object({
   slowerMs: z.number().optional(),
   page: pageNumber,
 });
-const LISTED = 1_000;
+const LISTED = 100_000;
+const FEW = 5;
+
+type Row = TraceSummary & { readonly more?: number };
+
+/** The newest stands for many of one name and outcome, so that heartbeats do not bury what is rare. */
+function folded(traces: readonly TraceSummary[]): readonly Row[] {
+  const kinds = [...Map.groupBy(traces, ({ name, failed }) => `${failed > 0} ${name}`).values()];
+  if (kinds.length === 1) return traces;
+  return kinds
+    .flatMap((same) => (same.length > FEW ? [{ ...same[0]!, more: same.length - 1 }] : same))
+    .toSorted((a, b) => b.at - a.at);
+}
 
 export const traceRoutes = ({ mesh }: Backend) => ({
-  "traces/list": read(Filter, async ({ page, ...filter }, { signal }) =>
-    paged(await mesh.traces.list({ ...filter, limit: LISTED, signal }), page),
-  ),
+  "traces/list": read(Filter, async ({ page, ...filter }, { signal }) => {
+    const traces = await mesh.traces.list({ ...filter, limit: LISTED, signal });
+    return paged<Row>(Object.values(filter).some(Boolean) ? traces : folded(traces), page);
+  }),
   "traces/get": read(z.object({ id }), async (input, { signal }) => ({
     trace: await mesh.traces.get(input.id, { signal }),
   })),

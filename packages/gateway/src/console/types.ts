@@ -7,6 +7,9 @@ export type Routes = ReturnType<typeof routes>;
 
 export interface Session extends Viewer {
   readonly mesh: string;
+  /** Without credentials. */
+  readonly server?: string;
+  readonly hasNotice?: true;
   /** The name by which questions are meant for the viewer. */
   readonly person: string;
   /** By the console's own form, so that it can sign out. */

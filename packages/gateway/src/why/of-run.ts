@@ -9,6 +9,7 @@ import {
 import type { Fact } from "./explanation.ts";
 import { field, verdict, words, type Findings } from "./findings.ts";
 import { fateOf, ofUnanswered } from "./of-questions.ts";
+import { gist } from "./gist.ts";
 import type { RunPlace } from "./subject.ts";
 
 /** Adds what a thread has recorded of one run. */
@@ -51,10 +52,12 @@ function note(event: CourseEvent, asked: Map<string, unknown>, found: Findings):
       const { writes, goto } = event.result;
       found.reasons(writes["why"]);
       const next = [...new Set(goto.map((to) => (typeof to === "string" ? to : to.node)))];
-      const chose = next.length > 0 ? `, and chose "${next.join('", "')}"` : "";
+      const wrote = Object.keys(writes).length > 0;
+      const did = wrote ? `wrote ${gist(writes)}` : "ended";
+      const then = next.length > 0 ? ` Next step: "${next.join('", "')}".` : "";
       return step(
-        `Step "${event.node}" ended${chose}.`,
-        Object.keys(writes).length > 0 ? writes : undefined,
+        `Step "${event.node}" ${did}${did.endsWith("…") ? "" : "."}${then}`,
+        wrote ? writes : undefined,
       );
     }
     case "failed":

@@ -20,6 +20,8 @@ export const Review = z.object({
   notionalCents: z.int().min(0),
   /** Whether a human has to approve. */
   approval: z.boolean(),
+  /** The highest limit that it is above. */
+  limitCents: z.int().min(0).optional(),
   signal: TechnicalSignal,
   fundamental: FundamentalView,
   sentiment: SentimentView,
@@ -36,7 +38,8 @@ export function reviewOf(
   const notionalCents = times(order.targetShares, order.priceCents);
   if (notionalCents <= limits.reviewAboveCents) return undefined;
   const approval = notionalCents > limits.approveAboveCents;
-  return { notionalCents, approval, signal, fundamental, sentiment };
+  const limitCents = approval ? limits.approveAboveCents : limits.reviewAboveCents;
+  return { notionalCents, approval, limitCents, signal, fundamental, sentiment };
 }
 
 export const Analyst = z.enum(["technical", "fundamental", "sentiment"]);

@@ -13,12 +13,6 @@ const RULES: Record<StrategyName, string> = {
     "weighs the price trend, the economy and the news once a month into a score from -1 to 1, and invests all, half or none of its capital",
 };
 
-const SUBJECTS: Record<Opinion["analyst"], string> = {
-  technical: "prices",
-  fundamental: "the economy",
-  sentiment: "the news",
-};
-const STANCES = { for: "was for it", against: "was against it", abstains: "abstained" };
 const ECONOMY = {
   expansion: "growing",
   neutral: "neither growing nor shrinking",
@@ -31,10 +25,10 @@ function dollars(cents: number): string {
 
 /** What a person is asked about a large order. */
 export function approvalQuestion(
-  { symbol, targetShares }: Order,
+  { symbol, targetShares, priceCents }: Order,
   { notionalCents }: Review,
 ): string {
-  return `Large order: buy ${symbol}, up to ${targetShares} shares worth ${dollars(notionalCents)}?`;
+  return `Large order: buy ${symbol}, up to ${targetShares} shares at ${dollars(priceCents)}, worth ${dollars(notionalCents)}?`;
 }
 
 /** Which strategy has proposed an order, and on which signal. */
@@ -53,23 +47,16 @@ export function proposal({
   ];
 }
 
-/** {@link proposal} of a large order, with the figures behind it and what the analysts made of them. */
-export function reviewedProposal(
-  order: Order,
-  review: Review,
-  opinions: readonly Opinion[],
-): string[] {
+/** {@link proposal} of a large order, with the figures behind it. */
+export function reviewedProposal(order: Order, review: Review): string[] {
+  const above = review.limitCents === undefined ? "" : ` (above ${dollars(review.limitCents)})`;
   const needs = review.approval
     ? "the analysts vote, and a person must approve"
     : "the analysts vote";
   return [
     ...proposal(order),
     figures(order.strategy, review),
-    `At ${dollars(review.notionalCents)} it is a large order: ${needs}.`,
-    ...opinions.map(
-      (one) =>
-        `The ${one.analyst} analyst, who watches ${SUBJECTS[one.analyst]}, ${STANCES[one.vote]}: ${grounds(one, review)}.`,
-    ),
+    `At ${dollars(review.notionalCents)} it is a large order${above}: ${needs}.`,
   ];
 }
 
@@ -97,8 +84,9 @@ function figures(strategy: StrategyName, { signal, fundamental, sentiment }: Rev
   return `The long-term average price was ${slow}; the economy scored ${fundamental.score.toFixed(2)}, the news ${sentiment.level.toFixed(2)}.`;
 }
 
-function grounds({ analyst, why }: Opinion, { fundamental, sentiment }: Review): string {
-  if (analyst === "fundamental") return `it was ${ECONOMY[fundamental.regime]}`;
+/** The reason on an analyst's ballot. */
+export function grounds({ analyst, why }: Opinion, { fundamental, sentiment }: Review): string {
+  if (analyst === "fundamental") return `the economy was ${ECONOMY[fundamental.regime]}`;
   if (analyst === "sentiment") {
     const by = sentiment.mode === "model" ? "a language model" : "a word list";
     return `${by} put the mood of the headlines at ${sentiment.level.toFixed(2)}, from -1 (bad) to 1 (good)`;

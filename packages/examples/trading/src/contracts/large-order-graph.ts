@@ -24,7 +24,7 @@ import {
   opinionOf,
   Review,
 } from "../books/large-order.ts";
-import { reviewedProposal, approvalQuestion } from "../books/order-story.ts";
+import { reviewedProposal, approvalQuestion, grounds } from "../books/order-story.ts";
 
 /** Why a large order is refused. */
 type Refusal = "voted-down" | "not-approved";
@@ -73,8 +73,13 @@ export function largeOrderGraph(
     .addNode(
       "vote",
       async ({ order, opinions, review }, ctx) => {
-        await ctx.effect("why", () => reviewedProposal(order, review, opinions));
-        const down = await endings.votedDown?.(order, opinions, ctx.signal);
+        await ctx.effect("why", () => reviewedProposal(order, review));
+        const ballots = opinions.map((one) => ({
+          analyst: one.analyst,
+          vote: one.vote,
+          why: grounds(one, review),
+        }));
+        const down = await endings.votedDown?.(order, ballots, ctx.signal);
         if (down ?? isVotedDown(opinions)) return new Command({ goto: "refuse" });
         return new Command({ goto: review.approval ? "approve" : "execute" });
       },

@@ -109,7 +109,8 @@ async function runDemo(
   );
   if (security) say(securityInWords(security));
   const staying = stays(options);
-  await using pages = options.json && !staying ? undefined : await broker.console();
+  let notice: string | undefined;
+  await using pages = options.json && !staying ? undefined : await broker.console(() => notice);
   await using guide = pages && plan.clientOrder ? await startGuide(pages, say) : undefined;
   if (model !== undefined) say(`Headlines and commentary by ${model}.`);
   if (faults) say(`The model is a stub at ${faults.address}, which fails 30 % of the time.`);
@@ -134,6 +135,7 @@ async function runDemo(
   const outcome = await desk.run(stop, processes.died).finally(() => {
     clearInterval(drawing);
     view.close();
+    notice = "The replay of market data is over.";
   });
   const scale = async (): Promise<Scaling> => {
     await processes[Symbol.asyncDispose]();

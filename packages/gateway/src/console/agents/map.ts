@@ -40,11 +40,13 @@ export function mapOf(
 ) {
   const rows = new Map(all.map((row) => [row.name, row]));
   const busiest = pairs.toSorted((a, b) => b.count - a.count);
-  // A process with an agent's name is drawn as that agent: its subscribers and timers send, too.
-  const isAgent = ({ from, fromKind, to }: PairFigures) =>
-    fromKind === "agent" || (from !== to && rows.has(from));
+  // A process with an agent's name, numbered or not, is drawn as that agent: its subscribers and timers send, too.
+  const senderOf = ({ from, fromKind }: PairFigures) =>
+    fromKind === "agent" || rows.has(from) ? from : from.replace(/-\d+$/, "");
+  const isAgent = (pair: PairFigures) =>
+    pair.fromKind === "agent" || (senderOf(pair) !== pair.to && rows.has(senderOf(pair)));
   const agents = new Set([
-    ...busiest.flatMap((pair) => (isAgent(pair) ? [pair.to, pair.from] : [pair.to])),
+    ...busiest.flatMap((pair) => (isAgent(pair) ? [pair.to, senderOf(pair)] : [pair.to])),
     ...shown.map(({ name }) => name),
   ]);
   const processes = new Set(busiest.filter((pair) => !isAgent(pair)).map(({ from }) => from));
@@ -73,7 +75,7 @@ export function mapOf(
   }
 
   const ends = (pair: PairFigures) => ({
-    from: ids.get(isAgent(pair) ? pair.from : `:${pair.from}`)!,
+    from: ids.get(isAgent(pair) ? senderOf(pair) : `:${pair.from}`)!,
     to: ids.get(pair.to)!,
   });
   const edges = [...Map.groupBy(busiest, (pair) => Object.values(ends(pair)).join(" "))]

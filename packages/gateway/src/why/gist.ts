@@ -1,0 +1,23 @@
+import { toJson } from "@plexus/core";
+import { words } from "./findings.ts";
+
+const LENGTH = 110;
+const FIELDS = 8;
+const DEPTH = 3;
+
+/** The beginning of a value, without JSON's punctuation: enough to tell it from its like. */
+export function gist(value: unknown): string {
+  return words(told(toJson(value), 0), LENGTH);
+}
+
+function told(value: unknown, depth: number): string {
+  if (typeof value !== "object" || value === null) return words(value, LENGTH);
+  if (depth > DEPTH) return "…";
+  const fields = Object.entries(value);
+  const parts = fields.slice(0, FIELDS).map(([name, one]) => {
+    const text = told(one, depth + 1);
+    if (Array.isArray(value)) return text;
+    return one && typeof one === "object" ? `${name} (${text})` : `${name}: ${text}`;
+  });
+  return parts.join(", ") + (fields.length > FIELDS ? ", …" : "");
+}
