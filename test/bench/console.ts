@@ -114,6 +114,7 @@ async function fill(
     await mesh.ask("tasks", from * 10, to * 10);
     console.error(`${to} runs, ${to * 10} tasks`);
   }
+  await mesh.ask("answers", 3);
   await mesh.ask("longRun", runs);
   await mesh.ask("schedulesAndModels", runs / 10);
   const conflict = await mesh.ask("data", runs);

@@ -23,6 +23,22 @@ async function hosting(graph = refund) {
   return { mesh, questions: mesh.questions, runs: remoteGraph(mesh, graph) };
 }
 
+test("among many runs a preview says that it is one, and the next list has the old question", async () => {
+  const { mesh, questions, runs } = await hosting();
+  await askRefund(mesh, "old");
+  const filter = { preview: true, limit: 500 };
+  expect(await questions.list(filter)).toEqual(await questions.list());
+  await Promise.all(upTo(400).map((n) => runs.invoke({ total: 40 }, { thread: `t${n}` })));
+  const newcomer = (await meshes.join()).questions;
+  const first = await newcomer.list(filter);
+  expect(first.reading).toBe(true);
+  expect(first.questions.length).toBeGreaterThan(0);
+  expect(first.questions.map(({ thread }) => thread)).not.toContain("old");
+  const second = await newcomer.list(filter);
+  expect(second.reading).toBeUndefined();
+  expect(second.questions).toHaveLength(401);
+});
+
 test("one list has the questions of workflows and programs, page by page", async () => {
   const { mesh, questions } = await hosting();
   await Promise.all(upTo(40).map((n) => askRefund(mesh, `t${n}`)));

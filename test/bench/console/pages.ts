@@ -6,6 +6,7 @@ export const WATCHED = ["/", "/runs", "/tasks", "/agents", "/questions", "/trace
 /** `:name` stands for an id of the mesh. */
 export const VISITED = [
   ...WATCHED,
+  "/questions?tab=closed",
   "/runs?state=failed",
   "/runs/review/draft-1",
   "/runs/review/draft-2?tab=compare&with=draft-0",

@@ -3,8 +3,9 @@ import type { Browser, Page } from "playwright-core";
 
 const PATIENCE_MS = 60_000;
 
-/** Nothing is loading; and a list that still reads older rows shows its newest. */
-export const USABLE = "main:has(h1):not(:has(.loading)):is(:not(:has(.reading)), :has(tbody tr))";
+/** Nothing is loading; and a list that still reads older rows or cards shows its newest. */
+export const USABLE =
+  "main:has(h1):not(:has(.loading)):is(:not(:has(.reading)), :has(tbody tr, article.question))";
 export const COMPLETE = "main:has(h1):not(:has(.loading, .reading))";
 
 /** Seconds from the start of the navigation to the first frame in which a selector matches. */

@@ -126,6 +126,11 @@ const consoleMesh = {
     await each(0, size, (n) => llm.generate("writer", `Synthetic prompt ${n}`), 10);
   },
 
+  async answers(limit: number) {
+    const { questions } = await mesh.questions.list({ limit });
+    await Promise.all(questions.map(({ id }) => mesh.questions.answer(id, true)));
+  },
+
   /** Of things that have a page of their own. */
   async ids() {
     await mesh.traces.flush();

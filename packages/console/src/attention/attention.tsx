@@ -4,7 +4,9 @@ import { useConcerns } from "./concerns.tsx";
 
 export function Attention() {
   const asked = useData("questions/list", { limit: 3 });
-  const concerns = useConcerns({ ...asked, data: asked.data?.questions });
+  const { questions: rows, reading = false } = asked.data ?? {};
+  const concerns = useConcerns({ ...asked, data: rows && { rows, total: rows.length, reading } });
+  const partial = concerns.filter((one) => one.reading && !one.error);
   const fine = concerns.filter(({ total, error }) => total === 0 && !error);
   const unknown = concerns.filter(({ error }) => error);
   return (
@@ -49,7 +51,13 @@ export function Attention() {
           <a href="#/agents">See the agents at work, or try one.</a>
         </Empty>
       )}
-      {concerns.some(({ total, error }) => total === undefined && !error) && (
+      {partial.length > 0 && (
+        <p class="notice info reading">
+          Older records are still being checked for:{" "}
+          {partial.map(({ title }) => title.toLowerCase()).join(", ")}…
+        </p>
+      )}
+      {concerns.some((one) => one.total === undefined && !one.error && !one.reading) && (
         <p class="loading">Checking…</p>
       )}
       <ul class="attention-fine row muted" aria-label="In order">

@@ -29,7 +29,13 @@ function concern<Row>(
 ) {
   const found = data && ("rows" in data ? data : { rows: data, total: data.length });
   const total = found?.reading ? found.total || undefined : found?.total;
-  return { ...about, error, total, list: found && draw?.(found.rows.slice(0, SHOWN), about.title) };
+  return {
+    ...about,
+    error,
+    total,
+    reading: found?.reading,
+    list: found && draw?.(found.rows.slice(0, SHOWN), about.title),
+  };
 }
 
 const button = (title: string, ...path: string[]) => (
@@ -39,7 +45,7 @@ const button = (title: string, ...path: string[]) => (
 );
 
 /** Each kind of thing that needs a person, the most pressing first. */
-export function useConcerns(questions: Data<readonly unknown[]>) {
+export function useConcerns(questions: Data<Rows<unknown>>) {
   return [
     concern({ title: "Open questions" }, questions),
     concern(

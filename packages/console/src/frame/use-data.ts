@@ -13,6 +13,9 @@ export interface Data<T> {
 /** False: the viewer has paused the refreshing. */
 export const live = signal(true);
 const round = signal(0);
+/** Answers that the page is waiting for. Reading on in a long list would hold them up, so it gives way for a moment. */
+const awaited = new Set<Promise<unknown>>();
+const GIVE_WAY_MS = 500;
 
 /** Loads everything on the page again. */
 export function refresh(): void {
@@ -36,15 +39,25 @@ export function useData<N extends Named<"read">>(
     if (input === undefined) return undefined;
     const left = new AbortController();
     let timer: number | undefined;
-    const load = async () => {
+    const load = async (isFirst = false) => {
       const began = performance.now();
-      const next = await call(name, input, left.signal).then(
+      const answer = call(name, input, left.signal).then(
         (data) => ({ data, error: undefined }),
         (error: Problem) => ({ error }),
       );
+      if (isFirst) awaited.add(answer);
+      const next = await answer;
+      awaited.delete(answer);
       if (left.signal.aborted) return;
       setState((last) => ({ ...(last.key === key && last), ...next, key }));
       const isPart = (next as { data?: { reading?: unknown } }).data?.reading === true;
+      if (isPart && isFirst) {
+        await Promise.race([
+          Promise.all(awaited),
+          new Promise((go) => setTimeout(go, GIVE_WAY_MS)),
+        ]);
+        if (left.signal.aborted) return;
+      }
       const wait = isPart
         ? 50
         : Math.max(everyMs, Math.min(10_000, 4 * (performance.now() - began)));
@@ -54,7 +67,7 @@ export function useData<N extends Named<"read">>(
           wait,
         );
     };
-    void load();
+    void load(true);
     return () => {
       left.abort();
       clearTimeout(timer);

@@ -43,20 +43,23 @@ function List({ state }: { state: "open" | "closed" }) {
         <Search name="for" label="For" placeholder="Name of a person" />
       </Filters>
       <Loaded of={list}>
-        {({ questions, next, unread }) => (
+        {({ questions, next, unread, reading }) => (
           <>
             {unread && <p class="notice warn">{unread.join(" ")}</p>}
+            {reading && <p class="notice info reading">Older questions are still being read…</p>}
             {state === "closed" ? (
-              <Closed questions={questions} />
+              (!reading || questions.length > 0) && <Closed questions={questions} />
             ) : (
               <QuestionCards
                 key={JSON.stringify([filter, cursor])}
                 questions={questions}
                 empty={
-                  <Empty title="No question waits here">
-                    Ask one with ctx.interrupt() in a workflow, or with mesh.questions.ask() in any
-                    program.
-                  </Empty>
+                  !reading && (
+                    <Empty title="No question waits here">
+                      Ask one with ctx.interrupt() in a workflow, or with mesh.questions.ask() in
+                      any program.
+                    </Empty>
+                  )
                 }
               />
             )}

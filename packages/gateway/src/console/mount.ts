@@ -6,6 +6,7 @@ import { Access } from "./frame/access.ts";
 import { Dispatch } from "./frame/dispatch.ts";
 import { FILES, sendFile } from "./frame/site.ts";
 import type { ConsoleOptions } from "./options.ts";
+import { routes } from "./routes.ts";
 
 const API = "/console/api/";
 const HEADERS = new Map([
@@ -20,7 +21,7 @@ const HEADERS = new Map([
   ["cache-control", "no-store"],
 ]);
 
-/** Serves the console. Its files and its routes are loaded by the first request for them. */
+/** Serves the console. Its files are loaded by the first request for them. */
 export function mountConsole(edge: Edge, { local, server, notice }: ConsoleOptions): void {
   const { app, mesh } = edge;
   const access = new Access(edge, local);
@@ -33,7 +34,7 @@ export function mountConsole(edge: Edge, { local, server, notice }: ConsoleOptio
         .join(","),
     hasNotice: notice && true,
   };
-  let dispatch: Promise<Dispatch> | undefined;
+  let dispatch: Dispatch | undefined;
   for (const path of ["/", "/console"]) app.get(path, (c) => c.redirect("console/"));
   for (const [name, type] of Object.entries(FILES)) {
     app.get(`/console/${name}`, (c) => {
@@ -63,9 +64,7 @@ export function mountConsole(edge: Edge, { local, server, notice }: ConsoleOptio
         ...about,
         signedIn: Boolean(access.keptSecret(c)),
       });
-    dispatch ??= import("./routes.ts").then(
-      ({ routes }) => new Dispatch(edge, routes(edge, notice)),
-    );
-    return (await dispatch).answer(c, name, viewer);
+    dispatch ??= new Dispatch(edge, routes(edge, notice));
+    return dispatch.answer(c, name, viewer);
   });
 }

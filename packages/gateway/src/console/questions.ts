@@ -32,7 +32,7 @@ export const questionRoutes = ({ mesh: { questions } }: Backend) => ({
       limit: z.int().min(1).max(100).default(20),
     }),
     async (filter, { signal }) => {
-      const page = await questions.list({ ...filter, signal });
+      const page = await questions.list({ ...filter, preview: true, signal });
       return { ...page, questions: page.questions.map(shown) };
     },
   ),

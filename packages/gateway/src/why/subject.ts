@@ -1,4 +1,4 @@
-import { MeshError, isMeshError, quote } from "@plexus/core";
+import { MeshError, isMeshError, quote, ulidToHex } from "@plexus/core";
 import { hasTaskKey, type Mesh, type SpanRecord, type TaskReport } from "@plexus/mesh";
 import { graphContract, knownGraphs, readCourse, taskOf, taskThread } from "@plexus/workflow";
 import type { Findings } from "./findings.ts";
@@ -32,6 +32,7 @@ interface Subject {
 const PART = /^[0-9A-HJKMNP-TV-Z]{4,26}$/;
 /** Threads in which the id of a run is looked for, which nothing indexes. */
 const NEWEST = 200;
+const HOUR_MS = 3_600_000;
 
 /** What an id stands for. Rejects with `NO_TASK`, or `INVALID_INPUT` if it may be several things. */
 export async function findSubject(
@@ -88,7 +89,7 @@ async function searchTasks(mesh: Mesh, text: string, briefly: boolean): Promise<
   const { tasks } = await mesh.tasks.search({
     text,
     limit: 10_000,
-    within: briefly ? 500 : undefined,
+    within: briefly ? 200 : undefined,
   });
   return tasks
     .filter((task) => hasTaskKey(task, text) || isPart(text, task.id))
@@ -142,6 +143,10 @@ async function threadOfKey(
   graphs: readonly string[],
   task: TaskReport,
 ): Promise<RunPlace | undefined> {
+  // The id of a task without a key begins with its time; that of one with a key is a hash.
+  const madeAt = Number.parseInt(ulidToHex(task.id).slice(0, 12), 16);
+  if (Math.abs(madeAt - (task.submittedAt ?? task.endedAt ?? Date.now())) < HOUR_MS)
+    return undefined;
   for (const graph of graphs) {
     const recent = await mesh.threads(graphContract(graph)).latest(10 * NEWEST);
     const thread = recent.find((one) => hasTaskKey(task, one.thread))?.thread;

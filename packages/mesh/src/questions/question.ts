@@ -94,6 +94,8 @@ export interface QuestionFilter {
   readonly limit?: number | undefined;
   /** The `next` of the page before. */
   readonly cursor?: string | undefined;
+  /** Among very many runs, a connection's first list looks only at the newest, and says `reading`. */
+  readonly preview?: boolean | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -101,6 +103,8 @@ export interface QuestionList {
   /** Those that were asked or closed last come first. */
   readonly questions: Question[];
   readonly next?: string;
+  /** A preview, which may lack older questions: ask again. */
+  readonly reading?: true;
   /** What this process could not read, and why. */
   readonly unread?: string[];
   /** This process may read no questions at all. */

@@ -66,7 +66,12 @@ export class QuestionReader {
     const { state = "open", limit = 100, cursor = "~", signal } = filter;
     checkFilter(state, limit, cursor);
     const unread = new Set<string>();
-    const [all] = await Promise.all([this.threads(filter, unread), this.#refresh(unread)]);
+    const part: { reading?: true } = {};
+    const onPreview = filter.preview && cursor === "~" ? () => (part.reading = true) : undefined;
+    const [all] = await Promise.all([
+      this.threads(filter, unread, onPreview),
+      this.#refresh(unread),
+    ]);
     const threads = this.#promising(all, state);
     const found: { order: string; sources: Sources }[] = [];
     const consider = (id: string, askedAt: number, sources: Sources, latest = Infinity): void => {
@@ -96,7 +101,8 @@ export class QuestionReader {
     const page = found.toSorted((a, b) => (a.order < b.order ? 1 : -1)).slice(0, limit);
     return {
       questions: page.map(({ sources }) => viewOf(sources)),
-      ...(found.length > limit && { next: page.at(-1)!.order }),
+      ...part,
+      ...(found.length > limit && !part.reading && { next: page.at(-1)!.order }),
       ...(unread.size > 0 && { unread: [...unread].slice(0, 10) }),
     };
   }
@@ -105,6 +111,7 @@ export class QuestionReader {
   async threads(
     { graph, from, thread, task }: QuestionFilter,
     unread = new Set<string>(),
+    onPreview?: () => void,
   ): Promise<Thread[]> {
     const graphs = await this.runs.graphs().catch(passOver(unread, "workflows"));
     const only = thread ?? (task && taskThread(task));
@@ -112,7 +119,7 @@ export class QuestionReader {
       .filter((name) => isAmong(name, graph) && isAmong(name, from))
       .map(async (name) => {
         if (this.#mayRead(`agent:${graphContract(name).name}`))
-          return this.runs.threads(name, only).catch(passOver(unread, name));
+          return this.runs.threads(name, only, onPreview).catch(passOver(unread, name));
         unread.add(`The questions of ${name} need runs: [${name}] in this role.`);
         return [];
       });

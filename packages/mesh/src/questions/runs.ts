@@ -36,6 +36,7 @@ interface Graph {
   readonly store: ThreadStore;
   threads: Map<string, Thread>;
   sequence?: number;
+  previewed?: true;
   reading: Promise<unknown>;
 }
 
@@ -73,17 +74,26 @@ export class Runs {
     return [...new Set(keys.flatMap((key) => graphOf(key.split(".")[1]!) ?? []))];
   }
 
-  /** The threads of a graph, or one of them. Only the first call reads all. */
-  async threads(name: string, only?: string): Promise<Thread[]> {
+  /** The threads of a graph, or one of them. All are read only once; before that, a caller with `onPreview` may get the newest. */
+  async threads(name: string, only?: string, onPreview?: () => void): Promise<Thread[]> {
     const graph = this.#graph(name);
     const current = (one: ThreadSummary): Thread => {
       const known = graph.threads.get(one.thread);
       if (known?.position === one.position && known.at === one.at) return known;
-      return { ...one, graph: name, mark: markOf(digest(name, one.thread)) };
+      const { thread, state, position, at } = one;
+      return { thread, state, position, at, graph: name, mark: markOf(digest(name, thread)) };
     };
     if (only !== undefined) {
       const one = await graph.store.summary(only);
       return one ? [current(one)] : [];
+    }
+    if (onPreview && graph.sequence === undefined && !graph.previewed) {
+      const newest = await graph.store.preview();
+      graph.previewed = true;
+      if (newest) {
+        onPreview();
+        return newest.map(current);
+      }
     }
     const catchUp = async (): Promise<void> => {
       const { threads, sequence, all } = await graph.store.changes(graph.sequence);

@@ -41,10 +41,11 @@ interface Reading {
   readonly sequence: number;
 }
 
-const readings = new WeakMap<EntityServices, Map<string, Promise<Reading>>>();
+const readings = new WeakMap<EntityServices, Map<string, Promise<unknown>>>();
 
 const PATIENCE_MS = 30_000;
 const MAX_BEHIND = 50_000; // messages
+const PREVIEW = 384; // records
 const SUBJECTS = 256; // whose last messages are asked for at once
 
 /** The threads of a graph: those of the partitions that this process owns can be executed, the others be read. */
@@ -112,6 +113,10 @@ export class ThreadStore implements Checkpointer, PartitionTable {
 
   /** How all threads stand, in no particular order, without those that are forgotten. */
   async *summaries(): AsyncGenerator<ThreadSummary> {
+    for await (const batch of this.#batches()) yield* batch;
+  }
+
+  async *#batches(): AsyncGenerator<ThreadSummary[]> {
     const { js, store, runtime } = this.#services;
     await this.#open();
     const subjects = await this.#ask(() =>
@@ -132,7 +137,7 @@ export class ThreadStore implements Checkpointer, PartitionTable {
       const last = next;
       next = lastFrom(from + SUBJECTS); // the broker looks for these meanwhile
       next.catch(() => undefined);
-      yield* await this.#summarize(await last);
+      yield await this.#summarize(await last);
     }
   }
 
@@ -150,6 +155,15 @@ export class ThreadStore implements Checkpointer, PartitionTable {
     const subject = runtime.subjects.logOf(this.#contract.name);
     const selection = { subject, limit: records, pick: (message: StoredMessage) => message };
     return this.#summarize(await this.#ask(() => newest(js, store.journal, selection)));
+  }
+
+  /** The newest threads, to show while all are read. Undefined: there is so little that all are read as quickly. */
+  async preview(): Promise<ThreadSummary[] | undefined> {
+    const { js, store } = this.#services;
+    await this.#open();
+    const info = await this.#ask(() => js.api(`STREAM.INFO.${store.journal}`, {}));
+    const { num_subjects: subjects = 0 } = info["state"] as { num_subjects?: number };
+    return subjects > PREVIEW ? this.#shared("newest", () => this.latest(PREVIEW)) : undefined;
   }
 
   /**
@@ -182,17 +196,20 @@ export class ThreadStore implements Checkpointer, PartitionTable {
     return { threads: [...changed.values()], sequence, all };
   }
 
-  /** Callers of one connection that come at the same time, as the inbox and the list of runs do, share one reading. */
   #readAll(sequence: number): Promise<Reading> {
-    const { name } = this.#contract;
-    const underWay = readings.get(this.#services) ?? new Map<string, Promise<Reading>>();
-    const reading =
-      underWay.get(name) ??
-      Array.fromAsync(this.summaries())
-        .then((threads) => ({ threads, sequence }))
-        .finally(() => underWay.delete(name));
-    readings.set(this.#services, underWay.set(name, reading));
-    return reading;
+    return this.#shared("all", async () => ({
+      threads: (await Array.fromAsync(this.#batches())).flat(),
+      sequence,
+    }));
+  }
+
+  /** Callers of one connection that come at the same time, as the inbox and the list of runs do, share one reading. */
+  #shared<T>(what: string, read: () => Promise<T>): Promise<T> {
+    const key = `${what} ${this.#contract.name}`;
+    const underWay = readings.get(this.#services) ?? new Map<string, Promise<unknown>>();
+    const reading = underWay.get(key) ?? read().finally(() => underWay.delete(key));
+    readings.set(this.#services, underWay.set(key, reading));
+    return reading as Promise<T>;
   }
 
   /** What the last of each thread's messages tells. A snapshot tells something only if it begins a fork. */

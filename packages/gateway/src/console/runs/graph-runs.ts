@@ -15,7 +15,6 @@ export interface ListedRun {
 
 /** After so long a first list shows the newest runs, and the tab asks for the rest. */
 const FIRST_MS = 200;
-const LATEST_RECORDS = 100;
 /** Nothing tells of a thread that is forgotten or deleted, so all are read again now and then. */
 const ALL_AGAIN_MS = 120_000;
 const AFTER_FAILURE_MS = 10_000;
@@ -30,6 +29,7 @@ export class GraphRuns {
   readonly name: string;
   readonly #store: ThreadStore;
   #sequence: number | undefined;
+  #previewed = false;
   #allAt = 0;
   #failedAt = 0;
   #updating: Promise<void> | undefined;
@@ -62,7 +62,13 @@ export class GraphRuns {
 
   async #update(): Promise<void> {
     try {
-      if (this.#sequence === undefined) this.#take(await this.#store.latest(LATEST_RECORDS));
+      const newest = this.#previewed ? undefined : await this.#store.preview();
+      this.#previewed = true;
+      if (newest) {
+        this.#take(newest);
+        this.problem = undefined;
+        return;
+      }
       const isDue = Date.now() - this.#allAt > ALL_AGAIN_MS;
       const news = await this.#store.changes(isDue ? undefined : this.#sequence);
       if (news.all) this.#allAt = Date.now();

@@ -34,7 +34,7 @@ export async function newest<T>(
   const { first_seq: first, last_seq: last } = info["state"] as StreamState;
   const found: T[] = [];
   let end = last + 1;
-  for (let span = FIRST_SPAN; end > first && found.length < selection.limit; span *= WIDER) {
+  for (let span = FIRST_SPAN; end > first && found.length < selection.limit;) {
     const start = Math.max(first, end - span);
     // Further back only if this was not enough.
     const earlier = await stretch(
@@ -47,6 +47,9 @@ export async function newest<T>(
     );
     found.unshift(...earlier);
     end = start;
+    // As far as the rest should reach, by how densely these lay.
+    const likely = Math.ceil((last + 1 - end) * (selection.limit / found.length - 1) * 1.25);
+    span = Math.min(span * WIDER, Math.max(Math.ceil(span * 1.5), likely));
   }
   return found;
 }

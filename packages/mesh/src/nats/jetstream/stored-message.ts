@@ -30,9 +30,7 @@ export function stored({ subject, seq, hdrs, data, time }: ApiMessage): StoredMe
     sequence: seq,
     data: Buffer.from(data ?? "", "base64"),
     storedAt: Date.parse(time),
-    get time() {
-      return sortable(time);
-    },
+    time: sortable(time),
     header: (name) => {
       const line = lines.find((one) => one.startsWith(`${name}:`));
       return line?.slice(name.length + 1).trim();
@@ -48,9 +46,7 @@ export function direct(data: Uint8Array, headers: Headers): StoredMessage {
     sequence: Number(headers.last("Nats-Sequence")),
     data,
     storedAt: Date.parse(time),
-    get time() {
-      return sortable(time);
-    },
+    time: sortable(time),
     header: (name) => headers.get(name) || undefined,
   };
 }
@@ -68,6 +64,7 @@ export function opened(
 
 /** Gives a broker's time, which is in UTC and without trailing zeros, all nine digits of its fraction. */
 function sortable(time: string): string {
+  if (time.length === 30) return time.slice(0, -1); // it has them
   const [seconds = "", fraction = ""] = time.replace("Z", "").split(".");
   return `${seconds}.${fraction.padEnd(9, "0")}`;
 }
