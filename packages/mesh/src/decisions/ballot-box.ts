@@ -1,3 +1,4 @@
+import { setImmediate as turn } from "node:timers/promises";
 import { MeshError, Verifier, allowedUntil, isMeshError } from "@plexus/core";
 import {
   isBareKey,
@@ -22,6 +23,7 @@ const PATIENCE_MS = 30_000;
 export class BallotBox extends StoreClient<BallotStore> {
   readonly signer: RecordSigner;
   #verifier: Verifier | undefined;
+  #turn: Promise<void> | undefined;
 
   constructor(runtime: Runtime) {
     const { link, subjects, client, trust } = runtime;
@@ -56,6 +58,11 @@ export class BallotBox extends StoreClient<BallotStore> {
 
   sign<const Body extends { readonly kind: string }>(body: Body, at = Date.now()): Body & Signed {
     return signRecord(this.signer, body, at);
+  }
+
+  /** One promise for all polls, so that their ballots leave in one write to the socket. */
+  endOfTurn(): Promise<void> {
+    return (this.#turn ??= turn().then(() => (this.#turn = undefined)));
   }
 
   /** True if it is signed and, where there are identities, by one that decides in the topic. */

@@ -1,4 +1,3 @@
-import { setImmediate as turn } from "node:timers/promises";
 import {
   MeshError,
   jsonDigest,
@@ -129,7 +128,7 @@ export class Poll {
   async #sign(ballot: Unsigned): Promise<SignedBallot> {
     if (!this.#batch || this.#batch.ballots.length === MAX_SIGNED_TOGETHER) {
       const ballots: Unsigned[] = [];
-      const signed = turn().then(() => {
+      const signed = this.#box.endOfTurn().then(() => {
         this.#batch = undefined;
         return signTogether(this.#box.signer, ballots);
       });
