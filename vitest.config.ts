@@ -27,6 +27,7 @@ export default defineConfig({
           include: ["test/**/*.test.ts"],
           exclude: [containers],
           setupFiles: "test/support/seed.ts",
+          maxWorkers: 3,
           sequence: { groupOrder: 1 },
         },
       },

@@ -32,6 +32,14 @@ export function deployment(
   };
 }
 
+/** For tests in which no model hangs: the short timeout would only measure the machine. */
+export function patientDeployment(
+  server: ModelServer,
+  more: Partial<DeploymentSpec> = {},
+): DeploymentSpec {
+  return deployment(server, { timeout: "20s", ...more });
+}
+
 export function useModels(): TestModels {
   let opened: AsyncDisposable[] = [];
   afterEach(async () => {
