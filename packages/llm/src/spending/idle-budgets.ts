@@ -5,7 +5,8 @@ import type { BudgetOptions } from "./budgets.ts";
 const SCOPES = ["mesh", "agent", "tenant", "run"];
 
 /** A warning for each entry that looks like a budget and limits nothing. */
-export function idleBudgets({ alertAt: _, ...budgets }: BudgetOptions): string[] {
+export function idleBudgets(options: BudgetOptions): string[] {
+  const { alertAt: _, ...budgets } = options;
   return Object.entries<BudgetLimit | undefined>(budgets).flatMap(([scope, limit]) => {
     if (limit === undefined || JSON.stringify(limit) === "{}") return [];
     if (!SCOPES.includes(scope))

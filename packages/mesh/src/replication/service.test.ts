@@ -1,4 +1,4 @@
-import { decodePayload, stateMachine, type StateMachine } from "@plexus/core";
+import { decodePayload, stateMachine } from "@plexus/core";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { silent, upTo } from "../../../../test/support/mesh.ts";
@@ -25,7 +25,7 @@ function counter(before: (state: State) => unknown) {
       throw new Error("no");
     },
   });
-  const service = new MachineService(machine as StateMachine, silent);
+  const service = new MachineService(machine, silent);
   const run = (command: boolean) =>
     decodePayload(
       (decodePayload(service.execute(encoded([encoded(command)]), "a")) as Uint8Array[])[0]!,
@@ -48,7 +48,8 @@ test.each<(state: State) => unknown>([
   const { service, run } = counter(change);
   for (const n of upTo(300)) {
     expect(run(true)).toEqual({ result: n + 1 });
-    if (n < 3 || n > 290) expect(run(false)).toMatchObject({ error: { message: "no" } });
+    if (n >= 3 && n <= 290) continue;
+    expect(run(false)).toMatchObject({ error: { message: "no" } });
   }
   expect(service.state).toEqual({ ...fresh(), n: 300 });
 });
