@@ -8,7 +8,12 @@ import type { ConsoleGateway } from "./roles/console-gateway.ts";
 import type { ConsoleMesh } from "./roles/console-mesh.ts";
 import type { Crowd } from "./roles/crowd.ts";
 import type { Bar, Bench, Measurement, Site } from "./rounds.ts";
+import { spread } from "./stats.ts";
 
+/** Of each page; the median counts. */
+const VISITS = 3;
+/** Chromium is busy with a new window for a while, whatever it is going to show. */
+const WINDOW_MS = 500;
 const RUNS = 10_000;
 const PARTS = 10;
 const NO_TAB = "no tab";
@@ -60,20 +65,35 @@ async function sample(_: "plexus", { quick, brokerPid, ...place }: Site): Promis
     const value = ((cpuSeconds(pid) - before) * 1e5) / (performance.now() - began);
     found.push({ name: `at rest ${name}`, unit: "% of a core", value });
   };
-  let megabytes = 0;
-  for (const path of VISITED) {
+  const visit = async (path: string) => {
     const { url, pid } = await gateway.ask("renew", place);
-    await using page = await browser.newPage({ viewport: { width: 1440, height: 900 } });
+    const page = await browser.newPage({ viewport: { width: 1440, height: 900 } });
+    await sleep(WINDOW_MS);
     const cpu = () => cpuSeconds(pid) + cpuSeconds(brokerPid);
     const before = cpu();
     await page.goto(`${url}#${path.replace(/:(\w+)/, (_all, name: string) => ids[name]!)}`, {
       waitUntil: "commit",
     });
     const usable = await secondsUntil(page, USABLE);
-    found.push({ name: `usable ${path}`, unit: "s", value: usable });
     console.error(
       `${path}: ${usable.toFixed(2)} s, with ${(cpu() - before).toFixed(2)} s of CPU in gateway and broker; ${await slowestRequests(page)}`,
     );
+    return { page, pid, usable, [Symbol.asyncDispose]: () => page.close() };
+  };
+  let megabytes = 0;
+  for (const path of VISITED) {
+    const times: number[] = [];
+    for (let n = quick ? 1 : VISITS; n > 1; n--) {
+      await using earlier = await visit(path);
+      times.push(earlier.usable);
+    }
+    await using last = await visit(path);
+    const { page, pid } = last;
+    found.push({
+      name: `usable ${path}`,
+      unit: "s",
+      value: spread([...times, last.usable]).median,
+    });
     if (await page.locator(".reading").count()) {
       found.push({
         name: `whole list read ${path}`,

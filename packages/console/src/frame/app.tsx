@@ -1,6 +1,6 @@
 import type { Session } from "@plexus/gateway/console";
 import { h, type FunctionComponent } from "preact";
-import { useEffect, useErrorBoundary, useState } from "preact/hooks";
+import { useEffect, useLayoutEffect, useErrorBoundary, useState } from "preact/hooks";
 import { Toast } from "../ui/action.tsx";
 import { Empty, Failure, Page } from "../ui/page.tsx";
 import { post, session, type Problem } from "./api.ts";
@@ -15,7 +15,7 @@ export function App({ pages }: { pages: readonly PageEntry[] }) {
   const [refusal, setRefusal] = useState<Problem>();
   const { path } = place.value;
   const secret = param("sign-in");
-  useEffect(() => {
+  useLayoutEffect(() => {
     post(secret ? "sign-in" : "session", { secret })
       .then(async (answer) => (session.value = (await answer.json()) as Session))
       .catch((error: Problem) => (secret || session.value !== null) && setRefusal(error))

@@ -1,5 +1,5 @@
 import { signal } from "@preact/signals";
-import { useEffect, useState } from "preact/hooks";
+import { useLayoutEffect, useState } from "preact/hooks";
 import { call, type Input, type Named, type Output, type Problem } from "./api.ts";
 
 /** The last answer stays while the next is on its way, and when a refresh fails. */
@@ -35,7 +35,8 @@ export function useData<N extends Named<"read">>(
 ): Data<Output<N>> {
   const key = name + JSON.stringify(input);
   const [state, setState] = useState<Data<Output<N>> & { key?: string }>({});
-  useEffect(() => {
+  // Before the paint, for which the request need not wait.
+  useLayoutEffect(() => {
     if (input === undefined) return undefined;
     const left = new AbortController();
     let timer: number | undefined;

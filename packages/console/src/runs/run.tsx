@@ -64,6 +64,7 @@ export function Run({ graph, id }: { graph: string; id: string }) {
                       Version: run.version !== "0.0.0" && run.version,
                       Changed: <Time at={run.at} />,
                       Time: duration(run.at - run.startedAt),
+                      "Counted from": run.since > 0 && `checkpoint ${run.since}`,
                       Steps: count(run.executions),
                       Cost: cost(run),
                     }}

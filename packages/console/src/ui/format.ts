@@ -1,6 +1,9 @@
 type Figure = number | null | undefined;
 
-const short = (value: number) => value.toLocaleString("en", { maximumSignificantDigits: 3 });
+// toLocaleString() would make a formatter for each cell of a table.
+const significant = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 });
+const tenths = new Intl.NumberFormat("en", { maximumFractionDigits: 1 });
+const short = (value: number) => significant.format(value);
 const or = (write: (value: number) => string) => (value: Figure) =>
   typeof value === "number" ? write(value) : "–";
 
@@ -13,7 +16,7 @@ function inUnits(units: Record<string, number>) {
   });
 }
 
-export const count = or((value) => value.toLocaleString("en", { maximumFractionDigits: 1 }));
+export const count = or((value) => tenths.format(value));
 /** Of milliseconds. */
 export const duration = inUnits({ ms: 1, s: 1e3, min: 6e4, h: 36e5, d: 864e5 });
 export const bytes = inUnits({ B: 1, kB: 1e3, MB: 1e6, GB: 1e9 });

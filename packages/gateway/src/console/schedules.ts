@@ -6,6 +6,7 @@ const named = z.object({ name: z.string() });
 const nameOf = ({ name }: z.output<typeof named>): string => name;
 
 export const scheduleRoutes = ({ mesh: { schedules, queues } }: Backend) => {
+  let asked = false;
   const change = (verb: "pause" | "resume" | "trigger" | "remove") =>
     write(
       named,
@@ -20,7 +21,10 @@ export const scheduleRoutes = ({ mesh: { schedules, queues } }: Backend) => {
         page: pageNumber,
       }),
       async ({ q, troubled, page }) => {
-        const rows = (await schedules.list())
+        // The first reading takes a request for each schedule. "Needs attention" asks again, once it shows all else.
+        const reading = troubled && !asked;
+        asked = true;
+        const rows = (reading ? [] : await schedules.list())
           .filter(({ problem }) => !troubled || problem)
           .filter(({ name, state, target }) =>
             [name, state, ...Object.values(target)]
@@ -37,7 +41,7 @@ export const scheduleRoutes = ({ mesh: { schedules, queues } }: Backend) => {
             next: next[0],
             last: history[0],
           }));
-        return paged(rows, page);
+        return { ...paged(rows, page), reading };
       },
     ),
     "schedules/get": read(named, ({ name }) => schedules.get(name)),

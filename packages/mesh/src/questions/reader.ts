@@ -72,7 +72,7 @@ export class QuestionReader {
       this.threads(filter, unread, onPreview),
       this.#refresh(unread),
     ]);
-    const threads = this.#promising(all, state);
+    const threads = this.#promising(all, state, part.reading ? 0 : RECENT);
     const found: { order: string; sources: Sources }[] = [];
     const consider = (id: string, askedAt: number, sources: Sources, latest = Infinity): void => {
       const closed = closedOf(sources);
@@ -84,12 +84,16 @@ export class QuestionReader {
     const { rules } = this.notes;
     for (const note of this.notes.all)
       if (note.asked) consider(note.id, note.asked.askedAt, { note, rules });
-    for (let at = 0; at < threads.length; at += AT_ONCE) {
+    for (
+      let at = 0, size = Math.min(limit + 1, AT_ONCE);
+      at < threads.length;
+      at += size, size = AT_ONCE
+    ) {
       signal?.throwIfAborted();
       const best = orderOf(threads[at]!.at, "~");
       if (found.length > limit && found.filter(({ order }) => order > best).length > limit) break;
       await Promise.all(
-        threads.slice(at, at + AT_ONCE).map(async (thread) => {
+        threads.slice(at, at + size).map(async (thread) => {
           const runs = await this.runs
             .recall(thread, state !== "open")
             .catch(passOver(unread, thread.graph));
@@ -123,10 +127,10 @@ export class QuestionReader {
         unread.add(`The questions of ${name} need runs: [${name}] in this role.`);
         return [];
       });
-    return (await Promise.all(lists)).flat();
+    return ([] as Thread[]).concat(...(await Promise.all(lists))); // flat() is slow for so many
   }
 
-  #promising(threads: readonly Thread[], state: string): Thread[] {
+  #promising(threads: readonly Thread[], state: string, recent: number): Thread[] {
     if (state === "open") return threads.filter(asks).toSorted(newestFirst);
     const noted = new Set(this.notes.all.map(({ id }) => markOf(id)));
     return threads
@@ -134,7 +138,7 @@ export class QuestionReader {
       .filter(
         (one, rank) =>
           one.lacks !== "any" &&
-          (rank < RECENT || noted.has(one.mark) || (state === "all" && asks(one))),
+          (rank < recent || noted.has(one.mark) || (state === "all" && asks(one))),
       );
   }
 

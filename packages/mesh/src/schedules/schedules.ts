@@ -106,9 +106,8 @@ export class Schedules {
   }
 
   async list(): Promise<Schedule[]> {
-    if (!(await this.#store.look())) return [];
-    const found = await this.#store.find("*.*", () => undefined);
-    const records = found.flatMap(({ record }) => record ?? []);
+    const records = (await this.#store.all()).flatMap(({ record }) => record ?? []);
+    if (records.length === 0) return [];
     return this.#standings(
       records.toSorted((a, b) => (a.name < b.name ? -1 : 1)),
       1,

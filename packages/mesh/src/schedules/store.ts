@@ -24,6 +24,7 @@ export function keyOf(schedule: Definition): string {
 /** The bucket of schedules. */
 export class ScheduleStore {
   readonly #values: KeyValueStream;
+  #known: { readonly upTo: number; readonly byKey: ReadonlyMap<string, Stored> } | undefined;
 
   constructor(buckets: Buckets) {
     this.#values = buckets.own(SCHEDULE_BUCKET, {}).stream;
@@ -43,6 +44,32 @@ export class ScheduleStore {
   async read(key: string): Promise<Stored> {
     const found = await this.#values.read(key);
     return found ? decoded(found) : { key, revision: 0, record: undefined };
+  }
+
+  /** All that this process can open. After the first time it reads only what has changed, if that is little. */
+  async all(): Promise<Stored[]> {
+    const upTo = (await this.#values.info())?.state.last_seq;
+    if (upTo === undefined) return [];
+    // A change that it cannot open is passed over only when all are read.
+    const byKey =
+      (await this.#caughtUp(upTo).catch(() => undefined)) ??
+      new Map((await this.find("*.*", () => undefined)).map((one) => [one.key, one]));
+    this.#known = { upTo, byKey };
+    return [...byKey.values()];
+  }
+
+  async #caughtUp(upTo: number): Promise<Map<string, Stored> | undefined> {
+    const known = this.#known;
+    if (!known || upTo < known.upTo || upTo - known.upTo > AT_ONCE) return undefined;
+    const byKey = new Map(known.byKey);
+    // Also beyond `upTo`: a later write may have replaced one before it.
+    for (let at = known.upTo, left = 2 * AT_ONCE; left > 0; left--) {
+      const next = await this.#values.next(at + 1);
+      if (!next) return byKey;
+      byKey.set(next.key, decoded(next));
+      at = next.revision;
+    }
+    return undefined;
   }
 
   /** @param sealed hears of a record that this process cannot open. Default: that is an error. */

@@ -39,7 +39,7 @@ export class RunList {
     const graphs = await this.#fresh(names.filter((name) => (graph ?? name) === name));
     const text = q?.trim().toLowerCase();
     const counts: Record<string, number> = {};
-    const found = runsOf(graphs).filter(({ summary }) => {
+    const found = runsOf(graphs, ({ summary }) => {
       if (text && !summary.thread.toLowerCase().includes(text)) return false;
       const own = stateOf(summary);
       counts[own] = (counts[own] ?? 0) + 1;
@@ -64,7 +64,8 @@ export class RunList {
     const graphs = await this.#fresh(await this.#names());
     // "None" would be a wrong answer.
     if (graphs[0]?.problem && graphs.every(({ problem }) => problem)) throw graphs[0].problem;
-    const moving = runsOf(graphs).filter(
+    const moving = runsOf(
+      graphs,
       ({ summary: { state } }) => state === "busy" || typeof state === "object",
     );
     await this.#examine(moving.toSorted((a, b) => a.lookedAt - b.lookedAt));
@@ -128,8 +129,8 @@ export class RunList {
 }
 
 /** Newest first. */
-function runsOf(graphs: readonly GraphRuns[]): ListedRun[] {
-  const runs = graphs.flatMap((one) => Array.from(one.runs.values()));
+function runsOf(graphs: readonly GraphRuns[], wanted: (run: ListedRun) => boolean): ListedRun[] {
+  const runs = graphs.flatMap((one) => Array.from(one.runs.values()).filter(wanted));
   return runs.toSorted((a, b) => b.summary.at - a.summary.at);
 }
 

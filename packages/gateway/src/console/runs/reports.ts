@@ -12,7 +12,7 @@ export interface RunAddress {
 }
 
 /** Of a longer thread, the last so many records are shown at a time, or some more. */
-const WINDOW = 12_000;
+const WINDOW = 2_000;
 const HOST_MS = 5_000;
 
 /** Reads the runs that tabs look at, and again only when they have changed. */
