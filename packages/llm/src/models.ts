@@ -94,6 +94,7 @@ class OpenModels implements Models {
   readonly #limits = new Map<Deployment, RateLimit>();
   readonly #health: Health;
   readonly #budgets: Budgets;
+  readonly #log: Log;
   readonly #usage: UsageLedger;
   readonly #calls: CallLog | undefined;
   readonly #refusals: Refusals;
@@ -141,6 +142,7 @@ class OpenModels implements Models {
       breaker.onChange((state) => metrics.breaker(id, state));
     }
     for (const text of idleBudgets(options.budgets ?? {})) log.warn({}, text);
+    this.#log = log;
     const member = newMember(fleet);
     this.#health = new Health(fleet, this.#deployments, log, member);
     this.#budgets = new Budgets(
@@ -241,7 +243,7 @@ class OpenModels implements Models {
     for (const deployment of this.#deployments) deployment.dispose();
     await Promise.allSettled([
       this.#cache.settle(),
-      this.#budgets.close(),
+      this.#budgets.close(this.#log),
       this.#usage.flush(),
       this.#calls?.flush(),
       this.#health.close(),

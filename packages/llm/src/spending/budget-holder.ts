@@ -48,6 +48,7 @@ export class BudgetHolder {
   readonly #settings: BudgetSettings;
   readonly #client: string;
   #holder: string;
+  #recorded = NOTHING;
   #generation = 0;
   #limited = { nanoUsd: true, tokens: true };
   #granted = NOTHING;
@@ -105,6 +106,11 @@ export class BudgetHolder {
     this.#dirty = true;
     // A write in flight may not hold this yet; the next one does. The answer goes to the caller first.
     return (this.#flushing ?? nextTurn()).then(() => this.#flush());
+  }
+
+  /** What is spent, and the broker has not confirmed. */
+  get unrecorded(): Amount {
+    return minus(this.#spent, this.#recorded);
   }
 
   /** Records everything and gives the rest of the grant back. Rejects if the broker stays away: then that stays blocked. */
@@ -231,6 +237,7 @@ export class BudgetHolder {
       };
       try {
         this.#revision = await this.#bucket.put(key, { spent, sealed: false }, { revision });
+        this.#recorded = spent;
         if (!fitsIn(this.#committed(), this.#granted)) await this.#inTurn(() => this.#catchUp());
         else if (this.#hasNews) this.#inTurn(() => this.#tell()).catch(() => undefined); // told with the next change
       } catch (error) {
@@ -273,6 +280,7 @@ export class BudgetHolder {
     this.#spent = minus(this.#spent, said);
     this.#dirty ||= this.#spent.nanoUsd > 0 || this.#spent.tokens > 0;
     this.#generation++;
+    this.#recorded = NOTHING;
     this.#holder = `${this.#client}.${this.#generation}`;
     this.#revision = 0;
     this.#listed = false;

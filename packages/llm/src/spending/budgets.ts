@@ -1,4 +1,5 @@
 import { isMeshError, type ErrorCode } from "@plexus/core";
+import type { Log } from "../base/log.ts";
 import type { Allowance } from "../base/allowance.ts";
 import {
   NOTHING,
@@ -155,8 +156,8 @@ export class Budgets {
   }
 
   /** Records what was spent and gives back what was not. */
-  async close(): Promise<void> {
-    await Promise.allSettled([...this.#holders.values()].map((holder) => holder.close()));
+  async close(log = this.#fleet.log): Promise<void> {
+    await Promise.all([...this.#holders].map(([name, holder]) => closeOrTell(name, holder, log)));
     await Promise.all(this.#leaving);
   }
 
@@ -202,10 +203,9 @@ export class Budgets {
       if (holder.busy) continue;
       this.#holders.delete(name);
       this.#left++;
-      const leaving = holder
-        .close()
-        .catch(() => undefined) // what it was granted stays blocked
-        .finally(() => this.#leaving.delete(leaving));
+      const leaving = closeOrTell(name, holder, this.#fleet.log).finally(() =>
+        this.#leaving.delete(leaving),
+      );
       this.#leaving.add(leaving);
     }
   }
@@ -295,4 +295,19 @@ async function change(
       if (!isMeshError(error, "CONFLICT")) throw error;
     }
   }
+}
+
+async function closeOrTell(
+  budget: string,
+  holder: BudgetHolder,
+  log: Log | undefined,
+): Promise<void> {
+  await holder.close().catch((err: unknown) => {
+    const { tokens, nanoUsd: nano } = holder.unrecorded;
+    const usd = nano / 1e9;
+    log?.warn(
+      { err, budget, tokens, usd },
+      `budget ${budget} may lack charges of ${tokens} tokens and $${usd}. What this process has set aside stays blocked; if you release it, lower the limit by that much`,
+    );
+  });
 }

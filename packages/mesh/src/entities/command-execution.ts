@@ -12,6 +12,7 @@ import {
   toMeshError,
   type RecordedEvent,
 } from "@plexus/core";
+import { isRefusal } from "../runtime/retry-until-decided.ts";
 import type { ActiveKey } from "./active-key.ts";
 import { nowMs } from "../base/clock.ts";
 import { CommandScope, type EntityContext } from "./command-scope.ts";
@@ -30,11 +31,14 @@ export interface ExecutionSite extends HostedPartition {
   readonly handlers: ReadonlyMap<string, CommandHandler>;
   /** Fires, for the reason that the partition has moved, when what has not begun is not to begin any more. */
   readonly stopping: AbortSignal;
+  /** A durable command has run, and the broker refuses its record. */
+  unrecorded: { readonly key: string; readonly refusal: MeshError } | undefined;
 }
 
 const RETRY = resolveRetry();
 const HALTED_PAUSE_MS = 500;
 const LEAVING_PAUSE_MS = 250;
+const REFUSED_PAUSE_MS = 500;
 const HUNG_MS = 500; // a handler that has had less time until its caller's deadline does not hang
 const DEADLINE_LAG_MS = 100; // a caller that gives up tells so a little before its deadline passes here
 
@@ -80,7 +84,8 @@ export async function executeOnce(
     const again = failed && outcome.error.retryable && sequence !== undefined;
     const halted = again && outcome.error.code === "HALTED"; // what it has called: that was no attempt
     if (!again || (attempt >= RETRY.attempts && !halted)) {
-      return record(active, scope, arrived, outcome);
+      const once = () => record(active, scope, arrived, outcome);
+      return sequence === undefined ? once() : untilTaken(site, active.key, once);
     }
     if (halted) attempt--;
     const pause = halted ? HALTED_PAUSE_MS : backoffMs(RETRY.backoff, attempt, Math.random);
@@ -131,6 +136,33 @@ async function handle(
   }
 }
 
+/** A durable command was accepted, so it waits for room or permission. Its handler does not run again. */
+async function untilTaken(
+  site: ExecutionSite,
+  key: string,
+  write: () => Promise<Outcome>,
+): Promise<Outcome> {
+  const { entity, partition, log, stopping } = site;
+  try {
+    for (;;) {
+      try {
+        return await write();
+      } catch (err) {
+        if (!isRefusal(err)) throw err;
+        if (!site.unrecorded)
+          log.error(
+            { err, entity, partition },
+            "durable commands wait: the broker refuses to record one",
+          );
+        site.unrecorded = { key, refusal: err };
+      }
+      await sleep(REFUSED_PAUSE_MS, stopping);
+    }
+  } finally {
+    site.unrecorded = undefined;
+  }
+}
+
 async function record(
   active: ActiveKey,
   scope: CommandScope,
@@ -145,7 +177,8 @@ async function record(
     else await append(active, arrived, scope.state, scope.events, outcome);
     return outcome;
   } catch (cause) {
-    if (isMoved(cause) || isMeshError(cause, "FORGOTTEN")) throw cause;
+    if (isMoved(cause) || isMeshError(cause, "FORGOTTEN") || (durable && isRefusal(cause)))
+      throw cause;
     const { code, message } = toMeshError(cause); // it cannot travel, or is too large: nothing is recorded
     const error = new MeshError(code, `It cannot be recorded: ${message}`);
     return durable ? recordFailure(active, arrived, error) : { error: error.toJSON() };

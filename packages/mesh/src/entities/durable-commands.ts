@@ -11,6 +11,7 @@ import { isMoved } from "../partitions/partition-log.ts";
 import { readEnvelope } from "../runtime/stored-envelope.ts";
 import type { Execution } from "../partitions/in-flight.ts";
 import { isEncrypted } from "../base/personal-key.ts";
+import { isRefusal } from "../runtime/retry-until-decided.ts";
 
 /** The partition whose durable commands are executed. */
 export interface LaneSite extends ExecutionSite {
@@ -26,6 +27,7 @@ interface Waiting {
 }
 
 const MAX_TRIES = 10; // owners that may vanish over one durable command
+const REFUSED_PAUSE_MS = 500;
 const SETTLE_AFTER = 64;
 const LOST_AFTER_MS = 2_000;
 
@@ -152,6 +154,10 @@ export class DurableCommands {
     } catch (error) {
       if (isMoved(error) || this.#site.stopping.aborted) throw error;
       if (isMeshError(error, "FORGOTTEN")) return journal.pass(sequence);
+      if (isRefusal(error)) {
+        await sleep(REFUSED_PAUSE_MS); // it stays stored, and the partition opens again
+        throw error;
+      }
       // Its key cannot be loaded, for example. That is how it ends, or it would hold up all others for ever.
       const { code, message } = toMeshError(error);
       const { forgettable } = home.contract;

@@ -1,6 +1,7 @@
+import { MeshError } from "@plexus/core";
 import { ActiveKeys } from "./active-keys.ts";
 import { nowMs } from "../base/clock.ts";
-import { executeOnce, type CommandHandler } from "./command-execution.ts";
+import { executeOnce, type ExecutionSite, type CommandHandler } from "./command-execution.ts";
 import { HostedPartition, type Arrived } from "../partitions/hosted-partition.ts";
 import { DurableCommands, type LaneSite } from "./durable-commands.ts";
 import { executionOf } from "../partitions/command.ts";
@@ -14,6 +15,7 @@ const SWEEP_MS = 1_000;
 /** One partition while this process owns it: its log, the keys in memory, what runs and what waits. */
 export class EntityPartition extends HostedPartition implements LaneSite {
   readonly handlers: ReadonlyMap<string, CommandHandler>;
+  unrecorded: ExecutionSite["unrecorded"];
   readonly keys: ActiveKeys;
   readonly #stopping = new AbortController();
   #lane: DurableCommands | undefined;
@@ -50,6 +52,12 @@ export class EntityPartition extends HostedPartition implements LaneSite {
     const question = command.input === undefined;
     const halted = question ? undefined : this.halts.refusal(this.entity, arrived.name);
     if (halted) throw halted;
+    const { unrecorded } = this;
+    if (unrecorded && (key === unrecorded.key || command.after > this.journal.cursor)) {
+      const { code, message, details } = unrecorded.refusal;
+      const text = `Commands of ${this.entity} wait, and may still be executed. ${message} Then ask again with the same id.`;
+      throw new MeshError(code, text, { details });
+    }
     return this.underway.request(
       key,
       executionOf(command),

@@ -1,4 +1,5 @@
 import { MeshError, isMeshError, type Duration } from "@plexus/core";
+import { isRefusal } from "../runtime/retry-until-decided.ts";
 import { nowMs } from "../base/clock.ts";
 import { decodeRecord, encodeRecord, type LeaseRecord } from "./record.ts";
 import { heldUntilMs, renewalMs, writeTimeoutMs } from "./expiry.ts";
@@ -128,8 +129,7 @@ export class HeldLease implements Lease {
       this.#hindrance = "";
       dueMs = renewalMs(sentMs, ttlMs);
     } catch (error) {
-      if (isMeshError(error, "LIMIT_EXCEEDED") || isMeshError(error, "UNAUTHORIZED"))
-        this.#hindrance = `. ${error.message.replace(/\.$/, "")}`;
+      if (isRefusal(error)) this.#hindrance = `. ${error.message.replace(/\.$/, "")}`;
       this.#home.log.debug({ err: error, lease: this.name }, "lease not renewed, trying again");
       if (isMeshError(error, "CONFLICT")) await this.#whoHasIt();
     }

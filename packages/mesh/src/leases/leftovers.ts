@@ -2,6 +2,7 @@ import { setTimeout as pause } from "node:timers/promises";
 import { isMeshError, settledWithin, sleep } from "@plexus/core";
 import type { Logger } from "../base/log.ts";
 import type { LeaseStore } from "../nats/stores/lease-store.ts";
+import { isRefusal } from "../runtime/retry-until-decided.ts";
 import { writeTimeoutMs } from "./expiry.ts";
 import { FREE, decodeRecord, type LeaseRecord } from "./record.ts";
 
@@ -65,7 +66,12 @@ export class Leftovers {
       await this.#store.write(key, FREE, revision, writeTimeoutMs(record.ttlMs));
       return true;
     } catch (error) {
-      this.#log.debug({ err: error, lease: key }, "lease not released yet");
+      if (isRefusal(error))
+        this.#log.warn(
+          { err: error, lease: key },
+          "a lease or lock is not released: others wait until it expires",
+        );
+      else this.#log.debug({ err: error, lease: key }, "lease not released yet");
       if (!isMeshError(error, "CONFLICT")) return !isMeshError(error, "NOT_CONNECTED");
     }
     const found = await this.#store.read(key).catch(() => "unknown" as const);

@@ -63,7 +63,7 @@ export async function remade(reopen: () => Promise<unknown>): Promise<void> {
 }
 
 /** True if the broker refuses it until an operator changes a limit or a permission. */
-function isRefusal(error: unknown): error is MeshError {
+export function isRefusal(error: unknown): error is MeshError {
   return isMeshError(error, "LIMIT_EXCEEDED") || isMeshError(error, "UNAUTHORIZED");
 }
 

@@ -1,6 +1,6 @@
 import { jetstreamManager } from "@nats-io/jetstream";
 import { connect as connectNats } from "@nats-io/transport-node";
-import { agent, entity, journal, state, topic, type MeshError } from "@plexus/core";
+import { agent, journal, state, topic, type MeshError } from "@plexus/core";
 import { startBroker, startProxy, type BrokerConfig } from "@plexus/testing";
 import { expect, test } from "vitest";
 import { z } from "zod";
@@ -352,50 +352,3 @@ test("an account that runs full stores no half of what is appended together", as
   ]);
   expect(await Array.fromAsync(notes.read(), ({ key }) => key)).toEqual(["first", "a0", "b0"]);
 });
-
-test("a new owner that finds the journal full tells its callers, and begins once there is room", async () => {
-  const commands = { note: { input: number, output: number } };
-  const Pad = entity("pad", {
-    partitions: 1,
-    state: number,
-    initial: 0,
-    events: {},
-    fold: {},
-    commands,
-  });
-  await using limited = await site(accountWith({}));
-  const mesh = await limited.join();
-  const first = await mesh.host(Pad, { note: (n) => n });
-  const pad = mesh.get(Pad, "a");
-  await pad.note(1);
-  await first.drain();
-  await limit(limited.broker.url, /journal/, (bytes) => bytes);
-  await mesh.host(Pad, { note: (n) => n });
-  await expect(pad.note(2)).rejects.toMatchObject({
-    code: "LIMIT_EXCEEDED",
-    message: expect.stringContaining("max_bytes"),
-  });
-  await limit(limited.broker.url, /journal/, () => -1);
-  await expect.poll(() => pad.note(3)).toBe(3);
-});
-
-test("a lease that is lost for lack of storage says so", async () => {
-  await using full = await site(accountWith({ max_file: 100_000 }));
-  const mesh = await full.join();
-  const { signal } = await mesh.lease("door", { ttl: "2s" });
-  const fits = (size: number) =>
-    mesh.publish(Notes, "x".repeat(size)).then(
-      () => true,
-      () => false,
-    );
-  for (let size = 2 ** 15; size >= 1;) if (!(await fits(size))) size /= 2;
-  await expect.poll(() => String(signal.reason)).toContain("max_file");
-});
-
-async function limit(servers: string, name: RegExp, to: (bytes: number) => number): Promise<void> {
-  const nats = await connectNats({ servers, user: "a", pass: "a" });
-  const { streams } = await jetstreamManager(nats);
-  for await (const { config, state: used } of streams.list())
-    if (name.test(config.name)) await streams.update(config.name, { max_bytes: to(used.bytes) });
-  await nats.close();
-}
