@@ -142,12 +142,15 @@ test("calls of tools that come with one id get one each", async () => {
   ]);
 });
 
-test("an object is read behind a model's thoughts", async () => {
-  const llm = await answering({ kind: "reply", text: '<think>{hm}</think>\n{"n":2}' });
-  expect(
-    (await llm.object("a", { prompt: "Hello", schema: z.object({ n: z.number() }) })).object,
-  ).toEqual({ n: 2 });
-});
+test.each(["<think>", "Well, "])(
+  "an object is read behind thoughts that begin with %j",
+  async (begin) => {
+    const llm = await answering({ kind: "reply", text: `${begin}{hm}</think>\n{"n":2}` });
+    expect(
+      (await llm.object("a", { prompt: "Hello", schema: z.object({ n: z.number() }) })).object,
+    ).toEqual({ n: 2 });
+  },
+);
 
 test("a whole number that JavaScript would change is refused", async () => {
   const ask = { prompt: "Hello", schema: z.object({ n: z.number() }) };

@@ -68,7 +68,8 @@ export function readAnswer({ schema }: ModelRequest, text: string): string {
 
 /** Reads JSON. Models like to put it into a code fence, or behind their thoughts: that is taken off. */
 export function parseAnswer(text: string): unknown {
-  const said = text.replace(/^\s*<think>.*?<\/think>/s, "");
+  // A chat template may have written the opening tag.
+  const said = text.replace(/^\s*[^\s{["`].*?<\/think>/s, "");
   return JSON.parse(said.replace(/^\s*```(?:json)?\s*|\s*```\s*$/g, ""));
 }
 

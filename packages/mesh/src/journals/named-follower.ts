@@ -1,4 +1,5 @@
 import { MeshError, isMeshError, onAbort } from "@plexus/core";
+import { isRefusal } from "../runtime/retry-until-decided.ts";
 import type { Election, Leadership } from "../leases/election.ts";
 import type { Follower, JournalSubscription, Position } from "./follower.ts";
 import { StoredPosition } from "./position.ts";
@@ -16,11 +17,13 @@ export interface NamedSite {
   follow(after: Position, handled: (position: Position) => void): Promise<Follower>;
 }
 
+const BEGIN_MS = 1_500;
 const TTL = "5s"; // for so long nothing happens when the one who did has died
 
 /** A subscription that goes on where it stopped, whichever process stops: of all processes that follow by its name one does so at a time. */
 export class NamedFollower implements JournalSubscription {
   readonly #site: NamedSite;
+  readonly #begun = milestone();
   readonly #caughtUp = milestone();
   readonly #ended = milestone();
   readonly caughtUp = this.#caughtUp.promise;
@@ -46,6 +49,27 @@ export class NamedFollower implements JournalSubscription {
       ttl: TTL,
       onElected: (leadership) => this.#lead(leadership),
     });
+    await this.#awaitBeginning(this.#election);
+  }
+
+  /** Rejects if this process is elected at once, and the broker does not let it read. */
+  async #awaitBeginning(election: Election): Promise<void> {
+    const { client } = this.#site.home.services.runtime;
+    const look = (): void => {
+      if (election.leader && election.leader.holder !== client) this.#begun.resolve();
+    };
+    const unwatch = election.watch(look);
+    const timer = setTimeout(this.#begun.resolve, BEGIN_MS);
+    look();
+    try {
+      await this.#begun.promise;
+    } catch (error) {
+      await this.stop();
+      throw error;
+    } finally {
+      unwatch();
+      clearTimeout(timer);
+    }
   }
 
   stop(): Promise<void> {
@@ -88,6 +112,7 @@ export class NamedFollower implements JournalSubscription {
           end();
         });
       });
+      this.#begun.resolve();
       follower.caughtUp.then(this.#caughtUp.resolve, () => undefined);
       try {
         await Promise.race([over, follower.ended]);
@@ -99,6 +124,7 @@ export class NamedFollower implements JournalSubscription {
         await stored.settled();
       }
     } catch (error) {
+      if (isRefusal(error)) this.#begun.reject(error);
       if (!isMeshError(error, "FENCED")) throw error; // logged by the process that elects, who stands again
     }
   }

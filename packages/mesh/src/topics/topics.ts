@@ -28,13 +28,15 @@ export class Topics {
   readonly #status: TopicStatus;
   /** One for each name, whatever contracts of it there are: so what the process publishes has one order. */
   readonly #writers = new Map<string, TopicWriter>();
+  /** What the contract of each name that was used last says. */
+  readonly #declared = new Map<string, Topic["durable"]>();
   /** Those that acknowledge what they handle. */
   readonly #subscribers = new Set<NamedSubscriber>();
 
   constructor(runtime: Runtime) {
     const { link, subjects, client } = runtime;
     const js = new JetStream(link, `${subjects.inbox(client)}.evtjs`);
-    const store = new TopicStore(link, subjects);
+    const store = new TopicStore(link, subjects, (text) => runtime.log.warn({}, text));
     this.#services = new StoreClient(runtime, js, store, {
       reopen: async () => store.forget(),
       patienceMs: PATIENCE_MS,
@@ -51,13 +53,7 @@ export class Topics {
       writer = new TopicWriter(this.#services, contract);
       this.#writers.set(key, writer);
     }
-    const { keepMs } = writer.topic.durable!;
-    if (keepMs !== durable!.keepMs) {
-      this.#services.runtime.log.warn(
-        { topic: name, keepMs },
-        "two contracts of a topic differ in keep: the first one counts",
-      );
-    }
+    this.#declare(contract);
     return new DurablePublisher(this.#services, contract, writer);
   }
 
@@ -73,6 +69,7 @@ export class Topics {
         `Topic ${contract.name} is not declared durable: a subscription can have no "name" and no "from".`,
       );
     }
+    this.#declare(contract);
     if (!isNamed(options)) {
       const replay: Replay = new Replay(this.#services, contract, handler, options, () =>
         onEnd(replay),
@@ -94,6 +91,7 @@ export class Topics {
     contract: Topic,
     where: Readonly<Record<string, string | number | undefined>>,
   ): Promise<StoredEventValue | undefined> {
+    this.#declare(contract);
     const { runtime, store, js } = this.#services;
     const subject = runtime.subjects.event(topicPattern(contract, where));
     const found = await this.#services.retryUntilDecided(async () => {
@@ -152,6 +150,21 @@ export class Topics {
     this.#services.close();
     for (const writer of this.#writers.values()) writer.close();
     this.#services.js.close();
+  }
+
+  /** A connection sets up each stream once, so a second contract changes nothing. */
+  #declare({ name, durable }: Topic): void {
+    const before = this.#declared.get(name);
+    this.#declared.set(name, durable);
+    if (
+      before &&
+      durable &&
+      (["keepMs", "maxBytes", "dedupeMs"] as const).some((one) => before[one] !== durable[one])
+    )
+      this.#services.runtime.log.warn(
+        { topic: name },
+        `two contracts of topic ${name} differ in keep, maxBytes or dedupe: the first one counts`,
+      );
   }
 
   /** Asks again when a cluster that has just lost a node does not answer, but not without a connection. */

@@ -1,4 +1,4 @@
-import { MeshError } from "@plexus/core";
+import { isMeshError, MeshError } from "@plexus/core";
 import { brokerTime } from "./broker-time.ts";
 import { apiError, isNoMessage } from "./error.ts";
 import type { Link } from "../connection/link.ts";
@@ -97,6 +97,22 @@ export class JetStream {
    */
   async publishBatch(id: string, messages: readonly Outgoing[]): Promise<number> {
     await this.#requests.room();
+    // Only the last message is a request. Without one before it, the broker calls the batch incomplete, which may pass.
+    let denied: MeshError | undefined;
+    const ignore = this.#link.refusals.listen((to, error) => {
+      if (messages.some(({ subject }) => subject === to)) denied = error;
+      return denied === error;
+    });
+    try {
+      return await this.#sendBatch(id, messages);
+    } catch (error) {
+      throw denied && !isMeshError(error, "TIMEOUT") ? denied : error;
+    } finally {
+      ignore();
+    }
+  }
+
+  async #sendBatch(id: string, messages: readonly Outgoing[]): Promise<number> {
     const last = messages.length - 1;
     let bytes = 0;
     const { onStoring } = this.#link;

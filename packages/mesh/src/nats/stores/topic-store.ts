@@ -39,8 +39,11 @@ export class TopicStore extends CursorStore {
   readonly #partitions = new Map<string, number>();
   readonly #dedupeMs = new Map<string, number>();
 
-  constructor(link: Link, subjects: Subjects) {
+  readonly #warn: (text: string) => void;
+
+  constructor(link: Link, subjects: Subjects, warn: (text: string) => void = () => undefined) {
     super(link);
+    this.#warn = warn;
     this.#link = link;
     this.#subjects = subjects;
   }
@@ -180,7 +183,7 @@ export class TopicStore extends CursorStore {
     const wanted = sized ? limits : others;
     const names = Object.keys(wanted) as (keyof typeof limits)[];
     if (names.some((limit) => info.config[limit] !== limits[limit])) {
-      await this.#change(stream, wanted, info.config.max_age);
+      await this.#change(stream, wanted, info.config);
     }
   }
 
@@ -188,7 +191,7 @@ export class TopicStore extends CursorStore {
   async #change(
     stream: string,
     limits: Partial<StreamConfig> & { max_age: number },
-    keptNs: number,
+    { max_age: keptNs, max_bytes: bytes, duplicate_window: dedupeNs }: StreamConfig,
   ): Promise<void> {
     const { max_age } = limits;
     for (const change of [limits, { max_age }]) {
@@ -197,6 +200,25 @@ export class TopicStore extends CursorStore {
         await this.streams.update(stream, change);
         return;
       } catch (error) {
+        if (
+          change === limits &&
+          (isMeshError(error, "UNAUTHORIZED") || isMeshError(error, "LIMIT_EXCEEDED"))
+        ) {
+          const less = [
+            bytes > 0 &&
+              bytes < (limits.max_bytes ?? 0) &&
+              `drops the oldest events beyond ${bytes} bytes`,
+            dedupeNs < limits.duplicate_window! && `remembers ids for only ${dedupeNs / 1e9} s`,
+            error.code === "UNAUTHORIZED" &&
+              keptNs > max_age &&
+              max_age > 0 &&
+              `keeps events for ${keptNs / 1e9} s`,
+          ].filter(Boolean);
+          if (less.length > 0)
+            this.#warn(
+              `stream ${stream} ${less.join(" and ")}, against its topic's contract. ${error.message}`,
+            );
+        }
         if (isMeshError(error, "UNAUTHORIZED")) {
           if (keptNs === 0 || (max_age > 0 && keptNs >= max_age)) return;
           const text = `Stream ${stream} keeps events for ${keptNs / 1e9} s, less than its topic's keep, and this user may not change that. ${error.message}`;
