@@ -33,6 +33,11 @@ async function site(max_file = 1e9) {
     one.close(),
   );
   const { streams } = await jetstreamManager(nats);
+  const fits = (size: number) =>
+    mesh.publish(Notes, "x".repeat(size)).then(
+      () => true,
+      () => false,
+    );
   return {
     mesh,
     logged,
@@ -42,11 +47,6 @@ async function site(max_file = 1e9) {
       await streams.update("plexus-journal", { max_bytes: state.bytes + bytes });
     },
     async fillAccount() {
-      const fits = (size: number) =>
-        mesh.publish(Notes, "x".repeat(size)).then(
-          () => true,
-          () => false,
-        );
       for (let size = 2 ** 15; size >= 1;) if (!(await fits(size))) size /= 2;
     },
     [Symbol.asyncDispose]: () => stack.disposeAsync(),
