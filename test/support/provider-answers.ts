@@ -266,6 +266,7 @@ export const PROVIDER_ANSWERS: readonly ProviderAnswer[] = [
       },
     },
   ],
+  ["groq", 400, "credit", openAi("Access is blocked", "blocked_api_access")],
   ["groq", 400, "missing", openAi("The model `x` has been decommissioned", "model_decommissioned")],
   [
     "groq",

@@ -181,7 +181,7 @@ export {
   renew,
   settle,
 } from "./deprecated.ts";
-export { runningHandler } from "./base/running-handler.ts";
+export { runningHandler, type ModelBudgets } from "./base/running-handler.ts";
 export { tracedTool } from "./base/traced-tool.ts";
 export {
   inSpan,

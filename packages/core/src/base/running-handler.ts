@@ -1,5 +1,16 @@
+/** What the requests behind some work allow it for models. Unlike counts and times, it outlasts waits and processes. */
+export type ModelBudgets = readonly {
+  readonly id: string;
+  readonly usd?: number;
+  readonly tokens?: number;
+}[];
+
 /** What packages that do not import the mesh may ask about the handler that is running. The mesh supplies the answers. */
 export const runningHandler = {
   /** True if its request limits the money or the tokens for models. */
   hasModelBudget: (): boolean => false,
+  /** Those limits, to be recorded with work that outlives the handler. */
+  modelBudgets: (): ModelBudgets => [],
+  /** Continues such work within them. */
+  within: <T>(_budgets: ModelBudgets, work: () => T): T => work(),
 };

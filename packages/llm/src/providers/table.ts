@@ -161,6 +161,7 @@ export const PROVIDERS: readonly ProviderFamily[] = [
     models: [[/gpt-oss/, { strictSchema: true }]],
     codes: {
       auth: ["organization_restricted"],
+      credit: ["blocked_api_access"], // "Spend Limits" (https://console.groq.com/docs/spend-limits)
       missing: ["model_decommissioned", "model_terms_required"],
       unusable: ["json_validate_failed", "tool_use_failed"],
       server: ["capacity_exceeded"],

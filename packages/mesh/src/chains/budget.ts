@@ -1,7 +1,18 @@
-import { MeshError, quote, readLineage, runningHandler, toMs, type Limits } from "@plexus/core";
+import {
+  MeshError,
+  bothLimits,
+  packLineage,
+  quote,
+  readLineage,
+  runningHandler,
+  toMs,
+  type Limits,
+  type Lineage,
+} from "@plexus/core";
 import type { Budget } from "../runtime/message-chains.ts";
 import { nowUs } from "../base/clock.ts";
-import { currentScope, type Scope } from "../runtime/handler-context.ts";
+import type { Logger } from "../base/log.ts";
+import { Scope, currentScope, runInScope } from "../runtime/handler-context.ts";
 import { newId } from "../runtime/runtime.ts";
 
 /** What the budget of one request allows for models. */
@@ -15,6 +26,39 @@ export interface Allowance {
 }
 
 runningHandler.hasModelBudget = () => allowancesOf(currentScope()).length > 0;
+runningHandler.modelBudgets = () =>
+  allowancesOf(currentScope()).map(({ chain: _chain, ...budget }) => budget);
+runningHandler.within = (budgets, work) => {
+  const outer = currentScope();
+  const held = new Set(allowancesOf(outer).map(({ id }) => id));
+  const accounts = budgets.filter(({ id }) => !held.has(id));
+  // A handler that continues the work itself bounds it by its own request.
+  if (accounts.length === 0 || outer?.ended === false) return work();
+  const {
+    id = newId(),
+    sender = "",
+    principal,
+    lineage: given = 0,
+    traceparent: trace,
+  } = outer ?? {};
+  const before: Lineage =
+    typeof given === "number" ? { hops: given, trail: [] } : readLineage(given);
+  const lineage = packLineage({ ...before, limits: bothLimits(before.limits, { accounts }) });
+  const scope = new Scope({ id, sender, principal, trace, lineage, depth: 0 }, Infinity, NO_LOG);
+  scope.ended = true;
+  scope.agent = outer?.agent;
+  return runInScope(scope, work);
+};
+
+const nothing = (): void => undefined;
+/** For a scope that no handler gets as its context. */
+const NO_LOG: Logger = {
+  debug: nothing,
+  info: nothing,
+  warn: nothing,
+  error: nothing,
+  child: () => NO_LOG,
+};
 
 const KNOWN = new Set(["hops", "calls", "usd", "tokens", "time"]);
 

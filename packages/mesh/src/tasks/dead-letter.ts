@@ -2,6 +2,9 @@ import {
   DEFAULT_TENANT,
   decodePayload,
   encodePayload,
+  packLineage,
+  readLineage,
+  type Envelope,
   unescapeKey,
   sharedForm,
 } from "@plexus/core";
@@ -137,7 +140,23 @@ export function firstAttempt(letter: StoredMessage): Uint8Array {
   const { contentType } = envelope;
   const late = envelope.deadline !== undefined && envelope.deadline <= Date.now() * 1_000;
   const deadline = late ? undefined : envelope.deadline;
-  return envelopeBytes({ ...taskFields(envelope), contentType, deadline, seq: 1 });
+  return envelopeBytes({
+    ...taskFields(envelope),
+    contentType,
+    deadline,
+    lineage: modelBudgetsOf(envelope),
+    seq: 1,
+  });
+}
+
+/** Money and tokens stay limited. The request's time is over, and the process that counted its calls may be gone. */
+function modelBudgetsOf({ lineage }: Envelope): Uint8Array | undefined {
+  if (typeof lineage !== "object") return undefined;
+  const { trail, limits } = readLineage(lineage);
+  const accounts = (limits?.accounts ?? []).flatMap(({ id, usd, tokens }) =>
+    (usd ?? tokens) === undefined ? [] : { id, usd, tokens },
+  );
+  return accounts.length === 0 ? undefined : packLineage({ hops: 0, trail, limits: { accounts } });
 }
 
 /** A task that takes the place of a letter's, with another input. One about a person is encrypted as that was. */
@@ -152,7 +171,7 @@ export async function successorOf(
   const id = keyedId(agent, capability, `\n${failed}\n${at}`); // the same when a retry is repeated
   const payload = key ? key.encryptValue(input) : encodePayload(input);
   const fields = { ...taskFields(task), id, parents: [failed], sentAt: nowUs(), payload, seq: 1 };
-  return { id, bytes: Uint8Array.from(envelopeBytes(fields)) };
+  return { id, bytes: Uint8Array.from(envelopeBytes({ ...fields, lineage: task.lineage })) };
 }
 
 /** Headers that a copy of it needs, as far as it has them. */

@@ -136,11 +136,13 @@ export class Machine {
     }
   }
 
-  #start({ run: id, writes, goto, breakpoints, input: print, trace }: On<"start">): boolean {
+  #start(event: On<"start">): boolean {
+    const { run: id, writes, goto, breakpoints, input: print, trace, budgets } = event;
     const { run } = this;
     if (!isOver(run)) return false;
     renewRun(run, id, breakpoints);
     if (trace !== undefined) run.trace = { run: id, parent: trace };
+    if (budgets !== undefined) run.spending = { run: id, budgets };
     if (print !== undefined) run.input = { run: id, print };
     this.#guard(() => {
       mergeStep(this.plan, run, [{ from: "the input", writes }]);

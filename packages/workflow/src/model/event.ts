@@ -1,4 +1,4 @@
-import type { WireError } from "@plexus/core";
+import type { ModelBudgets, WireError } from "@plexus/core";
 import type { RecordedGraph } from "./recorded-graph.ts";
 import type { Breakpoints, RunState, Target, TaskResult, Wait, Writes } from "./run.ts";
 
@@ -29,6 +29,7 @@ export type RunEvent = (
       readonly input?: string;
       /** The traceparent of what has begun it, if that trace is recorded. */
       readonly trace?: string;
+      readonly budgets?: ModelBudgets;
     }
   | {
       readonly type: "done";

@@ -1,4 +1,4 @@
-import type { WireError } from "@plexus/core";
+import type { ModelBudgets, WireError } from "@plexus/core";
 
 /** Updates by channel, checked by the channels' schemas. */
 export type Writes = Readonly<Record<string, unknown>>;
@@ -161,6 +161,8 @@ export interface RunState {
   input?: { readonly run: string; readonly print: string };
   /** The traceparent below which the steps of that run are recorded. */
   trace?: { readonly run: string; readonly parent: string };
+  /** Of the request that has begun that run. */
+  spending?: { readonly run: string; readonly budgets: ModelBudgets };
   /** At a breakpoint: the open step has not begun. */
   paused?: true;
 }

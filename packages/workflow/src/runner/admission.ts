@@ -1,4 +1,4 @@
-import { fingerprint, raceSignal, tracing } from "@plexus/core";
+import { fingerprint, raceSignal, runningHandler, tracing } from "@plexus/core";
 import { breakpointsOf, type BreakpointOptions } from "../model/breakpoint.ts";
 import { onBusy } from "../model/busy-policy.ts";
 import { newId } from "../model/id.ts";
@@ -102,6 +102,7 @@ export class Admission {
     const breakpoints = this.#breakpointsOf(options);
     const writes = checkInput(plan, input);
     const trace = tracing.sampled();
+    const budgets = runningHandler.modelBudgets();
     const context = { thread, run, step: 0, visits: 0, signal };
     const begin = (goto: Awaited<ReturnType<typeof route>>): undefined => {
       signal.throwIfAborted();
@@ -112,6 +113,7 @@ export class Admission {
         goto,
         ...(options.id !== undefined && { input: fingerprint(input, writes) }),
         ...(trace && { trace }),
+        ...(budgets.length > 0 && { budgets }),
         ...(breakpoints && { breakpoints }),
       } as const;
       takeWithListener(driver, options, () => {

@@ -1,4 +1,11 @@
-import { MeshError, asRecorded, onAbort, toMeshError, type ThreadState } from "@plexus/core";
+import {
+  MeshError,
+  asRecorded,
+  onAbort,
+  toMeshError,
+  type ThreadState,
+  runningHandler,
+} from "@plexus/core";
 import type { Effect, RunEvent } from "../model/event.ts";
 import { Execution, type Host } from "./execute.ts";
 import { EventQueue } from "./event-queue.ts";
@@ -273,7 +280,10 @@ export class Driver {
     const { plan, run } = this;
     const { client } = this.#host;
     const attempt = { plan, thread: this.#thread, run, id, task: located.task, client };
-    const outcome = tracedStep(attempt, execution);
+    const outcome =
+      run.spending?.run === run.run
+        ? runningHandler.within(run.spending.budgets, () => tracedStep(attempt, execution))
+        : tracedStep(attempt, execution);
     if (outcome instanceof Promise) void outcome.then((event) => this.#ended(id, execution, event));
     else this.#ended(id, execution, outcome);
   }
