@@ -1,4 +1,4 @@
-import { sleep } from "@plexus/core";
+import { sleep, toMeshError, type MeshError } from "@plexus/core";
 import type { EntityServices } from "../partitions/services.ts";
 import type { LinkSubscription } from "../nats/connection/link.ts";
 import { isPassing } from "../runtime/retry-until-decided.ts";
@@ -37,8 +37,8 @@ export class CommandFeed {
   /** There may be some that the buffer lacks. */
   #behind = true;
   #wake: (() => void) | undefined;
-  /** The broker does not let this process read. */
-  #refused = false;
+  /** Why the broker does not let this process read. */
+  refusal: MeshError | undefined;
   #closed = false;
 
   /** @param after sequence of the last command that is not wanted any more */
@@ -117,7 +117,7 @@ export class CommandFeed {
     this.#behind = false; // of what is stored from now on, the broker tells
     try {
       const read = await js.batch(store.commands, this.#subject, this.#head + 1, BATCH);
-      this.#refused = false;
+      this.refusal = undefined;
       const last = read.at(-1)?.sequence ?? 0;
       // What was told meanwhile begins at the same place; whichever reaches farther holds all of the other.
       if (last > this.#head) {
@@ -135,11 +135,11 @@ export class CommandFeed {
     } catch (error) {
       this.#behind = true;
       if (!isPassing(error)) {
-        if (!this.#refused) runtime.log.error({ err: error }, "durable commands cannot be read");
-        this.#refused = true;
+        if (!this.refusal) runtime.log.error({ err: error }, "durable commands cannot be read");
+        this.refusal = toMeshError(error);
       }
     }
-    const pauseMs = this.#refused ? REFUSED_MS : RETRY_MS;
+    const pauseMs = this.refusal ? REFUSED_MS : RETRY_MS;
     await sleep(pauseMs);
   }
 }

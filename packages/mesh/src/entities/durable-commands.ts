@@ -59,6 +59,11 @@ export class DurableCommands {
     await new Promise<void>((go) => this.#waiting.push({ after, execution, sinceMs, go }));
   }
 
+  /** Why they cannot be read. */
+  get refusal(): MeshError | undefined {
+    return this.#feed.refusal;
+  }
+
   /** Looks for commands that were not told of. */
   look(): void {
     this.#feed.look();

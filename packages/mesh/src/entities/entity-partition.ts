@@ -1,5 +1,6 @@
 import { MeshError } from "@plexus/core";
 import { ActiveKeys } from "./active-keys.ts";
+import { isRefusal } from "../runtime/retry-until-decided.ts";
 import { nowMs } from "../base/clock.ts";
 import { executeOnce, type ExecutionSite, type CommandHandler } from "./command-execution.ts";
 import { HostedPartition, type Arrived } from "../partitions/hosted-partition.ts";
@@ -53,8 +54,9 @@ export class EntityPartition extends HostedPartition implements LaneSite {
     const halted = question ? undefined : this.halts.refusal(this.entity, arrived.name);
     if (halted) throw halted;
     const { unrecorded } = this;
-    if (unrecorded && (key === unrecorded.key || command.after > this.journal.cursor)) {
-      const { code, message, details } = unrecorded.refusal;
+    const refusal = unrecorded?.refusal ?? this.#lane?.refusal;
+    if (isRefusal(refusal) && (key === unrecorded?.key || command.after > this.journal.cursor)) {
+      const { code, message, details } = refusal;
       const text = `Commands of ${this.entity} wait, and may still be executed. ${message} Then ask again with the same id.`;
       throw new MeshError(code, text, { details });
     }

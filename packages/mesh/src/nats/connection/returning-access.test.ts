@@ -18,14 +18,14 @@ const Desk = agent("desk", {
 });
 const Ticks = topic("ticks", { schema: z.number() });
 
-/** A broker whose user `clerk` can lose permissions to subscribe, and get them back. */
-async function startOffice() {
+/** A broker whose user `clerk` can lose permissions to subscribe or publish, and get them back. */
+async function startOffice(verb = "subscribe") {
   const stack = new AsyncDisposableStack();
   const folder = stack.use(await mkdtempDisposable(join(tmpdir(), "plexus-access-")));
   const file = join(folder.path, "clerk.conf");
   const permit = (...denied: string[]): void => {
     const deny = denied.map((subject) => `"${subject}"`).join(", ");
-    const permissions = `{ subscribe: { allow: ">", deny: [${deny}] } }`;
+    const permissions = `{ ${verb}: { allow: ">", deny: [${deny}] } }`;
     writeFileSync(
       file,
       `users: [ { user: admin, password: a }, { user: clerk, password: c, permissions: ${permissions} } ]\n`,
@@ -132,4 +132,20 @@ test("the only owner serves its partitions again as soon as it may", async () =>
   const late = account.deposit({ cents: 1, note: "two" });
   setTimeout(() => permit(), 1_500);
   expect(await late).toBe(2);
+});
+
+test("a durable command that its owner may not read says so, and runs when it may", async () => {
+  await using office = await startOffice("publish");
+  const { clerk, admin, permit } = office;
+  await clerk.host(Account, accountHandlers);
+  permit("$JS.API.DIRECT.GET.plexus-commands");
+  let [count, result] = [0, async (): Promise<unknown> => undefined];
+  const deposit = async () => {
+    const sent = await admin.get(Account, "ada").deposit.send({ cents: 1, note: String(++count) });
+    result = () => sent.result();
+    return result().then(String, String);
+  };
+  await expect.poll(deposit).toContain("DIRECT.GET.plexus-commands");
+  permit();
+  await expect.poll(() => result()).toBe(count);
 });
