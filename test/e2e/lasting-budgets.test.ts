@@ -1,8 +1,8 @@
 import { agent } from "@plexus/core";
-import { budgetBucket, setBudget } from "@plexus/llm";
 import { END, START, StateGraph, graphTask, hostGraph } from "@plexus/workflow";
 import { expect, test } from "vitest";
 import { z } from "zod";
+import { plexus } from "../support/cli.ts";
 import { useMeshes } from "../support/mesh.ts";
 import { patientDeployment, useModels } from "../support/models.ts";
 
@@ -63,6 +63,9 @@ test("a request's budget holds for its dead letter, until an operator raises it"
   const retried = async () => (await mesh.tasks.deadLetters.retry(task.id)).result();
   await expect.poll(() => retried().catch((error: unknown) => error)).toMatchObject(SPENT);
   expect(server.count).toBe(3);
-  await setBudget(budgetBucket(mesh), name, { tokens: 2_000 });
+  const where = ["--server", t.broker.url, "--mesh", mesh.mesh];
+  expect(await plexus(["llm", "budget", "set", name, "--tokens", "2000", ...where])).toMatchObject({
+    code: 0,
+  });
   await expect.poll(() => retried().then(() => server.count)).toBe(13);
 });

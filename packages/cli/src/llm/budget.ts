@@ -15,7 +15,7 @@ import { paint, print, printJson } from "../terminal/output.ts";
 import { printTable } from "../terminal/table.ts";
 
 const HEADER = ["BUDGET", "SPENT", "SET ASIDE", "LIMIT", "USED", "PROCESSES"];
-const NAMES = "mesh, agent:NAME, tenant:NAME or run:NAME";
+const NAMES = "mesh, agent:NAME, tenant:NAME, run:NAME or request:ID";
 
 /** `plexus llm budget ls|set|release` */
 export function llmBudgetCommand(): Command {
@@ -126,7 +126,7 @@ function text({ nanoUsd, tokens }: Amount, limit: Amount): string {
 }
 
 function budgetArgument(value: string): string {
-  if (/^(mesh|(agent|tenant|run):.+)$/.test(value)) return value;
+  if (/^(mesh|(agent|tenant|run|request):.+)$/.test(value)) return value;
   throw new InvalidArgumentError(`A budget is ${NAMES}.`);
 }
 

@@ -22,8 +22,8 @@ const Budget = z.object({
   name: z
     .string()
     .regex(
-      /^(mesh|(agent|tenant|run):[^~]+)$/,
-      "expected mesh, agent:NAME, tenant:NAME or run:NAME",
+      /^(mesh|(agent|tenant|run|request):[^~]+)$/,
+      "expected mesh, agent:NAME, tenant:NAME, run:NAME or request:ID",
     ),
 });
 const amount = z.number().nonnegative().optional();
