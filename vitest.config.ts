@@ -27,7 +27,6 @@ export default defineConfig({
           include: ["test/**/*.test.ts"],
           exclude: [containers],
           setupFiles: "test/support/seed.ts",
-          maxWorkers: 3,
           sequence: { groupOrder: 1 },
         },
       },
