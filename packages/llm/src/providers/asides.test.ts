@@ -159,3 +159,13 @@ test("a whole number that JavaScript would change is refused", async () => {
   const round = await answering({ kind: "reply", text: '{"n":6.022e23}' });
   expect((await round.object("a", ask)).object).toEqual({ n: 6.022e23 });
 });
+
+test("cached tokens that Groq tells aside are counted", async () => {
+  const usage = {
+    prompt_tokens: 9,
+    completion_tokens: 1,
+    prompt_tokens_details: { cached_tokens: 7 },
+  };
+  const answer = await streamed({ ...chunk({ content: "Hi" }, "stop"), x_groq: { usage } });
+  expect(answer.usage).toMatchObject({ inputTokens: 9, cachedTokens: 7 });
+});

@@ -23,7 +23,11 @@ interface Completion {
   }[];
   readonly x_groq?: {
     readonly error?: unknown;
-    readonly usage?: { readonly prompt_tokens?: number; readonly completion_tokens?: number };
+    readonly usage?: {
+      readonly prompt_tokens?: number;
+      readonly completion_tokens?: number;
+      readonly prompt_tokens_details?: { readonly cached_tokens?: number };
+    };
   };
 }
 
@@ -91,7 +95,11 @@ export class Asides {
   complete(usage: LanguageModelV4Usage): LanguageModelV4Usage {
     if (this.#usage === undefined || usage.inputTokens.total !== undefined) return usage;
     return {
-      inputTokens: { ...usage.inputTokens, total: this.#usage.prompt_tokens },
+      inputTokens: {
+        ...usage.inputTokens,
+        total: this.#usage.prompt_tokens,
+        cacheRead: this.#usage.prompt_tokens_details?.cached_tokens,
+      },
       outputTokens: { ...usage.outputTokens, total: this.#usage.completion_tokens },
     };
   }

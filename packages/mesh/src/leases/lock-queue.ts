@@ -40,6 +40,7 @@ export class LockQueues {
   readonly #own = new Map<string, LockPlace>();
   #watch: Promise<() => void> | undefined;
   #ticking: NodeJS.Timeout | undefined;
+  #refused = false;
   #idleMs = 0;
 
   /** @param ended fires when the connection is closed */
@@ -57,7 +58,19 @@ export class LockQueues {
   /** Resolves when the tickets of others are known. */
   async watch(): Promise<void> {
     this.#idleMs = 0;
-    this.#watch ??= this.bucket.watch((entry) => this.#hear(entry));
+    // After a refusal the next ticket watches again, and so hears of it.
+    if (this.#refused) {
+      void this.#watch?.then(
+        (unwatch) => unwatch(),
+        () => undefined,
+      );
+      [this.#watch, this.#refused] = [undefined, false];
+    }
+    this.#watch ??= this.bucket.watch(
+      (entry) => this.#hear(entry),
+      undefined,
+      () => (this.#refused = true),
+    );
     this.#ticking ??= setInterval(() => this.#tick(), TICK_MS).unref();
     const watch = this.#watch;
     try {

@@ -53,9 +53,14 @@ export interface Bucket {
   /**
    * Tells what stands under one key, or all, then every change; `value` is undefined for what is gone. Values that are
    * overwritten in quick succession, or while there is no connection, may be left out; the last one is told.
+   * @param onRefused is called when the broker withdraws the permission; the watch continues once that is back
    * @returns ends it
    */
-  watch(listener: (entry: Entry) => void, key?: string): Promise<() => void>;
+  watch(
+    listener: (entry: Entry) => void,
+    key?: string,
+    onRefused?: () => void,
+  ): Promise<() => void>;
 }
 
 const MARKER_TTL_MS = 60_000; // how long a removal is remembered in memory
@@ -210,10 +215,17 @@ export class StoredBucket implements Bucket {
     return found.filter((entry) => entry !== undefined);
   }
 
-  async watch(listener: (entry: Entry) => void, key?: string): Promise<() => void> {
+  async watch(
+    listener: (entry: Entry) => void,
+    key?: string,
+    onRefused?: () => void,
+  ): Promise<() => void> {
     const watcher = new Watcher(key, listener);
     const pattern = key === undefined ? "*" : escapeKey(key);
-    const subscription = this.#store.follow(pattern, (entry) => watcher.tell(entry));
+    const subscription = this.#store.follow(pattern, (entry) => watcher.tell(entry), {
+      onRefused: () => this.#watchers.has(watcher) && onRefused?.(),
+      onRestored: () => void this.#catchUp(watcher),
+    });
     const end = (): void => {
       this.#watchers.delete(watcher);
       subscription.unsubscribe();

@@ -4,7 +4,12 @@ import type { LinkSubscription } from "../nats/connection/link.ts";
 import type { StateStore } from "../nats/stores/state-store.ts";
 import type { Runtime } from "../runtime/runtime.ts";
 import type { StoredState } from "../nats/stores/state-record.ts";
-import { isPassing, untilAdmitted, untilConnected } from "../runtime/retry-until-decided.ts";
+import {
+  isPassing,
+  isRefusal,
+  untilAdmitted,
+  untilConnected,
+} from "../runtime/retry-until-decided.ts";
 
 /** Told of each change of a key. */
 export type StateListener = (changed: StoredState) => void;
@@ -40,6 +45,7 @@ export class StateReplica {
   #reading: Promise<number> | undefined;
   #check: NodeJS.Timeout | undefined;
   #catchUp: NodeJS.Timeout | undefined;
+  #warned = false;
   #complete = false;
   #closed = false;
 
@@ -104,16 +110,22 @@ export class StateReplica {
 
   /** Resolves once everything up to a sequence is known, which must be one that is stored. Aborting makes it give up without a word. */
   async reach(sequence: number, signal: AbortSignal): Promise<void> {
-    const { promise: told, resolve: reached } = Promise.withResolvers<void>();
+    const { promise: told, resolve: reached, reject } = Promise.withResolvers<void>();
     const waiter = { sequence, reached };
     this.#waiters.add(waiter);
     const ignore = onAbort(signal, reached);
-    const timer = setTimeout(() => void this.#readUntil(sequence, signal), PATIENCE_MS);
+    const timer = setTimeout(
+      () => void this.#readUntil(sequence, signal).catch(reject),
+      PATIENCE_MS,
+    );
     this.#tellWaiters();
-    await told;
-    ignore();
-    clearTimeout(timer);
-    this.#waiters.delete(waiter);
+    try {
+      await told;
+    } finally {
+      ignore();
+      clearTimeout(timer);
+      this.#waiters.delete(waiter);
+    }
   }
 
   /** The connection is back: what happened meanwhile was not told, and the broker may have lost everything. */
@@ -173,7 +185,9 @@ export class StateReplica {
   async #readUntil(sequence: number, signal: AbortSignal): Promise<void> {
     for (let pause = LAG_MS; !signal.aborted && !this.#closed; pause = Math.min(pause * 2, 200)) {
       // Again only if the replica that answered was behind, or none did.
-      await this.#readOn().catch(() => undefined);
+      await this.#readOn().catch((error: unknown) => {
+        if (isRefusal(error)) throw error;
+      });
       if (this.#position >= sequence) return;
       await untilConnected(this.#runtime, pause);
     }
@@ -258,7 +272,9 @@ export class StateReplica {
       checked
         .catch((error: unknown) => {
           const took = nowMs() - began;
-          this.#runtime.log.debug({ err: error, took }, "a shared state could not be read on");
+          const level = isRefusal(error) && !this.#warned ? "warn" : "debug";
+          this.#warned ||= level === "warn";
+          this.#runtime.log[level]({ err: error, took }, "a shared state could not be read on");
         })
         .finally(() => this.#checkLater());
     }, due).unref();

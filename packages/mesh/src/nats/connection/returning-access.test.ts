@@ -149,3 +149,22 @@ test("a durable command that its owner may not read says so, and runs when it ma
   permit();
   await expect.poll(() => result()).toBe(count);
 });
+
+test("a lock whose queue may no longer be watched is refused, and a bucket's watcher catches up", async () => {
+  await using office = await startOffice();
+  const { clerk, admin, permit } = office;
+  const seen: unknown[] = [];
+  await clerk.bucket("notes").watch(({ value }) => seen.push(value));
+  const take = () =>
+    clerk.lock("door", { intent: "pass", wait: "1s" }).then(
+      (lock) => lock.release(),
+      (error: unknown) => error,
+    );
+  expect(await take()).toBeUndefined();
+  permit("plexus.kv.>");
+  await expect.poll(take).toMatchObject({ code: "UNAUTHORIZED" });
+  await admin.bucket("notes").put("a", 1);
+  permit();
+  await expect.poll(take).toBeUndefined();
+  await expect.poll(() => seen).toEqual([1]);
+});
