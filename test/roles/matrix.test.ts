@@ -43,8 +43,9 @@ function grantFor({ grants }: Role, { rights, name, within }: Operation): Grant 
 
 /** True if the broker has refused it, and the message names a right that is needed. */
 function isExplained(error: unknown, { name }: Role, { rights: [right] }: Operation): boolean {
-  if (!isMeshError(error, "UNAUTHORIZED") || !String(error.cause).includes("Permissions Violation"))
-    return false;
+  if (!isMeshError(error, "UNAUTHORIZED")) return false;
+  // An asker looks at its own certificate first, so that it asks no voter in vain.
+  if (right !== "decides" && !String(error.cause).includes("Permissions Violation")) return false;
   return new RegExp(`^Role ${name} may not .+ Add to the role: .*${right}: \\[[^<]`).test(
     error.message,
   );

@@ -259,3 +259,8 @@ function ofOperators(): void {
     await Promise.all([mesh.topics.list(), mesh.locks(), mesh.agents.balance(Clearing)]);
   });
 }
+
+add("decide", "large-orders", ["decides"], async (mesh) => {
+  const voters = { one: () => "yes" };
+  expect((await mesh.decide("Buy?", { topic: "large-orders", voters })).value).toBe("yes");
+});
