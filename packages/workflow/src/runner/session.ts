@@ -89,7 +89,8 @@ export class Sessions {
       this.#tell(thread); // callers that wait meet the same error, or its cure
       throw error;
     } finally {
-      this.#taking.delete(thread);
+      // A call that has waited for this one may be taking the thread by now.
+      if (this.#taking.get(thread) === taken.promise) this.#taking.delete(thread);
       taken.resolve();
     }
   }
