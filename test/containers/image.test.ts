@@ -42,7 +42,8 @@ describe.skipIf(!images)("the image", () => {
     const present = Object.keys(manifest.devDependencies).filter((name) =>
       files.includes(join("node_modules", name)),
     );
-    expect(present.toSorted()).toEqual(["@msgpack/msgpack", "zod"]);
+    // These run, too: prom-client depends on the second.
+    expect(present.toSorted()).toEqual(["@msgpack/msgpack", "@opentelemetry/api", "zod"]);
   });
 
   test("runs as a user without rights, on a file system that is read-only", async () => {
