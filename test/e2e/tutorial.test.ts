@@ -107,9 +107,9 @@ test(
   async () => {
     const [dev, serve, begun, kill, ...rest] = typed;
     const started = startPlexus(dev!.command);
-    const page = await started.waitForLine("console at", PATIENCE_MS);
+    const address = await started.waitForLine("console at", PATIENCE_MS);
     const broker = await started.waitForLine("at nats", PATIENCE_MS);
-    expect(alike(`${page.replace(/:\d+\//, ":4290/")}\n${broker}\n`)).toBe(alike(dev!.output));
+    expect(alike(`${address.replace(/:\d+\//, ":4290/")}\n${broker}\n`)).toBe(alike(dev!.output));
     [url] = /nats:\S+/.exec(broker)!;
     const serving = [1, 2].map(() => startPlexus(serve!.command));
     for (const process of serving) {

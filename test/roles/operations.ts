@@ -260,7 +260,9 @@ function ofOperators(): void {
   });
 }
 
-add("decide", "large-orders", ["decides"], async (mesh) => {
+async function decide(mesh: Mesh): Promise<void> {
   const voters = { one: () => "yes" };
   expect((await mesh.decide("Buy?", { topic: "large-orders", voters })).value).toBe("yes");
-});
+}
+
+add("decide", "large-orders", ["decides"], decide);
