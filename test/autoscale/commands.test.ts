@@ -5,7 +5,7 @@ import { connect } from "@plexus/mesh";
 import { afterAll, expect, test } from "vitest";
 import { recordedLoad, syntheticLoad } from "../../packages/cli/src/autoscale/scenario.ts";
 import { readMeshFile } from "../../packages/cli/src/dev/mesh-file.ts";
-import { policySchema } from "../../packages/cli/src/scaling/policy.ts";
+import { planOf, policySchema } from "../../packages/cli/src/scaling/policy.ts";
 import { simulate } from "../../packages/cli/src/scaling/simulation.ts";
 import { Clerk } from "../containers/agents/contract.ts";
 import { plexus, startPlexus } from "../support/cli.ts";
@@ -18,7 +18,7 @@ function write(name: string, text: string): string {
   return join(folder, name);
 }
 
-test("plexus dev scales to zero and from it, and obeys a pin; a dry run records load for a simulation", async () => {
+test("plexus dev scales to zero and from it, obeys a pin and replaces a drained replica; a dry run records load for a simulation", async () => {
   const scale = { min: 0, max: 1, stabilize: { down: 0 } };
   const clerk = { module: join(import.meta.dirname, "../containers/agents/clerk.ts"), scale };
   const file = write(
@@ -40,6 +40,21 @@ test("plexus dev scales to zero and from it, and obeys a pin; a dry run records 
   expect(await task.result()).toMatchObject({ sum: 3 });
   await mesh.agents.waitFor(Clerk, { instances: 2 });
 
+  const drained = mesh.agents.list("clerk")[0]!.instance;
+  await mesh.agents.drain(drained);
+  await dev.waitForLine('"ended"');
+  await expect
+    .poll(() => mesh.agents.list("clerk").filter(({ instance }) => instance !== drained))
+    .toHaveLength(2);
+  const refused = await Promise.all([
+    plexus(["autoscale", "release", "clrek", "--server", url]),
+    plexus(["autoscale", "pin", "clerk", "1", "--for", "0s", "--server", url]),
+  ]);
+  expect(refused.map(({ stderr }) => stderr)).toEqual([
+    expect.stringContaining("Did you mean clerk?"),
+    expect.stringContaining("--for must be more than 0"),
+  ]);
+
   const { arrivals } = await recordedLoad(write("load.jsonl", `${seen}\n{"cut`), "clerk");
   const scenario = { arrivals, taskMs: 10, slots: 1, startMs: 0, beginMs: 0 };
   expect(simulate("clerk", policySchema.parse(scale), scenario).changes).toMatchObject([{ to: 1 }]);
@@ -56,6 +71,17 @@ test("the page's mesh file is valid, but not with a budget below its minimum", a
   expect(agents["clerk"]!.scale).toMatchObject({ target: { wait: 1_000 } });
   const dear = write("dear.mjs", text.replace("min: 0", "min: 3, cost: 7"));
   await expect(readMeshFile(dear, new Map())).rejects.toThrow("autoscale.budget: must cover");
+  const never = write("never.mjs", text.replace("min: 0", "min: 0, cost: 21"));
+  await expect(readMeshFile(never, new Map())).rejects.toThrow("one replica of clerk");
+});
+
+test("an entry of graphs goes by the load of the graph of its name", () => {
+  const scale = policySchema.parse({ max: 2 });
+  const { policies } = planOf({ agents: { report: { graphs: true, scale }, clerk: { scale } } });
+  expect([...policies.values()].map(({ agents }) => agents)).toEqual([
+    ["workflow-report"],
+    ["clerk"],
+  ]);
 });
 
 test("synthetic load is written as steps", () => {

@@ -1,8 +1,9 @@
-import { agent, entity, type Checkpointer } from "@plexus/core";
+import { agent, entity, sleep, type Checkpointer } from "@plexus/core";
 import { connect } from "@plexus/mesh";
 import { startBroker } from "@plexus/testing";
 import { expect, test, vi } from "vitest";
 import { z } from "zod";
+import type { Load } from "../../packages/cli/src/scaling/load.ts";
 import { Observer } from "../../packages/cli/src/scaling/observer.ts";
 
 const any = { input: z.unknown(), output: z.unknown() };
@@ -41,4 +42,21 @@ test("the load tells of waits, pauses, schedules, and runs for which no caller w
   });
   await using _ = await vi.waitFor(() => store.own("t"), 15_000);
   expect(await load("threads")).toMatchObject({ calls: 1 / 128, partitions: 1, queueless: true });
+});
+
+test("the wait is never more than a task can have waited", async () => {
+  await using broker = await startBroker();
+  await using mesh = await connect({ servers: broker.url, http: false });
+  await mesh.host(Clerk, { file: () => null });
+  await mesh.queues.pause("clerk");
+  const observer = new Observer(mesh);
+  const beganMs = performance.now();
+  const task = await mesh.submit(Clerk, "file", 1);
+  await observer.read(["clerk"]);
+  await sleep(1_100); // at the lower end of a bucket that reaches to several seconds
+  await mesh.queues.resume("clerk");
+  await task.result();
+  const { waitMs } = (await observer.read(["clerk"])).get("clerk") as Load;
+  expect(waitMs).toBeGreaterThan(1_000);
+  expect(waitMs).toBeLessThan(1.25 * (performance.now() - beganMs));
 });

@@ -45,7 +45,7 @@ describe("plexus deploy render", () => {
     expect(parse(readFileSync(`${chart}/values.yaml`, "utf8"))).toHaveProperty("agents.a", {
       module: "echo.ts",
       hpa: { min: 1, max: 3, cpu: 70, downAfterSeconds: 60 },
-      pod: { env: { API_KEY: "k" } },
+      pod: { env: { API_KEY: "k", PLEXUS_END_ON_DRAIN: "1" } },
     });
   });
 

@@ -1,5 +1,5 @@
 import { MeshError } from "@plexus/core";
-import { policySchema, type Plan } from "../../../packages/cli/src/scaling/policy.ts";
+import { planOf, policySchema, type Plan } from "../../../packages/cli/src/scaling/policy.ts";
 import { Term } from "../../../packages/cli/src/scaling/term.ts";
 import type { Broker } from "./broker.ts";
 import { CONCURRENCY } from "./instance.ts";
@@ -22,8 +22,8 @@ export class Scaler extends FleetProcess {
     busy: (agent: string) => number,
   ) {
     super(broker, "");
-    const policy = policySchema.parse({ max: 10_000 });
-    this.#plan = { policies: new Map(agents.map((agent) => [agent, policy])) };
+    const scale = policySchema.parse({ max: 10_000 });
+    this.#plan = planOf({ agents: Object.fromEntries(agents.map((agent) => [agent, { scale }])) });
     const inspect = async (instance: string) => {
       this.#asked++;
       if (!broker.connected.has(instance)) throw new MeshError("NO_AGENT", `${instance} is gone.`);

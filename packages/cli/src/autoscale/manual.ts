@@ -11,6 +11,7 @@ import {
 } from "../arguments/mesh-options.ts";
 import { localUser } from "../processes/local-user.ts";
 import { Records, pinInWords } from "../scaling/records.ts";
+import { UsageError } from "../terminal/exit-codes.ts";
 import { ago, note, oneLine, print, printJson, shorten } from "../terminal/output.ts";
 import { inWords } from "../scaling/decision.ts";
 
@@ -49,8 +50,8 @@ export function pinCommand(): Command {
     );
 }
 
-async function pin(mesh: Mesh, name: string, replicas: number, options: PinOptions): Promise<void> {
-  const records = new Records(mesh);
+/** Throws for a name that the leader does not scale. Without a leader any name will do. */
+async function demandScaled(records: Records, name: string): Promise<void> {
   const status = await records.status();
   const names = status?.decisions.map((one) => one.name) ?? [];
   if (!status || Date.now() - status.atMs > SILENT_MS) note(SILENT);
@@ -59,6 +60,13 @@ async function pin(mesh: Mesh, name: string, replicas: number, options: PinOptio
       "INVALID_INPUT",
       `The autoscaler has no policy for ${name}.${didYouMean(name, names) || ` It scales: ${names.join(", ")}.`}`,
     );
+}
+
+async function pin(mesh: Mesh, name: string, replicas: number, options: PinOptions): Promise<void> {
+  if (options.for !== undefined && toMs(options.for) === 0)
+    throw new UsageError("--for must be more than 0. `plexus autoscale release` ends a pin.");
+  const records = new Records(mesh);
+  await demandScaled(records, name);
   const pinned = {
     replicas,
     by: mesh.principal?.name ?? localUser(),
@@ -79,6 +87,7 @@ export function releaseCommand(): Command {
         const records = new Records(mesh);
         const released = await records.pinOf(name);
         if (released) await records.pin(name, undefined);
+        else await demandScaled(records, name);
         if (options.json) printJson({ name, released: released ?? null });
         else print(released ? `The policy of ${name} decides again.` : `${name} is not pinned.`);
       }),

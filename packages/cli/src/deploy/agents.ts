@@ -1,6 +1,6 @@
 import { CONNECTION_VARIABLES } from "@plexus/mesh";
 import type { LoadedMesh } from "../dev/mesh-file.ts";
-import type { Policy } from "../scaling/policy.ts";
+import { REPLICA_ENV, agentsOf, type Policy } from "../scaling/policy.ts";
 import { UsageError } from "../terminal/exit-codes.ts";
 import { inImage, type Draft } from "./draft.ts";
 
@@ -32,7 +32,7 @@ export function agentValues(draft: Draft, scaler: Scaler): Record<string, object
   return Object.fromEntries(
     entries.map(([name, entry]) => {
       const { module, graphs, args, scale, replicas } = entry;
-      const env = environment(draft, name, entry);
+      const env = { ...(scale && REPLICA_ENV), ...environment(draft, name, entry) };
       const values = {
         module: inImage(draft, module),
         ...(graphs && { graphs }),
@@ -65,7 +65,8 @@ function environment({ notes }: Draft, name: string, { env }: Entry): Record<str
 
 function scaling(draft: Draft, name: string, policy: Policy, scaler: Scaler): object {
   if (scaler === "plexus") return { autoscaled: true };
-  const { min, max, agents, target, stabilize } = policy;
+  const { min, max, target, stabilize } = policy;
+  const agents = agentsOf(name, draft.definition.agents[name]!);
   const downAfterSeconds = Math.min(Math.ceil(stabilize.down / 1_000), MAX_WINDOW_SECONDS);
   if (scaler === "hpa") {
     if (min === 0)
@@ -83,6 +84,6 @@ function scaling(draft: Draft, name: string, policy: Policy, scaler: Scaler): ob
     `${name}: KEDA takes only min, max, agents, target.backlog and stabilize.down. Set keda.prometheus in your values.`,
   );
   return {
-    keda: { min, max, backlog: target.backlog, agents: agents ?? [name], downAfterSeconds },
+    keda: { min, max, backlog: target.backlog, agents, downAfterSeconds },
   };
 }

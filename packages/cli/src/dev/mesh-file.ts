@@ -5,8 +5,8 @@ import type { GatewayOptions } from "@plexus/gateway";
 import { z } from "zod";
 import { UsageError } from "../terminal/exit-codes.ts";
 import { fileExists } from "../arguments/load-module.ts";
-import { exceeds } from "../scaling/budget.ts";
-import { policySchema, type ScalePolicy } from "../scaling/policy.ts";
+import { shortfall } from "../scaling/budget.ts";
+import { planOf, policySchema, type ScalePolicy } from "../scaling/policy.ts";
 import { loadAfresh } from "./load-afresh.ts";
 
 /** One agent of a mesh file. */
@@ -94,16 +94,10 @@ const schema = z
     path: ["agents"],
     error: "must name at least one agent",
   })
-  .refine(
-    ({ agents, autoscale }) => {
-      const least = Object.values(agents).reduce(
-        (sum, { scale }) => sum + (scale ? scale.min * scale.cost : 0),
-        0,
-      );
-      return !exceeds(least, autoscale?.budget ?? Infinity);
-    },
-    { path: ["autoscale", "budget"], error: "must cover the min of all agents" },
-  );
+  .superRefine((file, context) => {
+    const message = shortfall(planOf(file));
+    if (message) context.addIssue({ code: "custom", path: ["autoscale", "budget"], message });
+  });
 
 /** A mesh file as read: everything filled in, module paths absolute. */
 export type LoadedMesh = z.output<typeof schema>;

@@ -5,6 +5,7 @@ import { settledWithin, type Role } from "@plexus/core";
 import type { InstanceInfo, Mesh } from "@plexus/mesh";
 import { Supervisor, type ProcessEvent, type ProcessSpec } from "../processes/supervisor.ts";
 import type { Driver, Replicas } from "../scaling/drivers/driver.ts";
+import { REPLICA_ENV } from "../scaling/policy.ts";
 import type { DevGateway } from "./gateway.ts";
 import { ImportWatch, type Changes } from "./import-watch.ts";
 import { loadMeshFile, type LoadedMesh } from "./mesh-file.ts";
@@ -231,7 +232,11 @@ export function processSpecs(
         name: replicas === 1 && !scale ? agent : `${agent}-${index + 1}`,
         module,
         script: graphs ? process.argv[1]! : module,
-        env: security ? { ...env, PLEXUS_CREDS: security.fileOf(agent) } : env,
+        env: {
+          ...(scale && REPLICA_ENV),
+          ...env,
+          ...(security && { PLEXUS_CREDS: security.fileOf(agent) }),
+        },
         role: security && role,
         args: graphs ? ["workflow", "serve", module, ...args] : args,
         cwd: dirname(module),

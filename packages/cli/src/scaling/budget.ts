@@ -1,3 +1,5 @@
+import type { Plan } from "./policy.ts";
+
 /** What an entry asks of the budget. */
 interface Claim {
   /** It gets these whatever they cost. */
@@ -8,7 +10,17 @@ interface Claim {
 
 const ROUNDING = 1e-9;
 
-export const exceeds = (cost: number, budget: number): boolean => cost > budget + ROUNDING;
+const exceeds = (cost: number, budget: number): boolean => cost > budget + ROUNDING;
+
+/** Why a budget is too small for its policies; undefined: each entry can have a replica. */
+export function shortfall({ policies, budget = Infinity }: Plan): string | undefined {
+  const least = [...policies.values()].reduce((sum, { min, cost }) => sum + min * cost, 0);
+  if (exceeds(least, budget)) return "must cover the min of all agents";
+  for (const [name, { min, cost }] of policies)
+    if (min === 0 && exceeds(least + cost, budget))
+      return `must cover one replica of ${name}, beside the min of all agents: ${least + cost}`;
+  return undefined;
+}
 
 /** The replicas for each claim. Each further one goes to the claim that has cost least so far, so shares do not swing with the load. */
 export function shareBudget(claims: readonly Claim[], budget: number): number[] {

@@ -47,6 +47,17 @@ describe("a decision", () => {
     expect(course({ step, min: 2 }, 10, times(3, {}))).toEqual([5, 5, 2]);
   });
 
+  test("warns of replicas that have not joined for 20 s, until they have", () => {
+    let memory: Memory | undefined;
+    const warned = [1, 1, 1, 2, 1].map((ready, step) => {
+      const situation = { name: "a", policy: policyOf({ min: 2 }), replicas: 2, memory };
+      const [decision] = decide([{ ...situation, loads: [{ ...IDLE, ready }] }], step * 10_000);
+      ({ memory } = decision!);
+      return decision!.reasons.some((reason) => reason.startsWith("1 of 2 replicas run no a:"));
+    });
+    expect(warned).toEqual([false, false, true, false, false]);
+  });
+
   test("follows only a need that lasts", () => {
     const loads = [50, 20, 50, 50, 10, 10, 10].map((backlog) => ({ backlog }));
     expect(course({ stabilize: { up: "2s", down: "3s" } }, 2, loads)).toEqual([

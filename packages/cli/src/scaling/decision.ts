@@ -23,6 +23,15 @@ export interface Memory {
   /** What was needed and what there was, each up to a time. */
   readonly past: readonly { untilMs: number; need: number; replicas: number }[];
   readonly workedMs: number;
+  readonly absence?: Absence | undefined;
+}
+
+/** Of some replicas, the mesh has no instance. */
+interface Absence {
+  readonly replicas: number;
+  readonly sinceMs: number;
+  /** Once that has lasted too long for a start. */
+  readonly warning?: string;
 }
 
 export interface Decision {
@@ -37,6 +46,7 @@ export interface Decision {
 }
 
 const STEP_UP = 4;
+const START_MS = 20_000;
 
 /** How many replicas each entry is to have. Pure: it reads no clock, and keeps nothing. */
 export function decide(
@@ -87,8 +97,10 @@ function decideOne(situation: Situation, nowMs: number): Decision {
       past.at(-1)![what],
     );
 
-  const memory = { trends, past, workedMs };
-  if (fixed) return { name, from, to: need, need, reasons: [why], memory };
+  const absence = absenceOf(from, loads, before?.absence, nowMs);
+  const warnings = absence?.warning === undefined ? [] : [absence.warning];
+  const memory = { trends, past, workedMs, absence };
+  if (fixed) return { name, from, to: need, need, reasons: [why, ...warnings], memory };
 
   let to = need;
   const reasons = [`${why}: needs ${need}`];
@@ -131,7 +143,21 @@ function decideOne(situation: Situation, nowMs: number): Decision {
   if (policy.schedule.length === 0 && loads.some(({ queueless }) => queueless))
     change(Math.max(to, 1), "one stays, since it has no queue that could wake it");
   change(Math.min(to, policy.max), `the maximum is ${policy.max}`);
-  return { name, from, to, need, reasons, memory };
+  return { name, from, to, need, reasons: [...reasons, ...warnings], memory };
+}
+
+function absenceOf(
+  replicas: number,
+  loads: readonly Load[],
+  before: Absence | undefined,
+  nowMs: number,
+): Absence | undefined {
+  const short = loads.find(({ ready }) => ready < replicas);
+  if (short === undefined) return undefined;
+  const sinceMs = before?.replicas === replicas ? before.sinceMs : nowMs;
+  if (nowMs - sinceMs < START_MS) return { replicas, sinceMs };
+  const warning = `${replicas - short.ready} of ${replicas} replicas run no ${short.agent}: they fail to start, are drained, or host it under another name than scale.agents has`;
+  return { replicas, sinceMs, warning };
 }
 
 function hasWork({ backlog, running, ended, calls }: Load): boolean {
@@ -144,7 +170,7 @@ function greatestNeed({ policy, replicas, loads }: Situation, trends: Memory["tr
     const { agent, ready } = load;
     if (load.held) return [{ replicas, why: `${agent} is paused or halted` }];
     if (ready === 0 && load.queueless && replicas > 0)
-      return [{ replicas, why: `no agent ${agent} has joined (scale.agents takes other names)` }];
+      return [{ replicas, why: `no agent ${agent} has joined` }];
     if (!hasWork(load)) return [];
     // More of what cannot start would not help.
     if (ready === 0 && replicas > 0) return [{ replicas, why: "no replica is ready yet" }];

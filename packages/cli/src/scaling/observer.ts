@@ -22,6 +22,8 @@ const sum = <T>(list: readonly T[], of: (one: T) => number): number =>
 export class Observer {
   readonly #mesh: Mesh;
   #totals = new Map<string, Totals>();
+  /** By agent: when the oldest task came that may begin before the next look. Monotonic ms. */
+  #earliest = new Map<string, number>();
   #scheduled = { atMs: -Infinity, agents: new Set<string | undefined>() };
 
   constructor(mesh: Mesh) {
@@ -34,12 +36,17 @@ export class Observer {
     const live = Map.groupBy(mesh.agents(), ({ agent }) => agent);
     const before = this.#totals;
     this.#totals = new Map();
+    const askedMs = performance.now();
     const [queues, scheduled, ...work] = await Promise.all([
       mesh.queues.list().then((all) => new Map(all.map((queue) => [queue.agent, queue]))),
       this.#withSchedules(),
       ...agents.map((agent) => this.#work(live.get(agent) ?? [], before)),
     ]);
     const stops = [...mesh.halts(), ...mesh.queues.pauses()];
+    const earliest = this.#earliest;
+    this.#earliest = new Map(
+      agents.map((one) => [one, askedMs - (queues.get(one)?.oldestMs ?? 0)]),
+    );
     const loadOf = (agent: string, done: (typeof work)[number]): Load | string => {
       if (typeof done === "string") return done;
       const { backlog = 0, oldestMs = 0, delayed = 0 } = queues.get(agent) ?? {};
@@ -49,6 +56,11 @@ export class Observer {
         backlog,
         oldestMs,
         ...done,
+        // The buckets are wide: their estimate may be more than any task can have waited.
+        waitMs: Math.min(
+          done.waitMs,
+          Math.ceil(performance.now() - (earliest.get(agent) ?? askedMs)),
+        ),
         held: stops.some((stop) => (stop.agent ?? agent) === agent),
         expecting: delayed > 0 || scheduled.has(agent),
         queueless: !queues.has(agent) || done.partitions > 0,

@@ -1,4 +1,4 @@
-import { isToken, toMs, type Duration } from "@plexus/core";
+import { GRAPH_PREFIX, isToken, toMs, type Duration } from "@plexus/core";
 import { z } from "zod";
 import { isWindow } from "./windows.ts";
 
@@ -7,7 +7,7 @@ export interface ScalePolicy {
   /** Default 1. From 0, a task or a schedule starts the first replica; a call does not. */
   readonly min?: number;
   readonly max: number;
-  /** The agents and entities whose load counts; a graph is `workflow-<name>`. Default: the entry's name. */
+  /** The agents and entities whose load counts; a graph is `workflow-<name>`. Default: the agent or graph of the entry's name. */
   readonly agents?: readonly string[];
   /** The one that asks for the most replicas wins. Default, without a schedule: `{ utilization: 0.7 }`. */
   readonly target?: {
@@ -101,18 +101,31 @@ export const policySchema = z
 /** A policy as read: defaults filled in, durations in milliseconds. */
 export type Policy = z.output<typeof policySchema>;
 
+/** For the processes of an entry with a policy: one that is drained and lived on would count as a replica, and do nothing. */
+export const REPLICA_ENV = { PLEXUS_END_ON_DRAIN: "1" } as const;
+
+interface Entry {
+  readonly scale?: Policy | undefined;
+  readonly graphs?: boolean | undefined;
+}
+
+/** Whose load counts for an entry. */
+export function agentsOf(name: string, { scale, graphs }: Entry): string[] {
+  return scale?.agents ?? [graphs ? GRAPH_PREFIX + name : name];
+}
+
 /** What the autoscaler takes from a mesh file. */
 export interface Plan {
-  readonly policies: ReadonlyMap<string, Policy>;
+  readonly policies: ReadonlyMap<string, Policy & { readonly agents: readonly string[] }>;
   readonly budget?: number | undefined;
 }
 
 export function planOf(file: {
-  readonly agents: Readonly<Record<string, { readonly scale?: Policy | undefined }>>;
+  readonly agents: Readonly<Record<string, Entry>>;
   readonly autoscale?: Pick<Plan, "budget"> | undefined;
 }): Plan {
-  const entries = Object.entries(file.agents).flatMap(([name, { scale }]) =>
-    scale ? [[name, scale] as const] : [],
+  const entries = Object.entries(file.agents).flatMap(([name, entry]) =>
+    entry.scale ? [[name, { ...entry.scale, agents: agentsOf(name, entry) }] as const] : [],
   );
   return { policies: new Map(entries), budget: file.autoscale?.budget };
 }

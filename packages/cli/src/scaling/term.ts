@@ -42,7 +42,7 @@ export class Term {
 
   async round({ policies, budget }: Plan): Promise<Outcome[]> {
     for (const name of this.#known.keys()) if (!policies.has(name)) this.#known.delete(name);
-    const agentsOf = (name: string) => policies.get(name)!.agents ?? [name];
+    const agentsOf = (name: string) => policies.get(name)!.agents;
     const seen = await this.#observer
       .read([...new Set([...policies.keys()].flatMap(agentsOf))])
       .catch((error: Error) => error.message);
@@ -97,7 +97,7 @@ export class Term {
     const known = this.#known.get(name)!;
     // What has never been counted has no past.
     if (known.expected) known.memory = memory;
-    const problem = known.problem ?? (typeof loads === "string" ? loads : undefined);
+    const problem = known.problem ?? (typeof loads === "string" ? loads : memory.absence?.warning);
     const outcome = { ...decision, loads, problem, pinned: !!fixed && !known.problem };
     if (decision.to === from || this.#dryRun) return outcome;
     try {

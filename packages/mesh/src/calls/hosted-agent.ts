@@ -30,7 +30,7 @@ import type { LinkSubscription } from "../nats/connection/link.ts";
 import { OwnFaults } from "../membership/own-faults.ts";
 import { noteBadMessage, type Runtime } from "../runtime/runtime.ts";
 import { ServedCall, type AnyHandler, type CallOwner, type Served } from "./served-call.ts";
-import { GuardedVerbs, recordDrain } from "../runtime/guarded-verbs.ts";
+import { GuardedVerbs, obeyDrain } from "../runtime/guarded-verbs.ts";
 
 const CLUSTER_LINGER_MS = 300;
 
@@ -340,11 +340,8 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
         this.respond(answer, KINDS.response, null);
         return;
       case "drain":
-        recordDrain(this.runtime, this.info, envelope);
         this.respond(answer, KINDS.response, null);
-        void this.drain().catch((error: unknown) =>
-          this.runtime.log.error({ err: error }, "drain failed"),
-        );
+        obeyDrain(this.runtime, this, envelope);
         return;
       default:
         noteBadMessage(

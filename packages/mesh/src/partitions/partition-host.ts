@@ -39,7 +39,7 @@ import { noteBadMessage, type Runtime } from "../runtime/runtime.ts";
 import { ShardDriver, type ShardWork } from "./shard-driver.ts";
 import { visitFrame } from "../runtime/visit-frame.ts";
 import { answerState } from "./state-answer.ts";
-import { GuardedVerbs, recordDrain } from "../runtime/guarded-verbs.ts";
+import { GuardedVerbs, obeyDrain } from "../runtime/guarded-verbs.ts";
 
 interface Owned {
   partition: HostedPartition;
@@ -387,11 +387,8 @@ export class HostedEntity implements PartitionHome {
       const answered = () => this.unanswered.delete(answer);
       void answerState(this, this.#maker, envelope, reply).finally(answered);
     } else if (kind === KINDS.control && name === "drain") {
-      recordDrain(this.#runtime, this.info, envelope);
       sendAnswer(this.#runtime, this.instance, this.#running, { ...answer, value: null });
-      void this.drain().catch((error: unknown) =>
-        this.#runtime.log.error({ err: error }, "drain failed"),
-      );
+      obeyDrain(this.#runtime, this, envelope);
     } else {
       noteBadMessage(this.#runtime, new MeshError("BAD_MESSAGE", `No control verb ${name}.`));
     }

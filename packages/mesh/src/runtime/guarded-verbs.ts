@@ -5,6 +5,7 @@ import type { LinkSubscription, OnMessage } from "../nats/connection/link.ts";
 import { ask, askAt } from "./control-request.ts";
 import type { InstanceInfo } from "./directory.ts";
 import { sendAnswer } from "./reply.ts";
+import { fromEnvironment } from "../base/environment.ts";
 import { noteBadMessage, type Runtime } from "./runtime.ts";
 import { visitFrame } from "./visit-frame.ts";
 
@@ -95,8 +96,26 @@ export async function askGuarded(
   }
 }
 
+/** Drains an instance on an operator's order. With PLEXUS_END_ON_DRAIN=1 the process then ends, so that it is replaced. */
+export function obeyDrain(
+  runtime: Runtime,
+  host: { readonly info: InstanceInfo; drain(): Promise<void> },
+  order: Envelope,
+): void {
+  const { log } = runtime;
+  recordDrain(runtime, host.info, order);
+  void host
+    .drain()
+    .catch((error: unknown) => log.error({ err: error }, "drain failed"))
+    .finally(() => {
+      if (fromEnvironment("PLEXUS_END_ON_DRAIN") !== "1") return;
+      log.warn({ instance: host.info.instance }, "an operator has drained it: the process ends");
+      process.kill(process.pid, "SIGTERM");
+    });
+}
+
 /** Notes in the audit trail who has told an instance to drain. */
-export function recordDrain(
+function recordDrain(
   { audit }: Runtime,
   { agent, instance }: InstanceInfo,
   order: Envelope,
