@@ -41,7 +41,14 @@ export type { Duration } from "./base/duration.ts";
 export { onAbort, raceSignal, settledWithin, sleep } from "./base/abort.ts";
 export { oneAtATime, type InTurn } from "./base/one-at-a-time.ts";
 export type { Clock, Random } from "./base/clock.ts";
-export { createUlid, hexToUlid, ulidLowBits, ulidToHex, ulidToSpanId } from "./base/ulid.ts";
+export {
+  createUlid,
+  hexToUlid,
+  ulidLowBits,
+  ulidToHex,
+  ulidToSpanId,
+  ulidToTraceparent,
+} from "./base/ulid.ts";
 export { DEFAULT_TENANT, PRIORITIES, resolveDurability, resolveRetry } from "./contracts/task.ts";
 export type {
   Durability,

@@ -1,6 +1,6 @@
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { createUlid, ulidToHex, ulidToSpanId } from "./ulid.ts";
+import { createUlid, ulidToHex, ulidToSpanId, ulidToTraceparent } from "./ulid.ts";
 
 /** Any UTF-16, halves of surrogate pairs included. */
 const utf16Text = fc
@@ -138,6 +138,10 @@ describe("ulidToHex", () => {
       fc.property(utf16Text, (text) => {
         expect(ulidToHex(text)).toMatch(/^[0-9a-f]{32}$/);
         expect(ulidToSpanId(text)).toBe(ulidToHex(text).slice(16));
+        const [trace, span] = [ulidToHex(text), ulidToSpanId(text)];
+        expect(ulidToTraceparent(text)).toBe(`00-${trace}-${span}-01`);
+        const parent = `00-${"ab".repeat(16)}-${"c".repeat(16)}-03`;
+        expect(ulidToTraceparent(text, parent)).toBe(`00-${"ab".repeat(16)}-${span}-01`);
       }),
     );
   });

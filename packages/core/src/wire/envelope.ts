@@ -1,4 +1,5 @@
 import { decodePayload } from "./codec.ts";
+import { asciiAt } from "../base/ascii.ts";
 import { MeshError } from "../base/errors.ts";
 import type { Heritage } from "./lineage.ts";
 import { demandUnsealed, principalNameOf, proven } from "./sealed.ts";
@@ -241,7 +242,7 @@ export function readFrame(bytes: Uint8Array, visit: (envelope: Envelope) => void
   }
 }
 
-const latin1Slice = Buffer.prototype.latin1Slice;
+const SHORT_TEXT = 32; // bytes up to which a loop finds out sooner than the runtime that they are ASCII
 const utf8Slice = Buffer.prototype.utf8Slice;
 
 /** Moves the cursor by `length` bytes. */
@@ -350,10 +351,9 @@ function textAt(bytes: Uint8Array, offset: number): string | undefined {
     start = offset + 3;
   }
   const stop = start + length;
-  for (let i = start; i < stop; i++) {
-    if (bytes[i]! >= 0x80) return utf8Slice.call(bytes, start, stop);
-  }
-  return latin1Slice.call(bytes, start, stop);
+  let codes = length > SHORT_TEXT ? 0x80 : 0;
+  for (let i = start; i < stop && codes < 0x80; i++) codes |= bytes[i]!;
+  return codes < 0x80 ? asciiAt(bytes, start, length) : utf8Slice.call(bytes, start, stop);
 }
 
 function textsAt(bytes: Uint8Array, offset: number): string[] | undefined {

@@ -1,9 +1,10 @@
+import { Buffer } from "node:buffer"; // the global is a getter
 import { FIELD_COUNT, NIL, ROOT_FIELDS, WIRE_VERSION, type EnvelopeFields } from "./envelope.ts";
 import { MeshError } from "../base/errors.ts";
 
 /** All texts of one envelope together, in UTF-16 code units: so that each fits str 16, whatever its characters. */
 const MAX_TEXT = Math.floor(0xffff / 3);
-const SHORT_TEXT = 40;
+const SHORT_TEXT = 20; // characters up to which a loop is faster than a call into the runtime
 const MAX_PARENTS = 0xffff;
 const FIXED_BYTES = 256; // more than everything but texts, parents and payload takes
 const INITIAL_BYTES = 1_024;
@@ -97,11 +98,16 @@ export class FrameWriter {
 
   /** Returns the frame's bytes, which are the caller's from now on, and starts the next one. */
   take(): Uint8Array {
+    const isKept = this.#bytes.length <= MAX_KEPT_BYTES;
+    return isKept ? Buffer.from(this.lend()) : this.lend();
+  }
+
+  /** {@link take} without a copy: the bytes are valid until the next envelope is written. */
+  lend(): Uint8Array {
     const written = this.#bytes.subarray(0, this.#length);
     this.#length = 0;
     this.#count = 0;
-    if (this.#bytes.length <= MAX_KEPT_BYTES) return Buffer.from(written);
-    this.#bytes = Buffer.allocUnsafeSlow(INITIAL_BYTES);
+    if (this.#bytes.length > MAX_KEPT_BYTES) this.#bytes = Buffer.allocUnsafeSlow(INITIAL_BYTES);
     return written;
   }
 
@@ -129,7 +135,6 @@ function putText(bytes: Buffer, at: number, text: string | undefined): number {
   const wide = length > 80;
   const start = at + (wide ? 3 : 2);
   let written = length;
-  // A long text is a trace, joined from pieces: the runtime copies that faster.
   if (length > SHORT_TEXT) written = bytes.write(text, start);
   else
     for (let i = 0; i < length; i++) {

@@ -1,3 +1,5 @@
+import type { Shape } from "./shapes.ts";
+
 /** Bytes of the longest key that is kept, with its header. */
 export const KEY_BYTES = 16;
 const MAX_KEYS = 2_048;
@@ -15,6 +17,10 @@ export class KnownKey {
   next: KnownKey | undefined;
   /** The first key of the last object within this one's value. */
   inner: KnownKey | undefined;
+  /** Of the objects that begin with this key. */
+  shapes: readonly Shape[] = [];
+  /** How many of them have been read without one. */
+  unshaped = 0;
   readonly #a: number = 0;
   readonly #b: number = 0;
   readonly #c: number = 0;

@@ -1,4 +1,6 @@
+import { asciiAt } from "../base/ascii.ts";
 import { ROOT, learn, type KnownKey } from "./known-keys.ts";
+import { sample, type Cursor, type Decoder } from "./shapes.ts";
 
 /** What {@link decodePlain} returns for bytes that it leaves to the reference decoder. */
 export const NOT_PLAIN = Symbol("not plain");
@@ -7,33 +9,38 @@ const MAX_DEPTH = 90;
 const WORD_CACHE_SIZE = 4_096;
 const MAX_WORD = 12; // longer values are ids and prose, which do not repeat
 
-const latin1Slice = Buffer.prototype.latin1Slice;
 const utf8Slice = Buffer.prototype.utf8Slice;
 const words = Array.from<string | undefined>({ length: WORD_CACHE_SIZE });
 
 // The value being decoded. Decoding is synchronous and never nested, so one cursor serves all.
-let bytes: Uint8Array;
-let view: DataView;
-let at = 0;
-let end = 0;
+const cursor: Cursor = {
+  bytes: Buffer.alloc(0),
+  view: new DataView(new ArrayBuffer(0)),
+  at: 0,
+  end: 0,
+};
+let keyRead = "";
+const decoder: Decoder = { cursor, read, readRest };
 
 /**
  * Decodes what almost every payload consists of: objects with text keys, arrays, texts, numbers, booleans and nil. It
- * takes about half the time of @msgpack/msgpack, and allocates no more than the bytes hold. Anything else, malformed
+ * takes a fraction of the time of @msgpack/msgpack, and allocates no more than the bytes hold. Anything else, malformed
  * bytes included, is `NOT_PLAIN` and for the reference decoder to judge; both give the same value.
  */
 export function decodePlain(message: Uint8Array, from = 0, to = message.length): unknown {
-  if (message !== bytes) view = new DataView(message.buffer, message.byteOffset, message.length);
-  bytes = message;
-  at = from;
-  end = to;
+  if (message !== cursor.bytes) {
+    cursor.view = new DataView(message.buffer, message.byteOffset, message.length);
+    cursor.bytes = message;
+  }
+  cursor.at = from;
+  cursor.end = to;
   const value = read(0, ROOT);
-  return at === end ? value : NOT_PLAIN;
+  return cursor.at === to ? value : NOT_PLAIN;
 }
 
 function read(depth: number, within: KnownKey): unknown {
-  if (at >= end) return NOT_PLAIN;
-  const head = view.getUint8(at++);
+  if (cursor.at >= cursor.end) return NOT_PLAIN;
+  const head = cursor.bytes[cursor.at++]!;
   if (head < 0x80) return head;
   if (head < 0x90) return readMap(head & 0x0f, depth, within);
   if (head < 0xa0) return readArray(head & 0x0f, depth, within);
@@ -76,59 +83,60 @@ function read(depth: number, within: KnownKey): unknown {
 }
 
 /** NaN when the bytes end too early: then no comparison holds and nothing is read. */
-function readUint(size: number): number {
-  if (at + size > end) return Number.NaN;
-  let value = 0;
-  for (const stop = at + size; at < stop; at++) value = value * 256 + bytes[at]!;
-  return value;
+function readUint(size: 1 | 2 | 4): number {
+  const { view, at } = cursor;
+  if (at + size > cursor.end) return Number.NaN;
+  cursor.at = at + size;
+  if (size === 1) return view.getUint8(at);
+  return size === 2 ? view.getUint16(at) : view.getUint32(at);
 }
 
-function readNumber(size: number): unknown {
-  if (at + size > end) return NOT_PLAIN;
+function readNumber(size: 1 | 2 | 4 | 8): unknown {
+  if (cursor.at + size > cursor.end) return NOT_PLAIN;
   return size === 8 ? readUint(4) * 0x1_0000_0000 + readUint(4) : readUint(size);
 }
 
-function readSigned(size: number): unknown {
+function readSigned(size: 1 | 2 | 4): unknown {
   const unused = 32 - 8 * size;
-  return at + size > end ? NOT_PLAIN : (readUint(size) << unused) >> unused;
+  return cursor.at + size > cursor.end ? NOT_PLAIN : (readUint(size) << unused) >> unused;
 }
 
 function readDouble(): unknown {
-  if (at + 8 > end) return NOT_PLAIN;
-  at += 8;
-  return view.getFloat64(at - 8);
+  if (cursor.at + 8 > cursor.end) return NOT_PLAIN;
+  cursor.at += 8;
+  return cursor.view.getFloat64(cursor.at - 8);
 }
 
 function readText(length: number): string | typeof NOT_PLAIN {
-  const start = at;
-  if (!(start + length <= end)) return NOT_PLAIN;
-  at = start + length;
+  const { bytes, view, at: start } = cursor;
+  const stop = start + length;
+  if (!(stop <= cursor.end)) return NOT_PLAIN;
+  cursor.at = stop;
   let ascii = true;
   let i = start;
-  for (const last = at - 4; i <= last && (view.getInt32(i, true) & 0x8080_8080) === 0;) i += 4;
-  for (; i < at; i++) {
+  for (const last = stop - 4; i <= last && (view.getInt32(i, true) & 0x8080_8080) === 0;) i += 4;
+  for (; i < stop; i++) {
     const byte = bytes[i]!;
     if (byte < 0x80) continue;
     if (byte === 0xed) return NOT_PLAIN; // may be half of a surrogate pair, which the reference keeps
     ascii = false;
   }
-  return ascii ? latin1Slice.call(bytes, start, at) : utf8Slice.call(bytes, start, at);
+  return ascii ? asciiAt(bytes, start, length) : utf8Slice.call(bytes, start, stop);
 }
 
 /** Keys and short values, such as symbols, repeat from message to message, so their strings are kept. */
 function readWord(length: number): string | typeof NOT_PLAIN {
-  const start = at;
+  const { bytes, at: start } = cursor;
   const stop = start + length;
-  if (stop > end) return NOT_PLAIN;
-  const from = bytes;
+  if (stop > cursor.end) return NOT_PLAIN;
   let hash = length;
-  for (let i = start; i < stop; i++) hash = (hash * 31 + from[i]!) & (WORD_CACHE_SIZE - 1);
+  for (let i = start; i < stop; i++) hash = (hash * 31 + bytes[i]!) & (WORD_CACHE_SIZE - 1);
   const known = words[hash];
   if (known !== undefined && known.length === length) {
     let i = 0;
-    while (i < length && known.charCodeAt(i) === from[start + i]) i++;
+    while (i < length && known.charCodeAt(i) === bytes[start + i]) i++;
     if (i === length) {
-      at = stop;
+      cursor.at = stop;
       return known;
     }
   }
@@ -139,7 +147,7 @@ function readWord(length: number): string | typeof NOT_PLAIN {
 }
 
 function readArray(count: number, depth: number, within: KnownKey): unknown {
-  if (!(count <= end - at) || depth >= MAX_DEPTH) return NOT_PLAIN;
+  if (!(count <= cursor.end - cursor.at) || depth >= MAX_DEPTH) return NOT_PLAIN;
   const list: unknown[] = [];
   for (let i = 0; i < count; i++) {
     const item = read(depth + 1, within);
@@ -150,26 +158,53 @@ function readArray(count: number, depth: number, within: KnownKey): unknown {
 }
 
 function readMap(count: number, depth: number, within: KnownKey): unknown {
-  if (!(count * 2 <= end - at) || depth >= MAX_DEPTH) return NOT_PLAIN;
+  if (!(count * 2 <= cursor.end - cursor.at) || depth >= MAX_DEPTH) return NOT_PLAIN;
   const map: Record<string, unknown> = {};
-  let last = within;
-  for (let i = 0; i < count; i++) {
-    const guess = i === 0 ? last.inner : last.next;
-    let key: string | typeof NOT_PLAIN;
-    if (guess !== undefined && at + guess.size + 3 <= end && guess.isAt(view, at)) {
-      key = guess.text;
-      at += guess.size;
-      last = guess;
-    } else {
-      const head = at < end ? bytes[at++]! : 0;
-      if (head < 0xa0 || head > 0xbf) return NOT_PLAIN;
-      key = readWord(head & 0x1f);
-      if (key === NOT_PLAIN || key === "__proto__") return NOT_PLAIN;
-      last = learn(key, last, i === 0);
-    }
+  if (count === 0) return map;
+  const first = readKey(within, true);
+  if (first === undefined) return NOT_PLAIN;
+  const key = keyRead;
+  for (const shape of first.shapes) if (shape.count === count) return shape.read(depth, first);
+  const value = read(depth + 1, first);
+  if (typeof value === "symbol") return NOT_PLAIN;
+  map[key] = value;
+  return readRest(map, 1, count, depth, first, first);
+}
+
+function readRest(
+  map: Record<string, unknown>,
+  from: number,
+  count: number,
+  depth: number,
+  first: KnownKey,
+  before: KnownKey,
+): unknown {
+  let last: KnownKey | undefined = before;
+  for (let i = from; i < count; i++) {
+    last = readKey(last, false);
+    if (last === undefined) return NOT_PLAIN;
+    const key = keyRead;
     const value = read(depth + 1, last);
     if (typeof value === "symbol") return NOT_PLAIN;
     map[key] = value;
   }
+  sample(first, map, count, decoder);
   return map;
+}
+
+/** Leaves the key's text in `keyRead`, and returns what to guess the next one from. Undefined: it is not plain. */
+function readKey(before: KnownKey, isFirst: boolean): KnownKey | undefined {
+  const { bytes, view, at, end } = cursor;
+  const guess = isFirst ? before.inner : before.next;
+  if (guess !== undefined && at + guess.size + 3 <= end && guess.isAt(view, at)) {
+    keyRead = guess.text;
+    cursor.at = at + guess.size;
+    return guess;
+  }
+  const head = at < end ? bytes[cursor.at++]! : 0;
+  if (head < 0xa0 || head > 0xbf) return undefined;
+  const key = readWord(head & 0x1f);
+  if (key === NOT_PLAIN || key === "__proto__") return undefined;
+  keyRead = key;
+  return learn(key, before, isFirst);
 }

@@ -4,13 +4,17 @@ import { KEY_BYTES, ROOT, learn, type KnownKey } from "./known-keys.ts";
 const MAX_DEPTH = 90;
 const INITIAL_BYTES = 4_096;
 const MAX_KEPT_BYTES = 256 * 1_024; // a larger buffer is not kept for the next value
-const SHORT_TEXT = 31; // characters up to which a loop is faster than a call into the runtime
+const SHORT_TEXT = 15; // characters up to which a loop is faster than a call into the runtime
+const NOT_PLAIN = -1;
 
-// The value being encoded. Encoding is synchronous and never nested, so one buffer and one cursor serve all.
-let bytes = Buffer.allocUnsafeSlow(INITIAL_BYTES);
-let memory = bytes.buffer;
-let view = new DataView(memory);
-let at = 0;
+// Encoding is synchronous and never nested, so one buffer serves all.
+const initial = Buffer.allocUnsafeSlow(INITIAL_BYTES);
+const out = {
+  bytes: initial,
+  memory: initial.buffer,
+  view: new DataView(initial.buffer),
+  size: INITIAL_BYTES,
+};
 
 /** Notes whether what is being encoded arrives as something else: null instead of undefined in a list, 0 instead of −0. */
 export const alteration = { seen: false };
@@ -22,212 +26,189 @@ export const alteration = { seen: false };
  * @returns bytes that are valid until the next call
  */
 export function encodePlain(value: unknown): Uint8Array | undefined {
-  at = 0;
-  const plain = put(value, 0, ROOT);
-  const written = new Uint8Array(memory, 0, at);
-  if (bytes.length > MAX_KEPT_BYTES) use(Buffer.allocUnsafeSlow(INITIAL_BYTES));
-  return plain ? written : undefined;
+  const end = put(0, value, 0, ROOT);
+  const written = end === NOT_PLAIN ? undefined : new Uint8Array(out.memory, 0, end);
+  if (out.size > MAX_KEPT_BYTES) use(Buffer.allocUnsafeSlow(INITIAL_BYTES));
+  return written;
 }
 
-/** Each `put` writes one value at the cursor, or returns false for what is not plain. */
-function put(value: unknown, depth: number, within: KnownKey): boolean {
-  if (typeof value === "string") return putText(value);
-  if (typeof value === "number") putNumber(value);
-  else if (typeof value === "boolean") putByte(value ? 0xc3 : 0xc2);
-  else if (value === null) putByte(0xc0);
-  else if (value === undefined) {
+/** Each `put` writes one value at offset `at` and returns the offset behind it, or `NOT_PLAIN`. */
+function put(at: number, value: unknown, depth: number, within: KnownKey): number {
+  if (typeof value === "string") return putText(at, value);
+  if (typeof value === "number") return putNumber(at, value);
+  if (typeof value === "boolean") return putByte(at, value ? 0xc3 : 0xc2);
+  if (value === null) return putByte(at, 0xc0);
+  if (value === undefined) {
     alteration.seen = true; // in a list: properties that are undefined are left out
-    putByte(0xc0);
-  } else if (typeof value !== "object" || depth >= MAX_DEPTH) return false;
-  else
-    return Array.isArray(value) ? putArray(value, depth, within) : putObject(value, depth, within);
-  return true;
+    return putByte(at, 0xc0);
+  }
+  if (typeof value !== "object" || depth >= MAX_DEPTH) return NOT_PLAIN;
+  return Array.isArray(value)
+    ? putArray(at, value, depth, within)
+    : putObject(at, value, depth, within);
 }
 
-function putArray(list: readonly unknown[], depth: number, within: KnownKey): boolean {
+function putArray(at: number, list: readonly unknown[], depth: number, within: KnownKey): number {
   const { length } = list;
-  if (!putSize(length, 0x90, 0xdc)) return false;
-  for (let i = 0; i < length; i++) if (!put(list[i], depth + 1, within)) return false;
-  return true;
+  if (length > 0xffff) return NOT_PLAIN;
+  at = length < 16 ? putByte(at, 0x90 | length) : putUint16(at, 0xdc, length);
+  for (let i = 0; i < length && at !== NOT_PLAIN; i++) at = put(at, list[i], depth + 1, within);
+  return at;
 }
 
-function putObject(value: object, depth: number, within: KnownKey): boolean {
-  if (value.constructor !== Object) return value instanceof Uint8Array && putBytes(value); // far faster than to ask for the prototype
+function putObject(head: number, value: object, depth: number, within: KnownKey): number {
+  // Far faster than to ask for the prototype.
+  if (value.constructor !== Object)
+    return value instanceof Uint8Array ? putBytes(head, value) : NOT_PLAIN;
   const record = value as Record<string, unknown>;
-  const head = at;
+  let at = head + 1;
   let count = 0;
   let last = within;
-  putByte(0x80);
   for (const key in record) {
     // An instance after all. In this loop the compiler drops this form of the test, but not Object.hasOwn().
-    if (!Object.prototype.hasOwnProperty.call(record, key)) return false;
+    if (!Object.prototype.hasOwnProperty.call(record, key)) return NOT_PLAIN;
     const item = record[key];
     if (item === undefined) continue;
     const guess = count === 0 ? last.inner : last.next;
     if (guess !== undefined && guess.text === key) {
-      reserve(KEY_BYTES);
-      guess.write(view, at);
+      reserve(at, KEY_BYTES);
+      guess.write(out.view, at);
       at += guess.size;
       last = guess;
-    } else if (key !== "__proto__" && putText(key)) last = learn(key, last, count === 0);
-    else return false;
-    if (!put(item, depth + 1, last)) return false;
+    } else {
+      at = key === "__proto__" ? NOT_PLAIN : putText(at, key);
+      if (at === NOT_PLAIN) return at;
+      last = learn(key, last, count === 0);
+    }
+    if (typeof item === "string") at = putText(at, item);
+    else if (typeof item === "number") at = putNumber(at, item);
+    else at = put(at, item, depth + 1, last);
+    if (at === NOT_PLAIN) return at;
     count++;
   }
   if (count < 16) {
-    bytes[head] = 0x80 | count;
-    return true;
+    putByte(head, 0x80 | count);
+    return at;
   }
-  if (count > 0xffff) return false;
-  reserve(2);
-  bytes.copyWithin(head + 3, head + 1, at);
-  at += 2;
-  bytes[head] = 0xde;
-  bytes[head + 1] = count >>> 8;
-  bytes[head + 2] = count;
-  return true;
+  if (count > 0xffff) return NOT_PLAIN;
+  reserve(at, 2);
+  out.bytes.copyWithin(head + 3, head + 1, at);
+  putUint16(head, 0xde, count);
+  return at + 2;
 }
 
-function putBytes(data: Uint8Array): boolean {
+function putBytes(at: number, data: Uint8Array): number {
   const { length } = data;
-  if (length > 0xffff) return false;
+  if (length > 0xffff) return NOT_PLAIN;
   alteration.seen ||= data.constructor !== Uint8Array; // a Buffer, above all
-  reserve(3 + length);
-  bytes[at++] = length < 0x100 ? 0xc4 : 0xc5;
-  if (length >= 0x100) bytes[at++] = length >>> 8;
-  bytes[at++] = length;
-  bytes.set(data, at);
-  at += length;
-  return true;
+  reserve(at, 3 + length);
+  const start = length < 0x100 ? putUint8(at, 0xc4, length) : putUint16(at, 0xc5, length);
+  out.bytes.set(data, start);
+  return start + length;
 }
 
-/** The header of an array or map. */
-function putSize(size: number, short: number, wide: number): boolean {
-  if (size < 16) putByte(short | size);
-  else if (size < 0x1_0000) {
-    reserve(3);
-    bytes[at++] = wide;
-    bytes[at++] = size >>> 8;
-    bytes[at++] = size;
-  } else return false;
-  return true;
-}
-
-function putText(text: string): boolean {
+function putText(at: number, text: string): number {
   const { length } = text;
-  if (length > SHORT_TEXT) return putLongText(text);
-  reserve(2 + 3 * SHORT_TEXT);
-  const into = bytes;
-  const start = at + 1;
-  for (let i = 0; i < length; i++) {
-    const code = text.charCodeAt(i);
-    if (code >= 0x80) return putLongText(text);
-    into[start + i] = code;
-  }
+  if (length > SHORT_TEXT) return putLongText(at, text);
+  reserve(at, 1 + SHORT_TEXT);
+  const { bytes } = out;
+  let codes = 0;
+  for (let i = 0; i < length; i++) codes |= bytes[at + 1 + i] = text.charCodeAt(i);
+  if (codes >= 0x80) return putMeasuredText(at, text);
   bytes[at] = 0xa0 | length;
-  at = start + length;
-  return true;
+  return at + 1 + length;
 }
 
-function putLongText(text: string): boolean {
-  if (text.length > SHORT_TEXT && text.length < 0x100) {
-    // Most are ASCII: then there is no need to measure first.
-    reserve(2 + 3 * text.length);
-    if (bytes.write(text, at + 2) === text.length) {
-      bytes[at] = 0xd9;
-      bytes[at + 1] = text.length;
-      at += 2 + text.length;
-      return true;
-    }
-  }
+/** Most are ASCII: then there is no need to measure first. */
+function putLongText(at: number, text: string): number {
+  const { length } = text;
+  if (length >= 0x100) return putMeasuredText(at, text);
+  reserve(at, 2 + 3 * length);
+  const start = length < 32 ? putByte(at, 0xa0 | length) : putUint8(at, 0xd9, length);
+  return out.bytes.write(text, start) === length ? start + length : putMeasuredText(at, text);
+}
+
+function putMeasuredText(at: number, text: string): number {
   const size = Buffer.byteLength(text, "utf8");
-  if (size !== text.length && !text.isWellFormed()) return false;
-  reserve(5 + size);
-  if (size < 32) bytes[at++] = 0xa0 | size;
-  else if (size < 0x100) {
-    bytes[at++] = 0xd9;
-    bytes[at++] = size;
-  } else if (size < 0x1_0000) {
-    bytes[at++] = 0xda;
-    bytes[at++] = size >>> 8;
-    bytes[at++] = size;
-  } else {
-    bytes[at++] = 0xdb;
-    putUint32(size);
+  if (size !== text.length && !text.isWellFormed()) return NOT_PLAIN;
+  reserve(at, 5 + size);
+  if (size < 32) at = putByte(at, 0xa0 | size);
+  else if (size < 0x100) at = putUint8(at, 0xd9, size);
+  else at = size < 0x1_0000 ? putUint16(at, 0xda, size) : putUint32(at, 0xdb, size);
+  return at + out.bytes.write(text, at, size === text.length ? "latin1" : "utf8");
+}
+
+function putNumber(at: number, value: number): number {
+  if (Number.isSafeInteger(value)) return putInteger(at, value);
+  reserve(at, 9);
+  out.view.setUint8(at, 0xcb);
+  out.view.setFloat64(at + 1, value);
+  return at + 9;
+}
+
+function putInteger(at: number, value: number): number {
+  if (value >= 0) {
+    if (value === 0 && Object.is(value, -0)) alteration.seen = true;
+    if (value < 0x80) return putByte(at, value);
+    if (value < 0x100) return putUint8(at, 0xcc, value);
+    if (value < 0x1_0000) return putUint16(at, 0xcd, value);
+    return value < 0x1_0000_0000 ? putUint32(at, 0xce, value) : putUint64(at, 0xcf, value);
   }
-  at += size === text.length ? bytes.write(text, at, "latin1") : bytes.write(text, at);
-  return true;
+  if (value >= -0x20) return putByte(at, value);
+  if (value >= -0x80) return putUint8(at, 0xd0, value);
+  if (value >= -0x8000) return putUint16(at, 0xd1, value);
+  return value >= -0x8000_0000 ? putUint32(at, 0xd2, value) : putUint64(at, 0xd3, value);
 }
 
-function putNumber(value: number): void {
-  reserve(9);
-  if (!Number.isSafeInteger(value)) {
-    bytes[at++] = 0xcb;
-    view.setFloat64(at, value);
-    at += 8;
-  } else if (value >= 0) {
-    if (value < 0x80) {
-      if (value === 0 && Object.is(value, -0)) alteration.seen = true;
-      bytes[at++] = value;
-    } else if (value < 0x100) {
-      bytes[at++] = 0xcc;
-      bytes[at++] = value;
-    } else if (value < 0x1_0000) {
-      bytes[at++] = 0xcd;
-      bytes[at++] = value >>> 8;
-      bytes[at++] = value;
-    } else if (value < 0x1_0000_0000) {
-      bytes[at++] = 0xce;
-      putUint32(value);
-    } else {
-      bytes[at++] = 0xcf;
-      putUint64(value);
-    }
-  } else if (value >= -0x20) bytes[at++] = value;
-  else if (value >= -0x80) {
-    bytes[at++] = 0xd0;
-    bytes[at++] = value;
-  } else if (value >= -0x8000) {
-    bytes[at++] = 0xd1;
-    bytes[at++] = value >> 8;
-    bytes[at++] = value;
-  } else if (value >= -0x8000_0000) {
-    bytes[at++] = 0xd2;
-    putUint32(value);
-  } else {
-    bytes[at++] = 0xd3;
-    putUint64(value);
-  }
+// These write a header and a number behind it, negative ones in two's complement.
+
+function putByte(at: number, byte: number): number {
+  reserve(at, 1);
+  out.bytes[at] = byte;
+  return at + 1;
 }
 
-function putUint32(value: number): void {
-  view.setUint32(at, value);
-  at += 4;
+function putUint8(at: number, head: number, value: number): number {
+  reserve(at, 2);
+  out.bytes[at] = head;
+  out.bytes[at + 1] = value;
+  return at + 2;
 }
 
-/** Negative values in two's complement. */
-function putUint64(value: number): void {
-  putUint32(Math.floor(value / 0x1_0000_0000));
-  putUint32(value);
+function putUint16(at: number, head: number, value: number): number {
+  reserve(at, 3);
+  out.bytes[at] = head;
+  out.view.setUint16(at + 1, value);
+  return at + 3;
 }
 
-function putByte(byte: number): void {
-  reserve(1);
-  bytes[at++] = byte;
+function putUint32(at: number, head: number, value: number): number {
+  reserve(at, 5);
+  out.bytes[at] = head;
+  out.view.setUint32(at + 1, value);
+  return at + 5;
 }
 
-function reserve(size: number): void {
-  if (at + size > bytes.length) grow(size);
+function putUint64(at: number, head: number, value: number): number {
+  reserve(at, 9);
+  const low = putUint32(at, head, Math.floor(value / 0x1_0000_0000));
+  out.view.setUint32(low, value);
+  return low + 4;
+}
+
+function reserve(at: number, more: number): void {
+  if (at + more > out.size) grow(at + more);
 }
 
 function grow(size: number): void {
-  const larger = Buffer.allocUnsafeSlow(Math.max(at + size, bytes.length * 2));
-  bytes.copy(larger, 0, 0, at);
+  const larger = Buffer.allocUnsafeSlow(Math.max(size, out.size * 2));
+  out.bytes.copy(larger);
   use(larger);
 }
 
 function use(buffer: Buffer<ArrayBuffer>): void {
-  bytes = buffer;
-  memory = buffer.buffer;
-  view = new DataView(memory);
+  out.bytes = buffer;
+  out.memory = buffer.buffer;
+  out.view = new DataView(buffer.buffer);
+  out.size = buffer.length;
 }

@@ -7,7 +7,7 @@ import {
   mayTryElsewhere,
   onAbort,
   toMs,
-  ulidToHex,
+  ulidToTraceparent,
   type AttemptOutcome,
   type Envelope,
   type Heritage,
@@ -406,8 +406,7 @@ export abstract class Exchange implements Pending {
     const known = this.#span?.traceparent ?? this.#parent;
     if (known !== undefined) return known;
     if (this.#firstId === this.id || this.#firstId === undefined) return undefined;
-    const root = ulidToHex(this.#firstId);
-    return `00-${root}-${root.slice(16)}-01`;
+    return ulidToTraceparent(this.#firstId);
   }
 
   /** A stream may go on after the time that its attempt has to begin in. */

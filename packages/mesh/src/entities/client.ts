@@ -8,6 +8,7 @@ import {
   keyBucket,
   partitionOf,
   toMs,
+  ulidToTraceparent,
   type Command,
   type Duration,
   type Entity,
@@ -16,7 +17,7 @@ import {
 import type { z } from "zod";
 import { nowMs, nowUs } from "../base/clock.ts";
 import { currentScope, outgoingTrace } from "../runtime/handler-context.ts";
-import { EntityCall, rootTrace, type CommandOptions, type EntityRoute } from "./command-call.ts";
+import { EntityCall, type CommandOptions, type EntityRoute } from "./command-call.ts";
 import {
   commandPayload,
   demandCommandId,
@@ -215,7 +216,7 @@ export class EntityCaller {
         trace:
           runtime.spans?.sent("command", envelopeId, entity, sent.name) ??
           outgoingTrace(currentScope()) ??
-          rootTrace(envelopeId),
+          ulidToTraceparent(envelopeId),
         payload: commandPayload(personal ? encryptSent(personal, command) : command),
         ...sent,
         origin: currentScope()?.agent,

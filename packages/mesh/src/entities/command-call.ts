@@ -7,7 +7,7 @@ import {
   isMeshError,
   onAbort,
   rejectAtCaller,
-  ulidToHex,
+  ulidToTraceparent,
   type Duration,
   type Envelope,
   type Heritage,
@@ -107,7 +107,7 @@ export class EntityCall implements Pending {
     this.#scope = currentScope();
     const parent = runtime.spans?.running() ?? outgoingTrace(this.#scope);
     this.#span = runtime.spans?.request(parent, "command", this.id, entity, route);
-    this.#trace = this.#span?.traceparent ?? parent ?? rootTrace(this.id);
+    this.#trace = this.#span?.traceparent ?? parent ?? ulidToTraceparent(this.id);
     this.#finalDeadlineMs = Math.min(
       this.#startedMs + timeoutMs,
       this.#scope?.deadlineMs ?? Infinity,
@@ -351,10 +351,4 @@ export class EntityCall implements Pending {
     this.#route.metrics.duration.observe((nowMs() - this.#startedMs) / 1_000);
     for (const cleanup of this.#cleanup) cleanup();
   }
-}
-
-/** A new trace, for a message that no handler sends. */
-export function rootTrace(id: string): string {
-  const root = ulidToHex(id);
-  return `00-${root}-${root.slice(16)}-01`;
 }

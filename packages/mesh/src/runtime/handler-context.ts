@@ -4,7 +4,7 @@ import {
   asRecorded,
   readLineage,
   ulidToHex,
-  ulidToSpanId,
+  ulidToTraceparent,
   type Envelope,
   type Heritage,
   type MeshError,
@@ -111,10 +111,14 @@ export class Scope implements TaskContext {
   }
 
   get traceId(): string {
+    const trace = this.#within;
+    return trace === undefined ? ulidToHex(this.#envelope.id) : traceIdOf(trace);
+  }
+
+  /** A traceparent of the handler's trace; undefined: the handled message is its root. */
+  get #within(): string | undefined {
     const trace = this.span?.traceparent ?? this.inherited;
-    return trace !== undefined && trace.length >= TRACEPARENT_LENGTH
-      ? trace.slice(3, 35)
-      : ulidToHex(this.#envelope.id);
+    return trace !== undefined && trace.length >= TRACEPARENT_LENGTH ? trace : undefined;
   }
 
   get log(): Logger {
@@ -151,11 +155,8 @@ export class Scope implements TaskContext {
   /** What has been decided about a trace passes a process that records nothing unchanged. */
   #passedOn(): string {
     const { trace, id } = this.#envelope;
-    if (trace?.length !== TRACEPARENT_LENGTH) {
-      return `00-${this.traceId}-${ulidToSpanId(id)}-${UNDECIDED}`;
-    }
-    if (!trace.endsWith(UNDECIDED)) return trace;
-    return `00-${traceIdOf(trace)}-${ulidToSpanId(id)}-${UNDECIDED}`;
+    if (trace?.length !== TRACEPARENT_LENGTH) return ulidToTraceparent(id, this.#within);
+    return trace.endsWith(UNDECIDED) ? ulidToTraceparent(id, trace) : trace;
   }
 
   /** What the handled message has inherited; 0: it is a root. */

@@ -1,5 +1,6 @@
 import { FrameWriter, MeshError, type EnvelopeFields } from "@plexus/core";
 import { soon } from "../base/soon.ts";
+import { atTurnEnd } from "../base/turn-end.ts";
 import type { Link } from "../nats/connection/link.ts";
 
 // Calls: small enough that both sides work at the same time. Events flow one way: larger frames spare the broker.
@@ -168,7 +169,7 @@ export class Outbox {
     this.#held += SLOT_BYTES;
     if (!this.#scheduled) {
       this.#scheduled = true;
-      setImmediate(this.#endTurn);
+      atTurnEnd(this.#endTurn);
       if (this.#lonely) soon(this.#flush);
     }
     return slot;
@@ -176,7 +177,7 @@ export class Outbox {
 
   #send(slot: Slot): void {
     const envelopes = slot.writer.count;
-    const bytes = slot.writer.take();
+    const bytes = slot.writer.lend();
     this.#held -= bytes.length;
     const { reply } = slot;
     slot.reply = undefined;

@@ -18,7 +18,7 @@ export interface Persistence {
    * What is written has happened already: even a refusal is not final, as limits and permissions can be changed. Hears of each
    * one. Default: the first refusal ends it.
    */
-  readonly refused?: (error: MeshError) => void;
+  readonly refused?: ((error: MeshError) => void) | undefined;
   /** Makes what the broker may have lost. */
   readonly reopen: () => Promise<unknown>;
 }

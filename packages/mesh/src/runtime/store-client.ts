@@ -60,14 +60,14 @@ export class StoreClient<Store> {
    */
   retryUntilDecided<T>(
     request: () => Promise<T>,
-    { unneeded = () => false, ...own }: RequestOptions = {},
+    { unneeded, untilMs, refused }: RequestOptions = {},
   ): Promise<T> {
     const { patienceMs = Infinity, overlapping = false, reopen } = this.#options;
     return retryUntilDecided(this.runtime, overlapping ? () => this.#ask(request) : request, {
-      untilMs: nowMs() + patienceMs,
+      untilMs: untilMs ?? (patienceMs === Infinity ? patienceMs : nowMs() + patienceMs),
       reopen,
-      ...own,
-      closed: () => this.#closed || unneeded(),
+      refused,
+      closed: () => this.#closed || unneeded?.() === true,
     });
   }
 

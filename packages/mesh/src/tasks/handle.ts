@@ -10,6 +10,7 @@ import {
   type Duration,
   type Capability,
   sharedForm,
+  validate,
 } from "@plexus/core";
 import { TaskEvents, type TaskEvent, type TaskListener } from "./events.ts";
 import { clearStatus, endedStatus, isDueLater, queuedStatus, type TaskStatus } from "./status.ts";
@@ -172,8 +173,8 @@ export class Handle implements TaskHandle {
   }
 
   #parse(value: unknown): unknown {
-    const parsed = this.#capability?.output.safeParse(value);
-    if (parsed === undefined) return value;
+    if (this.#capability === undefined) return value;
+    const parsed = validate(this.#capability.output, value);
     if (parsed.success) return parsed.data;
     throw outsideSchema("The recorded result", parsed.error, "INVALID_OUTPUT");
   }

@@ -196,7 +196,8 @@ export class TaskSubmitter implements HandleOwner {
       contract.name,
       runtime.directory.candidates(contract.name, name).slice(0, 1),
     );
-    await runtime.chains.charge(lineage);
+    const charged = runtime.chains.charge(lineage);
+    if (charged) await charged;
     await services.retryUntilDecided(() => store.open(), { untilMs });
     const recorded =
       key === undefined

@@ -2,6 +2,7 @@ import { setImmediate as turn } from "node:timers/promises";
 import type { Msg, NatsConnection, PublishOptions, Subscription } from "@nats-io/transport-node";
 import { MeshError, settledWithin, sleep } from "@plexus/core";
 import { Overlap } from "./overlap.ts";
+import { outgoingData } from "./shortcuts.ts";
 
 interface Listening {
   readonly queue?: string;
@@ -68,7 +69,7 @@ export class Line {
 
   publish(subject: string, data: Uint8Array, options?: PublishOptions): void {
     const held = this.#move?.held;
-    if (held === undefined) this.#connection.publish(subject, data, options);
+    if (held === undefined) this.#connection.publish(subject, outgoingData(data), options);
     else held.push([subject, new Uint8Array(data), options]);
   }
 

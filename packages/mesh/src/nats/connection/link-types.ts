@@ -22,8 +22,8 @@ export type OnMessage = (
 export interface RawMessage {
   readonly subject: string;
   readonly data: Uint8Array;
-  readonly reply?: string;
-  readonly headers?: Headers;
+  readonly reply?: string | undefined;
+  readonly headers?: Headers | undefined;
 }
 
 /** Options of {@link Link.subscribe}. */

@@ -1,7 +1,7 @@
 import { PermissionViolationError, type Msg, type NatsConnection } from "@nats-io/transport-node";
 import { MeshError } from "@plexus/core";
 import type { Guard } from "./guard.ts";
-import { incomingHeaders, outgoingHeaders } from "./shortcuts.ts";
+import { Incoming, outgoingHeaders } from "./shortcuts.ts";
 import { Pacer } from "./pacer.ts";
 import { nowMs } from "../../base/clock.ts";
 import { Dialer, type LinkOptions } from "./dialer.ts";
@@ -147,7 +147,7 @@ export class Link {
     return (this.connection.info?.max_payload ?? 1_048_576) - (this.guard?.overhead ?? 0);
   }
 
-  /** Hands a message to the client. False: not connected, the message is dropped. */
+  /** Hands a message to the client, which copies it. False: not connected, the message is dropped. */
   publish(
     subject: string,
     data: Uint8Array,
@@ -209,7 +209,7 @@ export class Link {
       callback: (error, message) => {
         if (error) return refusals.refuse(interest, error);
         try {
-          onMessage(message);
+          onMessage(new Incoming(message));
         } catch (thrown) {
           this.#events.error(thrown as Error); // as in #deliver()
         }
@@ -280,11 +280,9 @@ export class Link {
     onNoResponders: ((subject: string) => void) | undefined,
   ): void {
     try {
-      const { data } = message;
-      const headers = incomingHeaders(message);
-      if (onNoResponders && data.length === 0 && headers?.code === 503) {
-        onNoResponders(message.subject);
-      } else onMessage(data, message.subject, message.reply || undefined, headers);
+      const { data, subject, reply, headers } = new Incoming(message);
+      if (onNoResponders && data.length === 0 && headers?.code === 503) onNoResponders(subject);
+      else onMessage(data, subject, reply, headers);
     } catch (error) {
       this.#events.error(error as Error);
     }

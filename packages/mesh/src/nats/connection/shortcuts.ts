@@ -7,7 +7,8 @@ import {
   type NatsConnection,
 } from "@nats-io/transport-node";
 import { soon } from "../../base/soon.ts";
-import type { Headers } from "./link-types.ts";
+import { afterTurn } from "../../base/turn-end.ts";
+import type { Headers, RawMessage } from "./link-types.ts";
 import { readWholeMessages, type Parser } from "./message-reader.ts";
 import { OutboundBuffer } from "./outbound-buffer.ts";
 import { ReceivedHeaders } from "./received-headers.ts";
@@ -29,13 +30,20 @@ interface Protocol {
 }
 
 interface Arrived {
-  readonly _msg?: { readonly hdr: number };
+  readonly _msg?: {
+    readonly hdr: number;
+    readonly subject: Uint8Array;
+    readonly reply?: Uint8Array;
+  };
   readonly _rdata?: Uint8Array;
 }
 
 /** The versions of the client whose inner parts are known. Any other one is used as it comes. */
 const KNOWN = new Set(["3.4.0"]);
 const FLUSH_BYTES = 32 * 1024;
+/** After a turn that sent so many, the next one writes once, at its end. A process whose handlers compute sends fewer, and at once. */
+const BUSY_COMMANDS = 8;
+const utf8Slice = Buffer.prototype.utf8Slice;
 const UTF8 = new TextDecoder();
 const NAME = /^[\w-]+$/;
 const LINE_BREAK = /[\r\n]/;
@@ -79,11 +87,19 @@ function useSocketDirectly(protocol: Protocol): void {
     if (outbound.size() > 0) outbound.writeTo(socket);
   };
   const flush = (): void => protocol.flushPending();
+  let commands = 0; // of this turn of the event loop
+  let isBusy = false;
+  const endTurn = (): void => {
+    isBusy = commands >= BUSY_COMMANDS;
+    commands = 0;
+    flush();
+  };
   protocol.sendCommand = (command, ...payloads) => {
     const isFirst = outbound.size() === 0;
+    if (commands++ === 0) afterTurn(endTurn);
     outbound.fill(command);
     for (const payload of payloads) outbound.fill(payload);
-    if (isFirst) soon(flush);
+    if (isFirst && !isBusy) soon(flush);
     else if (outbound.size() >= FLUSH_BYTES) flush();
   };
   flush();
@@ -105,6 +121,39 @@ export function incomingHeaders(message: Msg): Headers | undefined {
   const { _msg: line, _rdata: bytes } = message as Arrived;
   if (!taken || line === undefined || bytes === undefined) return message.headers;
   return line.hdr < 0 ? undefined : new ReceivedHeaders(UTF8.decode(bytes.subarray(0, line.hdr)));
+}
+
+/** A message that has arrived. Its texts are decoded when they are asked for. */
+export class Incoming implements RawMessage {
+  readonly data: Uint8Array;
+  readonly #message: Msg & Arrived;
+  #subject: string | undefined;
+  #headers: Headers | undefined;
+
+  constructor(message: Msg) {
+    this.data = message.data;
+    this.#message = message;
+  }
+
+  get subject(): string {
+    const { _msg: line } = this.#message;
+    return (this.#subject ??= taken && line ? utf8Slice.call(line.subject) : this.#message.subject);
+  }
+
+  get reply(): string | undefined {
+    const { _msg: line } = this.#message;
+    if (!taken || line === undefined) return this.#message.reply || undefined;
+    return line.reply?.length ? utf8Slice.call(line.reply) : undefined;
+  }
+
+  get headers(): Headers | undefined {
+    return (this.#headers ??= incomingHeaders(this.#message));
+  }
+}
+
+/** Data for a publish, which its owner may change afterwards. The client by itself would refer to them until it writes. */
+export function outgoingData(data: Uint8Array): Uint8Array {
+  return taken ? data : Buffer.from(data);
 }
 
 /** Headers for a publish, which asks only for their bytes. Throws, as the client does, for a name or value that is not allowed. */

@@ -17,6 +17,7 @@ export interface Expectation {
 
 export type { Outgoing };
 
+const latin1Slice = Buffer.prototype.latin1Slice;
 const TIMEOUT_MS = 5_000;
 const NOT_FOUND = 404;
 const S = 0x73; // the third byte of a confirmation, {"stream":…, and of no other answer
@@ -79,11 +80,11 @@ export class JetStream {
         `${bytes} bytes for ${subject} do not fit the broker's limit of ${this.#link.maxPayload}. Send a reference, or raise max_payload.`,
       );
     }
-    await this.#requests.room();
+    if (this.#requests.isFull) await this.#requests.room();
     const tell = this.#link.onStoring?.(subject, data);
     const confirmed = this.#confirmed({ subject, data, headers, witness, timeoutMs }, data.length);
     if (tell) confirmed.then(tell).catch(() => undefined);
-    return confirmed;
+    return await confirmed;
   }
 
   /**
@@ -94,7 +95,7 @@ export class JetStream {
    * @returns the sequence of the last one
    */
   async publishBatch(id: string, messages: readonly Outgoing[]): Promise<number> {
-    await this.#requests.room();
+    if (this.#requests.isFull) await this.#requests.room();
     // Only the last message is a request. Without one before it, the broker calls the batch incomplete, which may pass.
     let denied: MeshError | undefined;
     const ignore = this.#link.refusals.listen((to, error) => {
@@ -359,7 +360,7 @@ function sequenceIn(text: string): number | undefined {
 }
 
 function latin1(bytes: Uint8Array): string {
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString("latin1");
+  return latin1Slice.call(bytes);
 }
 
 /** What NATS headers take of the broker's limit. */

@@ -26,7 +26,7 @@ export async function writeInOrder(
   messages: readonly Outgoing[],
   isStray: (answer: Uint8Array) => boolean,
 ): Promise<boolean> {
-  await requests.room();
+  if (requests.isFull) await requests.room();
   const reply = (number: number, step: number) => `${inbox}.${TERMS}.${number}.${step}.$FI`;
   const tellers = messages.map(({ subject, data }) => link.onStoring?.(subject, data));
   const last = messages.at(-1)!;

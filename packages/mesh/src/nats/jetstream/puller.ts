@@ -1,5 +1,6 @@
 import type { MeshError } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
+import { atTurnEnd } from "../../base/turn-end.ts";
 import type { Link } from "../connection/link.ts";
 import type { Delivery } from "./delivery.ts";
 import { ALARM_MS, Feed, MANY, type FeedEvents, type Source } from "./pull-feed.ts";
@@ -157,7 +158,7 @@ export class Puller {
   schedule(): void {
     if (this.#scheduled) return;
     this.#scheduled = true;
-    setImmediate(() => {
+    atTurnEnd(() => {
       this.#scheduled = false;
       if (!this.#stopped && this.#link.connected) this.#pump();
     });

@@ -59,6 +59,7 @@ export class Requests {
   #bytes = 0;
   #timer: NodeJS.Timeout | undefined;
   #room: (() => void)[] = [];
+  #awaited = 0;
 
   /**
    * See the constructor of `JetStream`.
@@ -109,11 +110,20 @@ export class Requests {
     this.#subscriptions = own;
   }
 
+  /** True if a request has to wait for {@link room}, or behind others that do. */
+  get isFull(): boolean {
+    return this.#isAtLimit || this.#awaited > 0;
+  }
+
+  get #isAtLimit(): boolean {
+    return this.#underWay.size >= MAX_IN_FLIGHT || this.#bytes >= MAX_BYTES_IN_FLIGHT;
+  }
+
   /** Resolves when so much is answered that there is room for another request. */
   async room(): Promise<void> {
-    while (this.#underWay.size >= MAX_IN_FLIGHT || this.#bytes >= MAX_BYTES_IN_FLIGHT) {
-      await new Promise<void>((resolve) => this.#room.push(resolve));
-    }
+    this.#awaited++;
+    while (this.#isAtLimit) await new Promise<void>((resolve) => this.#room.push(resolve));
+    this.#awaited--;
   }
 
   /** The refusal may be from before a grant. */
