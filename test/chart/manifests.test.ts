@@ -180,6 +180,11 @@ describe.skipIf(noHelm)("the chart", () => {
     ]);
   });
 
+  test("runs no agent as process 1, which would ignore SIGTERM", () => {
+    for (const name of namesOf(everything, "Deployment"))
+      expect(podOf(everything, name).shareProcessNamespace).toBe(true);
+  });
+
   test("keeps the settings of one pod from the others", () => {
     expect([limit("shop-agent-echo"), limit("shop-agent-feed")]).toEqual(["1Gi", "512Mi"]);
     expect(zone("shop-agent-feed")).toEqual([{ name: "PLEXUS_ZONE", value: "a" }]);

@@ -23,6 +23,8 @@ spec:
   {{- end }}
   automountServiceAccountToken: {{ eq $component "autoscaler" }}
   enableServiceLinks: false
+  {{- /* Otherwise Node.js is process 1, which ignores SIGTERM unless it listens for it. */}}
+  shareProcessNamespace: true
   {{- range $key, $value := pick $pod "terminationGracePeriodSeconds" "securityContext" "nodeSelector" "tolerations" "affinity" "priorityClassName" "topologySpreadConstraints" }}
   {{ $key }}: {{ toJson $value }}
   {{- end }}
