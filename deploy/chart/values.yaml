@@ -45,11 +45,11 @@ pod:
   # Also: credentialsSecret, serviceAccountName, labels, annotations, nodeSelector, tolerations,
   # affinity, priorityClassName, topologySpreadConstraints, volumes, volumeMounts.
 
-# `plexus gateway` with the options of the mesh file, at <release>-gateway:4280.
+# `plexus gateway` with the options of the mesh file.
 gateway:
   enabled: false
   replicas: 2
-  # The origin that callers use. Empty: that of its Service.
+  # The origin that callers use. Empty: http://<release>-gateway.<namespace>.svc:4280.
   url: ""
   # The mesh file gives it `tls`: mount the files with pod.volumes and pod.volumeMounts.
   tls: false

@@ -309,6 +309,24 @@ describe.skipIf(noHelm)("the chart", () => {
     await expect(project.template(chart, values)).rejects.toThrow(message);
   });
 
+  test("prints the name that the gateway serves, and commands that log in", async () => {
+    // `helm template` leaves the notes out.
+    const { chart: own } = await project.render();
+    writeFileSync(
+      join(own, "templates", "notes.yaml"),
+      'kind: Notes\nmetadata: { name: notes }\ntext: {{ include (print .Template.BasePath "/NOTES.txt") . | quote }}',
+    );
+    const notes = async (values: object) =>
+      find<{ text: string }>(await project.template(own, values), "Notes", "notes").text;
+    const [open, secured] = await Promise.all([notes({}), notes(EVERYTHING)]);
+
+    const url = "http://shop-gateway.prod.svc:4280";
+    expect(podOf(usual, "shop-gateway").container.args!.slice(-2)).toEqual(["--url", url]);
+    expect(open).toContain(`The gateway is at ${url}.`);
+    expect(open).not.toContain("--creds");
+    expect(secured).toMatch(/plexus token issue .* --creds \S+admin\.creds/);
+  });
+
   test("takes the values of its page", async () => {
     const page = readFileSync(join(root, "docs", "operating", "kubernetes.md"), "utf8");
     const file = project.write(

@@ -53,6 +53,12 @@ app.kubernetes.io/component: nats
 {{- end }}
 {{- end }}
 
+{{/* The origin that callers use. The gateway refuses other names, also the other names of its Service. */}}
+{{- define "plexus.gatewayUrl" -}}
+{{- $scheme := ternary "https" "http" .Values.gateway.tls }}
+{{- .Values.gateway.url | default (printf "%s://%s-gateway.%s.svc:4280" $scheme .Release.Name .Release.Namespace) }}
+{{- end }}
+
 {{/* An argument or a variable's value that arrives as it is. Kubernetes would expand $(NAME), and Helm would drop "<no value>". */}}
 {{- define "plexus.text" -}}
 {{ . | replace "$" "$$" | quote | replace "<no value>" "\\x3cno value>" }}

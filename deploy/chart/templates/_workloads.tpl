@@ -22,8 +22,7 @@ All Deployments of the release, as a JSON object by component. Beside its values
 
 {{- $listen := list "--host" "0.0.0.0" "--port" "4280" "--url" }}
 {{- with $values.gateway }}{{ if .enabled }}
-{{- $service := printf "%s://%s-gateway.%s.svc:4280" (ternary "https" "http" .tls) $.Release.Name $.Release.Namespace }}
-{{- $command := concat (list $cli "gateway" $values.meshFile) $listen (list (.url | default $service)) }}
+{{- $command := concat (list $cli "gateway" $values.meshFile) $listen (list (include "plexus.gatewayUrl" $)) }}
 {{- $_ := set $all "gateway" (merge (dict "command" $command "ready" "/readyz" "serves" true) .) }}
 {{- end }}{{ end }}
 
