@@ -39,6 +39,7 @@ export type { WireCause } from "./base/error-cause.ts";
 export { MAX_TIMER_MS, toMs, toTimerMs } from "./base/duration.ts";
 export type { Duration } from "./base/duration.ts";
 export { onAbort, raceSignal, settledWithin, sleep } from "./base/abort.ts";
+export { ChurnMap, ChurnSet } from "./base/churn.ts";
 export { oneAtATime, type InTurn } from "./base/one-at-a-time.ts";
 export type { Clock, Random } from "./base/clock.ts";
 export {

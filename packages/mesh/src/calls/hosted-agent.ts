@@ -1,18 +1,4 @@
-import {
-  Circuit,
-  KINDS,
-  MeshError,
-  RPC_QUEUE,
-  describeAgent,
-  readFrame,
-  settledWithin,
-  sleep,
-  toMeshError,
-  toTimerMs,
-  type Agent,
-  type Envelope,
-  type Kind,
-} from "@plexus/core";
+import { ChurnMap, Circuit, KINDS, MeshError, RPC_QUEUE, describeAgent, readFrame, settledWithin, sleep, toMeshError, toTimerMs, type Agent, type Envelope, type Kind } from "@plexus/core";
 import { sendAnswer, type Answer } from "../runtime/reply.ts";
 import { CallLine, type WaitingCall } from "./caller-queue.ts";
 import { Activity } from "../base/activity.ts";
@@ -41,7 +27,7 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
   readonly faults: OwnFaults;
   readonly gate: Gate<WaitingCall>;
   readonly served = new Map<string, Served>();
-  readonly running = new Map<string, ServedCall>();
+  readonly running = new ChurnMap<string, ServedCall>();
   readonly forsaken: ForsakenCalls;
   readonly runtime: Runtime;
   readonly latency: HistogramCell;

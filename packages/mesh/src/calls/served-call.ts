@@ -5,6 +5,7 @@ import {
   toMeshError,
   type Agent,
   type Capability,
+  type ChurnMap,
   type Envelope,
   type Kind,
   validate,
@@ -42,7 +43,7 @@ export interface CallOwner {
   readonly runtime: Runtime;
   readonly faults: OwnFaults;
   readonly gate: Gate<WaitingCall>;
-  readonly running: Map<string, ServedCall>;
+  readonly running: ChurnMap<string, ServedCall>;
   readonly forsaken: ForsakenCalls;
   /** Sends an answer; returns the error that was sent instead when the answer could not be. */
   respond(

@@ -1,4 +1,4 @@
-import { KINDS, type Envelope } from "@plexus/core";
+import { ChurnMap, KINDS, type Envelope } from "@plexus/core";
 import type { Work } from "../base/activity.ts";
 import { nowMs, nowUs } from "../base/clock.ts";
 import type { Tally } from "../base/tally.ts";
@@ -6,7 +6,7 @@ import type { Tally } from "../base/tally.ts";
 /** Counts an instance's commands. A caller repeats its request while a command takes long; only the first one counts. */
 export class CommandFigures {
   readonly #work: Work;
-  readonly #first = new Map<string, Envelope>();
+  readonly #first = new ChurnMap<string, Envelope>();
 
   constructor(work: Work) {
     this.#work = work;

@@ -1,4 +1,4 @@
-import { MeshError } from "@plexus/core";
+import { ChurnMap, ChurnSet, MeshError } from "@plexus/core";
 import type { Outcome } from "./record.ts";
 
 /** One command that runs or waits, however many requests ask for it. */
@@ -38,9 +38,9 @@ const MAX_WAITING_FOR_KEY = 1_024; // fewer, so that a busy key does not shut th
 
 /** The commands of one partition that run or wait: one that is asked for once more joins itself. */
 export class InFlightCommands {
-  readonly #entries = new Map<string, Entry>();
-  readonly #executions = new Set<Execution>();
-  readonly #byRequest = new Map<string, Execution>();
+  readonly #entries = new ChurnMap<string, Entry>();
+  readonly #executions = new ChurnSet<Execution>();
+  readonly #byRequest = new ChurnMap<string, Execution>();
   readonly #perKey = new Map<string, number>();
   #waiting = 0;
   #whenIdle: (() => void)[] = [];

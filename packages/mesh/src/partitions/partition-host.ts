@@ -1,18 +1,5 @@
 import type { EntityHostOptions } from "./host-options.ts";
-import {
-  KINDS,
-  MeshError,
-  conductOf,
-  describeEntity,
-  fromWireError,
-  isMeshError,
-  settledWithin,
-  toMeshError,
-  toTimerMs,
-  type Command,
-  type Entity,
-  type Envelope,
-} from "@plexus/core";
+import { ChurnSet, KINDS, MeshError, conductOf, describeEntity, fromWireError, isMeshError, settledWithin, toMeshError, toTimerMs, type Command, type Entity, type Envelope } from "@plexus/core";
 import { sendAnswer } from "../runtime/reply.ts";
 import { Activity } from "../base/activity.ts";
 import type { Busy } from "../base/own-figures.ts";
@@ -76,7 +63,7 @@ export class HostedEntity implements PartitionHome {
   /** Partitions that it owns and cannot listen to. */
   readonly #silent = new Set<number>();
   /** Requests whose callers wait. */
-  readonly unanswered = new Set<{ readonly reply: string | undefined }>();
+  readonly unanswered = new ChurnSet<{ readonly reply: string | undefined }>();
   #running = 0;
   #control: LinkSubscription | undefined;
   #guarded: GuardedVerbs | undefined;

@@ -1,5 +1,5 @@
 import { subscribeLastingly } from "../nats/connection/lasting-subscription.ts";
-import { MAX_TIMER_MS, KINDS, MeshError, readFrame, type Envelope, type Kind } from "@plexus/core";
+import { ChurnMap, MAX_TIMER_MS, KINDS, MeshError, readFrame, type Envelope, type Kind } from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
 import type { Link, LinkSubscription } from "../nats/connection/link.ts";
 
@@ -39,7 +39,7 @@ const ANSWERS = new Set<Kind>([KINDS.response, KINDS.error, KINDS.chunk, KINDS.c
  */
 export class Inbox {
   readonly prefix: string;
-  readonly #pending = new Map<string, Pending>();
+  readonly #pending = new ChurnMap<string, Pending>();
   readonly #probes = new Map<string, () => void>();
   readonly #subscription: LinkSubscription;
   readonly #onBadMessage: (error: unknown) => void;

@@ -1,4 +1,4 @@
-import type { Envelope } from "@plexus/core";
+import { ChurnMap, type Envelope } from "@plexus/core";
 import { isStored } from "../nats/jetstream/jetstream.ts";
 import type { LinkSubscription } from "../nats/connection/link.ts";
 import { processOf } from "../runtime/directory.ts";
@@ -25,8 +25,8 @@ export interface NewsListener {
 export class TaskNewsFeed {
   readonly #listener: NewsListener;
   readonly #subscriptions: readonly LinkSubscription[];
-  readonly #unconfirmed = new Map<string, Envelope>();
-  readonly #confirmed = new Map<string, true>();
+  readonly #unconfirmed = new ChurnMap<string, Envelope>();
+  readonly #confirmed = new ChurnMap<string, true>();
 
   constructor(runtime: Runtime, client: string, listener: NewsListener) {
     this.#listener = listener;
@@ -71,7 +71,7 @@ function halfOf(host: string, task: string, sentAt: string | number): string {
 }
 
 /** Keeps a half, and drops the oldest one when there are too many. */
-function keep<T>(halves: Map<string, T>, half: string, value: T): void {
+function keep<T>(halves: ChurnMap<string, T>, half: string, value: T): void {
   if (halves.size >= MAX_HALVES) dropOldest(halves);
   halves.set(half, value);
 }

@@ -6,6 +6,7 @@ import {
   isMeshError,
   keyBucket,
   toMeshError,
+  type ChurnMap,
   type Envelope,
   type Kind,
   type ResolvedDurability,
@@ -46,7 +47,7 @@ import { forgotten } from "../runtime/personal-keys.ts";
 
 /** What a run needs of the worker that it is one of. */
 export interface RunOwner extends EndingOwner {
-  readonly runs: ReadonlyMap<string, TaskRun>;
+  readonly runs: ChurnMap<string, TaskRun>;
   served(capability: string): { served: Served; durability: ResolvedDurability } | undefined;
   /** The handler has come to an end; undefined: with an answer as the contract wants it. */
   executed(run: TaskRun, error: MeshError | undefined): void;

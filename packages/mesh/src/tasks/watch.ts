@@ -1,11 +1,4 @@
-import {
-  KINDS,
-  MeshError,
-  fromWireError,
-  type Envelope,
-  sharedForm,
-  isMeshError,
-} from "@plexus/core";
+import { ChurnMap, KINDS, MeshError, fromWireError, type Envelope, sharedForm, isMeshError } from "@plexus/core";
 import type { LinkSubscription } from "../nats/connection/link.ts";
 import { nowMs } from "../base/clock.ts";
 import { deadlineOf } from "./outcome.ts";
@@ -49,8 +42,8 @@ export class TaskWatch {
   readonly #services: TaskServices;
   readonly #stalled: StalledHosts;
   readonly #onEnd: (id: string, result?: Envelope) => void;
-  readonly #watched = new Map<string, Watched>();
-  readonly #early = new Map<string, Envelope | undefined>();
+  readonly #watched = new ChurnMap<string, Watched>();
+  readonly #early = new ChurnMap<string, Envelope | undefined>();
   readonly #feeds = new Map<string, Feed>();
   readonly #cancels: LinkSubscription | undefined;
   /** The instances that say that they cannot fetch some tasks. */

@@ -1,12 +1,4 @@
-import {
-  DEFAULT_TENANT,
-  MeshError,
-  PRIORITIES,
-  resolveDurability,
-  settledWithin,
-  type Agent,
-  type Priority,
-} from "@plexus/core";
+import { ChurnMap, DEFAULT_TENANT, MeshError, PRIORITIES, resolveDurability, settledWithin, type Agent, type Priority } from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
 import { Throttle } from "../base/throttle.ts";
 import { NAK_LATER, giveBack, taskId } from "./negative-ack.ts";
@@ -51,7 +43,7 @@ export class TaskWorker implements RunOwner {
   readonly services: TaskServices;
   readonly agent: string;
   readonly instance: string;
-  readonly runs = new Map<string, TaskRun>();
+  readonly runs = new ChurnMap<string, TaskRun>();
   readonly work: Work;
   readonly #host: TaskHost;
   readonly #durable = new Map<string, NonNullable<ReturnType<RunOwner["served"]>>>();

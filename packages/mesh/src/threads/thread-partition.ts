@@ -1,15 +1,4 @@
-import {
-  MAX_TIMER_MS,
-  MeshError,
-  decodePayload,
-  isMeshError,
-  toMeshError,
-  type OwnedThread,
-  type ThreadCall,
-  type ThreadKeeper,
-  type ThreadState,
-  validate,
-} from "@plexus/core";
+import { ChurnMap, MAX_TIMER_MS, MeshError, decodePayload, isMeshError, toMeshError, type OwnedThread, type ThreadCall, type ThreadKeeper, type ThreadState, validate } from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
 import { HostedPartition, type Arrived } from "../partitions/hosted-partition.ts";
 import { Scope, runInScope } from "../runtime/handler-context.ts";
@@ -44,7 +33,7 @@ export class ThreadPartition extends HostedPartition implements WriterHome {
   readonly #keeper: ThreadKeeper;
   readonly #registry: PartitionTable;
   readonly #table = new ThreadTable(this.journal);
-  readonly #writers = new Map<string, ThreadWriter>();
+  readonly #writers = new ChurnMap<string, ThreadWriter>();
   /** Threads that are being taken, or read for that. */
   readonly #taking = new Set<string>();
   /** Threads that are gone on with. */

@@ -1,12 +1,4 @@
-import {
-  MeshError,
-  isMeshError,
-  settledWithin,
-  toMeshError,
-  toTimerMs,
-  token,
-  type Topic,
-} from "@plexus/core";
+import { ChurnSet, MeshError, isMeshError, settledWithin, toMeshError, toTimerMs, token, type Topic } from "@plexus/core";
 import { isThenable, runInScope } from "../runtime/handler-context.ts";
 import { EventFailures } from "./event-failures.ts";
 import { eventValue, type Subscription } from "./subscriber.ts";
@@ -52,7 +44,7 @@ export class NamedSubscriber implements Subscription, LaneOwner {
   readonly #onEnd: () => void;
   readonly #receivedCell: Cell;
   readonly #redeliveredCell: Cell;
-  readonly #running = new Set<StoredEvent>();
+  readonly #running = new ChurnSet<StoredEvent>();
   /** Have their turn, and wait until something is not halted any more. */
   #halted: StoredEvent[] = [];
   #ignoreHalts: (() => void) | undefined;

@@ -1,11 +1,4 @@
-import {
-  MeshError,
-  settledWithin,
-  toMeshError,
-  toTimerMs,
-  topicPattern,
-  type Topic,
-} from "@plexus/core";
+import { ChurnSet, MeshError, settledWithin, toMeshError, toTimerMs, topicPattern, type Topic } from "@plexus/core";
 import { isThenable, runInScope } from "../runtime/handler-context.ts";
 import { eventValue, type Subscription } from "./subscriber.ts";
 import { Gate } from "../base/gate.ts";
@@ -36,7 +29,7 @@ export class Replay implements Subscription {
   readonly #drainTimeoutMs: number;
   readonly #gate = new Gate(1, Infinity);
   readonly #onEnd: () => void;
-  readonly #running = new Set<StoredEvent>();
+  readonly #running = new ChurnSet<StoredEvent>();
   readonly #prefix: number;
   readonly #ignoreHalts: () => void;
   /** Its turn has come, and this process is halted. */

@@ -1,17 +1,6 @@
 import { READY } from "./publisher.ts";
 
-import {
-  KINDS,
-  MeshError,
-  settledWithin,
-  toTimerMs,
-  token,
-  topicPattern,
-  type Duration,
-  type Envelope,
-  type Topic,
-  validate,
-} from "@plexus/core";
+import { ChurnSet, KINDS, MeshError, settledWithin, toTimerMs, token, topicPattern, type Duration, type Envelope, type Topic, validate } from "@plexus/core";
 import type { z } from "zod";
 import { nowUs } from "../base/clock.ts";
 import { Scope, isThenable, runInScope, type Context } from "../runtime/handler-context.ts";
@@ -115,7 +104,7 @@ export class Subscriber implements Subscription {
   readonly #latency: HistogramCell;
   readonly #drainTimeoutMs: number;
   readonly #onEnd: () => void;
-  readonly #running = new Set<Delivery>();
+  readonly #running = new ChurnSet<Delivery>();
   readonly caughtUp = READY;
   readonly #ignoreHalts: () => void;
   #received = 0;

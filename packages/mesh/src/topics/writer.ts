@@ -1,4 +1,4 @@
-import { MeshError, toMeshError, type Topic } from "@plexus/core";
+import { ChurnSet, MeshError, toMeshError, type Topic } from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
 import type { Outgoing } from "../nats/jetstream/jetstream.ts";
 import { newId } from "../runtime/runtime.ts";
@@ -45,7 +45,7 @@ export class TopicWriter {
   #queue: Entry[] = [];
   #bytes = 0;
   /** Everything that is not settled, in the order of publication. */
-  readonly #unsettled = new Set<Entry>();
+  readonly #unsettled = new ChurnSet<Entry>();
   #writing: Promise<void> | undefined;
   #sweeping: NodeJS.Timeout | undefined;
 

@@ -1,12 +1,4 @@
-import {
-  MeshError,
-  approvalIn,
-  encodePayload,
-  onAbort,
-  type Checkpointer,
-  type ThreadCall,
-  type ThreadKeeper,
-} from "@plexus/core";
+import { ChurnMap, MeshError, approvalIn, encodePayload, onAbort, type Checkpointer, type ThreadCall, type ThreadKeeper } from "@plexus/core";
 import type { BreakpointOptions } from "../model/breakpoint.ts";
 import { audited } from "./audited.ts";
 import { Broadcast } from "./broadcast.ts";
@@ -77,7 +69,7 @@ class GraphKeeper implements ThreadKeeper {
   readonly #mesh: GraphMesh;
   readonly #graph: CompiledGraph;
   readonly #maxBytes: number;
-  readonly #pending = new Map<string, Pending>();
+  readonly #pending = new ChurnMap<string, Pending>();
   readonly #partitions = new WeakSet<AbortSignal>();
   readonly #broadcasts = new Map<string, { broadcast: Broadcast; forget: NodeJS.Timeout }>();
 

@@ -1,4 +1,4 @@
-import { MAX_TIMER_MS, MeshError, onAbort, raceSignal, type OwnedThread } from "@plexus/core";
+import { ChurnMap, MAX_TIMER_MS, MeshError, onAbort, raceSignal, type OwnedThread } from "@plexus/core";
 import type { CompileOptions, InvokeOptions } from "./graph-options.ts";
 import { Driver } from "./driver.ts";
 import type { ThreadEvent } from "../model/event.ts";
@@ -46,9 +46,9 @@ export class Sessions {
   readonly #plan: Plan;
   readonly #host: Host;
   readonly #options: CompileOptions;
-  readonly #open = new Map<string, Session>();
+  readonly #open = new ChurnMap<string, Session>();
   /** Threads that are being taken. */
-  readonly #taking = new Map<string, Promise<void>>();
+  readonly #taking = new ChurnMap<string, Promise<void>>();
   readonly #watching = new Map<string, PromiseWithResolvers<void>>();
   /** Threads that wait for an answer until a time, where the checkpointer does not wake them. */
   readonly #alarms = new Map<string, NodeJS.Timeout>();

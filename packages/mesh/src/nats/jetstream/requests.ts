@@ -1,4 +1,4 @@
-import { MeshError, toMeshError, settledWithin } from "@plexus/core";
+import { ChurnMap, MeshError, toMeshError, settledWithin } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { LEADER_REMEDY, unknownFate } from "./error.ts";
 import { subscribeLastingly } from "../connection/lasting-subscription.ts";
@@ -45,7 +45,7 @@ export class Requests {
   readonly #link: Link;
   readonly #prefix: string;
   readonly #timeoutMs: number;
-  readonly #underWay = new Map<string, UnderWay>();
+  readonly #underWay = new ChurnMap<string, UnderWay>();
   readonly #subscriptions: readonly LinkSubscription[];
   readonly #ignoreRefusals: () => void;
   /** Why no answer can come. */

@@ -1,0 +1,84 @@
+/*
+ * Collections for what is under way: entries that come and go thousands of times a second.
+ *
+ * V8 replaces the table of such a Map all the time, in the generation of the one before, and leaves the entries in the dead table. So
+ * once a full collection has moved a table to the old generation, all that ever passes through that Map outlives the young one.
+ * These move to a new Map every so often instead, which is young again.
+ */
+
+const MIN_REMOVALS = 32;
+const REMOVALS_FOR_ENTRY = 4; // so that moving costs little for each
+
+/** A Map for entries with short lives. A loop over it sees no entry that is gone, and may miss those that come meanwhile. */
+export class ChurnMap<K, V> {
+  #map = new Map<K, V>();
+  #removals = 0;
+
+  get size(): number {
+    return this.#map.size;
+  }
+
+  has(key: K): boolean {
+    return this.#map.has(key);
+  }
+
+  get(key: K): V | undefined {
+    return this.#map.get(key);
+  }
+
+  set(key: K, value: V): this {
+    this.#map.set(key, value);
+    return this;
+  }
+
+  delete(key: K): boolean {
+    if (!this.#map.delete(key)) return false;
+    if (++this.#removals >= MIN_REMOVALS + REMOVALS_FOR_ENTRY * this.#map.size) {
+      this.#removals = 0;
+      this.#map = new Map(this.#map);
+    }
+    return true;
+  }
+
+  clear(): void {
+    this.#map = new Map();
+  }
+
+  *keys(): Generator<K, undefined> {
+    const map = this.#map;
+    for (const key of map.keys()) if (map === this.#map || this.#map.has(key)) yield key;
+  }
+
+  *values(): Generator<V, undefined> {
+    for (const key of this.keys()) yield this.#map.get(key)!;
+  }
+
+  *[Symbol.iterator](): Generator<[K, V], undefined> {
+    for (const key of this.keys()) yield [key, this.#map.get(key)!];
+  }
+}
+
+/** A Set like {@link ChurnMap}. */
+export class ChurnSet<T> {
+  readonly #members = new ChurnMap<T, true>();
+
+  get size(): number {
+    return this.#members.size;
+  }
+
+  add(member: T): void {
+    this.#members.set(member, true);
+  }
+
+  delete(member: T): boolean {
+    return this.#members.delete(member);
+  }
+
+  clear(): void {
+    this.#members.clear();
+  }
+
+  [Symbol.iterator](): Generator<T, undefined> {
+    return this.#members.keys();
+  }
+}
