@@ -9,7 +9,9 @@ test("it holds what a Map holds, in the same order", () => {
     fc.property(steps, (all) => {
       const [churn, map] = [new ChurnMap<number, number>(), new Map<number, number>()];
       const told = [churn, map].map((one) =>
-        all.map(([sets, key], n) => (sets ? one.set(key, n).size : [one.get(key), one.delete(key)])),
+        all.map(([sets, key], n) =>
+          sets ? one.set(key, n).size : [one.get(key), one.delete(key)],
+        ),
       );
       expect(told[0]).toEqual(told[1]);
       expect([[...churn], [...churn.values()]]).toEqual([[...map], [...map.values()]]);

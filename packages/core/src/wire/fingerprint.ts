@@ -10,7 +10,7 @@ const LENGTH = 22; // characters of base64: 132 bits
  */
 export function fingerprint(input: unknown, parsed: unknown = input): string {
   const given = digest(input);
-  const made = parsed === input || given === "" ? given : digest(parsed);
+  const made = given === "" || isCopy(parsed, input) ? given : digest(parsed);
   // A schema may make anything, instances of classes for example.
   return made === given || made === "" ? given : `${given}.${made}`;
 }
@@ -26,6 +26,33 @@ export function isSameInput(one: string | undefined, other: string | undefined):
   return given === otherGiven || made === otherMade;
 }
 
+/** True only if both have one digest. Most schemas make a copy, and to see that costs less than a second digest. */
+function isCopy(made: unknown, given: unknown): boolean {
+  if (made === given) return true;
+  if (Array.isArray(made) && Array.isArray(given)) {
+    if (made.length !== given.length) return false;
+    for (let i = 0; i < made.length; i++) if (!isCopy(made[i], given[i])) return false;
+    return true;
+  }
+  if (!isRecord(made) || !isRecord(given)) return false;
+  const [names, others] = [Object.keys(made), Object.keys(given)];
+  return (
+    names.length === others.length &&
+    names.every((name, i) => name === others[i] && isCopy(made[name], given[name]))
+  );
+}
+
+/** A plain object, of any realm. */
+function isRecord(value: unknown): value is Record<string, unknown> {
+  if (typeof value !== "object" || value === null) return false;
+  const prototype: unknown = Object.getPrototypeOf(value);
+  return (
+    prototype === Object.prototype ||
+    prototype === null ||
+    Object.getPrototypeOf(prototype) === null
+  );
+}
+
 function digest(value: unknown): string {
   try {
     return hash("sha256", encodePayload(inOrder(value)), "base64url").slice(0, LENGTH);
@@ -38,19 +65,23 @@ function digest(value: unknown): string {
 function inOrder(value: unknown): unknown {
   if (typeof value !== "object" || value === null) return value;
   if (Array.isArray(value)) return value.map(inOrder);
+  if (isRecord(value)) {
+    const ordered: Record<string, unknown> = {};
+    for (const name of Object.keys(value).toSorted()) {
+      const item = value[name];
+      if (item === undefined) continue;
+      if (name === "__proto__") return value;
+      ordered[name] = inOrder(item);
+    }
+    return ordered;
+  }
   if (types.isMap(value)) {
     return new Map(
       byBytes([...value].map(([key, item]) => [inOrder(key), inOrder(item)] as const)),
     );
   }
   if (types.isSet(value)) return new Set(byBytes([...value].map(inOrder)));
-  const prototype: unknown = Object.getPrototypeOf(value);
-  const plain = prototype === null || Object.getPrototypeOf(prototype) === null;
-  if (!plain) return value; // bytes, a date; or what cannot travel, as the encoder says
-  const names = Object.keys(value).toSorted();
-  return Object.fromEntries(
-    names.map((name) => [name, inOrder((value as Record<string, unknown>)[name])]),
-  );
+  return value; // bytes, a date; or what cannot travel, as the encoder says
 }
 
 function byBytes<T>(items: readonly T[]): T[] {

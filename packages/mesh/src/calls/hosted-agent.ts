@@ -1,4 +1,19 @@
-import { ChurnMap, Circuit, KINDS, MeshError, RPC_QUEUE, describeAgent, readFrame, settledWithin, sleep, toMeshError, toTimerMs, type Agent, type Envelope, type Kind } from "@plexus/core";
+import {
+  ChurnMap,
+  Circuit,
+  KINDS,
+  MeshError,
+  RPC_QUEUE,
+  describeAgent,
+  readFrame,
+  settledWithin,
+  sleep,
+  toMeshError,
+  toTimerMs,
+  type Agent,
+  type Envelope,
+  type Kind,
+} from "@plexus/core";
 import { sendAnswer, type Answer } from "../runtime/reply.ts";
 import { CallLine, type WaitingCall } from "./caller-queue.ts";
 import { Activity } from "../base/activity.ts";

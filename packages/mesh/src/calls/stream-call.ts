@@ -5,6 +5,7 @@ import {
   MAX_TIMER_MS,
   MeshError,
   toMs,
+  validate,
   type Duration,
   type Envelope,
 } from "@plexus/core";
@@ -198,7 +199,7 @@ export class StreamCall extends Exchange implements MeshStream<unknown, unknown>
     const { agent, name, capability } = this.route;
     let value: unknown;
     try {
-      const parsed = capability.stream!.safeParse(envelope.value);
+      const parsed = validate(capability.stream!, envelope.value);
       if (!parsed.success) {
         throw new MeshError(
           "INVALID_OUTPUT",

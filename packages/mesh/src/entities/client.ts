@@ -9,6 +9,7 @@ import {
   partitionOf,
   toMs,
   ulidToTraceparent,
+  validate,
   type Command,
   type Duration,
   type Entity,
@@ -129,7 +130,7 @@ export class EntityCaller {
   /** The fingerprint of the input of a command that its caller has named, as a program may do that for several inputs. */
   #print(name: string, input: unknown, options: SendOptions = {}): string | undefined {
     if (options.id === undefined || options.anyInput === true) return undefined;
-    const parsed = this.#entity.commands[name]!.input.safeParse(input);
+    const parsed = validate(this.#entity.commands[name]!.input, input);
     return fingerprint(input, parsed.success ? parsed.data : input);
   }
 

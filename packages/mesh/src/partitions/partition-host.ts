@@ -1,5 +1,19 @@
 import type { EntityHostOptions } from "./host-options.ts";
-import { ChurnSet, KINDS, MeshError, conductOf, describeEntity, fromWireError, isMeshError, settledWithin, toMeshError, toTimerMs, type Command, type Entity, type Envelope } from "@plexus/core";
+import {
+  ChurnSet,
+  KINDS,
+  MeshError,
+  conductOf,
+  describeEntity,
+  fromWireError,
+  isMeshError,
+  settledWithin,
+  toMeshError,
+  toTimerMs,
+  type Command,
+  type Entity,
+  type Envelope,
+} from "@plexus/core";
 import { sendAnswer } from "../runtime/reply.ts";
 import { Activity } from "../base/activity.ts";
 import type { Busy } from "../base/own-figures.ts";

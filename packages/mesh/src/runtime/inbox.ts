@@ -1,5 +1,13 @@
 import { subscribeLastingly } from "../nats/connection/lasting-subscription.ts";
-import { ChurnMap, MAX_TIMER_MS, KINDS, MeshError, readFrame, type Envelope, type Kind } from "@plexus/core";
+import {
+  ChurnMap,
+  MAX_TIMER_MS,
+  KINDS,
+  MeshError,
+  readFrame,
+  type Envelope,
+  type Kind,
+} from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
 import type { Link, LinkSubscription } from "../nats/connection/link.ts";
 

@@ -1,15 +1,14 @@
-import { createHash } from "node:crypto";
+import { hash } from "node:crypto";
 import { MeshError, hexToUlid, isSameInput, quote } from "@plexus/core";
 import type { StoredMessage } from "../nats/jetstream/stored-message.ts";
 import { INPUT } from "./message.ts";
 
 /** The id that equal keys have in common: a hash in the shape of a ULID. */
 export function keyedId(agent: string, capability: string, key: string): string {
-  // Halves of surrogate pairs would all become the same character in UTF-8.
-  const encoding = key.isWellFormed() ? "utf8" : "utf16le";
   const text = `${agent}\n${capability}\n${key}`;
-  const hash = createHash("sha256").update(text, encoding).digest("hex");
-  return hexToUlid(hash.slice(0, 32));
+  // Halves of surrogate pairs would all become the same character in UTF-8.
+  const hashed = key.isWellFormed() ? text : Buffer.from(text, "utf16le");
+  return hexToUlid(hash("sha256", hashed, "hex").slice(0, 32));
 }
 
 /** True if a task was submitted with this key, to its agent or to any. */

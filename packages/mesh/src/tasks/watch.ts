@@ -1,4 +1,12 @@
-import { ChurnMap, KINDS, MeshError, fromWireError, type Envelope, sharedForm, isMeshError } from "@plexus/core";
+import {
+  ChurnMap,
+  KINDS,
+  MeshError,
+  fromWireError,
+  type Envelope,
+  sharedForm,
+  isMeshError,
+} from "@plexus/core";
 import type { LinkSubscription } from "../nats/connection/link.ts";
 import { nowMs } from "../base/clock.ts";
 import { deadlineOf } from "./outcome.ts";

@@ -1,4 +1,13 @@
-import { ChurnMap, DEFAULT_TENANT, MeshError, PRIORITIES, resolveDurability, settledWithin, type Agent, type Priority } from "@plexus/core";
+import {
+  ChurnMap,
+  DEFAULT_TENANT,
+  MeshError,
+  PRIORITIES,
+  resolveDurability,
+  settledWithin,
+  type Agent,
+  type Priority,
+} from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
 import { Throttle } from "../base/throttle.ts";
 import { NAK_LATER, giveBack, taskId } from "./negative-ack.ts";

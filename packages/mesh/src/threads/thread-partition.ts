@@ -1,4 +1,16 @@
-import { ChurnMap, MAX_TIMER_MS, MeshError, decodePayload, isMeshError, toMeshError, type OwnedThread, type ThreadCall, type ThreadKeeper, type ThreadState, validate } from "@plexus/core";
+import {
+  ChurnMap,
+  MAX_TIMER_MS,
+  MeshError,
+  decodePayload,
+  isMeshError,
+  toMeshError,
+  type OwnedThread,
+  type ThreadCall,
+  type ThreadKeeper,
+  type ThreadState,
+  validate,
+} from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
 import { HostedPartition, type Arrived } from "../partitions/hosted-partition.ts";
 import { Scope, runInScope } from "../runtime/handler-context.ts";

@@ -1,4 +1,13 @@
-import { ChurnSet, MeshError, isMeshError, settledWithin, toMeshError, toTimerMs, token, type Topic } from "@plexus/core";
+import {
+  ChurnSet,
+  MeshError,
+  isMeshError,
+  settledWithin,
+  toMeshError,
+  toTimerMs,
+  token,
+  type Topic,
+} from "@plexus/core";
 import { isThenable, runInScope } from "../runtime/handler-context.ts";
 import { EventFailures } from "./event-failures.ts";
 import { eventValue, type Subscription } from "./subscriber.ts";

@@ -1,4 +1,12 @@
-import { ChurnSet, MeshError, settledWithin, toMeshError, toTimerMs, topicPattern, type Topic } from "@plexus/core";
+import {
+  ChurnSet,
+  MeshError,
+  settledWithin,
+  toMeshError,
+  toTimerMs,
+  topicPattern,
+  type Topic,
+} from "@plexus/core";
 import { isThenable, runInScope } from "../runtime/handler-context.ts";
 import { eventValue, type Subscription } from "./subscriber.ts";
 import { Gate } from "../base/gate.ts";

@@ -1,6 +1,18 @@
 import { READY } from "./publisher.ts";
 
-import { ChurnSet, KINDS, MeshError, settledWithin, toTimerMs, token, topicPattern, type Duration, type Envelope, type Topic, validate } from "@plexus/core";
+import {
+  ChurnSet,
+  KINDS,
+  MeshError,
+  settledWithin,
+  toTimerMs,
+  token,
+  topicPattern,
+  type Duration,
+  type Envelope,
+  type Topic,
+  validate,
+} from "@plexus/core";
 import type { z } from "zod";
 import { nowUs } from "../base/clock.ts";
 import { Scope, isThenable, runInScope, type Context } from "../runtime/handler-context.ts";

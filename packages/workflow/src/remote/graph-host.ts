@@ -1,4 +1,13 @@
-import { ChurnMap, MeshError, approvalIn, encodePayload, onAbort, type Checkpointer, type ThreadCall, type ThreadKeeper } from "@plexus/core";
+import {
+  ChurnMap,
+  MeshError,
+  approvalIn,
+  encodePayload,
+  onAbort,
+  type Checkpointer,
+  type ThreadCall,
+  type ThreadKeeper,
+} from "@plexus/core";
 import type { BreakpointOptions } from "../model/breakpoint.ts";
 import { audited } from "./audited.ts";
 import { Broadcast } from "./broadcast.ts";

@@ -1,4 +1,11 @@
-import { ChurnMap, MAX_TIMER_MS, MeshError, onAbort, raceSignal, type OwnedThread } from "@plexus/core";
+import {
+  ChurnMap,
+  MAX_TIMER_MS,
+  MeshError,
+  onAbort,
+  raceSignal,
+  type OwnedThread,
+} from "@plexus/core";
 import type { CompileOptions, InvokeOptions } from "./graph-options.ts";
 import { Driver } from "./driver.ts";
 import type { ThreadEvent } from "../model/event.ts";

@@ -1,3 +1,5 @@
+import { Buffer } from "node:buffer";
+
 /** What the NATS client makes of a message's first line. */
 interface Arguments {
   readonly sid: number;
@@ -29,20 +31,27 @@ const M = 77;
 const S = 83;
 const G = 71;
 const MAX_WORDS = 5;
+const MAX_BYTES = 64 * 1024 * 1024; // the most that a broker can be set to take
 /** Where each word of the line being read begins and ends. */
 const bounds = new Int32Array(2 * MAX_WORDS);
 
 /**
- * Lets a parser take whole messages at once, not byte by byte through its states. All else stays its own work: other operations,
- * messages that a chunk holds in part, and what is malformed.
+ * Lets a parser take whole messages at once, not byte by byte through its states, and gathers one that comes in several chunks
+ * with one copy. All else stays its own work: other operations, first lines that are cut, and what is malformed.
  */
 export function readWholeMessages(parser: Parser): void {
   const parse = parser.parse.bind(parser);
-  parser.parse = (chunk) => {
+  let gathering: Buffer | undefined;
+  let gathered = 0;
+  const readAll = (chunk: Uint8Array): void => {
     const { buffer, byteOffset, length } = chunk;
     for (let at = 0; at < length;) {
       let end = parser.state === BETWEEN_MESSAGES ? read(parser, chunk, buffer, byteOffset, at) : 0;
-      if (end === 0) {
+      if (end > length) {
+        gathering = Buffer.allocUnsafeSlow(end - at);
+        gathering.set(chunk.subarray(at));
+        gathered = length - at;
+      } else if (end === 0) {
         const missing = parser.msgBuf ? Math.max(0, parser.ma!.size - parser.msgBuf.length) : 0;
         end = chunk.indexOf(LF, at + missing) + 1 || length;
         parse(chunk.subarray(at, end));
@@ -50,9 +59,23 @@ export function readWholeMessages(parser: Parser): void {
       at = end;
     }
   };
+  parser.parse = (chunk) => {
+    if (gathering === undefined) return readAll(chunk);
+    const rest = chunk.subarray(0, gathering.length - gathered);
+    gathering.set(rest, gathered);
+    gathered += rest.length;
+    if (gathered < gathering.length) return;
+    const whole = gathering;
+    gathering = undefined;
+    readAll(whole);
+    parser.parse(chunk.subarray(rest.length));
+  };
 }
 
-/** Hands on `[H]MSG <subject> <sid> [reply] [header bytes] <bytes>` with its data. Returns where it ends; 0: there is no such thing. */
+/**
+ * Hands on `[H]MSG <subject> <sid> [reply] [header bytes] <bytes>` with its data, unless it ends beyond the chunk. Returns where it
+ * ends; 0: there is no such thing.
+ */
 function read(
   parser: Parser,
   chunk: Uint8Array,
@@ -78,9 +101,10 @@ function read(
   const size = numberAt(chunk, words - 1);
   const hdr = sizes === 2 ? numberAt(chunk, words - 2) : -1;
   const end = at + 2 + size;
-  if (!(sid >= 0 && hdr <= size && end + 2 <= length)) return 0;
-  if (chunk[at] !== CR || chunk[at + 1] !== LF || chunk[end] !== CR || chunk[end + 1] !== LF)
-    return 0;
+  if (!(sid >= 0 && hdr <= size && size <= MAX_BYTES)) return 0;
+  if (chunk[at] !== CR || chunk[at + 1] !== LF) return 0;
+  if (end + 2 > length) return end + 2;
+  if (chunk[end] !== CR || chunk[end + 1] !== LF) return 0;
   const subject = new Uint8Array(buffer, offset + bounds[0]!, bounds[1]! - bounds[0]!);
   const reply = hasReply
     ? new Uint8Array(buffer, offset + bounds[4]!, bounds[5]! - bounds[4]!)
