@@ -1,20 +1,19 @@
 import { setImmediate as turn } from "node:timers/promises";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { afterTurn, atTurnEnd } from "./turn-end.ts";
+import { atTurnEnd } from "./turn-end.ts";
 
-test("what is to come after the turn follows its works; a work that one of them adds waits for the next turn", async () => {
+test("works run before the write that the first of them asks for; one that they add waits for the next turn", async () => {
   const order: string[] = [];
-  afterTurn(() => order.push("after"));
   atTurnEnd(() => {
     order.push("first");
+    queueMicrotask(() => order.push("write"));
     atTurnEnd(() => order.push("next turn"));
-    afterTurn(() => order.push("after, asked for late"));
   });
   atTurnEnd(() => order.push("second"));
   await Promise.resolve();
   expect(order).toEqual([]);
   await turn();
-  expect(order).toEqual(["first", "second", "after", "after, asked for late"]);
+  expect(order).toEqual(["first", "second", "write"]);
   await turn();
   expect(order.at(-1)).toBe("next turn");
 });

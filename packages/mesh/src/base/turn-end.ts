@@ -1,41 +1,15 @@
-import { setImmediate } from "node:timers"; // a test's fake timers must not hold up a connection
+import { setImmediate } from "node:timers"; // fake timers of one test must not hold up all that come later
 import { soon } from "./soon.ts";
 
 let works: (() => void)[] = [];
-let finals: (() => void)[] = [];
-let scheduled = false;
-let ending = false;
 
 /** Runs `work` when this turn of the event loop has handled all that has arrived. What such works send leaves in one write. */
 export function atTurnEnd(work: () => void): void {
-  works.push(work);
-  schedule();
+  if (works.push(work) === 1) setImmediate(endTurn);
 }
 
-/** Runs `work` behind all that {@link atTurnEnd} has for this turn, also if one of those asks for it. */
-export function afterTurn(work: () => void): void {
-  finals.push(work);
-  if (!ending) schedule();
-}
-
-function schedule(): void {
-  if (scheduled) return;
-  scheduled = true;
-  setImmediate(end);
-}
-
-function end(): void {
+function endTurn(): void {
   const due = works;
   works = [];
-  scheduled = false;
-  ending = true;
   for (const work of due) soon(work); // each by itself: one that throws keeps no other from running
-  soon(finish);
-}
-
-function finish(): void {
-  const due = finals;
-  finals = [];
-  ending = false;
-  for (const work of due) work();
 }

@@ -1,9 +1,7 @@
-import type { Socket } from "node:net";
-import { setImmediate as turn } from "node:timers/promises";
 import { MsgHdrsImpl, Parser as ClientParser, connect } from "@nats-io/transport-node";
 import { startBroker, startProxy } from "@plexus/testing";
 import * as fc from "fast-check";
-import { expect, onTestFinished, test, vi } from "vitest";
+import { expect, onTestFinished, test } from "vitest";
 import type { Headers } from "./link-types.ts";
 import { readWholeMessages, type Parser } from "./message-reader.ts";
 import { ReceivedHeaders } from "./received-headers.ts";
@@ -161,26 +159,4 @@ test("a subscriber that throws breaks the connection, which comes back, instead 
   for await (const { type } of changes) if (type === "reconnect") break;
   connection.publish("a", "second");
   await expect.poll(() => heard).toEqual(["first", "second"]);
-});
-
-test("after a busy turn a connection writes once a turn, and after a quiet one at once again", async () => {
-  await using broker = await startBroker();
-  const connection = await connect({ servers: broker.url });
-  onTestFinished(() => connection.close());
-  takeShortcuts(connection);
-  const { socket } = (connection as unknown as { protocol: { transport: { socket: Socket } } })
-    .protocol.transport;
-  const write = vi.spyOn(socket, "write");
-  const writesOfTurn = async (messages: number): Promise<number> => {
-    write.mockClear();
-    for (let n = 0; n < messages; n++) {
-      connection.publish("a", "x");
-      await Promise.resolve();
-    }
-    await turn();
-    return write.mock.calls.length;
-  };
-  const writes: number[] = [];
-  for (const messages of [10, 10, 2, 2]) writes.push(await writesOfTurn(messages));
-  expect(writes).toEqual([10, 1, 1, 2]);
 });

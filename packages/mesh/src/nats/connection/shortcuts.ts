@@ -7,7 +7,6 @@ import {
   type NatsConnection,
 } from "@nats-io/transport-node";
 import { soon } from "../../base/soon.ts";
-import { afterTurn } from "../../base/turn-end.ts";
 import type { Headers, RawMessage } from "./link-types.ts";
 import { readWholeMessages, type Parser } from "./message-reader.ts";
 import { OutboundBuffer } from "./outbound-buffer.ts";
@@ -41,8 +40,6 @@ interface Arrived {
 /** The versions of the client whose inner parts are known. Any other one is used as it comes. */
 const KNOWN = new Set(["3.4.0"]);
 const FLUSH_BYTES = 32 * 1024;
-/** After a turn that sent so many, the next one writes once, at its end. A process whose handlers compute sends fewer, and at once. */
-const BUSY_COMMANDS = 8;
 const utf8Slice = Buffer.prototype.utf8Slice;
 const UTF8 = new TextDecoder();
 const NAME = /^[\w-]+$/;
@@ -87,19 +84,11 @@ function useSocketDirectly(protocol: Protocol): void {
     if (outbound.size() > 0) outbound.writeTo(socket);
   };
   const flush = (): void => protocol.flushPending();
-  let commands = 0; // of this turn of the event loop
-  let isBusy = false;
-  const endTurn = (): void => {
-    isBusy = commands >= BUSY_COMMANDS;
-    commands = 0;
-    flush();
-  };
   protocol.sendCommand = (command, ...payloads) => {
     const isFirst = outbound.size() === 0;
-    if (commands++ === 0) afterTurn(endTurn);
     outbound.fill(command);
     for (const payload of payloads) outbound.fill(payload);
-    if (isFirst && !isBusy) soon(flush);
+    if (isFirst) soon(flush);
     else if (outbound.size() >= FLUSH_BYTES) flush();
   };
   flush();
