@@ -3,7 +3,7 @@ import { isMeshError } from "@plexus/core";
 import { newSecret, signingKey } from "@plexus/core/keys";
 import type { Mesh } from "@plexus/mesh";
 
-/** Keeps the secret of gateways that were given none. */
+/** Keeps the secret of gateways that were given none, and the contracts that they have learned. */
 export const SECRET_BUCKET = "gateway";
 
 /** Keys that all replicas have alike, another one for each purpose. */

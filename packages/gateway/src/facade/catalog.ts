@@ -1,10 +1,12 @@
 import { isDeepStrictEqual } from "node:util";
-import { isMeshError } from "@plexus/core";
+import { isMeshError, settledWithin } from "@plexus/core";
 import { frontOf, type Mesh } from "@plexus/mesh";
+import { keepContract, keptContracts } from "./kept-contracts.ts";
 import { offerOf, type Offer } from "./offer.ts";
 import { names } from "./selection.ts";
 
 const RETRY_MS = 2_000;
+const RECALL_MS = 2_000; // for so long a start waits for the contracts of absent agents
 const MAX_ASKED = 3;
 const MAX_ABSENT = 256;
 
@@ -22,6 +24,7 @@ export class Catalog {
   readonly #learning = new Map<string, Promise<void>>();
   readonly #listeners = new Set<() => void>();
   readonly #unwatch: () => void;
+  readonly #recalled: Promise<unknown>;
   #closed = false;
 
   constructor(mesh: Mesh, offered: readonly string[]) {
@@ -31,6 +34,7 @@ export class Catalog {
       if (type !== "changed") this.#refresh(instance.agent);
     });
     for (const agent of new Set(mesh.agents.list().map((one) => one.agent))) this.#refresh(agent);
+    this.#recalled = settledWithin(this.#recall(), RECALL_MS);
   }
 
   /** The live ones, by name. */
@@ -44,6 +48,7 @@ export class Catalog {
 
   /** Resolves when the instances that have joined, of one agent or of all, have been asked. */
   async settled(agent?: string): Promise<void> {
+    await this.#recalled;
     await (agent === undefined ? Promise.all(this.#learning.values()) : this.#learning.get(agent));
   }
 
@@ -59,8 +64,31 @@ export class Catalog {
     this.#listeners.clear();
   }
 
+  #offers(agent: string): boolean {
+    return this.#offered.includes("*") || names(this.#offered, agent);
+  }
+
+  /** Learns from the broker what other gateways have learned of agents that may have no instance now. */
+  async #recall(): Promise<void> {
+    const mesh = this.#mesh;
+    try {
+      const wanted = (agent: string) => this.#offers(agent) && frontOf(mesh).reaches(agent);
+      const kept = (await keptContracts(mesh, wanted)).slice(0, MAX_ABSENT);
+      const learned = kept.map(async (description) => {
+        const offer = await offerOf(mesh, { description, shards: undefined });
+        if (!this.get(description.name)) this.#absent.set(description.name, offer);
+      });
+      await Promise.all(learned);
+    } catch (err) {
+      if (this.#closed) return;
+      mesh.log.debug({ err }, "the gateway cannot read the contracts of absent agents");
+      if (isMeshError(err, "TIMEOUT") || isMeshError(err, "NOT_CONNECTED"))
+        setTimeout(() => void (this.#closed || this.#recall()), RETRY_MS).unref();
+    }
+  }
+
   #refresh(agent: string): void {
-    if (this.#closed || !(this.#offered.includes("*") || names(this.#offered, agent))) return;
+    if (this.#closed || !this.#offers(agent)) return;
     const instances = this.#mesh.agents
       .list(agent)
       .toSorted((a, b) => b.startedAt - a.startedAt)
@@ -88,6 +116,11 @@ export class Catalog {
         if (isDeepStrictEqual(offer.described, this.#live.get(agent)?.described)) return;
         this.#absent.delete(agent);
         this.#live.set(agent, offer);
+        if (!report.shards) {
+          keepContract(this.#mesh, report.description).catch((err: unknown) =>
+            this.#mesh.log.debug({ err, agent }, "the gateway cannot keep an agent's contract"),
+          );
+        }
         return this.#changed();
       } catch (err) {
         if (outdated()) return;

@@ -109,6 +109,19 @@ test("the catalog tells of agents that come and go, and one that is away takes t
   expect(await ada.tasks.get(dropped.id)).toMatchObject({ state: "canceled" });
 });
 
+test("a gateway that starts while an agent has no instance takes its tasks, if it offers it", async () => {
+  const { mesh, hosted } = await hostDesk();
+  await replica();
+  await expect.poll(() => mesh.bucket("gateway").keys()).toContain("contract-desk");
+  await hosted.drain();
+  const [late, other] = [await replica(), await replica({ agents: ["clerk"] })];
+  expect(late.ada.agents()).toEqual([]);
+  await fails(other.ada.tasks.submit("desk", "file", "a"), "NO_AGENT");
+  await late.ada.tasks.submit("desk", "file", "a");
+  const { filed } = await hostDesk();
+  await expect.poll(() => filed).toEqual(["a"]);
+});
+
 test("tasks and their keys belong to their caller, at every replica", async () => {
   const { filed } = await hostDesk();
   const [one, two] = [await replica(), await replica()];

@@ -42,7 +42,10 @@ export interface Offer {
 const ANY = z.unknown();
 type AnyCall = Call<{ input: typeof ANY; output: typeof ANY; stream: typeof ANY }>;
 
-export async function offerOf(mesh: Mesh, { description, shards }: InstanceReport): Promise<Offer> {
+export async function offerOf(
+  mesh: Mesh,
+  { description, shards }: Pick<InstanceReport, "description" | "shards">,
+): Promise<Offer> {
   const graph = shards ? graphOf(description.name) : undefined;
   if (graph !== undefined) return graphOffer(mesh, description, graph);
   const rights = await frontOf(mesh).rightsTo(description.name);

@@ -1,0 +1,30 @@
+import { isDeepStrictEqual } from "node:util";
+import type { AgentDescription } from "@plexus/core";
+import { frontOf, type Mesh } from "@plexus/mesh";
+import { SECRET_BUCKET } from "../base/secrets.ts";
+
+const PREFIX = "contract-";
+
+/** Leaves the contract of an agent that takes tasks on the broker: for a gateway that starts while it has no instance. */
+export async function keepContract(mesh: Mesh, description: AgentDescription): Promise<void> {
+  const key = PREFIX + description.name;
+  const takesTasks = Object.values(description.capabilities).some(({ durable }) => durable);
+  if (!takesTasks && !(await frontOf(mesh).hasBucket(SECRET_BUCKET, {}))) return;
+  const bucket = mesh.bucket(SECRET_BUCKET);
+  const value = takesTasks ? description : undefined;
+  if (!isDeepStrictEqual((await bucket.get(key))?.value, value)) await bucket.put(key, value);
+}
+
+/** What gateways have kept of the agents that are wanted. */
+export async function keptContracts(
+  mesh: Mesh,
+  wanted: (agent: string) => boolean,
+): Promise<AgentDescription[]> {
+  if (!(await frontOf(mesh).hasBucket(SECRET_BUCKET, {}))) return [];
+  const bucket = mesh.bucket(SECRET_BUCKET);
+  const keys = (await bucket.keys()).filter(
+    (key) => key.startsWith(PREFIX) && wanted(key.slice(PREFIX.length)),
+  );
+  const entries = await Promise.all(keys.map((key) => bucket.get(key)));
+  return entries.flatMap((entry) => (entry?.value as AgentDescription | undefined) ?? []);
+}
