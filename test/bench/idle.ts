@@ -40,6 +40,7 @@ export const idle: Bench<Contender> = {
     name: `${name} beyond bare Node.js`,
     is: "at most",
     bar,
+    scaled: name === "import",
     of: (value) => value("plexus", name) - value("node", name),
   })),
   sample,

@@ -1,10 +1,15 @@
-import type { Shape } from "./shapes.ts";
-
 /** Bytes of the longest key that is kept, with its header. */
 export const KEY_BYTES = 16;
 const MAX_KEYS = 2_048;
 const MAX_TURNED_AWAY = 100_000;
 const FITS = /^[ -~]{1,15}$/;
+
+/** The keys of objects that come often, in their order. */
+export interface Shape {
+  readonly count: number;
+  /** Reads an object of so many keys, from behind its first one. */
+  readonly read: (depth: number, first: KnownKey) => unknown;
+}
 
 /**
  * A key of objects, as MessagePack writes it. Messages repeat their keys in one order, so each key remembers which came after it.

@@ -1,4 +1,4 @@
-import { KnownKey } from "./known-keys.ts";
+import { KnownKey, type Shape } from "./known-keys.ts";
 
 const SAMPLE_EVERY = 500; // objects with one first key
 const SAMPLE_SELDOM = 10_000; // once there were more shapes than are kept
@@ -28,13 +28,6 @@ export interface Decoder {
     first: KnownKey,
     last: KnownKey,
   ) => unknown;
-}
-
-/** The keys of objects that come often, in their order. */
-export interface Shape {
-  readonly count: number;
-  /** Reads an object of so many keys, from behind its first one. */
-  readonly read: (depth: number, first: KnownKey) => unknown;
 }
 
 const shapes = new Map<string, Shape>();

@@ -39,7 +39,7 @@ interface Arrived {
 
 /** The versions of the client whose inner parts are known. Any other one is used as it comes. */
 const KNOWN = new Set(["3.4.0"]);
-const FLUSH_BYTES = 32 * 1024;
+const FLUSH_BYTES = 8 * 1024; // the broker begins with these while the process goes on
 const utf8Slice = Buffer.prototype.utf8Slice;
 const UTF8 = new TextDecoder();
 const NAME = /^[\w-]+$/;
