@@ -7,12 +7,14 @@ import { decodePlain } from "./plain-decoder.ts";
 
 const shapesOf = (key: string): number[] => learn(key, ROOT, true).shapes.map(({ count }) => count);
 
-/** Often enough for any process, whatever it has read before. */
+/** As if it had come for the 20,000th time. */
 function readOften(value: object): void {
   const bytes = encode(value);
   const first = Object.keys(value)[0]!;
-  learn(first, ROOT, true).shapes = [];
-  for (let n = 0; n < 120_000 && shapesOf(first).length === 0; n++) decodePlain(bytes);
+  // Where other tests have filled the table of keys, it begins anew after a while.
+  while (learn(first, ROOT, true).text !== first);
+  Object.assign(learn(first, ROOT, true), { shapes: [], unshaped: 19_999 });
+  decodePlain(bytes);
 }
 
 /** With its keys' order, which equality does not heed. */
@@ -28,7 +30,9 @@ const SIGNAL = {
 };
 
 test("an object that comes often gets a shape, and is read as before", () => {
-  readOften(SIGNAL);
+  const bytes = encode(SIGNAL);
+  learn("id", ROOT, true).shapes = [];
+  for (let n = 0; n < 20_000; n++) decodePlain(bytes);
   expect(shapesOf("id")).toEqual([6]);
   const read = decodePlain(encode(SIGNAL));
   expect(exactly(read)).toStrictEqual(exactly(SIGNAL));
@@ -98,7 +102,7 @@ test("where Node may not generate code, objects are read without shapes", () => 
   const script = `
     const { decodePlain } = await import(${JSON.stringify(new URL("plain-decoder.ts", import.meta.url))});
     const bytes = Uint8Array.of(${encode(SIGNAL).join()});
-    for (let n = 0; n < 2000; n++) decodePlain(bytes);
+    for (let n = 0; n < 21_000; n++) decodePlain(bytes);
     console.log(JSON.stringify(decodePlain(bytes)));`;
   const args = ["--disallow-code-generation-from-strings", "--input-type=module", "-e", script];
   expect(JSON.parse(execFileSync(process.execPath, args, { encoding: "utf8" }))).toEqual(SIGNAL);

@@ -1,7 +1,6 @@
 import { KnownKey, type Shape } from "./known-keys.ts";
 
-const SAMPLE_EVERY = 500; // objects with one first key
-const SAMPLE_SELDOM = 10_000; // once there were more shapes than are kept
+const SAMPLE_EVERY = 20_000; // objects with one first key: a reader spares so many what it costs to compile
 const MAX_KEYS = 32;
 const MAX_SHAPES = 256;
 const MAX_SHAPES_OF_KEY = 4;
@@ -33,12 +32,11 @@ export interface Decoder {
 const shapes = new Map<string, Shape>();
 /** The keys that have a shape, by their text: the table of known keys may have made one anew. */
 const shaped = new Map<string, KnownKey>();
-let sampleEvery = SAMPLE_EVERY;
 let mayCompile = true;
 
 /** Notes an object of `count` keys that was read without a shape. The shape of one in many is there for the next ones. */
 export function sample(first: KnownKey, map: object, count: number, decoder: Decoder): void {
-  if (++first.unshaped < sampleEvery) return;
+  if (++first.unshaped < SAMPLE_EVERY) return;
   first.unshaped = 0;
   const keys = count > 1 && count <= MAX_KEYS ? Object.keys(map) : [];
   if (keys.length !== count || keys[0] !== first.text || !keys.every((key) => FITS.test(key)))
@@ -68,7 +66,6 @@ function beginAnew(): void {
   for (const key of shaped.values()) key.shapes = [];
   shaped.clear();
   shapes.clear();
-  sampleEvery = SAMPLE_SELDOM;
 }
 
 /** Keys come over the network. So the source holds nothing of them but the integers with which their bytes are compared. */
