@@ -25,7 +25,11 @@ test("plexus dev scales to zero and from it, obeys a pin and replaces a drained 
     "mesh.mjs",
     `export default ${JSON.stringify({ agents: { clerk }, gateway: false })}`,
   );
-  await using dev = startPlexus(["dev", file, "--port", "0", "--json", "--no-watch"], {}, folder);
+  await using dev = startPlexus(
+    ["dev", file, "--port", "0", "--json", "--no-watch", "--fresh"],
+    {},
+    folder,
+  );
   const { url } = JSON.parse(await dev.waitForLine('"broker"')) as { url: string };
   await using dry = startPlexus(["autoscale", file, "--server", url, "--dry-run", "--json"]);
   await using mesh = await connect({ servers: url, http: false });
