@@ -51,7 +51,7 @@ export default defineConfig({
         test: {
           name: "mesh",
           include: ["test/**/*.test.ts"],
-          exclude: [containers],
+          exclude: [containers, "**/node_modules/**"], // the benches install their peers in test/
           setupFiles: "test/support/seed.ts",
           sequence: { groupOrder: 1 },
         },
