@@ -42,14 +42,7 @@ export { onAbort, raceSignal, settledWithin, sleep } from "./base/abort.ts";
 export { ChurnMap, ChurnSet } from "./base/churn.ts";
 export { oneAtATime, type InTurn } from "./base/one-at-a-time.ts";
 export type { Clock, Random } from "./base/clock.ts";
-export {
-  createUlid,
-  hexToUlid,
-  ulidLowBits,
-  ulidToHex,
-  ulidToSpanId,
-  ulidToTraceparent,
-} from "./base/ulid.ts";
+export { createUlid, hexToUlid, ulidLowBits, ulidToHex, ulidToTraceparent } from "./base/ulid.ts";
 export { DEFAULT_TENANT, PRIORITIES, resolveDurability, resolveRetry } from "./contracts/task.ts";
 export type {
   Durability,

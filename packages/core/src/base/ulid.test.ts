@@ -1,6 +1,6 @@
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { createUlid, ulidToHex, ulidToSpanId, ulidToTraceparent } from "./ulid.ts";
+import { createUlid, ulidToHex, ulidToTraceparent } from "./ulid.ts";
 
 /** Any UTF-16, halves of surrogate pairs included. */
 const utf16Text = fc
@@ -137,8 +137,7 @@ describe("ulidToHex", () => {
     fc.assert(
       fc.property(utf16Text, (text) => {
         expect(ulidToHex(text)).toMatch(/^[0-9a-f]{32}$/);
-        expect(ulidToSpanId(text)).toBe(ulidToHex(text).slice(16));
-        const [trace, span] = [ulidToHex(text), ulidToSpanId(text)];
+        const [trace, span] = [ulidToHex(text), ulidToHex(text).slice(16)];
         expect(ulidToTraceparent(text)).toBe(`00-${trace}-${span}-01`);
         const parent = `00-${"ab".repeat(16)}-${"c".repeat(16)}-03`;
         expect(ulidToTraceparent(text, parent)).toBe(`00-${"ab".repeat(16)}-${span}-01`);

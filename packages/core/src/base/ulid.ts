@@ -63,12 +63,6 @@ export function ulidToHex(ulid: string): string {
   return asciiAt(digits, 0, 32);
 }
 
-/** The last 64 bits of a ULID as 16 lower-case hexadecimal digits: the shape of a W3C span id. */
-export function ulidToSpanId(ulid: string): string {
-  putLastBits(digits, 0, 16, ulid);
-  return asciiAt(digits, 0, 16);
-}
-
 /**
  * The W3C traceparent, with the flags 01, of the span that a ULID stands for.
  * @param parent a traceparent in whose trace it is; without one, the ULID is its trace's root

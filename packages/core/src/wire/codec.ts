@@ -188,13 +188,17 @@ function isPlain(value: unknown): boolean {
     alteration.seen ||= value.constructor !== Uint8Array; // a Buffer, above all
     return true;
   }
+  return isRecord(value) && !Object.hasOwn(value, "__proto__"); // no receiver would take it
+}
+
+/** A plain object, also of another realm (a vm context, a test runner). */
+export function isRecord(value: unknown): value is Record<string, unknown> {
+  if (typeof value !== "object" || value === null) return false;
   const prototype: unknown = Object.getPrototypeOf(value);
-  // The third test also admits plain objects of another realm (a vm context, a test runner).
   return (
-    (prototype === Object.prototype ||
-      prototype === null ||
-      Object.getPrototypeOf(prototype) === null) &&
-    !Object.hasOwn(value, "__proto__") // no receiver would take it
+    prototype === Object.prototype ||
+    prototype === null ||
+    Object.getPrototypeOf(prototype) === null
   );
 }
 

@@ -1,6 +1,6 @@
 import { hash } from "node:crypto";
 import { types } from "node:util";
-import { encodePayload } from "./codec.ts";
+import { encodePayload, isRecord } from "./codec.ts";
 
 const LENGTH = 22; // characters of base64: 132 bits
 
@@ -39,17 +39,6 @@ function isCopy(made: unknown, given: unknown): boolean {
   return (
     names.length === others.length &&
     names.every((name, i) => name === others[i] && isCopy(made[name], given[name]))
-  );
-}
-
-/** A plain object, of any realm. */
-function isRecord(value: unknown): value is Record<string, unknown> {
-  if (typeof value !== "object" || value === null) return false;
-  const prototype: unknown = Object.getPrototypeOf(value);
-  return (
-    prototype === Object.prototype ||
-    prototype === null ||
-    Object.getPrototypeOf(prototype) === null
   );
 }
 

@@ -59,7 +59,6 @@ export class Requests {
   #bytes = 0;
   #timer: NodeJS.Timeout | undefined;
   #room: (() => void)[] = [];
-  #awaited = 0;
 
   /**
    * See the constructor of `JetStream`.
@@ -110,20 +109,14 @@ export class Requests {
     this.#subscriptions = own;
   }
 
-  /** True if a request has to wait for {@link room}, or behind others that do. */
+  /** True if a request has to wait for {@link room}. */
   get isFull(): boolean {
-    return this.#isAtLimit || this.#awaited > 0;
-  }
-
-  get #isAtLimit(): boolean {
     return this.#underWay.size >= MAX_IN_FLIGHT || this.#bytes >= MAX_BYTES_IN_FLIGHT;
   }
 
   /** Resolves when so much is answered that there is room for another request. */
   async room(): Promise<void> {
-    this.#awaited++;
-    while (this.#isAtLimit) await new Promise<void>((resolve) => this.#room.push(resolve));
-    this.#awaited--;
+    while (this.isFull) await new Promise<void>((resolve) => this.#room.push(resolve));
   }
 
   /** The refusal may be from before a grant. */
