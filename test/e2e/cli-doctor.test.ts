@@ -8,7 +8,7 @@ import { connect as connectNats } from "@nats-io/transport-node";
 import { agent } from "@plexus/core";
 import { connect } from "@plexus/mesh";
 import { startBroker, startCluster, startProxy, type Broker } from "@plexus/testing";
-import { afterAll, beforeAll, expect, onTestFinished, test, vi } from "vitest";
+import { afterAll, beforeAll, expect, test, vi } from "vitest";
 import { z } from "zod";
 import { createAuthority } from "../support/certificates.ts";
 import { plexus } from "../support/cli.ts";
@@ -145,7 +145,8 @@ test("subjects that are denied, and what the broker refuses a running host, are 
   await using host = await connect({ ...common, user: "host" });
   await host.host(Desk, { quote: (n) => n });
   await using clerk = await connect({ ...common, user: "clerk", inboxPrefix: "_INBOX.clerk" });
-  const calling = setInterval(
+  // Ends before the connection does, whose `get` would then throw in a timer.
+  using _ = setInterval(
     () =>
       void clerk
         .get(Desk)
@@ -153,7 +154,6 @@ test("subjects that are denied, and what the broker refuses a running host, are 
         .catch(() => undefined),
     200,
   );
-  onTestFinished(() => clearInterval(calling));
   await vi.waitFor(async () => {
     const { code, checks } = await examine(own, ...login("host", "p"));
     expect(code).toBe(1);
