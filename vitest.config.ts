@@ -41,7 +41,7 @@ const all = [...besideSources, acrossPackages];
 const brokerless = withoutBroker(import.meta.dirname, all);
 const waiting = waitingOf(import.meta.dirname, all);
 const elsewhere = [...brokerless, ...waiting, "**/node_modules/**"]; // the benches install their peers in test/
-const setupFiles = "test/support/seed.ts";
+const setupFiles = ["test/support/seed.ts", "test/suite/undo.ts"];
 
 /** The phases of a run, in their order. Each has as many workers as keep two cores busy without starving the tests that measure time. */
 const phases: NonNullable<TestProjectInlineConfiguration["test"]>[] = [
@@ -49,7 +49,15 @@ const phases: NonNullable<TestProjectInlineConfiguration["test"]>[] = [
   // They share their workers, as starting one takes longer than most of these files.
   { name: "units", include: brokerless, exclude: waiting, setupFiles, isolate: false },
   { name: "waiting", include: waiting, setupFiles, maxWorkers: 8 },
-  { name: "packages", include: besideSources, exclude: elsewhere, setupFiles, maxWorkers: 4 },
+  // These share theirs too. Those of "mesh" spend their time in other processes, and gain nothing by it.
+  {
+    name: "packages",
+    include: besideSources,
+    exclude: elsewhere,
+    setupFiles,
+    maxWorkers: 4,
+    isolate: false,
+  },
   { name: "mesh", include: [acrossPackages], exclude: [containers, ...elsewhere], setupFiles },
   {
     name: "containers",
