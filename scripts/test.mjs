@@ -35,7 +35,7 @@ export async function test({ node, env }, args) {
   ]);
   if (types.failed > 0) return summary(types, { skipped: wanted.length }); // vitest counts as one
   const [others, tests] = await Promise.all([
-    pass(wanted.slice(1), env),
+    pass(wanted.slice(1), env, { yields: true }), // they fill the time in which tests wait
     system.provide(() => vitest(node, env, args)),
   ]);
   for (const note of [...system.skipped, ...lacks.filter(Boolean)]) say(note);
@@ -56,11 +56,16 @@ export async function check({ node, env }, args) {
 }
 
 /** Runs checks side by side, and prints the output of those that fail. */
-async function pass(wanted, env) {
+async function pass(wanted, env, options = {}) {
   const failureOf = async ({ name, command }) => {
     const startedMs = performance.now();
     const [program, ...rest] = command;
-    const { code, output } = await run(program, rest, { cwd: root, env, capture: true });
+    const { code, output } = await run(program, rest, {
+      ...options,
+      cwd: root,
+      env,
+      capture: true,
+    });
     const what = `${name} (${command.join(" ")})`;
     if (code === 0) console.log(`✓ ${name} (${seconds(startedMs)})`);
     else console.log(`\n✗ ${what}\n${output.trim()}\n`);
