@@ -1,10 +1,12 @@
 import { globSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { defineConfig, type TestProjectInlineConfiguration } from "vitest/config";
+import { CAMPAIGNS } from "./test/suite/campaigns.ts";
 import { joinCommonJs, joinPackage } from "./test/suite/join.ts";
 import { LongestFirst } from "./test/suite/longest-first.ts";
 import { waitingOf } from "./test/suite/waiting.ts";
 import { withoutBroker } from "./test/suite/without-broker.ts";
+import { sized } from "./test/support/size.ts";
 
 const besideSources = ["packages/*/src/**/*.test.ts", "packages/examples/*/src/**/*.test.ts"];
 const acrossPackages = "test/**/*.test.ts";
@@ -40,7 +42,8 @@ const loader = new URL("test/suite/load-joined.mjs", import.meta.url).href;
 const all = [...besideSources, acrossPackages];
 const brokerless = withoutBroker(import.meta.dirname, all);
 const waiting = waitingOf(import.meta.dirname, all);
-const elsewhere = [...brokerless, ...waiting, "**/node_modules/**"]; // the benches install their peers in test/
+const campaigns = sized(Object.keys(CAMPAIGNS), []);
+const elsewhere = [...brokerless, ...waiting, ...campaigns, "**/node_modules/**"]; // the benches install their peers in test/
 const setupFiles = ["test/support/seed.ts", "test/suite/undo.ts"];
 
 /** The phases of a run, in their order. Each has as many workers as keep two cores busy without starving the tests that measure time. */
@@ -62,6 +65,7 @@ const phases: NonNullable<TestProjectInlineConfiguration["test"]>[] = [
   {
     name: "containers",
     include: [containers],
+    exclude: campaigns,
     globalSetup: "test/containers/setup.ts",
     env: { TESTCONTAINERS_RYUK_DISABLED: "true" },
     maxWorkers: 2,

@@ -1,5 +1,4 @@
 import { expect, test } from "vitest";
-import { sized } from "../support/size.ts";
 import { linesOf, planOf } from "./tool-loops/campaign.ts";
 import { GENTLE, HARSH, type Fault } from "./tool-loops/faults.ts";
 import { runToolLoops, type LoopReport } from "./tool-loops/run.ts";
@@ -7,9 +6,9 @@ import { runToolLoops, type LoopReport } from "./tool-loops/run.ts";
 const SMALLEST = 0.01;
 const HANGS_MS = 600_000; // what is stuck is reported long before
 
-/** Runs the short form, and expects that every fault has happened and every promise has held. */
+/** Runs the campaign at its smallest scale, and expects that every fault has happened and every promise has held. */
 async function survive(faults: readonly Fault[]): Promise<LoopReport> {
-  const plan = { ...planOf(1, SMALLEST, faults), lanes: sized(5, 9), freezesBetweenTurns: true };
+  const plan = { ...planOf(1, SMALLEST, faults), lanes: 9, freezesBetweenTurns: true };
   const report = await runToolLoops(plan, () => undefined);
   console.log(linesOf("faults", report).join("\n"));
   expect(Object.entries(report.broken).filter(([, lines]) => lines.length > 0)).toEqual([]);
@@ -24,12 +23,7 @@ async function survive(faults: readonly Fault[]): Promise<LoopReport> {
 test.concurrent(
   "stalls, starvation, deploys, joins, and restarts and an outage of the brokers repeat no model call or tool, and fail no run",
   async () => {
-    // A host joins in a deploy, too.
-    const faults = sized<readonly Fault[]>(
-      GENTLE.filter((fault) => fault !== "join"),
-      GENTLE,
-    );
-    expect(await survive(faults)).toMatchObject({ repeats: 0, counted: 0 });
+    expect(await survive(GENTLE)).toMatchObject({ repeats: 0, counted: 0 });
   },
   HANGS_MS,
 );

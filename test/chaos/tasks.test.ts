@@ -6,7 +6,8 @@ const tasks = sized(2_000, 3_000);
 const plan = { seed: 1, tasks, hosts: 3, workMs: 20, maxKills: sized(3, Infinity) };
 const intact = { submitted: tasks, recorded: tasks, replaced: 0, lost: 0, wrong: 0 };
 
-test.each(["single", "cluster"] as const)(
+// In the short form, test/e2e/tasks kills the brokers of a cluster.
+test.each(["single", ...sized([], ["cluster"] as const)] as const)(
   "tasks survive hosts that are killed and a broker that is (%s): none lost, none recorded twice",
   async (brokers) => {
     const report = await runTaskCampaign({ ...plan, brokers, killEveryMs: 600 }, (line) =>

@@ -18,7 +18,7 @@ import { NOTHING, PATIENTLY, useCluster } from "./use-cluster.ts";
 const images = inject("images");
 const STOP_SECONDS = 30;
 /** How many of the three clerks are replaced, or killed, one after the other. */
-const TURNS = sized(1, 3);
+const TURNS = 3;
 
 /** Never repeated, so that every call that is lost shows. */
 const once = (caller: Mesh) => caller.get(Clerk).serve({ ms: 25 }, { timeout: "20s" });
@@ -53,44 +53,47 @@ describe.skipIf(!images)("agents in containers", () => {
     expect(ms).toBeGreaterThan(1_000);
   }, 240_000);
 
-  test("are replaced one by one with SIGTERM under load: no call fails, and each drains in time", async () => {
-    const damage = await fixture.workThrough(once, async (work) => {
-      await inTurn(upTo(TURNS), async (n) => {
-        const leaving = fixture.clerks[n]!;
-        fixture.clerks[n] = await fixture.startClerk();
-        await work.progress(50);
-        const { code, ms } = await leaving.stop(STOP_SECONDS);
-        expect(code).toBe(0);
-        expect(ms).toBeLessThan(STOP_SECONDS * 1_000);
-        expect(await leaving.output()).toMatch(/^drained$/m);
+  // In the short form, compose.test.ts stops containers under load, and test/e2e (host-killed, tasks) kills and freezes processes.
+  describe.each(sized([], ["at full size"]))("%s", () => {
+    test("are replaced one by one with SIGTERM under load: no call fails, and each drains in time", async () => {
+      const damage = await fixture.workThrough(once, async (work) => {
+        await inTurn(upTo(TURNS), async (n) => {
+          const leaving = fixture.clerks[n]!;
+          fixture.clerks[n] = await fixture.startClerk();
+          await work.progress(50);
+          const { code, ms } = await leaving.stop(STOP_SECONDS);
+          expect(code).toBe(0);
+          expect(ms).toBeLessThan(STOP_SECONDS * 1_000);
+          expect(await leaving.output()).toMatch(/^drained$/m);
+        });
       });
-    });
-    expect(damage).toEqual(NOTHING);
-    await expect
-      .poll(() => fixture.present().toSorted())
-      .toEqual(fixture.clerks.map(({ name }) => name).toSorted());
-  }, 240_000);
+      expect(damage).toEqual(NOTHING);
+      await expect
+        .poll(() => fixture.present().toSorted())
+        .toEqual(fixture.clerks.map(({ name }) => name).toSorted());
+    }, 240_000);
 
-  test("are killed and started again: idempotent calls and tasks go on elsewhere", async () => {
-    const damage = await fixture.workThrough(patiently, async (work) => {
-      await inTurn(fixture.clerks.slice(-TURNS), async (clerk) => {
-        await clerk.kill();
-        await work.progress(50);
-        await fixture.restart(clerk);
+    test("are killed and started again: idempotent calls and tasks go on elsewhere", async () => {
+      const damage = await fixture.workThrough(patiently, async (work) => {
+        await inTurn(fixture.clerks.slice(-TURNS), async (clerk) => {
+          await clerk.kill();
+          await work.progress(50);
+          await fixture.restart(clerk);
+        });
       });
-    });
-    expect(damage).toEqual(NOTHING);
-  }, 240_000);
+      expect(damage).toEqual(NOTHING);
+    }, 240_000);
 
-  test("hang for longer than a task may be silent, and go on: their late results are refused", async () => {
-    const damage = await fixture.workThrough(patiently, async (work) => {
-      await fixture.clerks[0]!.pause();
-      await Promise.all([work.progress(100), sleep(4_000)]);
-      await fixture.clerks[0]!.resume();
-      await expect.poll(() => fixture.present(), PATIENTLY).toHaveLength(3);
-    });
-    expect(damage).toEqual(NOTHING);
-  }, 240_000);
+    test("hang for longer than a task may be silent, and go on: their late results are refused", async () => {
+      const damage = await fixture.workThrough(patiently, async (work) => {
+        await fixture.clerks[0]!.pause();
+        await Promise.all([work.progress(100), sleep(4_000)]);
+        await fixture.clerks[0]!.resume();
+        await expect.poll(() => fixture.present(), PATIENTLY).toHaveLength(3);
+      });
+      expect(damage).toEqual(NOTHING);
+    }, 240_000);
+  });
 
   test("are cut off from the network and return by themselves", async () => {
     const [clerk] = fixture.clerks;

@@ -2,7 +2,6 @@ import { setTimeout as sleep } from "node:timers/promises";
 import type { Mesh } from "@plexus/mesh";
 import { describe, expect, inject, test } from "vitest";
 import { inTurn } from "../support/mesh.ts";
-import { sized } from "../support/size.ts";
 import { Clerk } from "./agents/contract.ts";
 import { NOTHING, PATIENTLY, useCluster } from "./use-cluster.ts";
 
@@ -62,7 +61,7 @@ describe.skipIf(!images)("brokers in containers", () => {
   test("are restarted one by one under load: idempotent calls and tasks go on", async () => {
     const damage = await fixture.workThrough(patiently, async (work) => {
       const all = fixture.cluster.brokers.map(({ container }) => container);
-      await inTurn(sized([await fixture.cluster.leader()], all), async (container) => {
+      await inTurn(all, async (container) => {
         const { code, ms } = await container.stop(STOP_SECONDS);
         expect(code).toBe(0);
         expect(ms).toBeLessThan(STOP_SECONDS * 1_000);

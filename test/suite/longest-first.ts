@@ -6,7 +6,7 @@ const LONG = [
   /test\/(?:install|upgrade|chaos)\//,
   /test\/e2e\/(?:trading|crew|cli-dev|cli-input)/,
   /\/(?:task-cluster|resume|cluster|rotation|matrix|conformance|demo)\.test/,
-  /test\/containers\/(?:brokers|monitoring)/,
+  /test\/containers\/(?:brokers|monitoring|project)/,
 ];
 
 const isLong = ({ moduleId }: TestSpecification) => LONG.some((name) => name.test(moduleId));

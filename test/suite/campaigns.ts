@@ -1,0 +1,34 @@
+/**
+ * Test files that only `npm run chaos -- tests` runs. Each mixes faults under load,
+ * and names the files that try these faults one by one in `npm test`.
+ */
+export const CAMPAIGNS: Readonly<Record<string, readonly string[]>> = {
+  "test/chaos/agents.test.ts": [
+    "test/e2e/graph-handover.test.ts",
+    "test/e2e/llm-loop.test.ts",
+    "packages/mesh/src/durable/workers/late-hosts.test.ts",
+    "packages/mesh/src/transport/connection/lame-duck.test.ts",
+  ],
+  "test/chaos/graphs.test.ts": [
+    "test/e2e/graphs.test.ts",
+    "test/e2e/graph-handover.test.ts",
+    "test/e2e/graphs-cluster.test.ts",
+    "packages/workflow/src/runner/resume.test.ts",
+  ],
+  "test/chaos/shards.test.ts": [
+    "test/e2e/entities.test.ts",
+    "test/sim/shards.test.ts",
+    "packages/core/src/shards/assignment.test.ts",
+  ],
+  "test/chaos/workspaces.test.ts": [
+    "test/e2e/workspace.test.ts",
+    "packages/core/src/workspace/machine.test.ts",
+    "packages/workspace/src/client/workspace-conflicts.test.ts",
+  ],
+  "test/containers/brokers.test.ts": [
+    "test/e2e/cluster.test.ts",
+    "test/e2e/tasks.test.ts",
+    "test/chaos/linearizability.test.ts",
+    "packages/mesh/src/transport/connection/lame-duck.test.ts",
+  ],
+};
