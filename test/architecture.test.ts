@@ -25,8 +25,9 @@ const LAYERS: Record<string, { internal: string[]; external: RegExp }> = {
       /^(zod|opossum|minisearch|@ai-sdk\/[\w-]+|@ai-sdk\/google-vertex\/anthropic|@aws-sdk\/credential-provider-node|google-auth-library|@pydantic\/genai-prices)$/,
   },
   workflow: { internal: ["core"], external: /^zod$/ },
+  assistant: { internal: ["core", "mesh", "llm", "workflow"], external: /^zod$/ },
   gateway: {
-    internal: ["core", "mesh", "llm", "workflow"],
+    internal: ["assistant", "core", "mesh", "llm", "workflow"],
     external:
       /^(zod|hono|jose|@(hono|modelcontextprotocol|a2a-js|grpc|bufbuild|cfworker)\/[\w-]+)$/,
   },
@@ -42,11 +43,23 @@ const LAYERS: Record<string, { internal: string[]; external: RegExp }> = {
     external: /^zod$/,
   },
   cli: {
-    internal: ["core", "crew", "mesh", "llm", "local", "ops", "testing", "workflow", "gateway"],
+    internal: [
+      "assistant",
+      "core",
+      "crew",
+      "mesh",
+      "llm",
+      "local",
+      "ops",
+      "testing",
+      "workflow",
+      "gateway",
+    ],
     external: /^(?!@nats-io\/).+$/,
   },
   bundle: {
     internal: [
+      "assistant",
       "core",
       "mesh",
       "ops",
@@ -116,6 +129,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     workspace: ["contracts", "base"],
     trust: ["contracts", "wire", "base"],
     contracts: ["json", "wire", "placement", "resilience", "base"],
+    conversations: ["contracts", "media", "base"],
     pbft: ["wire"],
     loop: ["media", "json", "base"],
     media: ["json", "base"],
@@ -248,6 +262,12 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     "transport/accounts": ["transport/connection"],
     "transport/connection": ["base"],
     base: [],
+  },
+  assistant: {
+    client: [".", "log"],
+    host: [".", "turn", "log"],
+    turn: [".", "log"],
+    log: [],
   },
   workspace: {
     editing: ["client", "journal", "base"],

@@ -310,3 +310,16 @@ export type { SummaryOptions } from "./loop/shortener.ts";
 export { runToolLoop, type LoopRecords } from "./loop/tool-loop.ts";
 export { checkTools } from "./loop/tool-call.ts";
 export { CallIds } from "./loop/call-ids.ts";
+export { continuedSummary } from "./loop/shortener.ts";
+export type { PromptMessage } from "./loop/message.ts";
+export type { AnsweredCall, LoopTool } from "./loop/tool-call.ts";
+export { callTool, type ToolLimits } from "./loop/tool-call.ts";
+export { conversationAt, conversationThread } from "./conversations/address.ts";
+export type { ConversationAddress, ConversationOwner } from "./conversations/address.ts";
+export { ASSISTANT_PREFIX, assistantContract, assistantOf } from "./conversations/contract.ts";
+// oxfmt-ignore
+export type {
+  AnswerEntry, ConversationCall, ConversationEntry, DeletedEntry, MessageEntry, OpenQuestion,
+  QuestionEntry, RegenerateEntry, ReplyEntry, SteerEntry, ToolResultEntry, TurnCost, TurnEndEntry,
+  TurnStartEntry, TurnStatus, VisibleEntry, WhileBusy,
+} from "./conversations/entry.ts";

@@ -117,3 +117,11 @@ export type {
 export { graphTask } from "./remote/graph-task.ts";
 export { readCourse, type CourseEvent } from "./report/read-course.ts";
 export { taskOf, taskThread } from "./remote/task-thread.ts";
+
+// For assistants, whose conversations are threads, too. Not public.
+export { ThreadClient, boundsOf } from "./remote/thread-client.ts";
+export { Succession, encodeOffer } from "./runner/succession.ts";
+export { asStep } from "./runner/traced-step.ts";
+export { decodeEvents, decodeParts, encodeParts, type Recorded } from "./storage/record.ts";
+export { RunLog } from "./storage/run-log.ts";
+export { readStretch } from "./storage/thread.ts";

@@ -110,6 +110,14 @@ export class Shortener {
   }
 }
 
+/** A summary for a conversation from which the messages that it stands for have been removed. */
+export function continuedSummary({
+  text,
+  decisions,
+}: Pick<Summary, "text" | "decisions">): Summary {
+  return { text, decisions, covers: 0, digest: digestOf([], 0) };
+}
+
 /** Where the newest messages begin that fit, the last one in any case. Never between a call and its result. */
 function tailStart(messages: readonly PromptMessage[], from: number, room: number): number {
   let start: number | undefined;

@@ -1,4 +1,11 @@
-import { MeshError, closest, type Agent, type ApprovalRule, type Duration } from "@plexus/core";
+import {
+  MeshError,
+  closest,
+  type Agent,
+  type ApprovalRule,
+  type ConversationAddress,
+  type Duration,
+} from "@plexus/core";
 import { z } from "zod";
 import type { JsonSchema } from "../base/model.ts";
 import { JsonForm, type Checked } from "../answers/structured.ts";
@@ -10,6 +17,8 @@ export interface ToolContext {
   readonly key: string;
   /** After so many milliseconds the loop gives the call up and fires `signal`. Absent: no timeout is set. */
   readonly timeoutMs?: number;
+  /** In the turn of an assistant: the conversation, with its `user` and `tenant`. The model cannot choose them. */
+  readonly conversation?: ConversationAddress;
 }
 
 /** Something that a model can call; made by {@link tool} or {@link agentTool}. */

@@ -36,8 +36,8 @@ interface Bounds {
 }
 
 type Answers = {
-  readonly [K in keyof GraphCommands]: (
-    input: GraphCommands[K],
+  readonly [verb: string]: (
+    input: unknown,
     options: {
       readonly id: string;
       readonly anyInput: true;
@@ -140,11 +140,22 @@ export class ThreadClient {
     }
   }
 
-  /** Gives a command to the owner of the thread; repeats it with the same id until an owner takes it. */
-  async tell<K extends keyof GraphCommands>(
+  /** {@link command}, for the commands of graphs. */
+  tell<K extends keyof GraphCommands>(
     thread: string,
     verb: K,
     message: GraphCommands[K],
+    id?: string,
+    bounds?: Bounds,
+  ): Promise<unknown> {
+    return this.command(thread, verb, message, id, bounds);
+  }
+
+  /** Gives a command to the owner of the thread; repeats it with the same id until an owner takes it. */
+  async command(
+    thread: string,
+    verb: string,
+    message: unknown,
     id = newId(),
     { signal: canceled, detach, untilMs, timeout: asked, patient }: Bounds = UNBOUNDED,
   ): Promise<unknown> {
@@ -156,7 +167,7 @@ export class ThreadClient {
       const wasConnected = this.#mesh.connected;
       try {
         const bounds = { timeout, ...(signal && { signal }) };
-        return await owner[verb](message, { id, anyInput: true, ...bounds }); // how long to wait differs
+        return await owner[verb]!(message, { id, anyInput: true, ...bounds }); // how long to wait differs
       } catch (error) {
         const outage = patient === true && isOfOutage(error, wasConnected);
         if (outage) giveUpMs = now() + GIVE_UP_MS;

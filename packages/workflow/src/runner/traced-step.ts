@@ -28,7 +28,8 @@ interface Attempt {
 /** What the async context knows of the node that is running. */
 interface RunningNode {
   readonly step: RunningStep;
-  readonly attempt: Attempt;
+  /** Absent in the turn of an assistant. */
+  readonly attempt?: Attempt;
   readonly handler: object | undefined;
   /** Of the outermost node, if this one's graph runs within another. */
   readonly outermost: RunningStep;
@@ -41,6 +42,7 @@ runningHandler.run = () => {
   const node = nodes.getStore();
   if (node === undefined || node.handler !== runningHandler.identity()) return undefined;
   const { step, attempt } = node;
+  if (attempt === undefined) return undefined;
   if (attempt.task.undoes !== undefined) return undefined; // it runs because the run has ended
   return runningRun(attempt.run, JSON.stringify([step.graph, step.thread, step.run]), step.run);
 };
@@ -63,6 +65,11 @@ function noteReceiving({ graph, thread }: RunningStep): void {
 /** True if a node of this thread has waited for a model in this process, within a third of the default silence. */
 export function isReceiving(graph: string, thread: string): boolean {
   return receiving.has(`${graph}\0${thread}`);
+}
+
+/** Does durable work on a thread that is no graph's. Its model calls wait as patiently as a node's, and their log names the step. */
+export function asStep<T>(step: RunningStep, work: () => T): T {
+  return nodes.run({ step, handler: runningHandler.identity(), outermost: step }, work);
 }
 
 /** Executes an attempt in the trace and for the tenant that its run began with, also after a wait or in another process. */

@@ -15,12 +15,12 @@ const LAST = 0;
 const MORE = 1;
 
 /** An event as it is recorded. */
-export interface Recorded {
+export interface Recorded<Event = ThreadEvent> {
   /** Position of the last record it is in. */
   readonly position: number;
   /** When, in ms since the epoch, by the clock of the process that recorded it. */
   readonly at: number;
-  readonly event: ThreadEvent;
+  readonly event: Event;
 }
 
 /**
@@ -49,7 +49,7 @@ function recordsOf(bytes: Uint8Array, maxBytes: number): Uint8Array[] {
 }
 
 /** An event and its records. It is as they will be read: whatever follows from it now is what follows after a take-over. */
-export function recordEvent<E extends ThreadEvent>(
+export function recordEvent<E>(
   event: E,
   at: number,
   maxBytes: number = MAX_PART_BYTES,
@@ -61,7 +61,9 @@ export function recordEvent<E extends ThreadEvent>(
 }
 
 /** The events in records, in order. Throws `BAD_MESSAGE` for what this version cannot read. */
-export function* decodeEvents(records: Iterable<StoredRecord>): Generator<Recorded> {
+export function* decodeEvents<Event = ThreadEvent>(
+  records: Iterable<StoredRecord>,
+): Generator<Recorded<Event>> {
   let parts: Uint8Array[] = [];
   for (const { position, bytes } of records) {
     parts.push(bytes.subarray(1));
@@ -69,13 +71,13 @@ export function* decodeEvents(records: Iterable<StoredRecord>): Generator<Record
     const [version, at, event] = decodeEvent(parts);
     parts = [];
     if (version !== VERSION) throw unreadable(version);
-    yield { position, at, event };
+    yield { position, at, event: event as Event };
   }
 }
 
-function decodeEvent(parts: readonly Uint8Array[]): [number, number, ThreadEvent] {
+function decodeEvent(parts: readonly Uint8Array[]): [number, number, unknown] {
   const whole = parts.length === 1 ? parts[0]! : Buffer.concat(parts);
-  return decodeRecorded(whole) as [number, number, ThreadEvent];
+  return decodeRecorded(whole) as [number, number, unknown];
 }
 
 /** A thread as a snapshot holds it. */
@@ -93,7 +95,12 @@ export function encodeSnapshot(
   { at, graph, run }: Snapshot,
   maxBytes: number = MAX_PART_BYTES,
 ): Uint8Array[] {
-  const bytes = lasting(encodePayload([VERSION, at, graph, run]));
+  return encodeParts([at, graph, run], maxBytes);
+}
+
+/** Values as the parts of a snapshot. Throws `UNENCODABLE`. */
+export function encodeParts(values: readonly unknown[], maxBytes: number): Uint8Array[] {
+  const bytes = lasting(encodePayload([VERSION, ...values]));
   const parts: Uint8Array[] = [];
   for (let from = 0; from < bytes.length; from += maxBytes) {
     parts.push(bytes.subarray(from, from + maxBytes));
@@ -103,10 +110,15 @@ export function encodeSnapshot(
 
 /** The state in a snapshot. Throws `BAD_MESSAGE` for one that this version cannot read. */
 export function decodeSnapshot(parts: readonly Uint8Array[]): Snapshot {
-  type Tuple = [number, number, RecordedGraph, RunState];
-  const [version, at, graph, run] = decodeRecorded(Buffer.concat(parts)) as Tuple;
-  if (version !== VERSION) throw unreadable(version);
+  const [at, graph, run] = decodeParts(parts) as [number, RecordedGraph, RunState];
   return { at, graph, run };
+}
+
+/** The reverse of {@link encodeParts}. Throws `BAD_MESSAGE`. */
+export function decodeParts(parts: readonly Uint8Array[]): unknown[] {
+  const [version, ...values] = decodeRecorded(Buffer.concat(parts)) as unknown[];
+  if (version !== VERSION) throw unreadable(version);
+  return values;
 }
 
 function unreadable(version: unknown): MeshError {

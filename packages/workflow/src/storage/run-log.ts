@@ -7,7 +7,7 @@ import {
   type ThreadHandover,
   type ThreadState,
 } from "@plexus/core";
-import type { RunEvent, ThreadEvent } from "../model/event.ts";
+import type { ThreadEvent } from "../model/event.ts";
 import { encodeEvent, recordEvent } from "./record.ts";
 
 /**
@@ -81,7 +81,7 @@ export class RunLog {
   }
 
   /** An event's records, and the event as they will be read. Throws `UNENCODABLE`. */
-  encode<E extends RunEvent>(event: E): { readonly event: E; readonly records: Uint8Array[] } {
+  encode<E>(event: E): { readonly event: E; readonly records: Uint8Array[] } {
     return recordEvent(event, this.#now(), this.#maxPartBytes);
   }
 

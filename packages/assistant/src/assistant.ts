@@ -1,0 +1,103 @@
+import {
+  MeshError,
+  checkPromptOptions,
+  didYouMean,
+  isToken,
+  quote,
+  type ConversationAddress,
+  type Duration,
+  type PromptOptions,
+  type WhileBusy,
+} from "@plexus/core";
+import type { ModelRequest, ModelSpec, Tool } from "@plexus/llm";
+
+/** What an assistant is made of. */
+export interface AssistantSpec
+  extends
+    PromptOptions,
+    Pick<
+      ModelRequest,
+      "temperature" | "maxTokens" | "reasoningEffort" | "promptCache" | "providerOptions"
+    > {
+  /** What it is for, as people and other assistants read it. */
+  readonly description?: string;
+  /** `"provider/model"`, a model object of the AI SDK, or a group of the `llm` that `serve` is given. Default: PLEXUS_LLM_MODEL. */
+  readonly model?: ModelSpec;
+  /** The system prompt, or a function that makes it for each turn. */
+  readonly instructions?:
+    | string
+    | ((conversation: ConversationAddress) => string | Promise<string>);
+  readonly tools?: readonly Tool[];
+  /** The names of the tools whose calls the user may approve in the chat. Default: none, so only staff can, in the inbox. */
+  readonly userApproves?: readonly string[];
+  /** What becomes of a message that arrives during a turn. Default `wait`. */
+  readonly whileBusy?: WhileBusy;
+  /** Calls of the model in one turn. Default 20. */
+  readonly maxSteps?: number;
+  /** For each call of a tool, in place of the tool's own timeout. Default: the tool's own, or 30 s in which it waits for no model. */
+  readonly toolTimeout?: Duration;
+}
+
+/** An assistant's definition, made by {@link assistant}. It is a plain value, which hosts and callers share. */
+export interface Assistant extends AssistantSpec {
+  readonly kind: "assistant";
+  readonly name: string;
+}
+
+const OPTIONS = Object.keys({
+  description: true,
+  model: true,
+  instructions: true,
+  tools: true,
+  userApproves: true,
+  whileBusy: true,
+  maxSteps: true,
+  toolTimeout: true,
+  summary: true,
+  maxTools: true,
+  temperature: true,
+  maxTokens: true,
+  reasoningEffort: true,
+  promptCache: true,
+  providerOptions: true,
+} satisfies Record<keyof AssistantSpec, true>);
+
+export const WHILE_BUSY = ["wait", "steer", "replace"] as const satisfies WhileBusy[];
+const MAX_NAME = 50;
+
+/**
+ * Defines an assistant: a model with instructions and tools, whose conversations are stored on the mesh. {@link serve} runs it, and
+ * {@link conversation} talks to it. A malformed definition throws `INVALID_CONTRACT` at once.
+ *
+ * @example
+ * ```ts
+ * import { assistant } from "plexus/assistant";
+ *
+ * export const support = assistant("support", {
+ *   model: "anthropic/claude-haiku-4-5",
+ *   instructions: "You help the customers of a shop.",
+ * });
+ * ```
+ */
+export function assistant(name: string, spec: AssistantSpec = {}): Assistant {
+  const demand = (condition: boolean, text: string): void => {
+    if (!condition) throw new MeshError("INVALID_CONTRACT", `Assistant ${quote(name)}: ${text}`);
+  };
+  demand(
+    isToken(name) && name.length <= MAX_NAME,
+    `its name is 1 to ${MAX_NAME} letters, digits, _ or -.`,
+  );
+  for (const option of Object.keys(spec)) {
+    demand(OPTIONS.includes(option), `there is no option ${option}.${didYouMean(option, OPTIONS)}`);
+  }
+  const { instructions = "", tools = [], whileBusy = "wait", maxSteps = 1 } = spec;
+  demand(
+    typeof instructions === "string" || typeof instructions === "function",
+    "instructions are a text, or a function that returns one.",
+  );
+  demand(Array.isArray(tools), "tools is a list, such as [lookup, refund].");
+  demand(WHILE_BUSY.includes(whileBusy), `whileBusy is one of ${WHILE_BUSY.join(", ")}.`);
+  demand(Number.isInteger(maxSteps) && maxSteps >= 1, "maxSteps is a whole number from 1.");
+  checkPromptOptions(spec);
+  return { ...spec, kind: "assistant", name };
+}

@@ -1,0 +1,168 @@
+import { randomUUID } from "node:crypto";
+import {
+  MeshError,
+  approvalSchema,
+  approvalIn,
+  conversationThread,
+  onAbort,
+  quote,
+  runningHandler,
+  type ApprovalAnswer,
+  type Attachment,
+  type ConversationAddress,
+  type ConversationOwner,
+  type WhileBusy,
+} from "@plexus/core";
+import type { Mesh } from "@plexus/mesh";
+import type { Assistant } from "../assistant.ts";
+import { Cursor } from "./cursor.ts";
+import type { ConversationEvent } from "./events.ts";
+import { readPage, type HistoryOptions, type HistoryPage } from "./history.ts";
+import { Reader } from "./reader.ts";
+import { Source } from "./source.ts";
+import { TurnStream, leavable } from "./turn-stream.ts";
+
+/** How a turn is asked for. */
+export interface TurnOptions {
+  /** A repetition with the same id is not answered again: it gets the events of the first. Default: a new id. */
+  readonly id?: string | undefined;
+  /** Ends the waiting and the reading. It does not stop the turn. */
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** How a message is sent. */
+export interface SendOptions extends TurnOptions {
+  readonly attachments?: readonly Attachment[] | undefined;
+  /** Default: the assistant's. */
+  readonly whileBusy?: WhileBusy | undefined;
+}
+
+/** Who answers a question. */
+export interface AnswerOptions {
+  /** The person, for the record. */
+  readonly by?: string | undefined;
+  /** The answer comes from the conversation's user. It is then refused with `UNAUTHORIZED` unless the tool is in `userApproves`. */
+  readonly asUser?: boolean | undefined;
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** Where a reading begins and ends. */
+export interface FollowOptions {
+  /** The position of the last event that you have. Default: the beginning. */
+  readonly after?: string | undefined;
+  /** Ends once no turn runs and no message waits. Default: it goes on until you leave the loop. */
+  readonly untilIdle?: boolean | undefined;
+  readonly signal?: AbortSignal | undefined;
+}
+
+/**
+ * Returns the client of one conversation with an assistant, which any process of the mesh can use. The conversation begins with its
+ * first message. Throws `INVALID_INPUT` for an id that is empty or longer than 200 characters.
+ *
+ * @example
+ * ```ts
+ * import { connect } from "plexus";
+ * import { conversation } from "plexus/assistant";
+ *
+ * await using mesh = await connect();
+ * const chat = conversation(mesh, "support", "order-4711", { user: "customer-17" });
+ * for await (const event of chat.send("Where is my parcel?")) {
+ *   if (event.type === "text") process.stdout.write(event.text);
+ * }
+ * ```
+ */
+export function conversation(
+  mesh: Mesh,
+  assistant: Assistant | string,
+  id: string,
+  owner: ConversationOwner = {},
+): Conversation {
+  const unknown = Object.keys(owner).find((key) => key !== "user" && key !== "tenant");
+  if (unknown !== undefined) {
+    const text = `The owner of a conversation is { user, tenant }. It has no ${quote(unknown)}.`;
+    throw new MeshError("INVALID_INPUT", text);
+  }
+  const { user, tenant = runningHandler.tenant() } = owner;
+  const name = typeof assistant === "string" ? assistant : assistant.name;
+  return new Conversation(mesh, name, { id, user, tenant });
+}
+
+/** One conversation with an assistant, made by {@link conversation}. It holds nothing that needs closing. */
+export class Conversation {
+  readonly assistant: string;
+  readonly address: ConversationAddress;
+  readonly #source: Source;
+
+  /** @internal Use {@link conversation}. */
+  constructor(mesh: Mesh, assistant: string, address: ConversationAddress) {
+    this.assistant = assistant;
+    this.address = address;
+    this.#source = new Source(mesh, assistant, conversationThread(address));
+  }
+
+  /** Sends a message of the user. Await the stream's `result` for the answer, or iterate over it for the pieces. */
+  send(text: string, options: SendOptions = {}): TurnStream {
+    const { id = randomUUID(), signal, attachments, whileBusy } = options;
+    const message = { text, attachments, whileBusy };
+    const tell = () => this.#source.tell("send", message, { id, signal });
+    return new TurnStream(this.#source, id, tell, signal);
+  }
+
+  /** Has the last answer written again, or a failed turn tried again. The results of the tools that have run are kept. */
+  regenerate({ id = randomUUID(), signal }: TurnOptions = {}): TurnStream {
+    const tell = () => this.#source.tell("regenerate", null, { id, signal });
+    return new TurnStream(this.#source, id, tell, signal);
+  }
+
+  /** Approves or refuses the call of a `question` event. The stream is that of the turn with the outcome. */
+  answer(question: string, answer: ApprovalAnswer, options: AnswerOptions = {}): TurnStream {
+    const parsed = approvalSchema.safeParse(answer);
+    if (!parsed.success) {
+      const text = `${quote(answer)} is no answer. Answer true, false, or { approved, reason }.`;
+      throw new MeshError("INVALID_INPUT", text);
+    }
+    const { by, asUser, signal } = options;
+    const reason = typeof answer === "object" ? answer.reason : undefined;
+    const message = { question, approved: approvalIn(answer)!, reason, by, asUser };
+    const tell = () => this.#source.tell("answer", message, { signal });
+    return new TurnStream(this.#source, question, tell, signal);
+  }
+
+  /** The events behind a position, and then those that come. It needs no host for what is stored, and outlasts every process. */
+  follow({ after, untilIdle, signal }: FollowOptions = {}): AsyncIterable<ConversationEvent> {
+    const start = new Cursor(after).position;
+    const source = this.#source;
+    return {
+      [Symbol.asyncIterator]() {
+        const left = new AbortController();
+        const ignore = onAbort(signal, () => left.abort(signal!.reason));
+        const opening = Reader.open(source, left.signal);
+        async function* events(): AsyncGenerator<ConversationEvent, void> {
+          yield* (await opening).events(new Cursor(start), { catchUp: true, untilIdle });
+        }
+        return leavable(events(), left, async () => {
+          ignore();
+          await opening.then(
+            (reader) => reader[Symbol.asyncDispose](),
+            () => undefined,
+          );
+        });
+      },
+    };
+  }
+
+  /** A page of whole turns, the newest page first. It needs no host. */
+  history(options: HistoryOptions = {}): Promise<HistoryPage> {
+    return readPage(this.#source, options);
+  }
+
+  /** Ends the running turn, or only the one of that id. What it has said and done stays. False if there is none. */
+  stop(turn?: string): Promise<boolean> {
+    return this.#source.tell("stop", { turn });
+  }
+
+  /** Deletes the conversation, ends its turn and withdraws its questions. Its id can be used again. False if there was none. */
+  delete(): Promise<boolean> {
+    return this.#source.tell("delete", null);
+  }
+}

@@ -1,0 +1,28 @@
+import type { VisibleEntry } from "@plexus/core";
+
+/** The next piece of what the model is saying. The pieces since the last `reply` add up to the `text` of the next one. */
+export interface TextPiece {
+  readonly type: "text";
+  readonly text: string;
+}
+
+/** The pieces since the last `reply` do not count: their model call was made again and has said something else, or has failed. */
+export interface Retraction {
+  readonly type: "retract";
+}
+
+/**
+ * Something that has happened in a conversation. Give its `position` as `after` to `follow`, in any process and at any time, to get
+ * all that comes behind it. `at` is in milliseconds since the epoch.
+ */
+export type ConversationEvent = { readonly position: string; readonly at: number } & (
+  | VisibleEntry
+  | TextPiece
+  | Retraction
+);
+
+/** The event of a type. */
+export type EventOf<Type extends ConversationEvent["type"]> = Extract<
+  ConversationEvent,
+  { type: Type }
+>;

@@ -1,0 +1,158 @@
+import { MeshError, onAbort, type VisibleEntry } from "@plexus/core";
+import type { Recorded } from "@plexus/workflow";
+import type { Frame, TextFrame } from "../log/frames.ts";
+import type { Cursor } from "./cursor.ts";
+import type { ConversationEvent } from "./events.ts";
+import { readAfter } from "./history.ts";
+import type { Source } from "./source.ts";
+
+/** After so long without a frame, a reader looks at the store: the last frame may have been lost. */
+const LOOK_MS = { busy: 3_000, idle: 10_000 };
+/** For the owner to tell its draft. */
+const DRAFT_MS = 2_000;
+/** Frames that may wait for a slow reader. It fetches what further ones held. */
+const MAX_BEHIND = 1_000;
+
+/** How a reading begins and ends. */
+export interface Reading {
+  /** False: the frames since the reader was opened hold all that lies behind the cursor. */
+  readonly catchUp: boolean;
+  /** Ends once nothing runs or waits in the conversation. Default: it never ends by itself. */
+  readonly untilIdle?: boolean | undefined;
+}
+
+/** Reads a conversation from a position. Frames bring what happens; the store and the owner bring what frames have left out. */
+export class Reader implements AsyncDisposable {
+  readonly #source: Source;
+  readonly #signal: AbortSignal;
+  readonly #frames: Frame[] = [];
+  #subscription: { unsubscribe(): Promise<void> } | undefined;
+  #wake: (() => void) | undefined;
+  /** The owner's draft, as far as it is known here. */
+  #draft: { readonly number: number; text: string } | undefined;
+  #busy = true;
+
+  /** @param signal ends the reading with its reason */
+  static async open(source: Source, signal: AbortSignal): Promise<Reader> {
+    const reader = new Reader(source, signal);
+    reader.#subscription = await source.listen((frame) => {
+      if (reader.#frames.length >= MAX_BEHIND) reader.#frames.length = 0;
+      reader.#frames.push(frame);
+      reader.#wake?.();
+    });
+    return reader;
+  }
+
+  private constructor(source: Source, signal: AbortSignal) {
+    this.#source = source;
+    this.#signal = signal;
+  }
+
+  async *events(
+    cursor: Cursor,
+    { catchUp, untilIdle }: Reading,
+  ): AsyncGenerator<ConversationEvent, void> {
+    if (catchUp) {
+      yield* this.#look(cursor);
+      if (this.#busy) yield* this.#askForDraft(cursor);
+    }
+    for (;;) {
+      if (untilIdle && !this.#busy) return;
+      this.#signal.throwIfAborted();
+      const frame = this.#frames.shift();
+      if (frame === undefined) {
+        if (!(await this.#arrival())) yield* this.#look(cursor);
+      } else if ("text" in frame) yield* this.#piece(cursor, frame);
+      else if (frame.position > cursor.entry) {
+        if (frame.entries === undefined || frame.after > cursor.entry) yield* this.#look(cursor);
+        else {
+          this.#busy = frame.busy;
+          yield* this.#entries(cursor, frame.entries, frame.position);
+        }
+      }
+    }
+  }
+
+  async [Symbol.asyncDispose](): Promise<void> {
+    await this.#subscription?.unsubscribe().catch(() => undefined); // its mesh may be closed
+  }
+
+  /** False if no frame has come for a while. */
+  async #arrival(): Promise<boolean> {
+    const { promise, resolve } = Promise.withResolvers<boolean>();
+    const timer = setTimeout(resolve, this.#busy ? LOOK_MS.busy : LOOK_MS.idle, false);
+    this.#wake = () => resolve(true);
+    const ignore = onAbort(this.#signal, this.#wake);
+    try {
+      return await promise;
+    } finally {
+      clearTimeout(timer);
+      ignore();
+    }
+  }
+
+  /** Reads what the store has behind the cursor. Without a broker it finds nothing, and the reader waits. */
+  async *#look(cursor: Cursor): AsyncGenerator<ConversationEvent, void> {
+    const { store, thread, mesh } = this.#source;
+    if (mesh.closed) throw new MeshError("NOT_CONNECTED", "The mesh is closed.");
+    try {
+      const last = await store.summary(thread);
+      const { position = 0, state = "over" } = last ?? {};
+      if (position > cursor.entry) {
+        const read = await readAfter(this.#source, cursor.entry);
+        yield* this.#entries(cursor, read.entries, read.position);
+        // More was stored meanwhile, so the state is outdated.
+        if (read.position > position) {
+          yield* this.#look(cursor);
+          return;
+        }
+      }
+      this.#busy = state === "busy";
+    } catch (error) {
+      const isOutage =
+        error instanceof MeshError && ["NOT_CONNECTED", "TIMEOUT"].includes(error.code);
+      if (!isOutage) throw error;
+    }
+  }
+
+  *#entries(cursor: Cursor, entries: readonly Recorded<VisibleEntry>[], position: number) {
+    for (const recorded of entries) {
+      if (recorded.position <= cursor.entry) continue;
+      if (recorded.event.type === "reply" || recorded.event.type === "turn-end")
+        this.#draft = undefined;
+      yield* cursor.read(recorded);
+    }
+    cursor.entry = Math.max(cursor.entry, position);
+  }
+
+  async *#piece(cursor: Cursor, frame: TextFrame): AsyncGenerator<ConversationEvent, void> {
+    if (frame.position > cursor.entry) yield* this.#look(cursor);
+    // Its reply has been read already, or its host has lost the conversation.
+    if (frame.position !== cursor.entry) return;
+    if (frame.offset === 0 && this.#draft?.number !== frame.draft) {
+      this.#draft = { number: frame.draft, text: "" };
+    }
+    const draft = this.#draft;
+    if (draft?.number !== frame.draft || frame.offset > draft.text.length) {
+      yield* this.#askForDraft(cursor);
+      return;
+    }
+    draft.text += frame.text.slice(draft.text.length - frame.offset);
+    yield* cursor.grown(draft);
+  }
+
+  /** If the owner does not answer, the next piece asks again, and the reply has the whole text in any case. */
+  async *#askForDraft(cursor: Cursor): AsyncGenerator<ConversationEvent, void> {
+    const options = { timeout: DRAFT_MS, signal: this.#signal };
+    const told = await this.#source.tell("draft", null, options).catch(() => null);
+    if (told === null) {
+      // Each piece that waits would ask again.
+      this.#frames.splice(0, Infinity, ...this.#frames.filter((one) => !("text" in one)));
+      return;
+    }
+    if (told.position > cursor.entry) yield* this.#look(cursor);
+    if (told.position !== cursor.entry) return;
+    this.#draft = { number: told.number, text: told.text };
+    yield* cursor.grown(this.#draft);
+  }
+}

@@ -1,0 +1,131 @@
+import { MeshError, fromWireError, onAbort, runningWaiters } from "@plexus/core";
+import type { Taken } from "../log/commands.ts";
+import { Cursor } from "./cursor.ts";
+import type { ConversationEvent, EventOf } from "./events.ts";
+import { Reader } from "./reader.ts";
+import type { Source } from "./source.ts";
+
+/** How a turn has ended: its `status`, the `text` of its last reply, the `questions` that it has left open, and its cost. */
+export type TurnResult = EventOf<"turn-end">;
+
+/**
+ * What follows from a message. Iterate over it, once, for the events from the message to the end of the turn that answers it. The turn
+ * goes on whether or not you read it: leaving the loop does not stop it.
+ */
+export class TurnStream implements AsyncIterable<ConversationEvent> {
+  /** Of the message. The turn that answers it has this id among its `inputs`. */
+  readonly id: string;
+  /** Resolves when the message is stored, with the position before it. From then on it is answered, whatever dies. */
+  readonly accepted: Promise<string>;
+  readonly #source: Source;
+  readonly #signal: AbortSignal | undefined;
+  readonly #taken: Promise<Taken>;
+  /** Opened before the command is given, if the stream is read at once: then the frames have all that follows. */
+  #early: Promise<Reader> | undefined;
+  #told = false;
+  #end: TurnResult | undefined;
+  #result: Promise<TurnResult> | undefined;
+
+  /** @internal Use `send` of a conversation. */
+  constructor(source: Source, id: string, tell: () => Promise<Taken>, signal?: AbortSignal) {
+    this.id = id;
+    this.#source = source;
+    this.#signal = signal;
+    this.#taken = this.#give(tell);
+    this.accepted = this.#taken.then(({ after }) => String(after));
+    this.accepted.catch(() => undefined); // its readers are told, too
+  }
+
+  /** The end of the turn, also of a stopped one. Rejects with the error of a failed turn, and with `CANCELED` if the conversation is deleted. */
+  get result(): Promise<TurnResult> {
+    return (this.#result ??= this.#readToEnd());
+  }
+
+  [Symbol.asyncIterator](): AsyncIterator<ConversationEvent> {
+    return this.#read();
+  }
+
+  async #give(tell: () => Promise<Taken>): Promise<Taken> {
+    await Promise.resolve(); // by now a caller that reads at once has begun to
+    this.#told = true;
+    await this.#early?.catch(() => undefined);
+    return tell();
+  }
+
+  async #readToEnd(): Promise<TurnResult> {
+    if (this.#end === undefined) for await (const _ of this.#read());
+    const end = this.#end;
+    if (end === undefined) throw new MeshError("CANCELED", "The conversation was deleted.");
+    if (end.error) throw fromWireError(end.error);
+    return end;
+  }
+
+  /** Not a generator itself, so that the reader is opened at once. Leaving it interrupts its waiting. */
+  #read(): AsyncIterableIterator<ConversationEvent> {
+    const left = new AbortController();
+    const ignore = onAbort(this.#signal, () => left.abort(this.#signal!.reason));
+    const opening = Reader.open(this.#source, left.signal);
+    const isEarly = !this.#told;
+    if (isEarly) this.#early = opening;
+    return leavable(this.#events(opening, isEarly), left, async () => {
+      ignore();
+      await opening.then(
+        (reader) => reader[Symbol.asyncDispose](),
+        () => undefined,
+      );
+    });
+  }
+
+  async *#events(
+    opening: Promise<Reader>,
+    isEarly: boolean,
+  ): AsyncGenerator<ConversationEvent, void> {
+    const [reader, { after, repeated }] = await Promise.all([opening, this.#taken]);
+    const waiters = runningWaiters();
+    let isOwn = false;
+    for await (const event of reader.events(new Cursor(String(after)), {
+      catchUp: repeated || !isEarly,
+    })) {
+      waiters.renew();
+      if (event.type === "turn-start" || event.type === "steer")
+        isOwn ||= event.inputs.includes(this.id);
+      if (event.type === "turn-end" && isOwn) this.#end = event;
+      // The rest of an earlier turn is not its answer.
+      if (isOwn || event.type === "deleted" || ("id" in event && event.id === this.id)) yield event;
+      if (event.type === "deleted" || (event.type === "turn-end" && isOwn)) return;
+    }
+  }
+}
+
+/** A generator that waits cannot be left. This one is interrupted by `left` first, and `close` is called however it ends. */
+export function leavable<T>(
+  events: AsyncGenerator<T, void>,
+  left: AbortController,
+  close: () => Promise<void>,
+): AsyncIterableIterator<T> {
+  const done = { done: true, value: undefined } as const;
+  let isLeft = false;
+  return {
+    async next() {
+      try {
+        const next = await events.next();
+        if (next.done) await close();
+        return next;
+      } catch (error) {
+        await close();
+        if (isLeft) return done;
+        throw error;
+      }
+    },
+    async return() {
+      isLeft = true;
+      left.abort();
+      await close();
+      events.return().catch(() => undefined);
+      return done;
+    },
+    [Symbol.asyncIterator]() {
+      return this;
+    },
+  };
+}

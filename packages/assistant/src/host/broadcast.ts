@@ -1,0 +1,90 @@
+import { randomInt } from "node:crypto";
+import type { ConversationEntry } from "@plexus/core";
+import type { Recorded } from "@plexus/workflow";
+import type { Draft } from "../log/commands.ts";
+import { visible, type Frame } from "../log/frames.ts";
+
+/** Pieces that come within this time of the last frame share the next one. */
+const GATHER_MS = 30;
+/** Larger entries, and longer pieces, are not sent: readers fetch them. */
+const MAX_FRAME_BYTES = 64 * 1024;
+
+interface Unsent {
+  readonly recorded: Recorded<ConversationEntry>;
+  readonly bytes: number;
+  readonly busy: boolean;
+}
+
+/** Tells the readers of one conversation of its entries, once they are stored, and of the text that the model is writing. */
+export class Broadcast {
+  readonly #publish: (frame: Frame) => void;
+  readonly #unsent: Unsent[] = [];
+  /** Of the last entry that was sent. */
+  #position: number;
+  /** Numbers the drafts, apart from those of the hosts before this one. */
+  #drafts = randomInt(2 ** 30);
+  #draft: { readonly number: number; text: string; unsent: string } | undefined;
+  #gathering: NodeJS.Timeout | undefined;
+  #closed = false;
+
+  constructor(publish: (frame: Frame) => void, position: number) {
+    this.#publish = publish;
+    this.#position = position;
+  }
+
+  /** What the model has written since its last reply, with the position that this follows. */
+  get draft(): (Draft & { readonly position: number }) | null {
+    if (this.#draft === undefined) return null;
+    const { number, text } = this.#draft;
+    return { number, text, position: this.#position };
+  }
+
+  /** Begins a draft, in place of any other. Returns what adds a piece to it. */
+  beginDraft(): (piece: string) => void {
+    const draft = (this.#draft = { number: ++this.#drafts, text: "", unsent: "" });
+    return (piece) => {
+      if (this.#draft !== draft) return;
+      draft.text += piece;
+      draft.unsent += piece;
+      if (this.#gathering === undefined) this.#sendText();
+    };
+  }
+
+  /** An entry is on its way to the store. */
+  add(recorded: Recorded<ConversationEntry>, bytes: number, busy: boolean): void {
+    this.#unsent.push({ recorded, bytes, busy });
+  }
+
+  /** All entries up to this position are stored. */
+  stored(position: number): void {
+    const count = this.#unsent.findLastIndex(({ recorded }) => recorded.position <= position) + 1;
+    if (count === 0 || this.#closed) return;
+    const sent = this.#unsent.splice(0, count);
+    const after = this.#position;
+    const { recorded: last, busy } = sent.at(-1)!;
+    this.#position = last.position;
+    const isSmall = sent.reduce((sum, { bytes }) => sum + bytes, 0) <= MAX_FRAME_BYTES;
+    const entries = sent.flatMap(({ recorded }) => visible(recorded));
+    if (entries.some(({ event }) => ENDS_DRAFT.has(event.type))) this.#draft = undefined;
+    this.#publish({ after, position: this.#position, busy, ...(isSmall && { entries }) });
+  }
+
+  /** This process has given the conversation back, or has lost it. */
+  close(): void {
+    this.#closed = true;
+    clearTimeout(this.#gathering);
+  }
+
+  #sendText(): void {
+    const draft = this.#draft;
+    this.#gathering = undefined;
+    if (draft === undefined || draft.unsent === "" || this.#closed) return;
+    const offset = draft.text.length - draft.unsent.length;
+    const text = draft.unsent.slice(0, MAX_FRAME_BYTES / 4);
+    draft.unsent = draft.unsent.slice(text.length);
+    this.#publish({ position: this.#position, draft: draft.number, offset, text });
+    this.#gathering = setTimeout(() => this.#sendText(), GATHER_MS);
+  }
+}
+
+const ENDS_DRAFT = new Set(["reply", "turn-end", "deleted"]);

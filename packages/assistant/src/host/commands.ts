@@ -1,0 +1,142 @@
+import {
+  MeshError,
+  checkAttachments,
+  quote,
+  runningHandler,
+  tracing,
+  type Attachment,
+  type MessageEntry,
+} from "@plexus/core";
+import { z } from "zod";
+import { WHILE_BUSY, type Assistant } from "../assistant.ts";
+import type { CommandOutput, ConversationCommands, Taken } from "../log/commands.ts";
+import { digestOf } from "../log/state.ts";
+import type { OwnedLog } from "./owned-log.ts";
+
+/** The commands that change a conversation. */
+export type Change = Exclude<keyof ConversationCommands, "draft">;
+
+/** Decides about a command and adds its entry, without waiting for anything. A repetition under the same id adds none. */
+type Decide<K extends Change> = (log: OwnedLog, input: unknown, id: string) => CommandOutput<K>;
+
+/** Messages that may wait for their turn in one conversation. */
+const MAX_WAITING = 100;
+
+const INPUTS = {
+  send: z.object({
+    text: z.string(),
+    attachments: z.array(z.custom<Attachment>()).optional(),
+    whileBusy: z.enum(WHILE_BUSY).optional(),
+  }),
+  answer: z.object({
+    question: z.string(),
+    approved: z.boolean(),
+    reason: z.string().optional(),
+    by: z.string().optional(),
+    asUser: z.boolean().optional(),
+  }),
+  stop: z.object({ turn: z.string().optional() }),
+};
+
+/** How the owner of a conversation decides about each command. */
+export function decisions(assistant: Assistant): { readonly [K in Change]: Decide<K> } {
+  return {
+    send(log, input, id) {
+      const { text, attachments = [], whileBusy } = parse(INPUTS.send, input);
+      const files = checkAttachments(attachments, "the message");
+      if (text.trim() === "" && files.length === 0) {
+        throw new MeshError("INVALID_INPUT", "A message needs a text or an attachment.");
+      }
+      const said = { text, ...(files.length > 0 && { attachments: files }) };
+      const receipt = log.state.receipts.get(id);
+      if (receipt && receipt[1] !== digestOf(said)) {
+        const problem = `The conversation has another message with the id ${quote(id)}.`;
+        throw new MeshError("CONFLICT", problem, { retryable: false });
+      }
+      return once(log, id, () => {
+        demandRoom(log);
+        const policy = whileBusy ?? assistant.whileBusy ?? "wait";
+        log.add({ type: "message", id, ...said, whileBusy: policy, ...request() });
+      });
+    },
+    regenerate: (log, _input, id) =>
+      once(log, id, () => {
+        const { turn, waiting, messages } = log.state;
+        if (turn || waiting.length > 0) {
+          const problem = "A turn is running. Stop it, or wait for its end, before you regenerate.";
+          throw new MeshError("CONFLICT", problem, { retryable: false });
+        }
+        if (messages.length === 0) {
+          throw new MeshError("INVALID_INPUT", "The conversation has no answer to regenerate.");
+        }
+        log.add({ type: "regenerate", id, ...request() });
+      }),
+    answer(log, input, command) {
+      const { question: id, approved, reason, by, asUser } = parse(INPUTS.answer, input);
+      const receipt = log.state.receipts.get(id);
+      if (receipt?.[1] === command) return { after: receipt[0], repeated: true };
+      const question = log.state.questions.find((one) => one.id === id);
+      if (question === undefined) {
+        throw receipt
+          ? new MeshError("CONFLICT", `Question ${id} has an answer already.`, { retryable: false })
+          : new MeshError("NO_QUESTION", `The conversation has no open question ${quote(id)}.`);
+      }
+      if (asUser && question.answerer !== "user") {
+        const problem = `Only staff may approve ${question.call.name}, in the inbox. To let users do it, name it in userApproves.`;
+        throw new MeshError("UNAUTHORIZED", problem);
+      }
+      const after = log.position;
+      log.add({
+        type: "answer",
+        id,
+        command,
+        approved,
+        ...(reason && { reason }),
+        ...(by && { by }),
+      });
+      return { after, repeated: false };
+    },
+    stop(log, input, id) {
+      const { turn, receipts } = log.state;
+      const { turn: meant = turn?.id } = parse(INPUTS.stop, input);
+      if (receipts.has(id)) return true;
+      if (turn === undefined || turn.id !== meant) return false;
+      log.add({ type: "stop", id });
+      return true;
+    },
+    delete(log, _input, id) {
+      const { receipts, lastTurn, turn, waiting } = log.state;
+      if (receipts.has(id)) return true;
+      if (!lastTurn && !turn && waiting.length === 0) return false;
+      log.add({ type: "deleted", id });
+      return true;
+    },
+  };
+}
+
+function once(log: OwnedLog, id: string, add: () => void): Taken {
+  const receipt = log.state.receipts.get(id);
+  if (receipt) return { after: receipt[0], repeated: true };
+  const after = log.position;
+  add();
+  return { after, repeated: false };
+}
+
+function demandRoom({ state }: OwnedLog): void {
+  if (state.waiting.length < MAX_WAITING) return;
+  const problem = `${MAX_WAITING} messages wait in this conversation already.`;
+  throw new MeshError("OVERLOADED", problem, { details: { retryAfterMs: 1_000 } });
+}
+
+/** The budgets and the trace of the running command, which hold for its turn in whichever process that runs. */
+function request(): Pick<MessageEntry, "request"> {
+  const [budgets, trace] = [runningHandler.modelBudgets(), tracing.sampled()];
+  if (budgets.length === 0 && !trace) return {};
+  return { request: { budgets, ...(trace && { trace }) } };
+}
+
+function parse<T>(schema: z.ZodType<T>, input: unknown): T {
+  const parsed = schema.safeParse(input);
+  if (parsed.success) return parsed.data;
+  throw new MeshError("INVALID_INPUT", z.prettifyError(parsed.error));
+}

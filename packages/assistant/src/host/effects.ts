@@ -1,0 +1,114 @@
+import { onAbort, type ConversationEntry } from "@plexus/core";
+import { encodeOffer, type Succession } from "@plexus/workflow";
+import type { RunningTurn } from "../log/state.ts";
+import { recordOf } from "../log/transcript.ts";
+import type { TurnEffects } from "../turn/context.ts";
+import type { OwnedLog } from "./owned-log.ts";
+
+/** The effects of one turn in this process. Each is recorded as an entry, and none begins before all that it follows from is stored. */
+export class Effects implements TurnEffects {
+  readonly #log: OwnedLog;
+  readonly #thread: string;
+  readonly #turn: RunningTurn;
+  readonly #succession: Succession | undefined;
+  readonly #abort = new AbortController();
+  readonly #running = new Set<Promise<unknown>>();
+  /** Why no further effect begins. */
+  #refusal: Error | undefined;
+  #hasRecorded = false;
+
+  /** @param succession present if another process has begun effects of this turn that it has not recorded */
+  constructor(log: OwnedLog, thread: string, turn: RunningTurn, succession?: Succession) {
+    this.#log = log;
+    this.#thread = thread;
+    this.#turn = turn;
+    this.#succession = succession;
+  }
+
+  get signal(): AbortSignal {
+    return this.#abort.signal;
+  }
+
+  get isOver(): boolean {
+    return this.#refusal !== undefined;
+  }
+
+  /** True until this process has recorded an effect, if it repeats the work of another one. */
+  get inherits(): boolean {
+    return this.#succession !== undefined && !this.#hasRecorded;
+  }
+
+  async record<E extends ConversationEntry>(
+    name: string,
+    run: (key: string) => E | Promise<E>,
+  ): Promise<E> {
+    const known = recordOf(this.#turn, name);
+    if (known !== undefined) return known as E;
+    const running = this.#carryOut(name, run);
+    this.#running.add(running);
+    try {
+      return await running;
+    } finally {
+      this.#running.delete(running);
+    }
+  }
+
+  /** Lets the effects that have begun go on, and begins no other. */
+  refuse(reason: Error): void {
+    this.#refusal ??= reason;
+  }
+
+  /** Fires the signal of the effects that have begun. What they still bring is recorded. */
+  abort(reason: Error): void {
+    this.refuse(reason);
+    this.#abort.abort(reason);
+  }
+
+  /** The thread is another process's. While that one can use their results, the effects that have begun go on. */
+  lose(reason: Error): void {
+    const offering = this.#log.thread.handover?.offering;
+    if (offering === undefined) return this.abort(reason);
+    this.refuse(reason);
+    void this.settled().then(onAbort(offering, () => this.abort(reason)));
+  }
+
+  /** Resolves when no effect is under way. */
+  async settled(): Promise<void> {
+    while (this.#running.size > 0) await Promise.allSettled(this.#running);
+  }
+
+  async #carryOut<E extends ConversationEntry>(
+    name: string,
+    run: (key: string) => E | Promise<E>,
+  ): Promise<E> {
+    const log = this.#log;
+    if (this.#refusal) throw this.#refusal;
+    await log.stored();
+    if (this.#refusal) throw this.#refusal as Error;
+    const key = `${this.#turn.id}:${name}`;
+    const entry = (await this.#first(name, key, () => run(key))) as E;
+    try {
+      log.thread.signal.throwIfAborted();
+      if (log.state.turn !== this.#turn) throw this.#refusal as unknown as Error; // deleted
+      const recorded = log.add({ ...entry, effect: name });
+      await log.stored();
+      this.#hasRecorded = true;
+      return recorded;
+    } catch (error) {
+      const { handover } = log.thread;
+      if (handover?.offering) handover.offer(encodeOffer(key, entry));
+      throw error;
+    }
+  }
+
+  /** The process before this one may have begun the same effect, and may still offer its result. */
+  #first(name: string, key: string, run: () => unknown): unknown {
+    const succession = this.#succession;
+    if (succession === undefined) return run();
+    return succession.first(key, () => {
+      const attempt = { thread: this.#thread, run: this.#turn.id, node: "turn" };
+      if (!this.#hasRecorded) succession.repeats("effect", name, attempt);
+      return run();
+    });
+  }
+}

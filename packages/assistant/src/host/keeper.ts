@@ -1,0 +1,105 @@
+import { AsyncLocalStorage } from "node:async_hooks";
+import {
+  ChurnMap,
+  type Checkpointer,
+  type EffectGrace,
+  type ThreadCall,
+  type ThreadKeeper,
+} from "@plexus/core";
+import type { Assistant } from "../assistant.ts";
+import type { Frame } from "../log/frames.ts";
+import { decisions } from "./commands.ts";
+import { OwnedLog } from "./owned-log.ts";
+import { Session, type RunTurn } from "./session.ts";
+
+/** What a keeper works with. */
+export interface KeeperParts {
+  readonly assistant: Assistant;
+  readonly store: Checkpointer;
+  readonly runTurn: RunTurn;
+  publish(thread: string, frame: Frame): void;
+}
+
+/** How long effects may take to end when another process is to own their thread, unless the mesh says. */
+const GRACE_MS = 10_000;
+
+/** Carries out the commands for the conversations that this process owns. It keeps in memory only those in which something happens. */
+export class ConversationKeeper implements ThreadKeeper {
+  readonly handsOver = true;
+  readonly handlers: ThreadKeeper["handlers"];
+  readonly #parts: KeeperParts;
+  readonly #sessions = new ChurnMap<string, Session>();
+  readonly #opening = new ChurnMap<string, Promise<unknown>>();
+  /** A session outlives the command that has opened it, and takes turns for other callers. */
+  readonly #outsideCommands = AsyncLocalStorage.snapshot();
+
+  constructor(parts: KeeperParts) {
+    this.#parts = parts;
+    const changes = Object.entries(decisions(parts.assistant)).map(([name, decide]) => [
+      name,
+      async (input: unknown, call: ThreadCall) => {
+        // A saturated process lets new turns wait.
+        if (name === "send" && !this.#sessions.has(call.thread)) await call.admit?.(call.signal);
+        return this.#within(call.thread, async ({ log }) => {
+          const output = decide(log, input, call.id);
+          await Promise.resolve(); // the entry shares its write with the start of its turn
+          await log.stored();
+          return output;
+        });
+      },
+    ]);
+    this.handlers = {
+      ...Object.fromEntries(changes),
+      draft: async (_input, { thread }) => this.#sessions.get(thread)?.log.broadcast.draft ?? null,
+    };
+  }
+
+  async resume(thread: string): Promise<void> {
+    const reason = await this.#within(thread, (session) => session.ended);
+    if (reason) throw reason;
+  }
+
+  async leave(
+    threads: readonly string[],
+    reason: Error,
+    graceMs = GRACE_MS,
+    effects?: EffectGrace,
+  ): Promise<void> {
+    const leave = async (thread: string): Promise<void> => {
+      await this.#opening.get(thread)?.catch(() => undefined);
+      const session = this.#sessions.get(thread);
+      session?.leave(reason, effects?.endMs ?? graceMs);
+      await session?.ended;
+    };
+    await Promise.all(threads.map(leave));
+  }
+
+  /** Begins `work` in the conversation's session, which then acts on what it has added. */
+  async #within<T>(thread: string, work: (session: Session) => Promise<T>): Promise<T> {
+    for (;;) {
+      const session = this.#sessions.get(thread);
+      if (session?.isOpen) {
+        const done = work(session);
+        this.#outsideCommands(() => session.proceed());
+        return done;
+      }
+      await (session?.ended ?? this.#opening.get(thread) ?? this.#open(thread));
+    }
+  }
+
+  #open(thread: string): Promise<void> {
+    const { store, runTurn } = this.#parts;
+    const publish = (frame: Frame): void => this.#parts.publish(thread, frame);
+    const opening = this.#outsideCommands(async () => {
+      try {
+        const session = new Session(await OwnedLog.open(store, thread, publish), thread, runTurn);
+        this.#sessions.set(thread, session);
+        void session.ended.then(() => this.#sessions.delete(thread));
+      } finally {
+        this.#opening.delete(thread);
+      }
+    });
+    this.#opening.set(thread, opening);
+    return opening;
+  }
+}

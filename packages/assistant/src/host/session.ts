@@ -1,0 +1,161 @@
+import { randomUUID } from "node:crypto";
+import { MeshError, onAbort, toMeshError } from "@plexus/core";
+import { Succession } from "@plexus/workflow";
+import type { ConversationState, Input, RunningTurn } from "../log/state.ts";
+import type { TurnContext, TurnOutcome } from "../turn/context.ts";
+import { endOf } from "../turn/turn-end.ts";
+import { Effects } from "./effects.ts";
+import type { OwnedLog } from "./owned-log.ts";
+
+/** Executes a turn, or continues it behind its records. What it throws fails the turn. */
+export type RunTurn = (context: TurnContext) => Promise<TurnOutcome>;
+
+/** Processes that may end over one step of a turn before the turn fails. */
+const MAX_LOST = 10;
+
+/** A conversation that this process owns. It takes one turn after the other, and gives the thread back when nothing is left to do. */
+export class Session {
+  readonly log: OwnedLog;
+  /** Resolves when the thread has been given back: with why, if that was before the conversation came to rest. */
+  readonly ended: Promise<Error | undefined>;
+  readonly #thread: string;
+  readonly #runTurn: RunTurn;
+  readonly #end = Promise.withResolvers<Error | undefined>();
+  /** The turn that another process had begun, until this one continues it. */
+  #inherited: RunningTurn | undefined;
+  #effects: Effects | undefined;
+  #working = false;
+  #leaving: Error | undefined;
+  #closed = false;
+
+  constructor(log: OwnedLog, thread: string, runTurn: RunTurn) {
+    this.log = log;
+    this.ended = this.#end.promise;
+    this.#thread = thread;
+    this.#runTurn = runTurn;
+    this.#inherited = log.state.turn;
+    const { signal } = log.thread;
+    onAbort(signal, () => this.#drop(toMeshError(signal.reason)));
+  }
+
+  /** False once it takes no more entries. */
+  get isOpen(): boolean {
+    return !this.#closed;
+  }
+
+  /** Acts on the entries that have been added: ends the running turn, begins the next one, or gives the thread back. */
+  proceed(): void {
+    const { turn } = this.log.state;
+    if (turn === undefined || turn.ending) {
+      this.#effects?.abort(new MeshError("CANCELED", "The turn was stopped."));
+    }
+    if (this.#working || this.#closed) return;
+    this.#working = true;
+    this.#work().catch((error: unknown) => this.#drop(toMeshError(error)));
+  }
+
+  /** Lets the effects that have begun end, for `graceMs` at most, and gives the thread back. Another process continues. */
+  leave(reason: Error, graceMs: number): void {
+    if (this.#closed) return;
+    this.#leaving ??= reason;
+    this.#effects?.refuse(reason);
+    const limit = setTimeout(() => this.#drop(reason), graceMs);
+    void this.ended.then(() => clearTimeout(limit));
+    this.proceed();
+  }
+
+  async #work(): Promise<void> {
+    const { log } = this;
+    while (!this.#closed) {
+      const turn = this.#leaving ? undefined : (log.state.turn ?? this.#begin());
+      if (turn !== undefined) {
+        await this.#take(turn);
+        continue;
+      }
+      const { position } = log;
+      await log.stored();
+      if (log.position > position) continue;
+      const { handover } = log.thread;
+      const repeats = this.#inherited !== undefined || this.#effects?.inherits === true;
+      if (this.#leaving) handover?.left(repeats ? handover.interrupted : undefined);
+      return this.#close(this.#leaving);
+    }
+  }
+
+  #begin(): RunningTurn | undefined {
+    const { state } = this.log;
+    const inputs = nextInputs(state);
+    if (inputs.length === 0) return undefined;
+    const regenerates = inputs[0]!.type === "regenerate" ? state.lastTurn : undefined;
+    this.log.add({
+      type: "turn-start",
+      turn: randomUUID(),
+      inputs: inputs.map(({ id }) => id),
+      ...(regenerates && { regenerates }),
+    });
+    return state.turn;
+  }
+
+  async #take(turn: RunningTurn): Promise<void> {
+    const { log } = this;
+    const succession = turn === this.#inherited ? await this.#takeOver() : undefined;
+    if (this.#leaving || this.#closed || log.state.turn !== turn) return;
+    this.#inherited = undefined;
+    const effects = (this.#effects = new Effects(log, this.#thread, turn, succession));
+    const outcome = await this.#execute(turn, effects);
+    effects.abort(new MeshError("CANCELED", "The turn has ended."));
+    await effects.settled();
+    if (this.#closed || log.state.turn !== turn) return;
+    if (this.#leaving && "error" in outcome && !turn.ending) return;
+    for (const entry of endOf(log.state, turn, outcome, log.broadcast.draft?.text)) log.add(entry);
+    await log.stored();
+  }
+
+  async #execute(turn: RunningTurn, effects: Effects): Promise<TurnOutcome> {
+    const { state, broadcast } = this.log;
+    if (turn.lost >= MAX_LOST) {
+      const text = `${MAX_LOST} processes have ended, one after the other, while they executed this turn.`;
+      return { error: new MeshError("AGENT_LOST", text, { retryable: false }) };
+    }
+    if (turn.ending) effects.abort(new MeshError("CANCELED", "The turn was stopped."));
+    const beginDraft = () => broadcast.beginDraft();
+    const outcome = await this.#runTurn({ thread: this.#thread, state, turn, effects, beginDraft });
+    // The other calls of a step go on if one of them could not begin.
+    if ("error" in outcome) await effects.settled();
+    return outcome;
+  }
+
+  /** Recorded before the turn goes on, as the turn may end this process as well. */
+  async #takeOver(): Promise<Succession | undefined> {
+    const { handover } = this.log.thread;
+    const cause = handover?.interrupted;
+    this.log.add({ type: "takeover", lost: cause === "host_lost" });
+    await this.log.stored();
+    if (cause === undefined) return undefined;
+    const succession = new Succession(handover!, cause);
+    await succession.listen();
+    return succession;
+  }
+
+  /** Gives everything up, as a process does that dies. */
+  #drop(reason: Error): void {
+    if (this.#closed) return;
+    this.#effects?.lose(reason);
+    this.#close(reason);
+  }
+
+  #close(reason: Error | undefined): void {
+    if (this.#closed) return;
+    this.#closed = true;
+    const ended = (): void => this.#end.resolve(reason);
+    this.log[Symbol.asyncDispose]().then(ended, ended);
+  }
+}
+
+/** What the next turn answers: the first input, with the messages right behind it that were meant to change the course of a turn. */
+function nextInputs({ waiting }: ConversationState): Input[] {
+  const end = waiting.findIndex(
+    (one, at) => at > 0 && (one.type !== "message" || one.whileBusy === "wait"),
+  );
+  return waiting.slice(0, end < 0 ? waiting.length : end);
+}

@@ -1,0 +1,12 @@
+export { assistant, type Assistant, type AssistantSpec } from "./assistant.ts";
+export { serve, type ServeOptions, type ServedAssistant } from "./serve.ts";
+export { Conversation, conversation } from "./client/conversation.ts";
+export type {
+  AnswerOptions,
+  FollowOptions,
+  SendOptions,
+  TurnOptions,
+} from "./client/conversation.ts";
+export type { ConversationEvent, EventOf, Retraction, TextPiece } from "./client/events.ts";
+export type { HistoryOptions, HistoryPage } from "./client/history.ts";
+export { TurnStream, type TurnResult } from "./client/turn-stream.ts";

@@ -1,0 +1,47 @@
+import {
+  ASSISTANT_PREFIX,
+  topic,
+  type ConversationEntry,
+  type Topic,
+  type VisibleEntry,
+} from "@plexus/core";
+import type { Recorded } from "@plexus/workflow";
+import { z } from "zod";
+
+/** Entries that have just been stored: all visible ones behind `after`, up to `position`. Without `entries`, they are too large to be sent. */
+export interface EntriesFrame {
+  readonly after: number;
+  readonly position: number;
+  /** Behind them, a turn runs or a message waits. */
+  readonly busy: boolean;
+  readonly entries?: readonly Recorded<VisibleEntry>[];
+}
+
+/** A piece of a draft, from `offset` on. It follows the entry at `position`. */
+export interface TextFrame {
+  readonly position: number;
+  readonly draft: number;
+  readonly offset: number;
+  readonly text: string;
+}
+
+/** What the owner of a conversation tells its readers. Frames can be lost, so each says where it belongs. */
+export type Frame = EntriesFrame | TextFrame;
+
+const schema = z.object({ thread: z.string(), frame: z.custom<Frame>() });
+
+/** The topic that carries the frames of an assistant's conversations. */
+export function framesTopic(assistant: string): Topic<typeof schema, "thread"> {
+  const description = `What happens in the conversations of assistant ${assistant}`;
+  return topic(`${ASSISTANT_PREFIX}${assistant}.{thread}`, { description, schema });
+}
+
+const HIDDEN = new Set(["note", "stop", "takeover"]);
+
+/** An entry as readers get it: nothing for a hidden one, and none of the fields that only hosts need. */
+export function visible(recorded: Recorded<ConversationEntry>): Recorded<VisibleEntry>[] {
+  if (HIDDEN.has(recorded.event.type)) return [];
+  const event: Record<string, unknown> = { ...recorded.event };
+  for (const field of ["effect", "request", "summary", "command"]) delete event[field];
+  return [{ ...recorded, event: event as unknown as VisibleEntry }];
+}

@@ -1,0 +1,174 @@
+import {
+  fingerprint,
+  type AnswerEntry,
+  type ConversationEntry,
+  type MessageEntry,
+  type OpenQuestion,
+  type PromptMessage,
+  type QuestionEntry,
+  type RegenerateEntry,
+  type StoredThread,
+  type Summary,
+  type ThreadState,
+  type TurnEndEntry,
+  type TurnStartEntry,
+} from "@plexus/core";
+import { decodeEvents, decodeParts, type Recorded } from "@plexus/workflow";
+import { messagesOf } from "./transcript.ts";
+
+/** What a turn answers. */
+export type Input =
+  | MessageEntry
+  | RegenerateEntry
+  | (AnswerEntry & { readonly question: QuestionEntry });
+
+/** The turn that has begun and not ended. */
+export interface RunningTurn {
+  readonly id: string;
+  readonly startedAt: number;
+  readonly inputs: readonly Input[];
+  /** The messages that have steered it. */
+  readonly steered: MessageEntry[];
+  /** What it has recorded, in order. */
+  readonly steps: ConversationEntry[];
+  /** Set once it is to end early. */
+  ending?: "stopped" | "replaced";
+  /** Processes that were lost over it since it last recorded something. */
+  lost: number;
+}
+
+/** A command that was taken in: the position before its entry, and what tells it from another one of the same id. */
+export type Receipt = readonly [after: number, digest?: unknown];
+
+/** All that a host needs to continue a conversation: the fold of its entries. Its size does not grow with their number. */
+export interface ConversationState {
+  /** What the model reads of the turns that have ended. `summary` stands for all before it. */
+  messages: PromptMessage[];
+  summary?: Pick<Summary, "text" | "decisions">;
+  lastTurn?: string;
+  turn?: RunningTurn;
+  waiting: Input[];
+  questions: OpenQuestion[];
+  /** By the id of the command, the oldest first. */
+  receipts: Map<string, Receipt>;
+}
+
+/** How many commands a conversation recognizes when they are repeated. */
+const MAX_RECEIPTS = 1_000;
+
+/** Reads the state behind the last record. Throws `BAD_MESSAGE`. */
+export function readState({ snapshot, records }: StoredThread): ConversationState {
+  const state = snapshot ? (decodeParts(snapshot.parts)[0] as ConversationState) : emptyState();
+  let before = snapshot?.position ?? 0;
+  for (const recorded of decodeEvents<ConversationEntry>(records)) {
+    apply(state, recorded, before);
+    before = recorded.position;
+  }
+  return state;
+}
+
+/** How the mesh is to treat the thread: the next owner continues a `busy` one, and the inbox reads a `waiting` one. */
+export function standingOf({ turn, waiting, questions }: ConversationState): ThreadState {
+  if (turn !== undefined || waiting.length > 0) return "busy";
+  return questions.length > 0 ? "waiting" : "over";
+}
+
+/** Tells two messages of one id apart. */
+export function digestOf({ text, attachments = [] }: Pick<MessageEntry, "text" | "attachments">) {
+  return fingerprint([text, attachments]);
+}
+
+/** Takes an entry in. `before` is the position of the entry before it. */
+export function apply(
+  state: ConversationState,
+  { event: entry, position, at }: Recorded<ConversationEntry>,
+  before: number,
+): void {
+  const { turn } = state;
+  if (turn && (entry.effect !== undefined || entry.type === "reply")) {
+    turn.steps.push(entry);
+    turn.lost = 0;
+  }
+  switch (entry.type) {
+    case "message":
+      receive(state, entry.id, [before, digestOf(entry)]);
+      state.waiting.push(entry);
+      if (turn && entry.whileBusy === "replace") turn.ending ??= "replaced";
+      return;
+    case "regenerate":
+      receive(state, entry.id, [before]);
+      state.waiting.push(entry);
+      return;
+    case "answer": {
+      const [question] = take(state.questions, [entry.id]);
+      receive(state, entry.id, [before, entry.command]);
+      if (question) state.waiting.push({ ...entry, question });
+      return;
+    }
+    case "stop":
+      receive(state, entry.id, [before]);
+      if (turn) turn.ending ??= "stopped";
+      return;
+    case "takeover":
+      if (turn && entry.lost) turn.lost++;
+      return;
+    case "turn-start":
+      return begin(state, entry, at);
+    case "steer":
+      turn?.steered.push(...(take(state.waiting, entry.inputs) as MessageEntry[]));
+      return;
+    case "question":
+      state.questions.push({ ...entry, askedAt: at, position });
+      return;
+    case "turn-end":
+      return end(state, entry);
+    case "deleted":
+      delete state.turn;
+      delete state.summary;
+      delete state.lastTurn;
+      Object.assign(state, emptyState());
+      receive(state, entry.id, [before]);
+      return;
+    default:
+  }
+}
+
+function emptyState(): ConversationState {
+  return { messages: [], waiting: [], questions: [], receipts: new Map() };
+}
+
+function receive({ receipts }: ConversationState, id: string, receipt: Receipt): void {
+  receipts.set(id, receipt);
+  if (receipts.size > MAX_RECEIPTS) receipts.delete(receipts.keys().next().value!);
+}
+
+function begin(state: ConversationState, entry: TurnStartEntry, startedAt: number): void {
+  const inputs = take(state.waiting, entry.inputs);
+  state.turn = { id: entry.turn, startedAt, inputs, steered: [], steps: [], lost: 0 };
+  // Calls and their results stay: an answer that is written again must not repeat what was done.
+  const last = state.messages.at(-1);
+  if (entry.regenerates && last?.role === "assistant") state.messages.pop();
+}
+
+function end(state: ConversationState, { summary, error }: TurnEndEntry): void {
+  const { turn } = state;
+  if (turn === undefined) return;
+  delete state.turn;
+  state.lastTurn = turn.id;
+  // A message that the model cannot take would fail every later turn, too.
+  const isRefused =
+    error?.code === "INVALID_INPUT" && turn.steps.every(({ type }) => type === "note");
+  if (isRefused) return;
+  state.messages.push(...messagesOf(turn));
+  if (summary === undefined) return;
+  state.messages.splice(0, summary.covers);
+  state.summary = { text: summary.text, decisions: summary.decisions };
+}
+
+/** Removes the items of these ids from a list, and returns them. */
+function take<T extends { readonly id: string }>(list: T[], ids: readonly string[]): T[] {
+  return ids.flatMap((id) => {
+    const at = list.findIndex((one) => one.id === id);
+    return at < 0 ? [] : list.splice(at, 1);
+  });
+}

@@ -1,0 +1,114 @@
+import {
+  MeshError,
+  assistantContract,
+  checkTools,
+  didYouMean,
+  quote,
+  type Duration,
+} from "@plexus/core";
+import { openModels, type Models } from "@plexus/llm";
+import type { Mesh } from "@plexus/mesh";
+import type { Assistant } from "./assistant.ts";
+import { ConversationKeeper } from "./host/keeper.ts";
+import { framesTopic } from "./log/frames.ts";
+import type { Served } from "./turn/setting.ts";
+import { runTurn } from "./turn/turn.ts";
+
+/** How a process serves an assistant. */
+export interface ServeOptions {
+  /** Models with your groups, fallbacks and budgets. The assistant's `model` then names a group. Default: they are opened for its `model`. */
+  readonly llm?: Models;
+  /** How long the conversations of a process that is not heard of stay its own; at least 500 ms. Default 5 s. */
+  readonly lease?: Duration;
+  /** Share of the conversations relative to other processes. Default 1. */
+  readonly weight?: number;
+  /** How long a drain waits for the model calls and tools that have begun. Default 5 min. */
+  readonly drainTimeout?: Duration;
+}
+
+/** This process holds a share of an assistant's conversations until this is drained, or its mesh is closed. */
+export interface ServedAssistant extends AsyncDisposable {
+  /** Hands the conversations over: idle ones at once, the others when their model call or their tools have ended. */
+  drain(): Promise<void>;
+}
+
+/**
+ * Holds a share of an assistant's conversations in this process. Call it in as many processes as you like: each conversation has one
+ * owner among them, and another one continues its turn when that owner dies or drains.
+ *
+ * @example
+ * ```ts
+ * import { connect, shutdownSignal } from "plexus";
+ * import { assistant, serve } from "plexus/assistant";
+ *
+ * const support = assistant("support", { instructions: "You help the customers of a shop." });
+ *
+ * await using mesh = await connect();
+ * await using served = await serve(mesh, support);
+ * await shutdownSignal();
+ * ```
+ */
+export async function serve(
+  mesh: Mesh,
+  assistant: Assistant,
+  options: ServeOptions = {},
+): Promise<ServedAssistant> {
+  if (assistant?.kind !== "assistant") {
+    const text = 'serve() takes a mesh and an assistant: serve(mesh, assistant("support", { … })).';
+    throw new MeshError("INVALID_CONTRACT", text);
+  }
+  const { llm, lease, ...hosting } = options;
+  const { name, model, description, tools = [] } = assistant;
+  checkTools(tools, assistant.toolTimeout);
+  checkUserApproves(assistant);
+  await using opened = new AsyncDisposableStack();
+  const isShared = llm !== undefined && typeof model !== "object";
+  const models = isShared
+    ? llm
+    : opened.use(await openModels({ fleet: mesh, ...(model && { model }) }));
+  const role = isShared && typeof model === "string" ? model : name;
+  const served: Served = { mesh, assistant, models, role, tools };
+  const topic = framesTopic(name);
+  const contract = assistantContract(name, {
+    ...(description && { description }),
+    ...(lease !== undefined && { lease }),
+  });
+  const hosted = await mesh.hostThreads(
+    contract,
+    (store) =>
+      new ConversationKeeper({
+        assistant,
+        store,
+        async runTurn(context) {
+          const outcome = await runTurn(served, context);
+          if ("error" in outcome && !context.effects.isOver) {
+            const fields = { err: outcome.error, assistant: name, conversation: context.thread };
+            mesh.log.warn(
+              fields,
+              `a turn of assistant ${name} has failed: ${outcome.error.message}`,
+            );
+          }
+          return outcome;
+        },
+        // Readers notice a lost frame, and fetch what it held.
+        publish: (thread, frame) =>
+          void mesh.publish(topic, { thread, frame }).catch(() => undefined),
+      }),
+    hosting,
+  );
+  const own = opened.move();
+  const drain = async (): Promise<void> => {
+    await hosted.drain();
+    await own.disposeAsync();
+  };
+  return { drain, [Symbol.asyncDispose]: drain };
+}
+
+/** A misspelled name would leave the user's approval to staff without a word. */
+function checkUserApproves({ name, tools = [], userApproves = [] }: Assistant): void {
+  const guarded = tools.filter(({ approve }) => approve).map((one) => one.name);
+  const unknown = userApproves.find((one) => !guarded.includes(one));
+  if (unknown === undefined) return;
+  const text = `Assistant ${name}: userApproves names ${quote(unknown)}, which is no tool with approve.${didYouMean(unknown, guarded)}`;
+  throw new MeshError("INVALID_CONTRACT", text);
+}

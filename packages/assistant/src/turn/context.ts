@@ -1,0 +1,34 @@
+import type { ConversationEntry, MeshError, Summary } from "@plexus/core";
+import type { ConversationState, RunningTurn } from "../log/state.ts";
+
+/** What records the work of a turn. */
+export interface TurnEffects {
+  /** Fires when the turn is stopped, or cannot be finished by this process. */
+  readonly signal: AbortSignal;
+  /** True once no further effect may begin. What the turn throws from then on is no failure of it. */
+  readonly isOver: boolean;
+  /**
+   * Executes `run` and records its entry, unless the turn has one under this name: that is returned then.
+   * @param run gets a key that is the same in every process
+   */
+  record<E extends ConversationEntry>(
+    name: string,
+    run: (key: string) => E | Promise<E>,
+  ): Promise<E>;
+}
+
+/** What a turn is executed with. The state is live: it has each entry as soon as that is added. */
+export interface TurnContext {
+  readonly thread: string;
+  readonly state: Readonly<ConversationState>;
+  readonly turn: Readonly<RunningTurn>;
+  readonly effects: TurnEffects;
+  /** Begins the text of a reply, in place of any unfinished one. Returns what tells the readers a piece of it. */
+  beginDraft(): (piece: string) => void;
+}
+
+/** How the execution of a turn has ended. */
+export type TurnOutcome = { readonly summary?: Summary | undefined } & (
+  | { readonly done: true }
+  | { readonly error: MeshError }
+);

@@ -1,0 +1,153 @@
+import {
+  CallIds,
+  MeshError,
+  continuedSummary,
+  runToolLoop,
+  type AnsweredCall,
+  type ConversationCall,
+  type LoopTool,
+  type PromptMessage,
+  type ReplyEntry,
+  type Summary,
+} from "@plexus/core";
+import type { Input } from "../log/state.ts";
+import { callEffect, openingOf, recordOf, resultOf } from "../log/transcript.ts";
+import { limitsOf, questionEntry, resultEntry } from "./calls.ts";
+import { askForReply, askOf, callOptions } from "./reply.ts";
+import type { TurnSetting } from "./setting.ts";
+import { costOf } from "./turn-end.ts";
+
+const MAX_STEPS = 20;
+/** Beyond so many tokens a summary stands for the older messages, so that a turn's cost does not grow with the conversation. */
+const SUMMARY_TOKENS = 32_000;
+
+const replyEffect = (step: number): string => `model.${step}`;
+const REPLY = /^model\.\d+$/;
+const RULE = ".rule";
+const APPROVAL = ".approval";
+
+/** Runs the tool loop for a turn, with the entries of the conversation as its records. */
+export async function runLoop(
+  setting: TurnSetting,
+  tools: readonly LoopTool[],
+  onSummary: (summary: Summary) => void,
+): Promise<void> {
+  const { assistant, models, role, turn, effects, conversation } = setting;
+  const {
+    instructions,
+    maxSteps = MAX_STEPS,
+    maxTools,
+    summary = { maxTokens: SUMMARY_TOKENS },
+  } = assistant;
+  const messages = historyOf(setting);
+  const replies = turn.steps.filter((one) => one.type === "reply");
+  const ids = new CallIds([
+    ...messages,
+    ...replies.map(({ text, toolCalls }) => ({ role: "assistant" as const, text, toolCalls })),
+  ]);
+  /** The effects of the calls that need approval, and those of them that have been asked about. */
+  const guarded = new Set<string>();
+  const asked: ConversationCall[] = [];
+  const aside = callOptions(setting);
+
+  /** The loop's effects are replies, the decisions of approval rules, and calls. */
+  async function effect(name: string, run: (key: string) => unknown): Promise<unknown> {
+    if (REPLY.test(name)) return effects.record(name, run as (key: string) => Promise<ReplyEntry>);
+    if (name.endsWith(RULE)) {
+      const note = async (key: string) => ({ type: "note", value: await run(key) }) as const;
+      return (await effects.record(name, note)).value;
+    }
+    const entry = await effects.record(name, async (key) => {
+      const began = performance.now();
+      const answered = (await run(key)) as AnsweredCall;
+      return guarded.has(name)
+        ? questionEntry(setting, answered.call, asked)
+        : resultEntry(setting, answered, Math.round(performance.now() - began));
+    });
+    return { call: entry.call, result: resultOf(entry.call, entry) };
+  }
+
+  await runToolLoop<ReplyEntry, AnsweredCall>({
+    options: {
+      ...(maxTools !== undefined && { maxTools }),
+      summary: {
+        ...summary,
+        onSummary(made) {
+          if (made) onSummary(made);
+          summary.onSummary?.(made);
+        },
+      },
+    },
+    prompt: {
+      system: typeof instructions === "function" ? await instructions(conversation) : instructions,
+      messages,
+      tools,
+      pinned: [],
+      memory: undefined,
+      cached: assistant.promptCache !== false && models.cachesPrompts?.(role) === true,
+      use: { ...aside, source: `${assistant.name}, conversation ${conversation.id}` },
+      rank: (query, texts) => models.rank(query, texts, aside),
+      async summarise(name, ask) {
+        const { value } = await effects.record(name, async (idempotencyKey) => {
+          const request = ask.tools ? askOf(setting, ask) : ask;
+          const answer = await models.generate(summary.role ?? role, request, {
+            ...aside,
+            idempotencyKey,
+          });
+          return { type: "note", value: answer.text, cost: costOf(answer) } as const;
+        });
+        return value;
+      },
+    },
+    live: { news: ({ step }) => steering(setting, step) },
+    limits: limitsOf(setting),
+    maxSteps,
+    outOfSteps: () =>
+      new MeshError("STEP_LIMIT", `${assistant.name} has not answered within ${maxSteps} steps.`),
+    effects: {
+      // The news are recorded by `steering`, and only if there are any.
+      effect: async <T>(name: string, run: (key: string) => T | Promise<T>) =>
+        (name === "news" ? run("") : effect(name, run)) as Promise<T>,
+    },
+    durable: true,
+    records: {
+      news: () => "news",
+      model: replyEffect,
+      tool: (step, index) => callEffect(replyEffect(step), index),
+      write: (answered) => answered,
+      read: ({ result }) => result,
+    },
+    // The loop takes the call for refused and goes on. `effect` records a question in place of the refusal.
+    askPerson(_request, _schema, name) {
+      guarded.add(name.slice(0, -APPROVAL.length));
+      return false;
+    },
+    askModel: (request, key) => askForReply(setting, request, key, ids),
+  });
+}
+
+/** What the model reads before the turn's first step. */
+function historyOf({ state, turn }: TurnSetting): PromptMessage[] {
+  const messages = [...state.messages, ...openingOf(turn)];
+  const [first] = messages;
+  if (state.summary && first) messages[0] = { ...first, summary: continuedSummary(state.summary) };
+  return messages;
+}
+
+/** The messages that have arrived for this turn before a step. Those with attachments wait for a turn of their own. */
+async function steering({ state, turn, effects }: TurnSetting, step: number): Promise<string[]> {
+  const name = `steer.${step}`;
+  if (recordOf(turn, name) === undefined) {
+    const isPast = recordOf(turn, replyEffect(step)) !== undefined;
+    if (isPast || !state.waiting.some(steers)) return [];
+  }
+  const { inputs } = await effects.record(name, () => {
+    const waiting = state.waiting.filter(steers).map(({ id }) => id);
+    return { type: "steer", turn: turn.id, inputs: waiting } as const;
+  });
+  return turn.steered.filter(({ id }) => inputs.includes(id)).map(({ text }) => text);
+}
+
+function steers(input: Input): boolean {
+  return input.type === "message" && input.whileBusy === "steer" && input.attachments === undefined;
+}

@@ -1,0 +1,64 @@
+import { isMeshError, type CallIds, type ReplyEntry } from "@plexus/core";
+import type { Ask, CallOptions } from "@plexus/llm";
+import type { TurnSetting } from "./setting.ts";
+import { costOf } from "./turn-end.ts";
+
+/** The model layer tries again only until the first piece has come, because it cannot take pieces back. A conversation can. */
+const MAX_ATTEMPTS = 3;
+
+/** How the turn's model calls are made and charged. */
+export function callOptions({ assistant, effects, turn }: TurnSetting): CallOptions {
+  const { signal } = effects;
+  return { signal, agent: assistant.name, run: turn.id, confirm: true, cache: false };
+}
+
+/** Asks the model for one step, and tells the readers its text as it comes. */
+export async function askForReply(
+  setting: TurnSetting,
+  request: Ask,
+  key: string,
+  ids: CallIds,
+): Promise<ReplyEntry> {
+  const { models, role, turn, effects } = setting;
+  const began = performance.now();
+  for (let attempt = 1; ; attempt++) {
+    const idempotencyKey = attempt === 1 ? key : `${key}:${attempt}`;
+    const stream = models.stream(role, askOf(setting, request), {
+      ...callOptions(setting),
+      idempotencyKey,
+    });
+    const tell = setting.beginDraft();
+    let said = "";
+    try {
+      for await (const piece of stream) {
+        said += piece;
+        tell(piece);
+      }
+      const answer = await stream.answer;
+      const { text, model, finishReason } = answer;
+      const toolCalls = answer.toolCalls.map((call) => ({ ...call, id: ids.claim(call.id) }));
+      const ms = Math.round(performance.now() - began);
+      return {
+        type: "reply",
+        turn: turn.id,
+        text,
+        toolCalls,
+        model,
+        finishReason,
+        ms,
+        ...costOf(answer),
+      };
+    } catch (error) {
+      const brokeOff = said !== "" && isMeshError(error) && error.retryable;
+      if (!brokeOff || attempt === MAX_ATTEMPTS || effects.signal.aborted) throw error;
+    }
+  }
+}
+
+/** A step's request, with the assistant's settings for its model. */
+export function askOf({ assistant }: TurnSetting, { tools = [], ...request }: Ask): Ask {
+  const { temperature, maxTokens, reasoningEffort, promptCache, providerOptions } = assistant;
+  const settings = { temperature, maxTokens, reasoningEffort, promptCache, providerOptions };
+  const given = Object.entries(settings).filter(([, value]) => value !== undefined);
+  return { ...request, ...Object.fromEntries(given), ...(tools.length > 0 && { tools }) };
+}

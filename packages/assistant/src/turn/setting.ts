@@ -1,0 +1,20 @@
+import type { ConversationAddress } from "@plexus/core";
+import type { Models, Tool } from "@plexus/llm";
+import type { Mesh } from "@plexus/mesh";
+import type { Assistant } from "../assistant.ts";
+import type { TurnContext } from "./context.ts";
+
+/** What a process has opened to serve an assistant. */
+export interface Served {
+  readonly mesh: Mesh;
+  readonly assistant: Assistant;
+  readonly models: Models;
+  /** The name under which `models` know the assistant's model. */
+  readonly role: string;
+  readonly tools: readonly Tool[];
+}
+
+/** All that the parts of one turn work with. */
+export interface TurnSetting extends Served, TurnContext {
+  readonly conversation: ConversationAddress;
+}

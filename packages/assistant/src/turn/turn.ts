@@ -1,0 +1,56 @@
+import {
+  ASSISTANT_PREFIX,
+  conversationAt,
+  runningHandler,
+  toMeshError,
+  tracing,
+  type Summary,
+} from "@plexus/core";
+import { asStep } from "@plexus/workflow";
+import { carryOutAnswers, toolsOf } from "./calls.ts";
+import type { TurnContext, TurnOutcome } from "./context.ts";
+import { runLoop } from "./loop.ts";
+import type { Served, TurnSetting } from "./setting.ts";
+
+/** Executes a turn for the tenant, within the budgets and in the trace of the request that has caused it, in whichever process. */
+export async function runTurn(served: Served, context: TurnContext): Promise<TurnOutcome> {
+  const { thread, turn } = context;
+  const {
+    mesh,
+    assistant: { name },
+  } = served;
+  const setting = { ...served, ...context, conversation: conversationAt(thread) };
+  const { budgets = [], trace: parent } = turn.inputs[0]?.request ?? {};
+  const describe = () => ({
+    name: `invoke_agent ${name}`,
+    attributes: {
+      "gen_ai.agent.name": name,
+      "gen_ai.conversation.id": thread,
+      "plexus.run": turn.id,
+    },
+  });
+  const span = tracing.used
+    ? tracing.begin(describe, { parent, client: parent && mesh.client })
+    : undefined;
+  const step = { graph: ASSISTANT_PREFIX + name, thread, run: turn.id, step: "turn" };
+  const work = () =>
+    runningHandler.forTenant(setting.conversation.tenant, () =>
+      asStep(step, () => answer(setting)),
+    );
+  const outcome = await runningHandler.within(budgets, () => (span ? span.run(work) : work()));
+  if ("error" in outcome) span?.fail(outcome.error);
+  else span?.end();
+  return outcome;
+}
+
+async function answer(setting: TurnSetting): Promise<TurnOutcome> {
+  let summary: Summary | undefined;
+  try {
+    const tools = toolsOf(setting);
+    await carryOutAnswers(setting, tools);
+    await runLoop(setting, tools, (made) => (summary = made));
+    return { done: true, summary };
+  } catch (error) {
+    return { error: toMeshError(error), summary };
+  }
+}

@@ -1,0 +1,15 @@
+// Assistants: durable, streaming conversations with a model and its tools.
+export { assistant, conversation, serve } from "@plexus/assistant";
+export { tool } from "@plexus/llm";
+// oxfmt-ignore
+export type {
+  AnswerOptions, Assistant, AssistantSpec, Conversation, ConversationEvent, EventOf, FollowOptions,
+  HistoryOptions, HistoryPage, Retraction, SendOptions, ServedAssistant, ServeOptions, TextPiece,
+  TurnOptions, TurnResult, TurnStream,
+} from "@plexus/assistant";
+// oxfmt-ignore
+export type {
+  AnswerEntry, ConversationAddress, ConversationCall, ConversationOwner, DeletedEntry, MessageEntry,
+  QuestionEntry, RegenerateEntry, ReplyEntry, SteerEntry, ToolResultEntry, TurnCost, TurnEndEntry,
+  TurnStartEntry, TurnStatus, WhileBusy,
+} from "@plexus/core";

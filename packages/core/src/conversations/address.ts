@@ -1,0 +1,42 @@
+import { MeshError, quote } from "../base/errors.ts";
+
+/** To whom a conversation belongs. Equal ids of different users or tenants are different conversations. */
+export interface ConversationOwner {
+  /** The id of the person or program that talks. Take it from your login, never from a request's body. */
+  readonly user?: string | undefined;
+  /** Whose budgets pay, and whose staff sees the questions. */
+  readonly tenant?: string | undefined;
+}
+
+/** Which conversation of an assistant is meant. */
+export interface ConversationAddress extends ConversationOwner {
+  readonly id: string;
+}
+
+const MAX_PART = 200;
+
+/** The thread that holds a conversation: `<tenant>/<user>/<id>`, or only the id if it has no owner. Throws `INVALID_INPUT`. */
+export function conversationThread({ id, user, tenant }: ConversationAddress): string {
+  const own = part("id", id);
+  if (user === undefined && tenant === undefined) return own;
+  const owner = (what: string, text: string | undefined) =>
+    text === undefined ? "" : part(what, text);
+  return `${owner("tenant", tenant)}/${owner("user", user)}/${own}`;
+}
+
+/** The reverse of {@link conversationThread}. */
+export function conversationAt(thread: string): ConversationAddress {
+  const [id = "", user, tenant] = thread
+    .split("/")
+    .map((one) => one.replaceAll("%2F", "/").replaceAll("%25", "%"))
+    .toReversed();
+  return { id, ...(user && { user }), ...(tenant && { tenant }) };
+}
+
+function part(what: string, text: string): string {
+  if (typeof text === "string" && text !== "" && text.length <= MAX_PART && text.isWellFormed()) {
+    return text.replaceAll("%", "%25").replaceAll("/", "%2F");
+  }
+  const problem = `The ${what} of a conversation is a text of 1 to ${MAX_PART} characters, not ${quote(text)}.`;
+  throw new MeshError("INVALID_INPUT", problem);
+}

@@ -1,0 +1,39 @@
+import { z } from "zod";
+import type { Duration } from "../base/duration.ts";
+import { entity, type Entity } from "../contracts/entity.ts";
+
+/** Stands before an assistant's name in the names of its entity and its topic. */
+export const ASSISTANT_PREFIX = "assistant-";
+
+const command = (description: string) => ({ description, input: z.unknown(), output: z.unknown() });
+
+/** The entity whose keys are the conversations of an assistant. Callers need only the name. */
+export function assistantContract(
+  name: string,
+  options: { readonly description?: string; readonly lease?: Duration } = {},
+): Entity {
+  const { description = `Assistant ${name}`, lease = "5s" } = options;
+  return entity(ASSISTANT_PREFIX + name, {
+    description,
+    lease,
+    state: z.null(),
+    initial: null,
+    events: {},
+    fold: {},
+    commands: {
+      send: command("Adds a message of the user"),
+      regenerate: command("Has the last answer written again"),
+      answer: command("Answers a question"),
+      stop: command("Ends the running turn"),
+      delete: command("Deletes the conversation"),
+      draft: command("Tells the text that the model is writing"),
+    },
+  });
+}
+
+/** The assistant of a contract made by {@link assistantContract}; undefined for any other contract's name. */
+export function assistantOf(contract: string): string | undefined {
+  return contract.startsWith(ASSISTANT_PREFIX)
+    ? contract.slice(ASSISTANT_PREFIX.length)
+    : undefined;
+}

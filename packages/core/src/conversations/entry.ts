@@ -1,0 +1,173 @@
+import type { WireError } from "../base/errors.ts";
+import type { ModelBudgets } from "../base/running-handler.ts";
+import type { Attachment } from "../media/attachment.ts";
+
+/* The entries of a conversation's log. They are stored as they are, so fields and types may be added, but never changed. */
+
+/**
+ * What becomes of a message that arrives during a turn. `wait`: it gets its own turn afterwards. `steer`: the model reads it before its
+ * next step. `replace`: the turn ends, and the message begins the next one.
+ */
+export type WhileBusy = "wait" | "steer" | "replace";
+
+/** A call of a tool. Its id is unique in the conversation. */
+export interface ConversationCall {
+  readonly id: string;
+  readonly name: string;
+  readonly input: unknown;
+}
+
+/** What models have been paid for a reply or a turn. */
+export interface TurnCost {
+  readonly inputTokens: number;
+  readonly outputTokens: number;
+  readonly costUsd: number;
+  /** A model has no known price, so `costUsd` is too low. */
+  readonly unpriced?: true;
+}
+
+/** What a turn takes over from the request that has caused it. */
+interface Requested {
+  /** @internal */
+  readonly request?: { readonly budgets?: ModelBudgets; readonly trace?: string };
+}
+
+/** The user has said something. */
+export interface MessageEntry extends Requested {
+  readonly type: "message";
+  readonly id: string;
+  readonly text: string;
+  readonly attachments?: readonly Attachment[];
+  readonly whileBusy: WhileBusy;
+}
+
+/** The user wants the last answer again. */
+export interface RegenerateEntry extends Requested {
+  readonly type: "regenerate";
+  readonly id: string;
+}
+
+/** The assistant begins to work. */
+export interface TurnStartEntry {
+  readonly type: "turn-start";
+  readonly turn: string;
+  /** The ids of what it answers: messages, a `regenerate`, or a question that has got its answer. */
+  readonly inputs: readonly string[];
+  /** The turn whose last reply this one replaces. */
+  readonly regenerates?: string;
+}
+
+/** The model has read messages that arrived during its turn. */
+export interface SteerEntry {
+  readonly type: "steer";
+  readonly turn: string;
+  readonly inputs: readonly string[];
+}
+
+/** The model has finished one step: it has said `text`, and wants these tools called. */
+export interface ReplyEntry extends TurnCost {
+  readonly type: "reply";
+  readonly turn: string;
+  readonly text: string;
+  readonly toolCalls: readonly ConversationCall[];
+  readonly model: string;
+  /** `length`: the text is cut off at the model's limit. `stopped`: the turn was ended in the middle of it. */
+  readonly finishReason: string;
+  readonly ms: number;
+}
+
+/** A call has its result. For a call that needed approval, that happens in a later turn. */
+export interface ToolResultEntry {
+  readonly type: "tool-result";
+  readonly turn: string;
+  readonly call: ConversationCall;
+  readonly output: unknown;
+  /** The tool has failed or was not run, and `output` says why. */
+  readonly failed?: true;
+  /** The question that has kept the call back. */
+  readonly question?: string;
+  readonly ms: number;
+}
+
+/** A call waits for a person's approval. The conversation goes on meanwhile. */
+export interface QuestionEntry {
+  readonly type: "question";
+  readonly turn: string;
+  readonly id: string;
+  readonly call: ConversationCall;
+  /** Staff answer in the inbox. `user`: the user of the conversation may answer, too. */
+  readonly answerer: "staff" | "user";
+}
+
+/** A question has been answered. A turn follows, which runs the call if it is approved. */
+export interface AnswerEntry extends Requested {
+  readonly type: "answer";
+  /** Of the question. */
+  readonly id: string;
+  readonly approved: boolean;
+  readonly reason?: string;
+  readonly by?: string;
+  /** @internal The id of the command that has brought it. */
+  readonly command: string;
+}
+
+/** How a turn can end. A `stopped` or `replaced` one keeps what was said and done until then. */
+export type TurnStatus = "completed" | "stopped" | "replaced" | "failed";
+
+/** The assistant has finished a turn. */
+export interface TurnEndEntry extends TurnCost {
+  readonly type: "turn-end";
+  readonly turn: string;
+  /** The ids of all that it has answered, also of the messages that steered it. */
+  readonly inputs: readonly string[];
+  readonly status: TurnStatus;
+  /** Of its last reply. */
+  readonly text: string;
+  /** The questions that it has asked, and that are still open. */
+  readonly questions: readonly QuestionEntry[];
+  readonly error?: WireError;
+  readonly ms: number;
+  /** @internal What stands for the first `covers` messages that the model reads. */
+  readonly summary?: {
+    readonly text: string;
+    readonly decisions: readonly string[];
+    readonly covers: number;
+  };
+}
+
+/** All that came before is gone. */
+export interface DeletedEntry {
+  readonly type: "deleted";
+  readonly id: string;
+}
+
+/** The entries that readers of a conversation see. */
+export type VisibleEntry =
+  | MessageEntry
+  | RegenerateEntry
+  | TurnStartEntry
+  | SteerEntry
+  | ReplyEntry
+  | ToolResultEntry
+  | QuestionEntry
+  | AnswerEntry
+  | TurnEndEntry
+  | DeletedEntry;
+
+/** The entries that only hosts read. */
+export type HiddenEntry =
+  /** The result of an effect that readers need not see, such as a summary. */
+  | { readonly type: "note"; readonly value: unknown; readonly cost?: TurnCost }
+  /** The running turn is to end. */
+  | { readonly type: "stop"; readonly id: string }
+  /** Another process continues the turn. `lost`: its predecessor has not left in order. */
+  | { readonly type: "takeover"; readonly lost: boolean };
+
+/** One record of a conversation. With `effect`, it is the recorded result of the turn's effect of that name. */
+export type ConversationEntry = (VisibleEntry | HiddenEntry) & { readonly effect?: string };
+
+/** A question that has no answer yet, as the snapshots of a conversation list them under `questions`. */
+export interface OpenQuestion extends QuestionEntry {
+  readonly askedAt: number;
+  readonly position: number;
+}
