@@ -176,10 +176,11 @@ describe("a conversation", () => {
     const { mesh } = await rig.host(assistant("support"));
     echo();
     const chat = conversation(mesh, "support", "c");
-    await chat.send("secret").result;
+    const { position } = await chat.send("secret").result;
 
     expect([await chat.delete(), await chat.delete()]).toEqual([true, false]);
     expect((await chat.history()).events).toEqual([]);
+    expect((await chat.history({ before: position })).events).toEqual([]);
     await chat.send("fresh").result;
     expect(lastPrompt()).toEqual(["fresh"]);
     expect(shown(await Array.fromAsync(chat.follow({ untilIdle: true })))).toEqual(["re: fresh"]);
@@ -242,6 +243,38 @@ describe("a call that needs approval", () => {
     expect(answers.map(({ status }) => status).toSorted()).toEqual(["fulfilled", "rejected"]);
     expect(lastPrompt().at(-1)).toContain("refund of A7 done");
     expect(calls).toHaveLength(1);
+  });
+
+  it("is carried out when it is approved, also if the user's next message replaces that turn", async () => {
+    const slow = gate();
+    const signals: AbortSignal[] = [];
+    const refund = tool("refund", {
+      description: "Refunds",
+      input: z.object({}),
+      approve: true,
+      async run(_input, { signal }) {
+        signals.push(signal);
+        await slow.opened;
+        signal.throwIfAborted();
+        return "money is back";
+      },
+    });
+    const { mesh } = await rig.host(
+      assistant("support", { tools: [refund], whileBusy: "replace" }),
+    );
+    rig.provider.next(call("refund", {}), say("I have asked."));
+    const chat = conversation(mesh, "support", "c");
+    const { questions } = await chat.send("Refund.").result;
+    await chat.answer(questions[0]!.id, true).accepted;
+    await expect.poll(() => signals.length).toBe(1);
+
+    const next = chat.send("Hello?");
+    await next.accepted;
+    slow.open();
+    await next.result;
+
+    expect(lastPrompt().slice(-2)).toEqual([expect.stringContaining("money is back"), "Hello?"]);
+    expect(signals).toHaveLength(1);
   });
 
   it("does not run when it is refused, and the model is told why", async () => {

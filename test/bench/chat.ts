@@ -2,7 +2,7 @@ import { MODEL_CALLS, PIECES, PIECE_MS } from "./chat/conversation.ts";
 import { now, sleep } from "./clock.ts";
 import { cpuSeconds } from "./processes.ts";
 import { Remote } from "./remote.ts";
-import type { ChatHost } from "./roles/chat-host.ts";
+import type { ChatHost, HostedContender } from "./roles/chat-host.ts";
 import type { ChatProvider } from "./roles/chat-provider.ts";
 import type { ChatContender, Chatter } from "./roles/chatter.ts";
 import type { Bar, Bench, Measurement, Site } from "./rounds.ts";
@@ -28,6 +28,7 @@ const LOADS: readonly Load[] = [
   { conversations: 1_000, defaults: false },
   { conversations: 400, defaults: true },
 ];
+const HOSTED: readonly HostedContender[] = ["plexus", "assistant"];
 const QUICK_CONVERSATIONS = 50;
 const SETTLE_MS = 1_500; // until the host owns its partitions
 const LOOK_MS = 10_000;
@@ -37,6 +38,7 @@ const LEGEND: Record<ChatContender, string> = {
   floor: "node:http and JSON.parse; nothing is checked or stored",
   "ai-sdk": "the AI SDK's bare tool loop in one process; nothing is stored",
   plexus: `a durable, hosted modelAgent whose pieces reach a caller in another process. A turn is two model calls, a tool and ${PIECES} pieces at ${1_000 / PIECE_MS} a second`,
+  assistant: "an assistant that another process serves, with the same turn",
 };
 
 /** Streamed conversations with an agent, without any fault. Its bars are counts, so they hold on a slow machine. */
@@ -61,7 +63,12 @@ export function chat(options: ChatOptions): Bench {
       Object.entries(LEGEND).map(([contender, text]) => [nameOf(contender, loads[0]!), text]),
     ),
     rounds: { full: 1, quick: 1 },
-    bars: loads.flatMap((load) => [none(load, "failed turns"), none(load, "extra model calls")]),
+    bars: loads.flatMap((load) =>
+      HOSTED.flatMap((contender) => [
+        none(contender, load, "failed turns"),
+        none(contender, load, "extra model calls"),
+      ]),
+    ),
     sample(name, site) {
       const { contender, load } = entries.get(name)!;
       return sample(contender, load, turns, site);
@@ -69,14 +76,18 @@ export function chat(options: ChatOptions): Bench {
   };
 }
 
-function none(load: Load, what: string): Bar {
-  const contender = nameOf("plexus", load);
+function none(hosted: HostedContender, load: Load, what: string): Bar {
+  const contender = nameOf(hosted, load);
   const of: Bar["of"] = (value) => value(contender, what);
   return { name: `${contender}: ${what}`, is: "at most", bar: 0, everyRound: true, of };
 }
 
+function isHosted(contender: string): contender is HostedContender {
+  return HOSTED.some((one) => one === contender);
+}
+
 function nameOf(contender: string, { conversations, defaults }: Load): string {
-  return `${contender} × ${conversations}${defaults && contender === "plexus" ? ", defaults" : ""}`;
+  return `${contender} × ${conversations}${defaults && isHosted(contender) ? ", defaults" : ""}`;
 }
 
 async function sample(
@@ -87,8 +98,9 @@ async function sample(
 ): Promise<Measurement[]> {
   await using provider = Remote.start<ChatProvider>("chat-provider");
   const place = { ...site, defaults, baseUrl: await provider.ask("start") };
-  await using host = contender === "plexus" ? Remote.start<ChatHost>("chat-host") : undefined;
-  const others = host && { broker: site.brokerPid, host: await host.ask("start", place) };
+  const hosted = isHosted(contender) ? contender : undefined;
+  await using host = hosted ? Remote.start<ChatHost>("chat-host") : undefined;
+  const others = host && { broker: site.brokerPid, host: await host.ask("start", hosted!, place) };
   await using chatter = Remote.start<Chatter>("chatter");
   const processes = Object.entries({
     ...others,

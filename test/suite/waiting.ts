@@ -14,6 +14,7 @@ export const WAITING = [
   "e2e/journal",
   "permission-table",
   "late-hosts",
+  "assistant/conversations",
   "stopped-hosts",
   "e2e/leases",
   "jetstream/quorum",

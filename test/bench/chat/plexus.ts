@@ -1,26 +1,10 @@
-import { openModels, tool } from "@plexus/llm";
-import { connect } from "@plexus/mesh";
 import { hostGraph, modelAgent, remoteGraph, sequential } from "@plexus/workflow";
-import { z } from "zod";
 import type { Place } from "../contenders/contender.ts";
-import { QUESTION, TOOL, type Converse, type ModelPlace } from "./conversation.ts";
+import { QUESTION, type Converse, type ModelPlace } from "./conversation.ts";
+import { joinChat } from "./join.ts";
 
-const UNLIMITED = 5_000;
-
-async function join(name: string, { servers, namespace, baseUrl, defaults }: Place & ModelPlace) {
-  const mesh = await connect({ servers, mesh: namespace, name, http: false });
-  const deployment = {
-    model: "m",
-    baseUrl,
-    price: { input: 1, output: 1 },
-    ...(!defaults && { concurrency: UNLIMITED }),
-  };
-  const llm = await openModels({ fleet: mesh, groups: { default: { deployments: [deployment] } } });
-  const look = tool(TOOL.name, {
-    description: TOOL.description,
-    input: z.object({ id: z.string() }),
-    run: () => TOOL.result,
-  });
+async function join(name: string, place: Place & ModelPlace) {
+  const { mesh, llm, look } = await joinChat(name, place);
   const support = modelAgent(llm, "support", { stream: true, tools: [look] });
   return { mesh, graph: sequential({ agents: { support } }).compile() };
 }

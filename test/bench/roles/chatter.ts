@@ -9,6 +9,7 @@ const contenders = {
   floor: () => import("../chat/floor.ts"),
   "ai-sdk": () => import("../chat/ai-sdk.ts"),
   plexus: () => import("../chat/plexus.ts"),
+  assistant: () => import("../chat/assistant.ts"),
 };
 export type ChatContender = keyof typeof contenders;
 

@@ -1,6 +1,7 @@
 import { MeshError, quote, type ConversationEntry, type VisibleEntry } from "@plexus/core";
 import { decodeEvents, readStretch, type Recorded } from "@plexus/workflow";
 import { visible } from "../log/frames.ts";
+import { readState } from "../log/state.ts";
 import { Cursor } from "./cursor.ts";
 import type { ConversationEvent } from "./events.ts";
 import type { Source } from "./source.ts";
@@ -61,6 +62,10 @@ export async function readPage(
     position: String(last ?? 0),
     ...(earlier !== undefined && { earlier: String(earlier) }),
   });
+  if (before !== undefined) {
+    const { deletedAt = 0 } = readState(await store.read(thread));
+    if (upTo <= deletedAt) [upTo, last] = [0, deletedAt];
+  }
   while (upTo > 0) {
     const { snapshot, records } = await readStretch(store, thread, upTo);
     upTo = snapshot?.position ?? 0;

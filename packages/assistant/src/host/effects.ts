@@ -1,7 +1,7 @@
-import { onAbort, type ConversationEntry } from "@plexus/core";
+import { MeshError, onAbort, type ConversationEntry } from "@plexus/core";
 import { encodeOffer, type Succession } from "@plexus/workflow";
 import type { RunningTurn } from "../log/state.ts";
-import { recordOf } from "../log/transcript.ts";
+import { outcomeEffect, recordOf } from "../log/transcript.ts";
 import type { TurnEffects } from "../turn/context.ts";
 import type { OwnedLog } from "./owned-log.ts";
 
@@ -64,6 +64,16 @@ export class Effects implements TurnEffects {
     this.#abort.abort(reason);
   }
 
+  /** Aborts a turn that is to end. A call that a person has approved is carried out first: the user's next message must not undo that. */
+  stopIfDue(): void {
+    const turn = this.#turn;
+    if (turn.ending === undefined) return;
+    const owes = turn.inputs.some(
+      ({ type, id }) => type === "answer" && recordOf(turn, outcomeEffect(id)) === undefined,
+    );
+    if (!owes) this.abort(new MeshError("CANCELED", "The turn was stopped."));
+  }
+
   /** The thread is another process's. While that one can use their results, the effects that have begun go on. */
   lose(reason: Error): void {
     const offering = this.#log.thread.handover?.offering;
@@ -93,6 +103,7 @@ export class Effects implements TurnEffects {
       const recorded = log.add({ ...entry, effect: name });
       await log.stored();
       this.#hasRecorded = true;
+      this.stopIfDue();
       return recorded;
     } catch (error) {
       const { handover } = log.thread;

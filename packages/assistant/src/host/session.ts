@@ -46,9 +46,8 @@ export class Session {
   /** Acts on the entries that have been added: ends the running turn, begins the next one, or gives the thread back. */
   proceed(): void {
     const { turn } = this.log.state;
-    if (turn === undefined || turn.ending) {
-      this.#effects?.abort(new MeshError("CANCELED", "The turn was stopped."));
-    }
+    if (turn === undefined) this.#effects?.abort(new MeshError("CANCELED", "The turn is gone."));
+    else this.#effects?.stopIfDue();
     if (this.#working || this.#closed) return;
     this.#working = true;
     this.#work().catch((error: unknown) => this.#drop(toMeshError(error)));
@@ -117,7 +116,7 @@ export class Session {
       const text = `${MAX_LOST} processes have ended, one after the other, while they executed this turn.`;
       return { error: new MeshError("AGENT_LOST", text, { retryable: false }) };
     }
-    if (turn.ending) effects.abort(new MeshError("CANCELED", "The turn was stopped."));
+    effects.stopIfDue();
     const beginDraft = () => broadcast.beginDraft();
     const outcome = await this.#runTurn({ thread: this.#thread, state, turn, effects, beginDraft });
     // The other calls of a step go on if one of them could not begin.

@@ -46,6 +46,8 @@ export interface ConversationState {
   messages: PromptMessage[];
   summary?: Pick<Summary, "text" | "decisions">;
   lastTurn?: string;
+  /** The position of the last deletion. No reader gets what lies before it. */
+  deletedAt?: number;
   turn?: RunningTurn;
   waiting: Input[];
   questions: OpenQuestion[];
@@ -126,7 +128,7 @@ export function apply(
       delete state.turn;
       delete state.summary;
       delete state.lastTurn;
-      Object.assign(state, emptyState());
+      Object.assign(state, emptyState(), { deletedAt: position });
       receive(state, entry.id, [before]);
       return;
     default:
