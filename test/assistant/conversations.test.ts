@@ -1,4 +1,4 @@
-import { assistant, conversation } from "@plexus/assistant";
+import { assistant, conversation, listConversations } from "@plexus/assistant";
 import { tool } from "@plexus/llm";
 import { describe, expect, it } from "vitest";
 import { z } from "zod";
@@ -170,6 +170,28 @@ describe("a conversation", () => {
     );
     expect(said.map(({ length }) => length)).toEqual([10, 15, 15]);
     expect(said.flat()).toEqual(upTo(40).map((n) => `message ${n}`));
+  });
+
+  it("is listed for its owner alone, the last used first, in pages", async () => {
+    const { mesh } = await rig.host(assistant("support"));
+    const of = (id: string, user = "ü/1") => conversation(mesh, "support", id, { user });
+    const list = (options = {}) => listConversations(mesh, "support", { user: "ü/1", ...options });
+    expect(await list()).toEqual({ conversations: [] });
+    const long = "l".repeat(200);
+    await inTurn(["a", "b.c", long, "gone", "a"], (id, at) => of(id).send(`text ${at}`).result);
+    await of("other", "ü").send("not mine").result;
+    await of("gone").delete();
+    await of("never").stop();
+
+    const first = await list({ limit: 2 });
+    const second = await list({ limit: 2, cursor: first.next });
+
+    expect(first.conversations).toMatchObject([
+      { id: "a", title: "text 0", busy: false, questions: 0 },
+      { id: long, title: "text 2" },
+    ]);
+    expect(second).toEqual({ conversations: [expect.objectContaining({ id: "b.c" })] });
+    expect((await listConversations(mesh, "support")).conversations).toEqual([]);
   });
 
   it("is gone when it is deleted, and can begin anew", async () => {

@@ -10,3 +10,5 @@ export type {
 export type { ConversationEvent, EventOf, Retraction, TextPiece } from "./client/events.ts";
 export type { HistoryOptions, HistoryPage } from "./client/history.ts";
 export { TurnStream, type TurnResult } from "./client/turn-stream.ts";
+export { listConversations } from "./client/list.ts";
+export type { ConversationList, ListOptions, ListedConversation } from "./client/list.ts";

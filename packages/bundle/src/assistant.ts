@@ -13,3 +13,5 @@ export type {
   QuestionEntry, RegenerateEntry, ReplyEntry, SteerEntry, ToolResultEntry, TurnCost, TurnEndEntry,
   TurnStartEntry, TurnStatus, WhileBusy,
 } from "@plexus/core";
+export { listConversations } from "@plexus/assistant";
+export type { ConversationList, ListOptions, ListedConversation } from "@plexus/assistant";

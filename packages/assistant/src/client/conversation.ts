@@ -77,14 +77,23 @@ export function conversation(
   id: string,
   owner: ConversationOwner = {},
 ): Conversation {
+  return new Conversation(mesh, nameOf(assistant), { id, ...ownerOf(owner) });
+}
+
+/** The name of an assistant that is given as a value or by its name. */
+export function nameOf(assistant: Assistant | string): string {
+  return typeof assistant === "string" ? assistant : assistant.name;
+}
+
+/** An owner, with the tenant of the running handler if it names none. A misspelled key would put the conversations of many people together. */
+export function ownerOf(owner: ConversationOwner): ConversationOwner {
   const unknown = Object.keys(owner).find((key) => key !== "user" && key !== "tenant");
   if (unknown !== undefined) {
     const text = `The owner of a conversation is { user, tenant }. It has no ${quote(unknown)}.`;
     throw new MeshError("INVALID_INPUT", text);
   }
   const { user, tenant = runningHandler.tenant() } = owner;
-  const name = typeof assistant === "string" ? assistant : assistant.name;
-  return new Conversation(mesh, name, { id, user, tenant });
+  return { user, tenant };
 }
 
 /** One conversation with an assistant, made by {@link conversation}. It holds nothing that needs closing. */

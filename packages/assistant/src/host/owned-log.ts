@@ -1,4 +1,10 @@
-import type { Checkpointer, ConversationEntry, OwnedThread } from "@plexus/core";
+import {
+  conversationAt,
+  conversationGroup,
+  type Checkpointer,
+  type ConversationEntry,
+  type OwnedThread,
+} from "@plexus/core";
 import { RunLog, encodeParts } from "@plexus/workflow";
 import type { Frame } from "../log/frames.ts";
 import { apply, readState, standingOf, type ConversationState } from "../log/state.ts";
@@ -22,6 +28,8 @@ export class OwnedLog implements AsyncDisposable {
     const thread = await store.own(name);
     try {
       const stored = await store.read(name);
+      // Before the first entry, so that no conversation is missing from its owner's list.
+      if (thread.position === 0) await thread.fileUnder?.(conversationGroup(conversationAt(name)));
       const { maxPartBytes } = store;
       const options = { now: Date.now, preface: undefined, stored, maxPartBytes };
       const log = new RunLog(thread, { mode: "async", ...options });

@@ -45,6 +45,8 @@ export interface ConversationState {
   /** What the model reads of the turns that have ended. `summary` stands for all before it. */
   messages: PromptMessage[];
   summary?: Pick<Summary, "text" | "decisions">;
+  /** The beginning of the first message. Absent: there is none, so the conversation does not exist. */
+  title?: string;
   lastTurn?: string;
   /** The position of the last deletion. No reader gets what lies before it. */
   deletedAt?: number;
@@ -57,6 +59,7 @@ export interface ConversationState {
 
 /** How many commands a conversation recognizes when they are repeated. */
 const MAX_RECEIPTS = 1_000;
+const MAX_TITLE = 100;
 
 /** Reads the state behind the last record. Throws `BAD_MESSAGE`. */
 export function readState({ snapshot, records }: StoredThread): ConversationState {
@@ -69,10 +72,11 @@ export function readState({ snapshot, records }: StoredThread): ConversationStat
   return state;
 }
 
-/** How the mesh is to treat the thread: the next owner continues a `busy` one, and the inbox reads a `waiting` one. */
-export function standingOf({ turn, waiting, questions }: ConversationState): ThreadState {
+/** How the mesh is to treat the thread: the next owner continues a `busy` one, the inbox reads a `waiting` one, and lists leave a `canceled` one out. */
+export function standingOf({ title, turn, waiting, questions }: ConversationState): ThreadState {
   if (turn !== undefined || waiting.length > 0) return "busy";
-  return questions.length > 0 ? "waiting" : "over";
+  if (questions.length > 0) return "waiting";
+  return title === undefined ? "canceled" : "over";
 }
 
 /** Tells two messages of one id apart. */
@@ -94,6 +98,7 @@ export function apply(
   switch (entry.type) {
     case "message":
       receive(state, entry.id, [before, digestOf(entry)]);
+      state.title ??= entry.text.trim().slice(0, MAX_TITLE).toWellFormed();
       state.waiting.push(entry);
       if (turn && entry.whileBusy === "replace") turn.ending ??= "replaced";
       return;
@@ -127,6 +132,7 @@ export function apply(
     case "deleted":
       delete state.turn;
       delete state.summary;
+      delete state.title;
       delete state.lastTurn;
       Object.assign(state, emptyState(), { deletedAt: position });
       receive(state, entry.id, [before]);

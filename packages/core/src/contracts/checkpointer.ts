@@ -81,6 +81,8 @@ export interface OwnedThread extends AsyncDisposable {
   append(records: readonly Uint8Array[], state?: ThreadState): Promise<void>;
   /** Stores the state after the record at `position`, in parts of at most `maxPartBytes`. Rejects with `FENCED`, too. */
   snapshot(position: number, parts: readonly Uint8Array[]): Promise<void>;
+  /** @internal Files the thread under a group, whose threads can then be listed without reading the others. Rejects with `FENCED`, too. */
+  fileUnder?(group: string): Promise<void>;
 }
 
 /** The most bytes in a record, or in a part of a snapshot: what a broker takes by default. */

@@ -24,6 +24,11 @@ export function conversationThread({ id, user, tenant }: ConversationAddress): s
   return `${owner("tenant", tenant)}/${owner("user", user)}/${own}`;
 }
 
+/** What the threads of one owner's conversations are filed under. Throws `INVALID_INPUT`. */
+export function conversationGroup(owner: ConversationOwner): string {
+  return conversationThread({ ...owner, id: "-" });
+}
+
 /** The reverse of {@link conversationThread}. */
 export function conversationAt(thread: string): ConversationAddress {
   const [id = "", user, tenant] = thread

@@ -71,6 +71,11 @@ export function offersPlace(thread: string): string {
   return `=o.e.${escapeKey(thread)}`;
 }
 
+/** Where a message without content says that a thread is in a group. Without a thread: a wildcard for all of the group. */
+export function groupPlace(group: string, thread?: string): string {
+  return `=o.l.${escapeKey(group)}.${thread === undefined ? "*" : escapeKey(thread)}`;
+}
+
 /** The executor that a message of the thread's records names: none once the thread is at rest. */
 export function executorOf(
   { state, end }: ThreadMessage,

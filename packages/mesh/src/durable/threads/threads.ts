@@ -18,7 +18,13 @@ import { newest } from "../../transport/jetstream/newest-messages.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { readPart } from "../../data/partitions/parted-record.ts";
 import { readStored, type SnapshotMeta } from "./reader.ts";
-import { maxPartBytes, readThreadMessage, recordsPlace, snapshotsPlace } from "./record.ts";
+import {
+  groupPlace,
+  maxPartBytes,
+  readThreadMessage,
+  recordsPlace,
+  snapshotsPlace,
+} from "./record.ts";
 import { readUnderWay } from "./under-way.ts";
 import type { LastMessages } from "./writer.ts";
 import type { SubjectSource } from "../../transport/jetstream/subject-source.ts";
@@ -148,7 +154,21 @@ export class ThreadStore implements Checkpointer {
       if (token === "=e" || token === "=o") continue;
       if (kind === undefined || !tokens.has(token)) tokens.set(token, subject);
     }
-    const all = [...tokens.values()];
+    yield* this.#summariesAt([...tokens.values()]);
+  }
+
+  /** @internal How the threads stand that are filed under a group, in no particular order. */
+  async ofGroup(group: string): Promise<ThreadSummary[]> {
+    const { js, store, runtime } = this.#services;
+    await this.#open();
+    const filter = `${runtime.subjects.logOf(this.#contract.name).slice(0, -1)}${groupPlace(group)}`;
+    const filed = await this.#ask(() => js.subjects(store.journal, filter));
+    const records = filed.map((subject) => subject.replace(/=o\.l\.[^.]+\./, ""));
+    return (await Array.fromAsync(this.#summariesAt(records))).flat();
+  }
+
+  async *#summariesAt(all: readonly string[]): AsyncGenerator<ThreadSummary[]> {
+    const { js, store } = this.#services;
     const lastFrom = async (from: number): Promise<StoredMessage[]> =>
       from < all.length
         ? this.#ask(() => js.lastOf(store.journal, all.slice(from, from + SUBJECTS)))

@@ -1,4 +1,10 @@
-import { MeshError, type OwnedThread, type RepeatCause, type ThreadState } from "@plexus/core";
+import {
+  MeshError,
+  encodePayload,
+  type OwnedThread,
+  type RepeatCause,
+  type ThreadState,
+} from "@plexus/core";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { lastComplete, writeParts } from "../../data/partitions/parted-record.ts";
 import type { HostedPartition } from "../../data/partitions/hosted-partition.ts";
@@ -6,6 +12,7 @@ import { isMoved } from "../../data/partitions/partition-log.ts";
 import {
   encodeThreadMessage,
   executorOf,
+  groupPlace,
   groupRecords,
   maxPartBytes,
   positionOf,
@@ -109,6 +116,15 @@ export class ThreadWriter implements OwnedThread, Tenant {
         if (!isMoved(error) || !this.handover.guest) throw error;
       }),
     );
+  }
+
+  fileUnder(group: string): Promise<void> {
+    return this.#begin(async () => {
+      const { last } = this;
+      const place = groupPlace(group, this.thread);
+      await this.#write(() => this.#home.journal.write(place, encodePayload(null)));
+      this.last = last; // its records are as they were
+    });
   }
 
   /** It is another process's, or forgotten. */

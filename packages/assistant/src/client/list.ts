@@ -1,0 +1,96 @@
+import {
+  MeshError,
+  assistantContract,
+  conversationAt,
+  conversationGroup,
+  quote,
+  type ConversationOwner,
+} from "@plexus/core";
+import type { Mesh } from "@plexus/mesh";
+import type { Assistant } from "../assistant.ts";
+import { readState } from "../log/state.ts";
+import { nameOf, ownerOf } from "./conversation.ts";
+
+/** Whose conversations are listed, and which page of them. */
+export interface ListOptions extends ConversationOwner {
+  /** Default 20, at most 100. */
+  readonly limit?: number | undefined;
+  /** The `next` of the page before. */
+  readonly cursor?: string | undefined;
+}
+
+/** A conversation in a list. */
+export interface ListedConversation {
+  readonly id: string;
+  /** The first 100 characters of its first message. */
+  readonly title: string;
+  /** When something last happened in it, in milliseconds since the epoch. */
+  readonly updatedAt: number;
+  /** A turn runs, or a message waits. */
+  readonly busy: boolean;
+  /** How many calls wait for approval. */
+  readonly questions: number;
+}
+
+/** A page of conversations, the most recently used first. */
+export interface ConversationList {
+  readonly conversations: readonly ListedConversation[];
+  /** Give it as `cursor` to get the next page. Absent: there is none. */
+  readonly next?: string;
+}
+
+interface Place {
+  readonly at: number;
+  readonly thread: string;
+}
+
+const [LIMIT, MAX_LIMIT] = [20, 100];
+
+/**
+ * Lists the conversations that one user has with an assistant, or those without an owner. It needs no host, and does not read the
+ * conversations of other owners. Rejects with `INVALID_INPUT`.
+ *
+ * @example
+ * ```ts
+ * import { connect } from "plexus";
+ * import { listConversations } from "plexus/assistant";
+ *
+ * await using mesh = await connect();
+ * const { conversations } = await listConversations(mesh, "support", { user: "customer-17" });
+ * ```
+ */
+export async function listConversations(
+  mesh: Mesh,
+  assistant: Assistant | string,
+  { limit = LIMIT, cursor, ...owner }: ListOptions = {},
+): Promise<ConversationList> {
+  if (!Number.isInteger(limit) || limit < 1 || limit > MAX_LIMIT) {
+    const text = `limit is a whole number from 1 to ${MAX_LIMIT}, not ${quote(limit)}.`;
+    throw new MeshError("INVALID_INPUT", text);
+  }
+  const last = cursor === undefined ? undefined : placeOf(cursor);
+  const store = mesh.threads(assistantContract(nameOf(assistant)));
+  const left = (await store.ofGroup(conversationGroup(ownerOf(owner))))
+    .filter((one) => one.state !== "canceled" && (!last || newestFirst(last, one) < 0))
+    .toSorted(newestFirst);
+  const page = left.slice(0, limit);
+  const conversations = await Promise.all(
+    page.map(async ({ thread, at, state }) => {
+      const { title = "", questions } = readState(await store.read(thread));
+      const { id } = conversationAt(thread);
+      return { id, title, updatedAt: at, busy: state === "busy", questions: questions.length };
+    }),
+  );
+  const end = left.length > limit ? page.at(-1) : undefined;
+  return { conversations, ...(end && { next: `${end.at}:${end.thread}` }) };
+}
+
+function newestFirst(a: Place, b: Place): number {
+  return b.at - a.at || Number(a.thread > b.thread) - Number(a.thread < b.thread);
+}
+
+function placeOf(cursor: string): Place {
+  const [, at, thread] = /^([\d.]+):(.+)$/s.exec(cursor) ?? [];
+  if (thread !== undefined) return { at: Number(at), thread };
+  throw new MeshError("INVALID_INPUT", `${quote(cursor)} is not the next of a list.`);
+}
