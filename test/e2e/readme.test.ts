@@ -2,7 +2,9 @@ import { execFile } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { spawnNode, startBroker } from "@plexus/testing";
+import { conversation } from "@plexus/assistant";
+import { connect } from "@plexus/mesh";
+import { spawnNode, startBroker, startModelServer } from "@plexus/testing";
 import { afterAll, beforeAll, expect, it } from "vitest";
 
 const root = join(import.meta.dirname, "..", "..");
@@ -58,6 +60,24 @@ it("the README's example runs", async () => {
   await client.waitForLine(/^300$/);
   await client.waitForLine(/^settled 1999 cents$/);
   expect((await client.exited).code).toBe(0);
+});
+
+it("the README's assistant has at most 15 lines, and refunds once a person has allowed it", async () => {
+  const program = join(folder, "support.ts");
+  expect(readFileSync(program, "utf8").trimEnd().split("\n").length).toBeLessThanOrEqual(15);
+  await using broker = await startBroker();
+  await using provider = await startModelServer();
+  provider.next({ kind: "reply", toolCalls: [{ name: "refund", input: { order: "A7" } }] });
+  const model = { PLEXUS_LLM_BASE_URL: provider.url, PLEXUS_LLM_MODEL: "stub" };
+  await using _host = spawnNode(program, { env: { PLEXUS_SERVERS: broker.url, ...model } });
+  await using mesh = await connect({ servers: broker.url, http: false });
+  await mesh.agents.waitFor("assistant-support");
+  const chat = conversation(mesh, "support", "c");
+
+  const { questions } = await chat.send("Refund A7.").result;
+  await chat.answer(questions[0]!.id, true).result;
+
+  expect(provider.calls.at(-1)!.messages.at(-1)!.text).toContain("Order A7 is refunded.");
 });
 
 it("the example of the first steps runs as it says", async () => {
