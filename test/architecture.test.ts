@@ -233,7 +233,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     "data/leases": ["data/state", ...MESH_BASE],
     replication: [".", "transport/connection", "base"],
     "trust/tokens": ["data/state"],
-    "durable/questions": [".", "durable/threads", "data/state", ...MESH_BASE],
+    "durable/questions": [".", "durable/threads", "data/partitions", "data/state", ...MESH_BASE],
     "data/state": MESH_BASE,
     "data/blobs": MESH_BASE,
     "runtime/membership": ["runtime/halts", ...MESH_BASE],

@@ -314,6 +314,7 @@ export { continuedSummary } from "./loop/shortener.ts";
 export type { PromptMessage } from "./loop/message.ts";
 export type { AnsweredCall, LoopTool } from "./loop/tool-call.ts";
 export { callTool, type ToolLimits } from "./loop/tool-call.ts";
+export { isAssistantContract } from "./conversations/contract.ts";
 export { conversationAt, conversationGroup, conversationThread } from "./conversations/address.ts";
 export type { ConversationAddress, ConversationOwner } from "./conversations/address.ts";
 export { ASSISTANT_PREFIX, assistantContract, assistantOf } from "./conversations/contract.ts";

@@ -1,6 +1,7 @@
-// What the inbox of a mesh needs of workflows. Not public.
+// What the inbox of a mesh needs of workflows and conversations. Not public.
 export { graphContract, graphOf } from "./remote/graph-contract.ts";
 export type { GraphMesh } from "./remote/graph-port.ts";
 export { isAbandoned, taskOf, taskThread } from "./remote/task-thread.ts";
 export { ThreadClient, boundsOf } from "./remote/thread-client.ts";
-export { readQuestions, type RunQuestion } from "./report/questions.ts";
+export { readConversationQuestions } from "./report/conversation-questions.ts";
+export { readQuestions, type ThreadQuestion } from "./report/questions.ts";

@@ -33,6 +33,8 @@ const INPUTS = {
     approved: z.boolean(),
     reason: z.string().optional(),
     by: z.string().optional(),
+    via: z.string().optional(),
+    ended: z.enum(["expired", "withdrawn"]).optional(),
     asUser: z.boolean().optional(),
   }),
   stop: z.object({ turn: z.string().optional() }),
@@ -72,7 +74,15 @@ export function decisions(assistant: Assistant): { readonly [K in Change]: Decid
         log.add({ type: "regenerate", id, ...request() });
       }),
     answer(log, input, command) {
-      const { question: id, approved, reason, by, asUser } = parse(INPUTS.answer, input);
+      const {
+        question: id,
+        approved,
+        reason,
+        by,
+        via,
+        ended,
+        asUser,
+      } = parse(INPUTS.answer, input);
       const receipt = log.state.receipts.get(id);
       if (receipt?.[1] === command) return { after: receipt[0], repeated: true };
       const question = log.state.questions.find((one) => one.id === id);
@@ -93,6 +103,8 @@ export function decisions(assistant: Assistant): { readonly [K in Change]: Decid
         approved,
         ...(reason && { reason }),
         ...(by && { by }),
+        ...(via && { via }),
+        ...(ended && { ended }),
       });
       return { after, repeated: false };
     },

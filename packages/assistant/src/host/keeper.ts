@@ -41,10 +41,13 @@ export class ConversationKeeper implements ThreadKeeper {
         // A saturated process lets new turns wait.
         if (name === "send" && !this.#sessions.has(call.thread)) await call.admit?.(call.signal);
         return this.#within(call.thread, async ({ log }) => {
-          const output = decide(log, input, call.id);
-          await Promise.resolve(); // the entry shares its write with the start of its turn
-          await log.stored();
-          return output;
+          try {
+            return decide(log, input, call.id);
+          } finally {
+            // A refusal, too, counts only once the entries that it follows from are stored.
+            await Promise.resolve(); // the entry shares its write with the start of its turn
+            await log.stored();
+          }
         });
       },
     ]);

@@ -42,6 +42,6 @@ const HIDDEN = new Set(["note", "stop", "takeover"]);
 export function visible(recorded: Recorded<ConversationEntry>): Recorded<VisibleEntry>[] {
   if (HIDDEN.has(recorded.event.type)) return [];
   const event: Record<string, unknown> = { ...recorded.event };
-  for (const field of ["effect", "request", "summary", "command"]) delete event[field];
+  for (const field of ["effect", "request", "summary", "command", "via"]) delete event[field];
   return [{ ...recorded, event: event as unknown as VisibleEntry }];
 }

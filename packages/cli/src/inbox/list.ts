@@ -82,6 +82,8 @@ export function showCommand(): Command {
         } = question;
         const facts = {
           from,
+          conversation: question.conversation,
+          user: question.user,
           thread,
           task,
           asked: ago(askedAt),
@@ -95,8 +97,9 @@ export function showCommand(): Command {
           answer: toLine(answer),
         };
         print(`${harmless(toText(value))}\n`);
+        const width = question.conversation === undefined ? 10 : 12;
         for (const [name, fact] of Object.entries(facts))
-          if (fact) print(`${paint("dim", name.padEnd(10))} ${oneLine(String(fact))}`);
+          if (fact) print(`${paint("dim", name.padEnd(width))} ${oneLine(String(fact))}`);
       }),
     );
 }

@@ -37,6 +37,9 @@ export function QuestionCard({ question, onAnswered }: Props) {
     from,
     graph,
     thread,
+    conversation,
+    user,
+    tenant,
     state,
     askedAt,
     expiresAt,
@@ -70,6 +73,9 @@ export function QuestionCard({ question, onAnswered }: Props) {
         <p class="muted">
           Asked <Time at={askedAt} /> by{" "}
           {graph ? <a href={href(["runs", graph, thread!])}>{from}</a> : from}
+          {conversation && ` · conversation ${conversation}`}
+          {user && ` · customer ${user}`}
+          {conversation && tenant && ` · tenant ${tenant}`}
           {to.length > 0 && ` · for ${to.join(", ")}`}
           {reminders > 0 && ` · reminded ${reminders}×`}
           {expiresAt && (
@@ -86,7 +92,9 @@ export function QuestionCard({ question, onAnswered }: Props) {
           )}
         </p>
       </div>
-      {details !== text && <Readable value={details} label="Question" />}
+      {details !== text && !(tool && details === undefined) && (
+        <Readable value={details} label="Question" />
+      )}
 
       {open ? (
         <Answering question={question} onAnswered={onAnswered} />

@@ -7,13 +7,15 @@ export const ASSISTANT_PREFIX = "assistant-";
 
 const command = (description: string) => ({ description, input: z.unknown(), output: z.unknown() });
 
+const made = new WeakSet<Entity>();
+
 /** The entity whose keys are the conversations of an assistant. Callers need only the name. */
 export function assistantContract(
   name: string,
   options: { readonly description?: string; readonly lease?: Duration } = {},
 ): Entity {
   const { description = `Assistant ${name}`, lease = "5s" } = options;
-  return entity(ASSISTANT_PREFIX + name, {
+  const contract = entity(ASSISTANT_PREFIX + name, {
     description,
     lease,
     state: z.null(),
@@ -29,6 +31,13 @@ export function assistantContract(
       draft: command("Tells the text that the model is writing"),
     },
   });
+  made.add(contract);
+  return contract;
+}
+
+/** False for a program's own entity, even if it is named like an assistant's. */
+export function isAssistantContract(contract: Entity): boolean {
+  return made.has(contract);
 }
 
 /** The assistant of a contract made by {@link assistantContract}; undefined for any other contract's name. */

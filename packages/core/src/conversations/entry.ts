@@ -107,6 +107,10 @@ export interface AnswerEntry extends Requested {
   readonly approved: boolean;
   readonly reason?: string;
   readonly by?: string;
+  /** No person has decided: the question's time was over, or staff have withdrawn it. */
+  readonly ended?: "expired" | "withdrawn";
+  /** @internal The program that has passed it on to the inbox. */
+  readonly via?: string;
   /** @internal The id of the command that has brought it. */
   readonly command: string;
 }

@@ -8,21 +8,22 @@ import type { ThreadReader } from "../storage/thread.ts";
 import { sourcelessReader } from "./sourceless.ts";
 
 /** A question of a thread, and what has become of it. */
-export interface RunQuestion {
+export interface ThreadQuestion {
   readonly key: string;
-  readonly run: string;
   readonly tenant: string | undefined;
-  readonly node: string;
-  readonly interrupt: string;
+  /** A conversation has none of these three. */
+  readonly run?: string;
+  readonly node?: string;
+  readonly interrupt?: string;
   readonly value: unknown;
   readonly schema: unknown;
   readonly askedAt: number;
-  readonly until: number | undefined;
+  readonly until?: number | undefined;
   /** Of the record that has opened it last. */
   readonly position: number;
   /** Why the last answer was not taken, and that answer's ticket. */
-  readonly problem: string | undefined;
-  readonly refused: string | undefined;
+  readonly problem?: string | undefined;
+  readonly refused?: string | undefined;
   closed?: Answerer & {
     readonly state: "answered" | "expired" | "withdrawn";
     readonly at: number;
@@ -41,7 +42,7 @@ export async function readQuestions(
   store: Checkpointer,
   thread: string,
   whole: boolean,
-): Promise<RunQuestion[]> {
+): Promise<ThreadQuestion[]> {
   const stored = await store.read(thread, { whole });
   const found = new QuestionReader(stored).all;
   const begin = stored.snapshot?.position ?? 0;
@@ -52,8 +53,8 @@ export async function readQuestions(
 
 class QuestionReader {
   readonly #reader: ThreadReader;
-  readonly #byKey = new Map<string, RunQuestion>();
-  readonly #open = new Map<string, RunQuestion>();
+  readonly #byKey = new Map<string, ThreadQuestion>();
+  readonly #open = new Map<string, ThreadQuestion>();
 
   constructor(stored: StoredThread) {
     this.#reader = sourcelessReader(stored);
@@ -62,7 +63,7 @@ class QuestionReader {
     this.#sweep();
   }
 
-  get all(): RunQuestion[] {
+  get all(): ThreadQuestion[] {
     return [...this.#byKey.values()];
   }
 
@@ -100,7 +101,7 @@ class QuestionReader {
     this.#open.set(interrupt, question);
   }
 
-  #close(interrupt: string, closed: NonNullable<RunQuestion["closed"]>): void {
+  #close(interrupt: string, closed: NonNullable<ThreadQuestion["closed"]>): void {
     const question = this.#open.get(interrupt);
     if (question) question.closed = closed;
     this.#open.delete(interrupt);

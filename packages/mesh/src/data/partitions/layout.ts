@@ -1,4 +1,4 @@
-import { MeshError, isIsolated, type Entity } from "@plexus/core";
+import { MeshError, isAssistantContract, isIsolated, type Entity } from "@plexus/core";
 import { sharedHistory } from "../../transport/stores/entity-store.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 
@@ -6,9 +6,16 @@ import type { Runtime } from "../../runtime/runtime.ts";
  * What the first host of an entity records for all later ones. Isolation is a part of the number of partitions, since versions that
  * know nothing of it compare only that: they refuse to host the entity, rather than begin with an empty journal.
  */
-export function layoutOf({ isolated }: Runtime, { name, partitions }: Entity): Uint8Array {
+export function layoutOf({ isolated }: Runtime, contract: Entity): Uint8Array {
+  const { name, partitions } = contract;
   const told = isIsolated(isolated, name) ? `${partitions} isolated` : partitions;
-  return Buffer.from(JSON.stringify({ partitions: told }));
+  const assistant = isAssistantContract(contract) || undefined;
+  return Buffer.from(JSON.stringify({ partitions: told, assistant }));
+}
+
+/** Whether the keys of a recorded layout are conversations. The name does not tell: any entity's may begin with `assistant-`. */
+export function isOfAssistant(layout: Uint8Array): boolean {
+  return (JSON.parse(Buffer.from(layout).toString()) as { assistant?: unknown }).assistant === true;
 }
 
 /** The number of partitions in a recorded layout. Throws `INVALID_CONTRACT` if this process would look in the wrong journal. */

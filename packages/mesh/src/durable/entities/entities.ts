@@ -14,7 +14,7 @@ import { demandPublishing } from "../../transport/connection/rehearsal.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { layoutKey } from "../../data/partitions/shard-record.ts";
 import { listShards, type ShardInfo } from "../../data/partitions/shards.ts";
-import { layoutOf, partitionsIn } from "../../data/partitions/layout.ts";
+import { isOfAssistant, layoutOf, partitionsIn } from "../../data/partitions/layout.ts";
 import { ownerOf, runtimeOf } from "../../runtime/isolation.ts";
 
 const UNUSED = "none"; // key
@@ -149,6 +149,10 @@ export class Entities {
     } catch (error) {
       if (!isMeshError(error, "CONFLICT")) throw error;
       const found = await this.#leases.read(key);
+      if (found && isOfAssistant(found.value) !== isOfAssistant(layout)) {
+        const text = `An assistant and an entity cannot share the name ${name}, which this mesh has already. Rename the new one.`;
+        throw new MeshError("INVALID_CONTRACT", text, { cause: error });
+      }
       const number = found && partitionsIn(this.#runtime, name, found.value);
       if (number === partitions) return;
       throw new MeshError(

@@ -22,7 +22,7 @@ const MAX_OFFERS = 10;
 
 /**
  * Ends a question, or rejects with `CONFLICT` if another process was first. One write decides: that of the note for a program's
- * question, that of the thread's owner for a workflow's.
+ * question, that of the thread's owner for a workflow's or a conversation's.
  */
 export async function close(
   reader: QuestionReader,
@@ -37,7 +37,7 @@ export async function close(
   const problem = given.answer === undefined ? undefined : problemOf(schema, ending.answer);
   if (problem !== undefined) throw notTaken(problem);
   if (sources.run) {
-    return given.answer === undefined
+    return given.answer === undefined && sources.run.asker.kind === "graph"
       ? cancelRun(reader, sources, ending)
       : answerRun(reader, sources, ending, conditions.signal);
   }
@@ -57,11 +57,10 @@ async function answerRun(
 ): Promise<Question> {
   const { answer, by, via, state } = ending;
   const ticket = randomUUID();
-  const answerer = { by, via, ticket, ...(state === "expired" && { expired: true }) };
   let run = sources.run!;
   for (let offers = 0; offers < MAX_OFFERS; offers++) {
     const { id, position } = run;
-    const failure = await reader.runs.offer(run, answer, answerer, signal);
+    const failure = await reader.runs.offer(run, { ...ending, ticket }, signal);
     run = (await reader.runs.find(run, id)) ?? run;
     const { closed, refused = ticket } = run;
     if (closed) {
@@ -84,7 +83,7 @@ async function answerRun(
     if (isMeshError(failure, "NO_AGENT")) {
       throw new MeshError(
         "NO_AGENT",
-        `No process hosts graph ${run.graph}, so question ${id} stays open. Start one, and answer again.`,
+        `No process hosts ${run.asker.kind} ${run.asker.name}, so question ${id} stays open. Start one, and answer again.`,
       );
     }
     if (failure) throw failure;

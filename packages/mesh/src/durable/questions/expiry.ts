@@ -1,6 +1,7 @@
 import { isMeshError, toMs } from "@plexus/core";
 import { dropOldest } from "../../base/drop-oldest.ts";
 import type { Session } from "../../session.ts";
+import type { Asker } from "./askers.ts";
 import { close } from "./closing.ts";
 import type { QuestionReader } from "./reader.ts";
 import { isUnderWay, markOf, type Thread } from "./runs.ts";
@@ -55,12 +56,12 @@ export class Expiry {
     );
     if (overdue.length === 0 && rules.every(({ expires }) => expires === undefined)) return expired;
     const marks = new Set(overdue.map(({ id }) => markOf(id)));
-    const unreached = new Set<string>();
+    const unreached = new Set<Asker>();
     let failure: Error | undefined;
     for (const thread of await this.#reader.threads({})) {
       signal?.throwIfAborted();
-      if (!isUnderWay(thread) || thread.lacks || unreached.has(thread.graph)) continue;
-      const { expires } = ruleFor(rules, thread.graph) ?? {};
+      if (!isUnderWay(thread) || thread.lacks || unreached.has(thread.asker)) continue;
+      const { expires } = ruleFor(rules, thread.asker.name) ?? {};
       const isDue =
         expires !== undefined && (this.#oldest.get(thread) ?? 0) + toMs(expires) <= Date.now();
       if (!isDue && !marks.has(thread.mark)) continue;
@@ -71,7 +72,7 @@ export class Expiry {
       } catch (error) {
         failure ??= error as Error;
         if (isMeshError(error) && (error.retryable || error.code === "UNAUTHORIZED"))
-          unreached.add(thread.graph);
+          unreached.add(thread.asker);
       }
     }
     if (failure) throw failure;

@@ -168,9 +168,9 @@ export class QuestionInbox {
     });
   }
 
-  /** Undefined: this process may read the questions of programs, or those of some graph. */
+  /** Undefined: this process may read the questions of programs, or those of some graph or assistant. */
   async #denial(): Promise<MeshError | undefined> {
-    const { notes, runs, hasNotes } = this.reader;
+    const { notes, askers, hasNotes } = this.reader;
     const refusal: unknown = hasNotes
       ? await notes.refresh().catch((error: unknown) => error)
       : new MeshError(
@@ -178,9 +178,9 @@ export class QuestionInbox {
           'This role may read no questions. It needs operates: ["questions"], or a graph in runs.',
         );
     if (!isMeshError(refusal, "UNAUTHORIZED")) return undefined;
-    for (const graph of await runs.graphs().catch(() => [])) {
+    for (const asker of await askers.all().catch(() => [])) {
       const unread = new Set<string>();
-      await this.reader.threads({ graph, thread: "any" }, unread);
+      await this.reader.threadsOf(asker, unread, "any");
       if (unread.size === 0) return undefined;
     }
     return refusal;

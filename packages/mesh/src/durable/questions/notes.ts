@@ -8,7 +8,7 @@ import {
   overloaded,
   sleep,
 } from "@plexus/core";
-import type { RunQuestion } from "@plexus/workflow/questions";
+import type { ThreadQuestion } from "@plexus/workflow/questions";
 import type { StoredBucket } from "../../data/state/bucket.ts";
 import type { Question, QuestionRule } from "./question.ts";
 
@@ -27,7 +27,7 @@ export interface Note {
   readonly reminders?: number;
   readonly expiry?: { readonly at: number; readonly otherwise?: unknown } | undefined;
   readonly problem?: string | undefined;
-  readonly closed?: RunQuestion["closed"];
+  readonly closed?: ThreadQuestion["closed"];
 }
 
 const DAY_MS = 86_400_000;

@@ -4,9 +4,9 @@ import type { z } from "zod";
 /** Something that waits, or has waited, for a person. Plain JSON; times are milliseconds since the epoch. */
 export interface Question {
   readonly id: string;
-  /** A `tool` waits for its approval, in a workflow or outside. */
+  /** A `tool` waits for its approval, in a workflow, a conversation or a program. */
   readonly kind: "workflow" | "tool" | "program";
-  /** The graph, or the program that asks. Rules go by it. */
+  /** The graph, assistant or program that asks. Rules go by it. */
   readonly from: string;
   /** On whose behalf it is asked. A gateway shows it only to the callers of this tenant. */
   readonly tenant?: string;
@@ -16,7 +16,7 @@ export interface Question {
   readonly value: unknown;
   /** JSON Schema of the answer; `{}`: anything. */
   readonly schema: unknown;
-  /** `withdrawn`: its run, task or program needs the answer no more. */
+  /** `withdrawn`: its run, task, conversation or program needs the answer no more. */
   readonly state: "open" | "answered" | "expired" | "withdrawn";
   readonly askedAt: number;
   /** Who is to answer; empty: any person. */
@@ -40,6 +40,11 @@ export interface Question {
   readonly run?: string;
   readonly node?: string;
   readonly interrupt?: string;
+  /** Of a conversation's question, which has no `graph` and no `thread`. */
+  readonly assistant?: string;
+  readonly conversation?: string;
+  /** To whom the conversation belongs. */
+  readonly user?: string;
   /** The task, or the call, that waits. */
   readonly task?: string;
   readonly trace?: string;
@@ -119,11 +124,11 @@ export interface QuestionList {
 
 /** What becomes of questions that stay open. Times count from when each was asked. */
 export interface QuestionRule {
-  /** A graph or program; `"*"`: all that have no rule of their own. */
+  /** A graph, assistant or program; `"*"`: all that have no rule of their own. */
   readonly from: string;
   /** Reminds each time that so much time has passed. */
   readonly remind?: Duration | undefined;
   readonly expires?: Duration | undefined;
-  /** The answer then. Without one, a run is canceled and a program gets `TIMEOUT`. */
+  /** The answer then. Without one, a run is canceled, an assistant's call is refused, and a program gets `TIMEOUT`. */
   readonly otherwise?: unknown;
 }

@@ -1,6 +1,7 @@
 import { DEFAULT_TENANT, MeshError, allowedUntil, isMeshError, quote } from "@plexus/core";
-import { graphContract, taskThread, type GraphMesh } from "@plexus/workflow/questions";
+import { taskThread, type GraphMesh } from "@plexus/workflow/questions";
 import type { Session } from "../../session.ts";
+import { Askers, type Asker } from "./askers.ts";
 import { invalid, obstacle } from "./checks.ts";
 import { Notes, type Note } from "./notes.ts";
 import type { Question, QuestionFilter, QuestionList } from "./question.ts";
@@ -23,9 +24,10 @@ const LOCAL_FAULTS = [
   "LIMIT_EXCEEDED",
 ] as const;
 
-/** Finds the questions of workflows and programs. */
+/** Finds the questions of workflows, conversations and programs. */
 export class QuestionReader {
   readonly notes: Notes;
+  readonly askers: Askers;
   readonly runs: Runs;
   readonly #session: Session;
   readonly #tenants: TaskTenants;
@@ -34,6 +36,7 @@ export class QuestionReader {
     this.#session = session;
     this.notes = new Notes(session.buckets.own(BUCKET, {}));
     this.#tenants = new TaskTenants(session);
+    this.askers = new Askers(session);
     this.runs = new Runs(session, mesh, this.#tenants);
   }
 
@@ -116,7 +119,7 @@ export class QuestionReader {
         threads.slice(at, at + size).map(async (thread) => {
           const runs = await this.runs
             .recall(thread, state !== "open")
-            .catch(passOver(unread, thread.graph));
+            .catch(passOver(unread, thread.asker.name));
           for (const run of runs)
             consider(run.id, run.askedAt, this.sources(run.id, run), thread.at);
         }),
@@ -131,23 +134,34 @@ export class QuestionReader {
     };
   }
 
-  /** Of the graphs that this process may read. */
+  /** Of the graphs and assistants that this process may read. */
   async threads(
     { graph, from, thread, task }: QuestionFilter,
     unread = new Set<string>(),
     onPreview?: () => void,
   ): Promise<Thread[]> {
-    const graphs = await this.runs.graphs().catch(passOver(unread, "workflows"));
+    const askers = await this.askers.all().catch(passOver(unread, "workflows"));
     const only = thread ?? (task && taskThread(task));
-    const lists = graphs
-      .filter((name) => isAmong(name, graph) && isAmong(name, from))
-      .map(async (name) => {
-        if (this.#mayRead(`agent:${graphContract(name).name}`))
-          return this.runs.threads(name, only, onPreview).catch(passOver(unread, name));
-        unread.add(`The questions of ${name} need runs: [${name}] in this role.`);
-        return [];
-      });
+    const lists = askers
+      .filter(({ kind }) => kind === "graph" || (graph ?? only) === undefined)
+      .filter(({ name }) => isAmong(name, graph) && isAmong(name, from))
+      .map((asker) => this.threadsOf(asker, unread, only, onPreview));
     return ([] as Thread[]).concat(...(await Promise.all(lists))); // flat() is slow for so many
+  }
+
+  /** If it gives none as they cannot be read, it says why in `unread`. */
+  async threadsOf(
+    asker: Asker,
+    unread: Set<string>,
+    only?: string,
+    onPreview?: () => void,
+  ): Promise<Thread[]> {
+    const { kind, name, contract } = asker;
+    if (this.#mayRead(`agent:${contract.name}`))
+      return this.runs.threads(asker, only, onPreview).catch(passOver(unread, name));
+    const entry = kind === "graph" ? name : `{ assistant: "${name}" }`;
+    unread.add(`The questions of ${name} need runs: [${entry}] in this role.`);
+    return [];
   }
 
   #promising(threads: readonly Thread[], state: string, recent: number): Thread[] {

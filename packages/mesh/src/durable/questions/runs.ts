@@ -1,39 +1,41 @@
 import { hash, randomUUID } from "node:crypto";
-import { isMeshError, toMeshError, type Entity } from "@plexus/core";
+import { approvalIn, isMeshError, toMeshError } from "@plexus/core";
 import {
   ThreadClient,
   boundsOf,
-  graphContract,
-  graphOf,
   isAbandoned,
+  readConversationQuestions,
   readQuestions,
   taskOf,
   type GraphMesh,
-  type RunQuestion,
+  type ThreadQuestion,
 } from "@plexus/workflow/questions";
 import { nowMs } from "../../base/clock.ts";
 import type { Session } from "../../session.ts";
 import { ThreadStore, type ThreadSummary } from "../threads/threads.ts";
+import type { Asker } from "./askers.ts";
 import type { TaskTenants } from "./task-tenants.ts";
 
-/** A question of a workflow, and where it stands. */
-export interface Located extends RunQuestion {
+/** A question of a workflow or a conversation, and where it stands. */
+export interface Located extends ThreadQuestion {
   readonly id: string;
-  readonly graph: string;
+  readonly asker: Asker;
   readonly thread: string;
 }
 
 /** A thread as it stands. A record replaces it. */
 export interface Thread extends ThreadSummary {
-  readonly graph: string;
+  readonly asker: Asker;
   /** The ids of its questions begin with it. */
   readonly mark: string;
   /** It has no open question, or has never had any. */
   lacks?: "open" | "any";
 }
 
-interface Graph {
-  readonly contract: Entity;
+/** How the inbox wants a question to end. Its `ticket` tells it from an equal one. */
+type Offer = Omit<NonNullable<ThreadQuestion["closed"]>, "at"> & { readonly ticket: string };
+
+interface Stored {
   readonly store: ThreadStore;
   threads: Map<string, Thread>;
   sequence?: number;
@@ -48,6 +50,10 @@ const MAX_CACHED = 2_000;
 /** For the node to refuse an answer, and for a thread to get an owner. */
 const VERDICT_MS = 1_500;
 const OWNER_MS = 20_000;
+const UNANSWERED = {
+  expired: "Nobody has answered in time.",
+  withdrawn: "Staff have withdrawn the question.",
+};
 
 export const markOf = (id: string): string => id.slice(0, MARK);
 export const digest = (...parts: unknown[]): string =>
@@ -57,12 +63,12 @@ export function isUnderWay({ state }: ThreadSummary): boolean {
   return state !== "over" && state !== "failed" && state !== "canceled";
 }
 
-/** The questions of workflows, read from their threads: no second record could be lost, or outlive an answer. */
+/** The questions of workflows and conversations, read from their threads: no second record could be lost, or outlive an answer. */
 export class Runs {
   readonly #session: Session;
   readonly #mesh: GraphMesh;
   readonly #tenants: TaskTenants;
-  readonly #graphs = new Map<string, Graph>();
+  readonly #stores = new Map<string, Stored>();
   readonly #cache = new Map<Thread, { whole: boolean; atMs: number; found: Located[] }>();
 
   constructor(session: Session, mesh: GraphMesh, tenants: TaskTenants) {
@@ -71,41 +77,42 @@ export class Runs {
     this.#mesh = mesh;
   }
 
-  /** All graphs that have ever been hosted. */
-  async graphs(): Promise<string[]> {
-    const keys = await this.#session.leases.store.keysIfAny("shards");
-    return [...new Set(keys.flatMap((key) => graphOf(key.split(".")[1]!) ?? []))];
-  }
-
-  /** The threads of a graph, or one of them. All are read only once; before that, a caller with `onPreview` may get the newest. */
-  async threads(name: string, only?: string, onPreview?: () => void): Promise<Thread[]> {
-    const graph = this.#graph(name);
+  /** The threads of a graph or an assistant, or one of them. All are read only once; before that, a caller with `onPreview` may get the newest. */
+  async threads(asker: Asker, only?: string, onPreview?: () => void): Promise<Thread[]> {
+    const stored = this.#stored(asker);
     const current = (one: ThreadSummary): Thread => {
-      const known = graph.threads.get(one.thread);
+      const known = stored.threads.get(one.thread);
       if (known?.position === one.position && known.at === one.at) return known;
       const { thread, state, position, at } = one;
-      return { thread, state, position, at, graph: name, mark: markOf(digest(name, thread)) };
+      return {
+        thread,
+        state,
+        position,
+        at,
+        asker,
+        mark: markOf(digest(...placeOf(asker, thread))),
+      };
     };
     if (only !== undefined) {
-      const one = await graph.store.summary(only);
+      const one = await stored.store.summary(only);
       return one ? [current(one)] : [];
     }
-    if (onPreview && graph.sequence === undefined && !graph.previewed) {
-      const newest = await graph.store.preview();
-      graph.previewed = true;
+    if (onPreview && stored.sequence === undefined && !stored.previewed) {
+      const newest = await stored.store.preview();
+      stored.previewed = true;
       if (newest) {
         onPreview();
         return newest.map(current);
       }
     }
     const catchUp = async (): Promise<void> => {
-      const { threads, sequence, all } = await graph.store.changes(graph.sequence);
-      const next = all ? new Map<string, Thread>() : graph.threads;
+      const { threads, sequence, all } = await stored.store.changes(stored.sequence);
+      const next = all ? new Map<string, Thread>() : stored.threads;
       for (const one of threads) next.set(one.thread, current(one));
-      Object.assign(graph, { threads: next, sequence });
+      Object.assign(stored, { threads: next, sequence });
     };
-    await (graph.reading = graph.reading.then(catchUp, catchUp));
-    return [...graph.threads.values()];
+    await (stored.reading = stored.reading.then(catchUp, catchUp));
+    return [...stored.threads.values()];
   }
 
   /** {@link read}, unless that was done a moment ago. */
@@ -125,36 +132,37 @@ export class Runs {
   }
 
   async read(
-    { graph, thread }: Pick<Thread, "graph" | "thread">,
+    { asker, thread }: Pick<Thread, "asker" | "thread">,
     whole: boolean,
   ): Promise<Located[]> {
-    const found = await readQuestions(this.#graph(graph).store, thread, whole).catch(
-      (error: unknown) => {
-        if (isMeshError(error, "FORGOTTEN")) return [];
-        throw error;
-      },
-    );
+    const isGraph = asker.kind === "graph";
+    const read = isGraph ? readQuestions : readConversationQuestions;
+    const found = await read(this.#stored(asker).store, thread, whole).catch((error: unknown) => {
+      if (isMeshError(error, "FORGOTTEN")) return [];
+      throw error;
+    });
     const open = found.filter(({ closed }) => !closed);
-    const task = taskOf(thread);
+    const task = isGraph ? taskOf(thread) : undefined;
     // A role may read a graph without its tasks.
     if (task && open.length > 0 && (await isAbandoned(this.#mesh, task).catch(() => false))) {
       for (const one of open) one.closed = { state: "withdrawn", at: one.askedAt };
     }
     const isUntold = found.some(({ tenant }) => tenant === undefined);
     const ofTask = isUntold ? await this.#tenants.of(task) : undefined;
-    const mark = markOf(digest(graph, thread));
+    const place = placeOf(asker, thread);
+    const mark = markOf(digest(...place));
     return found.map((one) =>
       Object.assign(one, {
-        graph,
+        asker,
         thread,
         tenant: one.tenant ?? ofTask,
-        id: mark + digest(graph, thread, one.key).slice(MARK),
+        id: mark + digest(...place, one.key).slice(MARK),
       }),
     );
   }
 
   /** Undefined: the thread has no such question. */
-  async find(thread: Pick<Thread, "graph" | "thread">, id: string): Promise<Located | undefined> {
+  async find(thread: Pick<Thread, "asker" | "thread">, id: string): Promise<Located | undefined> {
     const among = async (whole: boolean) =>
       (await this.read(thread, whole)).find((one) => one.id === id);
     return (await among(false)) ?? among(true);
@@ -162,46 +170,65 @@ export class Runs {
 
   /** Hands an answer to the thread's owner. Only the records tell whose answer counts, so a failure is returned and not thrown. */
   async offer(
-    { id, graph, thread, interrupt, key, position }: Located,
-    value: unknown,
-    answerer: Omit<NonNullable<RunQuestion["closed"]>, "state" | "at">,
+    { id, asker, thread, interrupt, key, position }: Located,
+    offer: Offer,
     signal: AbortSignal | undefined,
   ): Promise<Error | undefined> {
+    const { state, answer: value, by, via, ticket } = offer;
+    const bounds = boundsOf({ timeout: OWNER_MS, ...(signal && { detach: signal }) });
+    if (asker.kind === "assistant") {
+      return this.#owners(asker)
+        .command(thread, "answer", verdictOf(key, offer), ticket, bounds)
+        .then(() => undefined, toMeshError);
+    }
     const message = {
       value,
-      interrupt,
-      answerer,
+      interrupt: interrupt!,
+      answerer: { by, via, ticket, ...(state === "expired" && { expired: true }) },
       question: key,
       waitMs: VERDICT_MS,
       durability: "sync",
     } as const;
     // One id for all who answer: a host of the first release, which ignores `question`, then takes only one, too.
     const command = `answer:${id}.${position}`;
-    const bounds = boundsOf({ timeout: OWNER_MS, ...(signal && { detach: signal }) });
-    return this.#owners(graph)
+    return this.#owners(asker)
       .tell(thread, "answer", message, command, bounds)
       .then(() => undefined, toMeshError);
   }
 
   /** Cancels the run, if it still asks this. */
-  async cancel({ graph, thread, run, key }: Located, reason: string): Promise<boolean> {
-    const message = { run, reason, question: key };
+  async cancel({ asker, thread, run, key }: Located, reason: string): Promise<boolean> {
+    const message = { run: run!, reason, question: key };
     const bounds = boundsOf({ timeout: OWNER_MS });
     return (
-      (await this.#owners(graph).tell(thread, "cancel", message, randomUUID(), bounds)) === true
+      (await this.#owners(asker).tell(thread, "cancel", message, randomUUID(), bounds)) === true
     );
   }
 
-  #owners(graph: string): ThreadClient {
-    return new ThreadClient(this.#mesh, this.#graph(graph).contract);
+  #owners({ contract }: Asker): ThreadClient {
+    return new ThreadClient(this.#mesh, contract);
   }
 
-  #graph(name: string): Graph {
-    if (!this.#graphs.has(name)) {
-      const contract = graphContract(name);
-      const store = new ThreadStore(this.#session.entities.servicesOf(contract.name), contract);
-      this.#graphs.set(name, { contract, store, threads: new Map(), reading: Promise.resolve() });
+  #stored({ contract }: Asker): Stored {
+    const { name } = contract;
+    if (!this.#stores.has(name)) {
+      const store = new ThreadStore(this.#session.entities.servicesOf(name), contract);
+      this.#stores.set(name, { store, threads: new Map(), reading: Promise.resolve() });
     }
-    return this.#graphs.get(name)!;
+    return this.#stores.get(name)!;
   }
+}
+
+/** What the ids of a thread's questions are made of. A graph's do not change from release to release. */
+function placeOf({ kind, name }: Asker, thread: string): unknown[] {
+  return [kind === "graph" ? name : [kind, name], thread];
+}
+
+/** The command `answer` of a conversation. Without an answer, the call is refused, and the model is told why. */
+function verdictOf(question: string, { state, answer, by, via }: Offer) {
+  const approved = approvalIn(answer) ?? false;
+  const given = (answer as { reason?: string } | undefined)?.reason;
+  if (state === "answered") return { question, approved, reason: given, by, via };
+  const reason = given ?? (approved ? undefined : UNANSWERED[state]);
+  return { question, approved, reason, by, via, ended: state };
 }

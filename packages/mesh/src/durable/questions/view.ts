@@ -1,4 +1,4 @@
-import { toJson, toMs } from "@plexus/core";
+import { conversationAt, toJson, toMs } from "@plexus/core";
 import { taskOf } from "@plexus/workflow/questions";
 import { problemOf } from "../../base/json-schema-problem.ts";
 import { namedTenant } from "../../runtime/handler-context.ts";
@@ -7,7 +7,7 @@ import type { Question, QuestionRule } from "./question.ts";
 import type { Located } from "./runs.ts";
 import { textOf, toolOf } from "./wording.ts";
 
-/** All that is recorded of a question: a workflow's has `run`, a program's `note.asked`. */
+/** All that is recorded of a question: a workflow's or a conversation's has `run`, a program's `note.asked`. */
 export interface Sources {
   readonly run?: Located | undefined;
   readonly note: Note | undefined;
@@ -23,13 +23,17 @@ export function tenantOf({ run, note, tenant }: Sources): string | undefined {
 
 function askedOf({ run, note }: Sources) {
   if (run === undefined) return note!.asked!;
-  const { graph, thread, node, interrupt, value, schema, askedAt } = run;
+  const { asker, thread, node, interrupt, value, schema, askedAt } = run;
+  if (asker.kind === "assistant") {
+    const { id: conversation, user } = conversationAt(thread);
+    return { from: asker.name, value, schema, askedAt, assistant: asker.name, conversation, user };
+  }
   return {
-    from: graph,
+    from: asker.name,
     value,
     schema,
     askedAt,
-    graph,
+    graph: asker.name,
     thread,
     run: run.run,
     node,

@@ -13,13 +13,22 @@ export function textOf(value: unknown): string {
   return text.length > MAX_TEXT ? `${text.slice(0, MAX_TEXT).toWellFormed()}…` : text;
 }
 
+/** It stands before the input, which may be cut off. */
+function whereOf({ user, conversation }: Record<string, unknown>): string {
+  if (typeof conversation !== "string") return "";
+  return `${typeof user === "string" ? ` for ${user}` : ""} in conversation ${conversation}`;
+}
+
 function wordsOf(value: unknown): string {
   if (typeof value === "string" && value.trim() !== "") return value;
   if (typeof value !== "object" || value === null || Array.isArray(value))
     return JSON.stringify(value);
   const fields = value as Record<string, unknown>;
   const tool = toolOf(value);
-  if (tool) return `May the tool ${tool} run with ${JSON.stringify(fields["input"] ?? {})}?`;
+  if (tool) {
+    const input = JSON.stringify(fields["input"] ?? {});
+    return `May the tool ${tool} run${whereOf(fields)} with ${input}?`;
+  }
   const title = TITLES.map((name) => fields[name]).find((one) => typeof one === "string");
   const plain = Object.entries(fields).filter(([, one]) => typeof one !== "object");
   return title || plain.map((pair) => pair.join(": ")).join(", ") || JSON.stringify(value);
