@@ -344,6 +344,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     agents: ["arguments", "terminal"],
     audit: ["arguments", "terminal"],
     auth: ["arguments", "terminal"],
+    chat: ["arguments", "terminal"],
     decisions: ["arguments", "terminal"],
     "dead-letters": ["arguments", "terminal"],
     console: ["arguments", "terminal"],

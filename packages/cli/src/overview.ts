@@ -55,7 +55,7 @@ Options, before or behind the command:
 
 \`plexus <command> --help\` has all options, and how to log in. NO_COLOR switches colours off.
 Exit codes: 0 ok, 1 failed, 2 usage, 3 not found, 4 no broker or not permitted, 5 timeout,
-6 waiting (workflow), 130 interrupted.
+6 waiting (workflow, chat), 130 interrupted.
 `;
 }
 

@@ -8,7 +8,7 @@ export const EXIT = {
   notFound: 3,
   unavailable: 4,
   timeout: 5,
-  /** A run of a graph waits for an answer or an event. */
+  /** A run of a graph waits for an answer or an event, or an assistant's call for approval. */
   waiting: 6,
   interrupted: 130,
 } as const;

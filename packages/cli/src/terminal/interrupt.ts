@@ -2,7 +2,7 @@ import { onAbort } from "@plexus/core";
 import { EXIT, Interrupted } from "./exit-codes.ts";
 
 /** A terminal and a parent may both deliver the same Ctrl-C. */
-const SAME_PRESS_MS = 500;
+export const SAME_PRESS_MS = 500;
 
 /**
  * Runs `work` with a signal that fires on the first Ctrl-C (or SIGTERM); a second press ends the process at once.

@@ -1,0 +1,102 @@
+import { clearScreenDown, createInterface, moveCursor, type Interface } from "node:readline";
+import { write } from "../terminal/output.ts";
+
+const PROMPT = "> ";
+
+/** Where a chat reads and writes. On a terminal, what arrives while the person types appears above their line. */
+export class Screen implements Disposable {
+  /** Whether a person types the lines and sees the answers. */
+  isInteractive = false;
+  #input: Interface | undefined;
+  /** The prompt, while it is open. */
+  #editor: Interface | undefined;
+  /** The rows of the prompt above the cursor when it was hidden; undefined while it is shown. */
+  #hidden: number | undefined = 0;
+  #busy = false;
+  #midLine = false;
+  /** The beginning of a line of the answer, which waits for its end while the person types. */
+  #held = "";
+
+  /** The lines of standard input. `onInterrupt` is told of Ctrl-C at the prompt, which sends no signal. */
+  lines(mayPrompt: boolean, onInterrupt: () => void): AsyncIterable<string> {
+    const { stdin: input, stdout: output } = process;
+    this.isInteractive = mayPrompt && input.isTTY && output.isTTY;
+    const reader = (this.#input = createInterface({
+      input,
+      crlfDelay: Infinity,
+      ...(this.isInteractive && { output, prompt: PROMPT }),
+    }));
+    if (this.isInteractive) {
+      this.#editor = reader;
+      const onKey = (): void => this.#prompt();
+      input.prependListener("keypress", onKey);
+      reader.on("SIGINT", onInterrupt);
+      reader.on("line", () => (this.#hidden = 0));
+      reader.on("close", () => {
+        input.off("keypress", onKey);
+        this.#hide();
+        this.#editor = undefined;
+      });
+      this.#settle();
+    }
+    return reader;
+  }
+
+  /** While a turn runs, the prompt is shown only once the person types. */
+  setBusy(busy: boolean): void {
+    this.#busy = busy;
+    this.#settle();
+  }
+
+  /** A piece of an answer, on stdout. */
+  say(piece: string): void {
+    const all = this.#held + piece;
+    const end = this.#editor?.line ? all.lastIndexOf("\n") + 1 : all.length;
+    this.#held = all.slice(end);
+    if (end === 0) return;
+    this.#hide();
+    write(process.stdout, all.slice(0, end));
+    this.#midLine = all[end - 1] !== "\n";
+    this.#settle();
+  }
+
+  /** Ends the answer's line, if one has begun. */
+  endLine(): void {
+    if (this.#midLine || this.#held !== "") this.say("\n");
+  }
+
+  /** A line beside the answers, on stderr. */
+  note(line: string): void {
+    this.endLine();
+    this.#hide();
+    write(process.stderr, `${line}\n`);
+    this.#settle();
+  }
+
+  [Symbol.dispose](): void {
+    this.#input?.close();
+    this.endLine();
+  }
+
+  #settle(): void {
+    if (this.#editor?.line || (!this.#busy && !this.#midLine)) this.#prompt();
+    else this.#hide();
+  }
+
+  #prompt(): void {
+    if (this.#editor === undefined || this.#hidden === undefined) return;
+    // The editor goes up by the rows that it has drawn before.
+    process.stdout.write("\n".repeat(this.#hidden + Number(this.#midLine)));
+    this.#midLine = false;
+    this.#hidden = undefined;
+    this.#editor.prompt(true);
+  }
+
+  #hide(): void {
+    if (this.#editor === undefined || this.#hidden !== undefined) return;
+    const { rows, cols } = this.#editor.getCursorPos();
+    this.#hidden = rows;
+    moveCursor(process.stdout, -cols, -rows);
+    clearScreenDown(process.stdout);
+  }
+}

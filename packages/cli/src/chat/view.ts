@@ -1,0 +1,108 @@
+import type { ConversationEvent, EventOf } from "@plexus/assistant";
+import { toJson, withoutFiles, type QuestionEntry } from "@plexus/core";
+import { dollars } from "../terminal/dollars.ts";
+import { harmless, oneLine, paint, printJson, shorten, toLine } from "../terminal/output.ts";
+import type { Screen } from "./screen.ts";
+
+/** What a person types to name a question: the end of its id. */
+export const shortName = ({ id }: QuestionEntry): string => id.slice(-8);
+
+/** Shows the events of a conversation: the assistant's text on stdout, and all else in a line each on stderr. */
+export class View {
+  /** Those that were seen and have no answer, by id. */
+  readonly questions = new Map<string, QuestionEntry>();
+  /** The ids of the messages that this command has sent. The person has seen them. */
+  readonly sent = new Set<string>();
+  readonly #screen: Screen;
+  readonly #json: boolean;
+  readonly #asUser: boolean;
+  /** A file cannot take a piece back, so it gets each reply when that is whole. */
+  readonly #streams = process.stdout.isTTY;
+
+  constructor(screen: Screen, { json, asUser }: { json: boolean; asUser: boolean }) {
+    this.#screen = screen;
+    this.#json = json;
+    this.#asUser = asUser;
+  }
+
+  /** Takes in what has happened earlier, and shows the questions that it has left open. */
+  recall(events: readonly ConversationEvent[]): void {
+    for (const event of events) this.#track(event);
+    if (!this.#json) for (const question of this.questions.values()) this.#ask(question);
+  }
+
+  show(event: ConversationEvent): void {
+    this.#track(event);
+    if (this.#json) return printJson(event);
+    switch (event.type) {
+      case "text":
+        return this.#streams ? this.#say(event.text) : undefined;
+      case "retract":
+        return this.#streams ? this.#aside("(The text above is withdrawn.)") : undefined;
+      case "reply":
+        return this.#reply(event);
+      case "message":
+        return this.sent.has(event.id) ? undefined : this.#aside(`> ${oneLine(event.text)}`);
+      case "tool-result": {
+        const output = shorten(toLine(withoutFiles(toJson(event.output))));
+        return this.#aside(
+          `← ${oneLine(event.call.name)}${event.failed ? " failed:" : ""} ${output}`,
+        );
+      }
+      case "question":
+        return this.#ask(event);
+      case "answer": {
+        const { approved, by, reason } = event;
+        const rest = `${by ? ` by ${by}` : ""}${reason ? `: ${reason}` : ""}`;
+        return this.#aside(`${approved ? "Approved" : "Refused"}${oneLine(rest)}`);
+      }
+      case "turn-end":
+        return this.#aside(costLine(event));
+      case "deleted":
+        return this.#aside("The conversation was deleted.");
+      default:
+    }
+  }
+
+  #track(event: ConversationEvent): void {
+    if (event.type === "question") this.questions.set(event.id, event);
+    if (event.type === "answer") this.questions.delete(event.id);
+    if (event.type === "deleted") this.questions.clear();
+  }
+
+  /** Harmless also in a pipe, which often ends at a terminal. A piece may end between the two characters of a line break. */
+  #say(text: string): void {
+    this.#screen.say(harmless(text.replaceAll("\r", "")));
+  }
+
+  #aside(line: string): void {
+    this.#screen.note(paint("dim", line));
+  }
+
+  #reply({ text, toolCalls, finishReason }: EventOf<"reply">): void {
+    if (!this.#streams) this.#say(text);
+    this.#screen.endLine();
+    if (finishReason === "length") this.#aside("(Cut off at the model's limit of tokens.)");
+    for (const { name, input } of toolCalls) {
+      this.#aside(`→ ${oneLine(name)}(${shorten(toLine(input))})`);
+    }
+  }
+
+  /** With the call's input, which is what gets approved. */
+  #ask(question: QuestionEntry): void {
+    const { call, answerer } = question;
+    const name = oneLine(shortName(question));
+    const how =
+      this.#asUser && answerer !== "user"
+        ? "Staff answer it in `plexus inbox`."
+        : `/approve ${name} or /refuse ${name}`;
+    const what = oneLine(`${call.name}(${JSON.stringify(toJson(call.input))})`);
+    this.#screen.note(`${paint("yellow", `? ${what} waits for approval.`)} ${how}`);
+  }
+}
+
+function costLine(end: EventOf<"turn-end">): string {
+  const { status, inputTokens, outputTokens, costUsd, unpriced, ms } = end;
+  const cost = `${inputTokens} tokens in, ${outputTokens} out, cost ${dollars(costUsd, unpriced)}`;
+  return `${status === "completed" ? "" : `${status}: `}${cost}, ${(ms / 1_000).toFixed(1)} s`;
+}

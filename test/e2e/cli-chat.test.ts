@@ -1,0 +1,141 @@
+import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import { assistant, conversation } from "@plexus/assistant";
+import { tool } from "@plexus/llm";
+import { expect, onTestFinished, test } from "vitest";
+import { z } from "zod";
+import { useAssistants } from "../support/assistants.ts";
+import { main, neutral, plexus } from "../support/cli.ts";
+
+const rig = useAssistants();
+const say = (text: string) => ({ kind: "reply", text }) as const;
+const refunding = (order: string) =>
+  ({ kind: "reply", toolCalls: [{ name: "refund", input: { order } }] }) as const;
+const where = () => ["--server", rig.meshes.broker.url, "--mesh", rig.meshes.name];
+const chat = (...args: string[]) => plexus(["chat", ...args, ...where()]);
+const hasScript = spawnSync("script", ["--version"]).status === 0 && process.platform === "linux";
+
+async function hostShop() {
+  const refunded: string[] = [];
+  const refund = tool("refund", {
+    description: "Refunds an order",
+    input: z.object({ order: z.string() }),
+    approve: true,
+    run: ({ order }) => `refund ${refunded.push(order)}`,
+  });
+  return { ...(await rig.host(assistant("shop", { tools: [refund] }))), refunded };
+}
+
+/** `plexus chat` with its input left open, in a pipe or on a terminal. */
+function start(kind: "pipe" | "terminal", ...args: string[]) {
+  const words = [process.execPath, "--conditions=plexus-source", main, "chat", ...args, ...where()];
+  const line = `exec ${words.map((word) => `'${word}'`).join(" ")}`;
+  const [program, ...rest] = kind === "pipe" ? words : ["script", "-qefc", line, "/dev/null"];
+  const env = { ...process.env, ...neutral, NO_COLOR: "1", TERM: "xterm" };
+  const child = spawn(program!, rest, { env });
+  onTestFinished(() => void child.kill("SIGKILL"));
+  const seen = { stdout: "", stderr: "" };
+  for (const out of ["stdout", "stderr"] as const) {
+    child[out].setEncoding("utf8").on("data", (text: string) => (seen[out] += text));
+  }
+  return {
+    seen,
+    stdin: child.stdin,
+    code: once(child, "close").then(([code]) => code as number),
+    shows: (text: string) =>
+      expect.poll(() => seen.stdout + seen.stderr, { timeout: 30_000 }).toContain(text),
+  };
+}
+
+test("plexus chat answers one message, and its exit code says how the turn has ended", async () => {
+  await Promise.all([hostShop(), rig.host(assistant("legal"))]);
+  rig.provider.next(
+    say("Hello \u001b[2Jthere."),
+    refunding("B2"),
+    say("I have asked."),
+    { kind: "status", status: 401 },
+    say("Hi again."),
+  );
+
+  const first = await chat("shop", "Hi");
+  expect(first).toMatchObject({ code: 0, stdout: "Hello \\x1b[2Jthere.\n" });
+  const id = /conversation (\w+)/.exec(first.stderr)![1]!;
+  const second = await chat("shop", "Refund B2", "--conversation", id);
+  expect(second).toMatchObject({ code: 6, stdout: "I have asked.\n" });
+  expect(second.stderr).toMatch(/refund\({"order":"B2"}\) waits for approval[^]*cost \$0\.\d+/);
+  expect(rig.provider.calls[1]!.messages[0]!.text).toBe("Hi");
+  expect(await chat("legal", "Hi")).toMatchObject({ code: 4, stdout: "" });
+
+  const { stdout } = await chat("shop", "Hi", "--json", "--conversation", id, "--as", "ada");
+  const lines = stdout
+    .trimEnd()
+    .split("\n")
+    .map((line) => JSON.parse(line) as object);
+  expect(lines[0]).toEqual({ assistant: "shop", conversation: id, user: "ada" });
+  expect(lines.at(-1)).toMatchObject({ type: "turn-end", text: "Hi again." });
+  expect(rig.provider.calls.at(-1)!.messages).toHaveLength(1);
+
+  const [several, unknown] = [await chat(), await chat("shoop", "Hi")];
+  expect([several.code, unknown.code]).toEqual([2, 3]);
+  expect(several.stderr).toContain("plexus chat legal\n  plexus chat shop\n");
+  expect(unknown.stderr).toContain("Did you mean shop?");
+});
+
+test("plexus chat takes lines from a pipe, and shows the outcome of an approval that comes from elsewhere", async () => {
+  const { mesh, refunded } = await hostShop();
+  const talk = conversation(mesh, "shop", "c");
+  rig.provider.next(refunding("A1"), say("Asked."));
+  await talk.send("Refund A1").result;
+  rig.provider.next(
+    say("A1 is refused."),
+    { kind: "streamError", afterChunks: 3 },
+    say("Sorry about A1."),
+    refunding("C3"),
+    say("Asked again."),
+    say("C3 is paid."),
+  );
+
+  const run = start("pipe", "--conversation", "c");
+  run.stdin.write("/refuse too late\n\n/regenerate\nRefund C3\n");
+  await run.shows("Asked again.");
+  const { events } = await talk.history();
+  talk.answer(events.findLast((one) => one.type === "question")!.id, true, { by: "grace" });
+  await run.shows("C3 is paid.");
+  run.stdin.end("/aprove\nNever sent\n");
+
+  expect(await run.code).toBe(2);
+  expect(run.seen.stdout).toBe("A1 is refused.\nSorry about A1.\nAsked again.\nC3 is paid.\n");
+  expect(run.seen.stderr).toMatch(/Refused: too late[^]*Approved by grace[^]*mean \/approve\?/);
+  expect(refunded).toEqual(["C3"]);
+});
+
+test.runIf(hasScript)(
+  "on a terminal it streams, and Ctrl-C stops the turn before it leaves",
+  async () => {
+    const { mesh, refunded } = await hostShop();
+    const stall = { kind: "stall", afterChunks: 3 } as const;
+    rig.provider.next(refunding("D4"), say("Asked."), say("D4 is paid."), stall, stall);
+
+    const run = start("terminal", "--conversation", "c");
+    await run.shows("> ");
+    run.stdin.write("Refund D4\r");
+    await run.shows("Asked.");
+    run.stdin.write("/approve\r");
+    await run.shows("D4 is paid.");
+    const stopped = () => run.seen.stdout.split("stopped: ").length - 1;
+    for (const [before, keys] of ["/stop\r", "\u0003"].entries()) {
+      run.stdin.write("Go on\r");
+      const begun = () => run.seen.stdout.split("[stub").length - 1;
+      await expect.poll(begun, { timeout: 30_000 }).toBe(before + 1);
+      run.stdin.write(keys);
+      await expect.poll(stopped, { timeout: 30_000 }).toBe(before + 1);
+    }
+    run.stdin.write("\u0003");
+
+    expect(await run.code).toBe(130);
+    expect(refunded).toEqual(["D4"]);
+    const { events } = await conversation(mesh, "shop", "c").history();
+    const ends = events.flatMap((one) => (one.type === "turn-end" ? [one.status] : []));
+    expect(ends).toEqual(["completed", "completed", "stopped", "stopped"]);
+  },
+);
