@@ -1,12 +1,14 @@
-import { assistant, conversation } from "@plexus/assistant";
-import { assistantContract, entity } from "@plexus/core";
-import { tool } from "@plexus/llm";
+import { assistant, conversation, serve } from "@plexus/assistant";
+import { assistantContract, entity, role } from "@plexus/core";
+import { openModels, tool } from "@plexus/llm";
 import type { Mesh } from "@plexus/mesh";
 import { hostGraph } from "@plexus/workflow";
 import { expect, it } from "vitest";
 import { z } from "zod";
 import { askRefund, refund as refundGraph } from "../inbox/support.ts";
 import { lastOf, until, useAssistants } from "../support/assistants.ts";
+import { silent } from "../support/mesh.ts";
+import { startSecured } from "../support/secured.ts";
 
 const rig = useAssistants();
 
@@ -93,6 +95,12 @@ it("the inbox shows a conversation's question beside those of a graph of the sam
   expect(repaid).toEqual(["B2"]);
 
   await host.drain();
+  for (const read of [
+    () => staff.entities.state("assistant-refund", "k"),
+    () => staff.entities.history("assistant-refund", "k").next(),
+  ]) {
+    await expect(read()).rejects.toThrow("holds the conversations of assistant refund");
+  }
   expect((await questions.list({ state: "closed" })).questions).toMatchObject([
     { id, state: "answered", answer: true, by, via: "bot" },
   ]);
@@ -127,7 +135,7 @@ it("a conversation's question ends by a refusal, in the chat, by withdrawal, del
 
   const overdue = await ask(mesh, "E");
   await questions.setRule({ from: "shop", expires: 1 });
-  await expect.poll(() => questions.sweep()).toBe(1);
+  expect(await questions.sweep()).toBe(1);
   expect(await questions.get(overdue.id)).toMatchObject({ state: "expired" });
   expect(await overdue.outcome()).toMatchObject(saying("in time"));
 
@@ -155,4 +163,50 @@ it("an entity that is only named like an assistant's is passed over, and keeps i
   expect(await mesh.questions.list({ state: "all" })).toEqual({ questions: [] });
   expect(await Array.fromAsync(mesh.entities.history(Notes.name, "k"))).toHaveLength(1);
   await expect(rig.host(assistant("notes", {}))).rejects.toThrow("cannot share the name");
+});
+
+it("on a secured broker, a conversation and its approval need only the rights to the assistant", async () => {
+  const { desk, repaid, ask } = shop("desk");
+  await using secured = await startSecured([
+    role("host", { hosts: [desk], models: true }),
+    role("web", { runs: [{ assistant: "desk" }] }),
+    role("staff", { runs: [desk], operates: ["questions"] }),
+    role("auditor", { reads: [desk], operates: ["audit"] }),
+    role("other", { runs: [{ assistant: "sales" }] }),
+  ]);
+  const join = (name: string) => secured.join(name, name, { log: silent });
+  const [host, web, staff, auditor, other] = await Promise.all([
+    join("host"),
+    join("web"),
+    join("staff"),
+    join("auditor"),
+    join("other"),
+  ]);
+  const model = { model: "stub", baseUrl: rig.provider.url, price: { input: 1, output: 1 } };
+  await using llm = await openModels({ fleet: host, model });
+  await using _served = await serve(host, desk, { llm });
+
+  const { chat, id, outcome } = await ask(web, "F");
+  // Pieces of text are not stored: they have come on the assistant's topic.
+  expect(await Array.fromAsync(chat.send("hello"))).toContainEqual(
+    expect.objectContaining({ type: "text" }),
+  );
+  const refusal = {
+    code: "UNAUTHORIZED",
+    message: expect.stringContaining('runs: [{ assistant: "desk" }]') as unknown,
+  };
+  await expect(conversation(other, "desk", "c").send("hi").result).rejects.toMatchObject(refusal);
+  expect(await other.questions.list()).toMatchObject({ questions: [], denied: true });
+  expect(await auditor.questions.get(id)).toMatchObject({ state: "open" });
+  await expect(auditor.questions.answer(id, true)).rejects.toMatchObject(refusal);
+
+  expect(await staff.questions.answer(id, true)).toMatchObject({ by: "staff" });
+  expect(await outcome()).toMatchObject(saying("was approved"));
+  expect(repaid).toEqual(["F"]);
+  await staff.audit.flush();
+  expect(await Array.fromAsync(auditor.audit.read({ action: "question.answer" }))).toMatchObject([
+    { target: id, details: { approved: true } },
+  ]);
+  const read = conversation(auditor, desk, "about/F", { user: "mia", tenant: "acme" });
+  expect(JSON.stringify(await read.history())).toContain("was approved");
 });

@@ -51,7 +51,8 @@ export type {
 } from "@plexus/mesh";
 // oxfmt-ignore
 export type {
-  Agent, AgentDescription, ApprovalAnswer, ApprovalRequest, AuditCheckpoint, AuditEntry,
+  Agent, AgentDescription, ApprovalAnswer, ApprovalRequest, AssistantReference,
+  AuditCheckpoint, AuditEntry,
   AuditEvent, AuditProblem, AuditReport, BucketReference, Canary, Capability,
   CapabilityDescription, ClosedDecision, Command, DecideOptions, Decider, DecisionCheck,
   DecisionProof, DecisionRecord, DecisionVote, Durability, DurableTopic, Duration, Entity,

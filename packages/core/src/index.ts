@@ -250,12 +250,14 @@ export {
   OBSERVED_BUCKETS,
   SCHEDULES_OF,
   MODEL_BUCKETS,
+  RIGHTS,
   lineOf,
 } from "./roles/grant.ts";
 export type { Grant, Operation, Right } from "./roles/grant.ts";
 export {
   only,
   type BucketReference,
+  type AssistantReference,
   type GraphReference,
   type Only,
   type TopicPart,

@@ -1,5 +1,6 @@
 import type { ResolvedDurableTopic } from "../contracts/durable-topic.ts";
 import type { Protection } from "../contracts/protection.ts";
+import { assistantOf } from "../conversations/contract.ts";
 
 /** What an operator may do to the whole mesh. */
 export const OPERATIONS = [
@@ -20,15 +21,15 @@ export type Operation = (typeof OPERATIONS)[number];
 
 /** The rights that a role can list, and the kinds of things that each takes. */
 export const RIGHTS = {
-  hosts: ["agent", "entity", "graph", "workspaces"],
+  hosts: ["agent", "entity", "graph", "assistant", "workspaces"],
   calls: ["agent"],
   submits: ["agent"],
   commands: ["entity", "workspaces"],
-  runs: ["graph"],
+  runs: ["graph", "assistant"],
   schedules: ["agent", "graph"],
   publishes: ["topic"],
   subscribes: ["topic"],
-  reads: ["journal", "state", "bucket", "agent", "entity", "graph", "workspaces"],
+  reads: ["journal", "state", "bucket", "agent", "entity", "graph", "assistant", "workspaces"],
   writes: ["journal", "state", "bucket", "workspaces"],
   follows: ["journal", "entity"],
   compacts: ["journal"],
@@ -37,7 +38,7 @@ export const RIGHTS = {
   leases: ["lease"],
   decides: ["decision"],
   votes: ["decision"],
-  drains: ["agent", "entity", "graph", "workspaces"],
+  drains: ["agent", "entity", "graph", "assistant", "workspaces"],
   deadLetters: ["agent"],
   operates: ["operation"],
 } as const;
@@ -46,7 +47,7 @@ export type Right = keyof typeof RIGHTS;
 /** What permissions, keys and streams need to know of a contract or name. */
 export interface Resource {
   readonly kind: (typeof RIGHTS)[Right][number];
-  /** As in subjects: a graph has the name of its entity. */
+  /** As in subjects: a graph or an assistant has the name of its entity. */
   readonly name: string;
   readonly protection?: Protection;
   readonly forgettable?: boolean;
@@ -105,6 +106,7 @@ export const OBSERVED_BUCKETS = [
 export function lineOf({ right, kind, name, only, where, follower }: Grant): string {
   let thing = name;
   if (kind === "graph") thing = name.slice(GRAPH_PREFIX.length);
+  else if (kind === "assistant") thing = `{ assistant: "${assistantOf(name)}" }`;
   else if (kind === "workspaces") thing = '"workspaces"';
   else if (kind === "bucket") thing = `{ bucket: "${name}" }`;
   else if (["lock", "lease", "decision", "operation"].includes(kind)) thing = JSON.stringify(name);

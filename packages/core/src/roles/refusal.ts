@@ -33,7 +33,9 @@ export function withRight<E>(error: E, grant: Grant, meaning?: string): E | Mesh
   // Not a right: a stream is missing, or a contract is declared otherwise.
   if (role === undefined || !/^\w+: /.test(add?.[0] ?? "")) return error;
   const what = meaning ? `Role ${role} may not ${meaning}.` : error.message.split(` ${ADD}`)[0]!;
-  return lackOfRight(what, { ...lack, role, add: [lineOf(grant)] }, error.cause);
+  // The topic of an assistant's conversations comes with the right to that assistant.
+  const ofAssistant = add!.filter((line) => line.includes("[{ assistant: "));
+  return lackOfRight(what, { ...lack, role, add: [...ofAssistant, lineOf(grant)] }, error.cause);
 }
 
 /** {@link withRight} for a promise's `catch`. */

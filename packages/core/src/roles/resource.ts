@@ -8,6 +8,7 @@ import type { Journal } from "../contracts/journal.ts";
 import type { StateMachine } from "../contracts/state-machine.ts";
 import type { State } from "../contracts/state.ts";
 import { topicPattern, type Topic } from "../contracts/topic.ts";
+import { ASSISTANT_PREFIX } from "../conversations/contract.ts";
 import { Workspaces } from "../workspace/contract.ts";
 import { GRAPH_PREFIX, type Resource } from "./grant.ts";
 import { forgettableOf, type Forgettable } from "../contracts/forgettable.ts";
@@ -30,6 +31,11 @@ export interface TopicPart {
 export type GraphReference =
   | { readonly plan: Forgettable & { readonly name: string } }
   | (Forgettable & { readonly graph: string });
+
+/** An assistant, or its name. */
+export type AssistantReference =
+  | { readonly kind: "assistant"; readonly name: string }
+  | { readonly assistant: string };
 
 /** A bucket's name, and the options of `mesh.bucket()` with which it is provisioned. */
 export interface BucketReference {
@@ -111,6 +117,11 @@ export function resourceOf(entry: unknown): Resource | undefined {
       name: GRAPH_PREFIX + name,
       ...forgettableOf(`Graph ${name}`, "plan" in graph ? graph.plan : graph),
     };
+  }
+  if ("assistant" in entry || ("kind" in entry && entry.kind === "assistant")) {
+    const given = entry as AssistantReference;
+    const name = token("Assistant", "assistant" in given ? given.assistant : given.name);
+    return { kind: "assistant", name: ASSISTANT_PREFIX + name };
   }
   const found = contractOf(entry as Agent);
   const { protection, forgettable } = entry as Partial<Resource>;

@@ -22,6 +22,7 @@ import {
   demandKeys,
   invalid,
   resourceOf,
+  type AssistantReference,
   type BucketReference,
   type GraphReference,
   type Only,
@@ -36,7 +37,7 @@ export interface Role {
   readonly grants: readonly Grant[];
 }
 
-type Hostable = Agent | Entity | GraphReference | "workspaces";
+type Hostable = Agent | Entity | GraphReference | AssistantReference | "workspaces";
 type Writable = Journal | State | BucketReference | "workspaces";
 
 /** What a role is declared with. The broker refuses what is not listed. */
@@ -49,14 +50,14 @@ export interface RoleSpec {
   readonly submits?: readonly (Agent | Only<Agent>)[];
   /** Sends commands and reads the history. With `only()`: direct commands, and nothing else. */
   readonly commands?: readonly (Entity | Only<Entity>)[];
-  /** Starts, answers, cancels and reads runs. An entity is one of `graphContract()`. */
-  readonly runs?: readonly (GraphReference | Entity | Only<Entity>)[];
+  /** Starts, answers, cancels and reads runs; talks to assistants, in all their conversations. An entity is one of `graphContract()`. */
+  readonly runs?: readonly (GraphReference | AssistantReference | Entity | Only<Entity>)[];
   /** Sets and changes their schedules; a host fires them. Includes submitting and running. */
   readonly schedules?: readonly (Agent | GraphReference)[];
   readonly publishes?: readonly (Topic | TopicPart)[];
   readonly subscribes?: readonly Topic[];
   /** Reads, watches, and projects in memory. Of an agent: its tasks and their results. */
-  readonly reads?: readonly (Writable | Agent | Entity | GraphReference)[];
+  readonly reads?: readonly (Writable | Agent | Entity | GraphReference | AssistantReference)[];
   /** Includes reading. */
   readonly writes?: readonly Writable[];
   /** Named followers and stored projections. Includes reading. */

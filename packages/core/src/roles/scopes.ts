@@ -86,7 +86,10 @@ function needs(grant: Grant): Scopes {
   // Protects no message: it tells a process in which agents' streams it may look for a task.
   if (grant.tasks && right !== "calls" && right !== "drains") scopes[`tasks:${name}`] = "read";
   if (kind === "graph" && right === "hosts") scopes[`topic:${GRAPH_STREAMS}`] = "write";
-  if (right === "runs" && !grant.only) scopes[`topic:${GRAPH_STREAMS}`] = "read";
+  if (kind === "graph" && right === "runs" && !grant.only)
+    scopes[`topic:${GRAPH_STREAMS}`] = "read";
+  if (kind === "assistant" && right === "hosts") scopes[`topic:${name}.*`] = "write";
+  if (kind === "assistant" && right === "runs") scopes[`topic:${name}.*`] = "read";
   if (kind === "workspaces" && right === "reads") scopes[scopeOfResource(grant)] = "write"; // a reader asks the owner
   if (right === "follows" || right === "compacts") scopes["bucket:journals"] = "write";
   else if (kind === "journal" || (kind === "entity" && right === "reads"))
@@ -95,7 +98,8 @@ function needs(grant: Grant): Scopes {
 }
 
 function scopeOfResource({ kind, name, durable }: Resource): string {
-  if (kind === "graph" || kind === "workspaces") return scopeOf({ kind: "entity", name });
+  if (kind === "graph" || kind === "assistant" || kind === "workspaces")
+    return scopeOf({ kind: "entity", name });
   const contract = { kind, name, durable };
   return scopeOf(contract);
 }

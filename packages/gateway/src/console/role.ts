@@ -50,6 +50,7 @@ function grantsFor(grant: Grant, write: boolean): Grant[] {
       if (!grant.tasks) return write ? as("calls") : [];
       return write ? as("calls", "deadLetters") : as("reads");
     case "graph":
+    case "assistant":
       return as(write ? "runs" : "reads");
     case "entity":
       return as(write ? "commands" : "reads");

@@ -1,5 +1,6 @@
 import {
   MeshError,
+  assistantOf,
   didYouMean,
   entity,
   escapeKey,
@@ -19,7 +20,7 @@ import { layoutKey } from "../data/partitions/shard-record.ts";
 import { askGuarded } from "../runtime/guarded-verbs.ts";
 import { demandKey } from "../base/key.ts";
 import type { Session } from "../session.ts";
-import { partitionsIn } from "../data/partitions/layout.ts";
+import { isOfAssistant, partitionsIn } from "../data/partitions/layout.ts";
 
 /** An event of an entity as it was recorded: not brought up to the version that the contract has now. */
 export interface RecordedEntityEvent {
@@ -78,7 +79,7 @@ export class MeshEntities {
     }: ReadOptions & { readonly at?: number | Date | undefined } = {},
   ): Promise<EntityState> {
     demandKey(key);
-    await this.#partitions(name);
+    await this.#partitions(name, "events");
     const [newest] = [...this.#session.directory.peers()]
       .map(({ info }) => info)
       .filter(({ agent }) => agent === name)
@@ -103,7 +104,7 @@ export class MeshEntities {
     { timeout = "30s", signal }: ReadOptions = {},
   ): AsyncGenerator<RecordedEntityEvent> {
     demandKey(key);
-    const partition = partitionOf(key, await this.#partitions(name));
+    const partition = partitionOf(key, await this.#partitions(name, "events"));
     const services = this.#session.entities.servicesOf(name);
     const { js, store, runtime } = services;
     const asking: Asking = {
@@ -125,8 +126,8 @@ export class MeshEntities {
     }
   }
 
-  /** As the first host has decided. */
-  async #partitions(name: string): Promise<number> {
+  /** As the first host has decided. An assistant takes commands, but has no events. */
+  async #partitions(name: string, needs?: "events"): Promise<number> {
     const { leases, directory, mesh } = this.#session;
     const found = await leases.store.look(layoutKey(token("Entity", name)));
     if (found === undefined) {
@@ -140,6 +141,11 @@ export class MeshEntities {
         "NO_AGENT",
         `No process has ever hosted entity ${name} in mesh ${mesh}.${hint}`,
       );
+    }
+    if (needs && isOfAssistant(found.value)) {
+      const assistant = assistantOf(name)!;
+      const text = `${name} holds the conversations of assistant ${assistant}, which have no state and no events. Read one with conversation(mesh, "${assistant}", id).history().`;
+      throw new MeshError("INVALID_INPUT", text);
     }
     return partitionsIn(this.#session.requireOpen(), name, found.value);
   }

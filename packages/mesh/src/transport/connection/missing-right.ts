@@ -2,8 +2,10 @@ import {
   GRAPH_PREFIX,
   GRAPH_STREAMS,
   MODEL_BUCKETS,
+  RIGHTS,
   SCHEDULE_BUCKET,
   Workspaces,
+  assistantOf,
   lineOf,
   unescapeKey,
   type Grant,
@@ -178,7 +180,8 @@ function toTopic(publishing: boolean, topic: string): MissingRight {
   if (topic === ">") return meant("see the messages of others", toOperate("tail"));
   if (topic.startsWith(GRAPH_STREAMS.slice(0, -1)))
     return to("<the graph>", publishing ? "hosts" : "runs");
-  return named("topic", topic, publishing ? "publishes" : "subscribes");
+  const plain = named("topic", topic, publishing ? "publishes" : "subscribes");
+  return orOfAssistant(topic.split(".")[0]!, [publishing ? "hosts" : "runs"], plain);
 }
 
 function toBucket(name: string, ...rights: Right[]): MissingRight | undefined {
@@ -235,7 +238,17 @@ function toCommand(name: string): MissingRight {
 /** Rights to something that is hosted. */
 function to(name: string, ...rights: Right[]): MissingRight {
   if (name === Workspaces.name) return named("workspaces", name, ...rights);
-  return named(name.startsWith(GRAPH_PREFIX) ? "graph" : "agent", name, ...rights);
+  const plain = named(name.startsWith(GRAPH_PREFIX) ? "graph" : "agent", name, ...rights);
+  return orOfAssistant(name, rights, plain);
+}
+
+/** A subject does not tell an assistant from a contract that is named like one, so the lines of both are given. */
+function orOfAssistant(name: string, rights: readonly Right[], plain: MissingRight): MissingRight {
+  if (assistantOf(name) === undefined) return plain;
+  const fitting = rights
+    .map((right) => (right === "commands" ? "runs" : right))
+    .filter((right) => RIGHTS[right].some((kind) => kind === "assistant"));
+  return { lines: [...named("assistant", name, ...fitting).lines, ...plain.lines] };
 }
 
 function named(kind: Grant["kind"], name: string, ...rights: Right[]): MissingRight {

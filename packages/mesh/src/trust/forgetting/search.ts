@@ -72,7 +72,7 @@ export class Search {
       // Commands first: one that is executed meanwhile is met in the log.
       yield* this.#look(`${root}.cmd.*.*`, "entity", -2, (message) => inCommand(message, this.#id));
       yield* this.#look(`${root}.log.*.*.${token}`, "entity", -3, inLog);
-      yield* this.#look(`${root}.log.*.*.${token}.s`, "graph", -4, (one) =>
+      yield* this.#look(`${root}.log.*.*.${token}.s`, "entity", -4, (one) =>
         threadCiphertext(one, true),
       );
     }

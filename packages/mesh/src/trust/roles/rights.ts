@@ -62,7 +62,7 @@ const RULES: Readonly<Record<Right, Rule>> = {
     call(allow, grant);
     if (grant.only) return;
     readRecords(allow, grant);
-    allow.subscribe(`${allow.mesh}.evt.${GRAPH_STREAMS}`);
+    allow.subscribe(streamsOf(allow, grant));
   },
   schedules(allow, grant) {
     RULES[grant.kind === "graph" ? "runs" : "submits"](allow, grant);
@@ -236,7 +236,13 @@ function work(allow: AllowedSubjects, grant: Grant): void {
   allow.subscribe(`${root}.ctl.task.*`);
 }
 
-function own(allow: AllowedSubjects, { kind, name }: Grant): void {
+/** Where the hosts of a graph or an assistant tell what they are doing. */
+function streamsOf({ mesh }: AllowedSubjects, { kind, name }: Grant): string {
+  return `${mesh}.evt.${kind === "assistant" ? `${name}.*` : GRAPH_STREAMS}`;
+}
+
+function own(allow: AllowedSubjects, grant: Grant): void {
+  const { kind, name } = grant;
   const { mesh } = allow;
   const { root, stream } = allow.home(name);
   allow.lease(`shards.${name}`, `shards.${name}.*`);
@@ -246,7 +252,7 @@ function own(allow: AllowedSubjects, { kind, name }: Grant): void {
   allow.subscribe(`${mesh}.ctl.${name}.p.*`, `${root}.stored.cmd.${name}.*`);
   allow.subscribe(`${mesh}.of.${name}.ctl.state.*`);
   allow.publish(`${mesh}.of.${name}.ctl.state.*`);
-  if (kind === "graph") allow.publish(`${mesh}.evt.${GRAPH_STREAMS}`);
+  if (kind === "graph" || kind === "assistant") allow.publish(streamsOf(allow, grant));
   if (kind !== "workspaces") return;
   allow.read(`${mesh}-blobs`);
   allow.publish(`${mesh}.blob.*.*`);

@@ -68,6 +68,7 @@ function needs(grant: Grant): Store[] {
         ...(right === "reads" || right === "follows" ? [JOURNALS] : []),
       ];
     case "graph":
+    case "assistant":
       return [{ kind: "records", name }];
     case "workspaces":
       return [
