@@ -264,6 +264,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     base: [],
   },
   assistant: {
+    web: [".", "client"],
     client: [".", "log"],
     host: [".", "turn", "log"],
     turn: [".", "log"],

@@ -12,3 +12,5 @@ export type { HistoryOptions, HistoryPage } from "./client/history.ts";
 export { TurnStream, type TurnResult } from "./client/turn-stream.ts";
 export { listConversations } from "./client/list.ts";
 export type { ConversationList, ListOptions, ListedConversation } from "./client/list.ts";
+export { chatHandler, type ChatHandlerOptions, type ChatOwner } from "./web/handler.ts";
+export { CHAT_ROUTES, type ChatRoute } from "./web/routes.ts";

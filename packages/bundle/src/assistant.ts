@@ -1,5 +1,6 @@
 // Assistants: durable, streaming conversations with a model and its tools.
 export { assistant, conversation, serve } from "@plexus/assistant";
+export { chatHandler, type ChatHandlerOptions, type ChatOwner } from "@plexus/assistant";
 export { tool } from "@plexus/llm";
 // oxfmt-ignore
 export type {

@@ -34,6 +34,7 @@ export {
   quote,
   toMeshError,
 } from "./base/errors.ts";
+export { httpStatusOf } from "./base/http-status.ts";
 export type { ErrorCode, MeshErrorOptions, WireError } from "./base/errors.ts";
 export { causeLines } from "./base/error-cause.ts";
 export type { WireCause } from "./base/error-cause.ts";

@@ -138,7 +138,7 @@ export const settings = z.strictObject({
   cors: z.array(origin).default([]),
   /** Paths of PEM files. */
   tls: z.strictObject({ cert: z.string(), key: z.string(), ca: z.string().optional() }).optional(),
-  /** What is offered. `"*"` stands for all agents; entities and graphs must be named. */
+  /** What is offered. `"*"` stands for all agents and assistants; entities and graphs must be named. */
   agents: agents.default(["*"]),
   topics: z.array(contract<Topic>("topic")).default([]),
   states: z.array(contract<State>("state")).default([]),

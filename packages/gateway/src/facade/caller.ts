@@ -10,6 +10,7 @@ import {
 } from "@plexus/core";
 import type { CallOptions as MeshCallOptions } from "@plexus/mesh";
 import { Refusal } from "../base/errors.ts";
+import { CallerAssistants } from "./assistants.ts";
 import { CallerInbox } from "./inbox.ts";
 import { CallerModels } from "./models.ts";
 import type { OfferedAgent } from "./offer.ts";
@@ -38,6 +39,7 @@ export class Caller {
   readonly owner: string;
   /** Its name in the audit trail. */
   readonly actor: string;
+  readonly assistants: CallerAssistants;
   readonly tasks: CallerTasks;
   readonly topics: CallerTopics;
   readonly states: CallerStates;
@@ -52,6 +54,7 @@ export class Caller {
     this.identity = identity;
     this.owner = this.#pass.owner;
     this.actor = this.#pass.actor;
+    this.assistants = new CallerAssistants(this.#pass);
     this.tasks = new CallerTasks(this.#pass);
     this.topics = new CallerTopics(this.#pass);
     this.inbox = new CallerInbox(this.#pass);

@@ -1,14 +1,15 @@
 import { isDeepStrictEqual } from "node:util";
-import { isMeshError, settledWithin } from "@plexus/core";
+import { ASSISTANT_PREFIX, assistantOf, isMeshError, settledWithin } from "@plexus/core";
 import { frontOf, type Mesh } from "@plexus/mesh";
 import { keepContract, keptContracts } from "./kept-contracts.ts";
-import { offerOf, type Offer } from "./offer.ts";
+import { assistantIn, offerOf, type Offer, type OfferedAssistant } from "./offer.ts";
 import { names } from "./selection.ts";
 
 const RETRY_MS = 2_000;
 const RECALL_MS = 2_000; // for so long a start waits for the contracts of absent agents
 const MAX_ASKED = 3;
 const MAX_ABSENT = 256;
+const MAX_ASSISTANTS = 10_000;
 
 /** The agents of the mesh, each as its newest instance describes it. */
 export class Catalog {
@@ -19,6 +20,8 @@ export class Catalog {
   readonly #live = new Map<string, Offer>();
   /** Agents without an instance still take tasks. */
   readonly #absent = new Map<string, Offer>();
+  /** By entity. They stay when their hosts leave, as conversations can be read without one. */
+  readonly #assistants = new Map<string, OfferedAssistant>();
   /** By agent: the instance that was asked last, or is being asked. */
   readonly #sources = new Map<string, string>();
   readonly #learning = new Map<string, Promise<void>>();
@@ -44,6 +47,17 @@ export class Catalog {
 
   get(agent: string): Offer | undefined {
     return this.#live.get(agent) ?? this.#absent.get(agent);
+  }
+
+  assistants(): OfferedAssistant[] {
+    return [...this.#assistants.keys()].toSorted().map((one) => this.#assistants.get(one)!);
+  }
+
+  /** Also true of one that has just joined. */
+  async hasAssistant(name: string): Promise<boolean> {
+    const entity = ASSISTANT_PREFIX + name;
+    if (!this.#assistants.has(entity)) await this.settled(entity);
+    return this.#assistants.has(entity);
   }
 
   /** Resolves when the instances that have joined, of one agent or of all, have been asked. */
@@ -88,7 +102,7 @@ export class Catalog {
   }
 
   #refresh(agent: string): void {
-    if (this.#closed || !this.#offers(agent)) return;
+    if (this.#closed || !(this.#offers(agent) || this.#offers(assistantOf(agent) ?? agent))) return;
     const instances = this.#mesh.agents
       .list(agent)
       .toSorted((a, b) => b.startedAt - a.startedAt)
@@ -109,7 +123,10 @@ export class Catalog {
       try {
         const report = await this.#mesh.agents.inspect(instance);
         if (report.description.name !== agent) continue;
-        if (report.shards && !names(this.#offered, agent)) return;
+        const assistant = assistantIn(report);
+        if (assistant) return this.#learnAssistant(agent, assistant);
+        if (!outdated()) this.#assistants.delete(agent);
+        if (report.shards ? !names(this.#offered, agent) : !this.#offers(agent)) return;
         const offer = await offerOf(this.#mesh, report);
         // Until a newer instance has answered, this one is better than none.
         if (outdated() && (this.#live.has(agent) || !this.#sources.has(agent))) return;
@@ -134,6 +151,15 @@ export class Catalog {
     }
     this.#sources.delete(agent);
     setTimeout(() => this.#refresh(agent), RETRY_MS).unref();
+  }
+
+  #learnAssistant(entity: string, assistant: OfferedAssistant): void {
+    this.#assistants.set(entity, assistant);
+    if (this.#assistants.size > MAX_ASSISTANTS)
+      this.#assistants.delete(this.#assistants.keys().next().value!);
+    // What was offered under this name before would now lead to the assistant's commands.
+    this.#absent.delete(entity);
+    if (this.#live.delete(entity)) this.#changed();
   }
 
   #leave(agent: string): void {

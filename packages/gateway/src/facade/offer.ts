@@ -3,6 +3,7 @@ import {
   JSON_FORM,
   MeshError,
   agent,
+  assistantOf,
   fromJson,
   type Agent,
   type AgentDescription,
@@ -37,6 +38,25 @@ export interface Offer {
     read(capability: string, input: unknown): unknown;
     stream(capability: string, input: unknown, options: CallOptions): MeshStream<unknown, unknown>;
   };
+}
+
+/** An assistant as outside callers see it. Its entity is never offered: its commands reach everybody's conversations. */
+export interface OfferedAssistant {
+  readonly name: string;
+  readonly description: string;
+}
+
+const ASSISTANT_COMMANDS = ["send", "regenerate", "answer", "stop", "delete", "draft"];
+
+/** Undefined: the report is of no assistant, whatever its name begins with. */
+export function assistantIn({
+  description: { name: entity, description, capabilities },
+  shards,
+}: Pick<InstanceReport, "description" | "shards">): OfferedAssistant | undefined {
+  const name = shards && assistantOf(entity);
+  if (!name || !ASSISTANT_COMMANDS.every((one) => Object.hasOwn(capabilities, one)))
+    return undefined;
+  return { name, description };
 }
 
 const ANY = z.unknown();

@@ -2,6 +2,7 @@ import type { ModelOptions } from "../models/options.ts";
 import type { Edge } from "../server/edge.ts";
 import { webhooksOf } from "../webhooks/webhooks.ts";
 import { mountAgents } from "./agents.ts";
+import { mountAssistants } from "./assistants.ts";
 import { mountOpenAi } from "./openai.ts";
 import { mountOpenApi } from "./openapi.ts";
 import { mountQuestions } from "./questions.ts";
@@ -15,6 +16,7 @@ export async function mountHttp(edge: Edge, models: ModelOptions | undefined): P
   const subscribe = subscriptions(edge.closing);
   const webhooks = webhooksOf(edge);
   mountAgents(edge);
+  mountAssistants(edge);
   mountTasks(edge);
   mountQuestions(edge);
   mountTopics(edge, subscribe);

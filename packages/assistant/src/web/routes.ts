@@ -1,0 +1,129 @@
+import { MeshError, quote } from "@plexus/core";
+import type { Conversation } from "../client/conversation.ts";
+import type { ConversationEvent } from "../client/events.ts";
+import { uiHistory } from "./ui-history.ts";
+import { wishIn } from "./ui-request.ts";
+import { resumed, streamOf, type UiStream } from "./ui-turns.ts";
+
+/** A request to a chat, from whichever server. */
+export interface ChatRequest {
+  /** The `{id}` of the path. */
+  readonly id: string;
+  readonly query: URLSearchParams;
+  readonly lastEventId: string | undefined;
+  /** Fires when nobody waits for the answer any more. */
+  readonly signal: AbortSignal;
+  json(): unknown;
+  /** One of the conversations of the person who asks. */
+  open(id: string): Conversation;
+}
+
+/** Server-sent events. What their source throws before the first one is a refusal of the request. */
+export interface ChatFrames {
+  readonly frames: AsyncIterable<string>;
+  readonly headers: Readonly<Record<string, string>>;
+  /** They have no end of their own. */
+  readonly endless: boolean;
+  /** The last frame of a source that has failed. */
+  failed(this: void, error: { readonly message: string }): string;
+}
+
+/** One route of a chat. `undefined` is answered with 204. */
+export interface ChatRoute {
+  readonly method: "GET" | "POST" | "DELETE";
+  readonly path: string;
+  answer(request: ChatRequest): Promise<{ readonly json: unknown } | ChatFrames | undefined>;
+}
+
+const MAX_TURNS = 100;
+/** Lets the headers leave. */
+const COMMENT = ":\n\n";
+const data = (value: unknown): string => `data: ${JSON.stringify(value)}\n\n`;
+
+/** The routes that `chatHandler` and the gateway share. Of two that fit the end of a path, the first is meant. */
+export const CHAT_ROUTES: readonly ChatRoute[] = [
+  {
+    method: "GET",
+    path: "/:id/stream",
+    async answer(request) {
+      const stream = await resumed(request.open(request.id), request.signal);
+      return stream && uiFrames(stream);
+    },
+  },
+  {
+    method: "GET",
+    path: "/:id/messages",
+    async answer(request) {
+      const { query } = request;
+      const page = { before: query.get("before") ?? undefined, turns: turnsIn(query) };
+      return { json: await uiHistory(request.open(request.id), page) };
+    },
+  },
+  {
+    method: "GET",
+    path: "/:id/events",
+    async answer(request) {
+      const { lastEventId, query, signal } = request;
+      const after = lastEventId || (query.get("after") ?? undefined);
+      return eventFrames(request.open(request.id).follow({ after, signal }));
+    },
+  },
+  {
+    method: "POST",
+    path: "/:id/stop",
+    answer: async (request) => ({ json: { stopped: await request.open(request.id).stop() } }),
+  },
+  {
+    method: "DELETE",
+    path: "/:id",
+    answer: async (request) => ({ json: { deleted: await request.open(request.id).delete() } }),
+  },
+  {
+    method: "POST",
+    path: "",
+    async answer(request) {
+      const wish = wishIn(await request.json());
+      return uiFrames(streamOf(request.open(wish.id), wish, request.signal));
+    },
+  },
+];
+
+function turnsIn(query: URLSearchParams): number | undefined {
+  const text = query.get("turns");
+  if (text === null) return undefined;
+  if (/^[1-9]\d*$/.test(text) && Number(text) <= MAX_TURNS) return Number(text);
+  const problem = `turns is a whole number from 1 to ${MAX_TURNS}, not ${quote(text)}.`;
+  throw new MeshError("INVALID_INPUT", problem);
+}
+
+function uiFrames(stream: UiStream): ChatFrames {
+  async function* frames() {
+    for await (const chunk of stream) yield chunk ? data(chunk) : COMMENT;
+    yield "data: [DONE]\n\n";
+  }
+  return {
+    frames: frames(),
+    headers: { "x-vercel-ai-ui-message-stream": "v1" },
+    endless: false,
+    failed: ({ message }) => data({ type: "error", errorText: message }),
+  };
+}
+
+function eventFrames(events: AsyncIterable<ConversationEvent>): ChatFrames {
+  async function* frames() {
+    yield COMMENT;
+    for await (const event of events) yield `id: ${event.position}\n${data(withoutCauses(event))}`;
+  }
+  return {
+    frames: frames(),
+    headers: {},
+    endless: true,
+    failed: (error) => `event: error\n${data({ error })}`,
+  };
+}
+
+function withoutCauses(event: ConversationEvent): object {
+  if (event.type !== "turn-end" || event.error === undefined) return event;
+  const { code, message, retryable } = event.error;
+  return { ...event, error: { code, message, retryable } };
+}

@@ -1,0 +1,170 @@
+import type { ConversationCall } from "@plexus/core";
+import type { ConversationEvent, EventOf } from "../client/events.ts";
+
+/** The chunks of the AI SDK's UI message stream that a conversation needs. */
+export type UiChunk =
+  | { type: "start"; messageId?: string }
+  | { type: "start-step" | "finish-step" | "reset-step" }
+  | { type: "text-start" | "text-end"; id: string }
+  | { type: "text-delta"; id: string; delta: string }
+  | ({ type: "tool-input-available"; toolName: string; input: unknown } & OfCall)
+  | ({ type: "tool-output-available"; output: unknown } & OfCall)
+  | ({ type: "tool-output-error"; errorText: string } & OfCall)
+  | { type: "tool-output-denied"; toolCallId: string }
+  | { type: "tool-approval-request"; toolCallId: string; approvalId: string }
+  | { type: "tool-approval-response"; approvalId: string; approved: boolean; reason?: string }
+  | { type: "message-metadata"; messageMetadata: { status: string } }
+  | { type: "error"; errorText: string }
+  | { type: "finish" };
+
+interface OfCall {
+  toolCallId: string;
+  /** The browser has nothing to run. */
+  providerExecuted: true;
+  toolMetadata?: { waitingFor?: "staff" };
+}
+
+/** A call that is shown, and has no result yet. */
+interface OpenCall {
+  question?: string;
+  answerer?: "staff" | "user";
+  approved?: boolean;
+}
+
+const NO_RESULT = "The turn ended before this call had a result.";
+
+/** Turns the events of turns into the chunks that fill their messages. Where a message begins is up to the caller. */
+export class UiChunks {
+  readonly #calls = new Map<string, OpenCall>();
+  /** What the open step has for good. `reset-step` empties a step, so this is sent again behind it. */
+  #step: UiChunk[] | undefined;
+  /** The AI SDK sends a response to an approval only if its call is in the last step, so no step begins behind such a call. */
+  #asksUser = false;
+  #isStepOver = false;
+  #text: string | undefined;
+  #texts = 0;
+
+  /** @param shown the calls that the client shows already, by the questions that it has answered */
+  constructor(shown: ReadonlyMap<string, string> = new Map()) {
+    for (const [question, call] of shown) this.#calls.set(call, { question, answerer: "user" });
+  }
+
+  of(event: ConversationEvent): UiChunk[] {
+    switch (event.type) {
+      case "text":
+        return [...this.#beginStep(), ...this.#say(event.text)];
+      case "retract":
+        this.#text = undefined;
+        return this.#step ? [{ type: "reset-step" }, ...this.#step] : [];
+      case "reply":
+        return this.#reply(event);
+      case "question":
+        return this.#keep(this.#question(event));
+      case "answer":
+        return this.#keep(this.#answer(event));
+      case "tool-result":
+        return this.#result(event);
+      case "turn-end":
+        return this.#end(event);
+      default:
+        return [];
+    }
+  }
+
+  #beginStep(): UiChunk[] {
+    if (this.#step && (!this.#isStepOver || this.#asksUser)) return [];
+    const finished: UiChunk[] = this.#step ? [{ type: "finish-step" }] : [];
+    this.#step = [];
+    this.#isStepOver = false;
+    return [...finished, { type: "start-step" }];
+  }
+
+  #keep(chunks: UiChunk[]): UiChunk[] {
+    this.#step?.push(...chunks);
+    return chunks;
+  }
+
+  #say(delta: string): UiChunk[] {
+    if (this.#text !== undefined) return [{ type: "text-delta", id: this.#text, delta }];
+    const id = (this.#text = `text-${++this.#texts}`);
+    return [
+      { type: "text-start", id },
+      { type: "text-delta", id, delta },
+    ];
+  }
+
+  #reply({ text, toolCalls }: EventOf<"reply">): UiChunk[] {
+    const chunks = this.#beginStep();
+    if (this.#text === undefined && text !== "") chunks.push(...this.#say(text));
+    const id = this.#text;
+    if (id !== undefined) {
+      this.#keep([
+        { type: "text-start", id },
+        { type: "text-delta", id, delta: text },
+      ]);
+      chunks.push(...this.#keep([{ type: "text-end", id }]));
+    }
+    this.#text = undefined;
+    this.#isStepOver = true;
+    return [...chunks, ...this.#keep(toolCalls.map((call) => this.#show(call)))];
+  }
+
+  #show({ id, name, input }: ConversationCall, toolMetadata?: { waitingFor: "staff" }): UiChunk {
+    this.#calls.set(id, {});
+    const call = { ...ofCall(id), toolName: name, input: input ?? null };
+    return { type: "tool-input-available", ...call, ...(toolMetadata && { toolMetadata }) };
+  }
+
+  #question({ id, call, answerer }: EventOf<"question">): UiChunk[] {
+    const chunks = [this.#show(call, answerer === "user" ? undefined : { waitingFor: "staff" })];
+    this.#calls.set(call.id, { question: id, answerer });
+    if (answerer !== "user") return chunks;
+    this.#asksUser = true;
+    return [...chunks, { type: "tool-approval-request", toolCallId: call.id, approvalId: id }];
+  }
+
+  #answer({ id, approved, reason }: EventOf<"answer">): UiChunk[] {
+    const open = [...this.#calls.values()].find(({ question }) => question === id);
+    if (open?.answerer !== "user") return [];
+    open.approved = approved;
+    const response = { approvalId: id, approved, ...(reason && { reason }) };
+    return [{ type: "tool-approval-response", ...response }];
+  }
+
+  #result({ call, output, failed }: EventOf<"tool-result">): UiChunk[] {
+    const open = this.#calls.get(call.id);
+    // The call is in an earlier message, which a stream cannot change.
+    if (open === undefined) return [];
+    if (!failed) return this.#close(call.id, { output: output ?? null });
+    const errorText = typeof output === "string" ? output : JSON.stringify(output ?? null);
+    return this.#close(call.id, { errorText });
+  }
+
+  #close(id: string, result: { output: unknown } | { errorText: string }): UiChunk[] {
+    const { answerer, approved } = this.#calls.get(id)!;
+    this.#calls.delete(id);
+    if (approved === false) return this.#keep([{ type: "tool-output-denied", toolCallId: id }]);
+    const call = { ...ofCall(id), ...(answerer === "staff" && { toolMetadata: {} }) };
+    return this.#keep([
+      "output" in result
+        ? { type: "tool-output-available", ...call, ...result }
+        : { type: "tool-output-error", ...call, ...result },
+    ]);
+  }
+
+  #end({ status, inputs, error }: EventOf<"turn-end">): UiChunk[] {
+    const chunks = [...this.#calls]
+      .filter(([, { question }]) => question === undefined || inputs.includes(question))
+      .flatMap(([id]) => this.#close(id, { errorText: NO_RESULT }));
+    if (this.#step) chunks.push({ type: "finish-step" });
+    this.#step = undefined;
+    this.#asksUser = false;
+    chunks.push({ type: "message-metadata", messageMetadata: { status } });
+    if (error) chunks.push({ type: "error", errorText: error.message });
+    return chunks;
+  }
+}
+
+function ofCall(toolCallId: string): OfCall {
+  return { toolCallId, providerExecuted: true };
+}

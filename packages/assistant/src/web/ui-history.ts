@@ -1,0 +1,140 @@
+import type { Attachment } from "@plexus/core";
+import type { Conversation } from "../client/conversation.ts";
+import type { ConversationEvent, EventOf } from "../client/events.ts";
+import type { HistoryOptions, HistoryPage } from "../client/history.ts";
+import { UiChunks, type UiChunk } from "./ui-chunks.ts";
+
+interface Part extends Record<string, unknown> {
+  type: string;
+  approval?: { readonly id: string };
+}
+
+/** The AI SDK's `UIMessage`. */
+interface UiMessage {
+  readonly id: string;
+  readonly role: "user" | "assistant";
+  readonly parts: Part[];
+  metadata?: unknown;
+}
+
+/** A page of a conversation as `useChat` holds it: a message for each of the user's, and one for each turn. */
+export async function uiHistory(
+  chat: Conversation,
+  options: HistoryOptions,
+): Promise<Omit<HistoryPage, "events"> & { readonly messages: UiMessage[] }> {
+  let { events, position, earlier } = await chat.history(options);
+  // A turn stays on one page with the turn that it replaces.
+  while (earlier !== undefined && events.find(isTurnStart)?.regenerates) {
+    const page = await chat.history({ before: earlier, turns: 1 });
+    [events, earlier] = [[...page.events, ...events], page.earlier];
+  }
+  const later = options.before === undefined ? [] : await laterOutcomes(chat, events, position);
+  const messages = new Messages();
+  for (const event of [...events, ...later]) messages.add(event);
+  return { messages: messages.list(), position, ...(earlier !== undefined && { earlier }) };
+}
+
+/** The stored events of a conversation, the newest first. */
+export async function* backwards(chat: Conversation): AsyncGenerator<ConversationEvent, void> {
+  let before: string | undefined;
+  do {
+    const page = await chat.history({ before });
+    yield* page.events.toReversed();
+    before = page.earlier;
+  } while (before !== undefined);
+}
+
+export function isTurnStart(event: ConversationEvent): event is EventOf<"turn-start"> {
+  return event.type === "turn-start";
+}
+
+/** The answers and results that a page's questions have got on later pages. */
+async function laterOutcomes(
+  chat: Conversation,
+  events: readonly ConversationEvent[],
+  position: string,
+): Promise<ConversationEvent[]> {
+  const open = new Set<string | undefined>();
+  for (const event of events) {
+    if (event.type === "question") open.add(event.id);
+    if (event.type === "tool-result") open.delete(event.question);
+  }
+  const found: ConversationEvent[] = [];
+  if (open.size === 0) return found;
+  for await (const event of backwards(chat)) {
+    if (Number(event.position) <= Number(position)) break;
+    if (event.type === "answer" && open.has(event.id)) found.push(event);
+    if (event.type === "tool-result" && open.has(event.question)) found.push(event);
+  }
+  return found.toReversed();
+}
+
+/** Does with the chunks of stored events what a browser does with those of a stream. */
+class Messages {
+  readonly #chunks = new UiChunks();
+  readonly #messages: UiMessage[] = [];
+  readonly #calls = new Map<string, Part>();
+  #turn: UiMessage = { id: "", role: "assistant", parts: [] };
+
+  list(): UiMessage[] {
+    return this.#messages.filter(({ parts }) => parts.some(({ type }) => type !== "step-start"));
+  }
+
+  add(event: ConversationEvent): void {
+    if (event.type === "message") {
+      const { id, text, attachments = [] } = event;
+      const said = text === "" ? [] : [{ type: "text", text }];
+      this.#messages.push({ id, role: "user", parts: [...attachments.map(filePart), ...said] });
+    } else if (event.type === "turn-start") {
+      const { id, parts } = this.#turn;
+      if (event.regenerates === id && parts.at(-1)?.type === "text") parts.pop();
+      this.#messages.push((this.#turn = { id: event.turn, role: "assistant", parts: [] }));
+    }
+    for (const chunk of this.#chunks.of(event)) this.#take(chunk);
+  }
+
+  #take(chunk: UiChunk): void {
+    const { parts } = this.#turn;
+    switch (chunk.type) {
+      case "start-step":
+        return void parts.push({ type: "step-start" });
+      case "text-delta":
+        return void parts.push({ type: "text", text: chunk.delta, state: "done" });
+      case "message-metadata":
+        return void (this.#turn.metadata = chunk.messageMetadata);
+      case "tool-input-available": {
+        const { type: _, toolName, ...call } = chunk;
+        if (!parts.some((one) => one["toolCallId"] === call.toolCallId)) {
+          parts.push({ type: `tool-${toolName}` });
+          this.#calls.set(call.toolCallId, parts.at(-1)!);
+        }
+        return this.#set("input-available", call);
+      }
+      case "tool-approval-request": {
+        const { toolCallId, approvalId: id } = chunk;
+        return this.#set("approval-requested", { toolCallId, approval: { id } });
+      }
+      case "tool-approval-response": {
+        const { type: _, approvalId: id, ...response } = chunk;
+        const [toolCallId] = [...this.#calls].find(([, one]) => one.approval?.id === id)!;
+        return this.#set("approval-responded", { toolCallId, approval: { id, ...response } });
+      }
+      case "tool-output-available":
+      case "tool-output-error":
+      case "tool-output-denied": {
+        const { type, ...result } = chunk;
+        return this.#set(type.slice("tool-".length), result);
+      }
+      default:
+    }
+  }
+
+  #set(state: string, fields: { toolCallId: string; approval?: object }): void {
+    Object.assign(this.#calls.get(fields.toolCallId)!, fields, { state });
+  }
+}
+
+function filePart({ mediaType, name, data, url }: Attachment): Part {
+  const address = url ?? `data:${mediaType};base64,${data as string}`; // stored as base64
+  return { type: "file", mediaType, url: address, ...(name && { filename: name }) };
+}

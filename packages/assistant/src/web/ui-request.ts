@@ -1,0 +1,95 @@
+import { MeshError, quote, type Attachment } from "@plexus/core";
+import { z } from "zod";
+
+/** A message of the user. */
+export interface Said {
+  readonly id: string;
+  readonly text: string;
+  readonly attachments: readonly Attachment[];
+}
+
+/** The user's response to a request for approval. */
+export interface Approval {
+  readonly question: string;
+  readonly call: string;
+  readonly approved: boolean;
+  readonly reason?: string | undefined;
+}
+
+/** What a POST of `useChat` asks of the conversation `id`. */
+export type Wish = { readonly id: string } & (
+  | { readonly type: "send" | "regenerate"; readonly said: Said }
+  | { readonly type: "approve"; readonly approvals: readonly Approval[] }
+);
+
+const Id = z.string().min(1).max(200);
+const Message = z.object({
+  id: Id,
+  role: z.string(),
+  parts: z.array(z.looseObject({ type: z.string() })),
+});
+const Body = z.object({
+  id: z.string(),
+  messages: z.array(Message).min(1),
+  trigger: z.enum(["submit-message", "regenerate-message"]).optional(),
+  messageId: z.string().nullish(),
+});
+const Text = z.object({ text: z.string() });
+const File = z.object({ mediaType: z.string(), url: z.string(), filename: z.string().optional() });
+const Responded = z.object({
+  toolCallId: z.string(),
+  approval: z.object({ id: Id, approved: z.boolean(), reason: z.string().max(2_000).optional() }),
+});
+/** No conversation has more open questions. */
+const MAX_APPROVALS = 100;
+
+/** Takes from a body only what is new: the user's last message, or responses to approvals. Throws `INVALID_INPUT`. */
+export function wishIn(body: unknown): Wish {
+  const { id, messages, trigger, messageId } = parse(Body, body, "body");
+  if (trigger === "regenerate-message") {
+    return {
+      id,
+      type: "regenerate",
+      said: saidIn(messages.findLast(({ role }) => role === "user")),
+    };
+  }
+  const meant = messages.find((one) => one.id === messageId) ?? messages.at(-1)!;
+  if (meant.role !== "assistant") return { id, type: "send", said: saidIn(meant) };
+  const approvals = meant.parts
+    .filter((part) => part["state"] === "approval-responded")
+    .map((part): Approval => {
+      const { toolCallId, approval } = parse(Responded, part, "part");
+      const { id: question, approved, reason } = approval;
+      return { question, call: toolCallId, approved, reason };
+    });
+  if (approvals.length > 0 && approvals.length <= MAX_APPROVALS) {
+    return { id, type: "approve", approvals };
+  }
+  const text = `Send a message of the user, or one of the assistant with 1 to ${MAX_APPROVALS} responses to approvals.`;
+  throw new MeshError("INVALID_INPUT", text);
+}
+
+function saidIn(message: z.output<typeof Message> | undefined): Said {
+  if (message?.role !== "user") {
+    const text = `Send a message with the role "user", not ${quote(message?.role)}.`;
+    throw new MeshError("INVALID_INPUT", text);
+  }
+  const all = <T>(type: string, schema: z.ZodType<T>): T[] =>
+    message.parts.filter((one) => one.type === type).map((one) => parse(schema, one, "part"));
+  return {
+    id: message.id,
+    text: all("text", Text)
+      .map(({ text }) => text)
+      .join("\n"),
+    attachments: all("file", File).map(({ mediaType, url, filename }) =>
+      filename === undefined ? { mediaType, url } : { mediaType, url, name: filename },
+    ),
+  };
+}
+
+function parse<T>(schema: z.ZodType<T>, value: unknown, what: string): T {
+  const parsed = schema.safeParse(value);
+  if (parsed.success) return parsed.data;
+  const { path, message } = parsed.error.issues[0]!;
+  throw new MeshError("INVALID_INPUT", `${[what, ...path].join(".")}: ${message}.`);
+}

@@ -1,0 +1,130 @@
+import { MeshError, isMeshError } from "@plexus/core";
+import type { Conversation } from "../client/conversation.ts";
+import type { ConversationEvent } from "../client/events.ts";
+import { UiChunks, type UiChunk } from "./ui-chunks.ts";
+import { backwards, isTurnStart } from "./ui-history.ts";
+import type { Approval, Said, Wish } from "./ui-request.ts";
+
+type Events = AsyncIterable<ConversationEvent>;
+
+/** A stream for `useChat`. It throws a refusal before it yields anything; `undefined` says that the request is taken. */
+export type UiStream = AsyncGenerator<UiChunk | undefined, void>;
+
+/** Carries out a wish, and streams what follows from it. The signal ends only the reading. */
+export async function* streamOf(chat: Conversation, wish: Wish, signal: AbortSignal): UiStream {
+  if (wish.type === "approve") {
+    const shown = new Map(wish.approvals.map(({ question, call }) => [question, call]));
+    yield* chunksOf(outcomes(chat, wish.approvals, signal), shown);
+  } else if (wish.type === "regenerate" && (await isLastMessage(chat, wish.said))) {
+    yield* chunksOf(chat.regenerate({ signal }));
+  } else {
+    const { id, text, attachments } = wish.said;
+    yield* chunksOf(chat.send(text, { id, attachments, signal }));
+  }
+}
+
+/** The turn that runs, from its start, or the one that is about to. Undefined: the conversation is idle. */
+export async function resumed(
+  chat: Conversation,
+  signal: AbortSignal,
+): Promise<UiStream | undefined> {
+  const { events, position } = await chat.history({ turns: 1 });
+  const open = new Set<string>();
+  for (const event of events) {
+    if (event.type === "message" || event.type === "regenerate" || event.type === "answer")
+      open.add(event.id);
+    if (event.type === "turn-end") for (const id of event.inputs) open.delete(id);
+  }
+  const start = events.find(isTurnStart);
+  const isRunning = start && !events.some(({ type }) => type === "turn-end");
+  const [input] = isRunning ? start.inputs : open;
+  if (input === undefined) return undefined;
+  const stream = chunksOf(turnFor(input, continued(chat, events, position, signal)));
+  return (async function* () {
+    yield undefined;
+    yield* stream;
+  })();
+}
+
+/** Stored events, and all that comes behind them. */
+async function* continued(
+  chat: Conversation,
+  stored: readonly ConversationEvent[],
+  after: string,
+  signal: AbortSignal,
+): Events {
+  yield* stored;
+  yield* chat.follow({ after, signal });
+}
+
+/** @param shown given if the chunks continue a message that the client has */
+async function* chunksOf(events: Events, shown?: ReadonlyMap<string, string>): UiStream {
+  const chunks = new UiChunks(shown);
+  let hasBegun = shown !== undefined;
+  for await (const event of events) {
+    if (event.type === "deleted") throw new MeshError("CANCELED", "The conversation was deleted.");
+    if (!hasBegun && "turn" in event) {
+      hasBegun = true;
+      yield { type: "start", messageId: event.turn };
+    }
+    const made = chunks.of(event);
+    yield* made.length > 0 ? made : [undefined];
+  }
+  yield { type: "finish" };
+}
+
+/** False: the conversation does not have it, as when a client tries again after a request that never arrived. */
+async function isLastMessage(chat: Conversation, { id }: Said): Promise<boolean> {
+  let isLast = true;
+  for await (const event of backwards(chat)) {
+    if (event.type !== "message") continue;
+    if (event.id === id && isLast) return true;
+    if (event.id === id) {
+      const text = "Only the answer to the last message can be regenerated.";
+      throw new MeshError("CONFLICT", text, { retryable: false });
+    }
+    isLast = false;
+  }
+  return false;
+}
+
+/** Gives all answers first, so that none depends on the client's staying. */
+async function* outcomes(chat: Conversation, approvals: readonly Approval[], signal: AbortSignal) {
+  const turns: Events[] = [];
+  for (const approval of approvals) turns.push(await answered(chat, approval, signal));
+  for (const turn of turns) yield* turn;
+}
+
+/** A question that has its answer already, from staff or from an earlier request, shows the outcome of that one. */
+async function answered(
+  chat: Conversation,
+  { question, approved, reason }: Approval,
+  signal: AbortSignal,
+): Promise<Events> {
+  const answer = { approved, ...(reason && { reason }) };
+  const turn = chat.answer(question, answer, { asUser: true, by: chat.address.user, signal });
+  try {
+    await turn.accepted;
+    return turn;
+  } catch (error) {
+    if (!isMeshError(error, "CONFLICT")) throw error;
+    for await (const event of backwards(chat)) {
+      if (event.type !== "answer" || event.id !== question) continue;
+      return (async function* () {
+        yield event;
+        yield* turnFor(question, chat.follow({ after: event.position, signal }));
+      })();
+    }
+    throw error;
+  }
+}
+
+/** The events of the turn that begins with an input. */
+async function* turnFor(input: string, events: Events): Events {
+  let isOwn = false;
+  for await (const event of events) {
+    if (event.type === "turn-start") isOwn = event.inputs.includes(input);
+    if (isOwn || event.type === "deleted") yield event;
+    if (isOwn && event.type === "turn-end") return;
+  }
+}
