@@ -125,7 +125,7 @@ const CONSOLE_PAGES = [...new Set(sourcesOf("gateway").map(dirname))].filter((fo
 const FOLDERS: Record<string, Record<string, string[]>> = {
   core: {
     decisions: ["trust", "contracts", "json", "base"],
-    roles: ["trust", "workspace", "contracts", "base"],
+    roles: ["trust", "workspace", "conversations", "contracts", "base"],
     workspace: ["contracts", "base"],
     trust: ["contracts", "wire", "base"],
     contracts: ["json", "wire", "placement", "resilience", "base"],
