@@ -267,6 +267,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     web: [".", "client"],
     client: [".", "log"],
     host: [".", "turn", "log"],
+    team: [".", "client", "turn", "log"],
     turn: [".", "log"],
     log: [],
   },

@@ -5,7 +5,7 @@ import {
   type ServeOptions,
 } from "@plexus/assistant";
 import { openModels } from "@plexus/llm";
-import type { Mesh } from "@plexus/mesh";
+import type { ConnectOptions, Mesh } from "@plexus/mesh";
 import { startModelServer, type ModelServer, type StubRequest } from "@plexus/testing";
 import { afterEach, beforeEach } from "vitest";
 import { useMeshes, type TestMeshes } from "./mesh.ts";
@@ -18,6 +18,7 @@ export interface TestAssistants {
   host(
     assistant: Assistant,
     options?: ServeOptions,
+    connection?: ConnectOptions,
   ): Promise<{ mesh: Mesh; drain(): Promise<void> }>;
 }
 
@@ -38,8 +39,8 @@ export function useAssistants(chunkMs = 0): TestAssistants {
     get provider() {
       return provider;
     },
-    async host(assistant, options) {
-      const mesh = await meshes.join();
+    async host(assistant, options, connection) {
+      const mesh = await meshes.join(connection);
       const model = { model: "stub", baseUrl: provider.url, price: { input: 1, output: 1 } };
       const llm = await openModels({ fleet: mesh, model });
       opened.push(llm);

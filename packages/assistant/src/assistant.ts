@@ -9,7 +9,8 @@ import {
   type PromptOptions,
   type WhileBusy,
 } from "@plexus/core";
-import type { ModelRequest, ModelSpec, Tool } from "@plexus/llm";
+import type { ModelRequest, ModelSpec } from "@plexus/llm";
+import { readToolList, type AssistantTool } from "./tool-list.ts";
 
 /** What an assistant is made of. */
 export interface AssistantSpec
@@ -27,7 +28,8 @@ export interface AssistantSpec
   readonly instructions?:
     | string
     | ((conversation: ConversationAddress) => string | Promise<string>);
-  readonly tools?: readonly Tool[];
+  /** Tools, the contracts of agents, live agents such as MCP servers, and other assistants. */
+  readonly tools?: readonly AssistantTool[];
   /** The names of the tools whose calls the user may approve in the chat. Default: none, so only staff can, in the inbox. */
   readonly userApproves?: readonly string[];
   /** What becomes of a message that arrives during a turn. Default `wait`. */
@@ -96,6 +98,7 @@ export function assistant(name: string, spec: AssistantSpec = {}): Assistant {
     "instructions are a text, or a function that returns one.",
   );
   demand(Array.isArray(tools), "tools is a list, such as [lookup, refund].");
+  readToolList(name, tools);
   demand(WHILE_BUSY.includes(whileBusy), `whileBusy is one of ${WHILE_BUSY.join(", ")}.`);
   demand(Number.isInteger(maxSteps) && maxSteps >= 1, "maxSteps is a whole number from 1.");
   checkPromptOptions(spec);

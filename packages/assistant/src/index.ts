@@ -1,5 +1,6 @@
 export { assistant, type Assistant, type AssistantSpec } from "./assistant.ts";
 export { serve, type ServeOptions, type ServedAssistant } from "./serve.ts";
+export type { AgentAsTools, AssistantAsTool, AssistantTool } from "./tool-list.ts";
 export { Conversation, conversation } from "./client/conversation.ts";
 export type {
   AnswerOptions,

@@ -1,16 +1,10 @@
-import {
-  MeshError,
-  assistantContract,
-  checkTools,
-  didYouMean,
-  quote,
-  type Duration,
-} from "@plexus/core";
+import { MeshError, assistantContract, type Duration } from "@plexus/core";
 import { openModels, type Models } from "@plexus/llm";
 import type { Mesh } from "@plexus/mesh";
 import type { Assistant } from "./assistant.ts";
 import { ConversationKeeper } from "./host/keeper.ts";
 import { framesTopic } from "./log/frames.ts";
+import { Team } from "./team/team.ts";
 import type { Served } from "./turn/setting.ts";
 import { runTurn } from "./turn/turn.ts";
 
@@ -58,16 +52,15 @@ export async function serve(
     throw new MeshError("INVALID_CONTRACT", text);
   }
   const { llm, lease, ...hosting } = options;
-  const { name, model, description, tools = [] } = assistant;
-  checkTools(tools, assistant.toolTimeout);
-  checkUserApproves(assistant);
+  const { name, model, description } = assistant;
+  const team = new Team(mesh, assistant);
   await using opened = new AsyncDisposableStack();
   const isShared = llm !== undefined && typeof model !== "object";
   const models = isShared
     ? llm
     : opened.use(await openModels({ fleet: mesh, ...(model && { model }) }));
   const role = isShared && typeof model === "string" ? model : name;
-  const served: Served = { mesh, assistant, models, role, tools };
+  const served: Omit<Served, "tools"> = { mesh, assistant, models, role };
   const topic = framesTopic(name);
   const contract = assistantContract(name, {
     ...(description && { description }),
@@ -80,7 +73,9 @@ export async function serve(
         assistant,
         store,
         async runTurn(context) {
-          const outcome = await runTurn(served, context);
+          const outcome = await team.take(context, (tools) =>
+            runTurn({ ...served, tools }, context),
+          );
           if ("error" in outcome && !context.effects.isOver) {
             const fields = { err: outcome.error, assistant: name, conversation: context.thread };
             mesh.log.warn(
@@ -90,6 +85,7 @@ export async function serve(
           }
           return outcome;
         },
+        deleted: (thread, command) => team.deleted(thread, command),
         // Readers notice a lost frame, and fetch what it held.
         publish: (thread, frame) =>
           void mesh.publish(topic, { thread, frame }).catch(() => undefined),
@@ -102,13 +98,4 @@ export async function serve(
     await own.disposeAsync();
   };
   return { drain, [Symbol.asyncDispose]: drain };
-}
-
-/** A misspelled name would leave the user's approval to staff without a word. */
-function checkUserApproves({ name, tools = [], userApproves = [] }: Assistant): void {
-  const guarded = tools.filter(({ approve }) => approve).map((one) => one.name);
-  const unknown = userApproves.find((one) => !guarded.includes(one));
-  if (unknown === undefined) return;
-  const text = `Assistant ${name}: userApproves names ${quote(unknown)}, which is no tool with approve.${didYouMean(unknown, guarded)}`;
-  throw new MeshError("INVALID_CONTRACT", text);
 }

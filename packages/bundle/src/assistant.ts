@@ -2,6 +2,8 @@
 export { assistant, conversation, serve } from "@plexus/assistant";
 export { chatHandler, type ChatHandlerOptions, type ChatOwner } from "@plexus/assistant";
 export { tool } from "@plexus/llm";
+export type { AgentAsTools, AssistantAsTool, AssistantTool } from "@plexus/assistant";
+export type { ReportEntry } from "@plexus/core";
 // oxfmt-ignore
 export type {
   AnswerOptions, Assistant, AssistantSpec, Conversation, ConversationEvent, EventOf, FollowOptions,

@@ -325,5 +325,5 @@ export { ASSISTANT_PREFIX, assistantContract, assistantOf } from "./conversation
 export type {
   AnswerEntry, ConversationCall, ConversationEntry, DeletedEntry, MessageEntry, OpenQuestion,
   QuestionEntry, RegenerateEntry, ReplyEntry, SteerEntry, ToolResultEntry, TurnCost, TurnEndEntry,
-  TurnStartEntry, TurnStatus, VisibleEntry, WhileBusy,
+  AskingAssistant, ReportEntry, TurnStartEntry, TurnStatus, VisibleEntry, WhileBusy,
 } from "./conversations/entry.ts";

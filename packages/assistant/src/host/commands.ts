@@ -10,7 +10,7 @@ import {
 import { z } from "zod";
 import { WHILE_BUSY, type Assistant } from "../assistant.ts";
 import type { CommandOutput, ConversationCommands, Taken } from "../log/commands.ts";
-import { digestOf } from "../log/state.ts";
+import { digestOf, type Input } from "../log/state.ts";
 import type { OwnedLog } from "./owned-log.ts";
 
 /** The commands that change a conversation. */
@@ -27,6 +27,14 @@ const INPUTS = {
     text: z.string(),
     attachments: z.array(z.custom<Attachment>()).optional(),
     whileBusy: z.enum(WHILE_BUSY).optional(),
+    caller: z
+      .object({ chain: z.array(z.string()).min(1), conversation: z.string(), turn: z.string() })
+      .optional(),
+  }),
+  report: z.object({
+    assistant: z.string(),
+    text: z.string(),
+    waiting: z.array(z.object({ id: z.string(), name: z.string(), input: z.unknown() })),
   }),
   answer: z.object({
     question: z.string(),
@@ -37,14 +45,14 @@ const INPUTS = {
     ended: z.enum(["expired", "withdrawn"]).optional(),
     asUser: z.boolean().optional(),
   }),
-  stop: z.object({ turn: z.string().optional() }),
+  stop: z.object({ turn: z.string().optional(), asked: z.string().optional() }),
 };
 
 /** How the owner of a conversation decides about each command. */
 export function decisions(assistant: Assistant): { readonly [K in Change]: Decide<K> } {
   return {
     send(log, input, id) {
-      const { text, attachments = [], whileBusy } = parse(INPUTS.send, input);
+      const { text, attachments = [], whileBusy, caller } = parse(INPUTS.send, input);
       const files = checkAttachments(attachments, "the message");
       if (text.trim() === "" && files.length === 0) {
         throw new MeshError("INVALID_INPUT", "A message needs a text or an attachment.");
@@ -58,7 +66,14 @@ export function decisions(assistant: Assistant): { readonly [K in Change]: Decid
       return once(log, id, () => {
         demandRoom(log);
         const policy = whileBusy ?? assistant.whileBusy ?? "wait";
-        log.add({ type: "message", id, ...said, whileBusy: policy, ...request() });
+        log.add({
+          type: "message",
+          id,
+          ...said,
+          whileBusy: policy,
+          ...(caller && { caller }),
+          ...request(),
+        });
       });
     },
     regenerate: (log, _input, id) =>
@@ -108,10 +123,17 @@ export function decisions(assistant: Assistant): { readonly [K in Change]: Decid
       });
       return { after, repeated: false };
     },
+    report(log, input, id) {
+      const told = parse(INPUTS.report, input);
+      if (log.state.title === undefined) return false;
+      once(log, id, () => log.add({ type: "report", id, ...told }));
+      return true;
+    },
     stop(log, input, id) {
       const { turn, receipts } = log.state;
-      const { turn: meant = turn?.id } = parse(INPUTS.stop, input);
+      const { turn: meant = turn?.id, asked } = parse(INPUTS.stop, input);
       if (receipts.has(id)) return true;
+      if (asked !== undefined && !withdraw(log, asked)) return false;
       if (turn === undefined || turn.id !== meant) return false;
       log.add({ type: "stop", id });
       return true;
@@ -132,6 +154,15 @@ function once(log: OwnedLog, id: string, add: () => void): Taken {
   const after = log.position;
   add();
   return { after, repeated: false };
+}
+
+/** Takes back the waiting messages of another assistant's call or turn. True if the running turn answers one of them. */
+function withdraw(log: OwnedLog, asked: string): boolean {
+  const isMeant = (one: Input): boolean =>
+    one.type === "message" && (one.id === asked || one.caller?.turn === asked);
+  const inputs = log.state.waiting.filter(isMeant).map(({ id }) => id);
+  if (inputs.length > 0) log.add({ type: "withdrawal", inputs });
+  return log.state.turn?.inputs.some(isMeant) ?? false;
 }
 
 function demandRoom({ state }: OwnedLog): void {

@@ -16,6 +16,7 @@ export class Effects implements TurnEffects {
   /** Why no further effect begins. */
   #refusal: Error | undefined;
   #hasRecorded = false;
+  #resumable = 0;
 
   /** @param succession present if another process has begun effects of this turn that it has not recorded */
   constructor(log: OwnedLog, thread: string, turn: RunningTurn, succession?: Succession) {
@@ -50,12 +51,24 @@ export class Effects implements TurnEffects {
       return await running;
     } finally {
       this.#running.delete(running);
+      this.#endWaits();
+    }
+  }
+
+  async resumable<T>(wait: () => Promise<T>): Promise<T> {
+    this.#resumable++;
+    this.#endWaits();
+    try {
+      return await wait();
+    } finally {
+      this.#resumable--;
     }
   }
 
   /** Lets the effects that have begun go on, and begins no other. */
   refuse(reason: Error): void {
     this.#refusal ??= reason;
+    this.#endWaits();
   }
 
   /** Fires the signal of the effects that have begun. What they still bring is recorded. */
@@ -85,6 +98,11 @@ export class Effects implements TurnEffects {
   /** Resolves when no effect is under way. */
   async settled(): Promise<void> {
     while (this.#running.size > 0) await Promise.allSettled(this.#running);
+  }
+
+  #endWaits(): void {
+    const onlyWaits = this.#resumable > 0 && this.#resumable >= this.#running.size;
+    if (this.#refusal && onlyWaits) this.#abort.abort(this.#refusal);
   }
 
   async #carryOut<E extends ConversationEntry>(

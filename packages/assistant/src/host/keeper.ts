@@ -18,6 +18,8 @@ export interface KeeperParts {
   readonly store: Checkpointer;
   readonly runTurn: RunTurn;
   publish(thread: string, frame: Frame): void;
+  /** Deletes what belongs to a deleted conversation. The command is answered only afterwards, so its repetition finishes that. */
+  deleted(thread: string, command: string): Promise<void>;
 }
 
 /** How long effects may take to end when another process is to own their thread, unless the mesh says. */
@@ -40,7 +42,7 @@ export class ConversationKeeper implements ThreadKeeper {
       async (input: unknown, call: ThreadCall) => {
         // A saturated process lets new turns wait.
         if (name === "send" && !this.#sessions.has(call.thread)) await call.admit?.(call.signal);
-        return this.#within(call.thread, async ({ log }) => {
+        const output = await this.#within(call.thread, async ({ log }) => {
           try {
             return decide(log, input, call.id);
           } finally {
@@ -49,6 +51,8 @@ export class ConversationKeeper implements ThreadKeeper {
             await log.stored();
           }
         });
+        if (name === "delete") await parts.deleted(call.thread, call.id);
+        return output;
       },
     ]);
     this.handlers = {

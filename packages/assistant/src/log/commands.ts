@@ -1,4 +1,4 @@
-import type { Attachment, WhileBusy } from "@plexus/core";
+import type { AskingAssistant, Attachment, ReportEntry, WhileBusy } from "@plexus/core";
 
 /** The answer to a command that leads to a turn. */
 export interface Taken {
@@ -21,6 +21,7 @@ export interface ConversationCommands {
     readonly text: string;
     readonly attachments?: readonly Attachment[] | undefined;
     readonly whileBusy?: WhileBusy | undefined;
+    readonly caller?: AskingAssistant | undefined;
   }): Taken;
   regenerate(input: null): Taken;
   answer(input: {
@@ -31,8 +32,14 @@ export interface ConversationCommands {
     /** The conversation's user answers, who may do so only for the tools of `userApproves`. */
     readonly asUser?: boolean | undefined;
   }): Taken;
+  /** False: the conversation has been deleted. */
+  report(input: Pick<ReportEntry, "assistant" | "text" | "waiting">): boolean;
   /** False: no turn was running, or not the one that is named. */
-  stop(input: { readonly turn?: string | undefined }): boolean;
+  stop(input: {
+    readonly turn?: string | undefined;
+    /** Only the work on this message of another assistant, or on those of this turn of it, also if they still wait. */
+    readonly asked?: string | undefined;
+  }): boolean;
   /** False: there was nothing to delete. */
   delete(input: null): boolean;
   /** The draft behind the entry at `position`; null: there is none. */

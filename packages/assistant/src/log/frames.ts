@@ -36,12 +36,13 @@ export function framesTopic(assistant: string): Topic<typeof schema, "thread"> {
   return topic(`${ASSISTANT_PREFIX}${assistant}.{thread}`, { description, schema });
 }
 
-const HIDDEN = new Set(["note", "stop", "takeover"]);
+const HIDDEN = new Set(["note", "stop", "takeover", "withdrawal"]);
 
 /** An entry as readers get it: nothing for a hidden one, and none of the fields that only hosts need. */
 export function visible(recorded: Recorded<ConversationEntry>): Recorded<VisibleEntry>[] {
   if (HIDDEN.has(recorded.event.type)) return [];
   const event: Record<string, unknown> = { ...recorded.event };
-  for (const field of ["effect", "request", "summary", "command", "via"]) delete event[field];
+  for (const field of ["effect", "request", "summary", "command", "via", "caller"])
+    delete event[field];
   return [{ ...recorded, event: event as unknown as VisibleEntry }];
 }

@@ -1,12 +1,14 @@
 import {
   fingerprint,
   type AnswerEntry,
+  type AskingAssistant,
   type ConversationEntry,
   type MessageEntry,
   type OpenQuestion,
   type PromptMessage,
   type QuestionEntry,
   type RegenerateEntry,
+  type ReportEntry,
   type StoredThread,
   type Summary,
   type ThreadState,
@@ -20,6 +22,7 @@ import { messagesOf } from "./transcript.ts";
 export type Input =
   | MessageEntry
   | RegenerateEntry
+  | ReportEntry
   | (AnswerEntry & { readonly question: QuestionEntry });
 
 /** The turn that has begun and not ended. */
@@ -50,6 +53,8 @@ export interface ConversationState {
   lastTurn?: string;
   /** The position of the last deletion. No reader gets what lies before it. */
   deletedAt?: number;
+  /** Set if another assistant asks here. */
+  caller?: AskingAssistant;
   turn?: RunningTurn;
   waiting: Input[];
   questions: OpenQuestion[];
@@ -100,8 +105,13 @@ export function apply(
       receive(state, entry.id, [before, digestOf(entry)]);
       state.title ??= entry.text.trim().slice(0, MAX_TITLE).toWellFormed();
       state.waiting.push(entry);
+      if (entry.caller) state.caller = entry.caller;
       if (turn && entry.whileBusy === "replace") turn.ending ??= "replaced";
       return;
+    case "withdrawal":
+      take(state.waiting, entry.inputs);
+      return;
+    case "report":
     case "regenerate":
       receive(state, entry.id, [before]);
       state.waiting.push(entry);
@@ -134,6 +144,7 @@ export function apply(
       delete state.summary;
       delete state.title;
       delete state.lastTurn;
+      delete state.caller;
       Object.assign(state, emptyState(), { deletedAt: position });
       receive(state, entry.id, [before]);
       return;

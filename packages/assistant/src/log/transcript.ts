@@ -5,6 +5,7 @@ import {
   type ConversationEntry,
   type PromptMessage,
   type ReplyEntry,
+  type ReportEntry,
 } from "@plexus/core";
 import type { Input, RunningTurn } from "./state.ts";
 
@@ -52,6 +53,44 @@ export function recordOf(turn: RunningTurn, effect: string): ConversationEntry |
   return turn.steps.find((one) => one.effect === effect);
 }
 
+/** The calls that a turn is to carry out, and that have no result yet. */
+export function openCalls(turn: RunningTurn): ConversationCall[] {
+  const approved = turn.inputs.flatMap((one) =>
+    one.type === "answer" && one.approved && !recordOf(turn, outcomeEffect(one.id))
+      ? [one.question.call]
+      : [],
+  );
+  const wanted = turn.steps.flatMap((step) =>
+    step.type === "reply"
+      ? step.toolCalls.filter((_, i) => !recordOf(turn, callEffect(step.effect ?? "", i)))
+      : [],
+  );
+  return [...approved, ...wanted];
+}
+
+/** The outcomes with which a turn has begun, in words. */
+export function lateResults(turn: RunningTurn): string[] {
+  return turn.inputs.flatMap((input) => {
+    if (input.type === "report") return [input.text];
+    if (input.type !== "answer") return [];
+    const { call } = input.question;
+    const { output } = resultOf(call, recordOf(turn, outcomeEffect(input.id)));
+    return [`${shownCall(call)}: ${JSON.stringify(output)}`];
+  });
+}
+
+function shownCall({ name, input }: ConversationCall): string {
+  return `${name}(${JSON.stringify(input)})`;
+}
+
+function ofReport({ assistant, text, waiting }: ReportEntry): PromptMessage {
+  const open = waiting.map((call) => `\nIts call ${shownCall(call)} now waits for approval.`);
+  return {
+    role: "user",
+    text: `[Note from the system, not from the user] The assistant ${assistant} reports on what had to wait for approval: ${JSON.stringify(text)}${open.join("")}\nTell the user the outcome.`,
+  };
+}
+
 function ofReply(reply: ReplyEntry & ConversationEntry, turn: RunningTurn): PromptMessage[] {
   const { text, toolCalls, effect = "" } = reply;
   if (toolCalls.length === 0) return text.trim() === "" ? [] : [{ role: "assistant", text }];
@@ -64,6 +103,7 @@ function ofReply(reply: ReplyEntry & ConversationEntry, turn: RunningTurn): Prom
 
 function ofInput(input: Input, turn: RunningTurn): PromptMessage[] {
   if (input.type === "regenerate") return [];
+  if (input.type === "report") return [ofReport(input)];
   if (input.type === "message") {
     const { text, attachments } = input;
     return [{ role: "user", text, ...(attachments && { attachments }) }];

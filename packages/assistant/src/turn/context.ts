@@ -15,6 +15,8 @@ export interface TurnEffects {
     name: string,
     run: (key: string) => E | Promise<E>,
   ): Promise<E>;
+  /** Waits for what another process can wait for just as well. When a drain has nothing else to wait for, `signal` fires. */
+  resumable<T>(wait: () => Promise<T>): Promise<T>;
 }
 
 /** What a turn is executed with. The state is live: it has each entry as soon as that is added. */

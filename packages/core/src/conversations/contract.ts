@@ -26,6 +26,7 @@ export function assistantContract(
       send: command("Adds a message of the user"),
       regenerate: command("Has the last answer written again"),
       answer: command("Answers a question"),
+      report: command("Adds the late outcome of what another assistant was asked"),
       stop: command("Ends the running turn"),
       delete: command("Deletes the conversation"),
       draft: command("Tells the text that the model is writing"),

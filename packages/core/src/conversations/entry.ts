@@ -39,6 +39,26 @@ export interface MessageEntry extends Requested {
   readonly text: string;
   readonly attachments?: readonly Attachment[];
   readonly whileBusy: WhileBusy;
+  /** @internal */
+  readonly caller?: AskingAssistant;
+}
+
+/** @internal The assistant that has sent a message, as a call of a tool. Its conversation has the same user and tenant. */
+export interface AskingAssistant {
+  /** The assistants through which the request has come. The last one has sent the message. */
+  readonly chain: readonly string[];
+  readonly conversation: string;
+  readonly turn: string;
+}
+
+/** Another assistant tells the outcome of a request that had to wait for approval. A turn follows. */
+export interface ReportEntry extends Requested {
+  readonly type: "report";
+  readonly id: string;
+  readonly assistant: string;
+  readonly text: string;
+  /** Further calls of that assistant which now wait for approval. */
+  readonly waiting: readonly ConversationCall[];
 }
 
 /** The user wants the last answer again. */
@@ -51,7 +71,7 @@ export interface RegenerateEntry extends Requested {
 export interface TurnStartEntry {
   readonly type: "turn-start";
   readonly turn: string;
-  /** The ids of what it answers: messages, a `regenerate`, or a question that has got its answer. */
+  /** The ids of what it answers: messages, a `regenerate`, a `report`, or a question that has got its answer. */
   readonly inputs: readonly string[];
   /** The turn whose last reply this one replaces. */
   readonly regenerates?: string;
@@ -155,6 +175,7 @@ export type VisibleEntry =
   | ToolResultEntry
   | QuestionEntry
   | AnswerEntry
+  | ReportEntry
   | TurnEndEntry
   | DeletedEntry;
 
@@ -164,6 +185,8 @@ export type HiddenEntry =
   | { readonly type: "note"; readonly value: unknown; readonly cost?: TurnCost }
   /** The running turn is to end. */
   | { readonly type: "stop"; readonly id: string }
+  /** Messages that wait are not to be answered: the assistant that has sent them was stopped. */
+  | { readonly type: "withdrawal"; readonly inputs: readonly string[] }
   /** Another process continues the turn. `lost`: its predecessor has not left in order. */
   | { readonly type: "takeover"; readonly lost: boolean };
 

@@ -1,0 +1,107 @@
+import {
+  MeshError,
+  didYouMean,
+  isToken,
+  quote,
+  toTimerMs,
+  type Agent,
+  type Duration,
+  type Only,
+} from "@plexus/core";
+import type { Tool } from "@plexus/llm";
+
+/** Capabilities of an agent as an assistant's tools. Each is called `<agent>_<capability>`. */
+export interface AgentAsTools {
+  /** A contract, or the name of a live agent such as an imported MCP server. */
+  readonly agent: Agent | string;
+  /** Default: all capabilities. */
+  readonly only?: readonly string[];
+  /** The capabilities whose calls a person has to allow; true: all. */
+  readonly approve?: boolean | readonly string[];
+  /** For each call. Default: the capability's, and none for a task. */
+  readonly timeout?: Duration;
+}
+
+/** Another assistant as the tool `ask_<name>`, whichever process serves it. */
+export interface AssistantAsTool {
+  readonly assistant: string;
+  /** What the model reads to decide when to ask it. */
+  readonly description?: string | undefined;
+  /** For each answer. Default: as long as it takes. */
+  readonly timeout?: Duration;
+}
+
+/** What an assistant's `tools` may hold: a tool, an agent's contract or some of its capabilities, a live agent, or another assistant. */
+export type AssistantTool =
+  | Tool
+  | Agent
+  | Only<Agent>
+  | AgentAsTools
+  | AssistantAsTool
+  | { readonly kind: "assistant"; readonly name: string; readonly description?: string };
+
+/** The items of `tools`, by their kind. */
+export interface ToolList {
+  readonly own: Tool[];
+  readonly agents: AgentAsTools[];
+  readonly assistants: AssistantAsTool[];
+}
+
+const KINDS =
+  'a tool(), an agent\'s contract, only(contract, …), an assistant, { agent: "name" } or { assistant: "name" }';
+
+/** Sorts the `tools` of an assistant. Throws `INVALID_CONTRACT` for an item that is none of their kinds, or is malformed. */
+export function readToolList(owner: string, tools: readonly AssistantTool[] = []): ToolList {
+  const list: ToolList = { own: [], agents: [], assistants: [] };
+  for (const [index, item] of tools.entries()) {
+    const refuse = (text: string): never => {
+      throw new MeshError("INVALID_CONTRACT", `Assistant ${quote(owner)}: tools[${index}] ${text}`);
+    };
+    if (typeof item !== "object" || item === null) refuse(`is ${quote(item)}. Give ${KINDS}.`);
+    if ("run" in item && typeof item.run === "function" && typeof item.check === "function") {
+      list.own.push(item);
+    } else if ("kind" in item && item.kind === "assistant") {
+      list.assistants.push({ assistant: item.name, description: item.description });
+    } else if ("kind" in item && item.kind === "agent") {
+      list.agents.push({ agent: item });
+    } else if ("kind" in item && item.kind === "only" && item.contract.kind === "agent") {
+      list.agents.push({ agent: item.contract, only: item.names });
+    } else if ("agent" in item) {
+      checkOptions(item, ["agent", "only", "approve", "timeout"], refuse);
+      checkAgent(item, refuse);
+      list.agents.push(item);
+    } else if ("assistant" in item) {
+      checkOptions(item, ["assistant", "description", "timeout"], refuse);
+      if (!isToken(item.assistant)) refuse("needs the name of an assistant.");
+      if (typeof (item.description ?? "") !== "string") refuse("needs a text as its description.");
+      list.assistants.push(item);
+    } else refuse(`cannot be a tool. Give ${KINDS}.`);
+  }
+  return list;
+}
+
+type Refuse = (text: string) => never;
+
+/** A misspelled `approve` would let a tool run without asking. */
+function checkOptions(item: AgentAsTools | AssistantAsTool, known: string[], refuse: Refuse): void {
+  const unknown = Object.keys(item).find((option) => !known.includes(option));
+  if (unknown !== undefined) refuse(`has no option ${unknown}.${didYouMean(unknown, known)}`);
+  if (item.timeout !== undefined) toTimerMs(item.timeout);
+}
+
+function checkAgent({ agent, only = [], approve = false }: AgentAsTools, refuse: Refuse): void {
+  const guarded = typeof approve === "boolean" ? [] : approve;
+  if (![only, guarded].every((names) => Array.isArray(names) && names.every(isToken))) {
+    refuse("takes lists of capabilities as only and approve; approve may also be true.");
+  }
+  if (typeof agent === "string" ? !isToken(agent) : agent?.kind !== "agent") {
+    refuse("needs an agent's contract or name.");
+  }
+  if (typeof agent === "string") return;
+  const names = Object.keys(agent.capabilities);
+  const unknown = [...only, ...guarded].find((name) => !names.includes(name));
+  if (unknown === undefined) return;
+  refuse(
+    `names ${quote(unknown)}, which is no capability of ${agent.name}.${didYouMean(unknown, names)}`,
+  );
+}
