@@ -197,7 +197,10 @@ describe("an assistant that asks another one", () => {
     const desk = named("desk", { assistant: "billing", description: "Knows invoices." });
     await using proxy = await startProxy({ target: rig.meshes.broker.url });
     const lease = "2s";
-    await Promise.all([rig.host(desk, { lease }, { servers: proxy.url }), rig.host(billing)]);
+    const [cut] = await Promise.all([
+      rig.host(desk, { lease }, { servers: proxy.url }),
+      rig.host(billing),
+    ]);
     obey();
     const chat = conversation(await rig.meshes.join(), desk, "c");
     const answer = answerOf(chat, "ask_billing audit B1");
@@ -215,6 +218,7 @@ describe("an assistant that asks another one", () => {
     expect(await answer).toContain("audit of B1 done");
     expect([done.length, callsOf("desk").length, callsOf("billing").length]).toEqual([1, 2, 2]);
     await proxy.heal();
+    await cut.mesh.close();
   });
 
   it("is told the outcome of an approval once, through an assistant between them that was away", async () => {

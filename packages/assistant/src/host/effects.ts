@@ -102,7 +102,7 @@ export class Effects implements TurnEffects {
 
   #endWaits(): void {
     const onlyWaits = this.#resumable > 0 && this.#resumable >= this.#running.size;
-    if (this.#refusal && onlyWaits) this.#abort.abort(this.#refusal);
+    if (this.#refusal && onlyWaits && !this.#turn.ending) this.#abort.abort(this.#refusal);
   }
 
   async #carryOut<E extends ConversationEntry>(

@@ -1,4 +1,4 @@
-import { MAX_TIMER_MS, type Agent } from "@plexus/core";
+import { MAX_TIMER_MS, isMeshError, type Agent } from "@plexus/core";
 import { agentTool, type Tool } from "@plexus/llm";
 import type { Mesh } from "@plexus/mesh";
 import type { AgentAsTools } from "../tool-list.ts";
@@ -28,7 +28,8 @@ export function capabilityTools(mesh: Mesh, contract: Agent, item: AgentAsTools)
           try {
             return await task.result({ signal, timeout: MAX_TIMER_MS });
           } catch (error) {
-            if (isCalledOff(turn) || hasTimedOut(signal)) await callOff(task.cancel());
+            const isStopped = isCalledOff(turn) && isMeshError(signal.reason, "CANCELED");
+            if (isStopped || hasTimedOut(signal)) await callOff(task.cancel());
             throw error;
           }
         }),
