@@ -196,9 +196,8 @@ describe("an assistant that asks another one", () => {
     const { billing, done } = billingWith(slow.opened);
     const desk = named("desk", { assistant: "billing", description: "Knows invoices." });
     await using proxy = await startProxy({ target: rig.meshes.broker.url });
-    const lease = "2s";
     const [cut] = await Promise.all([
-      rig.host(desk, { lease }, { servers: proxy.url }),
+      rig.host(desk, {}, { servers: proxy.url }),
       rig.host(billing),
     ]);
     obey();
@@ -208,11 +207,12 @@ describe("an assistant that asks another one", () => {
 
     const usual = silence.ms;
     onTestFinished(() => void (silence.ms = usual));
-    silence.ms = 1_500;
+    silence.ms = 1_000;
     await proxy.cut();
-    await rig.host(desk, { lease });
+    await rig.host(desk);
     await chat.stop("no such turn"); // answered once the conversation has its next owner
     await sleep(2 * silence.ms);
+    silence.ms = usual;
     slow.open();
 
     expect(await answer).toContain("audit of B1 done");
