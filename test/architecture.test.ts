@@ -265,6 +265,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
   },
   assistant: {
     web: [".", "client"],
+    triggers: [".", "client"],
     client: [".", "log"],
     host: [".", "turn", "log"],
     team: [".", "client", "turn", "log"],

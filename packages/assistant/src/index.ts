@@ -15,3 +15,6 @@ export { listConversations } from "./client/list.ts";
 export type { ConversationList, ListOptions, ListedConversation } from "./client/list.ts";
 export { chatHandler, type ChatHandlerOptions, type ChatOwner } from "./web/handler.ts";
 export { CHAT_ROUTES, type ChatRoute } from "./web/routes.ts";
+export type { EventMessage } from "./triggers/message.ts";
+export { onTopic, type OnTopicOptions } from "./triggers/topic.ts";
+export { onWebhook, type OnWebhookOptions, type WebhookDelivery } from "./triggers/webhook.ts";

@@ -18,3 +18,6 @@ export type {
 } from "@plexus/core";
 export { listConversations } from "@plexus/assistant";
 export type { ConversationList, ListOptions, ListedConversation } from "@plexus/assistant";
+export { onTopic, onWebhook } from "@plexus/assistant";
+// oxfmt-ignore
+export type { EventMessage, OnTopicOptions, OnWebhookOptions, WebhookDelivery } from "@plexus/assistant";

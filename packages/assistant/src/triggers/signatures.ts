@@ -1,0 +1,119 @@
+import { createHmac, hash, timingSafeEqual } from "node:crypto";
+import { MeshError, quote } from "@plexus/core";
+
+/** What the headers of a request claim. */
+interface Claim {
+  /** What is signed in front of the body. */
+  readonly prefix: string;
+  readonly signatures: readonly string[];
+  /** Seconds since the epoch, if the scheme signs a time. */
+  readonly time?: string;
+  /** Of the delivery, if the scheme signs one in a header. */
+  readonly id?: string;
+}
+
+/** One way to sign a webhook with HMAC-SHA256. */
+interface Scheme {
+  readonly encoding: "base64" | "hex";
+  key(secret: string): Buffer;
+  /** Undefined: a header is missing. */
+  claim(headers: Headers): Claim | undefined;
+  /** The id of the event, if its body has one. */
+  idIn?(body: unknown): string | undefined;
+}
+
+const SCHEMES = {
+  standard: {
+    encoding: "base64",
+    key(secret) {
+      const encoded = secret.trim().replace(/^whsec_/, "");
+      if (/^[A-Za-z0-9+/]{2,}={0,2}$/.test(encoded)) return Buffer.from(encoded, "base64");
+      const problem = "A secret of Standard Webhooks is whsec_ and a key in base64.";
+      throw new MeshError("INVALID_CONTRACT", problem);
+    },
+    claim(headers) {
+      const [id, time, signature] = ["id", "timestamp", "signature"].map(
+        (name) => headers.get(`webhook-${name}`) ?? headers.get(`svix-${name}`),
+      );
+      if (!id || !time || !signature) return undefined;
+      const signatures = behind("v1,", signature.split(" "));
+      return { prefix: `${id}.${time}.`, signatures, time, id };
+    },
+  },
+  // X-GitHub-Delivery is not signed, so it cannot tell a new event from a copy of an old one.
+  github: {
+    encoding: "hex",
+    key: (secret) => Buffer.from(secret),
+    claim(headers) {
+      const signature = headers.get("x-hub-signature-256");
+      return signature ? { prefix: "", signatures: behind("sha256=", [signature]) } : undefined;
+    },
+  },
+  stripe: {
+    encoding: "hex",
+    key: (secret) => Buffer.from(secret),
+    claim(headers) {
+      const parts = headers.get("stripe-signature")?.split(/\s*,\s*/) ?? [];
+      const [time] = behind("t=", parts);
+      return time ? { prefix: `${time}.`, signatures: behind("v1=", parts), time } : undefined;
+    },
+    idIn(body) {
+      const id = (body as { id?: unknown } | null)?.id;
+      return typeof id === "string" && id.startsWith("evt_") ? id : undefined;
+    },
+  },
+} as const satisfies Record<string, Scheme>;
+
+/** Checks the requests of one sender. */
+export class Verifier {
+  readonly #scheme: Scheme;
+  readonly #keys: readonly Buffer[];
+  readonly #toleranceMs: number;
+
+  /** Throws `INVALID_CONTRACT`, without quoting a secret. */
+  constructor(scheme: keyof typeof SCHEMES, secret: unknown, toleranceMs: number) {
+    if (!Object.hasOwn(SCHEMES, scheme)) {
+      const problem = `The signature of a webhook is one of ${Object.keys(SCHEMES).join(", ")}, not ${quote(scheme)}.`;
+      throw new MeshError("INVALID_CONTRACT", problem);
+    }
+    const secrets: unknown[] = [secret].flat();
+    if (secrets.length === 0 || !secrets.every(isFilled)) {
+      const problem = "A secret of the webhook is missing or empty. Is its variable set?";
+      throw new MeshError("INVALID_CONTRACT", problem);
+    }
+    this.#scheme = SCHEMES[scheme];
+    this.#keys = secrets.map((one) => this.#scheme.key(one));
+    this.#toleranceMs = toleranceMs;
+  }
+
+  /** Why the request is refused. Undefined: it is the sender's. */
+  objection(headers: Headers, raw: Buffer): string | undefined {
+    const claim = this.#scheme.claim(headers);
+    if (claim === undefined) return "A header of the signature is missing.";
+    const given = claim.signatures.map((one) => Buffer.from(one));
+    const isSigned = this.#keys.some((key) => {
+      const hmac = createHmac("sha256", key).update(claim.prefix).update(raw);
+      const due = Buffer.from(hmac.digest(this.#scheme.encoding));
+      return given.some((one) => one.length === due.length && timingSafeEqual(one, due));
+    });
+    if (!isSigned) return "The signature does not match.";
+    if (claim.time === undefined) return undefined;
+    const offMs = /^\d+$/.test(claim.time) ? Date.now() - Number(claim.time) * 1_000 : Infinity;
+    if (Math.abs(offMs) <= this.#toleranceMs) return undefined;
+    return "The time of the signature is too far from now.";
+  }
+
+  /** What all deliveries of one event share. It is made of signed parts only. */
+  idOf(headers: Headers, raw: Buffer, body: unknown): string {
+    return this.#scheme.claim(headers)?.id ?? this.#scheme.idIn?.(body) ?? hash("sha256", raw);
+  }
+}
+
+function isFilled(secret: unknown): secret is string {
+  return typeof secret === "string" && secret.trim() !== "";
+}
+
+/** The rest of each part that has the label. */
+function behind(label: string, parts: readonly string[]): string[] {
+  return parts.filter((part) => part.startsWith(label)).map((part) => part.slice(label.length));
+}

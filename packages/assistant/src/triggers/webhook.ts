@@ -1,0 +1,125 @@
+import { MeshError, didYouMean, quote, toMs, toTimerMs, type Duration } from "@plexus/core";
+import type { Mesh } from "@plexus/mesh";
+import type { Assistant } from "../assistant.ts";
+import { nameOf } from "../client/conversation.ts";
+import { parseBody, readRaw } from "./body.ts";
+import { deliver, isPassing, type Mapped } from "./message.ts";
+import { Verifier } from "./signatures.ts";
+
+/** A delivery of a webhook whose signature is right. */
+export interface WebhookDelivery {
+  /** The same for all deliveries of one event: `webhook-id`, the `id` of Stripe's event, or else the SHA-256 of the body. */
+  readonly id: string;
+  /** The parsed JSON, or the fields of a form. */
+  readonly body: unknown;
+  /** The signature does not cover them. */
+  readonly headers: Headers;
+}
+
+/** Whose webhooks {@link onWebhook} accepts, and what they say to the assistant. */
+export interface OnWebhookOptions {
+  /** How the sender signs: by Standard Webhooks, with `X-Hub-Signature-256`, or with `Stripe-Signature`. */
+  readonly signature: "standard" | "github" | "stripe";
+  /** Give a list while you rotate it. One that is undefined or empty throws `INVALID_CONTRACT`. */
+  readonly secret: string | undefined | readonly (string | undefined)[];
+  /** Makes the message of a delivery, or returns undefined to ignore it. It is called for repetitions, too. */
+  readonly message: (delivery: WebhookDelivery) => Mapped;
+  /** How far the signed time may be from now. GitHub signs none. Default 5 min. */
+  readonly tolerance?: Duration;
+  /** The largest body. Default 1 MiB. */
+  readonly maxBytes?: number;
+  /** How long the mesh may take to store the message before the sender gets 503. Default 8 s. */
+  readonly timeout?: Duration;
+}
+
+const OPTIONS = Object.keys({
+  signature: true,
+  secret: true,
+  message: true,
+  tolerance: true,
+  maxBytes: true,
+  timeout: true,
+} satisfies Record<keyof OnWebhookOptions, true>);
+
+/**
+ * Returns a fetch handler that turns signed webhooks into messages to an assistant. An event starts one turn, however often and at
+ * whichever process it arrives. The answer is 202 once the message is stored, 401 for a wrong signature, and 503 while the mesh
+ * cannot take the message.
+ *
+ * @example
+ * ```ts
+ * import { connect } from "plexus";
+ * import { onWebhook } from "plexus/assistant";
+ *
+ * export const POST = onWebhook(await connect(), "billing", {
+ *   signature: "stripe",
+ *   secret: process.env.STRIPE_WEBHOOK_SECRET,
+ *   message: ({ body }) => ({ text: `Stripe reports: ${JSON.stringify(body)}` }),
+ * });
+ * ```
+ */
+export function onWebhook(
+  mesh: Mesh,
+  assistant: Assistant | string,
+  options: OnWebhookOptions,
+): (request: Request) => Promise<Response> {
+  checkOptions(options);
+  const { signature, secret, tolerance = "5m", maxBytes = 2 ** 20, timeout = "8s" } = options;
+  const verifier = new Verifier(signature, secret, toMs(tolerance));
+  const timeoutMs = Math.ceil(toTimerMs(timeout));
+  const name = nameOf(assistant);
+
+  async function receive(request: Request): Promise<Response> {
+    const { method, headers } = request;
+    if (method !== "POST") return answer(405, "A webhook is a POST.", { allow: "POST" });
+    if (request.bodyUsed) {
+      const problem = "Something has read the request's body. Its signature needs the raw bytes.";
+      throw new MeshError("INVALID_INPUT", problem);
+    }
+    const raw = await readRaw(request, maxBytes).catch(() => null);
+    if (raw === null) return answer(400, "The body has not arrived whole.");
+    if (raw === undefined) return answer(413, `The body has more than ${maxBytes} bytes.`);
+    const objection = verifier.objection(headers, raw);
+    if (objection !== undefined) return answer(401, objection);
+    const body = await parseBody(raw, headers).catch(() => undefined);
+    if (body === undefined) return answer(400, "The body is neither JSON nor a form.");
+    const id = verifier.idOf(headers, raw, body);
+    const message = await options.message({ id, body, headers });
+    if (message === undefined) return answer(200, "Ignored.");
+    const signal = AbortSignal.timeout(timeoutMs);
+    try {
+      await deliver(mesh, name, { source: signature, id }, message, signal);
+      return answer(202, "Accepted.");
+    } catch (error) {
+      if (!signal.aborted && !isPassing(error)) throw error;
+      const about = { err: error, assistant: name, event: id };
+      mesh.log.warn(about, `assistant ${name} cannot take a webhook now`);
+      return answer(503, "Try again later.", { "retry-after": "5" });
+    }
+  }
+
+  return (request) =>
+    receive(request).catch((error: unknown) => {
+      mesh.log.error({ err: error, assistant: name }, `a webhook for assistant ${name} has failed`);
+      return answer(500, "The webhook has failed. The receiver's log says why.");
+    });
+}
+
+function answer(status: number, text: string, headers: Record<string, string> = {}): Response {
+  return new Response(text, { status, headers });
+}
+
+function checkOptions(options: OnWebhookOptions): void {
+  const demand = (condition: boolean, text: string): void => {
+    if (!condition) throw new MeshError("INVALID_CONTRACT", `onWebhook(): ${text}`);
+  };
+  for (const option of Object.keys(options ?? {})) {
+    demand(OPTIONS.includes(option), `there is no option ${option}.${didYouMean(option, OPTIONS)}`);
+  }
+  demand(typeof options?.message === "function", "message is a function that returns { text }.");
+  const { maxBytes = 1 } = options;
+  demand(
+    Number.isInteger(maxBytes) && maxBytes >= 1,
+    `maxBytes is a whole number from 1, not ${quote(maxBytes)}.`,
+  );
+}
