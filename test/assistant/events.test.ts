@@ -1,7 +1,7 @@
 import { createHmac, hash } from "node:crypto";
 import { assistant, conversation, onTopic, onWebhook } from "@plexus/assistant";
 import type { OnWebhookOptions, WebhookDelivery } from "@plexus/assistant";
-import { topic } from "@plexus/core";
+import { agent, topic } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import { Webhook } from "standardwebhooks";
 import { describe, expect, it } from "vitest";
@@ -168,7 +168,7 @@ describe("a topic", () => {
   const Lost = topic("lost", { schema, durable: true });
   const Seen = topic("seen", { schema });
 
-  it("keeps an event until the assistant has a host, and starts one turn for each", async () => {
+  it("keeps an event until its conversation has room, and starts one turn for each", async () => {
     const waiting = gate();
     const log = {
       ...silent,
@@ -192,11 +192,17 @@ describe("a topic", () => {
       await onTopic(one, desk, Lost, about("lost"));
       await onTopic(one, desk, Seen, about("seen"));
     }
+    const free = gate();
+    await rig.host(assistant("desk", { instructions: () => free.opened.then(() => "Be brief.") }));
+    const chat = conversation(mesh, desk, "c");
+    await chat.send("runs").accepted;
+    await Promise.all(upTo(100).map(() => chat.send("waits").accepted));
     await mesh.publish(Late, { order: "test" });
     await mesh.publish(Late, { order: "A" }, { id: "A" });
     await waiting.opened;
 
-    await rig.host(desk);
+    await chat.delete();
+    free.open();
     await heard("A late");
     await mesh.publish(Lost, { order: "A" }, { id: "A" });
     await heard("A lost");
@@ -229,5 +235,30 @@ describe("a topic", () => {
     expect(new Set(ids)).toEqual(new Set(["e1"]));
     expect(await said(mesh, "e1")).toEqual(["delivery 1"]);
     expect(rig.provider.calls).toHaveLength(1);
+  });
+});
+
+describe("a schedule", () => {
+  it("starts one turn for each time, also if its task runs again behind the message", async () => {
+    const { mesh } = await rig.host(desk);
+    const ask = { input: z.string(), output: z.null(), durable: true } as const;
+    const Clock = agent("clock", { capabilities: { ask } });
+    const attempts: number[] = [];
+    await mesh.host(Clock, {
+      async ask(text, { id, attempt }) {
+        attempts.push(attempt);
+        await conversation(mesh, desk, "daily").send(text, { id }).accepted;
+        if (attempt === 1) throw new Error("The result is lost.");
+        return null;
+      },
+    });
+    const schedule = { every: "30d", agent: Clock, capability: "ask", input: "News?" } as const;
+    await mesh.schedules.set("news", schedule);
+
+    await mesh.tasks.get(await mesh.schedules.trigger("news")).result();
+    await mesh.tasks.get(await mesh.schedules.trigger("news")).result();
+
+    expect(attempts).toEqual([1, 2, 1, 2]);
+    expect(await said(mesh, "daily")).toEqual(["News?", "News?"]);
   });
 });

@@ -65,7 +65,7 @@ export async function onTopic<T extends Topic>(
     const id = "eventId" in context ? context.eventId : context.id;
     const message = await toMessage(value, { id });
     if (message === undefined) return;
-    // Failing would use up the event's deliveries, and an outage of a minute would lose it.
+    // Failing would use up the event's deliveries, so a long outage or a burst would lose it.
     for (let attempt = 1; ; attempt++) {
       try {
         return await deliver(mesh, target, { source, id }, message, signal);
