@@ -110,9 +110,6 @@ function answer(status: number, text: string, headers: Record<string, string> = 
 }
 
 function checkOptions(options: OnWebhookOptions): void {
-  const demand = (condition: boolean, text: string): void => {
-    if (!condition) throw new MeshError("INVALID_CONTRACT", `onWebhook(): ${text}`);
-  };
   for (const option of Object.keys(options ?? {})) {
     demand(OPTIONS.includes(option), `there is no option ${option}.${didYouMean(option, OPTIONS)}`);
   }
@@ -122,4 +119,8 @@ function checkOptions(options: OnWebhookOptions): void {
     Number.isInteger(maxBytes) && maxBytes >= 1,
     `maxBytes is a whole number from 1, not ${quote(maxBytes)}.`,
   );
+}
+
+function demand(condition: boolean, text: string): void {
+  if (!condition) throw new MeshError("INVALID_CONTRACT", `onWebhook(): ${text}`);
 }
