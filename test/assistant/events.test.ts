@@ -116,7 +116,8 @@ describe("a webhook", () => {
     expect(() => noting(mesh, { secret: "whsec_" })).toThrow(/base64/);
     expect(() => noting(mesh, { signature: "slack" as never })).toThrow(/one of standard/);
     expect(() => noting(mesh, { maxBytes: Number.NaN })).toThrow(/maxBytes/);
-    expect(() => noting(mesh, { secrets: [] } as never)).toThrow(/no option secrets/);
+    const misspelled = { secret: SECRET, secrets: [] };
+    expect(() => noting(mesh, misspelled)).toThrow(/no option secrets/);
   });
 
   it("gets 503 without a host, and then starts one turn however often and wherever it arrives", async () => {

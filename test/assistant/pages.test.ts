@@ -4,10 +4,18 @@ import { testPage } from "../support/page.ts";
 
 let server: ModelServer;
 
+/** What the stand-in says to the messages of events. */
+const REPLIES: Record<string, string> = {
+  "Login fails": "This is for the accounts team.",
+  "A7 is late.": "I am sorry, your order is late.",
+  "How were yesterday's sales?": "Sales rose by 4 percent.",
+};
+
 beforeAll(async () => {
   server = await startModelServer();
   server.always(({ messages, tools: [name] }) => {
     const { role, text } = messages.at(-1)!;
+    if (text in REPLIES) return { kind: "reply", text: REPLIES[text]! };
     if (role === "tool") return { kind: "reply", text: JSON.parse(text) };
     if (name === undefined || !/ order A7[.?]$/.test(text)) {
       return { kind: "reply", text: "Hello, how can I help?" };
@@ -22,6 +30,11 @@ const env = () => ({ PLEXUS_LLM_BASE_URL: server.url, PLEXUS_LLM_MODEL: "stub-mo
 
 describe("the page about assistants", () => {
   testPage("docs/guides/assistants.md", 2, { env });
+});
+
+describe("the page about events", () => {
+  const secret = { GITHUB_WEBHOOK_SECRET: "a secret of this test" };
+  testPage("docs/guides/assistant-events.md", 3, { env: () => ({ ...env(), ...secret }) });
 });
 
 describe("the page about conversations", () => {
