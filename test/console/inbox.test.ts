@@ -31,6 +31,14 @@ describe.skipIf(noBrowser)("Inbox and Models", { timeout: 180_000 }, () => {
     await askRefund(mesh, "r-1");
     await t.visit("/questions");
     await page.getByText("<b>above</b>").waitFor();
+    // On a phone, with the end of a question just out of view, its buttons stay below it.
+    await page.setViewportSize({ width: 360, height: 400 });
+    const words = card("Buy").getByText("<b>above</b>");
+    await words.evaluate((element) => element.scrollIntoView({ block: "end" }));
+    const text = (await words.boundingBox())!;
+    const button = await card("Buy").getByRole("button", { name: "Approve" }).boundingBox();
+    expect(button!.y).toBeGreaterThanOrEqual(text.y + text.height);
+    await page.setViewportSize({ width: 1440, height: 900 });
     await press("Refund", "Approve");
     expect(
       await card("Refund").getByRole("link", { name: "what led to this" }).getAttribute("href"),

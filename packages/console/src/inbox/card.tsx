@@ -159,7 +159,7 @@ function Answering({
       )}
       <Failure error={error} />
       {refusal && !error && <p class="notice warn">The last answer was not taken: {refusal}</p>}
-      <div class={form ? "row spread" : "row spread question-choices"}>
+      <div class="row spread">
         <div class="row">
           {!form &&
             choices.map((label, choice) => (
