@@ -1,3 +1,6 @@
+import { assistant, conversation, serve } from "@plexus/assistant";
+import { agent } from "@plexus/core";
+import { tool } from "@plexus/llm";
 import { hostGraph } from "@plexus/workflow";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { z } from "zod";
@@ -5,7 +8,7 @@ import { askRefund, refund } from "../inbox/support.ts";
 import { deployment, useModels } from "../support/models.ts";
 import { noBrowser, openConsole, type TestConsole } from "./support.ts";
 
-describe.skipIf(noBrowser)("Inbox and Models", { timeout: 180_000 }, () => {
+describe.skipIf(noBrowser)("Inbox, Assistants and Models", { timeout: 180_000 }, () => {
   let t: TestConsole;
   const stubs = useModels();
   beforeAll(async () => void (t = await openConsole()), 120_000);
@@ -100,5 +103,72 @@ describe.skipIf(noBrowser)("Inbox and Models", { timeout: 180_000 }, () => {
     await t.confirm("Close breaker");
     await page.getByRole("row", { name: "closed" }).waitFor();
     await expect.poll(outcome).toBe("ok");
+  });
+
+  test("an operator chats with an assistant over a reload, stops, regenerates, and reads a customer's turn", async () => {
+    const { mesh, page } = t;
+    const server = await stubs.server();
+    const llm = await stubs.open({
+      fleet: mesh,
+      groups: { default: { deployments: [deployment(server, { timeout: "3m" })] } },
+      calls: { content: true },
+    });
+    const input = z.object({ order: z.string() });
+    const tools = [
+      tool("track", { description: "Finds", input, run: ({ order }) => `${order} is in Lyon` }),
+      tool("repay", { description: "Pays", input, approve: true, run: () => "paid" }),
+    ];
+    await using _ = await serve(mesh, assistant("shop", { instructions: "Be kind.", tools }), {
+      llm,
+    });
+    const capabilities = { send: { input: z.string(), output: z.string() } };
+    await mesh.host(agent("assistant-manager", { capabilities }), { send: (said) => said });
+    const log = page.getByRole("log");
+    const see = (words: string | RegExp) => log.getByText(words, { exact: true }).waitFor();
+    const click = (name: string) => page.getByRole("button", { name, exact: true }).click();
+
+    await t.visit("/assistants");
+    await page.getByRole("link", { name: "shop" }).waitFor();
+    expect(await page.getByRole("button", { name: "New chat" }).count()).toBe(1);
+    await click("New chat");
+    // The model falls silent after its first word.
+    server.next({ kind: "stall", afterChunks: 2 }, { kind: "reply", text: "Good day." });
+    await page.getByLabel("Message").fill("<i>Hello</i>");
+    await page.keyboard.press("Enter");
+    const bubbles = log.locator(".agents-turn");
+    await bubbles.nth(1).filter({ hasNotText: "…" }).waitFor();
+    const said = await bubbles.allTextContents();
+    expect(said).toEqual(["User: <i>Hello</i>", expect.stringMatching(/\w/)]);
+    await page.reload();
+    await bubbles.nth(1).filter({ hasNotText: "…" }).waitFor();
+    expect(await bubbles.allTextContents()).toEqual(said);
+    await click("Stop");
+    await see("stopped");
+    expect(await bubbles.allTextContents()).toEqual(said);
+    await click("Regenerate");
+    await see("Good day.");
+    await see("regenerated");
+
+    const toolCalls = ["track", "repay"].map((name) => ({ name, input: { order: "A7" } }));
+    server.next({ kind: "reply", text: "", toolCalls }, { kind: "reply", text: "I have asked." });
+    const chat = conversation(mesh, "shop", "c/1", { user: "ada", tenant: "acme" });
+    await chat.send("Repay A7.").result;
+    await t.visit("/assistants/shop");
+    await page.getByRole("row", { name: "c/1 ada acme waiting" }).getByRole("link").click();
+    await log.getByText(/^Tool track/).click();
+    await see("A7 is in Lyon");
+    await card("repay").getByText("waiting").waitFor();
+    await log.getByText(/tokens in, \d+ out · \$0\.\d+ · [\d.]+ m?s/).click();
+    await see("Prompt of call 2");
+    await t.check("assistant-chat");
+    await log.getByRole("link", { name: "Prompt of call 1" }).click();
+    await page.getByRole("group", { name: "system" }).getByText("Be kind.").waitFor();
+    await page.getByRole("link", { name: "c/1" }).click();
+    await log.getByRole("link", { name: "Answer in the inbox" }).click();
+    await press("repay", "Approve");
+    await page.getByText("Your answer is recorded.").waitFor();
+    await page.getByRole("link", { name: "conversation c/1" }).click();
+    await log.getByText("approved", { exact: true }).waitFor();
+    await log.getByText(/^Tool repay/).waitFor();
   });
 });

@@ -1,7 +1,9 @@
+import { assistant, conversation, serve as serveAssistant } from "@plexus/assistant";
 import { agent, journal, role, state, topic } from "@plexus/core";
 import { consoleRole, startGateway } from "@plexus/gateway";
+import { openModels } from "@plexus/llm";
 import { connect, type Mesh } from "@plexus/mesh";
-import { startBroker } from "@plexus/testing";
+import { startBroker, startModelServer } from "@plexus/testing";
 import { END, START, StateGraph, hostGraph, remoteGraph } from "@plexus/workflow";
 import { jetstreamManager } from "@nats-io/jetstream";
 import { connect as connectNats } from "@nats-io/transport-node";
@@ -19,7 +21,10 @@ const LISTS = Object.entries({
   questions: "list rules",
   runs: "list repeating",
   ...Object.fromEntries(
-    ["tasks", "agents", "schedules", "queues", "traces"].map((page) => [page, "list"]),
+    ["tasks", "agents", "assistants", "schedules", "queues", "traces"].map((page) => [
+      page,
+      "list",
+    ]),
   ),
 }).flatMap(([page, routes]) => routes.split(" ").map((route) => `${page}/${route}`));
 
@@ -63,14 +68,17 @@ test("the console's role shows a confidential mesh, and changes it only with wri
     .addEdge(START, "ask")
     .addEdge("ask", END)
     .compile();
+  const guide = assistant("guide");
   const app = role("app", {
     hosts: [Mail, refund, "workspaces"],
     runs: [refund],
     publishes: [News],
     writes: [Flags, Ledger, "workspaces"],
   });
+  const talk = role("talk", { hosts: [guide], runs: [guide], models: true });
+  const both = [app, talk];
   await using secured = await startSecured(
-    [app, consoleRole("viewer", [app]), consoleRole("operator", [app], { write: true })],
+    [...both, consoleRole("viewer", both), consoleRole("operator", both, { write: true })],
     { protection: "confidential", log: silent },
   );
   const mesh = await secured.join("app", "app");
@@ -83,6 +91,12 @@ test("the console's role shows a confidential mesh, and changes it only with wri
   ]);
   await remoteGraph(mesh, "refund").invoke({ sure: false });
   await mesh.workspace("shop").write("a.txt", "one");
+  const talking = await secured.join("talk", "talk");
+  await using provider = await startModelServer();
+  const model = { model: "stub", baseUrl: provider.url, price: { input: 1, output: 1 } };
+  await using llm = await openModels({ fleet: talking, model });
+  await using _ = await serveAssistant(talking, guide, { llm });
+  await conversation(talking, guide, "c", { user: "mia" }).send("Which way?").result;
 
   for (const [name, refusal] of [
     ["viewer", "UNAUTHORIZED"],
@@ -103,5 +117,17 @@ test("the console's role shows a confidential mesh, and changes it only with wri
     expect.soft(await ask("data/file", { name: "shop", path: "a.txt" })).toEqual({ text: "one" });
     const [{ id }] = (await ask("questions/list")).questions;
     expect((await ask("questions/answer", { id, answer: true })).error?.code).toBe(refusal);
+    const chat = { name: "guide", id: "c", user: "mia" };
+    expect((await ask("assistants/conversations", chat)).rows).toMatchObject([
+      { address: { id: "c", user: "mia" } },
+    ]);
+    const url = `${served.url}/console/`;
+    let followed = "";
+    const { body } = await askConsole(url, "assistants/follow", { ...chat, after: "0" });
+    for await (const piece of body!.pipeThrough(new TextDecoderStream()))
+      if ((followed += piece).includes("turn-end")) break;
+    expect(followed).toContain("Which way?");
+    const sent = await ask("assistants/send", { ...chat, text: "Thanks.", message: "m" });
+    expect(sent.error?.code).toBe(refusal);
   }
 });

@@ -11,6 +11,10 @@ import { Runs } from "./runs/runs.tsx";
 import { Task } from "./tasks/task.tsx";
 import { Tasks } from "./tasks/tasks.tsx";
 
+// Assistants
+import { Assistant, Assistants } from "./assistants/assistants.tsx";
+import { AssistantChat } from "./assistants/chat.tsx";
+
 // Agents
 import { Agent } from "./agents/agent.tsx";
 import { Agents } from "./agents/agents.tsx";
@@ -46,6 +50,11 @@ export const PAGES: readonly PageEntry[] = [
   ["/runs/:graph/:id", Run],
   ["/tasks", Tasks],
   ["/tasks/:id", Task],
+
+  // Assistants
+  ["/assistants", Assistants],
+  ["/assistants/:name", Assistant],
+  ["/assistants/:name/:id", AssistantChat],
 
   // Agents
   ["/agents", Agents],

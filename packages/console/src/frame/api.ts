@@ -56,15 +56,20 @@ export async function call<N extends Named<"read" | "write">>(
   return (await (await post(name, input, abort)).json()) as Output<N>;
 }
 
-/** The pieces of a route that streams. */
-export async function* follow<N extends Named<"stream">>(
+/**
+ * The pieces of a route that streams.
+ * @param opened is called when the server has begun to answer
+ */
+export async function* follow<N extends Named<"stream" | "watch">>(
   name: N,
   input: Input<N>,
   abort?: AbortSignal,
+  opened?: () => void,
 ): AsyncGenerator<Output<N>> {
   const reader = (await post(name, input, abort))
     .body!.pipeThrough(new TextDecoderStream())
     .getReader();
+  opened?.();
   let rest = "";
   try {
     for (let next = await reader.read(); !next.done; next = await reader.read()) {

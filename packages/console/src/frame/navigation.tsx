@@ -6,6 +6,7 @@ import { live, refresh } from "./use-data.ts";
 const SECTIONS = [
   ["", "Needs attention", "M4 17h16l-2-3v-4a6 6 0 0 0-12 0v4zM10 21h4"],
   ["questions", "Inbox", "M3 13l3-8h12l3 8v6H3zh5l1 3h6l1-3h5"],
+  ["assistants", "Assistants", "M4 5h16v11H10l-6 4zM8 9h8M8 12h5"],
   ["runs", "Runs", "M3 4h7v6H3zM14 14h7v6h-7zM6.5 10v7H14"],
   ["tasks", "Tasks", "M3 7l2 2 4-4M3 17l2 2 4-4M13 7h8M13 17h8"],
   ["agents", "Agents", "M4 8h16v12H4zM12 8V4M9 13v2M15 13v2"],

@@ -1,4 +1,5 @@
 import { useState } from "preact/hooks";
+import { chatLink } from "../assistants/address.ts";
 import { SchemaForm } from "../form/schema-form.tsx";
 import {
   Action,
@@ -73,7 +74,14 @@ export function QuestionCard({ question, onAnswered }: Props) {
         <p class="muted">
           Asked <Time at={askedAt} /> by{" "}
           {graph ? <a href={href(["runs", graph, thread!])}>{from}</a> : from}
-          {conversation && ` · conversation ${conversation}`}
+          {conversation && (
+            <>
+              {" · "}
+              <a href={chatLink({ name: question.assistant!, id: conversation, user, tenant })}>
+                conversation {conversation}
+              </a>
+            </>
+          )}
           {user && ` · customer ${user}`}
           {conversation && tenant && ` · tenant ${tenant}`}
           {to.length > 0 && ` · for ${to.join(", ")}`}

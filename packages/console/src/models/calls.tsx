@@ -1,3 +1,4 @@
+import { chatLink } from "../assistants/address.ts";
 import {
   Badge,
   Card,
@@ -115,7 +116,7 @@ export function ModelCall({ id }: { id: string }) {
       command={`plexus llm calls ${shellWord(id)}`}
     >
       <Loaded of={useData("models/call", { id }, 60_000)}>
-        {({ usage, prompt, graph, thread, trace, ...one }) => (
+        {({ usage, prompt, graph, thread, trace, chat, ...one }) => (
           <>
             <Card>
               <Facts
@@ -134,7 +135,8 @@ export function ModelCall({ id }: { id: string }) {
                     : "Saved by the prompt cache"]:
                     usage.cacheSavedUsd && usd(Math.abs(usage.cacheSavedUsd)),
                   Cache: one.cache,
-                  Run: graph && <a href={href(["runs", graph, thread!])}>{graph}</a>,
+                  Conversation: chat && <a href={chatLink(chat)}>{chat.id}</a>,
+                  Run: graph && !chat && <a href={href(["runs", graph, thread!])}>{graph}</a>,
                   Trace: trace && <a href={href(["traces", trace])}>{trace.slice(-8)}</a>,
                 }}
               />

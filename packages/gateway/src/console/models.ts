@@ -1,4 +1,4 @@
-import { MeshError, quote } from "@plexus/core";
+import { MeshError, conversationAt, quote } from "@plexus/core";
 import {
   budgetBucket,
   closeBreaker,
@@ -14,6 +14,7 @@ import {
   type Bucket,
 } from "@plexus/llm";
 import { z } from "zod";
+import { liveAssistant } from "./assistants.ts";
 import { pageNumber, paged } from "./frame/paging.ts";
 import { read, write, type Backend } from "./frame/route.ts";
 
@@ -74,7 +75,10 @@ export function modelRoutes({ mesh }: Backend) {
     ),
     "models/call": read(z.object({ id: z.string() }), async ({ id }) => {
       const [call] = await readModelCalls(mesh, { id });
-      if (call) return call;
+      if (call) {
+        const name = call.graph && liveAssistant(mesh, call.graph);
+        return { ...call, chat: name ? { name, ...conversationAt(call.thread!) } : undefined };
+      }
       throw new MeshError(
         "INVALID_INPUT",
         `The log has no call ${quote(id)}, or keeps it no longer.`,

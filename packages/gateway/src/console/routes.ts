@@ -8,6 +8,9 @@ import { workspaceRoutes } from "./data/workspaces.ts";
 import { runRoutes } from "./runs/routes.ts";
 import { taskRoutes } from "./tasks.ts";
 
+// Assistants
+import { assistantRoutes } from "./assistants.ts";
+
 // Agents
 import { agentsRoutes } from "./agents/routes.ts";
 
@@ -31,6 +34,9 @@ export const routes = (backend: Backend, notice?: () => string | undefined) => (
   // Runs, Tasks
   ...runRoutes(backend),
   ...taskRoutes(backend),
+
+  // Assistants
+  ...assistantRoutes(backend),
 
   // Agents
   ...agentsRoutes(backend),

@@ -7,6 +7,8 @@ import type { Backend, Route, Viewer } from "./route.ts";
 import { SharedReads } from "./shared-reads.ts";
 
 const READ_MS = 30_000;
+/** The next request has the viewer's key or token checked again. */
+const WATCH_MS = 60_000;
 
 /** Runs the route that a request names. */
 export class Dispatch {
@@ -34,6 +36,7 @@ export class Dispatch {
       throw new MeshError("INVALID_INPUT", `${path.join(".") || "input"}: ${message}.`);
     }
     const input = parsed.data as never;
+    if (route.kind === "watch") return this.#watch(c, route, input, viewer);
     if (route.kind !== "read") return this.#act(c, name, route, input, viewer);
     const answer = this.#reads.get(name + JSON.stringify(given), () =>
       this.#read(route, input, viewer),
@@ -58,6 +61,24 @@ export class Dispatch {
     } finally {
       clearTimeout(timer);
     }
+  }
+
+  async #watch(c: Exchange, route: Route, input: never, viewer: Viewer): Promise<Response> {
+    const late = new AbortController();
+    const signal = AbortSignal.any([this.#backend.closing, signalOf(c), late.signal]);
+    const pieces = route.run(input, { viewer, signal }) as AsyncIterable<unknown>;
+    async function* frames(): AsyncGenerator<string> {
+      try {
+        for await (const piece of pieces) yield frame(JSON.stringify(withoutFiles(toJson(piece))));
+      } catch (error) {
+        if (!signal.aborted) throw error;
+      }
+    }
+    const timer = setTimeout(() => late.abort(), WATCH_MS);
+    const stream = new EventStream(c);
+    stream.begin();
+    await stream.pour(frames()).finally(() => clearTimeout(timer));
+    return SENT;
   }
 
   async #act(c: Exchange, name: string, route: Route, input: never, viewer: Viewer) {

@@ -38,6 +38,14 @@ export function read<S extends z.ZodType, Out>(
   return { kind: "read", input: input as never, run };
 }
 
+/** A {@link read} that answers piece by piece. It is ended after a while, so the tab must be able to ask for the rest. */
+export function watch<S extends z.ZodType, Out>(
+  input: S,
+  run: (input: z.output<S>, request: { readonly signal: AbortSignal }) => AsyncIterable<Out>,
+): Route<"watch", z.input<S>, Out> {
+  return { kind: "watch", input: input as never, run };
+}
+
 /**
  * Needs the right to write, and is audited.
  * @param target what the audit trail names: an id, never a payload

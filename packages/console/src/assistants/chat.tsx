@@ -1,0 +1,123 @@
+import { useState } from "preact/hooks";
+import { ReadOnly } from "../agents/trial.tsx";
+import {
+  Action,
+  Card,
+  Empty,
+  Failure,
+  Loaded,
+  Page,
+  call,
+  href,
+  param,
+  session,
+  type Problem,
+} from "../ui/index.ts";
+import { chatCommand, chatLink, newId, type Address } from "./address.ts";
+import { NewChat } from "./assistants.tsx";
+import { Transcript } from "./transcript.tsx";
+import { useConversation, type Happening } from "./use-conversation.ts";
+
+export function AssistantChat({ name, id }: { name: string; id: string }) {
+  const [user, tenant] = [param("user"), param("tenant")];
+  const address = { name, id, user, tenant };
+  const owner = [user && `user ${user}`, tenant && `tenant ${tenant}`].filter(Boolean).join(", ");
+  return (
+    <Page
+      title={`Chat with ${name}`}
+      about={`Conversation ${id}${owner && ` of ${owner}`}`}
+      back={[name, href(["assistants", name])]}
+      command={chatCommand(address)}
+      actions={<NewChat name={name} />}
+    >
+      <Chat key={chatLink(address)} address={address} owner={owner} />
+    </Page>
+  );
+}
+
+function Chat({ address, owner }: { address: Address; owner: string }) {
+  const { events: data, draft, earlier, error, readEarlier } = useConversation(address);
+  return (
+    <Loaded of={{ data, error }}>
+      {(events) => {
+        const last = events.findLast(({ type }) => type === "turn-start" || type === "turn-end");
+        return (
+          <Card>
+            <div
+              class="agents-chat assistants-chat"
+              role="log"
+              aria-label="Conversation"
+              aria-busy={last?.type === "turn-start"}
+              tabIndex={0}
+            >
+              <div class="stack">
+                {earlier && <button onClick={readEarlier}>Show earlier turns</button>}
+                {events.length === 0 && (
+                  <Empty title={`Say something to ${address.name}`}>
+                    The conversation is stored on the mesh, and this address leads back to it.
+                  </Empty>
+                )}
+                <Transcript address={address} events={events} draft={draft} />
+              </div>
+            </div>
+            <ReadOnly />
+            {owner && session.value?.canWrite && (
+              <p class="notice warn">
+                What you send here counts as a message of {owner}, who sees it and its answer.
+              </p>
+            )}
+            <Composer address={address} last={last} />
+          </Card>
+        );
+      }}
+    </Loaded>
+  );
+}
+
+/** @param last the newest start or end of a turn */
+function Composer({ address, last }: { address: Address; last: Happening | undefined }) {
+  // A message keeps its id until it is changed, so sending it again after an error cannot double it.
+  const [draft, setDraft] = useState({ text: "", message: "" });
+  const [busy, setBusy] = useState(false);
+  const [error, setError] = useState<Problem>();
+  const off = !session.value?.canWrite || busy;
+  const send = async (event: Event) => {
+    event.preventDefault();
+    if (off || !draft.text.trim()) return;
+    setBusy(true);
+    setError(undefined);
+    try {
+      await call("assistants/send", { ...address, ...draft });
+      setDraft((now) => (now === draft ? { text: "", message: "" } : now));
+    } catch (problem) {
+      setError(problem as Problem);
+    }
+    setBusy(false);
+  };
+  return (
+    <form class="stack" onSubmit={(event) => void send(event)}>
+      <textarea
+        rows={2}
+        aria-label="Message"
+        placeholder="Enter sends, Shift-Enter begins a line"
+        value={draft.text}
+        onInput={(event) => setDraft({ text: event.currentTarget.value, message: newId() })}
+        onKeyDown={(event) =>
+          event.key === "Enter" && !event.shiftKey && !event.isComposing && void send(event)
+        }
+      />
+      <Failure error={error} />
+      <div class="row end">
+        {last?.type === "turn-start" && (
+          <Action run={() => call("assistants/stop", { ...address, turn: last.turn })}>Stop</Action>
+        )}
+        {last?.type === "turn-end" && (
+          <Action run={() => call("assistants/regenerate", address)}>Regenerate</Action>
+        )}
+        <button class="primary" disabled={off} aria-busy={busy}>
+          Send
+        </button>
+      </div>
+    </form>
+  );
+}

@@ -1,0 +1,178 @@
+import { useState } from "preact/hooks";
+import {
+  Badge,
+  Failure,
+  Json,
+  Loaded,
+  Time,
+  count,
+  duration,
+  href,
+  usd,
+  useData,
+} from "../ui/index.ts";
+import type { Address } from "./address.ts";
+import type { Happening } from "./use-conversation.ts";
+
+type Of<Type> = Extract<Happening, { type: Type }>;
+
+interface Props {
+  address: Address;
+  events: readonly Happening[];
+  draft: string;
+}
+
+/** A conversation in the order in which it has happened. */
+export function Transcript({ address, events, draft }: Props) {
+  const all = <Type extends Happening["type"]>(type: Type) =>
+    events.filter((one): one is Of<Type> => one.type === type);
+  const [starts, replies] = [all("turn-start"), all("reply")];
+  const answers = new Map(all("answer").map((one) => [one.id, one]));
+  const redone = new Set(starts.map(({ regenerates }) => regenerates));
+  const running = starts.length > 0 && starts.at(-1)!.turn !== all("turn-end").at(-1)?.turn;
+  const settled = new Set([...all("tool-result"), ...all("question")].map(({ call }) => call.id));
+  const shown = (event: Happening) => {
+    if (event.type === "message") return <Message message={event} />;
+    if (event.type === "tool-result") return <ToolResult result={event} />;
+    if (event.type === "question")
+      return <Question name={address.name} question={event} answer={answers.get(event.id)} />;
+    if (event.type === "reply")
+      return (
+        <>
+          {event.text && <p class="agents-turn">{event.text}</p>}
+          {event.toolCalls.map(
+            ({ id, name, input }) =>
+              !settled.has(id) && (
+                <details key={id}>
+                  <summary>Tool {name}, no result</summary>
+                  <Json label={`Input of ${name}`} value={input} />
+                </details>
+              ),
+          )}
+        </>
+      );
+    if (event.type !== "turn-end") return null;
+    const models = replies.filter(({ turn }) => turn === event.turn).map(({ model }) => model);
+    return (
+      <TurnEnd address={address} end={event} models={models} redone={redone.has(event.turn)} />
+    );
+  };
+  return (
+    <>
+      {events.map((event) => (
+        <div key={event.position} class="assistants-event">
+          {shown(event)}
+        </div>
+      ))}
+      {running && <p class="agents-turn">{draft || "…"}</p>}
+    </>
+  );
+}
+
+function Message({ message: { text, attachments } }: { message: Of<"message"> }) {
+  return (
+    <p class="agents-turn agents-own">
+      <span class="sr-only">User: </span>
+      {text}
+      {attachments?.map((one) => `\nAttachment: ${one.name ?? one.mediaType}`)}
+    </p>
+  );
+}
+
+function ToolResult({ result: { call, output, failed, ms } }: { result: Of<"tool-result"> }) {
+  return (
+    <details>
+      <summary>
+        Tool {call.name}, {duration(ms)} {failed && <Badge>failed</Badge>}
+      </summary>
+      <p class="muted">Input</p>
+      <Json label={`Input of ${call.name}`} value={call.input} />
+      <p class="muted">Result</p>
+      <Json label={`Result of ${call.name}`} value={output} />
+    </details>
+  );
+}
+
+interface QuestionProps {
+  name: string;
+  question: Of<"question">;
+  answer: Of<"answer"> | undefined;
+}
+
+/** It is answered in the inbox, which knows who has claimed it and for whom it is meant. */
+function Question({ name, question: { call }, answer }: QuestionProps) {
+  const title = `May the tool ${call.name} run?`;
+  return (
+    <article class="card stack question" data-state={answer ? "closed" : "open"} aria-label={title}>
+      <div class="row spread">
+        <strong>{title}</strong>
+        <Badge>{answer ? (answer.approved ? "approved" : "rejected") : "waiting"}</Badge>
+      </div>
+      <Json label={`Input of ${call.name}`} value={call.input} />
+      {answer ? (
+        <p class="muted">
+          Closed {answer.by && `by ${answer.by} `}
+          <Time at={answer.at} />
+          {answer.reason && `: ${answer.reason}`}
+        </p>
+      ) : (
+        <p>
+          <a href={href(["questions"], { from: name })}>Answer in the inbox</a>
+        </p>
+      )}
+    </article>
+  );
+}
+
+interface EndProps {
+  address: Address;
+  end: Of<"turn-end">;
+  models: readonly string[];
+  redone: boolean;
+}
+
+function TurnEnd({ address, end, models, redone }: EndProps) {
+  const [open, setOpen] = useState(false);
+  const figures = [
+    ...new Set(models.filter(Boolean)),
+    `${count(end.inputTokens)} tokens in, ${count(end.outputTokens)} out`,
+    usd(end.costUsd, end.unpriced),
+    duration(end.ms),
+  ];
+  return (
+    <>
+      <Failure error={end.error} />
+      <details class="muted" onToggle={(event) => setOpen(event.currentTarget.open)}>
+        <summary>
+          {end.status !== "completed" && <Badge>{end.status}</Badge>}{" "}
+          {redone && <Badge>regenerated</Badge>} {figures.join(" · ")} · Prompts
+        </summary>
+        {open && <Prompts address={address} turn={end.turn} />}
+      </details>
+    </>
+  );
+}
+
+function Prompts({ address, turn }: { address: Address; turn: string }) {
+  return (
+    <Loaded of={useData("assistants/calls", { ...address, turn })}>
+      {(calls) =>
+        calls.length === 0 ? (
+          <p>
+            The log has no model call of this turn. Serve the assistant with
+            PLEXUS_LLM_CALLS=content to keep its prompts for a day.
+          </p>
+        ) : (
+          <ol>
+            {calls.map(({ id, model, outcome, costUsd, unpriced, ms }, at) => (
+              <li key={id}>
+                <a href={href(["models", id])}>Prompt of call {at + 1}</a>
+                {["", model ?? "–", outcome, usd(costUsd, unpriced), duration(ms)].join(" · ")}
+              </li>
+            ))}
+          </ol>
+        )
+      }
+    </Loaded>
+  );
+}

@@ -1,0 +1,77 @@
+import { useEffect, useState } from "preact/hooks";
+import { call, follow, type Output, type Problem } from "../ui/index.ts";
+import type { Address } from "./address.ts";
+
+export type Happening = Output<"assistants/follow">;
+
+/** What a tab knows of a conversation. */
+interface Known {
+  /** Without pieces of text. Undefined until the history has come. */
+  readonly events?: readonly Happening[];
+  /** The reply that the model is writing. */
+  readonly draft: string;
+  readonly earlier?: string | undefined;
+  readonly error?: Problem | undefined;
+}
+
+const RETRY_MS = 1_000;
+
+function withEvent({ events = [], draft, earlier }: Known, event: Happening): Known {
+  if (event.type === "text") return { events, earlier, draft: draft + event.text };
+  if (event.type === "retract") return { events, earlier, draft: "" };
+  if (event.type === "deleted") return { events: [], draft: "" };
+  return { events: [...events, event], earlier, draft: event.type === "reply" ? "" : draft };
+}
+
+/** Reads the newest turns, and then follows from its position, again after each break. One component keeps one address. */
+export function useConversation(address: Address) {
+  const [known, setKnown] = useState<Known>({ draft: "" });
+  useEffect(() => {
+    let after: string | undefined;
+    let reading: AbortController | undefined;
+    const read = async (signal: AbortSignal): Promise<void> => {
+      try {
+        if (after === undefined) {
+          const { events, position, earlier } = await call("assistants/history", address, signal);
+          signal.throwIfAborted();
+          after = position;
+          setKnown({ events, earlier, draft: "" });
+        }
+        const opened = () => setKnown((last) => ({ ...last, error: undefined }));
+        const events = follow("assistants/follow", { ...address, after }, signal, opened);
+        for await (const event of events) {
+          signal.throwIfAborted();
+          after = event.position;
+          setKnown((last) => withEvent(last, event));
+        }
+      } catch (error) {
+        if (!signal.aborted) setKnown((last) => ({ ...last, error: error as Problem }));
+      }
+      setTimeout(() => !signal.aborted && void read(signal), RETRY_MS);
+    };
+    // A browser has only six connections to a server for all its tabs, so a hidden one gives its own back.
+    const restart = () => {
+      reading?.abort();
+      if (!document.hidden) void read((reading = new AbortController()).signal);
+    };
+    restart();
+    document.addEventListener("visibilitychange", restart);
+    return () => {
+      document.removeEventListener("visibilitychange", restart);
+      reading?.abort();
+    };
+  }, []);
+  const readEarlier = () => {
+    const before = known.earlier;
+    call("assistants/history", { ...address, before }).then(
+      ({ events, earlier }) =>
+        setKnown((last) =>
+          last.earlier === before
+            ? { ...last, events: [...events, ...last.events!], earlier }
+            : last,
+        ),
+      (error: Problem) => setKnown((last) => ({ ...last, error })),
+    );
+  };
+  return { ...known, readEarlier };
+}

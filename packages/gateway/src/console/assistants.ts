@@ -1,0 +1,99 @@
+import { conversation, type Conversation, type ConversationEvent } from "@plexus/assistant";
+import {
+  ASSISTANT_PREFIX,
+  assistantContract,
+  assistantOf,
+  conversationAt,
+  conversationThread,
+  isMeshError,
+  isToken,
+} from "@plexus/core";
+import { readModelCalls } from "@plexus/llm";
+import type { Mesh } from "@plexus/mesh";
+import { z } from "zod";
+import { agentRows } from "./agents/rows.ts";
+import { pageNumber, paged } from "./frame/paging.ts";
+import { read, watch, write, type Backend } from "./frame/route.ts";
+
+const text = z.string().optional();
+const Named = z.object({ name: z.string().refine(isToken, "this is no assistant's name") });
+const Chat = Named.extend({ id: z.string(), user: text, tenant: text });
+/** The user's id is left out: the audit trail is kept for ever. */
+const targetOf = ({ name, id }: z.output<typeof Chat>) => `${name}/${id}`;
+
+/** The conversations of so many of an assistant's newest records are listed. */
+const RECENT_RECORDS = 1_000;
+
+/** The assistant that runs under an agent's name. Any program's agent or entity may be named like one, so its commands must fit, too. */
+export function liveAssistant(mesh: Mesh, agent: string): string | undefined {
+  const name = assistantOf(agent);
+  const fits = ({ capabilities }: { capabilities: readonly string[] }) =>
+    Object.keys(assistantContract(name!).commands).every((one) => capabilities.includes(one));
+  return name && mesh.agents.list(agent).some(fits) ? name : undefined;
+}
+
+/** A role that only reads may not listen to a conversation. It gets what is stored, and the tab asks again. */
+async function* eventsBehind(
+  chat: Conversation,
+  after: string,
+  signal: AbortSignal,
+): AsyncGenerator<ConversationEvent> {
+  try {
+    yield* chat.follow({ after, signal });
+  } catch (error) {
+    if (!isMeshError(error, "UNAUTHORIZED")) throw error;
+    const { events } = await chat.history();
+    yield* events.filter(({ position }) => Number(position) > Number.parseInt(after));
+  }
+}
+
+export function assistantRoutes({ mesh }: Backend) {
+  const open = ({ name, id, user, tenant }: z.output<typeof Chat>) =>
+    conversation(mesh, name, id, { user, tenant });
+  return {
+    "assistants/list": read(z.object({ page: pageNumber }), ({ page }) =>
+      paged(
+        agentRows(mesh, undefined).flatMap(({ name: agent, state, instances }) => {
+          const name = liveAssistant(mesh, agent);
+          return name ? [{ name, agent, state, instances }] : [];
+        }),
+        page,
+      ),
+    ),
+    "assistants/conversations": read(Named.extend({ page: pageNumber }), async ({ name, page }) => {
+      const threads = await mesh.threads(assistantContract(name)).latest(RECENT_RECORDS);
+      const rows = threads
+        .filter(({ state }) => state !== "canceled")
+        .toSorted((a, b) => b.at - a.at)
+        .map(({ thread, state, at }) => ({
+          address: conversationAt(thread),
+          state: state === "busy" ? "running" : state === "waiting" ? state : "idle",
+          at,
+        }));
+      return paged(rows, page);
+    }),
+    "assistants/history": read(Chat.extend({ before: text }), ({ before, ...chat }) =>
+      open(chat).history({ before }),
+    ),
+    "assistants/follow": watch(Chat.extend({ after: z.string() }), ({ after, ...chat }, request) =>
+      eventsBehind(open(chat), after, request.signal),
+    ),
+    "assistants/calls": read(Chat.extend({ turn: z.string() }), async ({ name, turn, ...chat }) => {
+      const where = { graph: ASSISTANT_PREFIX + name, thread: conversationThread(chat), run: turn };
+      return (await readModelCalls(mesh, { ...where, content: false })).toReversed();
+    }),
+    "assistants/send": write(
+      Chat.extend({ text: z.string(), message: z.string().min(1).max(100) }),
+      targetOf,
+      (input, { signal }) => open(input).send(input.text, { id: input.message, signal }).accepted,
+    ),
+    "assistants/regenerate": write(
+      Chat,
+      targetOf,
+      (chat, { signal }) => open(chat).regenerate({ signal }).accepted,
+    ),
+    "assistants/stop": write(Chat.extend({ turn: z.string() }), targetOf, (input) =>
+      open(input).stop(input.turn),
+    ),
+  };
+}
