@@ -3,4 +3,5 @@ export function recordEverything(): void {
   process.env["PLEXUS_TRACES"] ||= "1";
   process.env["PLEXUS_TRACES_CONTENT"] ||= "1";
   process.env["PLEXUS_LLM_CALLS"] ||= "content";
+  process.env["PLEXUS_LLM_CALLS_FORGETTABLE"] ||= "1";
 }

@@ -168,8 +168,8 @@ export function ModelCall({ id }: { id: string }) {
               </div>
             ) : (
               <Empty title="Prompt and answer are not kept" command={OPT_IN}>
-                Start the agent with this variable. A process that uses a forgettable contract never
-                keeps them.
+                Start the agent with this variable. A process that uses a forgettable contract keeps
+                them only under plexus dev.
               </Empty>
             )}
           </>

@@ -1,5 +1,5 @@
 import { state } from "@plexus/core";
-import { expect, test, vi } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
 import { upTo, useMeshes } from "../../../../test/support/mesh.ts";
 import { deployment, useModels } from "../../../../test/support/models.ts";
@@ -70,6 +70,16 @@ test("no words are kept without content, with a rule that throws, or beside a fo
   const later = Date.now() + 3_700_000;
   using _ = vi.spyOn(Date, "now").mockReturnValue(later);
   expect(await readModelCalls(fleet)).toHaveLength(2);
+});
+
+test("development can ask for the words beside a forgettable contract", async () => {
+  vi.stubEnv("PLEXUS_LLM_CALLS_FORGETTABLE", "1");
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const fleet = await meshes.join();
+  fleet.state(state("people", { schema: z.string(), forgettable: true }));
+  expect(await logged({ fleet, calls: { content: true } })).toMatchObject([
+    { prompt: [{ text: "Hello" }] },
+  ]);
 });
 
 test.each([

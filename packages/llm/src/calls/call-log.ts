@@ -27,7 +27,7 @@ import { Redaction, type RedactionRule } from "./redaction.ts";
 
 /** What the log of calls keeps. */
 export interface CallLogOptions {
-  /** Prompts and answers, too; never in a process that uses a forgettable contract. Default: as PLEXUS_LLM_CALLS says, else false. */
+  /** Prompts and answers, too; in a process that uses a forgettable contract only under `plexus dev`. Default: as PLEXUS_LLM_CALLS says, else false. */
   readonly content?: boolean;
   readonly redact?: readonly RedactionRule[];
   /** Default 24 h. */
@@ -81,6 +81,8 @@ export class CallLog {
   readonly #bucket: Bucket;
   readonly #keepMs: number;
   readonly #redaction: Redaction | undefined;
+  /** The log cannot forget a person, so only development asks for this. */
+  readonly #keepsForgettable = process.env["PLEXUS_LLM_CALLS_FORGETTABLE"] === "1";
   readonly #waiting: { call: ModelCall; content: CallContent | undefined }[] = [];
   #page = { key: newId(), calls: [] as ModelCall[] };
   #timer: NodeJS.Timeout | undefined;
@@ -127,7 +129,7 @@ export class CallLog {
       };
       let content: CallContent | undefined;
       try {
-        if (this.#redaction && !this.#fleet.usesForgettable)
+        if (this.#redaction && (this.#keepsForgettable || !this.#fleet.usesForgettable))
           content = contentOf(this.#redaction, messages.map(withoutAttachments), answer, error);
       } catch (err) {
         this.#warn(err); // a rule has thrown, so nothing is known to be clean
