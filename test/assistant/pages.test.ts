@@ -32,6 +32,10 @@ describe("the page about assistants", () => {
   testPage("docs/guides/assistants.md", 2, { env });
 });
 
+describe("the page about teams", () => {
+  testPage("docs/guides/assistant-teams.md", 1, { env });
+});
+
 describe("the page about events", () => {
   const secret = { GITHUB_WEBHOOK_SECRET: "a secret of this test" };
   testPage("docs/guides/assistant-events.md", 3, { env: () => ({ ...env(), ...secret }) });
