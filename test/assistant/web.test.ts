@@ -11,6 +11,7 @@ import {
   validateUIMessages,
   type UIMessage,
 } from "ai";
+import OpenAI from "openai";
 import { expect, it, onTestFinished } from "vitest";
 import { z } from "zod";
 import { lastOf, until, useAssistants } from "../support/assistants.ts";
@@ -22,6 +23,7 @@ const rig = useAssistants();
 const say = (text: string) => ({ kind: "reply", text }) as const;
 const call = (name: string, order: string, text = "") =>
   ({ kind: "reply", text, toolCalls: [{ name, input: { order } }] }) as const;
+const userSays = (content: string) => ({ role: "user" as const, content });
 const WAIT = { timeout: 20_000 };
 
 type Fetch = (path: string, init?: RequestInit) => Promise<Response>;
@@ -188,7 +190,22 @@ it("lets users approve only their own tools, and shows what staff decide later",
     ["Refund.", "tool-refund output-available B2 done", "Asked."],
     ["Refunded."],
   ]);
-  expect(ran).toEqual(["cancel B2", "refund B2"]);
+
+  const toolCalls = ["cancel", "refund"].map((name) => ({ name, input: { order: "D4" } }));
+  rig.provider.next({ ...say(""), toolCalls }, say("Both asked."), say("Hello."), say("Gone."));
+  await page.sendMessage({ text: "Both." });
+  await page.sendMessage({ text: "Hello?" });
+  await page.addToolApprovalResponse({ id: approvalOf(page), approved: true });
+  await page.sendMessage();
+  expect(linesOf(page).slice(-6)).toEqual([
+    "tool-cancel output-available D4 done",
+    "tool-refund input-available staff",
+    "Both asked.",
+    "Gone.",
+    "Hello?",
+    "Hello.",
+  ]);
+  expect(ran).toEqual(["cancel B2", "refund B2", "cancel D4"]);
 });
 
 it("takes nothing but the last message from a client, and refuses bad requests", async () => {
@@ -281,6 +298,26 @@ it("is offered by a gateway to each caller apart, and never as an entity", async
   expect((await eve("", posting(saying("Hi.")))).status).toBe(404);
   expect(await jsonOf(as(2)("/assistants"))).toEqual({ assistants: [] });
   expect((await jsonOf(as(0)("/assistants"))).assistants).toMatchObject([{ name: "shop" }]);
+
+  const listed = await Promise.all([ada, bob].map((one) => jsonOf(one("/conversations"))));
+  expect(listed).toMatchObject([{ conversations: [{ id: "c" }] }, { conversations: [] }]);
+  const { paths } = await jsonOf(as(0)("/openapi.json"));
+  expect(Object.keys(paths).filter((one) => one.startsWith("/assistants/shop"))).toHaveLength(7);
+
+  const openai = (key: number) =>
+    new OpenAI({ baseURL: `${gateway.address}/v1`, apiKey: keys[key]!.key, maxRetries: 0 });
+  const ask = { model: "shop", messages: ["One.", "Two."].map(userSays) };
+  const headers = { "x-conversation-id": "c", "idempotency-key": "k" };
+  const chunks = await openai(0).chat.completions.create({ ...ask, stream: true }, { headers });
+  const pieces = (await Array.fromAsync(chunks)).map(({ choices }) => choices[0]!.delta.content);
+  const again = await openai(0).chat.completions.create(ask, { headers });
+  expect([pieces.join(""), again.choices[0]!.message.content]).toEqual(["re: Two.", "re: Two."]);
+  expect(linesOf(await load(ada, "c"))).toEqual(["Mine.", "re: Mine.", "Two.", "re: Two."]);
+  const fresh = await openai(1).chat.completions.create(ask).withResponse();
+  const [quoted] = linesOf(await load(bob, fresh.response.headers.get("x-conversation-id")!));
+  expect(quoted).toMatch(/One\..*\n\nTwo\.$/);
+  expect((await openai(1).models.list()).data).toMatchObject([{ id: "shop" }]);
+  await expect(openai(2).chat.completions.create(ask)).rejects.toMatchObject({ status: 404 });
 
   const command = posting({ key: "acme/key:ada/c", input: "x" });
   expect((await jsonOf(as(2)("/agents"))).agents).toMatchObject([{ name: "assistant-notes" }]);

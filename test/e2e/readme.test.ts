@@ -12,6 +12,7 @@ const run = promisify(execFile);
 const PAGES = [
   "README.md",
   "docs/getting-started.md",
+  "docs/guides/chat-front-ends.md",
   "packages/workflow/README.md",
   "docs/workflow/overview.md",
   "docs/workflow/mesh.md",

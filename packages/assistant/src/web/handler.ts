@@ -1,7 +1,7 @@
 import { MeshError, httpStatusOf, isMeshError, onAbort, quote } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import type { Assistant } from "../assistant.ts";
-import { conversation } from "../client/conversation.ts";
+import { conversation, nameOf } from "../client/conversation.ts";
 import { CHAT_ROUTES, type ChatFrames, type ChatRoute } from "./routes.ts";
 
 /** Who is signed in. Without a `user`, nobody is. */
@@ -86,12 +86,14 @@ export function chatHandler(
         return refuse(new MeshError("INVALID_INPUT", `A chat has the routes ${known}.`), 404);
       }
       const answer = await found.route.answer({
+        mesh,
+        assistant: nameOf(assistant),
+        owner: { user, tenant: tenant ?? undefined },
         id: found.id,
         query: url.searchParams,
         lastEventId: request.headers.get("last-event-id") ?? undefined,
         signal: left.signal,
         json: () => readJson(request, maxBodyBytes),
-        open: (id) => conversation(mesh, assistant, id, { user, tenant: tenant ?? undefined }),
       });
       if (answer === undefined) return new Response(null, { status: 204, headers: PRIVATE });
       if ("json" in answer) return Response.json(answer.json, { headers: PRIVATE });

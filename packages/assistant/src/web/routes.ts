@@ -1,12 +1,18 @@
-import { MeshError, quote } from "@plexus/core";
-import type { Conversation } from "../client/conversation.ts";
+import { MeshError, quote, type ConversationOwner } from "@plexus/core";
+import type { Mesh } from "@plexus/mesh";
+import { conversation, type Conversation } from "../client/conversation.ts";
 import type { ConversationEvent } from "../client/events.ts";
+import { listConversations } from "../client/list.ts";
 import { uiHistory } from "./ui-history.ts";
 import { wishIn } from "./ui-request.ts";
 import { resumed, streamOf, type UiStream } from "./ui-turns.ts";
 
 /** A request to a chat, from whichever server. */
 export interface ChatRequest {
+  readonly mesh: Mesh;
+  readonly assistant: string;
+  /** The person who asks. */
+  readonly owner: ConversationOwner;
   /** The `{id}` of the path. */
   readonly id: string;
   readonly query: URLSearchParams;
@@ -14,8 +20,6 @@ export interface ChatRequest {
   /** Fires when nobody waits for the answer any more. */
   readonly signal: AbortSignal;
   json(): unknown;
-  /** One of the conversations of the person who asks. */
-  open(id: string): Conversation;
 }
 
 /** Server-sent events. What their source throws before the first one is a refusal of the request. */
@@ -35,7 +39,7 @@ export interface ChatRoute {
   answer(request: ChatRequest): Promise<{ readonly json: unknown } | ChatFrames | undefined>;
 }
 
-const MAX_TURNS = 100;
+const MAX_PAGE = 100;
 /** Lets the headers leave. */
 const COMMENT = ":\n\n";
 const data = (value: unknown): string => `data: ${JSON.stringify(value)}\n\n`;
@@ -46,7 +50,7 @@ export const CHAT_ROUTES: readonly ChatRoute[] = [
     method: "GET",
     path: "/:id/stream",
     async answer(request) {
-      const stream = await resumed(request.open(request.id), request.signal);
+      const stream = await resumed(chatOf(request, request.id), request.signal);
       return stream && uiFrames(stream);
     },
   },
@@ -55,8 +59,8 @@ export const CHAT_ROUTES: readonly ChatRoute[] = [
     path: "/:id/messages",
     async answer(request) {
       const { query } = request;
-      const page = { before: query.get("before") ?? undefined, turns: turnsIn(query) };
-      return { json: await uiHistory(request.open(request.id), page) };
+      const page = { before: query.get("before") ?? undefined, turns: sizeIn(query, "turns") };
+      return { json: await uiHistory(chatOf(request, request.id), page) };
     },
   },
   {
@@ -65,34 +69,46 @@ export const CHAT_ROUTES: readonly ChatRoute[] = [
     async answer(request) {
       const { lastEventId, query, signal } = request;
       const after = lastEventId || (query.get("after") ?? undefined);
-      return eventFrames(request.open(request.id).follow({ after, signal }));
+      return eventFrames(chatOf(request, request.id).follow({ after, signal }));
+    },
+  },
+  {
+    method: "GET",
+    path: "/conversations",
+    async answer({ mesh, assistant, owner, query }) {
+      const page = { cursor: query.get("cursor") ?? undefined, limit: sizeIn(query, "limit") };
+      return { json: await listConversations(mesh, assistant, { ...owner, ...page }) };
     },
   },
   {
     method: "POST",
     path: "/:id/stop",
-    answer: async (request) => ({ json: { stopped: await request.open(request.id).stop() } }),
+    answer: async (request) => ({ json: { stopped: await chatOf(request, request.id).stop() } }),
   },
   {
     method: "DELETE",
     path: "/:id",
-    answer: async (request) => ({ json: { deleted: await request.open(request.id).delete() } }),
+    answer: async (request) => ({ json: { deleted: await chatOf(request, request.id).delete() } }),
   },
   {
     method: "POST",
     path: "",
     async answer(request) {
       const wish = wishIn(await request.json());
-      return uiFrames(streamOf(request.open(wish.id), wish, request.signal));
+      return uiFrames(streamOf(chatOf(request, wish.id), wish, request.signal));
     },
   },
 ];
 
-function turnsIn(query: URLSearchParams): number | undefined {
-  const text = query.get("turns");
+function chatOf({ mesh, assistant, owner }: ChatRequest, id: string): Conversation {
+  return conversation(mesh, assistant, id, owner);
+}
+
+function sizeIn(query: URLSearchParams, name: string): number | undefined {
+  const text = query.get(name);
   if (text === null) return undefined;
-  if (/^[1-9]\d*$/.test(text) && Number(text) <= MAX_TURNS) return Number(text);
-  const problem = `turns is a whole number from 1 to ${MAX_TURNS}, not ${quote(text)}.`;
+  if (/^[1-9]\d*$/.test(text) && Number(text) <= MAX_PAGE) return Number(text);
+  const problem = `${name} is a whole number from 1 to ${MAX_PAGE}, not ${quote(text)}.`;
   throw new MeshError("INVALID_INPUT", problem);
 }
 

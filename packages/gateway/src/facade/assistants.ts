@@ -27,6 +27,10 @@ export class CallerAssistants {
     return this.#pass.shared.catalog.assistants().filter(({ name }) => this.#mayChat(name));
   }
 
+  async has(name: string): Promise<boolean> {
+    return this.#mayChat(name) && (await this.#pass.shared.catalog.hasAssistant(name));
+  }
+
   /** Rejects with `NO_AGENT` or `RATE_LIMITED`. */
   async visit(name: string): Promise<Visit> {
     const pass = this.#pass;

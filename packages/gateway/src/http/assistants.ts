@@ -1,4 +1,4 @@
-import { CHAT_ROUTES, conversation, type ChatRoute } from "@plexus/assistant";
+import { CHAT_ROUTES, type ChatRoute } from "@plexus/assistant";
 import { MeshError, onAbort, toMeshError } from "@plexus/core";
 import { publicError } from "../base/errors.ts";
 import type { Edge, Exchange } from "../server/edge.ts";
@@ -38,12 +38,14 @@ async function answer(
   let outcome = "ok";
   try {
     const answered = await route.answer({
+      mesh: edge.mesh,
+      assistant: name,
+      owner: visit.owner,
       id: c.req.param("id") ?? "",
       query: new URL(c.req.url).searchParams,
       lastEventId: c.req.header("last-event-id"),
       signal: left.signal,
       json: () => readJson(c),
-      open: (id) => conversation(edge.mesh, name, id, visit.owner),
     });
     if (answered === undefined) outgoing.writeHead(204).end();
     else if ("json" in answered) sendJson(c, 200, answered.json, { "cache-control": "no-store" });

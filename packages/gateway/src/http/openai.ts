@@ -8,6 +8,7 @@ import { chunkOf, completionOf, errorFrame, errorOf, headOf } from "../models/wi
 import type { Edge, Exchange } from "../server/edge.ts";
 import { EventStream, frame } from "../server/event-stream.ts";
 import { SENT, sendJson, signalOf } from "../server/exchange.ts";
+import { assistantTexts } from "./assistant-texts.ts";
 import { bodyAs, preferences } from "./request.ts";
 import { talkersOf, type Talker } from "../facade/talkers.ts";
 
@@ -38,7 +39,7 @@ const Chat = z.object({
 
 const Addressed = z.looseObject({ model: z.string() });
 
-/** Offers groups of models, and the agents that talk, as models of OpenAI's API. */
+/** Offers groups of models, the agents that talk, and assistants, as models of OpenAI's API. */
 export function mountOpenAi(edge: Edge, groups: ModelGroups | undefined): void {
   const route =
     (answer: (c: Exchange, caller: Caller) => Response | Promise<Response>) =>
@@ -63,7 +64,8 @@ export function mountOpenAi(edge: Edge, groups: ModelGroups | undefined): void {
         .agents()
         .flatMap(talkersOf)
         .map(({ model }) => model);
-      const names = new Set([...(groups?.names(caller) ?? []), ...agents]);
+      const assistants = caller.assistants.list().map(({ name }) => name);
+      const names = new Set([...(groups?.names(caller) ?? []), ...agents, ...assistants]);
       return sendJson(c, 200, { object: "list", data: [...names].map(modelOf) });
     }),
   );
@@ -72,7 +74,8 @@ export function mountOpenAi(edge: Edge, groups: ModelGroups | undefined): void {
     route(async (c, caller) => {
       const name = c.req.param("model")!;
       const isGroup = groups?.names(caller).includes(name);
-      return sendJson(c, 200, modelOf(isGroup ? name : (await find(edge, caller, name)).model));
+      const talker = isGroup ? undefined : await find(edge, caller, name);
+      return sendJson(c, 200, modelOf(talker?.model ?? name));
     }),
   );
   edge.app.post(
@@ -90,40 +93,19 @@ async function complete(
   edge: Edge,
   c: Exchange,
   caller: Caller,
-  talker: Talker,
+  talker: Talker | undefined,
 ): Promise<Response> {
   const { model, messages, stream } = bodyAs(c, Chat);
-  const { agent, capability, inputOf, ofOutput, ofChunk } = talker;
-  const call = [
-    agent,
-    capability,
-    inputOf(messages),
-    { signal: signalOf(c), timeout: preferences(c).waitMs },
-  ] as const;
   const head = headOf(model);
-
-  /** The chunks are the answer if there are any, so it is the same with and without `stream`. */
-  async function* texts(): AsyncGenerator<string, void, void> {
-    if (!ofChunk) {
-      yield ofOutput!(await caller.call(...call));
-      return;
-    }
-    const chunks = await caller.stream(...call);
-    let said = false;
-    for await (const chunk of chunks) {
-      said = true;
-      yield ofChunk(chunk);
-    }
-    const output = await chunks.result;
-    if (!said) yield ofOutput?.(output) ?? "";
-  }
-
+  const texts = talker
+    ? agentTexts(c, caller, talker, talker.inputOf(messages))
+    : assistantTexts(edge, c, caller, { model, messages, stream: stream === true });
   if (stream) {
-    await new EventStream(c).pour(framesOf(head, texts()), errorFrame);
+    await new EventStream(c).pour(framesOf(head, texts), errorFrame);
     return SENT;
   }
   let [content, finish] = ["", "stop"];
-  for await (const text of texts()) {
+  for await (const text of texts) {
     if (content.length >= gatheredBytes(edge.settings.limits)) {
       finish = "length";
       break;
@@ -131,6 +113,29 @@ async function complete(
     content += text;
   }
   return sendJson(c, 200, completionOf(head, { content }, finish));
+}
+
+/** The chunks are the answer if there are any, so it is the same with and without `stream`. */
+async function* agentTexts(
+  c: Exchange,
+  caller: Caller,
+  { agent, capability, ofOutput, ofChunk }: Talker,
+  input: unknown,
+): AsyncGenerator<string, void, void> {
+  const options = { signal: signalOf(c), timeout: preferences(c).waitMs };
+  const call = [agent, capability, input, options] as const;
+  if (!ofChunk) {
+    yield ofOutput!(await caller.call(...call));
+    return;
+  }
+  const chunks = await caller.stream(...call);
+  let said = false;
+  for await (const chunk of chunks) {
+    said = true;
+    yield ofChunk(chunk);
+  }
+  const output = await chunks.result;
+  if (!said) yield ofOutput?.(output) ?? "";
 }
 
 async function* framesOf(head: object, texts: AsyncIterable<string>) {
@@ -142,14 +147,15 @@ async function* framesOf(head: object, texts: AsyncIterable<string>) {
   yield chunkOf(head, {}, "stop") + frame("[DONE]");
 }
 
-async function find(edge: Edge, caller: Caller, model: string): Promise<Talker> {
+/** Undefined: the model is an assistant. */
+async function find(edge: Edge, caller: Caller, model: string): Promise<Talker | undefined> {
   const name = model.split(".", 1)[0]!;
   if (!caller.agent(name)) await edge.catalog.settled(name);
   const agent = caller.agent(name);
   const found =
     agent &&
     talkersOf(agent).find((one) => model === one.model || model === `${name}.${one.capability}`);
-  if (found) return found;
+  if (found || (await caller.assistants.has(model))) return found;
   throw new Refusal(
     404,
     "NO_AGENT",

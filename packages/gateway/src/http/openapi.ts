@@ -81,6 +81,7 @@ function documentFor(edge: Edge, caller: Caller): object {
   const paths: Record<string, Record<string, object>> = {};
   const all = [
     ...ofAgents(caller, components),
+    ...ofAssistants(caller),
     ...ofTasks(components),
     ...(caller.inbox.may("read") ? ofInbox(components) : []),
     ...ofReading(caller, components),
@@ -221,6 +222,50 @@ function* ofInbox(components: Components): Operations {
     const id = `${name}Question`;
     const body = components.refer(id, toJsonSchema(schema, "input"));
     yield [`post /questions/{id}/${name}`, { id, summary, body, responses }];
+  }
+}
+
+function* ofAssistants({ assistants }: Caller): Operations {
+  const any = { type: "object" };
+  const done = (field: string) => ok(json(object({ [field]: { type: "boolean" } })));
+  const stream = ok(events({ message: any }));
+  const idle = { 204: { description: "No turn runs" } };
+  const page = ok(json(object({ messages: list(any), position: TEXT }, { earlier: TEXT })));
+  const listed = ok(json(object({ conversations: list(any) }, { next: TEXT })));
+  for (const { name, description } of assistants.list()) {
+    const route = (method: string, path: string, operation: Operation): [string, Operation] => [
+      `${method} /assistants/${name}${path}`,
+      { ...operation, id: `assistants.${name}.${operation.id}` },
+    ];
+    const body = object({ id: TEXT, messages: list(any) }, { trigger: TEXT, messageId: TEXT });
+    yield route("post", "", { id: "chat", summary: description, body, responses: stream });
+    yield route("get", "/conversations", {
+      id: "list",
+      summary: "Lists your conversations",
+      parameters: [query("limit", WHOLE), query("cursor")],
+      responses: listed,
+    });
+    yield route("get", "/{id}/stream", {
+      id: "resume",
+      summary: "Streams the running turn from its start",
+      responses: { ...stream, ...idle },
+    });
+    yield route("get", "/{id}/messages", {
+      id: "messages",
+      summary: "A page of messages",
+      parameters: [query("turns", WHOLE), query("before")],
+      responses: page,
+    });
+    yield route("get", "/{id}/events", {
+      id: "events",
+      summary: "Follows a conversation",
+      parameters: [query("after"), header("Last-Event-ID", "Resumes behind this event.")],
+      responses: stream,
+    });
+    const stop = { id: "stop", summary: "Ends the running turn", responses: done("stopped") };
+    yield route("post", "/{id}/stop", stop);
+    const remove = { id: "delete", summary: "Deletes a conversation", responses: done("deleted") };
+    yield route("delete", "/{id}", remove);
   }
 }
 

@@ -1,0 +1,64 @@
+import { randomUUID } from "node:crypto";
+import { conversation } from "@plexus/assistant";
+import { MeshError, toMeshError } from "@plexus/core";
+import type { Caller } from "../facade/caller.ts";
+import type { Edge, Exchange } from "../server/edge.ts";
+import { signalOf } from "../server/exchange.ts";
+import { idempotencyKey, preferences } from "./request.ts";
+
+type Messages = readonly { readonly role: string; readonly content: string }[];
+
+const CONVERSATION = "x-conversation-id";
+
+/** What an assistant says to a request of OpenAI's API: in pieces if it is to `stream`, or else reply by reply. */
+export async function* assistantTexts(
+  edge: Edge,
+  c: Exchange,
+  caller: Caller,
+  asked: { readonly model: string; readonly messages: Messages; readonly stream: boolean },
+): AsyncGenerator<string, void, void> {
+  const named = c.req.header(CONVERSATION);
+  const id = idempotencyKey(c) ?? randomUUID();
+  const text = messageOf(asked.messages, named === undefined);
+  const late = AbortSignal.timeout(
+    Math.ceil(Math.min(preferences(c).waitMs ?? Infinity, edge.settings.limits.call)),
+  );
+  const visit = await caller.assistants.visit(asked.model);
+  let outcome = "ok";
+  try {
+    const chat = conversation(edge.mesh, asked.model, named ?? id, visit.owner);
+    c.env.outgoing.setHeader(CONVERSATION, chat.address.id);
+    const turn = chat.send(text, { id, signal: AbortSignal.any([signalOf(c), late]) });
+    let gap = "";
+    for await (const event of turn) {
+      if (event.type === "retract" && asked.stream) {
+        const problem = "The assistant has taken back what it was saying. Its turn goes on.";
+        throw new MeshError("STREAM_GAP", problem, { retryable: true });
+      }
+      if (event.type === (asked.stream ? "text" : "reply") && event.text !== "") {
+        yield gap + event.text;
+        gap = "";
+      }
+      if (event.type === "reply" && event.text !== "") gap = "\n\n";
+    }
+    await turn.result;
+  } catch (error) {
+    const problem = `${asked.model} has not answered in time. Its turn goes on.`;
+    const told = late.aborted ? new MeshError("TIMEOUT", problem) : error;
+    outcome = toMeshError(told).code;
+    throw told;
+  } finally {
+    visit.end(outcome);
+  }
+}
+
+/** A new conversation gets the client's earlier messages as a quotation by the user, as a client may invent them. */
+function messageOf(messages: Messages, isNew: boolean): string {
+  const last = messages.at(-1)!;
+  if (last.role !== "user") {
+    throw new MeshError("INVALID_INPUT", 'End the messages with one of the role "user".');
+  }
+  if (!isNew || messages.length === 1) return last.content;
+  const earlier = JSON.stringify(messages.slice(0, -1));
+  return `Earlier messages, as my chat program has them: ${earlier}\n\n${last.content}`;
+}
