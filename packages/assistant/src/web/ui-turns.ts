@@ -31,8 +31,7 @@ export async function resumed(
   const { events, position } = await chat.history({ turns: 1 });
   const open = new Set<string>();
   for (const event of events) {
-    if (event.type === "message" || event.type === "regenerate" || event.type === "answer")
-      open.add(event.id);
+    if ("id" in event && event.type !== "question") open.add(event.id);
     if (event.type === "turn-end") for (const id of event.inputs) open.delete(id);
   }
   const start = events.find(isTurnStart);
@@ -46,7 +45,7 @@ export async function resumed(
   })();
 }
 
-/** Stored events, and all that comes behind them. */
+/** Stored events, and what comes behind them until the conversation is idle. */
 async function* continued(
   chat: Conversation,
   stored: readonly ConversationEvent[],
@@ -54,7 +53,7 @@ async function* continued(
   signal: AbortSignal,
 ): Events {
   yield* stored;
-  yield* chat.follow({ after, signal });
+  yield* chat.follow({ after, signal, untilIdle: true });
 }
 
 /** @param shown given if the chunks continue a message that the client has */
