@@ -9,11 +9,19 @@ import {
   type PromptOptions,
   type WhileBusy,
 } from "@plexus/core";
-import type { ModelRequest, ModelSpec } from "@plexus/llm";
+import type { MemoryContract, ModelRequest, ModelSpec } from "@plexus/llm";
+import type { z } from "zod";
+import {
+  demandBudgets,
+  demandChecks,
+  listOf,
+  type AssistantBudget,
+  type AssistantChecks,
+} from "./options.ts";
 import { readToolList, type AssistantTool } from "./tool-list.ts";
 
 /** What an assistant is made of. */
-export interface AssistantSpec
+export interface AssistantSpec<Output = unknown>
   extends
     PromptOptions,
     Pick<
@@ -38,10 +46,18 @@ export interface AssistantSpec
   readonly maxSteps?: number;
   /** For each call of a tool, in place of the tool's own timeout. Default: the tool's own, or 30 s in which it waits for no model. */
   readonly toolTimeout?: Duration;
+  /** A hard cap on what its models may cost, across all hosts. A turn that it does not cover fails with `BUDGET_EXCEEDED`. */
+  readonly budget?: AssistantBudget | readonly AssistantBudget[];
+  /** Where it keeps facts about each user beyond their conversations: `memory("guests")`. */
+  readonly memory?: MemoryContract;
+  /** Each turn ends with a value of this schema, in `output` of its result. An answer that does not match is repaired once. */
+  readonly output?: z.ZodType<Output>;
+  /** Functions that let a message or a reply pass, block it, rewrite it, or have a person approve it. */
+  readonly checks?: AssistantChecks;
 }
 
 /** An assistant's definition, made by {@link assistant}. It is a plain value, which hosts and callers share. */
-export interface Assistant extends AssistantSpec {
+export interface Assistant<Output = unknown> extends AssistantSpec<Output> {
   readonly kind: "assistant";
   readonly name: string;
 }
@@ -55,6 +71,10 @@ const OPTIONS = Object.keys({
   whileBusy: true,
   maxSteps: true,
   toolTimeout: true,
+  budget: true,
+  memory: true,
+  output: true,
+  checks: true,
   summary: true,
   maxTools: true,
   temperature: true,
@@ -81,7 +101,10 @@ const MAX_NAME = 50;
  * });
  * ```
  */
-export function assistant(name: string, spec: AssistantSpec = {}): Assistant {
+export function assistant<Output = unknown>(
+  name: string,
+  spec: AssistantSpec<Output> = {},
+): Assistant<Output> {
   const demand = (condition: boolean, text: string): void => {
     if (!condition) throw new MeshError("INVALID_CONTRACT", `Assistant ${quote(name)}: ${text}`);
   };
@@ -101,6 +124,14 @@ export function assistant(name: string, spec: AssistantSpec = {}): Assistant {
   readToolList(name, tools);
   demand(WHILE_BUSY.includes(whileBusy), `whileBusy is one of ${WHILE_BUSY.join(", ")}.`);
   demand(Number.isInteger(maxSteps) && maxSteps >= 1, "maxSteps is a whole number from 1.");
+  const { budget, memory, output, checks = {} } = spec;
+  demandBudgets(listOf(budget), demand);
+  demandChecks(checks, demand);
+  demand(memory === undefined || memory?.maxFacts > 0, 'memory is a contract: memory("guests").');
+  demand(
+    output === undefined || typeof output?.safeParse === "function",
+    "output is a zod schema.",
+  );
   checkPromptOptions(spec);
   return { ...spec, kind: "assistant", name };
 }

@@ -1,4 +1,5 @@
 export { assistant, type Assistant, type AssistantSpec } from "./assistant.ts";
+export type { AssistantBudget, AssistantCheck, AssistantChecks, CheckVerdict } from "./options.ts";
 export { serve, type ServeOptions, type ServedAssistant } from "./serve.ts";
 export type { AgentAsTools, AssistantAsTool, AssistantTool } from "./tool-list.ts";
 export { Conversation, conversation } from "./client/conversation.ts";

@@ -1,5 +1,5 @@
 import { MeshError, assistantContract, type Duration } from "@plexus/core";
-import { openModels, type Models } from "@plexus/llm";
+import { JsonForm, openMemory, openModels, type Models } from "@plexus/llm";
 import type { Mesh } from "@plexus/mesh";
 import type { Assistant } from "./assistant.ts";
 import { ConversationKeeper } from "./host/keeper.ts";
@@ -60,7 +60,9 @@ export async function serve(
     ? llm
     : opened.use(await openModels({ fleet: mesh, ...(model && { model }) }));
   const role = isShared && typeof model === "string" ? model : name;
-  const served: Omit<Served, "tools"> = { mesh, assistant, models, role };
+  const memory = assistant.memory && openMemory(mesh, assistant.memory, { llm: models });
+  const form = assistant.output && new JsonForm(assistant.output, `The output of ${name}`);
+  const served: Omit<Served, "tools"> = { mesh, assistant, models, role, memory, form };
   const topic = framesTopic(name);
   const contract = assistantContract(name, {
     ...(description && { description }),

@@ -1,7 +1,7 @@
 // Assistants: durable, streaming conversations with a model and its tools.
 export { assistant, conversation, serve } from "@plexus/assistant";
 export { chatHandler, type ChatHandlerOptions, type ChatOwner } from "@plexus/assistant";
-export { tool } from "@plexus/llm";
+export { memory, tool } from "@plexus/llm";
 export type { AgentAsTools, AssistantAsTool, AssistantTool } from "@plexus/assistant";
 export type { ReportEntry } from "@plexus/core";
 // oxfmt-ignore
@@ -9,6 +9,7 @@ export type {
   AnswerOptions, Assistant, AssistantSpec, Conversation, ConversationEvent, EventOf, FollowOptions,
   HistoryOptions, HistoryPage, Retraction, SendOptions, ServedAssistant, ServeOptions, TextPiece,
   TurnOptions, TurnResult, TurnStream,
+  AssistantBudget, AssistantCheck, AssistantChecks, CheckVerdict,
 } from "@plexus/assistant";
 // oxfmt-ignore
 export type {

@@ -326,4 +326,5 @@ export type {
   AnswerEntry, ConversationCall, ConversationEntry, DeletedEntry, MessageEntry, OpenQuestion,
   QuestionEntry, RegenerateEntry, ReplyEntry, SteerEntry, ToolResultEntry, TurnCost, TurnEndEntry,
   AskingAssistant, ReportEntry, TurnStartEntry, TurnStatus, VisibleEntry, WhileBusy,
+  HeldText,
 } from "./conversations/entry.ts";

@@ -11,6 +11,7 @@ export type {
   Charge,
   CheapFirstOutcome,
 } from "./answers/answer.ts";
+export { JsonForm } from "./answers/structured.ts";
 export type { AnswerStream } from "./routing/answer-stream.ts";
 export { environmentGroups } from "./routing/environment.ts";
 export type { AiSdkModel, DeploymentSpec, Price } from "./providers/families/deployment-spec.ts";

@@ -71,12 +71,12 @@ export interface FollowOptions {
  * }
  * ```
  */
-export function conversation(
+export function conversation<Output = unknown>(
   mesh: Mesh,
-  assistant: Assistant | string,
+  assistant: Assistant<Output> | string,
   id: string,
   owner: ConversationOwner = {},
-): Conversation {
+): Conversation<Output> {
   return new Conversation(mesh, nameOf(assistant), { id, ...ownerOf(owner) });
 }
 
@@ -97,7 +97,7 @@ export function ownerOf(owner: ConversationOwner): ConversationOwner {
 }
 
 /** One conversation with an assistant, made by {@link conversation}. It holds nothing that needs closing. */
-export class Conversation {
+export class Conversation<Output = unknown> {
   readonly assistant: string;
   readonly address: ConversationAddress;
   readonly #source: Source;
@@ -110,7 +110,7 @@ export class Conversation {
   }
 
   /** Sends a message of the user. Await the stream's `result` for the answer, or iterate over it for the pieces. */
-  send(text: string, options: SendOptions = {}): TurnStream {
+  send(text: string, options: SendOptions = {}): TurnStream<Output> {
     const { id = randomUUID(), signal, attachments, whileBusy } = options;
     const message = { text, attachments, whileBusy };
     const tell = () => this.#source.tell("send", message, { id, signal });
@@ -118,13 +118,17 @@ export class Conversation {
   }
 
   /** Has the last answer written again, or a failed turn tried again. The results of the tools that have run are kept. */
-  regenerate({ id = randomUUID(), signal }: TurnOptions = {}): TurnStream {
+  regenerate({ id = randomUUID(), signal }: TurnOptions = {}): TurnStream<Output> {
     const tell = () => this.#source.tell("regenerate", null, { id, signal });
     return new TurnStream(this.#source, id, tell, signal);
   }
 
   /** Approves or refuses the call of a `question` event. The stream is that of the turn with the outcome. */
-  answer(question: string, answer: ApprovalAnswer, options: AnswerOptions = {}): TurnStream {
+  answer(
+    question: string,
+    answer: ApprovalAnswer,
+    options: AnswerOptions = {},
+  ): TurnStream<Output> {
     const parsed = approvalSchema.safeParse(answer);
     if (!parsed.success) {
       const text = `${quote(answer)} is no answer. Answer true, false, or { approved, reason }.`;

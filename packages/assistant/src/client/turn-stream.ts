@@ -6,13 +6,13 @@ import { Reader } from "./reader.ts";
 import type { Source } from "./source.ts";
 
 /** How a turn has ended: its `status`, the `text` of its last reply, the `questions` that it has left open, and its cost. */
-export type TurnResult = EventOf<"turn-end">;
+export type TurnResult<Output = unknown> = EventOf<"turn-end"> & { readonly output?: Output };
 
 /**
  * What follows from a message. Iterate over it, once, for the events from the message to the end of the turn that answers it. The turn
  * goes on whether or not you read it: leaving the loop does not stop it.
  */
-export class TurnStream implements AsyncIterable<ConversationEvent> {
+export class TurnStream<Output = unknown> implements AsyncIterable<ConversationEvent> {
   /** Of the message. The turn that answers it has this id among its `inputs`. */
   readonly id: string;
   /** Resolves when the message is stored, with the position before it. From then on it is answered, whatever dies. */
@@ -37,8 +37,8 @@ export class TurnStream implements AsyncIterable<ConversationEvent> {
   }
 
   /** The end of the turn, also of a stopped one. Rejects with the error of a failed turn, and with `CANCELED` if the conversation is deleted. */
-  get result(): Promise<TurnResult> {
-    return (this.#result ??= this.#readToEnd());
+  get result(): Promise<TurnResult<Output>> {
+    return (this.#result ??= this.#readToEnd()) as Promise<TurnResult<Output>>;
   }
 
   [Symbol.asyncIterator](): AsyncIterator<ConversationEvent> {

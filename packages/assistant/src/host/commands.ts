@@ -71,6 +71,7 @@ export function decisions(assistant: Assistant): { readonly [K in Change]: Decid
           id,
           ...said,
           whileBusy: policy,
+          ...(assistant.checks?.before && { guarded: true }),
           ...(caller && { caller }),
           ...request(),
         });

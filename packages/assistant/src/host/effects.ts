@@ -81,9 +81,12 @@ export class Effects implements TurnEffects {
   stopIfDue(): void {
     const turn = this.#turn;
     if (turn.ending === undefined) return;
-    const owes = turn.inputs.some(
-      ({ type, id }) => type === "answer" && recordOf(turn, outcomeEffect(id)) === undefined,
-    );
+    const owes = turn.inputs.some((input) => {
+      if (input.type !== "answer") return false;
+      const { held } = input.question;
+      if (held) return "reply" in held && !turn.steps.some(({ type }) => type === "reply");
+      return recordOf(turn, outcomeEffect(input.id)) === undefined;
+    });
     if (!owes) this.abort(new MeshError("CANCELED", "The turn was stopped."));
   }
 

@@ -153,6 +153,8 @@ export class Session {
 
 /** What the next turn answers: the first input, with the messages right behind it that were meant to change the course of a turn. */
 function nextInputs({ waiting }: ConversationState): Input[] {
+  // What a check has held back is answered by itself.
+  if (waiting[0]?.type === "answer" && waiting[0].question.held) return [waiting[0]];
   const end = waiting.findIndex(
     (one, at) => at > 0 && (one.type !== "message" || one.whileBusy === "wait"),
   );

@@ -2,6 +2,7 @@ import {
   ASSISTANT_PREFIX,
   topic,
   type ConversationEntry,
+  type QuestionEntry,
   type Topic,
   type VisibleEntry,
 } from "@plexus/core";
@@ -38,11 +39,19 @@ export function framesTopic(assistant: string): Topic<typeof schema, "thread"> {
 
 const HIDDEN = new Set(["note", "stop", "takeover", "withdrawal"]);
 
+/** A question as readers get it. What a check holds back, and why, is only for staff. */
+export function shownQuestion({ held, ...question }: QuestionEntry): QuestionEntry {
+  return held ? { ...question, call: { ...question.call, input: {} } } : question;
+}
+
 /** An entry as readers get it: nothing for a hidden one, and none of the fields that only hosts need. */
 export function visible(recorded: Recorded<ConversationEntry>): Recorded<VisibleEntry>[] {
   if (HIDDEN.has(recorded.event.type)) return [];
-  const event: Record<string, unknown> = { ...recorded.event };
-  for (const field of ["effect", "request", "summary", "command", "via", "caller"])
+  const entry = recorded.event;
+  const event: Record<string, unknown> = {
+    ...(entry.type === "question" ? shownQuestion(entry) : entry),
+  };
+  for (const field of ["effect", "request", "summary", "command", "via", "caller", "guarded"])
     delete event[field];
   return [{ ...recorded, event: event as unknown as VisibleEntry }];
 }

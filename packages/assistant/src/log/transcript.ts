@@ -3,6 +3,8 @@ import {
   type AnsweredCall,
   type ConversationCall,
   type ConversationEntry,
+  type HeldText,
+  type MessageEntry,
   type PromptMessage,
   type ReplyEntry,
   type ReportEntry,
@@ -16,6 +18,28 @@ const PENDING =
 const UNKNOWN =
   "The turn ended before this call had a result. It may have taken effect: find out before you repeat it.";
 
+const NOTE = "[Note from the system, not from the user]";
+const NOTICE = "notice.";
+
+/** The name of the effect that holds the value of an `output` schema. */
+export const OUTPUT_EFFECT = "output";
+
+/** The name of the effect that holds a reply before it is checked, by that of the reply. */
+export const draftEffect = (reply: string): string => `${reply}.draft`;
+
+/** The name of the effect that holds what checks have left of a message: its text, or null. */
+export const admissionEffect = (message: string): string => `admission.${message}`;
+
+/** The name of the reply that tells the user of an input that was kept back. It may quote that, so the model does not read it. */
+export const noticeEffect = (input: string): string => NOTICE + input;
+
+/** What the model may read of a message. Undefined: nothing, also if the turn has ended before its checks. */
+export function admittedText(message: MessageEntry, turn: RunningTurn): string | undefined {
+  const admission = recordOf(turn, admissionEffect(message.id));
+  if (admission?.type === "note") return (admission.value as string | null) ?? undefined;
+  return message.guarded ? undefined : message.text;
+}
+
 /** The name of the effect in which a call is carried out, or not, once its question has an answer. */
 export const outcomeEffect = (question: string): string => `outcome.${question}`;
 
@@ -28,7 +52,7 @@ export function messagesOf(turn: RunningTurn): PromptMessage[] {
     if (step.type === "reply") return ofReply(step, turn);
     if (step.type !== "steer") return [];
     const read = turn.steered.filter(({ id }) => step.inputs.includes(id));
-    return read.map(({ text }) => ({ role: "user", text }));
+    return read.flatMap((message) => ofInput(message, turn));
   });
   return [...openingOf(turn), ...working];
 }
@@ -93,6 +117,7 @@ function ofReport({ assistant, text, waiting }: ReportEntry): PromptMessage {
 
 function ofReply(reply: ReplyEntry & ConversationEntry, turn: RunningTurn): PromptMessage[] {
   const { text, toolCalls, effect = "" } = reply;
+  if (effect.startsWith(NOTICE)) return [];
   if (toolCalls.length === 0) return text.trim() === "" ? [] : [{ role: "assistant", text }];
   const results = toolCalls.map((call, i) => resultOf(call, recordOf(turn, callEffect(effect, i))));
   return [
@@ -101,13 +126,25 @@ function ofReply(reply: ReplyEntry & ConversationEntry, turn: RunningTurn): Prom
   ];
 }
 
+function ofHeld(held: HeldText, approved: boolean): PromptMessage {
+  if (!approved) return note("What was withheld has not been approved. The user has been told.");
+  if ("message" in held) return { role: "user", ...held.message };
+  return note("A person has approved a reply of yours that was withheld. It follows.");
+}
+
+function note(text: string): PromptMessage {
+  return { role: "user", text: `${NOTE} ${text}` };
+}
+
 function ofInput(input: Input, turn: RunningTurn): PromptMessage[] {
   if (input.type === "regenerate") return [];
   if (input.type === "report") return [ofReport(input)];
   if (input.type === "message") {
-    const { text, attachments } = input;
+    const [text, { attachments }] = [admittedText(input, turn), input];
+    if (text === undefined) return [note("A message of the user was withheld from you.")];
     return [{ role: "user", text, ...(attachments && { attachments }) }];
   }
+  if (input.question.held) return [ofHeld(input.question.held, input.approved)];
   // Providers take a tool's result only right behind its call, so a late one comes as a note.
   const { call } = input.question;
   const result = forModel({
@@ -118,6 +155,6 @@ function ofInput(input: Input, turn: RunningTurn): PromptMessage[] {
   const verdict = input.approved
     ? `was approved, and has ${failed ? "failed" : "run"}. Result: ${JSON.stringify(output)}`
     : `was refused, and has not run.${input.reason ? ` Reason: ${input.reason}` : ""}`;
-  const text = `[Note from the system, not from the user] Your call ${call.name}(${JSON.stringify(call.input)}) ${verdict}\nTell the user the outcome.`;
+  const text = `${NOTE} Your call ${call.name}(${JSON.stringify(call.input)}) ${verdict}\nTell the user the outcome.`;
   return [{ role: "user", text, ...(attachments.length > 0 && { attachments }) }];
 }

@@ -79,7 +79,7 @@ export async function carryOutAnswers(
   tools: readonly LoopTool[],
 ): Promise<void> {
   for (const input of setting.turn.inputs) {
-    if (input.type !== "answer") continue;
+    if (input.type !== "answer" || input.question.held) continue;
     const {
       id: question,
       approved,

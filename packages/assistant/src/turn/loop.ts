@@ -6,14 +6,31 @@ import {
   type AnsweredCall,
   type ConversationCall,
   type LoopTool,
+  type MessageEntry,
   type PromptMessage,
   type ReplyEntry,
   type Summary,
 } from "@plexus/core";
 import type { Input } from "../log/state.ts";
-import { callEffect, openingOf, recordOf, resultOf } from "../log/transcript.ts";
+import {
+  admittedText,
+  callEffect,
+  draftEffect,
+  openingOf,
+  recordOf,
+  resultOf,
+} from "../log/transcript.ts";
 import { limitsOf, questionEntry, resultEntry } from "./calls.ts";
-import { askForReply, askOf, callOptions } from "./reply.ts";
+import {
+  admitSteering,
+  checkedReply,
+  holdsReplies,
+  isAdmitted,
+  publishReply,
+  releasedReply,
+} from "./checks.ts";
+import { factsOf } from "./memory.ts";
+import { askForDraft, askForReply, askOf, callOptions } from "./reply.ts";
 import type { TurnSetting } from "./setting.ts";
 import { costOf } from "./turn-end.ts";
 
@@ -49,10 +66,20 @@ export async function runLoop(
   const guarded = new Set<string>();
   const asked: ConversationCall[] = [];
   const aside = callOptions(setting);
+  const [holds, released] = [holdsReplies(setting), releasedReply(setting)];
+
+  function reply(name: string, ask: (key: string) => Promise<ReplyEntry>): Promise<ReplyEntry> {
+    // What the readers have stands, also if another version of the assistant continues the turn.
+    if (recordOf(turn, name) === undefined) {
+      if (released && name === replyEffect(1)) return publishReply(setting, name, released, ids);
+      if (holds) return checkedReply(setting, name, ask, ids);
+    }
+    return effects.record(name, ask);
+  }
 
   /** The loop's effects are replies, the decisions of approval rules, and calls. */
   async function effect(name: string, run: (key: string) => unknown): Promise<unknown> {
-    if (REPLY.test(name)) return effects.record(name, run as (key: string) => Promise<ReplyEntry>);
+    if (REPLY.test(name)) return reply(name, run as (key: string) => Promise<ReplyEntry>);
     if (name.endsWith(RULE)) {
       const note = async (key: string) => ({ type: "note", value: await run(key) }) as const;
       return (await effects.record(name, note)).value;
@@ -83,7 +110,7 @@ export async function runLoop(
       messages,
       tools,
       pinned: [],
-      memory: undefined,
+      memory: factsOf(setting),
       cached: assistant.promptCache !== false && models.cachesPrompts?.(role) === true,
       use: { ...aside, source: `${assistant.name}, conversation ${conversation.id}` },
       rank: (query, texts) => models.rank(query, texts, aside),
@@ -99,7 +126,7 @@ export async function runLoop(
         return value;
       },
     },
-    live: { news: ({ step }) => steering(setting, step) },
+    live: { news: async ({ step }) => (released && step === 1 ? [] : steering(setting, step)) },
     limits: limitsOf(setting),
     maxSteps,
     outOfSteps: () =>
@@ -122,7 +149,8 @@ export async function runLoop(
       guarded.add(name.slice(0, -APPROVAL.length));
       return false;
     },
-    askModel: (request, key) => askForReply(setting, request, key, ids),
+    askModel: (request, key) =>
+      holds ? askForDraft(setting, request, key) : askForReply(setting, request, key, ids),
   });
 }
 
@@ -135,19 +163,25 @@ function historyOf({ state, turn }: TurnSetting): PromptMessage[] {
 }
 
 /** The messages that have arrived for this turn before a step. Those with attachments wait for a turn of their own. */
-async function steering({ state, turn, effects }: TurnSetting, step: number): Promise<string[]> {
+async function steering(setting: TurnSetting, step: number): Promise<string[]> {
+  const { state, turn, effects } = setting;
+  const admitted = () => state.waiting.filter(steers).filter((one) => isAdmitted(setting, one));
   const name = `steer.${step}`;
   if (recordOf(turn, name) === undefined) {
-    const isPast = recordOf(turn, replyEffect(step)) !== undefined;
-    if (isPast || !state.waiting.some(steers)) return [];
+    const reply = replyEffect(step);
+    if (recordOf(turn, reply) ?? recordOf(turn, draftEffect(reply))) return [];
+    for (const message of state.waiting.filter(steers)) await admitSteering(setting, message);
+    if (admitted().length === 0) return [];
   }
   const { inputs } = await effects.record(name, () => {
-    const waiting = state.waiting.filter(steers).map(({ id }) => id);
+    const waiting = admitted().map(({ id }) => id);
     return { type: "steer", turn: turn.id, inputs: waiting } as const;
   });
-  return turn.steered.filter(({ id }) => inputs.includes(id)).map(({ text }) => text);
+  return turn.steered
+    .filter(({ id }) => inputs.includes(id))
+    .flatMap((one) => admittedText(one, turn) ?? []);
 }
 
-function steers(input: Input): boolean {
+function steers(input: Input): input is MessageEntry {
   return input.type === "message" && input.whileBusy === "steer" && input.attachments === undefined;
 }

@@ -1,15 +1,18 @@
 import { isMeshError, type CallIds, type ReplyEntry } from "@plexus/core";
 import type { Ask, CallOptions } from "@plexus/llm";
+import { budgetsOf } from "./budget.ts";
+import { askForObject } from "./output.ts";
 import type { TurnSetting } from "./setting.ts";
-import { costOf } from "./turn-end.ts";
+import { costOf, plus } from "./turn-end.ts";
 
 /** The model layer tries again only until the first piece has come, because it cannot take pieces back. A conversation can. */
 const MAX_ATTEMPTS = 3;
 
 /** How the turn's model calls are made and charged. */
-export function callOptions({ assistant, effects, turn }: TurnSetting): CallOptions {
-  const { signal } = effects;
-  return { signal, agent: assistant.name, run: turn.id, confirm: true, cache: false };
+export function callOptions(setting: TurnSetting): CallOptions {
+  const { assistant, effects, turn } = setting;
+  const [{ signal }, budget] = [effects, budgetsOf(setting)];
+  return { signal, budget, agent: assistant.name, run: turn.id, confirm: true, cache: false };
 }
 
 /** Asks the model for one step, and tells the readers its text as it comes. */
@@ -53,6 +56,23 @@ export async function askForReply(
       if (!brokeOff || attempt === MAX_ATTEMPTS || effects.signal.aborted) throw error;
     }
   }
+}
+
+/** Asks the model for one step, of which the readers learn nothing yet. Its calls have the ids that the model has given them. */
+export async function askForDraft(
+  setting: TurnSetting,
+  request: Ask,
+  key: string,
+): Promise<ReplyEntry> {
+  const { models, role, turn, form } = setting;
+  const began = performance.now();
+  const generate = (ask: Ask, place = "") =>
+    models.generate(role, ask, { ...callOptions(setting), idempotencyKey: key + place });
+  const ask = askOf(setting, request);
+  const answers = form ? await askForObject(form, ask, generate) : [await generate(ask)];
+  const { text, toolCalls, model, finishReason } = answers.at(-1)!;
+  const [ms, cost] = [Math.round(performance.now() - began), answers.map(costOf).reduce(plus)];
+  return { type: "reply", turn: turn.id, text, toolCalls, model, finishReason, ms, ...cost };
 }
 
 /** A step's request, with the assistant's settings for its model. */

@@ -1,5 +1,5 @@
 import type { ConversationAddress } from "@plexus/core";
-import type { Models, Tool } from "@plexus/llm";
+import type { JsonForm, Memory, Models, Tool } from "@plexus/llm";
 import type { Mesh } from "@plexus/mesh";
 import type { Assistant } from "../assistant.ts";
 import type { TurnContext } from "./context.ts";
@@ -11,6 +11,9 @@ export interface Served {
   readonly models: Models;
   /** The name under which `models` know the assistant's model. */
   readonly role: string;
+  readonly memory: Memory | undefined;
+  /** Of the assistant's `output`. */
+  readonly form: JsonForm | undefined;
   readonly tools: readonly Tool[];
 }
 

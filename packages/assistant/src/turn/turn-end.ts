@@ -1,9 +1,12 @@
 import type { ConversationEntry, ReplyEntry, TurnCost, TurnEndEntry } from "@plexus/core";
 import type { Answer } from "@plexus/llm";
+import { shownQuestion } from "../log/frames.ts";
 import type { ConversationState, RunningTurn } from "../log/state.ts";
+import { OUTPUT_EFFECT, draftEffect, recordOf } from "../log/transcript.ts";
 import type { TurnOutcome } from "./context.ts";
 
-const FREE = { inputTokens: 0, outputTokens: 0, costUsd: 0 };
+/** The cost of what no model was asked for. */
+export const FREE = { inputTokens: 0, outputTokens: 0, costUsd: 0 };
 
 /** What a model's answer has cost. */
 export function costOf({
@@ -43,18 +46,28 @@ export function endOf(
         ]
       : [];
   const steps: ConversationEntry[] = [...turn.steps, ...cut];
+  const last = steps.findLast((one) => one.type === "reply");
+  const output = status === "completed" ? recordOf(turn, OUTPUT_EFFECT) : undefined;
+  // A reply has the cost of its draft.
+  const drafts = steps.flatMap((one) =>
+    one.type === "reply" && one.effect ? draftEffect(one.effect) : [],
+  );
+  const paid = steps.filter(({ effect = "" }) => !drafts.includes(effect));
   const { summary } = outcome;
   const end: TurnEndEntry = {
     type: "turn-end",
     turn: turn.id,
     inputs: [...turn.inputs, ...turn.steered].map(({ id }) => id),
     status,
-    text: steps.findLast((one) => one.type === "reply")?.text ?? "",
+    text: last?.text ?? "",
+    ...(output?.type === "note" && { output: output.value }),
+    ...(last?.finishReason === "blocked" && { blocked: true }),
     questions: state.questions
       .filter((one) => one.turn === turn.id)
+      .map(shownQuestion)
       .map(({ type, id, call, answerer }) => ({ type, turn: turn.id, id, call, answerer })),
     ...(status === "failed" && { error: error!.toJSON() }),
-    ...steps.reduce<TurnCost>(addCost, FREE),
+    ...paid.reduce<TurnCost>(addCost, FREE),
     ms: Math.max(0, Date.now() - turn.startedAt),
     ...(summary && {
       summary: { text: summary.text, decisions: summary.decisions, covers: summary.covers },
@@ -65,7 +78,11 @@ export function endOf(
 
 function addCost(sum: TurnCost, step: ConversationEntry): TurnCost {
   const cost = step.type === "reply" ? step : step.type === "note" ? step.cost : undefined;
-  if (cost === undefined) return sum;
+  return cost === undefined ? sum : plus(sum, cost);
+}
+
+/** Two costs together. */
+export function plus(sum: TurnCost, cost: TurnCost): TurnCost {
   return {
     inputTokens: sum.inputTokens + cost.inputTokens,
     outputTokens: sum.outputTokens + cost.outputTokens,

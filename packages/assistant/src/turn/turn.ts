@@ -7,7 +7,9 @@ import {
   type Summary,
 } from "@plexus/core";
 import { asStep } from "@plexus/workflow";
+import { declareLimit } from "./budget.ts";
 import { carryOutAnswers, toolsOf } from "./calls.ts";
+import { admitInputs } from "./checks.ts";
 import type { TurnContext, TurnOutcome } from "./context.ts";
 import { runLoop } from "./loop.ts";
 import type { Served, TurnSetting } from "./setting.ts";
@@ -48,6 +50,8 @@ async function answer(setting: TurnSetting): Promise<TurnOutcome> {
   try {
     const tools = toolsOf(setting);
     await carryOutAnswers(setting, tools);
+    if (!(await admitInputs(setting))) return { done: true };
+    await declareLimit(setting);
     await runLoop(setting, tools, (made) => (summary = made));
     return { done: true, summary };
   } catch (error) {

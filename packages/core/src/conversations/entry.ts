@@ -39,6 +39,8 @@ export interface MessageEntry extends Requested {
   readonly text: string;
   readonly attachments?: readonly Attachment[];
   readonly whileBusy: WhileBusy;
+  /** @internal The model reads it only once checks have let it pass. */
+  readonly guarded?: true;
   /** @internal */
   readonly caller?: AskingAssistant;
 }
@@ -91,7 +93,7 @@ export interface ReplyEntry extends TurnCost {
   readonly text: string;
   readonly toolCalls: readonly ConversationCall[];
   readonly model: string;
-  /** `length`: the text is cut off at the model's limit. `stopped`: the turn was ended in the middle of it. */
+  /** `length`: the text is cut off at the model's limit. `stopped`: the turn was ended in the middle of it. `blocked`, `held`: the text is that of a check. */
   readonly finishReason: string;
   readonly ms: number;
 }
@@ -109,7 +111,12 @@ export interface ToolResultEntry {
   readonly ms: number;
 }
 
-/** A call waits for a person's approval. The conversation goes on meanwhile. */
+/** What a check keeps back until a person has approved it. */
+export type HeldText =
+  | { readonly message: Pick<MessageEntry, "text" | "attachments"> }
+  | { readonly reply: ReplyEntry };
+
+/** A call waits for a person's approval, or a check does, whose call is named `check`. The conversation goes on meanwhile. */
 export interface QuestionEntry {
   readonly type: "question";
   readonly turn: string;
@@ -117,6 +124,8 @@ export interface QuestionEntry {
   readonly call: ConversationCall;
   /** Staff answer in the inbox. `user`: the user of the conversation may answer, too. */
   readonly answerer: "staff" | "user";
+  /** @internal Of a check. Readers get neither this nor the input of the call. */
+  readonly held?: HeldText;
 }
 
 /** A question has been answered. A turn follows, which runs the call if it is approved. */
@@ -147,6 +156,10 @@ export interface TurnEndEntry extends TurnCost {
   readonly status: TurnStatus;
   /** Of its last reply. */
   readonly text: string;
+  /** The value of an assistant's `output` schema. Absent if the turn was stopped, or if a check has kept its answer back. */
+  readonly output?: unknown;
+  /** A check has blocked the message or the answer, and `text` is what it says. */
+  readonly blocked?: true;
   /** The questions that it has asked, and that are still open. */
   readonly questions: readonly QuestionEntry[];
   readonly error?: WireError;

@@ -1,0 +1,101 @@
+import {
+  didYouMean,
+  quote,
+  type Attachment,
+  type ConversationAddress,
+  type ConversationCall,
+} from "@plexus/core";
+import type { BudgetLimit } from "@plexus/llm";
+
+/** What an assistant may spend on models, in US dollars, in tokens, or in both. */
+export interface AssistantBudget extends BudgetLimit {
+  /** A `day` and a `month` are for each user of each tenant. The conversations of a tenant that have no user share one. */
+  readonly per: "turn" | "conversation" | "day" | "month";
+  /** Whose midnight begins a day or a month, such as `Europe/Berlin`. Default `UTC`. */
+  readonly timeZone?: string;
+}
+
+/**
+ * What a check decides. Nothing, or `true`, lets the text pass. `block` is what the user reads in place of an answer. `rewrite` takes
+ * the place of the text. `ask` tells staff why they must approve it first, and `say` is what the user reads meanwhile.
+ */
+export type CheckVerdict =
+  | undefined
+  | true
+  | { readonly block: string }
+  | { readonly rewrite: string }
+  | { readonly ask: string; readonly say?: string };
+
+/** Decides about a message or a reply. If it throws, the turn fails and the text does not pass. */
+export type AssistantCheck<Subject> = (
+  subject: Subject,
+  context: { readonly conversation: ConversationAddress; readonly signal: AbortSignal },
+) => CheckVerdict | void | Promise<CheckVerdict | void>;
+
+type OneOrMore<T> = T | readonly T[];
+
+/** The checks of an assistant. Those of a list run in order, and each gets the text as the one before has rewritten it. */
+export interface AssistantChecks {
+  /** For each message of the user, before the model reads it. */
+  readonly before?: OneOrMore<
+    AssistantCheck<{ readonly text: string; readonly attachments: readonly Attachment[] }>
+  >;
+  /** For each reply of the model, before anybody reads it and before its tools run. Replies then come in one piece. */
+  readonly after?: OneOrMore<
+    AssistantCheck<{ readonly text: string; readonly toolCalls: readonly ConversationCall[] }>
+  >;
+}
+
+type Demand = (condition: boolean, text: string) => void;
+
+const PERIODS = ["turn", "conversation", "day", "month"];
+
+/** An option that takes one value or a list, as a list. */
+export function listOf<T>(given: OneOrMore<T> | undefined): readonly T[] {
+  return given === undefined ? [] : ([given].flat() as T[]);
+}
+
+/** A budget that is misspelled would limit nothing. */
+export function demandBudgets(budgets: readonly AssistantBudget[], demand: Demand): void {
+  for (const budget of budgets) {
+    demandKeys("budget", budget, ["usd", "tokens", "per", "timeZone"], demand);
+    const { usd, tokens, per, timeZone } = budget;
+    const amounts = [usd, tokens].filter((one) => one !== undefined);
+    demand(
+      amounts.length > 0 && amounts.every((one) => typeof one === "number" && one >= 0),
+      "a budget has usd or tokens, as a number from 0.",
+    );
+    demand(PERIODS.includes(per), `a budget's per is one of ${PERIODS.join(", ")}.`);
+    if (timeZone === undefined) continue;
+    demand(per === "day" || per === "month", 'a timeZone needs per: "day" or "month".');
+    demand(isTimeZone(timeZone), `${quote(timeZone)} is no time zone, such as "Europe/Berlin".`);
+  }
+  demand(
+    new Set(budgets.map(({ per }) => per)).size === budgets.length,
+    "two budgets have the same per. One budget can have both usd and tokens.",
+  );
+}
+
+/** A check that is misspelled would let everything pass. */
+export function demandChecks(checks: AssistantChecks, demand: Demand): void {
+  demandKeys("checks", checks, ["before", "after"], demand);
+  demand(
+    [...listOf(checks.before), ...listOf(checks.after)].every((one) => typeof one === "function"),
+    "checks.before and checks.after are functions, or lists of functions.",
+  );
+}
+
+function demandKeys(option: string, given: object, keys: string[], demand: Demand): void {
+  demand(typeof given === "object" && given !== null, `${option} is { ${keys.join(", ")} }.`);
+  for (const key of Object.keys(given)) {
+    demand(keys.includes(key), `${option} has no ${quote(key)}.${didYouMean(key, keys)}`);
+  }
+}
+
+function isTimeZone(timeZone: string): boolean {
+  try {
+    return Boolean(new Intl.DateTimeFormat("en", { timeZone }));
+  } catch {
+    return false;
+  }
+}

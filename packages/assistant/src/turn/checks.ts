@@ -1,0 +1,146 @@
+import { randomUUID } from "node:crypto";
+import {
+  MeshError,
+  type CallIds,
+  type HeldText,
+  type MessageEntry,
+  type ReplyEntry,
+} from "@plexus/core";
+import { admissionEffect, admittedText, draftEffect, noticeEffect } from "../log/transcript.ts";
+import { listOf } from "../options.ts";
+import { keepOutput, objectIn } from "./output.ts";
+import type { TurnSetting } from "./setting.ts";
+import { FREE } from "./turn-end.ts";
+import { judge, type Judgement } from "./verdict.ts";
+
+/** Questions that may be open in one conversation. */
+const MAX_QUESTIONS = 100;
+const HELD = "A person has to look at this first. The answer will follow here.";
+const REFUSED = "This was not approved, so it cannot be answered.";
+
+/** Decides which of a turn's inputs the model may read, and tells the user of the others. False: nothing is left to answer. */
+export async function admitInputs(setting: TurnSetting): Promise<boolean> {
+  let isLeft = false;
+  for (const input of setting.turn.inputs) {
+    if (input.type === "answer" && input.question.held && !input.approved) {
+      await notify(setting, input.id, input.reason ?? REFUSED, "blocked");
+    } else if (input.type !== "message" || (await admitMessage(setting, input))) isLeft = true;
+  }
+  return isLeft;
+}
+
+/** Checks a message that is to steer the turn. One that does not pass waits for a turn of its own, which tells the user why. */
+export async function admitSteering(setting: TurnSetting, message: MessageEntry): Promise<void> {
+  await judgeMessage(setting, message).catch((error: unknown) => {
+    if (setting.effects.isOver) throw error;
+  });
+}
+
+/** Whether the model may read this message in this turn. */
+export function isAdmitted(setting: TurnSetting, message: MessageEntry): boolean {
+  const guarded = message.guarded ?? (setting.assistant.checks?.before && true);
+  return admittedText({ ...message, ...(guarded && { guarded }) }, setting.turn) !== undefined;
+}
+
+/** Whether replies are kept from the readers until they are whole and have been looked at. */
+export function holdsReplies({ assistant, form }: TurnSetting): boolean {
+  return form !== undefined || listOf(assistant.checks?.after).length > 0;
+}
+
+/** The reply that a person has just approved. It is the first step of this turn. */
+export function releasedReply({ turn }: TurnSetting): ReplyEntry | undefined {
+  const [input] = turn.inputs;
+  const held = input?.type === "answer" && input.approved ? input.question.held : undefined;
+  return held && "reply" in held ? { ...held.reply, turn: turn.id, ms: 0, ...FREE } : undefined;
+}
+
+/** Records the model's reply where no reader sees it, and then, under `name`, what the checks leave of it. */
+export async function checkedReply(
+  setting: TurnSetting,
+  name: string,
+  ask: (key: string) => Promise<ReplyEntry>,
+  ids: CallIds,
+): Promise<ReplyEntry> {
+  const { assistant, effects } = setting;
+  const { value: draft } = await effects.record(draftEffect(name), async (key) => {
+    const value = await ask(key);
+    const { inputTokens, outputTokens, costUsd, unpriced } = value;
+    const cost = { inputTokens, outputTokens, costUsd, ...(unpriced && { unpriced }) };
+    return { type: "note", value, cost } as const;
+  });
+  const subject = { text: draft.text, toolCalls: draft.toolCalls };
+  objectIn(setting, draft);
+  const judgement = await judge(setting, listOf(assistant.checks?.after), subject, name);
+  const reply = { ...draft, text: judgement.text };
+  if (judgement.block === undefined) objectIn(setting, reply);
+  const instead = await withhold(setting, judgement, name, { reply });
+  if (instead === undefined) return publishReply(setting, name, reply, ids);
+  return effects.record(name, () => ({ ...draft, ...instead, toolCalls: [] }));
+}
+
+/** Lets the readers and the loop have a reply that was held back. */
+export async function publishReply(
+  setting: TurnSetting,
+  name: string,
+  reply: ReplyEntry,
+  ids: CallIds,
+): Promise<ReplyEntry> {
+  await keepOutput(setting, reply);
+  return setting.effects.record(name, () => ({
+    ...reply,
+    toolCalls: reply.toolCalls.map((call) => ({ ...call, id: ids.claim(call.id) })),
+  }));
+}
+
+async function admitMessage(setting: TurnSetting, message: MessageEntry): Promise<boolean> {
+  const judgement = await judgeMessage(setting, message);
+  const { id, attachments } = message;
+  const held = { message: { text: judgement.text, ...(attachments && { attachments }) } };
+  const instead = await withhold(setting, judgement, `message.${id}`, held);
+  if (instead) await notify(setting, id, instead.text, instead.finishReason);
+  return instead === undefined;
+}
+
+async function judgeMessage(setting: TurnSetting, message: MessageEntry): Promise<Judgement> {
+  const { id, text, attachments = [], guarded } = message;
+  const checks = listOf(setting.assistant.checks?.before);
+  if (!guarded && setting.assistant.checks?.before === undefined) return { text };
+  const judgement = await judge(setting, checks, { text, attachments }, `message.${id}`);
+  const passes = judgement.block === undefined && judgement.ask === undefined;
+  const value = passes ? judgement.text : null;
+  await setting.effects.record(admissionEffect(id), () => ({ type: "note", value }));
+  return judgement;
+}
+
+/** Asks staff if a check wants that. Resolves with what the user reads in place of an answer; undefined: the text passes. */
+async function withhold(
+  { effects, state, turn }: TurnSetting,
+  { text, block, ask: reason, say = HELD }: Judgement,
+  name: string,
+  held: HeldText,
+): Promise<Pick<ReplyEntry, "text" | "finishReason"> | undefined> {
+  if (block !== undefined) return { text: block, finishReason: "blocked" };
+  if (reason === undefined) return undefined;
+  await effects.record(`question.${name}`, () => {
+    if (state.questions.length >= MAX_QUESTIONS) {
+      throw new MeshError("OVERLOADED", `${MAX_QUESTIONS} questions wait for a person already.`);
+    }
+    const id = randomUUID();
+    const calls = "reply" in held ? held.reply.toolCalls : [];
+    const toolCalls = calls.map((one) => ({ name: one.name, input: one.input }));
+    const input = { text, reason, ...(calls.length > 0 && { toolCalls }) };
+    const call = { id, name: "check", input };
+    return { type: "question", turn: turn.id, id, call, answerer: "staff", held };
+  });
+  return { text: say, finishReason: "held" };
+}
+
+async function notify(
+  { effects, turn }: TurnSetting,
+  input: string,
+  text: string,
+  finishReason: string,
+): Promise<void> {
+  const reply = { turn: turn.id, text, toolCalls: [], model: "", finishReason, ms: 0, ...FREE };
+  await effects.record(noticeEffect(input), () => ({ type: "reply", ...reply }));
+}

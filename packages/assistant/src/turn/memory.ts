@@ -1,0 +1,22 @@
+import { jsonDigest, type LoopMemory } from "@plexus/core";
+import type { TurnSetting } from "./setting.ts";
+
+/** The longest id that a memory takes. */
+const MAX_ID = 500;
+
+/** The facts about the conversation's user, or about the conversation if it has none. */
+export function factsOf({ memory, assistant, conversation }: TurnSetting): LoopMemory | undefined {
+  const { id, user, tenant } = conversation;
+  // No escaped user begins with "%c".
+  const about = user === undefined ? `%chat:${assistant.name}:${escaped(id)}` : escaped(user);
+  return memory?.about(fitting(about), tenant ? { tenant: fitting(escaped(tenant)) } : {});
+}
+
+/** A memory's ids have no "/", which stands between the tenant and the id. */
+function escaped(text: string): string {
+  return text.replaceAll("%", "%25").replaceAll("/", "%2F");
+}
+
+function fitting(id: string): string {
+  return id.length <= MAX_ID ? id : `%long:${jsonDigest(id)}`;
+}

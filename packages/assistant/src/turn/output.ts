@@ -1,0 +1,51 @@
+import { MeshError, type ReplyEntry } from "@plexus/core";
+import type { Answer, Ask, JsonForm } from "@plexus/llm";
+import { OUTPUT_EFFECT } from "../log/transcript.ts";
+import type { TurnSetting } from "./setting.ts";
+
+/**
+ * The answers that a step takes if the turn must end with an object: the last one counts, and all are paid. Many providers cannot hold a
+ * model to a schema while it has tools, so it is told the schema in words then, and the repair goes without tools.
+ */
+export async function askForObject(
+  form: JsonForm,
+  ask: Ask,
+  generate: (ask: Ask, place: string) => Promise<Answer>,
+): Promise<Answer[]> {
+  const { tools, ...plain } = ask;
+  const { schema } = form;
+  const rule = `Your final answer, once you call no more tools, is nothing but JSON that matches this schema:\n${JSON.stringify(schema)}`;
+  const system = [ask.system, rule].filter(Boolean).join("\n\n");
+  const first = await generate(tools ? { ...ask, system } : { ...ask, schema }, "");
+  const read = first.toolCalls.length === 0 && form.readText(first.text);
+  // A model that was cut off would be cut off again.
+  if (!read || "value" in read || first.finishReason === "length") return [first];
+  const text = `Your answer does not match the schema. ${read.problem}\nAnswer again, with nothing but the corrected JSON.`;
+  const messages = [
+    ...(ask.messages ?? []),
+    { role: "assistant", text: first.text.trim() || "(nothing)" } as const,
+    { role: "user", text } as const,
+  ];
+  return [first, await generate({ ...plain, messages, schema }, ":repair")];
+}
+
+/** Records the object of a final reply for the end of the turn. Rejects with `INVALID_OUTPUT`. */
+export async function keepOutput(setting: TurnSetting, reply: ReplyEntry): Promise<void> {
+  const value = objectIn(setting, reply);
+  if (value) await setting.effects.record(OUTPUT_EFFECT, () => ({ type: "note", ...value }));
+}
+
+/** Undefined: the reply need not be an object. Throws `INVALID_OUTPUT`. */
+export function objectIn(
+  { form, assistant }: TurnSetting,
+  { text, toolCalls, finishReason }: ReplyEntry,
+): { readonly value: unknown } | undefined {
+  if (form === undefined || toolCalls.length > 0) return undefined;
+  const read = form.readText(text);
+  if ("value" in read) return { value: read.value };
+  // A problem may quote the text, and readers get the error.
+  const problem = assistant.checks?.after ? "" : ` ${read.problem}`;
+  const why = finishReason === "length" ? " It was cut off: raise maxTokens." : problem;
+  const message = `The answer of ${assistant.name} does not match its output schema.${why}`;
+  throw new MeshError("INVALID_OUTPUT", message);
+}

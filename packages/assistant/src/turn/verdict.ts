@@ -1,0 +1,74 @@
+import { MeshError, raceSignal, toTimerMs } from "@plexus/core";
+import { z } from "zod";
+import type { AssistantCheck } from "../options.ts";
+import type { TurnSetting } from "./setting.ts";
+
+const TIMEOUT = "60s";
+
+const verdictSchema = z.union([
+  z.literal([true, undefined]).transform(() => ({})),
+  z.strictObject({ block: z.string() }),
+  z.strictObject({ rewrite: z.string() }),
+  z.strictObject({ ask: z.string(), say: z.string().optional() }),
+]);
+
+/** What all checks have made of a text. */
+export interface Judgement {
+  /** As they have rewritten it. */
+  readonly text: string;
+  readonly block?: string;
+  readonly ask?: string;
+  readonly say?: string | undefined;
+}
+
+/**
+ * Runs checks in order, each as an effect, until one blocks. Those behind one that asks still run, so that a person's approval does not
+ * skip them. Rejects if one fails.
+ * @param name tells the subjects of a turn apart
+ */
+export async function judge<Subject extends { readonly text: string }>(
+  setting: TurnSetting,
+  checks: readonly AssistantCheck<Subject>[],
+  subject: Subject,
+  name: string,
+): Promise<Judgement> {
+  let judgement: Judgement = { text: subject.text };
+  for (const [index, check] of checks.entries()) {
+    const { text } = judgement;
+    const { value } = await setting.effects.record(`check.${index}.${name}`, async () => ({
+      type: "note",
+      value: await verdictOf(setting, check, { ...subject, text }),
+    }));
+    if ("block" in value) return { text, block: value.block };
+    judgement =
+      "rewrite" in value ? { ...judgement, text: value.rewrite } : { ...value, ...judgement };
+  }
+  return judgement;
+}
+
+async function verdictOf<Subject>(
+  { assistant, conversation, effects, mesh, thread }: TurnSetting,
+  check: AssistantCheck<Subject>,
+  subject: Subject,
+): Promise<z.output<typeof verdictSchema>> {
+  const late = new AbortController();
+  const timer = setTimeout(
+    () => late.abort(new MeshError("TIMEOUT", "The check has not answered in time.")),
+    toTimerMs(assistant.toolTimeout ?? TIMEOUT),
+  );
+  const signal = AbortSignal.any([effects.signal, late.signal]);
+  try {
+    const running = Promise.resolve(check(subject, { conversation, signal }));
+    const verdict = verdictSchema.safeParse(await raceSignal(running, signal));
+    if (verdict.success) return verdict.data;
+    throw new TypeError("A check returns nothing, true, { block }, { rewrite } or { ask, say }.");
+  } catch (err) {
+    effects.signal.throwIfAborted();
+    // Readers get the turn's error, and this one may quote the text.
+    const text = `A check of ${assistant.name} has failed, so nothing was let through.`;
+    mesh.log.warn({ err, assistant: assistant.name, conversation: thread }, text);
+    throw new MeshError("AGENT_FAILED", `${text} The log of its host says why.`);
+  } finally {
+    clearTimeout(timer);
+  }
+}
