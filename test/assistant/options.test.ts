@@ -15,6 +15,12 @@ const allPrompts = () => JSON.stringify(rig.provider.calls.map(({ messages }) =>
 const everything = async (chat: Conversation) =>
   JSON.stringify([await chat.history(), await Array.fromAsync(chat.follow({ untilIdle: true }))]);
 
+/** A time zone in which no day ends during a test. */
+const awayFromMidnight = () => (Math.abs(new Date().getUTCHours() - 12) < 6 ? "UTC" : "Etc/GMT+12");
+
+    const limited = (tokens: number) =>
+      assistant("capped", { budget: { tokens, per: "conversation" }, maxTokens: 100 });
+
 function counting(work: () => unknown = () => "done") {
   const calls: string[] = [];
   const made = tool("book", {
@@ -38,7 +44,7 @@ describe("the options of an assistant", () => {
     [{ checks: { after: [undefined] } }, /functions/],
     [{ memory: "guests" }, /memory\("guests"\)/],
     [{ output: { type: "object" } }, /zod/],
-  ])("refuse %j", (spec, problem) => {
+  ])("refuse what would not do what it says (%#)", (spec, problem) => {
     expect(() => assistant("desk", spec as AssistantSpec)).toThrow(problem);
   });
 });
@@ -46,30 +52,28 @@ describe("the options of an assistant", () => {
 describe("a budget", () => {
   it("fails turns until it is raised, is apart for each user, and outlasts a deletion", async () => {
     const budget = [
-      { tokens: 5_000, per: "day" },
+      { tokens: 2_000, per: "day", timeZone: awayFromMidnight() },
       { usd: 1, per: "turn" },
     ] as const;
     const { mesh } = await rig.host(assistant("daily", { budget, maxTokens: 100 }));
     echo();
     const chat = (id: string, user?: string) =>
       conversation(mesh, "daily", id, { tenant: "acme", user });
-    const [bucket, name] = [budgetBucket(mesh), "day:assistant:daily:user:acme/a%2Fb%7Ec"];
+    const [bucket, name] = [budgetBucket(mesh), "day:user:daily:acme/a%2Fb%7Ec"];
     const ada = chat("one", "a/b~c");
-    const long = "word ".repeat(400);
+    const long = "word ".repeat(200);
 
     let [answered, refusal]: [number, unknown] = [0, undefined];
-    while (refusal === undefined && answered < 50) {
-      await ada.send(long).result.then(
-        () => answered++,
-        (error: unknown) => (refusal = error),
-      );
+    for (; answered < 50; answered++) {
+      refusal = await ada.send(long).result.then(() => undefined, (error: unknown) => error);
       await ada.delete();
+      if (refusal) break;
     }
 
     expect(refusal).toMatchObject({ code: "BUDGET_EXCEEDED", details: { budget: name } });
     expect(answered).toBeGreaterThan(0);
     expect(rig.provider.count).toBe(answered);
-    expect((await readBudget(bucket, name))!.spent.tokens).toBeLessThanOrEqual(5_000);
+    expect((await readBudget(bucket, name))!.spent.tokens).toBeLessThanOrEqual(2_000);
     const other = chat("two", "a/b~c");
     await expect(other.send(long).result).rejects.toMatchObject({ code: "BUDGET_EXCEEDED" });
     await inTurn(
@@ -81,8 +85,6 @@ describe("a budget", () => {
   });
 
   it("of a conversation follows the definition to the next host", async () => {
-    const limited = (tokens: number) =>
-      assistant("capped", { budget: { tokens, per: "conversation" }, maxTokens: 100 });
     const first = await rig.host(limited(50));
     echo();
     const chat = conversation(first.mesh, "capped", "c");
@@ -94,7 +96,7 @@ describe("a budget", () => {
 
     const { text, inputTokens, outputTokens } = await chat.regenerate().result;
     expect(text).toBe("re: hi");
-    const report = await readBudget(budgetBucket(first.mesh), "assistant:capped:conversation:c");
+    const report = await readBudget(budgetBucket(first.mesh), "chat:capped:c");
     expect(report!.spent.tokens).toBe(inputTokens + outputTokens);
   });
 });
@@ -264,6 +266,7 @@ describe("a check after the model", () => {
     expect((await turnOf(say("Still here."))).text).toBe("Still here.");
     expect(JSON.stringify(live) + (await everything(chat))).not.toMatch(/SECRET|promise/);
     expect(book.calls).toEqual([]);
+    expect(JSON.stringify(await mesh.questions.list())).toContain("It says: I promise.");
 
     rig.provider.next(say("Booked, SECRET."));
     const released = await Array.fromAsync(chat.answer(questions[0]!.id, true));

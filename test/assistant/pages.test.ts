@@ -17,6 +17,9 @@ beforeAll(async () => {
     const { role, text } = messages.at(-1)!;
     if (text in REPLIES) return { kind: "reply", text: REPLIES[text]! };
     if (role === "tool") return { kind: "reply", text: JSON.parse(text) };
+    if (text.startsWith("My parcel is late")) {
+      return { kind: "reply", text: '{"topic":"delivery","urgent":true}' };
+    }
     if (name === undefined || !/ order A7[.?]$/.test(text)) {
       return { kind: "reply", text: "Hello, how can I help?" };
     }
@@ -43,4 +46,8 @@ describe("the page about events", () => {
 
 describe("the page about conversations", () => {
   testPage("docs/guides/conversations.md", 2, { env });
+});
+
+describe("the page about the options of assistants", () => {
+  testPage("docs/guides/assistant-options.md", 2, { env, fragments: 2 });
 });

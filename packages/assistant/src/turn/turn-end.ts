@@ -49,10 +49,10 @@ export function endOf(
   const last = steps.findLast((one) => one.type === "reply");
   const output = status === "completed" ? recordOf(turn, OUTPUT_EFFECT) : undefined;
   // A reply has the cost of its draft.
-  const drafts = steps.flatMap((one) =>
+  const drafts = new Set(steps.flatMap((one) =>
     one.type === "reply" && one.effect ? draftEffect(one.effect) : [],
-  );
-  const paid = steps.filter(({ effect = "" }) => !drafts.includes(effect));
+  ));
+  const paid = steps.filter(({ effect = "" }) => !drafts.has(effect));
   const { summary } = outcome;
   const end: TurnEndEntry = {
     type: "turn-end",

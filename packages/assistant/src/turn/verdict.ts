@@ -6,7 +6,7 @@ import type { TurnSetting } from "./setting.ts";
 const TIMEOUT = "60s";
 
 const verdictSchema = z.union([
-  z.literal([true, undefined]).transform(() => ({})),
+  z.literal([true, undefined]).transform(() => null),
   z.strictObject({ block: z.string() }),
   z.strictObject({ rewrite: z.string() }),
   z.strictObject({ ask: z.string(), say: z.string().optional() }),
@@ -39,6 +39,7 @@ export async function judge<Subject extends { readonly text: string }>(
       type: "note",
       value: await verdictOf(setting, check, { ...subject, text }),
     }));
+    if (value === null) continue;
     if ("block" in value) return { text, block: value.block };
     judgement =
       "rewrite" in value ? { ...judgement, text: value.rewrite } : { ...value, ...judgement };

@@ -116,6 +116,8 @@ export class UiChunks {
   }
 
   #question({ id, call, answerer }: EventOf<"question">): UiChunk[] {
+    // A check's question has no call of the model, and gets no result. A reply tells the user of it.
+    if (call.id === id) return [];
     const chunks = [this.#show(call, answerer === "user" ? undefined : { waitingFor: "staff" })];
     this.#calls.set(call.id, { question: id, answerer });
     if (answerer !== "user") return chunks;

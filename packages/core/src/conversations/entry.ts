@@ -116,7 +116,7 @@ export type HeldText =
   | { readonly message: Pick<MessageEntry, "text" | "attachments"> }
   | { readonly reply: ReplyEntry };
 
-/** A call waits for a person's approval, or a check does, whose call is named `check`. The conversation goes on meanwhile. */
+/** A call waits for a person's approval, or a check does, whose call is named `check` and has the question's id. The conversation goes on meanwhile. */
 export interface QuestionEntry {
   readonly type: "question";
   readonly turn: string;
