@@ -18,8 +18,8 @@ const everything = async (chat: Conversation) =>
 /** A time zone in which no day ends during a test. */
 const awayFromMidnight = () => (Math.abs(new Date().getUTCHours() - 12) < 6 ? "UTC" : "Etc/GMT+12");
 
-    const limited = (tokens: number) =>
-      assistant("capped", { budget: { tokens, per: "conversation" }, maxTokens: 100 });
+const limited = (tokens: number) =>
+  assistant("capped", { budget: { tokens, per: "conversation" }, maxTokens: 100 });
 
 function counting(work: () => unknown = () => "done") {
   const calls: string[] = [];
@@ -65,7 +65,10 @@ describe("a budget", () => {
 
     let [answered, refusal]: [number, unknown] = [0, undefined];
     for (; answered < 50; answered++) {
-      refusal = await ada.send(long).result.then(() => undefined, (error: unknown) => error);
+      refusal = await ada.send(long).result.then(
+        () => undefined,
+        (error: unknown) => error,
+      );
       await ada.delete();
       if (refusal) break;
     }

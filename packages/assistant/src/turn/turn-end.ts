@@ -49,9 +49,9 @@ export function endOf(
   const last = steps.findLast((one) => one.type === "reply");
   const output = status === "completed" ? recordOf(turn, OUTPUT_EFFECT) : undefined;
   // A reply has the cost of its draft.
-  const drafts = new Set(steps.flatMap((one) =>
-    one.type === "reply" && one.effect ? draftEffect(one.effect) : [],
-  ));
+  const drafts = new Set(
+    steps.flatMap((one) => (one.type === "reply" && one.effect ? draftEffect(one.effect) : [])),
+  );
   const paid = steps.filter(({ effect = "" }) => !drafts.has(effect));
   const { summary } = outcome;
   const end: TurnEndEntry = {
