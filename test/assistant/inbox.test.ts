@@ -33,9 +33,11 @@ function shop(name: string) {
     const question = listed.questions.find((one) => one.conversation === `about/${order}`)!;
     const key = questions[0]!.id;
     const outcome = async () => {
-      const ends = (one: { type: string; inputs?: readonly string[] }) =>
-        one.type === "turn-end" && one.inputs!.includes(key);
-      return (await until(chat.follow(), ends)).at(-1);
+      const events = await until(
+        chat.follow(),
+        (one) => one.type === "turn-end" && one.inputs.includes(key),
+      );
+      return events.at(-1);
     };
     return { chat, question, id: question.id, key, outcome };
   };
@@ -184,7 +186,7 @@ it("on a secured broker, a conversation and its approval need only the rights to
   ]);
   const model = { model: "stub", baseUrl: rig.provider.url, price: { input: 1, output: 1 } };
   await using llm = await openModels({ fleet: host, model });
-  await using _served = await serve(host, desk, { llm });
+  const served = await serve(host, desk, { llm });
 
   const { chat, id, outcome } = await ask(web, "F");
   // Pieces of text are not stored: they have come on the assistant's topic.
@@ -209,4 +211,5 @@ it("on a secured broker, a conversation and its approval need only the rights to
   ]);
   const read = conversation(auditor, desk, "about/F", { user: "mia", tenant: "acme" });
   expect(JSON.stringify(await read.history())).toContain("was approved");
+  await served.drain();
 });
