@@ -25,7 +25,7 @@ const LAYERS: Record<string, { internal: string[]; external: RegExp }> = {
       /^(zod|opossum|minisearch|@ai-sdk\/[\w-]+|@ai-sdk\/google-vertex\/anthropic|@aws-sdk\/credential-provider-node|google-auth-library|@pydantic\/genai-prices)$/,
   },
   workflow: { internal: ["core"], external: /^zod$/ },
-  assistant: { internal: ["core", "mesh", "llm", "workflow"], external: /^zod$/ },
+  assistant: { internal: ["core", "mesh", "llm", "testing", "workflow"], external: /^zod$/ },
   gateway: {
     internal: ["assistant", "core", "mesh", "llm", "workflow"],
     external:
@@ -266,6 +266,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
   assistant: {
     web: [".", "client"],
     triggers: [".", "client"],
+    testing: [".", "client"],
     client: [".", "log"],
     host: [".", "turn", "log"],
     team: [".", "client", "turn", "log"],
@@ -347,7 +348,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     agents: ["arguments", "terminal"],
     audit: ["arguments", "terminal"],
     auth: ["arguments", "terminal"],
-    chat: ["arguments", "terminal"],
+    chat: ["workflow", "arguments", "terminal"],
     decisions: ["arguments", "terminal"],
     "dead-letters": ["arguments", "terminal"],
     console: ["arguments", "terminal"],
@@ -446,6 +447,7 @@ describe("the layers", () => {
 
   it.each([
     ["@plexus/testing", "cli", "demo/"],
+    ["@plexus/testing", "assistant", "testing/"],
     ["@plexus/core/pbft", "mesh", "replication/"],
   ])("keep %s out of %s, except for %s", (imported, packageName, folder) => {
     const outside = importsOf(packageName).filter(

@@ -105,7 +105,9 @@ test("plexus chat takes lines from a pipe, and shows the outcome of an approval 
 
   expect(await run.code).toBe(2);
   expect(run.seen.stdout).toBe("A1 is refused.\nSorry about A1.\nAsked again.\nC3 is paid.\n");
-  expect(run.seen.stderr).toMatch(/Refused: too late[^]*Approved by grace[^]*mean \/approve\?/);
+  expect(run.seen.stderr).toMatch(
+    /Refused by .+: too late[^]*Approved by grace[^]*mean \/approve\?/,
+  );
   expect(refunded).toEqual(["C3"]);
 });
 

@@ -14,6 +14,7 @@ const PAGES = {
   "guides/agreement": 3,
   "security/tokens": 1,
   "guides/topics": 1,
+  "guides/testing-assistants": 2,
   "guides/inbox": 1,
   "guides/tasks": 2,
   "guides/large-values": 1,

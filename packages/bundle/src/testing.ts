@@ -1,9 +1,10 @@
-// Brokers, faults and a stub of a model provider for your tests.
+// Brokers, faults, scripted models and chats, and a stub of a model provider for your tests.
 export {
   checkLinearizability,
   findBroker,
   ManualClock,
   pickPort,
+  scriptedModel,
   seededRandom,
   spawnNode,
   startBroker,
@@ -18,6 +19,12 @@ export type {
   Operation, Proxy, ProxyOptions, SpawnNodeOptions, StubBehaviour, StubCall, StubFaults,
   StubLatency, StubReply, StubRequest, StubScript, StubToolCall, Verdict,
 } from "@plexus/testing";
+// oxfmt-ignore
+export type {
+  ScriptedModel, ScriptedModelOptions, ScriptedReply, ScriptedRequest, ScriptStep,
+} from "@plexus/testing";
+export { testChat } from "@plexus/assistant/testing";
+export type { TestChat, TestChatOptions, TestTurn } from "@plexus/assistant/testing";
 
 // Deprecated. The file that they come from says why.
 export { renderConfig } from "./earlier/testing.ts";

@@ -17,6 +17,7 @@ export { checkLinearizability } from "./linearizability.ts";
 export { ManualClock } from "./manual-clock.ts";
 export { startModelServer } from "./model-server.ts";
 export { startProxy } from "./proxy.ts";
+export { scriptedModel } from "./scripted-model.ts";
 export { seededRandom } from "./seeded-random.ts";
 export type { Cluster, ClusterOptions } from "./cluster.ts";
 export type { Model, Operation, Verdict } from "./linearizability.ts";
@@ -31,3 +32,10 @@ export type {
 } from "./model-behaviour.ts";
 export type { StubRequest } from "./model-request.ts";
 export type { Direction, Proxy, ProxyOptions } from "./proxy.ts";
+export type {
+  ScriptedModel,
+  ScriptedModelOptions,
+  ScriptedReply,
+  ScriptedRequest,
+  ScriptStep,
+} from "./scripted-model.ts";

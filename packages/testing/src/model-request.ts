@@ -17,6 +17,8 @@ export type StubRequest = {
   readonly body: Record<string, unknown>;
 };
 
+type Asked = Pick<StubRequest, "model" | "messages" | "schema">;
+
 /** A reply with nothing left out. */
 export type FullReply = {
   readonly id: string;
@@ -57,11 +59,11 @@ export type ModelWire = {
 
 const CHARACTERS_PER_TOKEN = 4;
 /** Stands for an image, a PDF or a sound in the text of a message. */
-const FILE = "[a file]";
+export const FILE = "[a file]";
 const TOKENS_PER_FILE = 1_000;
 
 /** Fills in what a reply leaves out: a text that says it is a stub's, or the smallest value that matches the schema. */
-export function completeReply(request: StubRequest, reply: StubReply, id: string): FullReply {
+export function completeReply(request: Asked, reply: StubReply, id: string): FullReply {
   const toolCalls = (reply.toolCalls ?? []).map((call, index) => ({
     id: call.id ?? `call_${id}_${index}`,
     name: call.name,
@@ -120,7 +122,7 @@ function tokens(characters: number): number {
   return Math.ceil(characters / CHARACTERS_PER_TOKEN);
 }
 
-function defaultText(request: StubRequest, reply: StubReply, callsTools: boolean): string {
+function defaultText(request: Asked, reply: StubReply, callsTools: boolean): string {
   if (reply.json !== undefined) return json(reply.json);
   if (callsTools) return "";
   if (request.schema !== undefined) return json(smallest(request.schema));

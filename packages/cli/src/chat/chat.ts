@@ -12,6 +12,7 @@ import {
 import { EXIT, UsageError } from "../terminal/exit-codes.ts";
 import { withFacts, withHints, withRemedy } from "../terminal/failure.ts";
 import { oneLine, paint, printJson } from "../terminal/output.ts";
+import { answererIn } from "../workflow/answers.ts";
 import { COMMANDS, Dialogue } from "./dialogue.ts";
 import { Screen } from "./screen.ts";
 import { View } from "./view.ts";
@@ -64,7 +65,7 @@ async function chat(
   else screen.note(paint("dim", `${assistant}, conversation ${oneLine(id)}`));
   const view = new View(screen, { json: options.json === true, asUser: user !== undefined });
   const talk = conversation(mesh, assistant, id, { user, tenant });
-  using dialogue = new Dialogue(talk, screen, view, options);
+  using dialogue = new Dialogue(talk, screen, view, { ...options, by: answererIn(mesh).by });
   await (message === undefined ? dialogue.converse() : dialogue.answerOnce(message));
   if (view.questions.size > 0 && !screen.isInteractive) process.exitCode = EXIT.waiting;
 }

@@ -1,6 +1,5 @@
 import type { Conversation, ConversationEvent, TurnResult, TurnStream } from "@plexus/assistant";
 import { MeshError, didYouMean, fromWireError, onAbort, toMs, type WireError } from "@plexus/core";
-import { localUser } from "@plexus/local";
 import type { MeshOptions } from "../arguments/mesh-options.ts";
 import { Interrupted, UsageError } from "../terminal/exit-codes.ts";
 import { withRemedy } from "../terminal/failure.ts";
@@ -21,12 +20,17 @@ const NAMES = ["/approve", "/refuse", "/stop", "/regenerate", "/help", "/exit"];
 /** So far back a continued conversation is searched for open questions. */
 const RECALLED_TURNS = 200;
 
+interface DialogueOptions extends Pick<MeshOptions, "json" | "timeout"> {
+  /** Who answers questions, unless the conversation's user does. */
+  readonly by: string;
+}
+
 /** What a person or a pipe says in a conversation, and the waiting for the answers. */
 export class Dialogue implements Disposable {
   readonly #chat: Conversation;
   readonly #screen: Screen;
   readonly #view: View;
-  readonly #options: MeshOptions;
+  readonly #options: DialogueOptions;
   readonly #leaving = new AbortController();
   /** Rejects with why the command ends early. */
   readonly #left: Promise<never>;
@@ -39,7 +43,7 @@ export class Dialogue implements Disposable {
   #pressed = false;
   #signalledMs = -Infinity;
 
-  constructor(chat: Conversation, screen: Screen, view: View, options: MeshOptions) {
+  constructor(chat: Conversation, screen: Screen, view: View, options: DialogueOptions) {
     this.#chat = chat;
     this.#screen = screen;
     this.#view = view;
@@ -144,7 +148,7 @@ export class Dialogue implements Disposable {
     return this.#chat.answer(
       question.id,
       { approved, ...(reason && { reason }) },
-      { by: user ?? localUser(), asUser: user !== undefined, signal: this.#leaving.signal },
+      { by: user ?? this.#options.by, asUser: user !== undefined, signal: this.#leaving.signal },
     );
   }
 

@@ -106,7 +106,8 @@ function byObject(given: Omit<DeploymentSpec, "model">, sdkModel: AiSdkModel): D
   // Its provider's row knows the prices and what the codes of errors mean.
   const name = /vertex|bedrock/i.exec(maker)?.[0].toLowerCase() ?? maker.split(".")[0];
   const provider = NAMED.find((one) => one.name === name)?.name;
-  return { ...given, model, sdkModel, ...(provider && { provider }) };
+  const price = given.price ?? sdkModel.price;
+  return { ...given, model, sdkModel, ...(provider && { provider }), ...(price && { price }) };
 }
 
 function invalid(message: string): MeshError {

@@ -19,6 +19,8 @@ export interface AiSdkModel {
   readonly specificationVersion: "v2" | "v3" | "v4";
   readonly provider: string;
   readonly modelId: string;
+  /** What a model object of your own costs, unless its deployment names a price. */
+  readonly price?: Price;
 }
 
 /** One model at one provider with one key, and how much it may be asked. */

@@ -1,0 +1,140 @@
+// `plexus/testing` exports this file, so it loads the mesh and the models only when a chat is opened.
+import type { ApprovalAnswer, ConversationOwner, QuestionEntry } from "@plexus/core";
+import type { Mesh } from "@plexus/mesh";
+import {
+  scriptedModel,
+  startBroker,
+  type ScriptStep,
+  type ScriptedModel,
+  type ScriptedModelOptions,
+} from "@plexus/testing";
+import type { Assistant } from "../assistant.ts";
+import type { Conversation, SendOptions } from "../client/conversation.ts";
+import type { ConversationEvent } from "../client/events.ts";
+import type { TurnResult, TurnStream } from "../client/turn-stream.ts";
+
+/** What the model says in a test, and whose conversation it is. */
+export interface TestChatOptions extends ConversationOwner, ScriptedModelOptions {
+  /** One step for each call of the model, which stands in for the assistant's own. */
+  readonly script?: readonly ScriptStep[];
+  /** A mesh of yours, with the agents that the tools call. It stays open. Default: one on a broker that is started for this chat. */
+  readonly mesh?: Mesh;
+}
+
+/** A turn that has ended, with all that has happened in it. */
+export interface TestTurn extends TurnResult {
+  /** The calls that the model has asked for, in order, also those that wait for approval. */
+  readonly calls: readonly { readonly name: string; readonly input: unknown }[];
+  /** What the tools have returned. A call that needed approval has its result in the turn of the answer. */
+  readonly results: readonly {
+    readonly name: string;
+    readonly output: unknown;
+    readonly failed?: true;
+  }[];
+  readonly events: readonly ConversationEvent[];
+}
+
+/** A conversation under test, made by {@link testChat}. Each method resolves when its turn has ended, and rejects if that has failed. */
+export interface TestChat extends AsyncDisposable {
+  readonly model: ScriptedModel;
+  readonly mesh: Mesh;
+  /** The ordinary client, for all else: stopping, regenerating, the history. */
+  readonly conversation: Conversation;
+  send(text: string, options?: SendOptions): Promise<TestTurn>;
+  /** Approves, as staff, one of a turn's `questions`, or the waiting call of the tool of this name. Default: the only call that waits. */
+  approve(question?: QuestionEntry | string): Promise<TestTurn>;
+  /** Refuses a call, which is named as for `approve`. The model reads the reason. */
+  refuse(question?: QuestionEntry | string, reason?: string): Promise<TestTurn>;
+}
+
+const OPTIONS = ["script", "price", "mesh", "user", "tenant"];
+
+/**
+ * Serves an assistant with a scripted model in place of its own, and opens a conversation with it. Its instructions, tools and approvals
+ * run as in production, on a broker on the loopback interface that ends with the chat.
+ *
+ * @example
+ * ```ts
+ * import assert from "node:assert/strict";
+ * import { assistant } from "plexus/assistant";
+ * import { testChat } from "plexus/testing";
+ *
+ * await using chat = await testChat(assistant("support"), { script: ["Hello!"] });
+ * const turn = await chat.send("Hi");
+ * assert.equal(turn.text, "Hello!");
+ * ```
+ */
+export async function testChat(
+  assistant: Assistant,
+  options: TestChatOptions = {},
+): Promise<TestChat> {
+  const [{ MeshError, didYouMean }, { serve }, { conversation }] = await Promise.all([
+    import("@plexus/core"),
+    import("../serve.ts"),
+    import("../client/conversation.ts"),
+  ]);
+  const unknown = Object.keys(options).find((key) => !OPTIONS.includes(key));
+  if (assistant?.kind !== "assistant" || unknown !== undefined) {
+    const text = 'testChat() takes an assistant and options, such as { script: ["Hello."] }.';
+    const hint = unknown && ` It has no option ${unknown}.${didYouMean(unknown, OPTIONS)}`;
+    throw new MeshError("INVALID_INPUT", text + (hint ?? ""));
+  }
+  const { script, user, tenant } = options;
+  const model = scriptedModel(script, options);
+  await using opened = new AsyncDisposableStack();
+  const mesh = options.mesh ?? (await ownMesh(opened));
+  const client = conversation(mesh, assistant, crypto.randomUUID(), { user, tenant });
+  opened.use(await serve(mesh, { ...assistant, model }, { drainTimeout: "1s" }));
+
+  async function answer(named: QuestionEntry | string | undefined, verdict: ApprovalAnswer) {
+    if (typeof named === "object") return turnOf(client.answer(named.id, verdict));
+    const open = await openQuestions(client);
+    const meant = open.filter(({ call }) => named === undefined || call.name === named);
+    if (meant.length === 1) return turnOf(client.answer(meant[0]!.id, verdict));
+    const waiting = `Waiting for approval: ${open.map(({ call }) => call.name).join(", ") || "nothing"}.`;
+    throw meant.length === 0
+      ? new MeshError("NO_QUESTION", `No call${named ? ` of ${named}` : ""} waits. ${waiting}`)
+      : new MeshError("INVALID_INPUT", `Name one of a turn's questions. ${waiting}`);
+  }
+
+  const own = opened.move();
+  return {
+    model,
+    mesh,
+    conversation: client,
+    send: (text, sending) => turnOf(client.send(text, sending)),
+    approve: (question) => answer(question, true),
+    refuse: (question, reason) => answer(question, { approved: false, ...(reason && { reason }) }),
+    [Symbol.asyncDispose]: () => own.disposeAsync(),
+  };
+}
+
+/** Nothing is logged: a failure rejects, where the test sees it. */
+const quiet = (): void => undefined;
+
+async function ownMesh(opened: AsyncDisposableStack): Promise<Mesh> {
+  const { connect } = await import("@plexus/mesh");
+  const broker = opened.use(await startBroker());
+  const log = { debug: quiet, info: quiet, warn: quiet, error: quiet, child: () => log };
+  return opened.use(await connect({ servers: broker.url, mesh: "test", http: false, log }));
+}
+
+async function turnOf(stream: TurnStream): Promise<TestTurn> {
+  const events: ConversationEvent[] = [];
+  for await (const event of stream) events.push(event);
+  const calls = events
+    .flatMap((event) => (event.type === "reply" ? event.toolCalls : []))
+    .map(({ name, input }) => ({ name, input }));
+  const results = events
+    .filter((event) => event.type === "tool-result")
+    .map(({ call: { name }, output, failed }) =>
+      failed ? { name, output, failed } : { name, output },
+    );
+  return { ...(await stream.result), calls, results, events };
+}
+
+async function openQuestions(client: Conversation): Promise<QuestionEntry[]> {
+  const { events } = await client.history({ turns: Number.MAX_SAFE_INTEGER });
+  const answered = new Set(events.flatMap((event) => (event.type === "answer" ? [event.id] : [])));
+  return events.filter((event) => event.type === "question").filter(({ id }) => !answered.has(id));
+}
