@@ -25,11 +25,12 @@ export class Team {
     this.#mesh = mesh;
     this.#assistant = assistant;
     this.#colleagues = assistants.map((item) => new Colleague(mesh, assistant.name, item));
-    this.#tools = [...own, ...this.#colleagues.map(({ tool }) => tool)];
+    this.#tools = own;
     for (const item of agents) {
       if (typeof item.agent === "string") this.#live.push(new LiveAgent(mesh, item.agent, item));
       else this.#tools.push(...capabilityTools(mesh, item.agent, item));
     }
+    this.#tools.push(...this.#colleagues.map(({ tool }) => tool));
     checkTools(this.#tools, assistant.toolTimeout);
     this.#checkUserApproves();
   }
