@@ -33,6 +33,12 @@ export function Transcript({ address, events, draft }: Props) {
   const settled = new Set([...all("tool-result"), ...all("question")].map(({ call }) => call.id));
   const shown = (event: Happening) => {
     if (event.type === "message") return <Message message={event} />;
+    if (event.type === "report")
+      return (
+        <p class="agents-turn muted">
+          {event.assistant} reports: {event.text}
+        </p>
+      );
     if (event.type === "tool-result") return <ToolResult result={event} />;
     if (event.type === "question")
       return <Question name={address.name} question={event} answer={answers.get(event.id)} />;
@@ -106,9 +112,11 @@ function Question({ name, question: { call }, answer }: QuestionProps) {
     <article class="card stack question" data-state={answer ? "closed" : "open"} aria-label={title}>
       <div class="row spread">
         <strong>{title}</strong>
-        <Badge>{answer ? (answer.approved ? "approved" : "rejected") : "waiting"}</Badge>
+        <Badge>
+          {answer ? (answer.ended ?? (answer.approved ? "approved" : "rejected")) : "waiting"}
+        </Badge>
       </div>
-      <Json label={`Input of ${call.name}`} value={call.input} />
+      {(call.input ?? null) !== null && <Json label={`Input of ${call.name}`} value={call.input} />}
       {answer ? (
         <p class="muted">
           Closed {answer.by && `by ${answer.by} `}
