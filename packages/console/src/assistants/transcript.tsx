@@ -153,7 +153,8 @@ function TurnEnd({ address, end, models, redone }: EndProps) {
       <details class="muted" onToggle={(event) => setOpen(event.currentTarget.open)}>
         <summary>
           {end.status !== "completed" && <Badge>{end.status}</Badge>}{" "}
-          {redone && <Badge>regenerated</Badge>} {figures.join(" · ")} · Prompts
+          {end.blocked && <Badge tone="warn">blocked</Badge>} {redone && <Badge>regenerated</Badge>}{" "}
+          {figures.join(" · ")} · Prompts
         </summary>
         {open && <Prompts address={address} turn={end.turn} />}
       </details>
