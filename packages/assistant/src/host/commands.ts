@@ -10,7 +10,8 @@ import {
 import { z } from "zod";
 import { WHILE_BUSY, type Assistant } from "../assistant.ts";
 import type { CommandOutput, ConversationCommands, Taken } from "../log/commands.ts";
-import { digestOf, type Input } from "../log/state.ts";
+import type { Input } from "../log/running-turn.ts";
+import { digestOf } from "../log/state.ts";
 import type { OwnedLog } from "./owned-log.ts";
 
 /** The commands that change a conversation. */

@@ -1,6 +1,6 @@
 import { MeshError, onAbort, type ConversationEntry } from "@plexus/core";
 import { encodeOffer, type Succession } from "@plexus/workflow";
-import type { RunningTurn } from "../log/state.ts";
+import type { RunningTurn } from "../log/running-turn.ts";
 import { outcomeEffect, recordOf } from "../log/transcript.ts";
 import type { TurnEffects } from "../turn/context.ts";
 import type { OwnedLog } from "./owned-log.ts";

@@ -96,7 +96,9 @@ export class ConversationKeeper implements ThreadKeeper {
 
   #open(thread: string): Promise<void> {
     const { store, runTurn } = this.#parts;
-    const publish = (frame: Frame): void => this.#parts.publish(thread, frame);
+    // A frame is no message of the turn: it gets no span, and counts towards no budget.
+    const publish = (frame: Frame): void =>
+      this.#outsideCommands(() => this.#parts.publish(thread, frame));
     const opening = this.#outsideCommands(async () => {
       try {
         const session = new Session(await OwnedLog.open(store, thread, publish), thread, runTurn);

@@ -1,7 +1,8 @@
 import { randomUUID } from "node:crypto";
 import { MeshError, onAbort, toMeshError } from "@plexus/core";
 import { Succession } from "@plexus/workflow";
-import type { ConversationState, Input, RunningTurn } from "../log/state.ts";
+import type { Input, RunningTurn } from "../log/running-turn.ts";
+import type { ConversationState } from "../log/state.ts";
 import type { TurnContext, TurnOutcome } from "../turn/context.ts";
 import { endOf } from "../turn/turn-end.ts";
 import { Effects } from "./effects.ts";

@@ -1,14 +1,10 @@
 import {
   fingerprint,
-  type AnswerEntry,
   type AskingAssistant,
   type ConversationEntry,
   type MessageEntry,
   type OpenQuestion,
   type PromptMessage,
-  type QuestionEntry,
-  type RegenerateEntry,
-  type ReportEntry,
   type StoredThread,
   type Summary,
   type ThreadState,
@@ -16,29 +12,8 @@ import {
   type TurnStartEntry,
 } from "@plexus/core";
 import { decodeEvents, decodeParts, type Recorded } from "@plexus/workflow";
+import type { Input, RunningTurn } from "./running-turn.ts";
 import { messagesOf } from "./transcript.ts";
-
-/** What a turn answers. */
-export type Input =
-  | MessageEntry
-  | RegenerateEntry
-  | ReportEntry
-  | (AnswerEntry & { readonly question: QuestionEntry });
-
-/** The turn that has begun and not ended. */
-export interface RunningTurn {
-  readonly id: string;
-  readonly startedAt: number;
-  readonly inputs: readonly Input[];
-  /** The messages that have steered it. */
-  readonly steered: MessageEntry[];
-  /** What it has recorded, in order. */
-  readonly steps: ConversationEntry[];
-  /** Set once it is to end early. */
-  ending?: "stopped" | "replaced";
-  /** Processes that were lost over it since it last recorded something. */
-  lost: number;
-}
 
 /** A command that was taken in: the position before its entry, and what tells it from another one of the same id. */
 export type Receipt = readonly [after: number, digest?: unknown];

@@ -9,7 +9,7 @@ import {
   type ReplyEntry,
   type ReportEntry,
 } from "@plexus/core";
-import type { Input, RunningTurn } from "./state.ts";
+import type { Input, RunningTurn } from "./running-turn.ts";
 
 /* The entries of a turn as the messages that a model reads. */
 

@@ -1,5 +1,6 @@
 import type { ConversationEntry, MeshError, Summary } from "@plexus/core";
-import type { ConversationState, RunningTurn } from "../log/state.ts";
+import type { RunningTurn } from "../log/running-turn.ts";
+import type { ConversationState } from "../log/state.ts";
 
 /** What records the work of a turn. */
 export interface TurnEffects {

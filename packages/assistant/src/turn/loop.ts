@@ -11,7 +11,7 @@ import {
   type ReplyEntry,
   type Summary,
 } from "@plexus/core";
-import type { Input } from "../log/state.ts";
+import type { Input } from "../log/running-turn.ts";
 import {
   admittedText,
   callEffect,

@@ -1,7 +1,8 @@
 import type { ConversationEntry, ReplyEntry, TurnCost, TurnEndEntry } from "@plexus/core";
 import type { Answer } from "@plexus/llm";
 import { shownQuestion } from "../log/frames.ts";
-import type { ConversationState, RunningTurn } from "../log/state.ts";
+import type { RunningTurn } from "../log/running-turn.ts";
+import type { ConversationState } from "../log/state.ts";
 import { OUTPUT_EFFECT, draftEffect, recordOf } from "../log/transcript.ts";
 import type { TurnOutcome } from "./context.ts";
 
