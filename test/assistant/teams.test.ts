@@ -253,5 +253,15 @@ describe("an assistant that asks another one", () => {
       [{ assistant: "office" }],
       [{ name: "refund", user: "u" }],
     ]);
+
+    // If its model fails behind the call, the report still says what was done.
+    const again = await chat.send("ask_office ask_billing refund B2").result;
+    const second = (await eventsOf(child, "question")).at(-1) as { id: string };
+    rig.provider.next({ kind: "status", status: 400 });
+    child.answer(second.id, true);
+    const told = await until(chat.follow({ after: again.position }), (e) => e.type === "turn-end");
+    expect(told.at(-1)).toMatchObject({
+      text: expect.stringMatching(/B2.* was approved, and has run/),
+    });
   });
 });

@@ -92,14 +92,16 @@ export function openCalls(turn: RunningTurn): ConversationCall[] {
   return [...approved, ...wanted];
 }
 
-/** The outcomes with which a turn has begun, in words. */
+/** The outcomes with which a turn has begun, in words. They hold no result of a tool and nothing that a check has kept back. */
 export function lateResults(turn: RunningTurn): string[] {
   return turn.inputs.flatMap((input) => {
     if (input.type === "report") return [input.text];
     if (input.type !== "answer") return [];
-    const { call } = input.question;
-    const { output } = resultOf(call, recordOf(turn, outcomeEffect(input.id)));
-    return [`${shownCall(call)}: ${JSON.stringify(output)}`];
+    const { call, held } = input.question;
+    if (held) return ["What was withheld has been decided on, but no answer could be written."];
+    const { failed } = resultOf(call, recordOf(turn, outcomeEffect(input.id)));
+    const ran = failed ? "was approved, and has no result" : "was approved, and has run";
+    return [`The call ${shownCall(call)} ${input.approved ? ran : "was refused"}.`];
   });
 }
 
