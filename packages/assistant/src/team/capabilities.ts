@@ -13,7 +13,7 @@ export interface TeamTool extends Tool {
 /** The capabilities of a contract as tools. A durable one is submitted under the call's key, so a take-over finds the same task. */
 export function capabilityTools(mesh: Mesh, contract: Agent, item: AgentAsTools): TeamTool[] {
   const { only = Object.keys(contract.capabilities), approve = false, timeout } = item;
-  return only.map((name): TeamTool => {
+  const toolOf = (name: string): TeamTool => {
     const called = agentTool(mesh.agents, contract, name, {
       approve: typeof approve === "boolean" ? approve : approve.includes(name),
       ...(timeout !== undefined && { timeout }),
@@ -34,5 +34,6 @@ export function capabilityTools(mesh: Mesh, contract: Agent, item: AgentAsTools)
           }
         }),
     };
-  });
+  };
+  return only.map(toolOf);
 }

@@ -16,7 +16,7 @@ export class LiveAgent {
   #known: { readonly instance: string | undefined; readonly tools: Tool[] } | undefined;
   #isMissed = false;
 
-  constructor(mesh: Mesh, name: string, { agent: _, ...options }: AgentAsTools) {
+  constructor(mesh: Mesh, name: string, options: Omit<AgentAsTools, "agent">) {
     this.#mesh = mesh;
     this.#name = name;
     this.#options = options;
