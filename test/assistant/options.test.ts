@@ -1,3 +1,4 @@
+import { randomUUID } from "node:crypto";
 import { assistant, conversation, type AssistantSpec, type Conversation } from "@plexus/assistant";
 import { budgetBucket, memory, openMemory, readBudget, setBudget, tool } from "@plexus/llm";
 import { describe, expect, expectTypeOf, it } from "vitest";
@@ -19,7 +20,11 @@ const everything = async (chat: Conversation) =>
 const awayFromMidnight = () => (Math.abs(new Date().getUTCHours() - 12) < 6 ? "UTC" : "Etc/GMT+12");
 
 const limited = (tokens: number) =>
-  assistant("capped", { budget: { tokens, per: "conversation" }, maxTokens: 100 });
+  assistant("capped", {
+    budget: { tokens, per: "conversation" },
+    maxTokens: 100,
+    summary: { maxTokens: 100 },
+  });
 
 function counting(work: () => unknown = () => "done") {
   const calls: string[] = [];
@@ -87,7 +92,7 @@ describe("a budget", () => {
     expect((await other.regenerate().result).text).toContain("re: word");
   });
 
-  it("of a conversation follows the definition to the next host", async () => {
+  it("of a conversation follows the definition to the next host, and counts summaries", async () => {
     const first = await rig.host(limited(50));
     echo();
     const chat = conversation(first.mesh, "capped", "c");
@@ -95,12 +100,16 @@ describe("a budget", () => {
     expect(rig.provider.count).toBe(0);
 
     await first.drain();
-    await rig.host(limited(5_000));
+    await rig.host(limited(50_000));
 
-    const { text, inputTokens, outputTokens } = await chat.regenerate().result;
-    expect(text).toBe("re: hi");
+    const ends = [await chat.regenerate().result];
+    expect(ends[0]!.text).toBe("re: hi");
+    await inTurn([1, 2], async () => ends.push(await chat.send("word ".repeat(100)).result));
+    expect(rig.provider.count).toBeGreaterThan(3); // with summaries
     const report = await readBudget(budgetBucket(first.mesh), "chat:capped:c");
-    expect(report!.spent.tokens).toBe(inputTokens + outputTokens);
+    expect(report!.spent.tokens).toBe(
+      ends.reduce((sum, one) => sum + one.inputTokens + one.outputTokens, 0),
+    );
   });
 });
 
@@ -276,5 +285,38 @@ describe("a check after the model", () => {
     expect(shown(released)).toEqual(["I promise.", "Booked, ***."]);
     expect(book.calls).toEqual(["promised"]);
     expect(rig.provider.count).toBe(6);
+  });
+
+  it("is not asked again by the next host, and neither is the model", async () => {
+    const [checking, decided] = [gate(), gate()];
+    const asked: string[] = [];
+    const desk = assistant("moved", {
+      output: z.object({ code: z.string() }),
+      budget: { tokens: 100_000, per: "conversation" },
+      checks: {
+        after: [
+          async ({ text }) => {
+            asked.push("first");
+            await (checking.open(), decided.opened);
+            return { rewrite: text.replace("SECRET", "***") };
+          },
+          ({ text }) => void asked.push(text),
+        ],
+      },
+    });
+    const first = await rig.host(desk);
+    rig.provider.next(say('{"code":"SECRET"}'));
+    const chat = conversation(await rig.meshes.join(), desk, randomUUID(), { user: randomUUID() });
+    const { result } = chat.send("The code, please.");
+    await checking.opened;
+
+    const drained = first.drain();
+    await rig.host(desk);
+    decided.open();
+    await drained;
+
+    expect((await result).output).toEqual({ code: "***" });
+    expect(asked).toEqual(["first", '{"code":"***"}']);
+    expect(rig.provider.count).toBe(1);
   });
 });
