@@ -70,7 +70,7 @@ it("the README's assistant has at most 15 lines, and refunds once a person has a
   await using provider = await startModelServer();
   provider.next({ kind: "reply", toolCalls: [{ name: "refund", input: { order: "A7" } }] });
   const model = { PLEXUS_LLM_BASE_URL: provider.url, PLEXUS_LLM_MODEL: "stub" };
-  await using _host = spawnNode(program, { env: { PLEXUS_SERVERS: broker.url, ...model } });
+  await using host = spawnNode(program, { env: { PLEXUS_SERVERS: broker.url, ...model } });
   await using mesh = await connect({ servers: broker.url, http: false });
   await mesh.agents.waitFor("assistant-support");
   const chat = conversation(mesh, "support", "c");
@@ -79,6 +79,7 @@ it("the README's assistant has at most 15 lines, and refunds once a person has a
   await chat.answer(questions[0]!.id, true).result;
 
   expect(provider.calls.at(-1)!.messages.at(-1)!.text).toContain("Order A7 is refunded.");
+  expect(host.stderr()).toBe("");
 });
 
 it("the example of the first steps runs as it says", async () => {
