@@ -38,7 +38,8 @@ describe.skipIf(noBrowser)("Inbox, Assistants and Models", { timeout: 180_000 },
     await page.setViewportSize({ width: 360, height: 400 });
     const words = card("Buy").getByText("<b>above</b>");
     await words.evaluate((element: object) =>
- (element as { scrollIntoView(options: object): void }).scrollIntoView({ block: "end" }));
+      (element as { scrollIntoView(options: object): void }).scrollIntoView({ block: "end" }),
+    );
     const text = (await words.boundingBox())!;
     const button = await card("Buy").getByRole("button", { name: "Approve" }).boundingBox();
     expect(button!.y).toBeGreaterThanOrEqual(text.y + text.height);
