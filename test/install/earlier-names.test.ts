@@ -30,7 +30,8 @@ test("the built declarations have every released name, and an editor strikes thr
       .getSuggestionDiagnostics(path)
       .filter(({ reportsDeprecated }) => reportsDeprecated)
       .map(({ pos, end }) => text.slice(pos, end));
-    expect(names.length).toBeGreaterThan(0);
+    // The entry of assistants is newer than both releases, and no name has moved there.
+    expect(names.length > 0).toBe(file !== "assistant");
     expect(program.getSemanticDiagnostics(path)).toEqual([]);
     expect(new Set(struck)).toEqual(new Set(earlierNamesOf(file).keys()));
   }

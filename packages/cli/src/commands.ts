@@ -24,11 +24,11 @@ export const GROUPS: Readonly<Record<string, Readonly<Record<string, Entry>>>> =
     ],
   },
   "Give work": {
-    chat: ["talk to an assistant", async () => (await import("./chat/chat.ts")).chatCommand()],
     call: [
       "call an agent or an entity, and print the answer",
       async () => (await import("./mesh/call.ts")).callCommand(),
     ],
+    chat: ["talk to an assistant", async () => (await import("./chat/chat.ts")).chatCommand()],
     task: [
       "submit durable tasks, and see what becomes of them",
       async () => (await import("./tasks/task.ts")).taskCommand(),

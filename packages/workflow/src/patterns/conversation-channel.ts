@@ -73,6 +73,13 @@ const Conversation = z.array(OneMessage).superRefine((list, context) => {
  * Creates a channel for the messages of agents that talk, in a form that model providers accept. It refuses an update in which
  * a tool call is not directly followed by its tool message, with the same ids. Under the name `messages`, it keeps the tool
  * calls of a `modelAgent` whose turn is stopped or fails.
+ *
+ * @example
+ * ```ts
+ * import { StateGraph, conversation } from "plexus/workflow";
+ *
+ * const graph = new StateGraph({ messages: conversation() });
+ * ```
  */
 export function conversation(): Channel<readonly ChatMessage[], readonly NewChatMessage[]> {
   return { ...messages(), schema: Conversation, remains: unfinishedTurns } as unknown as Channel<
