@@ -4,8 +4,6 @@ export type { GraphMesh } from "./remote/graph-port.ts";
 export { isAbandoned, taskOf, taskThread } from "./remote/task-thread.ts";
 export { ThreadClient, boundsOf } from "./remote/thread-client.ts";
 export { readConversationQuestions } from "./report/conversation-questions.ts";
-export type {
-  /** @deprecated Use `ThreadQuestion`. */
-  ThreadQuestion as RunQuestion,
-} from "./report/questions.ts";
+/** @deprecated Use `ThreadQuestion`. */
+export type { ThreadQuestion as RunQuestion } from "./report/questions.ts";
 export { readQuestions, type ThreadQuestion } from "./report/questions.ts";
