@@ -8,6 +8,7 @@ import type { EntityHostOptions } from "../../data/partitions/host-options.ts";
 import { StoreClient } from "../../runtime/store-client.ts";
 import type { EntityServices } from "../../data/partitions/services.ts";
 import { EntityStore } from "../../transport/stores/entity-store.ts";
+import { isUndecided } from "../../transport/jetstream/error.ts";
 import { JetStream } from "../../transport/jetstream/jetstream.ts";
 import type { LeaseStore } from "../../transport/stores/lease-store.ts";
 import { demandPublishing } from "../../transport/connection/rehearsal.ts";
@@ -147,7 +148,7 @@ export class Entities {
     try {
       await this.#leases.write(key, layout, 0, WRITE_TIMEOUT_MS);
     } catch (error) {
-      if (!isMeshError(error, "CONFLICT")) throw error;
+      if (!isMeshError(error, "CONFLICT") || isUndecided(error)) throw error;
       const found = await this.#leases.read(key);
       if (found && isOfAssistant(found.value) !== isOfAssistant(layout)) {
         const text = `An assistant and an entity cannot share the name ${name}, which this mesh has already. Rename the new one.`;
