@@ -5,6 +5,8 @@ import {
   DiscardPolicy,
   RetentionPolicy,
   jetstream,
+  type Consumer,
+  type JsMsg,
 } from "@nats-io/jetstream";
 import { MeshError, sleep } from "@plexus/core";
 import type { Link } from "../connection/link.ts";
@@ -17,6 +19,7 @@ const FETCH_MS = 10_000;
 const LOOK_MS = 50;
 const LOOKS_FOR_CURSORS = 10;
 const MAX_LOOKS = 200;
+const NO_RESPONDERS = 503;
 
 /** The stream of the audit trail, from which the broker lets no message be deleted or purged. */
 export class AuditStore extends CursorStore {
@@ -99,7 +102,7 @@ export class AuditStore extends CursorStore {
     });
     // A cluster goes by what a consumer has acknowledged, and not by where it has begun.
     const { consumers } = jetstream(connection, { apiPrefix: api });
-    const last = await consumers.getConsumerFromInfo(made!).next({ expires: FETCH_MS });
+    const last = await firstOf(consumers.getConsumerFromInfo(made!));
     if (last?.seq === behind && (await last.ackAck())) return;
     throw new MeshError("CONFLICT", `Record ${behind} of the trail cannot be read. Prune again.`);
   }
@@ -114,6 +117,19 @@ export class AuditStore extends CursorStore {
     const info = await this.streams.info(this.stream);
     if (info?.config.retention !== RetentionPolicy.Interest) return;
     await this.streams.update(this.stream, { retention: RetentionPolicy.Limits });
+  }
+}
+
+/** In a cluster, a new consumer may be confirmed before this server knows where it listens. */
+async function firstOf(consumer: Consumer): Promise<JsMsg | null> {
+  for (let looks = 1; ; looks++) {
+    try {
+      return await consumer.next({ expires: FETCH_MS });
+    } catch (error) {
+      const unheard = error instanceof Error && "code" in error && error.code === NO_RESPONDERS;
+      if (!unheard || looks >= MAX_LOOKS) throw error;
+      await sleep(LOOK_MS);
+    }
   }
 }
 
