@@ -145,6 +145,8 @@ test("whatever waits for a model that thinks outlives its default deadline, but 
     meshes.gateway({ limits: { call: SILENCE_MS } }),
   ]);
   await caller.agents.waitFor("mine");
+  for (const { address } of [gateway, strict])
+    await expect.poll(async () => (await fetch(`${address}/agents/desk`)).status).toBe(200);
   const [sage, desk] = [caller.get(Sage), caller.get(Desk)];
   const calls = {
     plain: sage.think("?"),
