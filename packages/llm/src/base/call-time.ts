@@ -78,9 +78,14 @@ export class CallTime {
     return Math.max(0, this.#countdown.leftMs);
   }
 
-  /** Until when a provider that wants to be asked later is waited for, by `performance.now()`. */
+  /** How much longer a provider that wants to be asked later is waited for. */
+  get waitMs(): number {
+    return Math.min(this.leftMs - this.#afterWaitMs, this.#handlerUntilMs - performance.now());
+  }
+
+  /** The end of that time, by `performance.now()`. */
   get waitsUntilMs(): number {
-    return Math.min(performance.now() + this.leftMs - this.#afterWaitMs, this.#handlerUntilMs);
+    return performance.now() + this.waitMs;
   }
 
   /** Stops the clock of a durable call. The function that it returns lets it run again, and may be called twice. */

@@ -18,6 +18,8 @@ export interface NextDeployment {
   readonly alternatives: boolean;
 }
 
+const SHORTEST_WAIT_MS = 1;
+
 const codes = {
   open: "BREAKER_OPEN",
   cooling: "RATE_LIMITED",
@@ -227,7 +229,8 @@ export class Candidates {
     }
     if (soonest === undefined) return undefined;
     const { deployment, group } = soonest;
-    if (performance.now() + deployment.coolingMs >= this.#time.waitsUntilMs) return undefined;
+    // Stricter than the gate, which would else turn the call away at once, again and again, while no timer runs.
+    if (deployment.coolingMs + SHORTEST_WAIT_MS >= this.#time.waitMs) return undefined;
     for (const [one, why] of this.#passed) if (why === "cooling") this.#passed.delete(one);
     this.#at = 0; // if it fails, all have another chance
     this.#group = group;

@@ -218,7 +218,7 @@ export class UsageMeter {
 
 /** Waits for room in the budget. False: there will be none in time. */
 async function mayFit(refused: BudgetExceeded, { signal, time }: MeteredCall): Promise<boolean> {
-  const patienceMs = Math.ceil(time.waitsUntilMs - performance.now());
+  const patienceMs = Math.ceil(time.waitMs);
   if (patienceMs <= 0) return false;
   const late = new AbortController();
   const patience = time.patient ? undefined : new Countdown(patienceMs, () => late.abort());
