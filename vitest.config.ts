@@ -46,13 +46,13 @@ const campaigns = sized(Object.keys(CAMPAIGNS), []);
 const elsewhere = [...brokerless, ...waiting, ...campaigns, "**/node_modules/**"]; // the benches install their peers in test/
 const setupFiles = ["test/support/seed.ts", "test/suite/undo.ts"];
 
-/** The phases of a run, in their order. Each has as many workers as keep two cores busy without starving the tests that measure time. */
+/**
+ * The phases of a run, in their order. Each has as many workers as keep two cores busy without starving the tests that measure time.
+ * The first two leave time for the linter, and for building images and earlier releases.
+ */
 const phases: NonNullable<TestProjectInlineConfiguration["test"]>[] = [
-  // They start no process, and many compute without a pause: no test of a broker runs beside them.
-  // They share their workers, as starting one takes longer than most of these files.
-  { name: "units", include: brokerless, exclude: waiting, setupFiles, isolate: false },
   { name: "waiting", include: waiting, setupFiles, maxWorkers: 8 },
-  // These share theirs too. Those of "mesh" spend their time in other processes, and gain nothing by it.
+  // These share their workers. Those of "mesh" spend their time in other processes, and gain nothing by it.
   {
     name: "packages",
     include: besideSources,
@@ -61,12 +61,16 @@ const phases: NonNullable<TestProjectInlineConfiguration["test"]>[] = [
     maxWorkers: 4,
     isolate: false,
   },
+  // They start no process, and many compute without a pause: no test of a broker runs beside them.
+  // They share their workers too, as starting one takes longer than most of these files.
+  { name: "units", include: brokerless, exclude: waiting, setupFiles, isolate: false },
   { name: "mesh", include: [acrossPackages], exclude: [containers, ...elsewhere], setupFiles },
   {
     name: "containers",
     include: [containers],
     exclude: campaigns,
     globalSetup: "test/containers/setup.ts",
+    setupFiles: "test/containers/built.ts",
     env: { TESTCONTAINERS_RYUK_DISABLED: "true" },
     maxWorkers: 2,
   },

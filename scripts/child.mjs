@@ -65,8 +65,16 @@ function lowerPriority(pid) {
   const lowest = constants.priority.PRIORITY_LOW;
   try {
     setPriority(pid, lowest);
-    // Linux may share the processors among sessions first, whatever the priorities within them.
-    writeFileSync(`/proc/${pid}/autogroup`, String(lowest), { flag: "r+" });
+  } catch {
+    // It has ended already.
+  }
+  setSessionPriority(pid, lowest);
+}
+
+/** Linux may share the processors among sessions first, whatever the priorities within them. New sessions do not inherit this. */
+export function setSessionPriority(pid, priority) {
+  try {
+    writeFileSync(`/proc/${pid}/autogroup`, String(priority), { flag: "r+" });
   } catch {
     // Not on this system, or not for this user: the program runs all the same.
   }

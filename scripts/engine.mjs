@@ -1,8 +1,10 @@
 import { spawn } from "node:child_process";
 import { closeSync, openSync, readFileSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { request } from "node:http";
+import { constants } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
+import { setSessionPriority } from "./child.mjs";
 import { findOnPath } from "./debian.mjs";
 import { locked } from "./lock.mjs";
 import { Failure, say, seconds } from "./say.mjs";
@@ -87,6 +89,8 @@ async function start() {
   const engine = spawn(findOnPath("dockerd"), ["--ip", "127.0.0.1"], { detached: true, stdio });
   closeSync(log);
   engine.unref();
+  // It builds images while other tests run. Its containers have sessions of their own.
+  setSessionPriority(engine.pid, constants.priority.PRIORITY_BELOW_NORMAL);
   writeFileSync(startedFile, String(engine.pid));
   while (!(await answers())) {
     if (engine.exitCode !== null || isLate()) {

@@ -50,15 +50,15 @@ export function tools(node = currentNode()) {
   return { node, env: { ...process.env, PATH: `${bin}${delimiter}${process.env.PATH ?? ""}` } };
 }
 
-/** Builds each package, then the bundle of all of them. */
+/** Compiles the packages in one run, which reads the declarations of their libraries once, then bundles them. */
 export async function build({ node, env }) {
   const stamp = sourceStamp();
   const startedMs = performance.now();
   const fresh = !existsSync(join(root, "packages", "cli", "dist", "main.js"));
   if (fresh) say("building");
-  const { code, output } = await run("turbo", ["run", "build", "--output-logs=errors-only"], {
+  const { code, output } = await run("turbo", ["run", "compile", "--output-logs=errors-only"], {
     cwd: root,
-    env: { ...env, TURBO_TELEMETRY_DISABLED: "1", TURBO_NO_UPDATE_NOTIFIER: "1" },
+    env: { GOGC: "400", ...env, TURBO_TELEMETRY_DISABLED: "1", TURBO_NO_UPDATE_NOTIFIER: "1" },
     capture: true,
   });
   if (code !== 0) throw new Failure(`the build failed:\n${output.trim()}`);

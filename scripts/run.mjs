@@ -13,7 +13,7 @@ const release = join(root, "scripts", "release.mjs");
 const docs = join(root, "site", "main.ts");
 
 const commands = {
-  test: async (tools, args) => (await import("./test.mjs")).test(tools, args),
+  test: async (_, args) => (await import("./test.mjs")).test(args),
   check: async (tools, args) => (await import("./test.mjs")).check(tools, args),
   demo: (tools, args) => script(tools, [cli, "demo", ...args]),
   plexus: (tools, args) => script(tools, [cli, ...args]),
@@ -30,8 +30,9 @@ const commands = {
   },
 };
 
-/** The commands that need less than {@link prepare} sets up. */
+/** The commands that need less than {@link prepare} sets up, or do that themselves. */
 const preparations = {
+  test: () => undefined,
   plexus: prepareCommand,
   check: prepareSources,
   docs: (args) => (args.includes("screenshots") ? prepare() : prepareSources()),

@@ -3,6 +3,7 @@ import { tmpdir } from "node:os";
 import { join, relative } from "node:path";
 import { Interrupted, dieWithParent, root, run } from "./child.mjs";
 import { provideHelm, provideLlama } from "./conda.mjs";
+import { prepare } from "./prepare.mjs";
 import { say, seconds } from "./say.mjs";
 import { planSystem } from "./system.mjs";
 
@@ -15,11 +16,11 @@ const checks = [
 ];
 
 /**
- * Checks the types, and if they pass runs the tests beside the other checks; with arguments only vitest, which gets them. Ends
- * with the line `N passed, N failed, N skipped`.
+ * Sets up what is missing and checks the types. If they pass, runs the tests beside the other checks; with arguments only vitest,
+ * which gets them. Ends with the line `N passed, N failed, N skipped`.
  * @returns {Promise<number>} exit code
  */
-export async function test({ node, env }, args) {
+export async function test(args) {
   const mayRun = (name) => args.length === 0 || args.some((arg) => arg.includes(name));
   const system = await planSystem(mayRun); // first, while the person who could answer is still there
   // One after the other, since micromamba locks its cache.
@@ -28,8 +29,10 @@ export async function test({ node, env }, args) {
     mayRun("llama") && (await provideLlama()),
   ];
   const wanted = args.length === 0 ? checks : [];
-  const [types, lacks] = await Promise.all([
-    pass(wanted.slice(0, 1), env),
+  const prepared = prepare();
+  const [{ node, env }, types, lacks] = await Promise.all([
+    prepared,
+    prepared.then((tools) => pass(wanted.slice(0, 1), tools.env)),
     fromConda(),
     system.install(),
   ]);
@@ -37,6 +40,7 @@ export async function test({ node, env }, args) {
   const [others, tests] = await Promise.all([
     pass(wanted.slice(1), env, { yields: true }), // they fill the time in which tests wait
     system.provide(() => vitest(node, env, args)),
+    args.length === 0 && buildReleases(node, env),
   ]);
   for (const note of [...system.skipped, ...lacks.filter(Boolean)]) say(note);
   return summary(types, others, tests);
@@ -63,7 +67,7 @@ async function pass(wanted, env, options = {}) {
     const { code, output } = await run(program, rest, {
       ...options,
       cwd: root,
-      env,
+      env: { GOGC: "400", ...env }, // tsc and the linter then collect less often
       capture: true,
     });
     const what = `${name} (${command.join(" ")})`;
@@ -73,6 +77,13 @@ async function pass(wanted, env, options = {}) {
   };
   const failures = (await Promise.all(wanted.map(failureOf))).flat();
   return { passed: wanted.length - failures.length, failed: failures.length, failures };
+}
+
+/** Builds ahead what test/upgrade runs. If that fails, those tests try again and say why. */
+function buildReleases(node, env) {
+  const script = '(await import("./test/upgrade/released-build.ts")).buildReleases()';
+  const args = [...dieWithParent, "--input-type=module", "--eval", script];
+  return run(node, args, { cwd: root, env: { GOGC: "400", ...env }, capture: true, yields: true });
 }
 
 async function vitest(node, env, args) {

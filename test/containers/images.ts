@@ -10,6 +10,8 @@ import { findBroker } from "@plexus/testing";
 export interface Images {
   /** Of the repository's own Dockerfile. */
   readonly plexus: string;
+  /** The same with `GATEWAY=1`. */
+  readonly gateway: string;
   readonly nats: string;
   /** What the Plexus image stands on. */
   readonly base: string;
@@ -20,31 +22,33 @@ const root = join(import.meta.dirname, "..", "..");
 /** Clones of the repository that share an engine must not share images. */
 const clone = createHash("sha256").update(root).digest("hex").slice(0, 8);
 
+export const IMAGES: Images = {
+  plexus: `plexus-test:${clone}`,
+  gateway: `plexus-test:${clone}-gateway`,
+  nats: `plexus-test-nats:${clone}`,
+  base: `plexus-test-base:${clone}`,
+};
+
 /**
  * Builds the images without a network: what they stand on is made of this machine's Node.js and nats-server and the libraries that
  * these load, instead of an official image.
  */
-export async function buildImages(): Promise<Images> {
-  const images = await buildBases();
-  await build(images.plexus, root, "deploy/Dockerfile", { BASE: images.base });
-  return images;
+export async function buildImages(): Promise<void> {
+  const { plexus, gateway, base } = await buildBases();
+  await build(plexus, root, "deploy/Dockerfile", { BASE: base });
+  await build(gateway, root, "deploy/Dockerfile", { BASE: base, GATEWAY: "1" });
 }
 
-/** All but the image of Plexus, which takes longest. */
+/** All but the images of Plexus, which take longest. */
 export async function buildBases(): Promise<Images> {
-  const images = {
-    plexus: `plexus-test:${clone}`,
-    nats: `plexus-test-nats:${clone}`,
-    base: `plexus-test-base:${clone}`,
-  };
   const broker = await findBroker();
   // The official image on Alpine, which compose.yaml names, has a wget, too.
   const programs = { "nats-server": broker.path, wget: await which("wget") };
   await Promise.all([
-    buildRoot(images.base, { node: process.execPath }, []),
-    buildRoot(images.nats, programs, ['ENTRYPOINT ["nats-server"]']),
+    buildRoot(IMAGES.base, { node: process.execPath }, []),
+    buildRoot(IMAGES.nats, programs, ['ENTRYPOINT ["nats-server"]']),
   ]);
-  return images;
+  return IMAGES;
 }
 
 /** Builds an image that holds nothing but these programs (name → file), their libraries, `files` (path → file) and a user `node`. */
@@ -99,7 +103,7 @@ export async function build(
     ...options,
     ".",
   ];
-  await run("docker", command, { cwd: context, env });
+  await run("nice", ["docker", ...command], { cwd: context, env }); // other tests may run meanwhile
 }
 
 /** What the loader would load: lines such as `libm.so.6 => /lib/x86_64-linux-gnu/libm.so.6 (0x…)`. None for a static program. */

@@ -9,7 +9,6 @@ import { hasDebian } from "../support/prometheus.ts";
 import { freePort } from "../support/free-port.ts";
 import { sized } from "../support/size.ts";
 import { composeWith, tool } from "./compose-tool.ts";
-import { build } from "./images.ts";
 import { buildAlertmanager, buildPrometheus } from "./monitoring-images.ts";
 
 const images = inject("images");
@@ -20,12 +19,6 @@ const SERVICES = ["nats-1", "nats-2", "nats-3", "monitor", "console", "prometheu
 interface Series {
   readonly metric: Record<string, string>;
   readonly value: [number, string];
-}
-
-async function buildGateway(): Promise<string> {
-  const args = { BASE: images!.base, GATEWAY: "1" };
-  await build(`${images!.plexus}-gateway`, root, "deploy/Dockerfile", args);
-  return `${images!.plexus}-gateway`;
 }
 
 /** A file for Compose that gives Prometheus the configuration of deploy/, with other intervals than its 15 s. */
@@ -55,7 +48,7 @@ describe.skipIf(!images || !tool || !hasDebian)(
         {
           COMPOSE_PROFILES: "monitoring",
           PLEXUS_IMAGE: images!.plexus,
-          PLEXUS_GATEWAY_IMAGE: await buildGateway(),
+          PLEXUS_GATEWAY_IMAGE: images!.gateway,
           NATS_IMAGE: images!.nats,
           PROMETHEUS_IMAGE: await buildPrometheus(images!),
           ALERTMANAGER_IMAGE: await buildAlertmanager(images!),

@@ -21,6 +21,8 @@ export class LongestFirst extends BaseSequencer {
     // The largest third, which is long too, keeps its place.
     return [...Map.groupBy(sorted, ({ project }) => project).values()].flatMap((group) => {
       if (group[0]!.project.name === "waiting") return group.toSorted((a, b) => rank(a) - rank(b));
+      if (group[0]!.project.name === "containers")
+        return group.toSorted((a, b) => Number(isLong(b)) - Number(isLong(a)));
       const rest = group.splice(group.length / 3);
       return group.concat(
         rest.filter(isLong),
