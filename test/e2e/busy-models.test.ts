@@ -220,7 +220,9 @@ describe("a broker that is away", () => {
     await sleep(2_300);
     await proxy.heal();
     const bucket = usageBucket(await meshes.join());
-    await expect.poll(() => readUsage(bucket), { timeout: 20_000 }).toMatchObject([{ calls: 1 }]);
+    await expect
+      .poll(() => readUsage(bucket), { timeout: 20_000, interval: 200 })
+      .toMatchObject([{ calls: 1 }]);
   });
 
   test("is not waited for once the mesh is closed", async () => {

@@ -3,9 +3,10 @@ import { expect, test, vi } from "vitest";
 import { z } from "zod";
 import { plexus } from "../support/cli.ts";
 import { silent, useMeshes } from "../support/mesh.ts";
+import { sized } from "../support/size.ts";
 
 const meshes = useMeshes();
-const PATIENT = { timeout: 30_000 };
+const PATIENT = { timeout: 30_000, interval: 200 };
 
 async function watchedMesh() {
   const warnings: string[] = [];
@@ -68,15 +69,16 @@ test("a check counts all such runs, names twenty, and says when its time was too
   const mesh = await meshes.join();
   const runs = remoteGraph(mesh, "tickets");
   const old = await hostGraph(mesh, tickets("1.0.0", "triage"));
-  await Promise.all(Array.from({ length: 150 }, () => runs.invoke({ urgent: true })));
+  const count = sized(70, 150); // sixteen are read at a time
+  await Promise.all(Array.from({ length: count }, () => runs.invoke({ urgent: true })));
   await old.drain();
   await hostGraph(await meshes.join(), tickets("2.0.0", "sort"));
   const [whole] = await runs.checkRuns({ within: "20s" });
-  expect(whole).toMatchObject({ checked: 150, stuck: 150, complete: true });
+  expect(whole).toMatchObject({ checked: count, stuck: count, complete: true });
   expect(whole!.runs).toHaveLength(20);
   const [part] = await runs.checkRuns({ within: 1 });
   expect(part!.complete).toBe(false);
-  expect(part!.checked).toBeLessThan(150);
+  expect(part!.checked).toBeLessThan(count);
 });
 
 const Job = z.object({ table: z.string() });

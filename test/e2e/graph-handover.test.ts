@@ -15,6 +15,7 @@ import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { fired, gate, metric, upTo, useMeshes } from "../support/mesh.ts";
 import { joinExposed, ownsAtLeast } from "../support/moving-work.ts";
+import { sized } from "../support/size.ts";
 
 const meshes = useMeshes();
 const Essays = graphContract("essays");
@@ -297,7 +298,7 @@ test("a saturated host begins few runs, and all of them when it has recovered", 
   let turns = 0;
   const hog = setInterval(() => (turns++, block()), 0);
   await expect.poll(() => turns).toBeGreaterThan(4);
-  const threads = upTo(200).map((n) => `crowd-${n}`);
+  const threads = upTo(sized(120, 200)).map((n) => `crowd-${n}`);
   const running = invokeAll(caller, threads);
   await expect.poll(() => turns).toBeGreaterThan(16);
   const meanwhile = calls.length - 1;

@@ -16,6 +16,7 @@ import {
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { fired, gate, inTurn, upTo, useMeshes } from "../support/mesh.ts";
+import { sized } from "../support/size.ts";
 
 const meshes = useMeshes();
 const LEASE = "1s";
@@ -105,7 +106,7 @@ test("threads are spread over all who host the graph, and one that drains hands 
       return executed.every((count) => count > 0);
     })
     .toBe(true);
-  const lanes = upTo(16).map(() => inTurn(upTo(20), () => graph.invoke({})));
+  const lanes = upTo(sized(8, 16)).map(() => inTurn(upTo(20), () => graph.invoke({})));
   await hosted[0]!.drain();
   await hosted[1]!.drain();
   await Promise.all(lanes);
@@ -179,6 +180,7 @@ test("reducers of one's own are those of who hosts the graph, for the process th
 
 test("a history that its host alone can tell comes whole, in as many answers as it takes", async () => {
   const [host, caller] = [await meshes.join(), await meshes.join()];
+  const count = sized(16, 30); // an answer holds 256 KiB, which the last states exceed
   const text = reduced(z.string(), {
     initial: () => "",
     reducer: (all: string, more: string) => all + more.repeat(20_000),
@@ -186,7 +188,7 @@ test("a history that its host alone can tell comes whole, in as many answers as 
   const graph = new StateGraph({ text }, { name: "writer", maxSteps: 50 })
     .addNode("write", () => ({ text: "a" }))
     .addEdge(START, "write")
-    .addConditionalEdges("write", (state) => (state.text.length < 600_000 ? "write" : END), [
+    .addConditionalEdges("write", (state) => (state.text.length < count * 20_000 ? "write" : END), [
       "write",
       END,
     ])
@@ -195,7 +197,7 @@ test("a history that its host alone can tell comes whole, in as many answers as 
   await remoteGraph(caller, graph).invoke({}, { thread: "t" });
   const named = remoteGraph(caller, "writer");
   const told = await named.getStateHistory("t");
-  expect(told).toHaveLength(30);
+  expect(told).toHaveLength(count);
   expect(told).toEqual(await remoteGraph(caller, graph).getStateHistory("t"));
   const outline = await named.getStateHistory("t", { limit: 3, values: false });
   expect(outline).toEqual(told.slice(0, 3).map((one) => Object.assign(one, { values: {} })));
@@ -342,7 +344,7 @@ test("runs that sleep are not kept in memory, and go on when their time has come
   expect(performance.now() - drained).toBeLessThan(9_000);
   await hostGraph(await meshes.join(), sleepy);
   const heard = async () => (await graph.getState("t")).next;
-  await expect.poll(heard, { timeout: 50_000 }).toEqual(["listen"]);
+  await expect.poll(heard, { timeout: 50_000, interval: 500 }).toEqual(["listen"]);
   await graph.signal("t", "noise", "bang");
   expect((await ended).output).toEqual({ log: ["rested", "bang"] });
 });

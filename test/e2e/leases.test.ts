@@ -29,10 +29,19 @@ async function startLessee(ttlMs = TTL_MS) {
   };
 }
 
+/** Waits for the lease in this process. */
+async function standBy(ttl = TTL_MS) {
+  const mesh = await meshes.join();
+  const lease = mesh.lease("one", { ttl, wait: "60s" });
+  const acquired = lease.then(({ token }) => ({ token, at: Date.now() }));
+  acquired.catch(() => undefined); // the test is told
+  return { acquired: () => acquired };
+}
+
 test("a holder that is killed is replaced soon after the ttl", async () => {
   await using first = await startLessee();
   const { token } = await first.acquired();
-  await using second = await startLessee();
+  const second = await standBy();
   await sleep(TTL_MS); // some renewals
   const killed = Date.now();
   await first.process.kill();
@@ -44,7 +53,7 @@ test("a holder that is killed is replaced soon after the ttl", async () => {
 test("a holder that ends in an orderly way is replaced at once", async () => {
   await using first = await startLessee(60_000);
   await first.acquired();
-  await using second = await startLessee();
+  const second = await standBy();
   await sleep(200);
   const ended = Date.now();
   await first.process.kill("SIGTERM");
@@ -54,7 +63,7 @@ test("a holder that ends in an orderly way is replaced at once", async () => {
 test("a holder that stood still past its ttl finds out that it has lost, and is fenced", async () => {
   await using first = await startLessee();
   const { token } = await first.acquired();
-  await using second = await startLessee(60_000);
+  const second = await standBy(60_000);
   await sleep(200);
   await first.process.pause();
   const next = await second.acquired();
