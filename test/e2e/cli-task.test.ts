@@ -4,7 +4,7 @@ import { connect, type DeadLetter, type DeadLetterReport, type TaskStatus } from
 import { spawnNode, startBroker, type Broker, type NodeProcess } from "@plexus/testing";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { inTurn, silent } from "../support/mesh.ts";
-import { plexus, startPlexus, type CliResult } from "../support/cli.ts";
+import { plexus, startShared, type CliResult } from "../support/cli.ts";
 import { Settler } from "./fixtures/contracts.ts";
 
 const ID = /^[0-9A-HJKMNP-TV-Z]{26}$/;
@@ -170,7 +170,7 @@ describe("plexus task", () => {
     const submit = ["task", "submit", "settler", "settle", '{"order":"w","ms":1000}'];
     const task = (await run(submit, "watched")).stdout.trim();
     const watchers = [["--json"], []].map((args) =>
-      startPlexus(["task", "watch", task, ...args], env("watched")),
+      startShared(["task", "watch", task, ...args], env("watched")),
     );
     await Promise.all(watchers.map((watcher) => watcher.waitForLine("submitted", 30_000)));
     await using settler = await startSettler("watched");
@@ -217,7 +217,7 @@ describe("plexus task", () => {
   it("cancel ends a task, and watch exits with its code", async () => {
     const args = ["task", "submit", "settler", "settle", '{"order":"c","ms":60000}'];
     const { task } = await json<{ task: string }>(args);
-    const watching = startPlexus(["task", "watch", task, "--json"], env("office"));
+    const watching = startShared(["task", "watch", task, "--json"], env("office"));
     await watching.waitForLine('"type":"status"', 30_000);
     expect(await json(["task", "cancel", task])).toEqual({ canceled: task });
     const finished = await watching.waitForLine('"type":"finished"', 30_000);
@@ -233,7 +233,7 @@ describe("plexus task", () => {
   it("watch ends with Ctrl-C or --timeout; the task goes on", async () => {
     const args = ["task", "submit", "settler", "settle", '{"order":"g"}', "--at", "2100-01-01"];
     const { task } = await json<{ task: string }>(args);
-    const watching = startPlexus(["task", "watch", task], env("office"));
+    const watching = startShared(["task", "watch", task], env("office"));
     await watching.waitForLine("submitted", 30_000);
     expect((await watching.kill("SIGINT")).code).toBe(130);
     expect((await run(["task", "watch", task, "--timeout", "2s"])).code).toBe(5);

@@ -3,7 +3,7 @@ import type { Mesh, TopicInfo, TopicLag } from "@plexus/mesh";
 import { beforeEach, describe, expect, it } from "vitest";
 import { z } from "zod";
 import { inTurn, upTo, useMeshes } from "../support/mesh.ts";
-import { plexus, startPlexus, type CliResult } from "../support/cli.ts";
+import { plexus, startShared, type CliResult } from "../support/cli.ts";
 
 const Tick = z.object({ symbol: z.string(), n: z.number() });
 const Ticks = topic("ticks.{symbol}", { schema: Tick, durable: { partitions: 2 } });
@@ -94,7 +94,7 @@ describe("plexus topic replay", () => {
 
   it("follows, until it is interrupted", async () => {
     await publish(0, 2);
-    await using following = startPlexus(
+    await using following = startShared(
       ["topic", "replay", Ticks.name, "--follow", "--json"],
       env(),
     );

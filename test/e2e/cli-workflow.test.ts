@@ -6,10 +6,16 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { agent } from "@plexus/core";
 import { hostGraph, type RunResult, type StateSnapshot, type StreamItem } from "@plexus/workflow";
-import type { NodeProcess } from "@plexus/testing";
 import { afterAll, afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { z } from "zod";
-import { main, plexus, startPlexus, type CliResult } from "../support/cli.ts";
+import {
+  main,
+  plexus,
+  startPlexus,
+  startShared,
+  type CliResult,
+  type SharedProcess,
+} from "../support/cli.ts";
 import { useMeshes } from "../support/mesh.ts";
 import { held, pair, release } from "./fixtures/graphs.ts";
 
@@ -18,7 +24,7 @@ const TIMEOUT_MS = 60_000; // of what happens for sure
 
 const meshes = useMeshes();
 let folder = "";
-let started: NodeProcess[] = [];
+let started: SharedProcess[] = [];
 
 // The files that let runs go on must outlast their test, whose hosts drain after it.
 const folders = await mkdtemp(join(tmpdir(), "plexus-workflow-"));
@@ -38,16 +44,16 @@ const env = () => ({
 });
 
 function run(...args: string[]): Promise<CliResult> {
-  return plexus(["workflow", ...args], { env: env() });
+  return plexus(["workflow", ...args], { env: env(), alone: false });
 }
 
-function start(...args: string[]): NodeProcess {
-  const process = startPlexus(["workflow", ...args], env());
+function start(...args: string[]): SharedProcess {
+  const process = startShared(["workflow", ...args], env());
   started.push(process);
   return process;
 }
 
-async function serve(): Promise<NodeProcess> {
+async function serve(): Promise<SharedProcess> {
   const server = start("serve", file);
   await server.waitForLine(/^Hosting held, pair, release in mesh /, TIMEOUT_MS);
   return server;
@@ -73,7 +79,7 @@ function lines({ stdout }: Pick<CliResult, "stdout">): Line[] {
 }
 
 /** Runs graph `held` until its first node has ended, and holds it in the second one. */
-async function hold(gate: string): Promise<NodeProcess> {
+async function hold(gate: string): Promise<SharedProcess> {
   const input = JSON.stringify({ file: join(folder, gate) });
   const running = start("run", "held", input, "--thread", "t", "--durability", "sync", "--json");
   await running.waitForLine('"node":"first"', TIMEOUT_MS);
@@ -87,11 +93,11 @@ async function reached(gate: string): Promise<void> {
 }
 
 /** Resolves when a process has said so on standard error. */
-async function said(process: NodeProcess, text: string): Promise<void> {
+async function said(process: SharedProcess, text: string): Promise<void> {
   await expect.poll(() => process.stderr(), { timeout: TIMEOUT_MS }).toContain(text);
 }
 
-async function linesOf(process: NodeProcess): Promise<Line[]> {
+async function linesOf(process: SharedProcess): Promise<Line[]> {
   const found: Line[] = [];
   for await (const line of process.lines()) found.push(JSON.parse(line) as Line);
   return found;
@@ -151,7 +157,7 @@ describe("when the process that executes a run", () => {
   test("is killed, another one goes on, and who waits has the result", async () => {
     const first = await serve();
     const running = await hold("gate");
-    const second = await serve();
+    await host();
     await first.kill("SIGKILL");
     await writeFile(join(folder, "gate"), "");
     const told = await linesOf(running);
@@ -159,7 +165,7 @@ describe("when the process that executes a run", () => {
     expect(told.at(-1)?.result).toMatchObject({
       thread: "t",
       status: "completed",
-      output: { log: [`first ${first.pid}`, `second ${second.pid}`], count: 2 },
+      output: { log: [`first ${first.pid}`, `second ${process.pid}`], count: 2 },
     });
   });
 
@@ -172,7 +178,7 @@ describe("when the process that executes a run", () => {
     expect(await first.exited).toMatchObject({ code: 130 });
     const shards = await (await meshes.join()).shards("workflow-held");
     expect(shards.every(({ state }) => state === "free")).toBe(true);
-    await serve();
+    await host();
     expect((await linesOf(running)).at(-1)?.result).toMatchObject({
       output: { log: [`first ${first.pid}`, `second ${first.pid}`] },
     });
@@ -180,13 +186,14 @@ describe("when the process that executes a run", () => {
 
   test("is told twice to end, it ends at once", async () => {
     const server = await serve();
-    await hold("never");
+    const running = await hold("never");
     process.kill(server.pid, "SIGINT");
     await expect.poll(() => server.stderr()).toContain("Handing over");
     await new Promise((resolve) => setTimeout(resolve, 600)); // later than the same press
     expect(await server.kill("SIGINT")).toMatchObject({ code: 130 });
     const shards = await (await meshes.join()).shards("workflow-held");
     expect(shards.some(({ state }) => state !== "free")).toBe(true); // not all were handed back
+    await running.kill("SIGINT");
   });
 });
 
@@ -257,7 +264,7 @@ test("who gives up before a run has begun is told that nothing was begun", async
 
   await idle.drain();
   await host();
-  await hold("gate");
+  const holding = await hold("gate");
   const queued = start("run", "held", "--thread", "t", "--busy", "enqueue");
   await said(queued, "thread t");
   expect(await queued.kill("SIGINT")).toMatchObject({ code: 130 });
@@ -274,10 +281,12 @@ test("who gives up before a run has begun is told that nothing was begun", async
   expect(unseen.stderr).toMatch(/TIMEOUT: .*\nNothing is recorded of the run before it rests\.\n$/);
   // The host's drain would wait for both runs.
   await Promise.all(["gate", "never"].map((gate) => writeFile(join(folder, gate), "")));
+  await holding.exited;
 });
 
 test("who waits for an owner that hangs is told of the time that was asked for", async () => {
-  const server = await serve();
+  await using server = startPlexus(["workflow", "serve", file], env());
+  await server.waitForLine("Hosting", TIMEOUT_MS);
   const input = JSON.stringify({ file: join(folder, "gate") });
   const running = start("run", "held", input, "--thread", "t", "--timeout", "4s");
   await said(running, "first ✓");
@@ -290,7 +299,7 @@ test("who waits for an owner that hangs is told of the time that was asked for",
 });
 
 test("Ctrl-C ends the waiting for a run; it goes on, and can be watched", async () => {
-  const server = await serve();
+  await host();
   const running = await hold("gate");
   expect(await running.kill("SIGINT")).toMatchObject({ code: 130 });
   const input = JSON.stringify({ file: join(folder, "gate") });
@@ -304,7 +313,7 @@ test("Ctrl-C ends the waiting for a run; it goes on, and can be watched", async 
   await writeFile(join(folder, "gate"), "");
   const { code, stdout } = await watching;
   expect(code).toBe(0);
-  expect(stdout).toContain(`log: [ 'first ${server.pid}', 'second ${server.pid}' ]`);
+  expect(stdout).toContain(`log: [ 'first ${process.pid}', 'second ${process.pid}' ]`);
 });
 
 test.skipIf(!existsSync("/usr/bin/script"))(
@@ -453,7 +462,7 @@ test("who would run where a run waits is told what it waits for, and how to answ
 });
 
 test("a graph that others host is executed as they have it, and who has another one is warned", async () => {
-  await serve();
+  await host();
   const other = join(folder, "other.mjs");
   const source = `import { END, START, StateGraph, append } from ${JSON.stringify(import.meta.resolve("@plexus/workflow"))};
     import { z } from ${JSON.stringify(import.meta.resolve("zod"))};
@@ -495,7 +504,7 @@ test("a graph is drawn from its file, or by the process that hosts it", async ()
   const local = await run("graph", `${file}#release`);
   expect(local).toMatchObject({ code: 0, stderr: "" });
   expect(local.stdout).toMatch(/^START\n└─ write\n {3}└─ ask\n/);
-  await serve();
+  await host();
   const [hosted, whole] = [
     await run("graph", "release", "--mermaid"),
     await run("graph", "release", "--json"),

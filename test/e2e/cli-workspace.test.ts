@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Workspace, WorkspaceConflict } from "@plexus/mesh";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { plexus, startPlexus, type CliResult } from "../support/cli.ts";
+import { plexus, startShared, type CliResult } from "../support/cli.ts";
 import { useMeshes } from "../support/mesh.ts";
 import { openWorkspace } from "../support/workspace.ts";
 
@@ -206,7 +206,7 @@ test("serve hosts workspaces until it is told to end, and without anybody who do
     3,
     { error: { code: "NO_AGENT" } },
   ]);
-  await using server = startPlexus(["workspace", "serve"], {
+  await using server = startShared(["workspace", "serve"], {
     PLEXUS_SERVERS: meshes.broker.url,
     PLEXUS_MESH: meshes.name,
   });

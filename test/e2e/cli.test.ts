@@ -5,7 +5,7 @@ import { connect, type InstanceInfo, type Mesh } from "@plexus/mesh";
 import { spawnNode, startBroker, type Broker, type NodeProcess } from "@plexus/testing";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { Notes } from "./fixtures/contracts.ts";
-import { plexus, startPlexus, type CliResult } from "../support/cli.ts";
+import { plexus, startPlexus, startShared, type CliResult } from "../support/cli.ts";
 
 const fixture = (name: string): string => path(import.meta.dirname, "fixtures", name);
 const escape = "\u001B[";
@@ -287,7 +287,7 @@ describe("plexus tail", () => {
   });
 
   it("Ctrl-C exits 130", async () => {
-    const looking = startPlexus(["tail", "--json"], env);
+    const looking = startShared(["tail", "--json"], env);
     await whileBusy(() => looking.waitForLine("waiting", 30_000));
     expect((await looking.kill("SIGINT")).code).toBe(130);
   });
@@ -372,7 +372,7 @@ describe.concurrent("plexus agents drain", () => {
     const [{ instance } = { instance: "" }] = mesh.agents(name);
     const drain = (...args: string[]): Promise<CliResult> =>
       plexus(["agents", "drain", instance, ...args], { env: own });
-    await using working = startPlexus([...work, "--json"], own);
+    await using working = startShared([...work, "--json"], own);
     await vi.waitUntil(async () => {
       const { running, tasks } = await mesh.agents.inspect(instance);
       return running + (tasks?.running ?? 0) === 1;
@@ -381,7 +381,7 @@ describe.concurrent("plexus agents drain", () => {
     expect(early).toMatchObject({ code: 5, stdout: "" });
     expect(early.stderr).toContain(`${instance} takes nothing new and finishes 1 ${what}\n`);
     expect(early.stderr).toContain(`but has not finished 1 ${what} within 3000 ms.`);
-    await using patient = startPlexus(["agents", "drain", instance], own);
+    await using patient = startShared(["agents", "drain", instance], own);
     await vi.waitUntil(() => patient.stderr().includes("takes nothing new"), 60_000);
     process.kill(agent.pid, "SIGUSR2");
     const { code } = await patient.exited;
@@ -411,7 +411,7 @@ describe("afterwards", () => {
   it("plexus agents drain waits until the instance has left, which a watcher sees", async () => {
     const extra = startAgent("greeter", "extra");
     await extra.waitForLine("hosting", 30_000);
-    const watcher = startPlexus(["agents", "ls", "--watch", "--json"], env);
+    const watcher = startShared(["agents", "ls", "--watch", "--json"], env);
     await watcher.waitForLine('"name":"extra"', 30_000);
     const { drained } = await json<{ drained: string }>(["agents", "drain", "extra-"]);
     expect(drained).toMatch(/^extra-\w+-1$/);

@@ -5,9 +5,9 @@ import { text } from "node:stream/consumers";
 import { join } from "node:path";
 import { CONNECTION_VARIABLES } from "@plexus/mesh";
 import { spawnNode, type NodeProcess } from "@plexus/testing";
-import { runInRunner, type CliResult } from "./runners.ts";
+import { runInRunner, startInRunner, type CliResult, type SharedProcess } from "./runners.ts";
 
-export type { CliResult };
+export type { CliResult, SharedProcess };
 
 /** The script that `plexus` is. */
 export const main = join(import.meta.dirname, "..", "..", "packages", "cli", "src", "main.ts");
@@ -38,16 +38,16 @@ const LEAVES_TRACES =
 
 /**
  * Runs `plexus ...args` to its end, on the sources. A command that leaves no traces shares its process with earlier ones (runners.ts).
- * @param options `alone` gives it a process of its own, as `input` does
+ * @param options `alone` gives it a process of its own, as `input` does; `false` shares one even for a project or a module, which must not have changed since an earlier command loaded it
  */
 export async function plexus(
   args: readonly string[],
   options: { env?: Record<string, string>; input?: string; cwd?: string; alone?: boolean } = {},
 ): Promise<CliResult> {
   const env = { ...process.env, ...neutral, ...options.env };
-  const { cwd = process.cwd(), alone = options.input !== undefined } = options;
-  if (!alone && !args.some((arg) => LEAVES_TRACES.test(arg)))
-    return runInRunner({ args, env, cwd });
+  const needsOwn = options.input !== undefined || args.some((arg) => LEAVES_TRACES.test(arg));
+  const { cwd = process.cwd(), alone = needsOwn } = options;
+  if (!alone) return runInRunner({ args, env, cwd });
   const child = spawn(process.execPath, ["--conditions=plexus-source", main, ...args], {
     env,
     cwd,
@@ -70,6 +70,15 @@ export function startPlexus(
   cwd = process.cwd(),
 ): NodeProcess {
   return spawnNode(main, { args: [...args], env: { ...neutral, ...env }, cwd });
+}
+
+/** {@link startPlexus} in a shared process (runners.ts), which is kept if the command ends by itself or by Ctrl-C. */
+export function startShared(
+  args: readonly string[],
+  env: Record<string, string | undefined> = {},
+  cwd = process.cwd(),
+): SharedProcess {
+  return startInRunner({ args, env: { ...process.env, ...neutral, ...env }, cwd });
 }
 
 /** Whether a process is there and no zombie. */

@@ -3,12 +3,18 @@ import { fork, type ChildProcess } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import type { Socket } from "node:net";
 import { join } from "node:path";
+import { PassThrough } from "node:stream";
+import { text } from "node:stream/consumers";
+import type { Exit, NodeProcess } from "@plexus/testing";
+import { LineBuffer } from "../../packages/local/src/processes/line-buffer.ts";
 
 const SCRIPT = join(import.meta.dirname, "command-runner.ts");
 const MOST_IDLE = 6;
 
 /** What command-runner.ts is sent. */
 export interface Job {
+  /** A module to run in the place of `plexus`. Node loads each one only once. */
+  readonly program?: string;
   readonly args: readonly string[];
   readonly env: NodeJS.ProcessEnv;
   readonly cwd: string;
@@ -22,32 +28,72 @@ export interface CliResult {
   readonly stderr: string;
 }
 
+/** A command that is under way in a runner. Signals go to the runner, and `exited` settles as the command's own process would. */
+export type SharedProcess = Omit<NodeProcess, "pause" | "resume">;
+
 interface Runner {
   /** What stays as its first command had it: `--wide`, and the variables other than those of Plexus, which Node may read only once. */
   readonly kind: string;
   readonly child: ChildProcess;
-  readonly exited: Promise<number | null>;
+  readonly exited: Promise<Exit>;
 }
 
 const idle: Runner[] = [];
 
 /** Runs a command in a process that an earlier one has left idle, or else in a new one. No command waits for another. */
 export async function runInRunner(job: Omit<Job, "mark">): Promise<CliResult> {
+  const { out, err, exited } = begin(job);
+  const [stdout, stderr, { code }] = await Promise.all([text(out), text(err), exited]);
+  return { code, stdout, stderr };
+}
+
+/** Starts a command in the same way. Its runner serves further commands if it ends in order. */
+export function startInRunner(job: Omit<Job, "mark">): SharedProcess {
+  const { pid, out, err, exited, kill } = begin(job);
+  const buffers = { stdout: new LineBuffer(out), stderr: new LineBuffer(err) };
+  return {
+    pid,
+    exited,
+    kill,
+    lines: (stream = "stdout") => buffers[stream].lines(),
+    stderr: () => buffers.stderr.tail(),
+    async waitForLine(match, timeoutMs = 30_000) {
+      const found = await buffers.stdout.find(match, timeoutMs);
+      if ("line" in found) return found.line;
+      throw new Error(
+        `plexus ${job.args.join(" ")} wrote no line with ${match} (${found.missing}). Its stderr:\n${buffers.stderr.tail(20)}`,
+      );
+    },
+    [Symbol.asyncDispose]: async () => void (await kill()),
+  };
+}
+
+function begin(job: Omit<Job, "mark">) {
   const runner = take(job);
   const { child } = runner;
-  const mark = randomUUID();
+  const mark = `\0${randomUUID()}`;
+  const [out, err] = [new PassThrough(), new PassThrough()];
+  let ended = false;
+  let killed = false;
   hold(child, "ref");
   child.send({ ...job, mark });
-  const [out, err] = await Promise.all([
-    readUntil(child.stdout as Socket, mark),
-    readUntil(child.stderr as Socket, mark),
+  const marks = Promise.all([
+    passUntil(child.stdout as Socket, mark, out),
+    passUntil(child.stderr as Socket, mark, err),
   ]);
-  const code = out.code ?? (await runner.exited);
-  if (out.code !== undefined) {
+  const exited = marks.then(async ([code]): Promise<Exit> => {
+    ended = true;
+    if (code === undefined || killed) return runner.exited;
     hold(child, "unref");
     if (idle.push(runner) > MOST_IDLE) idle.shift()!.child.kill("SIGKILL");
-  }
-  return { code, stdout: out.text, stderr: err.text };
+    return { code, signal: null };
+  });
+  const kill = (signal: NodeJS.Signals = "SIGKILL"): Promise<Exit> => {
+    killed ||= signal === "SIGKILL";
+    if (!ended) child.kill(signal);
+    return exited;
+  };
+  return { pid: child.pid!, out, err, exited, kill };
 }
 
 function take({ args, env }: Omit<Job, "mark">): Runner {
@@ -57,7 +103,10 @@ function take({ args, env }: Omit<Job, "mark">): Runner {
   if (at >= 0) return idle.splice(at, 1)[0]!;
   const child = fork(SCRIPT, { execArgv: ["--conditions=plexus-source"], env, silent: true });
   child.stdin!.end();
-  return { kind, child, exited: new Promise((resolve) => child.once("exit", resolve)) };
+  const exited = new Promise<Exit>((resolve) => {
+    child.once("exit", (code, signal) => resolve({ code, signal }));
+  });
+  return { kind, child, exited };
 }
 
 /** An idle runner does not keep this process alive, and ends with it. */
@@ -66,17 +115,23 @@ function hold(child: ChildProcess, how: "ref" | "unref"): void {
     handle?.[how]();
 }
 
-/** What is written before the mark, and the exit code behind it; without a code if the process has ended instead. */
-function readUntil(output: Socket, mark: string): Promise<{ text: string; code?: number }> {
+/** Passes on what is written before the mark. @returns the exit code behind it; none if the process has ended instead */
+function passUntil(output: Socket, mark: string, to: PassThrough): Promise<number | undefined> {
   return new Promise((resolve) => {
-    let text = "";
-    const onEnd = () => resolve({ text });
+    let held = ""; // what may be the beginning of the mark
+    const onEnd = () => {
+      to.end(held);
+      resolve(undefined);
+    };
     const onData = (more: string) => {
-      text += more;
-      const [before = "", behind] = text.split(mark);
-      if (!behind?.includes("\n")) return;
+      const all = held + more;
+      const at = all.lastIndexOf(mark[0]!);
+      held = at >= 0 && mark.startsWith(all.slice(at, at + mark.length)) ? all.slice(at) : "";
+      to.write(all.slice(0, all.length - held.length));
+      if (!held.endsWith("\n")) return;
       output.off("data", onData).off("end", onEnd);
-      resolve({ text: before, code: Number.parseInt(behind) });
+      to.end();
+      resolve(Number.parseInt(held.slice(mark.length)));
     };
     output.setEncoding("utf8").on("data", onData).on("end", onEnd);
   });
