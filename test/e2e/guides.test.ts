@@ -1,8 +1,11 @@
-import { globSync, readFileSync } from "node:fs";
+import { globSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { describe, expect, test } from "vitest";
+import { beforeAll, describe, expect, test } from "vitest";
 import { CAMPAIGNS } from "../suite/campaigns.ts";
-import { testPage } from "../support/page.ts";
+import { testPage, type PageOptions } from "../support/page.ts";
+import { sized } from "../support/size.ts";
+import { forAssistants, forModels, useModel } from "./page-models.ts";
 
 const root = join(import.meta.dirname, "..", "..");
 
@@ -29,10 +32,68 @@ const PAGES = {
   "guides/state-and-locks": 2,
   "guides/workspaces": 1,
   "guides/reviews-and-merges": 1,
+  "workflow/patterns": 5,
+  "workflow/agents": 1,
+  "gateway/a2a": 1,
+  "gateway/mcp": 1,
+  "security/roles": 1,
+  "operating/traces": 1,
 };
 
-describe.each(Object.entries(PAGES))("the page docs/%s.md", (name, programs) => {
-  testPage(`docs/${name}.md`, programs);
+/** At full size, each program has a process of its own. */
+function describePage(path: string, programs: number, options: PageOptions = {}): void {
+  describe(`the page ${path}`, () => {
+    testPage(path, programs, { shared: sized(true, false), ...options });
+  });
+}
+
+for (const [name, programs] of Object.entries(PAGES)) describePage(`docs/${name}.md`, programs);
+describePage("docs/gateway/running.md", 1, { fragments: 1 });
+describePage("packages/core/README.md", 1);
+
+describe("about models,", () => {
+  const url = useModel(forModels);
+  const env = () => ({
+    PLEXUS_LLM_BASE_URL: url(),
+    PLEXUS_LLM_MODEL: "stub-model",
+    PLEXUS_LLM_API_KEY: "key",
+    PLEXUS_LLM_PROVIDER: "openai-compatible",
+  });
+  const anthropic = () => ({ ANTHROPIC_BASE_URL: url(), ANTHROPIC_API_KEY: "key" });
+  // The budget's alert is a warning in the log.
+  const priced = () => ({ ...env(), PLEXUS_LLM_PRICES: prices, PLEXUS_LOG_LEVEL: "error" });
+  let prices: string;
+  beforeAll(() => {
+    const folder = mkdtempSync(join(tmpdir(), "plexus-prices-"));
+    prices = join(folder, "prices.json");
+    writeFileSync(prices, JSON.stringify({ "stub-model": { input: 0, output: 0, request: 2 } }));
+    return () => rmSync(folder, { recursive: true });
+  });
+
+  describePage("docs/guides/models.md", 1, { env, fragments: 1 });
+  describePage("docs/guides/budgets.md", 1, { env: priced, fragments: 2 });
+  describePage("docs/guides/long-prompts.md", 1, { env });
+  describePage("docs/guides/model-calls.md", 1, { env });
+  describePage("docs/guides/providers.md", 1, { env: anthropic, fragments: 2 });
+  describePage("docs/guides/local-models.md", 1, { env });
+  describePage("docs/guides/histories.md", 1, { env });
+  describePage("docs/guides/prompt-caching.md", 1, { env });
+  describePage("docs/guides/timeouts.md", 1, { env });
+  describePage("docs/guides/live-context.md", 1, { env });
+  describePage("docs/guides/attachments.md", 1, { env });
+  describePage("docs/guides/model-tools.md", 2, { env });
+});
+
+describe("about assistants,", () => {
+  const url = useModel(forAssistants);
+  const env = () => ({ PLEXUS_LLM_BASE_URL: url(), PLEXUS_LLM_MODEL: "stub-model" });
+  const secret = { GITHUB_WEBHOOK_SECRET: "a secret of this test" };
+
+  describePage("docs/guides/assistants.md", 2, { env });
+  describePage("docs/guides/assistant-teams.md", 2, { env });
+  describePage("docs/guides/assistant-events.md", 3, { env: () => ({ ...env(), ...secret }) });
+  describePage("docs/guides/conversations.md", 2, { env });
+  describePage("docs/guides/assistant-options.md", 2, { env, fragments: 2 });
 });
 
 const find = (...patterns: string[]): string[] =>

@@ -5,6 +5,7 @@ import { promisify } from "node:util";
 import { spawnNode, startBroker, type Broker } from "@plexus/testing";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { meshName } from "./mesh.ts";
+import { startInRunner } from "./runners.ts";
 
 const root = join(import.meta.dirname, "..", "..");
 const run = promisify(execFile);
@@ -37,19 +38,23 @@ async function compile(): Promise<string> {
   }
 }
 
+export interface PageOptions {
+  /** Further variables of the programs. */
+  readonly env?: () => Record<string, string>;
+  /** Pieces of code on the page that are no programs. */
+  readonly fragments?: number;
+  /** Runs the programs in a process that earlier ones have left (runners.ts). Each must still leave nothing that keeps it alive. */
+  readonly shared?: boolean;
+}
+
 /**
  * Tests a page of documentation: each of its programs is followed by what it prints, compiles, and prints that when it is executed,
  * with a broker and a mesh of its own.
  *
  * @param path of the page, from the root of the repository
  * @param atLeast programs that it is known to have
- * @param options `env`: further variables of the programs; `fragments`: pieces of code on the page that are no programs
  */
-export function testPage(
-  path: string,
-  atLeast: number,
-  options: { env?: () => Record<string, string>; fragments?: number } = {},
-): void {
+export function testPage(path: string, atLeast: number, options: PageOptions = {}): void {
   const page = readFileSync(join(root, path), "utf8");
   /** Each program of the page, named by the heading before it, and what it prints. */
   const programs = [...page.matchAll(/```ts\n([\s\S]*?)```\n\n```text\n([\s\S]*?)```/g)].map(
@@ -92,7 +97,10 @@ export function testPage(
         PLEXUS_HTTP_PORT: undefined,
         ...options.env?.(),
       };
-      await using program = spawnNode(join(folder, `${name}.ts`), { env });
+      const file = join(folder, `${name}.ts`);
+      await using program = options.shared
+        ? startInRunner({ program: file, args: [], env: { ...process.env, ...env }, cwd: root })
+        : spawnNode(file, { env });
       const printed: string[] = [];
       for await (const line of program.lines()) printed.push(`${line}\n`);
       const { code } = await program.exited;

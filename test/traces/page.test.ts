@@ -1,3 +1,0 @@
-import { testPage } from "../support/page.ts";
-
-testPage("docs/operating/traces.md", 1);
