@@ -3,6 +3,7 @@ import { decodePayload, encodePayload, escapeKey, journal, type Journal } from "
 import { describe, expect, expectTypeOf, test } from "vitest";
 import { z } from "zod";
 import { inTurn, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
+import { sized } from "../../../../../test/support/size.ts";
 import type { JournalClient } from "./client.ts";
 import type { JournalEvent } from "./record.ts";
 
@@ -277,10 +278,11 @@ describe("read", () => {
 
   test("has everything that was appended before, in any number", async () => {
     const client = await orders();
-    const many = upTo(3_000).map((n) => client.append(String(n % 100), placed(n)));
+    const count = sized(1_200, 3_000); // more than the 1,024 that are read at once
+    const many = upTo(count).map((n) => client.append(String(n % 100), placed(n)));
     await Promise.all(many);
-    expect(await all(client)).toHaveLength(3_000);
-    expect(await all(client, { key: "7" })).toHaveLength(30);
+    expect(await all(client)).toHaveLength(count);
+    expect(await all(client, { key: "7" })).toHaveLength(count / 100);
   });
 });
 

@@ -36,7 +36,10 @@ test("those who wait get the lock in the order in which they asked, and can be s
     };
     done.push(take());
     await expect
-      .poll(async () => (await holder.locks())[0]?.waiters.length, { timeout: 20_000 })
+      .poll(async () => (await holder.locks())[0]?.waiters.length, {
+        timeout: 20_000,
+        interval: 100,
+      })
       .toBe(n + 1);
   });
   const [seen] = await holder.locks();
@@ -50,7 +53,7 @@ test("those who wait get the lock in the order in which they asked, and can be s
   await held.release();
   await Promise.all(done);
   expect(order).toEqual([0, 1, 2, 3]);
-  await expect.poll(() => holder.locks(), { timeout: 20_000 }).toEqual([]);
+  await expect.poll(() => holder.locks(), { timeout: 20_000, interval: 100 }).toEqual([]);
 });
 
 test("one in front who gives up or dies does not keep the others waiting for ever", async () => {
@@ -64,7 +67,7 @@ test("one in front who gives up or dies does not keep the others waiting for eve
   const quitting = quitter.lock("file", { intent: "no patience", signal: giveUp.signal });
   const waiters = async (): Promise<string[]> =>
     (await holder.locks()).flatMap((lock) => lock.waiters.map(({ intent }) => intent));
-  await expect.poll(waiters, { timeout: 20_000 }).toEqual(["no patience"]);
+  await expect.poll(waiters, { timeout: 20_000, interval: 100 }).toEqual(["no patience"]);
   await using dying = spawnNode(
     new URL("../../../../../test/e2e/agents/locker.ts", import.meta.url),
     {
@@ -76,9 +79,11 @@ test("one in front who gives up or dies does not keep the others waiting for eve
       },
     },
   );
-  await expect.poll(waiters, { timeout: 30_000 }).toEqual(["no patience", "about to die"]);
+  await expect
+    .poll(waiters, { timeout: 30_000, interval: 100 })
+    .toEqual(["no patience", "about to die"]);
   const waiting = patient.lock("file", { intent: "patient", wait: "50s" });
-  await expect.poll(waiters, { timeout: 20_000 }).toHaveLength(3);
+  await expect.poll(waiters, { timeout: 20_000, interval: 100 }).toHaveLength(3);
   giveUp.abort();
   await expect(quitting).rejects.toMatchObject({ code: "CANCELED" });
   await dying.kill();

@@ -2,6 +2,7 @@ import { createSubjects, isMeshError } from "@plexus/core";
 import { startBroker, startCluster, startProxy } from "@plexus/testing";
 import { expect, test, vi } from "vitest";
 import { inTurn, meshName, silent, upTo } from "../../../../../test/support/mesh.ts";
+import { sized } from "../../../../../test/support/size.ts";
 import { Stalls } from "../../base/stalls.ts";
 import { readCommand } from "./record.ts";
 import { StoreClient } from "../../runtime/store-client.ts";
@@ -120,7 +121,7 @@ test("the last record of a key is told as it is, however far the replica that is
   const follower = cluster.brokers.find((_, n) => leader !== `plexus-${n + 1}`)!;
   await using direct = await join([cluster.brokers[Number(leader.at(-1)) - 1]!.url], mesh);
   await using behind = await join([follower.url], mesh);
-  await inTurn(upTo(3), async (round) => {
+  await inTurn(upTo(sized(1, 3)), async (round) => {
     const first = direct.log(2 * round + 1);
     await first.open();
     await follower.pause();

@@ -5,6 +5,7 @@ import { expect, test } from "vitest";
 import { z } from "zod";
 import { Account, PatientAccount, hostAccounts } from "../../../../../test/support/account.ts";
 import { gate, metric, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
+import { sized } from "../../../../../test/support/size.ts";
 
 const meshes = useMeshes();
 
@@ -57,7 +58,7 @@ test("a record that cannot be read makes its key unusable, and no other", async 
   expect((await caller.get(Account, bob).read()).moves).toEqual(["b", "behind it"]);
 });
 
-test("ten thousand messages that make no sense harm no process and are counted", async () => {
+test("thousands of messages that make no sense harm no process and are counted", async () => {
   const [host, caller, nats] = [await meshes.join(), await meshes.join(), await meshes.nats()];
   const hosted = await hostAccounts(host);
   const ada = caller.get(Account, "ada");
@@ -76,7 +77,8 @@ test("ten thousand messages that make no sense harm no process and are counted",
   ];
   const forged = headers();
   forged.set("Nats-Sequence", "12");
-  for (let n = 0; n < 10_000; n++) {
+  const count = sized(2_000, 10_000);
+  for (let n = 0; n < count; n++) {
     const bytes = Buffer.from(upTo(n % 40).map(() => Math.floor(Math.random() * 256)));
     const options = n % 2 === 0 ? { reply: "nowhere" } : { headers: forged };
     nats.publish(subjects[n % subjects.length]!, bytes, options);
@@ -87,7 +89,7 @@ test("ten thousand messages that make no sense harm no process and are counted",
   const sent = await ada.deposit.send(deposit("b"));
   expect(await sent.result()).toBe(2);
   expect((await ada.read()).moves).toEqual(["a", "b"]);
-  expect(await metric(host, "plexus_bad_messages_total")).toBeGreaterThan(5_000);
+  expect(await metric(host, "plexus_bad_messages_total")).toBeGreaterThan(count / 2);
 });
 
 test("a key that no process can load does not hold up the durable commands behind it", async () => {

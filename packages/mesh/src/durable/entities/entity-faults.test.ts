@@ -45,6 +45,8 @@ async function shared(mesh: Mesh, ...hosts: Hosted[]): Promise<void> {
 }
 
 const keys = upTo(24).map((n) => `key ${n}`);
+/** Of a load between its faults. `more` brings it to full speed for each of them. */
+const REST_MS = sized(150, 0);
 
 describe("an owner that is cut off from the broker", () => {
   test.each(["cut", "hold"] as const)(
@@ -54,8 +56,9 @@ describe("an owner that is cut off from the broker", () => {
       await using _ = proxy;
       const [other, caller] = [await meshes.join(), await meshes.join()];
       await shared(caller, hosted, await hostAccounts(other));
-      const load = startDeposits(caller, keys);
+      const load = startDeposits(caller, keys, REST_MS);
       await sleep(300);
+      await load.more(100);
       await proxy[fault]();
       await vi.waitFor(async () => {
         const owners = (await caller.shards(Account)).map(({ owner }) => owner);
@@ -75,10 +78,11 @@ describe("an owner that is cut off from the broker", () => {
     const { proxy, mesh } = await hostBehindProxy({ ...Account, leaseMs: 4_000 });
     await using _ = proxy;
     const caller = await meshes.join();
-    const load = startDeposits(caller, keys);
+    const load = startDeposits(caller, keys, REST_MS);
     await expect.poll(() => load.count).toBeGreaterThan(100);
     const before = await caller.shards(Account);
     await inTurn(upTo(3), async () => {
+      await load.more(50);
       await proxy.cut();
       await proxy.heal();
       await expect.poll(() => mesh.connected).toBe(true);
@@ -94,9 +98,10 @@ test("records whose confirmations are lost are stored once, and keep the order o
   const { proxy, mesh } = await hostBehindProxy();
   await using _ = proxy;
   const caller = await meshes.join();
-  const load = startDeposits(caller, keys);
+  const load = startDeposits(caller, keys, REST_MS);
   await expect.poll(() => load.count).toBeGreaterThan(100);
   await inTurn(upTo(8), async (round) => {
+    await load.more(50);
     proxy.hold("toClient"); // what is written is stored, and no process is told
     await sleep(20 + round * 10);
     await proxy.cut();
@@ -111,9 +116,10 @@ test("a caller that is cut off repeats its commands, and each is recorded once",
   await using proxy = await startProxy({ target: meshes.broker.url });
   const caller = await meshes.join({ servers: proxy.url });
   await hostAccounts(await meshes.join());
-  const load = startDeposits(caller, keys);
+  const load = startDeposits(caller, keys, REST_MS);
   await expect.poll(() => load.count).toBeGreaterThan(100);
   await inTurn(upTo(5), async () => {
+    await load.more(50);
     proxy.hold("toClient");
     await sleep(30);
     await proxy.cut();

@@ -3,9 +3,11 @@ import { partitionOf } from "@plexus/core";
 import { expect, test, vi } from "vitest";
 import { PatientAccount, accountHandlers } from "../../../../../test/support/account.ts";
 import { upTo, useMeshes } from "../../../../../test/support/mesh.ts";
+import { sized } from "../../../../../test/support/size.ts";
 import type { Mesh } from "../../mesh.ts";
 
 const meshes = useMeshes();
+const PATIENTLY = { timeout: 60_000, interval: 150 };
 const PARTITIONS = PatientAccount.partitions;
 const keys = upTo(40).map((n) => `key ${n}`);
 
@@ -64,11 +66,11 @@ async function shared(owners: Owners): Promise<void> {
     const counts = await owners.counts();
     expect(Math.min(...counts)).toBeGreaterThan(1);
     expect(counts.reduce((sum, count) => sum + count, 0)).toBe(PARTITIONS);
-  }, 60_000);
+  }, PATIENTLY);
 }
 
 /**
- * Deposits without a pause, a few at a time, until it is ended.
+ * Deposits steadily, a few at a time, until it is ended.
  * @param timeoutMs a command that misses it counts against its owner, also if only the machine is slow
  */
 function load(mesh: Mesh, timeoutMs = 30_000): { failed: number } & AsyncDisposable {
@@ -79,7 +81,7 @@ function load(mesh: Mesh, timeoutMs = 30_000): { failed: number } & AsyncDisposa
       const account = mesh.get(PatientAccount, keys[n % keys.length]!);
       const deposit = { cents: 1, note: `${n}` };
       await account.deposit(deposit, { timeout: timeoutMs }).catch(() => all.failed++);
-      await sleep(2);
+      await sleep(sized(20, 2));
     }
   });
   async function end(): Promise<void> {
@@ -93,7 +95,7 @@ test("an owner that fails commands has no partitions soon, and its share again s
   const owners = await Owners.host();
   await using calls = load(owners.caller);
   owners.faults[1] = "throws";
-  await vi.waitFor(async () => expect((await owners.counts())[1]).toBe(0), 60_000);
+  await vi.waitFor(async () => expect((await owners.counts())[1]).toBe(0), PATIENTLY);
   owners.faults[1] = undefined;
   await shared(owners);
   calls.failed = 0;
@@ -111,7 +113,7 @@ test("so has one that does not end commands, or answers outside their contract",
       if (count === 0) emptied.add(owner);
     }
     expect([...emptied].toSorted((a, b) => a - b)).toEqual([0, 1]);
-  }, 60_000);
+  }, PATIENTLY);
 });
 
 test("once an owner says that it fails, durable commands wait for one that works", async () => {

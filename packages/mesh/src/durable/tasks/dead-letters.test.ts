@@ -3,6 +3,7 @@ import { MeshError, agent } from "@plexus/core";
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { inTurn, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
+import { sized } from "../../../../../test/support/size.ts";
 import type { TaskContext } from "../../runtime/handler-context.ts";
 import type { Mesh } from "../../mesh.ts";
 
@@ -150,13 +151,16 @@ describe("dead letters", () => {
     const nats = await meshes.nats();
     const subject = (n: number): string =>
       `${meshes.name}.dead.other.run.${String(n).padStart(26, "0")}`;
-    await inTurn(upTo(5), async (round) => {
+    const rounds = sized(2, 5);
+    await inTurn(upTo(rounds), async (round) => {
       const js = jetstream(nats);
       await Promise.all(upTo(1_000).map((n) => js.publish(subject(round * 1_000 + n), "x")));
     });
     expect(await client.deadLetters.list({ agent: "desk" })).toMatchObject([{ id }]);
     const newest = await client.deadLetters.list({ agent: "other", limit: 1_500 });
-    expect(newest.map((letter) => Number(letter.id))).toEqual(upTo(1_500).map((n) => 3_500 + n));
+    expect(newest.map((letter) => Number(letter.id))).toEqual(
+      upTo(1_500).map((n) => rounds * 1_000 - 1_500 + n),
+    );
   });
 
   test("looking for them changes nothing, also where nothing was ever submitted", async () => {
@@ -244,13 +248,14 @@ describe("a retry", () => {
     };
     await host.host(Desk, handlers(fail));
     const { id } = await bury(client, 1);
-    await inTurn(upTo(50), async (n) => {
+    const retries = sized(20, 50);
+    await inTurn(upTo(retries), async (n) => {
       const message = `failure ${n + 2}`;
       const task = await client.deadLetters.retry(id);
       await expect(task.result()).rejects.toMatchObject({ message });
       expect(await client.deadLetters.list()).toMatchObject([{ id, message }]);
     });
-    expect(executions).toBe(51);
+    expect(executions).toBe(retries + 1);
     expect(await client.deadLetters.get(id)).toMatchObject({
       attempts: 1,
       history: [{ attempt: 1 }],

@@ -44,8 +44,9 @@ test.each(["leastOutstanding", "peakEwma"] as const)(
     const client = await meshes.join();
     await client.waitFor(Desk, { instances: 2 });
     const names: string[] = [];
+    const waiting = upTo(80).values(); // each lane takes the next
     const lane = async (): Promise<void> => {
-      for (const n of upTo(20)) {
+      for (const n of waiting) {
         // One at a time.
         const task = await client.submit(Desk, "run", n, { placement });
         names.push(await task.result());

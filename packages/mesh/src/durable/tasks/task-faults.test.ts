@@ -5,6 +5,7 @@ import { startProxy, type Proxy } from "@plexus/testing";
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { gate, inTurn, metric, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
+import { sized } from "../../../../../test/support/size.ts";
 import type { Mesh } from "../../mesh.ts";
 
 const meshes = useMeshes();
@@ -143,12 +144,13 @@ test("what arrives when the last slot has just been taken is given back, not kep
   });
   let executions = 0;
   await host.host(Single, { run: () => (executions++, sleep(3)) }, { taskConcurrency: 1 });
-  await inTurn(upTo(100), async () => {
+  const rounds = sized(30, 100);
+  await inTurn(upTo(rounds), async () => {
     const priorities = ["high", "normal", "low"] as const;
     const tasks = priorities.map((priority) => client.submit(Single, "run", "", { priority }));
     await Promise.all(tasks.map(async (task) => (await task).result()));
   });
-  expect(executions).toBe(300);
+  expect(executions).toBe(3 * rounds);
 });
 
 test("leaving the events of a task while the next one is awaited ends both", async () => {

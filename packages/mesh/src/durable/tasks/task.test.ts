@@ -3,6 +3,7 @@ import { jetstreamManager } from "@nats-io/jetstream";
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { fired, gate, metric, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
+import { sized } from "../../../../../test/support/size.ts";
 import type { TaskContext } from "../../runtime/handler-context.ts";
 import type { TaskEvent } from "./events.ts";
 
@@ -64,7 +65,7 @@ describe("a task", () => {
     expect(await task.result()).toBe(1);
   });
 
-  test("a thousand of them all come back, with as many at work as there are slots", async () => {
+  test("hundreds of them all come back, with as many at work as there are slots", async () => {
     const [one, two, client] = [await meshes.join(), await meshes.join(), await meshes.join()];
     let running = 0;
     let most = 0;
@@ -76,8 +77,9 @@ describe("a task", () => {
     };
     await one.host(Desk, handlers(run), { taskConcurrency: 7 });
     await two.host(Desk, handlers(run), { taskConcurrency: 5 });
-    const tasks = await Promise.all(upTo(1_000).map((n) => client.submit(Desk, "run", { n })));
-    expect(await Promise.all(tasks.map((task) => task.result()))).toEqual(upTo(1_000));
+    const numbers = upTo(sized(300, 1_000));
+    const tasks = await Promise.all(numbers.map((n) => client.submit(Desk, "run", { n })));
+    expect(await Promise.all(tasks.map((task) => task.result()))).toEqual(numbers);
     expect(most).toBeLessThanOrEqual(12);
     expect(most).toBeGreaterThan(6);
     expect(await metric(one, "plexus_task_surplus_executions_total")).toBe(0);
@@ -419,7 +421,9 @@ describe("tenants", () => {
     };
     await host.host(Shared, { run: work, free: work }, { taskConcurrency: 8 });
     const noisy = await Promise.all(
-      upTo(1_000).map((n) => client.submit(Shared, "free", { n }, { tenant: "noisy one" })),
+      upTo(sized(700, 1_000)).map((n) =>
+        client.submit(Shared, "free", { n }, { tenant: "noisy one" }),
+      ),
     );
     const ahead = order.length;
     const quiet = await Promise.all(

@@ -4,6 +4,7 @@ import { entity, isMeshError, type Checkpointer, type OwnedThread } from "@plexu
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { inTurn, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
+import { sized } from "../../../../../test/support/size.ts";
 import type { Mesh } from "../../mesh.ts";
 
 const MAX_PAYLOAD = 64 * 1024;
@@ -60,17 +61,16 @@ test("a broker that takes little gets records and snapshots in parts that it tak
   const small = upTo(MAX_PAYLOAD).map((n) => Buffer.of(n % 256));
   await owned.append(small);
   const { records } = await store.read(thread, { whole: true });
-  expect(Buffer.concat(records.map((one) => one.bytes))).toEqual(
-    Buffer.concat([...large, ...small]),
-  );
+  const read = Buffer.concat(records.map((one) => one.bytes));
+  expect(read.equals(Buffer.concat([...large, ...small]))).toBe(true);
   const { snapshot } = await store.read(thread);
-  expect(Buffer.concat(snapshot!.parts)).toEqual(Buffer.concat(large));
+  expect(Buffer.concat(snapshot!.parts).equals(Buffer.concat(large))).toBe(true);
 });
 
 test("and the table of what is under way, however much that is", async () => {
   const [first, second] = [await meshes.join(), await meshes.join()];
   const store = await host(first);
-  const threads = upTo(300).map((n) => `${n} ${"x".repeat(400)}`);
+  const threads = upTo(sized(200, 300)).map((n) => `${n} ${"x".repeat(400)}`);
   await inTurn(threads, async (thread) => {
     const owned = await own(store, thread);
     await owned.append([Buffer.of(1)], "busy");

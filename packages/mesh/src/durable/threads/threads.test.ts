@@ -14,9 +14,11 @@ import { expect, test } from "vitest";
 import { z } from "zod";
 import { describeCheckpointer } from "../../../../../test/support/checkpointer-suite.ts";
 import { gate, inTurn, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
+import { sized } from "../../../../../test/support/size.ts";
 import type { Mesh } from "../../mesh.ts";
 
 const meshes = useMeshes();
+const CALMLY = { interval: 200 };
 
 const Threads = entity("threads", {
   partitions: 4,
@@ -117,12 +119,11 @@ test("records and snapshots that do not fit into one message are stored whole", 
   const reader = (await meshes.join()).threads(Threads);
   const stored = await reader.read("large");
   expect(stored.snapshot?.position).toBe(3);
-  expect(Buffer.concat(stored.snapshot!.parts)).toEqual(Buffer.concat(large.slice(0, 4)));
+  expect(Buffer.concat(stored.snapshot!.parts).equals(Buffer.concat(large.slice(0, 4)))).toBe(true);
   expect(stored.records.map(({ position }) => position)).toEqual([4, 5, 6]);
   const all = await reader.read("large", { whole: true });
-  expect(Buffer.concat(all.records.slice(0, 5).map((one) => one.bytes))).toEqual(
-    Buffer.concat(large),
-  );
+  const read = Buffer.concat(all.records.slice(0, 5).map((one) => one.bytes));
+  expect(read.equals(Buffer.concat(large))).toBe(true);
 });
 
 test("what was stored in part does not count, and is written anew by the next owner", async () => {
@@ -175,7 +176,8 @@ test("the next owner resumes what was busy, and nothing else, however it was lef
   const [first, second] = [await meshes.join(), await meshes.join()];
   const store = await host(first);
   const states = { busy: "busy", waiting: "waiting", over: "over" } as const;
-  await inTurn(upTo(300), async (n) => {
+  const each = sized(90, 300); // together more than the 256 that a listing asks for at once
+  await inTurn(upTo(each), async (n) => {
     await inTurn(Object.entries(states), async ([name, state]) => {
       const owned = await ownSurely([store], `${name}-${n}`);
       await owned.append([bytes("a"), bytes("b")], "busy");
@@ -186,15 +188,15 @@ test("the next owner resumes what was busy, and nothing else, however it was lef
   const resumed: string[] = [];
   await host(second, resumed);
   await first.close();
-  const expected = upTo(300).map((n) => `busy-${n}`);
-  await expect.poll(() => [...new Set(resumed)].toSorted()).toEqual(expected.toSorted());
+  const expected = upTo(each).map((n) => `busy-${n}`);
+  await expect.poll(() => [...new Set(resumed)].toSorted(), CALMLY).toEqual(expected.toSorted());
   const found: Record<string, number> = {};
   for await (const { state, position } of second.threads(Threads).summaries()) {
     const name = typeof state === "string" ? state : "asleep";
     found[name] = (found[name] ?? 0) + 1;
     expect(position).toBe(3);
   }
-  expect(found).toEqual({ busy: 300, waiting: 300, over: 300 });
+  expect(found).toEqual({ busy: each, waiting: each, over: each });
 }, 120_000);
 
 test("an owner behind whose back a process has raised the fence writes nothing more, and opens anew", async () => {
@@ -223,7 +225,7 @@ test("owners that die one after the other do not all read the same: the first on
   const threads = upTo(1_000)
     .map((n) => `t-${n}`)
     .filter((thread) => partitionOf(thread, 4) === partitionOf("t-0", 4))
-    .slice(0, 90);
+    .slice(0, sized(50, 90)); // with more than the 500 records that make a read long
   await inTurn(threads, async (thread) => {
     const owned = await ownSurely([store], thread);
     await inTurn(upTo(11), () => owned.append([bytes("a")], "busy"));
@@ -232,11 +234,11 @@ test("owners that die one after the other do not all read the same: the first on
   const resumed: string[][] = [[], []];
   await host(await second!, resumed[0]);
   proxies[0]!.hold();
-  await expect.poll(() => new Set(resumed[0]).size).toBe(threads.length);
-  await expect.poll(table).toBeGreaterThan(before);
+  await expect.poll(() => new Set(resumed[0]).size, CALMLY).toBe(threads.length);
+  await expect.poll(table, CALMLY).toBeGreaterThan(before);
   await host(await meshes.join(), resumed[1]);
   proxies[1]!.hold();
-  await expect.poll(() => [...new Set(resumed[1])].toSorted()).toEqual(threads.toSorted());
+  await expect.poll(() => [...new Set(resumed[1])].toSorted(), CALMLY).toEqual(threads.toSorted());
   await Promise.all(proxies.map((proxy) => proxy[Symbol.asyncDispose]()));
 }, 120_000);
 
@@ -256,7 +258,7 @@ test("a thread that sleeps is resumed when its time has come, by its owner or th
   const later: string[] = [];
   await host(second, later);
   await first.close();
-  await expect.poll(() => [...resumed, ...later].includes("long")).toBe(true);
+  await expect.poll(() => [...resumed, ...later].includes("long"), CALMLY).toBe(true);
   expect([...resumed, ...later]).not.toContain("longer");
 });
 
@@ -288,7 +290,7 @@ test("a thread that no process can go on with is tried again, and less and less 
   });
   const pauses = (thread: string): number[] =>
     tries[thread]!.map((at, n) => Math.floor((at - (tries[thread]![n - 1] ?? begun)) / 1_000));
-  await expect.poll(() => tries["busy"]!.length, { timeout: 60_000 }).toBe(2);
+  await expect.poll(() => tries["busy"]!.length, { timeout: 60_000, interval: 250 }).toBe(2);
   expect(pauses("asleep")[1]).toBeGreaterThanOrEqual(9);
   expect(pauses("busy")[0]).toBeGreaterThanOrEqual(9);
   expect(pauses("busy")[1]).toBeGreaterThanOrEqual(19);

@@ -3,6 +3,7 @@ import { agent } from "@plexus/core";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { gate, metric, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
+import { sized } from "../../../../../test/support/size.ts";
 import type { Mesh } from "../../mesh.ts";
 import type { TaskHandle } from "../tasks/handle.ts";
 
@@ -81,7 +82,8 @@ test("a parent lends its tenant's only place to one child at a time", async () =
 
 test("a host holds a bounded number of waiting parents, and reaches their children behind all the others", async () => {
   const mesh = await meshes.join();
-  const roots = await Promise.all(upTo(1_300).map(() => mesh.submit(Tree, "count", 1)));
+  const parents = sized(1_100, 1_300);
+  const roots = await Promise.all(upTo(parents).map(() => mesh.submit(Tree, "count", 1)));
   const end = gate();
   const began = [0, 0];
   const count = async (depth: number): Promise<number> => {
@@ -94,7 +96,7 @@ test("a host holds a bounded number of waiting parents, and reaches their childr
   expect(began[1]).toBeLessThanOrEqual(1_050);
   end.open();
   await Promise.all(roots.map((root) => root.result()));
-  expect(began).toEqual([1_300, 1_300]);
+  expect(began).toEqual([parents, parents]);
 }, 120_000);
 
 test("a parent that is canceled while it waits stops waiting, and leaves the number of slots as it was", async () => {

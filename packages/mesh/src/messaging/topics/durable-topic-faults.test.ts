@@ -3,6 +3,7 @@ import { startProxy } from "@plexus/testing";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { gate, inTurn, metric, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
+import { sized } from "../../../../../test/support/size.ts";
 
 const meshes = useMeshes();
 
@@ -29,7 +30,8 @@ test("writes whose confirmations are lost are repeated, stored once, and keep th
   const live: number[] = [];
   await (await meshes.join()).subscribe(Numbers, (n) => void live.push(n));
   const published: Promise<void>[] = [];
-  await inTurn(upTo(6), async (round) => {
+  const rounds = sized(2, 6);
+  await inTurn(upTo(rounds), async (round) => {
     await inTurn(upTo(60), async (i) => {
       if (i === 40) {
         if (round % 2 === 0) proxy.hold("toClient"); // stored, and no process is told
@@ -43,10 +45,10 @@ test("writes whose confirmations are lost are repeated, stored once, and keep th
     await expect.poll(() => mesh.connected).toBe(true);
   });
   await Promise.all(published);
-  expect(await storedNumbers()).toEqual(upTo(1_800));
+  expect(await storedNumbers()).toEqual(upTo(300 * rounds));
   // A process that merely listens hears each once, too, though some were sent twice.
-  await expect.poll(() => live.length).toBe(1_800);
-  expect(live).toEqual(upTo(1_800));
+  await expect.poll(() => live.length).toBe(300 * rounds);
+  expect(live).toEqual(upTo(300 * rounds));
 });
 
 test("a subscriber whose connection breaks goes on, and repeats nothing that it was done with", async () => {
@@ -64,18 +66,19 @@ test("a subscriber whose connection breaks goes on, and repeats nothing that it 
     { name: "ledger", from: "all", ackWait: 1_000 },
   );
   const keys = upTo(16).map((n) => `key ${n}`);
-  const all = upTo(100).flatMap((n) => keys.map((key) => publisher.publish(Keyed, { key, n })));
+  const each = sized(40, 100);
+  const all = upTo(each).flatMap((n) => keys.map((key) => publisher.publish(Keyed, { key, n })));
   await inTurn(upTo(3), async (round) => {
-    await expect.poll(() => handled).toBeGreaterThan(100 + round * 300);
+    await expect.poll(() => handled).toBeGreaterThan(each * (1 + 3 * round));
     await proxy.cut();
     await sleep(100); // handlers end meanwhile, and cannot tell
     await proxy.heal();
   });
   await Promise.all(all);
-  await expect.poll(() => handled, { timeout: 60_000 }).toBe(1_600);
-  for (const key of keys) expect(got.get(key)).toEqual(upTo(100));
+  await expect.poll(() => handled, { timeout: 60_000 }).toBe(all.length);
+  for (const key of keys) expect(got.get(key)).toEqual(upTo(each));
   await expect.poll(() => publisher.topicLag(Keyed)).toMatchObject([{ pending: 0, ackPending: 0 }]);
-  expect(handled).toBe(1_600);
+  expect(handled).toBe(all.length);
 });
 
 test("an event that ends every process which takes it is given up without being handled again", async () => {

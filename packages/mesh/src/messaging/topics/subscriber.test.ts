@@ -4,6 +4,7 @@ import { setImmediate as turn } from "node:timers/promises";
 import { describe, expect, expectTypeOf, test } from "vitest";
 import { z } from "zod";
 import { fired, gate, inTurn, metric, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
+import { sized } from "../../../../../test/support/size.ts";
 
 const meshes = useMeshes({ maxPayload: 256 * 1024 });
 
@@ -379,7 +380,7 @@ describe("back-pressure", () => {
     await Promise.all(busy); // so that the topic counts as permitted, and frames wait for the end of the next turn
     await settled(() => subscription.received, busy.length);
     proxy.hold("toTarget");
-    const total = 20_000; // 20 MB on as many subjects
+    const total = sized(11_000, 20_000); // as many kB, on as many subjects
     let published = 0;
     const publishing = inTurn(upTo(total), async (user) => {
       await publisher.publish(PerUser, { user, text: "x".repeat(1_000) });

@@ -4,6 +4,7 @@ import { startProxy } from "@plexus/testing";
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { upTo, useMeshes } from "../../../../../test/support/mesh.ts";
+import { sized } from "../../../../../test/support/size.ts";
 import type { Mesh } from "../../mesh.ts";
 import type { InstanceInfo } from "../directory.ts";
 import { NeighbourWatch, neighbours } from "./neighbour-watch.ts";
@@ -55,11 +56,13 @@ describe("in a large mesh", () => {
     const target = meshes.broker.url;
     await using hanging = await startProxy({ target });
     await using dying = await startProxy({ target });
-    const onlooker = await crowd(9_900);
+    // With less, a record could expire while the test waits for the neighbours.
+    const ttlS = sized(50, 100);
+    const onlooker = await crowd(99 * ttlS);
     // All begin together: a record that is renewed before the others are there lives less long, and is not renewed soon.
     const informed = async (servers: string): Promise<Mesh> => {
       const mesh = await meshes.join({ servers });
-      await mesh.waitFor("crowd", { instances: 9_900 });
+      await mesh.waitFor("crowd", { instances: 99 * ttlS });
       return mesh;
     };
     const [direct, behindHanging, behindDying] = await Promise.all([
@@ -68,12 +71,12 @@ describe("in a large mesh", () => {
       informed(dying.url),
     ]);
     const [sound, hung, dead] = await Promise.all([
-      host(direct, 80),
+      host(direct, ttlS - 20),
       host(behindHanging, 10),
       host(behindDying, 10),
     ]);
     const ttls = await lifetimes();
-    await expect.poll(() => ttls([...sound, ...hung, ...dead]), PATIENTLY).toEqual(["100s"]);
+    await expect.poll(() => ttls([...sound, ...hung, ...dead]), PATIENTLY).toEqual([`${ttlS}s`]);
     const left: string[] = [];
     onlooker.watch(({ type, instance }) => type === "left" && left.push(instance.instance));
 
@@ -83,7 +86,7 @@ describe("in a large mesh", () => {
     await expect.poll(() => left.toSorted(), PATIENTLY).toEqual(lost.toSorted());
 
     await Promise.all([hanging.heal(), dying.heal()]);
-    await expect.poll(() => onlooker.agents(Echo), PATIENTLY).toHaveLength(100);
+    await expect.poll(() => onlooker.agents(Echo), PATIENTLY).toHaveLength(ttlS);
   }, 120_000);
 
   test("the records of a user that may not ping live ten seconds", async () => {

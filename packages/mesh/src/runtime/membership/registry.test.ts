@@ -4,6 +4,7 @@ import { jetstreamManager } from "@nats-io/jetstream";
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { useMeshes } from "../../../../../test/support/mesh.ts";
+import { sized } from "../../../../../test/support/size.ts";
 import type { Mesh } from "../../mesh.ts";
 
 const meshes = useMeshes();
@@ -17,6 +18,11 @@ function changes(mesh: Mesh): string[] {
   const seen: string[] = [];
   mesh.watch(({ type, instance }) => seen.push(`${type} ${instance.instance}`));
   return seen;
+}
+
+async function seenByNewcomer() {
+  await using newcomer = await meshes.join();
+  return newcomer.agents();
 }
 
 test("an instance that joins or leaves is seen by everybody at once", async () => {
@@ -51,16 +57,17 @@ test("a newcomer knows all instances as soon as it is connected", async () => {
   expect(newcomer.agents("nobody")).toEqual([]);
 });
 
-test("a thousand instances are discovered by a newcomer", async () => {
+test("hundreds of instances are discovered by a newcomer", async () => {
+  const rounds = sized(3, 10);
   const hosts = await Promise.all([1, 2, 3, 4].map(() => meshes.join()));
   // In rounds, so that the broker's answers do not wait behind a thousand others.
-  for (let round = 0; round < 10; round++) {
+  for (let round = 0; round < rounds; round++) {
     await Promise.all(
       hosts.flatMap((host) => Array.from({ length: 25 }, () => host.host(Echo, handlers))),
     );
   }
   const newcomer = await meshes.join();
-  await newcomer.waitFor(Echo, { instances: 1_000 });
+  await newcomer.waitFor(Echo, { instances: 100 * rounds });
   expect(await newcomer.get(Echo).echo("found")).toBe("found");
 });
 
@@ -109,9 +116,7 @@ test("an instance whose record another process deletes enters it again", async (
   await manager.streams.purge(`KV_${meshes.name}-registry`, {
     filter: `$KV.${meshes.name}-registry.echo.${hosted.info.instance}`,
   });
-  await expect
-    .poll(async () => (await meshes.join()).agents(), { timeout: 8_000, interval: 250 })
-    .toHaveLength(1);
+  await expect.poll(seenByNewcomer, { timeout: 8_000, interval: 250 }).toHaveLength(1);
   expect(await caller.get(Echo).echo(1)).toBe(1);
   expect(seen.filter((change) => change.startsWith("left"))).toEqual([]);
 });
@@ -121,9 +126,7 @@ test("a registry that vanishes is made again, with everyone in it", async () => 
   await host.host(Echo, handlers);
   const manager = await jetstreamManager(await meshes.nats());
   await manager.streams.delete(`KV_${meshes.name}-registry`);
-  await expect
-    .poll(async () => (await meshes.join()).agents().length, { timeout: 10_000, interval: 250 })
-    .toBe(1);
+  await expect.poll(seenByNewcomer, { timeout: 10_000, interval: 250 }).toHaveLength(1);
   expect(await caller.get(Echo).echo(1)).toBe(1);
   await (await meshes.join({ name: "later" })).host(Echo, handlers);
   await caller.waitFor(Echo, { instances: 2, timeout: "15s" }); // its watch was on the old one

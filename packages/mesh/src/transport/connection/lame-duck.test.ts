@@ -6,6 +6,7 @@ import { describe, test } from "vitest";
 import { z } from "zod";
 import { PatientAccount, hostAccounts } from "../../../../../test/support/account.ts";
 import { gate, meshName, metric, silent, upTo } from "../../../../../test/support/mesh.ts";
+import { sized } from "../../../../../test/support/size.ts";
 import { connect, type Mesh } from "../../mesh.ts";
 import { sessionOf } from "../../session-of.ts";
 
@@ -65,6 +66,8 @@ describe.concurrent("a broker that announces its shutdown", { timeout: 120_000 }
         "booked" | "settled" | "heard" | "shared" | "streamed",
         number[]
       >;
+      const hasLeft = () => [host, caller].every((mesh) => brokerOf(mesh) !== portOf(leaving));
+      const rest = () => sleep(hasLeft() ? sized(100, 10) : 10);
       const gone = gate();
       const stop = new AbortController();
       await host.host(Desk, {
@@ -72,7 +75,7 @@ describe.concurrent("a broker that announces its shutdown", { timeout: 120_000 }
         think: (n) => gone.opened.then(() => n),
         settle: (n) => seen.settled.push(n),
         async *count() {
-          for (let n = 0; !stop.signal.aborted; await sleep(10)) yield n++;
+          for (let n = 0; !stop.signal.aborted; await rest()) yield n++;
         },
       });
       await hostAccounts(host, {}, {}, PatientAccount);
@@ -86,7 +89,7 @@ describe.concurrent("a broker that announces its shutdown", { timeout: 120_000 }
 
       const repeat = async (work: (n: number) => Promise<unknown>): Promise<number> => {
         let n = 0;
-        for (; !stop.signal.aborted; await sleep(10)) await work(n++);
+        for (; !stop.signal.aborted; await rest()) await work(n++);
         return n;
       };
       const [thought, calls, tasks, commands, events] = await Promise.all([

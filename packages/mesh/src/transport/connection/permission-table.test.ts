@@ -227,6 +227,14 @@ const BESIDE: Partial<Record<Activity, Activity>> = {
   "set and fire schedules": "submit tasks",
 };
 
+/** These use entities, or have to pass over their streams. */
+const AMONG_ENTITIES = new Set<Activity>([
+  "list topics and journals",
+  "send durable commands",
+  "host workflows and entities",
+  "edit workspaces",
+]);
+
 test.each(Object.keys(USES) as (keyof typeof USES)[])(
   "the permissions to %s are enough for that, twice, and found to be there",
   async (activity) => {
@@ -244,9 +252,11 @@ test.each(Object.keys(USES) as (keyof typeof USES)[])(
     const common = { servers: broker.url, http: false, log: silent } as const;
     const admin = await connect({ ...common, user: "admin", password: "a", name: "admin" });
     await admin.host(Desk, desk);
-    await admin.host(MessageCounter, tally);
-    await admin.hostWorkspaces();
-    await admin.workspace("warm").write("a.txt", "zero");
+    if (AMONG_ENTITIES.has(activity)) {
+      await admin.host(MessageCounter, tally);
+      await admin.hostWorkspaces();
+      await admin.workspace("warm").write("a.txt", "zero");
+    }
     await (await admin.submit(Desk, "settle", 1)).result();
     await admin.publish(Fills, 0);
     await (await admin.lock("warm", { intent: "make the streams" })).release();

@@ -9,6 +9,7 @@ import { z } from "zod";
 import { PatientAccount, hostAccounts } from "../../../../../test/support/account.ts";
 import { gate, meshName, metric, silent } from "../../../../../test/support/mesh.ts";
 import { createOperator } from "../../../../../test/support/operator.ts";
+import { sized } from "../../../../../test/support/size.ts";
 import { rejections } from "../../../../../test/support/trusted.ts";
 import type { ConnectOptions } from "../../connect-options.ts";
 import { connect, type Mesh } from "../../mesh.ts";
@@ -26,6 +27,8 @@ const Desk = agent("desk", {
 const Slow = agent("slow", { capabilities: { wait: number } });
 const Ticks = topic("ticks", { schema: z.number() });
 
+/** Whether a load runs at full speed all the time, or only while a connection moves. */
+const HURRIES = sized(false, true);
 const operator = createOperator();
 const folder = mkdtempSync(join(tmpdir(), "plexus-renewal-"));
 let broker: Broker;
@@ -103,7 +106,10 @@ describe.concurrent("new credentials", () => {
       await bucket.put("answer", 1);
       const repeat = async (work: (n: number) => unknown): Promise<number> => {
         let n = 0;
-        while (!stop.signal.aborted) await work(n++);
+        while (!stop.signal.aborted) {
+          await work(n++);
+          if (!HURRIES && !moving(host.mesh) && !moving(caller.mesh)) await sleep(20);
+        }
         return n;
       };
       const renew = async (): Promise<void> => {

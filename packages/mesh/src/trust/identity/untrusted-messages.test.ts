@@ -17,6 +17,7 @@ import { seededRandom } from "@plexus/testing";
 import { describe, expect, it } from "vitest";
 import { z } from "zod";
 import { gate, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
+import { sized } from "../../../../../test/support/size.ts";
 import { TrustedMesh, rejections } from "../../../../../test/support/trusted.ts";
 
 const meshes = useMeshes();
@@ -59,7 +60,7 @@ async function openBank(trusted: TrustedMesh) {
 
 describe("a broker that is not trusted", () => {
   it.each(["signed", "confidential"] as const)(
-    "gets none of 5,000 mutated, replayed, reordered or re-addressed messages executed: %s",
+    "gets none of many mutated, replayed, reordered or re-addressed messages executed: %s",
     async (protection) => {
       await using trusted = new TrustedMesh(meshes.broker.url, { protection });
       const { host, executed, pay } = await openBank(trusted);
@@ -69,7 +70,8 @@ describe("a broker that is not trusted", () => {
       const below = (count: number): number => Math.floor(random() * count);
       const orders = `${trusted.name}.evt.orders.a`;
 
-      for (const round of upTo(500)) {
+      const rounds = sized(100, 500);
+      for (const round of upTo(rounds)) {
         const isCall = round % 2 === 0;
         const subject = isCall ? pay : orders;
         const fresh = (what = "evil"): Buffer =>
@@ -92,10 +94,10 @@ describe("a broker that is not trusted", () => {
 
       const total = async (): Promise<number> =>
         Object.values(await rejections(host)).reduce((a, b) => a + b, 0);
-      await expect.poll(total).toBe(5_000);
-      expect(await rejections(host)).toMatchObject({ replayed: 1_000 });
+      await expect.poll(total).toBe(10 * rounds);
+      expect(await rejections(host)).toMatchObject({ replayed: 2 * rounds });
       expect(await host.get(Bank).pay("good")).toBe("good");
-      expect(executed).toEqual(upTo(501).map(() => "good"));
+      expect(executed).toEqual(upTo(rounds + 1).map(() => "good"));
     },
   );
 
