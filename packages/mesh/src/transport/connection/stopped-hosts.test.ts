@@ -106,7 +106,7 @@ test("who waits for a task that its host has no subscription left for is told, a
     expect(one).toMatch(/^LIMIT_EXCEEDED.*cannot fetch tasks.*max_subscriptions/);
   await makeRoom();
   const results = () => Promise.all(tasks.map((task) => task.result().catch(String)));
-  await expect.poll(results, { timeout: 15_000 }).toEqual(tasks.map(() => 4));
+  await expect.poll(results, { timeout: 15_000, interval: 200 }).toEqual(tasks.map(() => 4));
 });
 
 test("a reader of stored events without a subscription left is refused", async () => {
@@ -189,13 +189,13 @@ test("a host that loses the permissions to fetch tasks and to fire schedules say
   const stopped = () =>
     caller.agents().flatMap(({ obstacles = [] }) => obstacles.map(({ stops }) => stops));
   await expect
-    .poll(() => new Set(stopped()), { timeout: 15_000 })
+    .poll(() => new Set(stopped()), { timeout: 15_000, interval: 200 })
     .toEqual(new Set(["schedules", "tasks"]));
   const task = await caller.submit(Desk, "settle", 2);
   expect(await refusal(task.result())).toMatch(/^UNAUTHORIZED.*CONSUMER.MSG.NEXT.plexus-tasks/);
   expect((await caller.schedules.get("daily"))?.problem).toContain("$KV.plexus-leases.>");
   office.deny({});
-  await expect.poll(stopped, { timeout: 15_000 }).toEqual([]);
+  await expect.poll(stopped, { timeout: 15_000, interval: 200 }).toEqual([]);
   expect(await task.result()).toBe(4);
 });
 
@@ -211,10 +211,10 @@ test.each([
   await caller.schedules.set("often", { every: "1s", agent: Desk, capability: "settle", input: 1 });
   const obstacles = () => caller.agents().flatMap((instance) => instance.obstacles ?? []);
   await expect
-    .poll(obstacles, { timeout: 15_000 })
+    .poll(obstacles, { timeout: 15_000, interval: 200 })
     .toMatchObject([{ stops: "schedules", message: expect.stringContaining(named) }]);
   office.deny({});
-  await expect.poll(obstacles, { timeout: 20_000 }).toEqual([]);
+  await expect.poll(obstacles, { timeout: 20_000, interval: 200 }).toEqual([]);
 });
 
 test("a host that may not listen any more tells callers why it has left", async () => {
@@ -236,7 +236,7 @@ test("a host whose record has expired as it may not write any more tells callers
   await host.host(Account, accountHandlers);
   await deposit(caller);
   office.deny({ publish: ["$KV.>"] });
-  await expect.poll(() => caller.agents(), { timeout: 20_000 }).toEqual([]);
+  await expect.poll(() => caller.agents(), { timeout: 20_000, interval: 200 }).toEqual([]);
   const told = /^UNAUTHORIZED.*cannot stay in the registry.*\$KV.plexus-registry.>/;
   expect(await refusal(caller.get(Desk).quote(1))).toMatch(told);
   expect(await refusal(deposit(caller))).toMatch(told);

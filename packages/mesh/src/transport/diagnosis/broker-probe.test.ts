@@ -32,7 +32,10 @@ test("a cluster of three places three replicas", async () => {
   await using cluster = await startCluster();
   // A server that answers 300 ms after the others is not counted.
   await expect
-    .poll(() => probeBroker({ servers: cluster.urls, timeoutMs }), { timeout: 60_000 })
+    .poll(() => probeBroker({ servers: cluster.urls, timeoutMs }), {
+      timeout: 60_000,
+      interval: 500,
+    })
     .toMatchObject({ cluster: "plexus", jetstream: { servers: 3, threeReplicas: true } });
 });
 
@@ -44,7 +47,7 @@ test("a cluster without a leader is asked until it has one; who cannot wait so l
   const why = "the server says that JetStream is on, but no process answers for it";
   const impatient = async () => (await probeBroker({ servers, timeoutMs })).jetstream;
   // The one that is left may have led, and takes some seconds to see that no process follows.
-  await expect.poll(impatient, { timeout: 60_000 }).toEqual({ why, on: true });
+  await expect.poll(impatient, { timeout: 60_000, interval: 500 }).toEqual({ why, on: true });
   const patient = probeBroker({ servers, timeoutMs: 100_000 });
   await Promise.all(others.map((broker) => broker.restart()));
   expect((await patient).jetstream).toMatchObject({ messageTtl: true });

@@ -170,7 +170,7 @@ describe("a mesh of which a process would keep a part in another domain", () => 
     await hub.broker.restart();
     stack.use(await join(hub, mesh, undefined, log));
     await expect
-      .poll(() => errors.join("\n"), { timeout: 30_000 })
+      .poll(() => errors.join("\n"), { timeout: 30_000, interval: 250 })
       .toMatch(/the mesh is split: .*(?:center.*plant|plant.*center)/);
   });
 
@@ -186,7 +186,7 @@ describe("a mesh of which a process would keep a part in another domain", () => 
         () => "stored",
         (error: unknown) => error,
       );
-    await expect.poll(submit, { timeout: 30_000 }).toMatchObject({
+    await expect.poll(submit, { timeout: 30_000, interval: 250 }).toMatchObject({
       code: "INCOMPATIBLE_BROKER",
       message: expect.stringMatching(/domains center and plant.*PLEXUS_DOMAIN/),
     });
@@ -204,7 +204,7 @@ describe("a mesh of which a process would keep a part in another domain", () => 
       otherDomains: ["plant"],
     });
     await stray.close();
-    await expect.poll(submit, { timeout: 30_000 }).toBe("stored");
+    await expect.poll(submit, { timeout: 30_000, interval: 250 }).toBe("stored");
   });
 
   test("counts a task as stored only by its own domain, and tells of streams that are left in another", async () => {
@@ -224,7 +224,7 @@ describe("a mesh of which a process would keep a part in another domain", () => 
     expect(errors.join("\n")).toContain(`nats stream rm ${mesh}-tasks --js-domain plant`);
     await center.submit(Desk, "run", 4); // its own domain is the faster one
     await expect
-      .poll(() => nearer.join("\n"), { timeout: 30_000 })
+      .poll(() => nearer.join("\n"), { timeout: 30_000, interval: 250 })
       .toMatch(/nats stream rm \S+ --js-domain plant/);
     await hub.broker.stop();
     await expect(edge.submit(Desk, "run", 5, { timeout: "2s" })).rejects.toBeInstanceOf(Error);
