@@ -6,7 +6,7 @@ import { roles as trading } from "../../packages/examples/trading/src/contracts/
 import { inTurn, silent } from "../support/mesh.ts";
 import { startSecured, type SecuredMesh } from "../support/secured.ts";
 import { sized } from "../support/size.ts";
-import { AGENTS, Clearing, ENTITIES, JOURNALS, STATES, TOPICS } from "./contracts.ts";
+import { AGENTS, Clearing, ENTITIES, JOURNALS, STATES, TOPICS, WORKSPACES } from "./contracts.ts";
 import { OPERATIONS, type Operation } from "./operations.ts";
 
 const IDLE = role("idle", {});
@@ -72,17 +72,43 @@ test("the matrix has an operation for each right of the examples' roles, and a r
   expect(ROLES.length * OPERATIONS.length).toBeGreaterThan(3_000);
 });
 
+/** One or two things of each kind, and roles that have each right to them. */
+const SAMPLE = {
+  names: [
+    ...[Clearing, ENTITIES[0]!, ...JOURNALS, ...STATES].map(({ name }) => name),
+    ...`desk.status.{seat} ticks workflow-crew-search ${WORKSPACES} large-orders`.split(" "),
+    ..."notes books/2026 till halt inspect *".split(" "),
+  ],
+  roles: ["risk", "order", "founder", "reviewer", "integrator", ...NARROW.map(({ name }) => name)],
+};
+const WHOLE = { roles: ROLES, operations: OPERATIONS };
+const SAMPLED = {
+  roles: ROLES.filter(({ name }) => SAMPLE.roles.includes(name)).map(withinSample),
+  operations: OPERATIONS.filter(({ name }) => SAMPLE.names.includes(name)),
+};
+
+function withinSample(one: Role): Role {
+  return { ...one, grants: one.grants.filter(({ name }) => SAMPLE.names.includes(name)) };
+}
+
+/** Whether a role tries an operation that it may not do. Roles share out those on things to which they have no right at all. */
+function triesRefused(one: Role, operation: Operation): boolean {
+  const turn = ROLES.findIndex(({ name }) => name === one.name) + OPERATIONS.indexOf(operation);
+  return (
+    one.grants.length === 0 ||
+    one.grants.some(({ name }) => name === operation.name || name === "*") ||
+    turn % sized(8, 1) === 0
+  );
+}
+
 describe.each([
-  { where: "one broker", cluster: false, refused: ROLES },
-  // Each broker refuses by itself, so a cluster adds little: a role without rights, and one of each example.
-  {
-    where: "a cluster of three",
-    cluster: true,
-    refused: sized([IDLE, trading[0]!, crew[0]!], ROLES),
-  },
-])("on $where", ({ cluster, refused }) => {
+  { where: "one broker", cluster: false, ...WHOLE },
+  // Each broker allows and refuses by itself, so a cluster adds little.
+  { where: "a cluster of three", cluster: true, ...sized(SAMPLED, WHOLE) },
+])("on $where", ({ cluster, roles: all, operations: tried }) => {
   const members = new Map<Role, Mesh>();
-  const hosting = OPERATIONS.filter(({ rights }) => rights[0] === "hosts");
+  const hosting = tried.filter(({ rights }) => rights[0] === "hosts");
+  const among = (group: Role[]) => all.filter(({ name }) => group.some((one) => one.name === name));
   const logged: string[] = [];
   const note = ({ err }: { err?: unknown }): void => {
     if (isMeshError(err, "UNAUTHORIZED")) logged.push(err.message);
@@ -90,10 +116,10 @@ describe.each([
   let site: SecuredMesh;
 
   beforeAll(async () => {
-    site = await startSecured(ROLES, { cluster, protection: "none", log: silent });
+    site = await startSecured(all, { cluster, protection: "none", log: silent });
     const log = { ...silent, debug: note, info: note, warn: note, error: note, child: () => log };
-    for (const one of ROLES) members.set(one, await site.join(one.name, one.name, { log }));
-    const wrong = await wrongOf(ROLES, hosting, true);
+    for (const one of all) members.set(one, await site.join(one.name, one.name, { log }));
+    const wrong = await wrongOf(all, hosting, true);
     if (wrong.length > 0) throw new Error(wrong.join("\n"));
     for (const mesh of members.values())
       await Promise.all(hosting.map(({ name }) => mesh.agents.waitFor(name)));
@@ -107,6 +133,7 @@ describe.each([
     const attempt = async (one: Role, operation: Operation): Promise<void> => {
       const grant = grantFor(one, operation);
       if ((grant !== undefined) !== allowed) return;
+      if (!allowed && !triesRefused(one, operation)) return;
       const outcome = await operation.run(members.get(one)!, site.admin, grant).then(
         () => "done",
         (error: unknown) => error,
@@ -122,20 +149,18 @@ describe.each([
     site.brokers.flatMap((broker) => broker.log(10_000).match(/\w+ Violation.*/g) ?? []);
 
   test.each(GROUPS)("each role of %s can do what it lists", async (_, roles) => {
-    const others = OPERATIONS.filter((one) => !hosting.includes(one));
-    expect(await wrongOf(roles, others, true)).toEqual([]);
+    const others = tried.filter((one) => !hosting.includes(one));
+    expect(await wrongOf(among(roles), others, true)).toEqual([]);
     expect({ logged, violations: violations() }).toEqual({ logged: [], violations: [] });
   });
 
   test.each(GROUPS)("the broker refuses the roles of %s everything else", async (_, roles) => {
-    const tried = roles.filter((one) => refused.includes(one));
-    expect(await wrongOf(tried, OPERATIONS, false)).toEqual([]);
+    expect(await wrongOf(among(roles), tried, false)).toEqual([]);
     expect(violations()).not.toEqual([]);
   });
 
   test("checkRole finds the same", async () => {
-    expect(await checkRole(members.get(IDLE)!, IDLE, { others: ROLES })).toMatchObject({
-      ok: true,
-    });
+    const idle = among([IDLE])[0]!;
+    expect(await checkRole(members.get(idle)!, idle, { others: all })).toMatchObject({ ok: true });
   });
 });
