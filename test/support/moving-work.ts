@@ -21,10 +21,15 @@ export async function joinExposed(meshes: TestMeshes, name: string): Promise<Exp
 }
 
 /** Resolves when the process owns so many partitions of the contract, or more. */
-export async function ownsAtLeast(mesh: Mesh, contract: Entity, count: number): Promise<void> {
+export async function ownsAtLeast(
+  mesh: Mesh,
+  contract: Entity,
+  count: number,
+  interval = 50,
+): Promise<void> {
   const owned = async (): Promise<number> => {
     const shards = await mesh.agents.shards(contract.name);
     return shards.filter(({ owner }) => owner?.startsWith(`${mesh.client}-`)).length;
   };
-  await expect.poll(owned, { timeout: 30_000, interval: 50 }).toBeGreaterThanOrEqual(count);
+  await expect.poll(owned, { timeout: 30_000, interval }).toBeGreaterThanOrEqual(count);
 }
