@@ -1,9 +1,17 @@
 import { expect, test } from "vitest";
+import { sized } from "../support/size.ts";
 import { runLinearizability } from "./linearizability.ts";
 import { stalenessOf } from "./staleness.ts";
 
 test("entities and shared state are linearizable while brokers are killed, hang and are parted; who trusts an old copy is found out", async () => {
-  const plan = { seed: 3, runs: 2, runMs: 3_000, stalenessMs: 0, built: false };
+  const plan = {
+    seed: 3,
+    runs: 2,
+    runMs: 3_000,
+    pauseMs: sized(50, 15),
+    stalenessMs: 0,
+    built: false,
+  };
   const report = await runLinearizability(plan, (line) => console.log(line));
   expect(report).toMatchObject({ violations: [], undecided: [] });
   expect(report.operations).toBeGreaterThan(20);

@@ -10,6 +10,8 @@ export interface LinearizabilityPlan {
   readonly runs: number;
   /** How long clients work in each run; what they wait for then may take longer. */
   readonly runMs: number;
+  /** At most, between two operations of a client on a register. Default: 15. */
+  readonly pauseMs?: number;
   /** How long each measurement of staleness takes; 0: none. */
   readonly stalenessMs: number;
   readonly built: boolean;
@@ -34,7 +36,7 @@ export interface LinearizabilityReport {
 type History = Operation<Request, Answer>[];
 
 const READY_MS = 90_000;
-const PAUSE_MS = 15; // at most, between two operations of a client on a register
+const PAUSE_MS = 15;
 const BROKEN_RUNS = 5;
 const NODE_PAUSED_MS = 3_000;
 const TOLD = 6;
@@ -88,7 +90,7 @@ export async function runLinearizability(
   for (let run = 1; run <= plan.runs; run++) {
     const seed = plan.seed * 1_000 + run;
     const disturbances = drawDisturbances(seededRandom(seed), plan.runMs);
-    const history = await runOnce(crew, seed, plan.runMs, disturbances, false);
+    const history = await runOnce(crew, seed, plan, disturbances, false);
     operations += history.length;
     unknown += history.filter(({ output }) => output === undefined).length;
     for (const { fault } of disturbances) faults[fault] = (faults[fault] ?? 0) + 1;
@@ -110,14 +112,14 @@ export async function runLinearizability(
 async function runOnce(
   crew: RegisterCrew,
   seed: number,
-  ms: number,
+  { runMs: ms, pauseMs = PAUSE_MS }: LinearizabilityPlan,
   disturbances: readonly Disturbance[],
   broken: boolean,
 ): Promise<History> {
   const name = `${broken ? "b" : ""}${seed}`;
   const keys = broken ? [`s ${name}`] : [`s1 ${name}`, `s2 ${name}`, `e1 ${name}`, `e2 ${name}`];
   const faults = disturbances.length > 0;
-  const working = crew.run({ seed, keys, ms, pauseMs: PAUSE_MS, faults, broken });
+  const working = crew.run({ seed, keys, ms, pauseMs, faults, broken });
   const [history] = await Promise.all([working, breakAndMend(crew, disturbances)]);
   return history;
 }
@@ -134,14 +136,15 @@ async function breakAndMend(
 /** A checker that never finds anything proves nothing. */
 async function findBroken(
   crew: RegisterCrew,
-  { seed, runMs }: LinearizabilityPlan,
+  plan: LinearizabilityPlan,
   log: (line: string) => void,
 ): Promise<number> {
+  const { seed, runMs } = plan;
   for (let run = 1; run <= BROKEN_RUNS; run++) {
     const victim = 1 + (run % 2); // a reader's server: one of the two does not lead
     const parted: Disturbance = { fault: "hold", victim, afterMs: runMs / 4, forMs: runMs / 2 };
     // Until it is found.
-    const history = await runOnce(crew, seed * 1_000 + run, runMs, [parted], true);
+    const history = await runOnce(crew, seed * 1_000 + run, plan, [parted], true);
     const verdict = checkLinearizability(history, registerModel);
     if (verdict.kind === "violated") {
       log(`broken client found out: ${tell(verdict)}`);

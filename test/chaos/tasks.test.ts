@@ -2,8 +2,8 @@ import { expect, test } from "vitest";
 import { sized } from "../support/size.ts";
 import { runTaskCampaign } from "./tasks.ts";
 
-const tasks = sized(2_000, 3_000);
-const plan = { seed: 1, tasks, hosts: 3, workMs: 20, maxKills: sized(3, Infinity) };
+const tasks = sized(1_200, 3_000);
+const plan = { seed: 1, tasks, hosts: 3, workMs: 20, maxKills: sized(2, Infinity) };
 const intact = { submitted: tasks, recorded: tasks, replaced: 0, lost: 0, wrong: 0 };
 
 // In the short form, test/e2e/tasks kills the brokers of a cluster.

@@ -13,6 +13,7 @@ import { Visits, seen } from "../support/forgettable.ts";
 import { silent } from "../support/mesh.ts";
 import { deployment, useModels } from "../support/models.ts";
 import { startSecured } from "../support/secured.ts";
+import { sized } from "../support/size.ts";
 
 const models = useModels();
 const PATIENT = { timeout: 60_000, interval: 100 };
@@ -100,7 +101,7 @@ const open = async (of: Mesh) => (await of.questions.list()).questions;
 /** Gives a mesh work of every kind, and backs it up while more arrives. Resolves with what checks the restored one. */
 async function backUpUnderLoad(mesh: Mesh, backUp: () => Promise<void>) {
   const { llm, spend } = await serve(mesh);
-  const large = randomBytes(1_000_000).toString("hex");
+  const large = randomBytes(sized(600_000, 1_000_000)).toString("hex"); // more than a message holds
   const file = randomBytes(200_000).toString("hex");
   await remoteGraph(mesh, review).invoke({}, { thread: "post" });
   const refund = await mesh.submit(Desk, "refund", "order-1");
@@ -128,7 +129,7 @@ async function backUpUnderLoad(mesh: Mesh, backUp: () => Promise<void>) {
         mesh.state(Count).set("load", n),
       ]);
       confirmed.push(task.id);
-      await new Promise((resolve) => setTimeout(resolve, 10));
+      await new Promise((resolve) => setTimeout(resolve, sized(50, 10)));
     }
   })();
   await expect.poll(() => confirmed.length, PATIENT).toBeGreaterThan(20);
@@ -204,7 +205,7 @@ test("a mesh that is backed up under load continues on a cluster, after its brok
   await continues(second);
 }, 300_000);
 
-test("a secured mesh does so with an admin's credentials and its authority", async () => {
+test("a secured mesh continues elsewhere, too, with an admin's credentials and its authority", async () => {
   const folder = join(home, "secured");
   await using secured = await startSecured([shop], { protection: "confidential", log: silent });
   const { authority, url } = secured;
@@ -226,16 +227,19 @@ test("a secured mesh does so with an admin's credentials and its authority", asy
   await secured.brokers[0]!.kill();
   await Promise.all([first.close(), secured.admin.close(), secured.steward[Symbol.asyncDispose]()]);
 
-  await using cluster = await startCluster({ config: (index) => secured.configOf(index + 1) });
-  const push = ["auth", "push", "--dir", authority.folder.path, "--server", cluster.url];
+  const config = (index: number) => secured.configOf(index + 1);
+  await using target = await (sized(false, true)
+    ? startCluster({ config })
+    : startBroker({ config: config(0) }));
+  const push = ["auth", "push", "--dir", authority.folder.path, "--server", target.url];
   await succeeds(...push, "--account-only");
-  await succeeds("restore", folder, "--server", cluster.url, ...admin);
+  await succeeds("restore", folder, "--server", target.url, ...admin);
   await succeeds(...push);
-  await using second = await joinAs("second", cluster.url, {
+  await using second = await joinAs("second", target.url, {
     creds: await secured.issue("second", "shop"),
   });
   await continues(second);
-  await succeeds("audit", "verify", "--server", cluster.url, ...admin);
+  await succeeds("audit", "verify", "--server", target.url, ...admin);
 }, 300_000);
 
 test("the doctor finds a new cluster that was started on a single broker's store", async () => {

@@ -4,20 +4,25 @@ import { startLoad } from "../support/load.ts";
 import { metric, upTo, useMeshes } from "../support/mesh.ts";
 import { startAgent, startWorkers } from "../support/workers.ts";
 import { Numbers, Worker } from "./agents/contracts.ts";
+import { hostWorker } from "./agents/working.ts";
 
 const meshes = useMeshes();
 
 const signals = ["SIGKILL", "SIGTERM"] as const;
 
+/** Workers in this process, each with a connection of its own. */
+const hostWorkers = (count: number) =>
+  Promise.all(upTo(count).map(async () => hostWorker(await meshes.join())));
+
 test.each(signals)(
   "calls resume by themselves after a broker that ended by %s is back",
   async (signal) => {
-    await using workers = await startWorkers(meshes, 3);
+    const workers = await hostWorkers(3);
     const mesh = await meshes.join();
     await mesh.waitFor(Worker, { instances: 3 });
     const work = () => mesh.get(Worker).work(0, { timeout: "30s" });
-    const pids = async () => (await work()).pid;
-    await using load = startLoad(upTo(8).map(() => pids));
+    const instances = async () => (await work()).instance;
+    await using load = startLoad(upTo(8).map(() => instances));
     await expect.poll(() => load.answered).toBeGreaterThan(100);
     await meshes.broker.restart({ signal, downMs: 300 });
     const down = load.answered;
@@ -35,7 +40,7 @@ test.each(signals)(
       })
       .toBe(3);
     await mesh.waitFor(Worker, { instances: 3 });
-    expect(load.answers.size).toBe(workers.all.length);
+    expect(load.answers.size).toBe(workers.length);
     expect(await metric(mesh, "plexus_reconnects_total")).toBe(1);
   },
 );
@@ -43,9 +48,9 @@ test.each(signals)(
 test.each(signals)(
   "calls in flight when the broker ends by %s get a coded error or their answer",
   async (signal) => {
-    await using workers = await startWorkers(meshes, 2);
+    const workers = await hostWorkers(2);
     const mesh = await meshes.join();
-    await mesh.waitFor(Worker, { instances: workers.all.length });
+    await mesh.waitFor(Worker, { instances: workers.length });
     const worker = mesh.get(Worker);
     const risky = Array.from({ length: 5 }, () => worker.hold(20_000));
     const safe = Array.from({ length: 5 }, () => worker.holdSafely(500));
@@ -65,7 +70,7 @@ test.each(signals)(
 );
 
 test("a call that is made while the broker is away is answered when it is back", async () => {
-  await using workers = await startWorkers(meshes, 1);
+  const worker = await hostWorker(await meshes.join());
   const mesh = await meshes.join();
   await mesh.waitFor(Worker);
   await meshes.broker.kill();
@@ -73,8 +78,7 @@ test("a call that is made while the broker is away is answered when it is back",
   const calls = [mesh.get(Worker).hold(0), mesh.get(Worker).holdSafely(0)];
   await sleep(300);
   await meshes.broker.restart();
-  for (const { instance } of await Promise.all(calls))
-    expect(instance).toBe(workers.first.instance);
+  for (const { instance } of await Promise.all(calls)) expect(instance).toBe(worker.info.instance);
 });
 
 test.each(signals)(

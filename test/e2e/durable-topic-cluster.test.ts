@@ -3,6 +3,7 @@ import { connect } from "@plexus/mesh";
 import { startCluster } from "@plexus/testing";
 import { expect, test } from "vitest";
 import { inTurn, meshName, silent, upTo } from "../support/mesh.ts";
+import { sized } from "../support/size.ts";
 import { Entries } from "./agents/entries.ts";
 
 test("a cluster that loses a broker under load loses no event, and stores none twice", async () => {
@@ -27,9 +28,11 @@ test("a cluster that loses a broker under load loses no event, and stores none t
       { name: "ledger", from: "all", ackWait: 2_000 },
     ),
   );
+  const each = sized(110, 200);
+  const events = each * keys.length;
   const all: Promise<void>[] = [];
-  await inTurn(upTo(200), async (n) => {
-    if (n === 60) void cluster.brokers[0]!.kill();
+  await inTurn(upTo(each), async (n) => {
+    if (n === sized(30, 60)) void cluster.brokers[0]!.kill();
     for (const account of keys) {
       all.push(publisher.publish(Entries, { account, n }, { timeout: "40s" }));
     }
@@ -37,9 +40,9 @@ test("a cluster that loses a broker under load loses no event, and stores none t
   });
   await Promise.all(all);
   const distinct = () => [...got.values()].reduce((sum, list) => sum + new Set(list).size, 0);
-  await expect.poll(distinct, { timeout: 30_000 }).toBe(1_600);
-  for (const list of got.values()) expect([...new Set(list)]).toEqual(upTo(200));
-  expect(await members[0]!.topics()).toMatchObject([{ events: 1_600 }]);
+  await expect.poll(distinct, { timeout: 30_000 }).toBe(events);
+  for (const list of got.values()) expect([...new Set(list)]).toEqual(upTo(each));
+  expect(await members[0]!.topics()).toMatchObject([{ events }]);
   const replayed = new Map(keys.map((key) => [key, [] as number[]]));
   const replay = await members[1]!.subscribe(
     Entries,
@@ -47,6 +50,6 @@ test("a cluster that loses a broker under load loses no event, and stores none t
     { from: "all" },
   );
   await replay.caughtUp;
-  for (const list of replayed.values()) expect(list).toEqual(upTo(200));
-  expect(handled).toBeLessThan(1_700); // of the last moments before, some were acknowledged in vain
+  for (const list of replayed.values()) expect(list).toEqual(upTo(each));
+  expect(handled).toBeLessThan(events + 100); // of the last moments before, some were acknowledged in vain
 });

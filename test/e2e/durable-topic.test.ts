@@ -6,6 +6,7 @@ import { inTurn, upTo, useMeshes } from "../support/mesh.ts";
 import { sized } from "../support/size.ts";
 import { startAgent } from "../support/workers.ts";
 import { Entries, Recorder } from "./agents/entries.ts";
+import { readLedger } from "./agents/reading.ts";
 
 const meshes = useMeshes();
 
@@ -14,7 +15,7 @@ const accounts = upTo(12).map((n) => `account-${n}`);
 /** What was handled of each account, in the order in which it was; hosted by the test. */
 class Ledger {
   readonly of = new Map(accounts.map((account) => [account, [] as number[]]));
-  readonly pids = new Set<number>();
+  readonly readers = new Set<string>();
   handled = 0;
 
   note(account: string, n: number): void {
@@ -24,8 +25,8 @@ class Ledger {
 
   async host(mesh: Mesh): Promise<void> {
     await mesh.host(Recorder, {
-      record: ({ account, n, pid }) => {
-        this.pids.add(pid);
+      record: ({ account, n, reader }) => {
+        this.readers.add(reader);
         this.note(account, n);
         return null;
       },
@@ -53,6 +54,9 @@ async function startReaders(count: number, ms: number): Promise<NodeProcess[]> {
   await Promise.all(readers.map((reader) => reader.waitForLine("ready", 60_000)));
   return readers;
 }
+
+/** A reader that is never killed, in this process. */
+const joinReader = async (ms: number) => readLedger(await meshes.join(), ms);
 
 /** Publishes entries of all accounts until it is told to stop; resolves with how many of each. */
 function publishing(mesh: Mesh, pauseMs: number): () => Promise<number> {
@@ -88,14 +92,13 @@ test("a subscriber that is killed in the middle of its handlers has lost nothing
   await victim.kill();
   const atDeath = ledger.handled;
   expect(atDeath).toBeLessThan(100);
-  const [heir] = (await startReaders(1, 0)) as [NodeProcess];
+  await joinReader(0);
   await expect.poll(() => ledger.distinct, { timeout: 15_000 }).toBe(120);
   expect(ledger.inOrder).toEqual(complete(10));
   expect(ledger.handled).toBeLessThanOrEqual(120 + 4); // what was in hand, one entry of each partition
   await expect
     .poll(() => mesh.topics.lag(Entries))
     .toMatchObject([{ subscription: "ledger", pending: 0, ackPending: 0, givenUp: 0 }]);
-  await heir.kill("SIGTERM");
 });
 
 test("order of a key is kept while members of a subscription join, leave and are killed", async () => {
@@ -103,25 +106,21 @@ test("order of a key is kept while members of a subscription join, leave and are
   const ledger = new Ledger();
   await ledger.host(mesh);
   const stop = publishing(mesh, sized(50, 20));
-  const [first, second, third] = (await startReaders(3, 1)) as [
-    NodeProcess,
-    NodeProcess,
-    NodeProcess,
-  ];
+  const [first, second] = (await startReaders(2, 1)) as [NodeProcess, NodeProcess];
+  await joinReader(1);
   const members = (count: number) =>
-    expect.poll(() => ledger.pids.size, { timeout: 15_000 }).toBe(count);
+    expect.poll(() => ledger.readers.size, { timeout: 15_000 }).toBe(count);
   await members(3); // all of them take part
   await second.kill(); // with an entry in hand, most likely
-  const [fourth] = (await startReaders(1, 1)) as [NodeProcess];
+  await joinReader(1);
   await members(4);
   await first.kill("SIGTERM");
   await first.waitForLine("ended");
-  const [fifth] = (await startReaders(1, 1)) as [NodeProcess];
+  await joinReader(1);
   await members(5);
   const each = await stop();
   await expect.poll(() => ledger.distinct, { timeout: 30_000 }).toBe(each * accounts.length);
   expect(ledger.inOrder).toEqual(complete(each));
-  await Promise.all([third, fourth, fifth].map((reader) => reader.kill("SIGTERM")));
 });
 
 test.each(["SIGKILL", "SIGTERM"] as const)(
@@ -135,7 +134,7 @@ test.each(["SIGKILL", "SIGTERM"] as const)(
       ackWait: 1_500,
     });
     await reader.subscribe(Entries, ({ account, n }) => replayed.note(account, n), { from: "all" });
-    const stop = publishing(publisher, sized(10, 3));
+    const stop = publishing(publisher, sized(20, 3));
     await inTurn([0, 1], async () => {
       const before = ledger.handled;
       await expect

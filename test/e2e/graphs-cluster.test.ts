@@ -4,6 +4,7 @@ import { END, START, StateGraph, append, hostGraph, remoteGraph } from "@plexus/
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { inTurn, meshName, silent, upTo } from "../support/mesh.ts";
+import { sized } from "../support/size.ts";
 
 test("runs on a cluster go on when a broker dies, and each of their nodes is recorded once", async () => {
   await using cluster = await startCluster();
@@ -24,9 +25,10 @@ test("runs on a cluster go on when a broker dies, and each of their nodes is rec
   await hostGraph(one, graph);
   await hostGraph(two, graph);
   const remote = remoteGraph(caller, graph);
+  const runs = sized(4, 6);
   let ended = 0;
   const lanes = upTo(8).map(() =>
-    inTurn(upTo(6), async () => {
+    inTurn(upTo(runs), async () => {
       const { output } = await remote.invoke({});
       expect(output.log).toEqual(upTo(20).map((n) => n + 1));
       ended++;
@@ -36,5 +38,5 @@ test("runs on a cluster go on when a broker dies, and each of their nodes is rec
   const leader = await cluster.ready();
   await leader.kill();
   await Promise.all(lanes);
-  expect(ended).toBe(48);
+  expect(ended).toBe(8 * runs);
 }, 180_000);

@@ -23,6 +23,8 @@ const ask =
 interface Askers extends AsyncDisposable {
   readonly mesh: Mesh;
   readonly processes: readonly NodeProcess[];
+  /** The sum of the charges that each member in this process has told. */
+  readonly told: number[];
   /** One function for each process. */
   readonly ask: readonly ReturnType<typeof ask>[];
   add(): Promise<ReturnType<typeof ask>>;
@@ -30,33 +32,38 @@ interface Askers extends AsyncDisposable {
 
 /**
  * Starts members of a fleet that ask models.
- * @param apart each is a process; otherwise they share this one, each with its own connection and models
+ * @param apart so many of the first are processes; in the short form the others share this one, each with its own connection and models
  */
-async function startAskers(
-  count: number,
-  options: ModelsOptions,
-  apart = sized(false, true),
-): Promise<Askers> {
+async function startAskers(count: number, options: ModelsOptions, apart = 0): Promise<Askers> {
   const mesh = await meshes.join();
   const processes: NodeProcess[] = [];
   const stack = new AsyncDisposableStack();
-  let added = 0;
+  const told: number[] = [];
   const add = async () => {
-    const name = `asker-${added++}`;
-    if (apart) {
+    const index = told.push(0) - 1;
+    const name = `asker-${index}`;
+    if (index < sized(apart, Infinity)) {
       const env = { PLEXUS_TEST_MODELS: JSON.stringify(options) };
       const process = stack.use(startAgent(meshes, "asker", [name], env));
       processes.push(process);
       await process.waitForLine("ready", 60_000);
     } else {
       const fleet = await meshes.join();
-      await hostAsker(fleet, stack.use(await openModels({ ...options, fleet })), name);
+      const llm = stack.use(await openModels({ ...options, fleet }));
+      await hostAsker(fleet, llm, name, (usd) => void (told[index]! += usd));
     }
     await mesh.waitFor(name);
     return ask(mesh, name);
   };
   const all = await Promise.all(Array.from({ length: count }, add));
-  return { mesh, processes, ask: all, add, [Symbol.asyncDispose]: () => stack.disposeAsync() };
+  return {
+    mesh,
+    processes,
+    told,
+    ask: all,
+    add,
+    [Symbol.asyncDispose]: () => stack.disposeAsync(),
+  };
 }
 
 describe("what one process learns, all know:", () => {
@@ -65,7 +72,7 @@ describe("what one process learns, all know:", () => {
     server.always({ kind: "status", status: 500 });
     const spec = deployment(server, { breaker: { reset: "5m" } });
     const groups = { desk: { deployments: [spec], attempts: 1 } };
-    await using askers = await startAskers(2, { groups }, true);
+    await using askers = await startAskers(2, { groups }, 1);
     const [first, other] = askers.ask;
     expect((await first!(5)).outcomes).toEqual({ MODEL_FAILED: 5 });
     await expect.poll(() => readHealth(askers.mesh)).toMatchObject([{ breaker: "open" }]);
@@ -215,13 +222,15 @@ describe("a budget of a dollar", () => {
     const spec = deployment(server, { price: priced, timeout: "30s" }); // none is cut off and estimated
     const group = { desk: { deployments: [spec] } };
     const dying = sized(2, 3);
-    await using askers = await startAskers(2 * dying, options(group), true);
-    const told = askers.processes.map(() => 0);
+    await using askers = await startAskers(2 * dying, options(group), dying);
+    const { told } = askers;
     const hearing = askers.processes.map(async (process, i) => {
       for await (const line of process.lines()) {
         if (line.startsWith("charged ")) told[i]! += Number(line.slice("charged ".length));
       }
     });
+    // The first call of a process loads the provider's library.
+    await Promise.all(askers.ask.map((one) => one(1, { tell: true })));
     const running = askers.ask.map((one) => one(100, { lanes: 4, tell: true }));
     const settled = Promise.allSettled(running);
     await expect.poll(() => server.count, { timeout: 60_000 }).toBeGreaterThan(60);
@@ -231,7 +240,7 @@ describe("a budget of a dollar", () => {
       .slice(dying)
       .map((one) => (one as PromiseFulfilledResult<Outcome>).value);
     for (const [i, { costUsd }] of survivors.entries()) {
-      await expect.poll(() => told[dying + i]).toBeCloseTo(costUsd, 9);
+      await expect.poll(() => told[dying + i]).toBeCloseTo(cost + costUsd, 9);
     }
     const bucket = budgetBucket(askers.mesh);
     const { spent, held } = (await readBudget(bucket, "agent:desk"))!;
@@ -247,7 +256,9 @@ describe("a budget of a dollar", () => {
     expect(recorded - paid).toBeLessThanOrEqual(4 * dying * cost + 1e-9);
     // No person acts, and no further call is made.
     const report = async () => (await readBudget(bucket, "agent:desk"))!;
-    await expect.poll(report, { timeout: 60_000 }).toMatchObject({ held: { nanoUsd: 0 } });
+    await expect
+      .poll(report, { timeout: 60_000, interval: 500 })
+      .toMatchObject({ held: { nanoUsd: 0 } });
     const counted = (await report()).spent.nanoUsd / 1e9;
     expect(counted).toBeGreaterThanOrEqual(billed - 1e-9);
     expect(counted).toBeLessThanOrEqual(1 + 1e-9);

@@ -5,6 +5,7 @@ import {
   concurrent,
   contractNet,
   handoff,
+  hostGraph,
   remoteGraph,
   supervisor,
   taskAgent,
@@ -18,6 +19,7 @@ import { ask, refusal, script } from "../support/patterns.ts";
 import { startAgent } from "../support/workers.ts";
 import { haulier, talker } from "./agents/contracts.ts";
 import { desk } from "./agents/desk-graph.ts";
+import { hostHaulier } from "./agents/hauling.ts";
 
 const meshes = useMeshes();
 
@@ -58,7 +60,8 @@ test("a supervisor's agents are processes of a mesh: it calls one after the othe
 });
 
 test("an agent whose processes are killed has failed, by name, and the others' answers are used", async () => {
-  await using ada = startAgent(meshes, "talker", ["ada"]);
+  const ada = await meshes.join();
+  await ada.host(talker("ada"), { reply: ({ text }) => ({ text, pid: process.pid }) });
   await using bob = startAgent(meshes, "talker", ["bob"]);
   const mesh = await meshes.join();
   await Promise.all(["ada", "bob"].map((name) => mesh.waitFor(talker(name), { timeout: "30s" })));
@@ -80,7 +83,7 @@ test("an agent whose processes are killed has failed, by name, and the others' a
   }).compile();
   const { output } = await graph.invoke(ask("Hello"));
   expect(output.messages.at(-1)).toMatchObject({ text: "ada answered,bob failed" });
-  expect(output.answers[0]!.text).toContain(`(${ada.pid})`);
+  expect(output.answers[0]!.text).toContain(`(${process.pid})`);
 });
 
 /** A haulier on the mesh: bids are calls, performing is a durable task. */
@@ -100,9 +103,15 @@ function onMesh(
   };
 }
 
+/** A haulier that is never killed, in this process. Resolves with what it is told. */
+async function joinHaulier(name: string, cost: number): Promise<string[]> {
+  const told: string[] = [];
+  await hostHaulier(await meshes.join(), name, cost, (line) => void told.push(line));
+  return told;
+}
+
 test("a contract net over a mesh: the process that is gone is out, the cheapest one performs, and the losers are told", async () => {
-  await using cheap = startAgent(meshes, "haulier", ["cheap", "3"]);
-  await using dear = startAgent(meshes, "haulier", ["dear", "9"]);
+  const [cheap, dear] = [await joinHaulier("cheap", 3), await joinHaulier("dear", 9)];
   await using gone = startAgent(meshes, "haulier", ["gone", "1"]);
   const mesh = await meshes.join();
   const names = ["cheap", "dear", "gone"];
@@ -123,8 +132,9 @@ test("a contract net over a mesh: the process that is gone is out, the cheapest 
     ["dear", "proposed"],
     ["gone", expect.stringMatching(/^(failed|late)$/)],
   ]);
-  expect(output.outcome).toEqual({ status: "done", contractor: "cheap", result: cheap.pid });
-  await dear.waitForLine("lost p1", 20_000);
+  expect(output.outcome).toEqual({ status: "done", contractor: "cheap", result: process.pid });
+  expect(cheap).toContain("began p1");
+  await expect.poll(() => dear).toEqual(["lost p1"]);
 });
 
 test("the contractor is killed while it performs, and so is who has called for proposals: another process of each finishes", async () => {
@@ -146,14 +156,14 @@ test("the contractor is killed while it performs, and so is who has called for p
   await first.waitForLine("began p1", 20_000);
   await first.kill("SIGKILL");
   checkpointer.revoke("t");
-  await using second = startAgent(meshes, "haulier", ["only", "3"]);
+  await joinHaulier("only", 3);
   const { output } = await open().invoke(null, { thread: "t" });
-  expect(output.outcome).toEqual({ status: "done", contractor: "only", result: second.pid });
+  expect(output.outcome).toEqual({ status: "done", contractor: "only", result: process.pid });
   expect(await death).toMatchObject({ code: "FENCED" });
 });
 
 test("an agent that is a durable task is executed once, although the supervisor that waits for it dies", async () => {
-  await using worker = startAgent(meshes, "haulier", ["hauler", "1"]);
+  const worker = await joinHaulier("hauler", 1);
   const mesh = await meshes.join();
   await mesh.waitFor(haulier("hauler"), { timeout: "30s" });
   const checkpointer = new MemoryCheckpointer();
@@ -169,12 +179,12 @@ test("an agent that is a durable task is executed once, although the supervisor 
     }).compile({ checkpointer });
   const dying = open().invoke(ask("Haul p1"), { thread: "t", durability: "sync" });
   const death = dying.catch((error: unknown) => error);
-  await worker.waitForLine("began p1", 20_000);
+  await expect.poll(() => worker).toContain("began p1");
   checkpointer.revoke("t");
   const { output } = await open().invoke(null, { thread: "t" });
   expect(await death).toMatchObject({ code: "FENCED" });
   expect(script(output.messages)).toContain(
-    `hauler: hauled by ${worker.pid} transfer_back_to_supervisor({})`,
+    `hauler: hauled by ${process.pid} transfer_back_to_supervisor({})`,
   );
 });
 
@@ -200,8 +210,8 @@ test("a supervisor that processes of the mesh host: the one that executes it is 
   const graph = remoteGraph(mesh, desk(mesh));
   const run = graph.invoke(ask("Do it all"), { thread: "t", durability: "sync" });
   await reached.opened;
-  await using second = startAgent(meshes, "desk");
-  await second.waitForLine("ready", 20_000);
+  const second = await meshes.join();
+  await hostGraph(second, desk(second), { lease: "3s" });
   await first.kill("SIGKILL");
   released.open();
   const { output } = await run;

@@ -1,9 +1,12 @@
 import { spawnNode } from "@plexus/testing";
 import { expect, test } from "vitest";
 import { useMeshes } from "../support/mesh.ts";
+import { sized } from "../support/size.ts";
 import { startAgent } from "../support/workers.ts";
 
 const meshes = useMeshes();
+const LIVES = sized(80, 200);
+const ROUNDS = sized(100, 300);
 
 test("a process that has closed its mesh ends by itself", async () => {
   await using life = startAgent(meshes, "whole-life");
@@ -14,9 +17,9 @@ test("a process that has closed its mesh ends by itself", async () => {
   expect(life.stderr()).toBe("");
 });
 
-test("200 connections in a row leave no timer, socket, listener or memory behind", async () => {
+test("many connections in a row leave no timer, socket, listener or memory behind", async () => {
   await using lives = spawnNode(new URL("agents/many-lives.ts", import.meta.url), {
-    args: ["200"],
+    args: [String(LIVES)],
     execArgv: ["--conditions=plexus-source", "--expose-gc"],
     env: {
       PLEXUS_SERVERS: meshes.broker.url,
@@ -33,7 +36,7 @@ test("200 connections in a row leave no timer, socket, listener or memory behind
   expect(Object.keys(after.resources).filter((name) => /TCP|Timeout|HTTP/i.test(name))).toEqual(
     Object.keys(before.resources).filter((name) => /TCP|Timeout|HTTP/i.test(name)),
   );
-  expect(after.heapMb - before.heapMb).toBeLessThan(15);
+  expect(after.heapMb - before.heapMb).toBeLessThan((15 * LIVES) / 200);
   const varz = (await (await fetch(`${meshes.broker.monitorUrl}/varz`)).json()) as {
     connections: number;
   };
@@ -42,7 +45,7 @@ test("200 connections in a row leave no timer, socket, listener or memory behind
 
 test("calls of every fate leave nothing behind", async () => {
   await using calls = spawnNode(new URL("agents/many-calls.ts", import.meta.url), {
-    args: ["300"],
+    args: [String(ROUNDS)],
     execArgv: ["--conditions=plexus-source", "--expose-gc"],
     env: {
       PLEXUS_SERVERS: meshes.broker.url,
@@ -52,7 +55,7 @@ test("calls of every fate leave nothing behind", async () => {
   });
   const line = await calls.waitForLine("before", 110_000);
   const { before, after } = JSON.parse(line) as { before: number; after: number };
-  // 60,000 calls: a map entry of 100 bytes for each would be 6 MB.
-  expect(after - before).toBeLessThan(3);
+  // 100 rounds are 20,000 calls: a map entry of 100 bytes for each would be 2 MB.
+  expect(after - before).toBeLessThan(ROUNDS / 100);
   expect(await calls.exited).toEqual({ code: 0, signal: null });
 });

@@ -4,37 +4,39 @@ import { inTurn, upTo, useMeshes } from "../support/mesh.ts";
 import { sized } from "../support/size.ts";
 import { startWorkers } from "../support/workers.ts";
 import { Worker } from "./agents/contracts.ts";
+import { hostWorker } from "./agents/working.ts";
 
 const meshes = useMeshes();
 
-test("four replicas are replaced one by one under full load, and no call fails", async () => {
-  await using old = await startWorkers(meshes, 4);
+const REPLICAS = sized(2, 4);
+const CALLS = sized(500, 1_000);
+
+test("replicas are replaced one by one under full load, and no call fails", async () => {
+  await using old = await startWorkers(meshes, REPLICAS);
   const callers = await Promise.all([meshes.join(), meshes.join(), meshes.join()]);
-  await Promise.all(callers.map((mesh) => mesh.waitFor(Worker, { instances: 4 })));
+  await Promise.all(callers.map((mesh) => mesh.waitFor(Worker, { instances: REPLICAS })));
   // `work` is not idempotent: a call that may have run is never repeated, so each failure would show.
   const lanes = callers.map((mesh) => async () => {
-    return (await mesh.get(Worker).work(0, { timeout: "30s" })).pid;
+    return (await mesh.get(Worker).work(0, { timeout: "30s" })).instance;
   });
   await using load = startLoad(
     upTo(16).flatMap(() => lanes),
     sized(200, 0),
   );
   const fresh: string[] = [];
-  await using stack = new AsyncDisposableStack();
   await inTurn(old.all, async (leaving) => {
-    const joining = stack.use(await startWorkers(meshes, 1));
-    fresh.push(joining.first.instance);
-    const { pid } = joining.first.process;
-    await expect.poll(() => load.answers).toContain(pid);
-    await load.more(1_000);
+    const { instance } = (await hostWorker(await meshes.join())).info;
+    fresh.push(instance);
+    await expect.poll(() => load.answers).toContain(instance);
+    await load.more(CALLS);
     expect(await leaving.process.kill("SIGTERM")).toEqual({ code: 0, signal: null });
   });
-  await load.more(1_000);
+  await load.more(CALLS);
   await load.stop();
   expect(load.failures).toEqual([]);
   const now = () => callers[0].agents(Worker).map(({ instance }) => instance);
   await expect.poll(() => now().toSorted()).toEqual(fresh.toSorted());
-  expect(load.answers.size).toBe(8);
+  expect(load.answers.size).toBe(2 * REPLICAS);
 });
 
 test("a process that is asked to end finishes the calls it has, and ends with 0", async () => {

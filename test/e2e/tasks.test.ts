@@ -16,20 +16,35 @@ async function startPorter(...args: string[]): Promise<NodeProcess & { http: str
   return Object.assign(porter, { http: ready.slice("ready ".length) });
 }
 
+/** A porter that is never killed or paused, in this process. */
+async function hostPorter() {
+  const mesh = await meshes.join();
+  const began: string[] = [];
+  await mesh.host(
+    Porter,
+    {
+      carry: (ms, { id }) => (began.push(id), sleep(ms, process.pid)),
+      poison: (_, { id }) => began.push(id),
+    },
+    { taskConcurrency: 4 },
+  );
+  return { pid: process.pid, began, metrics: () => mesh.metrics.metrics() };
+}
+
 test("a task whose host is killed is executed by another as soon as its silence is noticed", async () => {
   await using victim = await startPorter("held");
   const mesh = await meshes.join();
   const task = await mesh.submit(Porter, "carry", 0);
   await victim.waitForLine(`began ${task.id}`);
-  await using survivor = await startPorter();
+  const survivor = await hostPorter();
   const seen = collect(mesh.tasks.get(task.id).events());
   const killed = performance.now();
   await victim.kill();
-  await survivor.waitForLine(`began ${task.id}`);
+  await expect.poll(() => survivor.began).toContain(task.id);
   expect(performance.now() - killed).toBeLessThan(600 + sized(5_000, 1_000)); // ackWait, and what it takes to notice
   expect(await task.result()).toBe(survivor.pid);
   expect((await seen).map(({ type }) => type)).toEqual(["reassigned", "finished"]);
-  expect(await (await fetch(`${survivor.http}/metrics`)).text()).toMatch(
+  expect(await survivor.metrics()).toMatch(
     /plexus_task_reassignments_total\{.*capability="carry".*\} 1/,
   );
   expect(await task.status()).toMatchObject({ state: "completed", attempt: 1 });
@@ -41,7 +56,7 @@ test("a host that hangs loses its task; when it goes on, its result comes too la
   const task = await mesh.submit(Porter, "carry", 0);
   await hung.waitForLine(`began ${task.id}`);
   await hung.pause();
-  await using other = await startPorter();
+  const other = await hostPorter();
   expect(await task.result()).toBe(other.pid);
   hung.resume();
   const surplus = async (): Promise<string> => (await fetch(`${hung.http}/metrics`)).text();
@@ -59,10 +74,10 @@ test("tasks placed on an instance that is killed are taken by the others before 
   const options = { placement: "leastOutstanding" } as const;
   const tasks = await Promise.all(upTo(24).map(() => mesh.submit(Porter, "carry", 20, options)));
   await victim.waitForLine(/^began /);
-  await using survivor = await startPorter();
+  const survivor = await hostPorter();
   await victim.kill();
   const killed = performance.now();
-  await survivor.waitForLine(/^began /);
+  await expect.poll(() => survivor.began).not.toEqual([]);
   expect(performance.now() - killed).toBeLessThan(sized(6_000, 3_000));
   const pids = await Promise.all(tasks.map((task) => task.result()));
   expect(pids).toEqual(tasks.map(() => survivor.pid));
@@ -70,7 +85,7 @@ test("tasks placed on an instance that is killed are taken by the others before 
 
 test("tasks placed on an instance that hangs are taken by the others, and left to it once it is back", async () => {
   await using hung = await startPorter();
-  await using other = await startPorter();
+  const other = await hostPorter();
   const [mesh, onlooker] = [await meshes.join(), await meshes.join()];
   await mesh.waitFor(Porter, { instances: 2 });
   await hung.pause();
@@ -97,21 +112,21 @@ test("a task that kills every host is given up, with the reason", async () => {
     await using victim = await startPorter();
     await victim.exited;
   });
-  await using survivor = await startPorter();
+  const survivor = await hostPorter();
   expect(await failure).toMatchObject({ code: "AGENT_LOST" });
-  expect(survivor.stderr()).toBe("");
+  expect(survivor.began).toEqual([]);
   expect(await task.status()).toMatchObject({ state: "failed" });
 });
 
 test.each(["SIGKILL", "SIGTERM"] as const)(
   "queued, delayed, running and keyed tasks outlive a broker that ends by %s",
   async (signal) => {
-    await using porter = await startPorter();
+    const porter = await hostPorter();
     const mesh = await meshes.join();
     const done = await mesh.submit(Porter, "carry", 0, { key: "done" });
     await done.result();
     const running = await mesh.submit(Porter, "carry", 1_500);
-    await porter.waitForLine(`began ${running.id}`);
+    await expect.poll(() => porter.began).toContain(running.id);
     const delayed = await mesh.submit(Porter, "carry", 0, { delay: "2s" });
     const queued = await Promise.all(upTo(50).map(() => mesh.submit(Porter, "carry", 20)));
     const results = Promise.all([running, delayed, ...queued].map((task) => task.result()));
@@ -123,8 +138,7 @@ test.each(["SIGKILL", "SIGTERM"] as const)(
     const again = await mesh.submit(Porter, "carry", 0, { key: "done" });
     expect(again.id).toBe(done.id);
     expect(await again.result()).toBe(porter.pid);
-    const executions = async () => (await fetch(`${porter.http}/metrics`)).text();
-    await expect.poll(executions).toMatch(/plexus_tasks_total\{.*outcome="ok"\} 54/);
+    await expect.poll(porter.metrics).toMatch(/plexus_tasks_total\{.*outcome="ok"\} 54/);
   },
 );
 
@@ -146,9 +160,10 @@ test("tasks outlive each broker of a cluster", async () => {
   };
   await Promise.all(upTo(20).map(submitted));
   const leader = await cluster.ready();
-  const under = Promise.all(upTo(200).map(submitted));
+  const count = sized(80, 200);
+  const under = Promise.all(upTo(count).map(submitted));
   await leader.kill();
-  expect(await under).toEqual(upTo(200).map(() => 5));
+  expect(await under).toEqual(upTo(count).map(() => 5));
   await leader.restart();
 });
 

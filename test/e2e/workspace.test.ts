@@ -17,8 +17,8 @@ function append(repo: Workspace, path: string, line: string) {
 
 test("edits outlive the death of the owner and of the broker: every accepted one is there, in its order", async () => {
   const mesh = await meshes.join();
-  const owners = upTo(2).map(() => startAgent(meshes, "librarian"));
-  await Promise.all(owners.map((owner) => owner.waitForLine("ready", 60_000)));
+  await using victim = startAgent(meshes, "librarian");
+  await victim.waitForLine("ready", 60_000);
   const repos = upTo(4).map((n) => mesh.workspace("shop", { agent: `agent-${n}` }));
   const accepted: { line: string; version: number }[] = [];
   const working = Promise.all(
@@ -31,7 +31,8 @@ test("edits outlive the death of the owner and of the broker: every accepted one
     ),
   );
   await expect.poll(() => accepted.length, { timeout: 60_000 }).toBeGreaterThan(20);
-  await owners[0]!.kill();
+  await victim.kill();
+  await (await meshes.join()).hostWorkspaces();
   await expect.poll(() => accepted.length, { timeout: 60_000 }).toBeGreaterThan(50);
   await meshes.broker.restart({ signal: "SIGKILL", downMs: 500 });
   await working;
@@ -45,7 +46,6 @@ test("edits outlive the death of the owner and of the broker: every accepted one
   );
   expect(await repos[0]!.head()).toBe(accepted.length);
   expect(faultsOf(await readJournal(await meshes.nats(), meshes.name))).toEqual([]);
-  await owners[1]!.kill();
 }, 180_000);
 
 test("a conflict that waits for a person outlives who waits for it, its owner and the broker", async () => {

@@ -7,7 +7,9 @@ const options = JSON.parse(process.env["PLEXUS_TEST_MODELS"]!) as ModelsOptions;
 
 await using mesh = await connect({ name: "asker" });
 await using llm = await openModels({ ...options, fleet: mesh });
-await using hosted = await hostAsker(mesh, llm, process.argv[2]!);
+await using hosted = await hostAsker(mesh, llm, process.argv[2]!, (usd) =>
+  console.log(`charged ${usd}`),
+);
 const signaled = shutdownSignal();
 console.log(`ready ${hosted.info.instance}`);
 await signaled;

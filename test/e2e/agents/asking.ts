@@ -4,8 +4,16 @@ import type { Models } from "@plexus/llm";
 import type { Hosted, Mesh } from "@plexus/mesh";
 import { asker } from "./contracts.ts";
 
-/** Asks these models as it is told to, as the agent of this name. */
-export function hostAsker(mesh: Mesh, llm: Models, name: string): Promise<Hosted> {
+/**
+ * Asks these models as it is told to, as the agent of this name.
+ * @param charged hears of each charge of the calls that are to tell them
+ */
+export function hostAsker(
+  mesh: Mesh,
+  llm: Models,
+  name: string,
+  charged: (usd: number) => void,
+): Promise<Hosted> {
   return mesh.host(asker(name), {
     async ask({ calls, lanes, pause, ask, tell }) {
       const outcomes: Record<string, number> = {};
@@ -20,7 +28,7 @@ export function hostAsker(mesh: Mesh, llm: Models, name: string): Promise<Hosted
           try {
             const answer = await llm.generate("desk", ask, { confirm: tell });
             costUsd += answer.costUsd;
-            if (tell) console.log(`charged ${answer.costUsd}`);
+            if (tell) charged(answer.costUsd);
           } catch (error) {
             outcome = isMeshError(error) ? error.code : String(error);
             // Calls that fail at once must not starve everything else.

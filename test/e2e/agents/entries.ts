@@ -9,6 +9,6 @@ export const Entries = topic("entries.{account}", { schema: Entry, durable: { pa
 /** Hears of each entry as it is handled, by any process: so that a test sees one order. */
 export const Recorder = agent("recorder", {
   capabilities: {
-    record: { input: Entry.extend({ pid: z.number() }), output: z.null(), idempotent: true },
+    record: { input: Entry.extend({ reader: z.string() }), output: z.null(), idempotent: true },
   },
 });
