@@ -3,7 +3,7 @@ import { beforeAll, expect, test } from "vitest";
 import { z } from "zod";
 import { useMeshes } from "../support/mesh.ts";
 import { startHost } from "./processes.ts";
-import { review } from "./programs/contracts.ts";
+import { review } from "./programs/review.ts";
 import { hasRelease, releasedBuild } from "./released-build.ts";
 
 const meshes = useMeshes();
@@ -38,13 +38,14 @@ test.skipIf(!hasRelease)(
     expect(await runs.cancel("canceled")).toBe(true);
     await rolledBack.drain();
     {
-      await using _ = await startHost(meshes, "released", "old");
+      await using old = await startHost(meshes, "released", "old");
       const yes = new Command({ resume: "yes" });
       const { output } = await runs.invoke(yes, { thread: "rolled-back" });
       expect(output).toMatchObject({ log: ["seen", "closed with yes"] });
       const again = await remoteGraph(mesh, review).invoke({}, { thread: "canceled" });
       expect(again.status).toBe("waiting");
       expect(await runs.checkRuns()).toEqual([]);
+      await old.kill("SIGTERM");
     }
     await hostGraph(mesh, later("ask"));
     const { output } = await runs.invoke({}, { thread: "rolled-back" });

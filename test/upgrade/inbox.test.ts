@@ -3,7 +3,7 @@ import { beforeAll, expect, test } from "vitest";
 import { nextQuestion, race } from "../inbox/support.ts";
 import { useMeshes } from "../support/mesh.ts";
 import { startHost } from "./processes.ts";
-import { review } from "./programs/contracts.ts";
+import { review } from "./programs/review.ts";
 import { hasRelease, releasedBuild } from "./released-build.ts";
 
 const meshes = useMeshes();

@@ -1,8 +1,9 @@
 import { agent } from "@plexus/core";
 import { beforeAll, expect, test } from "vitest";
 import { z } from "zod";
-import { gate, useMeshes } from "../support/mesh.ts";
-import { start } from "./processes.ts";
+import { gate, upTo, useMeshes } from "../support/mesh.ts";
+import { outcome, start } from "./processes.ts";
+import { Texts } from "./programs/contracts.ts";
 import { SECOND_RELEASE, hasRelease, releasedBuild } from "./released-build.ts";
 
 const meshes = useMeshes();
@@ -56,6 +57,29 @@ test.skipIf(!hasRelease)(
     expect([paid, await mesh.tasks.deadLetters.list()]).toEqual([1, []]);
     expect(await mesh.get(Ask).result(waiting.id)).toMatch(/^MESSAGE_TOO_LARGE: .* Upgrade this/);
     process.kill(old.pid, "SIGKILL");
+  },
+  120_000,
+);
+
+test.skipIf(!hasRelease)(
+  "a large call avoids hosts of the last release, whose processes still get MESSAGE_TOO_LARGE",
+  async () => {
+    await using old = start(meshes, SECOND_RELEASE, "large", "host");
+    await old.waitForLine("ready", 60_000);
+    const mesh = await meshes.join();
+    const texts = mesh.get(Texts, { placement: "roundRobin" });
+    const long = "n".repeat(2_000_000);
+    await expect(texts.measure(long)).rejects.toMatchObject({ code: "MESSAGE_TOO_LARGE" });
+    await expect(texts.make(long.length)).rejects.toMatchObject({ code: "MESSAGE_TOO_LARGE" });
+    await mesh.host(Texts, { make: () => long, measure: () => "new" });
+    await mesh.agents.waitFor(Texts, { instances: 2 });
+    expect(await Promise.all(upTo(3).map(() => texts.measure(long)))).toEqual([
+      "new",
+      "new",
+      "new",
+    ]);
+    await old[Symbol.asyncDispose]();
+    expect(await outcome(start(meshes, SECOND_RELEASE, "large"), "told")).toBe("MESSAGE_TOO_LARGE");
   },
   120_000,
 );

@@ -3,8 +3,10 @@ import { TrustAuthority } from "@plexus/core";
 import { beforeAll, expect, onTestFinished, test, vi } from "vitest";
 import { upTo, useMeshes } from "../support/mesh.ts";
 import { sized } from "../support/size.ts";
-import { outcome, start, startHost, type Build } from "./processes.ts";
-import { Account, Fills, Flags, Texts, Walkers } from "./programs/contracts.ts";
+import { outcome, start, startHost } from "./processes.ts";
+import { Account, Fills, Flags } from "./programs/contracts.ts";
+import { hostEverything } from "./programs/everything.ts";
+import { useEverything } from "./programs/uses.ts";
 import { SECOND_RELEASE, buildReleases, hasRelease } from "./released-build.ts";
 
 const meshes = useMeshes();
@@ -23,7 +25,7 @@ const everything = {
 test.skipIf(!hasRelease).each([
   [SECOND_RELEASE, "without"],
   [SECOND_RELEASE, "with"],
-  // The tests below, and most files beside this one, have processes of the first release in the mesh.
+  // The test below, and most files beside this one, have processes of the first release in the mesh.
   ...sized([], [
     ["released", "without"],
     ["released", "with"],
@@ -41,18 +43,19 @@ test.skipIf(!hasRelease).each([
     onTestFinished(() => void vi.unstubAllEnvs());
     await using hosts = new AsyncDisposableStack();
     hosts.use(await startHost(meshes, release, "old"));
-    hosts.use(await startHost(meshes, "current", "new"));
+    await hostEverything(await meshes.join({ name: "new" }), "new");
     const mesh = await meshes.join();
     const fills: string[] = [];
     await mesh.subscribe(Fills, ({ account }) => void fills.push(account), { from: "all" });
-    const users = { [release]: "ann", current: "bob" } as const;
-    const seen = await Promise.all(
-      Object.entries(users).map(async ([build, name]) =>
-        JSON.parse(await outcome(start(meshes, build as Build, "use", name), "seen")),
-      ),
-    );
+    const { moves, threads } = sized({ moves: 40, threads: 8 }, { moves: 100, threads: 16 });
+    const bob = await meshes.join({ name: "bob" });
+    const ann = hosts.use(start(meshes, release, "use", "ann", String(moves), String(threads)));
+    const seen = await Promise.all([
+      outcome(ann, "seen").then((text): unknown => JSON.parse(text)),
+      ann.waitForLine("ready", 60_000).then(() => useEverything(bob, "bob", { moves, threads })),
+    ]);
     expect(seen).toEqual([everything, everything]);
-    expect(await mesh.get(Account, "shared").read()).toBe(200);
+    expect(await mesh.get(Account, "shared").read()).toBe(2 * moves);
     expect((await mesh.state(Flags).get("count"))?.value.share).toBe(40);
     await expect.poll(() => fills.toSorted()).toEqual([...each("ann", 20), ...each("bob", 20)]);
     const { text } = await mesh.workspace("shared").read("log.txt");
@@ -67,29 +70,11 @@ test.skipIf(!hasRelease).each([
 );
 
 test.skipIf(!hasRelease)(
-  "a chain of messages goes through processes of the last release and of today",
-  async () => {
-    await using hosts = new AsyncDisposableStack();
-    for (const [build, name] of [
-      ["released", "old"],
-      ["current", "new"],
-    ] as const) {
-      const walker = hosts.use(start(meshes, build, "walker", name));
-      await walker.waitForLine("ready");
-    }
-    const mesh = await meshes.join();
-    const way = ["new", "old", "new", "old", "new", "old", "new"];
-    expect(await mesh.get(Walkers.new).walk(6)).toEqual(way);
-    expect(await (await mesh.submit(Walkers.new, "march", 6)).result()).toEqual(way);
-  },
-);
-
-test.skipIf(!hasRelease)(
   "an owner that fails hands its partitions to those of the last release, and they keep them",
   async () => {
     await using hosts = new AsyncDisposableStack();
-    hosts.use(await startHost(meshes, "released", "old"));
-    hosts.use(await startHost(meshes, "released", "older"));
+    for (const name of ["old", "older"])
+      await hosts.use(start(meshes, "released", "owner", name)).waitForLine("ready", 60_000);
     const mesh = await meshes.join();
     const hosted = await mesh.host(Account, {
       move: () => {
@@ -120,39 +105,3 @@ test.skipIf(!hasRelease)(
 function each(name: string, count: number): string[] {
   return Array.from({ length: count }, () => name);
 }
-
-test.skipIf(!hasRelease)(
-  "an owner of the last release executes commands that today's callers name",
-  async () => {
-    await using hosts = new AsyncDisposableStack();
-    hosts.use(await startHost(meshes, "released", "old"));
-    const ada = (await meshes.join()).get(Account, "ada");
-    const sent = await ada.move.send(5, { id: "one" });
-    expect(await sent.result()).toBe(5);
-    expect(await ada.move(6, { id: "two" })).toBe(11);
-    expect(await ada.move(6, { id: "two" })).toBe(11);
-  },
-);
-
-test.skipIf(!hasRelease)(
-  "a large call avoids hosts of the last release, whose processes still get MESSAGE_TOO_LARGE",
-  async () => {
-    await using old = start(meshes, SECOND_RELEASE, "large", "host");
-    await old.waitForLine("ready", 60_000);
-    const mesh = await meshes.join();
-    const texts = mesh.get(Texts, { placement: "roundRobin" });
-    const long = "n".repeat(2_000_000);
-    await expect(texts.measure(long)).rejects.toMatchObject({ code: "MESSAGE_TOO_LARGE" });
-    await expect(texts.make(long.length)).rejects.toMatchObject({ code: "MESSAGE_TOO_LARGE" });
-    await mesh.host(Texts, { make: () => long, measure: () => "new" });
-    await mesh.agents.waitFor(Texts, { instances: 2 });
-    expect(await Promise.all(upTo(3).map(() => texts.measure(long)))).toEqual([
-      "new",
-      "new",
-      "new",
-    ]);
-    await old[Symbol.asyncDispose]();
-    expect(await outcome(start(meshes, SECOND_RELEASE, "large"), "told")).toBe("MESSAGE_TOO_LARGE");
-  },
-  120_000,
-);

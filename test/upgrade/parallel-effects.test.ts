@@ -4,6 +4,7 @@ import { beforeAll, expect, test } from "vitest";
 import { z } from "zod";
 import { useMeshes } from "../support/mesh.ts";
 import { start } from "./processes.ts";
+import { hostBilling } from "./programs/billing.ts";
 import { SECOND_RELEASE, buildReleases, hasRelease } from "./released-build.ts";
 
 const meshes = useMeshes();
@@ -34,8 +35,9 @@ test.skipIf(!hasRelease).each([
       .toHaveLength(3);
     await before.kill("SIGKILL");
 
-    await using after = start(meshes, to, "midway", "two", names);
-    await after.waitForLine("ready");
+    await using after = new AsyncDisposableStack();
+    if (to === "current") await hostBilling(await meshes.join({ name: "two" }), "two", [names]);
+    else await after.use(start(meshes, to, "midway", "two", names)).waitForLine("ready");
     expect(await task.result({ timeout: "60s" })).toEqual([
       "look up by one",
       "charge ada by one",

@@ -8,6 +8,8 @@ import { FIRST_RELEASE, putInPlace, releasedBuild, type Release } from "./releas
 /** Which build a program runs on. `released` is the first release. */
 export type Build = "released" | "current" | Release;
 
+type Place = Pick<TestMeshes, "broker" | "name">;
+
 const programs = join(import.meta.dirname, "programs");
 
 /** A copy of the programs in a release's build. It appears whole and never changes, because other test files run it meanwhile. */
@@ -23,9 +25,9 @@ function programsOf(release: Release): string {
   return folder;
 }
 
-/** Starts one of the programs beside this file, in the mesh of the running test. */
+/** Starts one of the programs beside this file, in the mesh of that name. */
 export function start(
-  meshes: TestMeshes,
+  meshes: Place,
   build: Build,
   program: string,
   ...args: string[]
@@ -41,7 +43,7 @@ export function start(
 
 /** Starts a process that hosts everything, and waits until it does. */
 export async function startHost(
-  meshes: TestMeshes,
+  meshes: Place,
   build: Build,
   ...args: string[]
 ): Promise<NodeProcess> {

@@ -41,7 +41,7 @@ async function protect(): Promise<void> {
 test.skipIf(!hasRelease)("the last release does not host an entity that is isolated", async () => {
   const mesh = await meshes.join({ isolated: true });
   await (await mesh.host(Account, { move: () => 0, read: () => 0 })).drain();
-  await using old = start(meshes, "released", "host", "old");
+  await using old = start(meshes, "released", "owner", "old");
   expect((await old.exited).code).toBe(1);
   expect(old.stderr()).toMatch(/account has \d+ isolated partitions/);
 });

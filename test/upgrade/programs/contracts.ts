@@ -1,6 +1,5 @@
 // Runs on the release and on today's build: everything here was there at the release.
 import { agent, entity, journal, state, topic } from "@plexus/core";
-import { START, END, StateGraph, append, messages } from "@plexus/workflow";
 import { z } from "zod";
 
 export const Order = z.object({ id: z.string(), cents: z.number(), placed: z.date() });
@@ -49,25 +48,6 @@ export const Account = entity("account", {
 
 export const Ledger = journal("ledger", { events: { booked: z.object({ n: z.number() }) } });
 export const Flags = state("flags", { schema: z.object({ share: z.number(), since: z.date() }) });
-
-/** Asks a person in its second step. */
-export const review = new StateGraph(
-  { log: append(z.string()), talk: messages(), verdict: z.string() },
-  { name: "review" },
-)
-  .addNode("write", (_, context) => ({
-    log: [`written in ${context.thread}`],
-    talk: [{ role: "assistant", content: "A draft" }],
-  }))
-  .addNode("ask", (_, context) => ({
-    verdict: context.interrupt("Release it?", z.enum(["yes", "no"])),
-  }))
-  .addNode("close", ({ verdict }) => ({ log: [`closed with ${verdict}`] }))
-  .addEdge(START, "write")
-  .addEdge("write", "ask")
-  .addEdge("ask", "close")
-  .addEdge("close", END)
-  .compile();
 
 export const Texts = agent("texts", {
   capabilities: {

@@ -1,7 +1,8 @@
 // Finds everything that write.ts has left, and works on with it. Arguments: what write.ts printed. Prints what it has seen.
 import { connect } from "@plexus/mesh";
 import { Command, remoteGraph } from "@plexus/workflow";
-import { Account, Desk, Fills, Flags, Ledger, review } from "./contracts.ts";
+import { Account, Desk, Fills, Flags, Ledger } from "./contracts.ts";
+import { review } from "./review.ts";
 
 const left = JSON.parse(process.argv[2]!) as Record<
   "done" | "refused" | "queued" | "later",

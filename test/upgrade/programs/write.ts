@@ -1,7 +1,8 @@
 // Leaves something in everything that a broker stores. Prints what another process needs to find it.
 import { connect } from "@plexus/mesh";
 import { Command, remoteGraph } from "@plexus/workflow";
-import { Account, Archive, Desk, Fills, Flags, Ledger, review } from "./contracts.ts";
+import { Account, Archive, Desk, Fills, Flags, Ledger } from "./contracts.ts";
+import { review } from "./review.ts";
 
 const placed = new Date("2026-12-19T12:00:00Z");
 await using mesh = await connect({ name: "writer" });
