@@ -1,17 +1,23 @@
-import { readFileSync } from "node:fs";
+import { mkdtempSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Report } from "@plexus/crew";
 import type { StubBehaviour } from "@plexus/testing";
-import { describe, expect, test } from "vitest";
+import { afterAll, describe, expect, test } from "vitest";
 import { plexus, startPlexus } from "../support/cli.ts";
+import { inSharedProcess } from "../support/crew.ts";
 import { crewProject, fingerprint } from "../support/own-crew.ts";
-import { FRUIT, adding, says, scriptOf, stepOf } from "./fixtures.ts";
+import { FRUIT, adding, planning, saying, says, scriptOf, stepOf } from "./fixtures.ts";
 
 type Project = Awaited<ReturnType<typeof crewProject>>;
 
-function envOf({ home, server }: Project, provider: string, model: string): Record<string, string> {
+/** Where runs are kept, each by its repository. Only commands that agree on it share a process. */
+const state = mkdtempSync(join(tmpdir(), "plexus-crew-state-"));
+afterAll(() => rmSync(state, { recursive: true, force: true }));
+
+function envOf({ server }: Project, provider: string, model: string): Record<string, string> {
   return {
-    XDG_STATE_HOME: home,
+    XDG_STATE_HOME: state,
     PLEXUS_LLM_PROVIDER: provider,
     PLEXUS_LLM_MODEL: model,
     PLEXUS_LLM_BASE_URL: server.url,
@@ -32,13 +38,13 @@ function withFaults({ server, answer }: Project): StubBehaviour[] {
   return faults;
 }
 
-describe.concurrent("plexus crew", () => {
+describe("plexus crew", () => {
   test("states plan and price, waits for a yes, and ends in a branch, through faults in OpenAI's shape", async () => {
     await using project = await crewProject(FRUIT, scriptOf(adding("kiwi"), adding("lime")));
     const faults = withFaults(project);
     const options = { env: envOf(project, "openai", "gpt-4o"), cwd: project.root };
     const before = fingerprint(project.root);
-    const planned = await plexus(
+    const planned = await inSharedProcess(
       ["crew", ".", "More fruit", "--test", 'test -z "$PLEXUS_LLM_API_KEY"', "--usd", "2"],
       options,
     );
@@ -52,7 +58,7 @@ describe.concurrent("plexus crew", () => {
     expect(planned.stderr).toMatch(/provider +fails .*429/);
     expect(project.git("branch")).toBe("* main\n");
 
-    const done = await plexus(["crew", ".", "--resume", "--yes", "--json"], options);
+    const done = await inSharedProcess(["crew", ".", "--resume", "--yes", "--json"], options);
     const report = JSON.parse(done.stdout) as Report & { file: string };
     expect(report).toMatchObject({
       outcome: "ready",
@@ -88,7 +94,7 @@ describe.concurrent("plexus crew", () => {
     expect(await first.exited).toMatchObject({ code: 130 });
 
     const faults = withFaults(project);
-    expect(await plexus(args, { env })).toMatchObject({
+    expect(await inSharedProcess(args, { env })).toMatchObject({
       code: 0,
       stdout: expect.stringContaining("3 on crew/more-fruit"),
     });
@@ -104,10 +110,45 @@ describe.concurrent("plexus crew", () => {
     expect(faults).toEqual([]);
   });
 
+  test("continues a run that needs work on its branch, also after HEAD has moved", async () => {
+    await using project = await crewProject(
+      FRUIT,
+      scriptOf(adding("kiwi"), { ...adding("lime"), after: [1] }, adding("plum")),
+    );
+    project.server.always((request) => {
+      if (says(request, "You are the planner"))
+        return says(request, "Half a kiwi") && says(request, "Plum will do")
+          ? planning("Add plum")
+          : planning("Add kiwi", "Add lime");
+      const givesUp = says(request, "Your task: Add kiwi") && stepOf(request) === 3;
+      return givesUp ? saying("Unfinished: Half a kiwi.") : project.answer(request);
+    });
+    const model = ["--provider", "openai", "--model", "gpt-4o", "--base-url", project.server.url];
+    const env = { XDG_STATE_HOME: state, PLEXUS_LLM_API_KEY: "synthetic-key" };
+    const crew = (...args: string[]) =>
+      inSharedProcess(["crew", project.root, ...args, ...model], { env });
+
+    expect(await crew("More fruit", "--yes")).toMatchObject({
+      code: 1,
+      stdout: expect.stringMatching(/Not done +implementer-2.*did not run.*--follow-up/s),
+    });
+    project.git("commit", "--allow-empty", "-m", "Meanwhile");
+    const planned = await crew("--follow-up", "Plum will do");
+    expect(planned.code).toBe(6);
+    expect(planned.stderr).toMatch(/Follow-up +Plum will do.*implementer-2 +Add plum/s);
+    const done = await crew("--resume", "--yes", "--json");
+    expect(JSON.parse(done.stdout) as Report).toMatchObject({
+      outcome: "ready",
+      branch: "crew/more-fruit",
+      tasks: [{ title: "Add plum", state: "done" }],
+    });
+    expect(project.git("show", "crew/more-fruit:list.txt")).toBe("fruit: plum kiwi fig\n");
+  });
+
   test("says where the key belongs when the provider refuses it", async () => {
     await using project = await crewProject(FRUIT, scriptOf(), { keys: ["another"] });
     const env = envOf(project, "openai", "gpt-4o");
-    expect(await plexus(["crew", project.root, "More fruit"], { env })).toMatchObject({
+    expect(await inSharedProcess(["crew", project.root, "More fruit"], { env })).toMatchObject({
       code: 1,
       stdout: expect.stringMatching(/Stopped: .*401.*PLEXUS_LLM_API_KEY/),
     });

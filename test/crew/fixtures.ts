@@ -23,3 +23,15 @@ export function stepOf({ messages }: StubRequest): number {
 export function calling(name: string, ...inputs: unknown[]): StubBehaviour {
   return { kind: "reply", toolCalls: inputs.map((input) => ({ name, input })) };
 }
+
+export function saying(text: string): StubBehaviour {
+  return { kind: "reply", text };
+}
+
+/** Submits a plan in which each task comes after the one before it. */
+export function planning(...titles: string[]): StubBehaviour {
+  return calling("submit", {
+    summary: titles.join(", "),
+    tasks: titles.map((title, n) => ({ title, details: "", files: [], after: [n] })),
+  });
+}

@@ -4,6 +4,7 @@ import { openRepository } from "@plexus/crew";
 import { startBroker, type StubBehaviour } from "@plexus/testing";
 import { afterAll, afterEach, beforeEach, expect, test, vi } from "vitest";
 import { crewProject, fingerprint, gitIn } from "../support/own-crew.ts";
+import { sized } from "../support/size.ts";
 import { FRUIT, adding, says, scriptOf, stepOf } from "./fixtures.ts";
 
 const broker = await startBroker();
@@ -57,7 +58,7 @@ function put(root: string, files: Record<string, string>): void {
   }
 }
 
-test.each([{}, { sandbox: "copy" as const }])(
+test.each([{}, ...sized([], [{ sandbox: "copy" as const }])])(
   "a moved file keeps its mode, in the tests and on the branch, with %j",
   async (settings) => {
     const check =

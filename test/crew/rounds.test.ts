@@ -1,32 +1,24 @@
 import { symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { openRepository, type Proposal, type Report } from "@plexus/crew";
+import { openRepository, type Proposal } from "@plexus/crew";
 import { startBroker, type StubBehaviour, type StubRequest } from "@plexus/testing";
 import { afterAll, describe, expect, test } from "vitest";
 import { refusalOf } from "../../packages/crew/src/sandbox/bubblewrap.ts";
-import { plexus } from "../support/cli.ts";
 import { crewProject } from "../support/own-crew.ts";
-import { FRUIT, adding, calling, says, scriptOf, stepOf } from "./fixtures.ts";
+import { sized } from "../support/size.ts";
+import { FRUIT, adding, calling, planning, saying, says, scriptOf, stepOf } from "./fixtures.ts";
 
 const broker = await startBroker();
 afterAll(() => broker[Symbol.asyncDispose]());
 const refusal = await refusalOf("bwrap --unshare-all --ro-bind / / --proc /proc".split(" "));
 // In CI the tests insist on bubblewrap.
-const SANDBOXES =
-  refusal !== undefined && process.env["CI"] !== "true"
-    ? (["copy"] as const)
-    : (["copy", "bubblewrap"] as const);
+const SANDBOXES: readonly ("copy" | "bubblewrap")[] =
+  refusal !== undefined && process.env["CI"] !== "true" ? ["copy"] : ["copy", "bubblewrap"];
 
 type Project = Awaited<ReturnType<typeof crewProject>>;
 
-const saying = (text: string): StubBehaviour => ({ kind: "reply", text });
 const writing = (path: string, content: string) => calling("write_file", { path, content });
 const long = (name: string): string => `${name} begins\n${"Be kind.\n".repeat(3_000)}${name} ends`;
-const planning = (...titles: string[]) =>
-  calling("submit", {
-    summary: titles.join(", "),
-    tasks: titles.map((title, n) => ({ title, details: "", files: [], after: [n] })),
-  });
 
 /** The implementer of a task takes these steps, and then says that it is done. */
 function stepping({ server, answer }: Project, title: string, steps: StubBehaviour[]): void {
@@ -148,43 +140,9 @@ describe("no work is lost:", () => {
       commits: [{ agent: "implementer-1" }, { agent: "repairer-2" }],
     });
   });
-
-  test("the command continues a run that needs work on its branch, also after HEAD has moved", async () => {
-    await using project = await crewProject(
-      FRUIT,
-      scriptOf(adding("kiwi"), { ...adding("lime"), after: [1] }, adding("plum")),
-    );
-    project.server.always((request) => {
-      if (says(request, "You are the planner"))
-        return says(request, "Half a kiwi") && says(request, "Plum will do")
-          ? planning("Add plum")
-          : planning("Add kiwi", "Add lime");
-      const givesUp = says(request, "Your task: Add kiwi") && stepOf(request) === 3;
-      return givesUp ? saying("Unfinished: Half a kiwi.") : project.answer(request);
-    });
-    const model = ["--provider", "openai", "--model", "gpt-4o", "--base-url", project.server.url];
-    const env = { XDG_STATE_HOME: project.home, PLEXUS_LLM_API_KEY: "synthetic-key" };
-    const crew = (...args: string[]) => plexus(["crew", project.root, ...args, ...model], { env });
-
-    expect(await crew("More fruit", "--yes")).toMatchObject({
-      code: 1,
-      stdout: expect.stringMatching(/Not done +implementer-2.*did not run.*--follow-up/s),
-    });
-    project.git("commit", "--allow-empty", "-m", "Meanwhile");
-    const planned = await crew("--follow-up", "Plum will do");
-    expect(planned.code).toBe(6);
-    expect(planned.stderr).toMatch(/Follow-up +Plum will do.*implementer-2 +Add plum/s);
-    const done = await crew("--resume", "--yes", "--json");
-    expect(JSON.parse(done.stdout) as Report).toMatchObject({
-      outcome: "ready",
-      branch: "crew/more-fruit",
-      tasks: [{ title: "Add plum", state: "done" }],
-    });
-    expect(project.git("show", "crew/more-fruit:list.txt")).toBe("fruit: plum kiwi fig\n");
-  });
 });
 
-describe.each(SANDBOXES)("in the sandbox %s,", (sandbox) => {
+describe.each(sized(SANDBOXES.slice(0, 1), SANDBOXES))("in the sandbox %s,", (sandbox) => {
   test("a command that failed before gets repair rounds until it passes", async () => {
     await using project = await crewProject(FRUIT, {
       ...scriptOf(adding("kiwi")),
@@ -198,7 +156,9 @@ describe.each(SANDBOXES)("in the sandbox %s,", (sandbox) => {
       commits: [{ message: "Add kiwi" }, { agent: "repairer-1" }, { agent: "repairer-2" }],
     });
   });
+});
 
+describe.each(SANDBOXES)("in the sandbox %s,", (sandbox) => {
   test("an implementer runs a command on its edits, and keeps what a formatter makes of them", async () => {
     const files = {
       ...FRUIT,

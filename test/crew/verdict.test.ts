@@ -4,6 +4,7 @@ import { startBroker, type StubRequest } from "@plexus/testing";
 import { afterAll, describe, expect, test } from "vitest";
 import { reportLines } from "../../packages/cli/src/crew/report.ts";
 import { crewProject } from "../support/own-crew.ts";
+import { sized } from "../support/size.ts";
 import { FRUIT, adding, calling, says, scriptOf, stepOf } from "./fixtures.ts";
 import { LAYOUTS, type Layout } from "./layouts.ts";
 
@@ -33,27 +34,46 @@ async function judged(layout: Layout, rule: typeof RIGHT, settings: Partial<Sett
   return { report, review: project.server.calls.find(isReviewer)! };
 }
 
-describe.each(Object.entries(LAYOUTS))("for %s", (_, layout) => {
+const SANDBOXES = ["copy", "bubblewrap"] as const;
+
+// In the short form a layout has its sound tests in one sandbox, and its stale ones in the other.
+describe.each([
+  ["TypeScript in a pnpm workspace", "copy", "bubblewrap"],
+  ["Python with an editable install", "copy", "bubblewrap"],
+  ["C with old build outputs", "bubblewrap", "copy"],
+] as const)("for %s", (name, soundIn, staleIn) => {
+  const layout = LAYOUTS[name];
   const lacksTools = layout.needs.some((tool) => lacks(`command -v ${tool}`));
-  describe.each(["copy", "bubblewrap"] as const)("in the sandbox %s", (sandbox) => {
-    const skips = lacksTools || (sandbox === "bubblewrap" && lacksBubblewrap);
+  const skips = (sandbox: string) => lacksTools || (sandbox === "bubblewrap" && lacksBubblewrap);
 
-    test.skipIf(skips)("a right change is ready, and a wrong one fails the tests", async () => {
-      const right = await judged(layout, RIGHT, { ...layout.sound, sandbox });
-      expect(right.report).toMatchObject({ outcome: "ready", notRun: [] });
-      const wrong = await judged(layout, WRONG, { ...layout.sound, sandbox });
-      expect(wrong.report).toMatchObject({ outcome: "needs-work", tests: [{ status: "failed" }] });
-    });
+  describe.each(sized([soundIn], [...SANDBOXES]))("in the sandbox %s", (sandbox) => {
+    test.skipIf(skips(sandbox))(
+      "a right change is ready, and a wrong one fails the tests",
+      async () => {
+        const right = await judged(layout, RIGHT, { ...layout.sound, sandbox });
+        expect(right.report).toMatchObject({ outcome: "ready", notRun: [] });
+        const wrong = await judged(layout, WRONG, { ...layout.sound, sandbox });
+        expect(wrong.report).toMatchObject({
+          outcome: "needs-work",
+          tests: [{ status: "failed" }],
+        });
+      },
+    );
+  });
 
-    test.skipIf(skips)("tests that pass on a copy of the old code make nothing ready", async () => {
-      const { report, review } = await judged(layout, WRONG, { ...layout.stale, sandbox });
-      expect(report).toMatchObject({ outcome: "needs-work", notRun: [layout.source] });
-      expect(report.tests.filter(({ status }) => status !== "passed")).toEqual([]);
-      expect(says(review, `proves nothing about ${layout.source}`)).toBe(true);
-      expect(reportLines(report, "", true).join("\n")).toMatch(
-        new RegExp(`Not run.* ${layout.source}`),
-      );
-    });
+  describe.each(sized([staleIn], [...SANDBOXES]))("in the sandbox %s", (sandbox) => {
+    test.skipIf(skips(sandbox))(
+      "tests that pass on a copy of the old code make nothing ready",
+      async () => {
+        const { report, review } = await judged(layout, WRONG, { ...layout.stale, sandbox });
+        expect(report).toMatchObject({ outcome: "needs-work", notRun: [layout.source] });
+        expect(report.tests.filter(({ status }) => status !== "passed")).toEqual([]);
+        expect(says(review, `proves nothing about ${layout.source}`)).toBe(true);
+        expect(reportLines(report, "", true).join("\n")).toMatch(
+          new RegExp(`Not run.* ${layout.source}`),
+        );
+      },
+    );
   });
 });
 

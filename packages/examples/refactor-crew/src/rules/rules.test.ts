@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { sized } from "../../../../../test/support/size.ts";
 import { inFolder } from "../code/folder.ts";
 import { sampleProject } from "../sample-project/sample-project.ts";
 import { runTests } from "../code/run-tests.ts";
@@ -24,7 +25,7 @@ async function done(tree: Tree, job: Job): Promise<Tree> {
   return changed(tree, await ruleOf(job).fix(tree, job, never));
 }
 
-test.each([1, 2, 3])(
+test.each(sized([1], [1, 2, 3]))(
   "the sample project of seed %i has tests that pass, and work for every rule",
   async (seed) => {
     const tree = sampleProject(seed);
