@@ -1,8 +1,9 @@
 import { describe, expect, test } from "vitest";
+import { sized } from "../support/size.ts";
 import { runSchedule } from "./shard-schedule.ts";
 
 // A quick part; PLEXUS_SIM_SCHEDULES=10000 is the full count, and PLEXUS_SIM_SEED repeats one and tells what happens.
-const COUNT = Number(process.env["PLEXUS_SIM_SCHEDULES"] ?? 300);
+const COUNT = Number(process.env["PLEXUS_SIM_SCHEDULES"] ?? sized(70, 300));
 const SEED = process.env["PLEXUS_SIM_SEED"];
 const BATCHES = 10;
 

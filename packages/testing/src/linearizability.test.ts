@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { sized } from "../../../test/support/size.ts";
 import { checkLinearizability, type Model, type Operation } from "./linearizability.ts";
 import { seededRandom } from "./seeded-random.ts";
 
@@ -128,8 +129,9 @@ function simulate(seed: number, clients: number, count: number): Op[] {
 }
 
 test("histories of a real register pass, whatever order and losses, and those with one wrong answer do not all", () => {
+  const seeds = sized(20, 100);
   let found = 0;
-  for (let seed = 1; seed <= 100; seed++) {
+  for (let seed = 1; seed <= seeds; seed++) {
     const history = simulate(seed, 5, 120);
     expect(verdict(history), `seed ${seed}`).toBe("linearizable");
     const reads = history.flatMap((one, n) =>
@@ -144,5 +146,5 @@ test("histories of a real register pass, whatever order and losses, and those wi
     });
     if (verdict(stale) === "violated") found++;
   }
-  expect(found).toBeGreaterThan(10); // a value that a process was writing at the same time is no violation
+  expect(found).toBeGreaterThan(seeds / 10); // a value that a process was writing at the same time is no violation
 });

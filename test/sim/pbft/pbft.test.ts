@@ -1,10 +1,11 @@
 import { quorum, type Group } from "@plexus/core/pbft";
 import { expect, test } from "vitest";
+import { sized } from "../../support/size.ts";
 import { Schedule } from "./schedule.ts";
 import { SABOTAGES, explore, untilDivergence } from "./search.ts";
 
 // A quick part; `npm run chaos -- replicate-sim` runs 100,000.
-const COUNT = Number(process.env["PLEXUS_SIM_SCHEDULES"] ?? 600);
+const COUNT = Number(process.env["PLEXUS_SIM_SCHEDULES"] ?? sized(200, 600));
 const SEED = process.env["PLEXUS_SIM_SEED"];
 
 test.runIf(SEED)("replicas survive the schedule of PLEXUS_SIM_SEED", () => {

@@ -1,6 +1,7 @@
 import { readFileSync } from "node:fs";
 import * as fc from "fast-check";
 import { describe, expect, expectTypeOf, test } from "vitest";
+import { sized } from "../../../../test/support/size.ts";
 import { decodePayload, encodePayload } from "../wire/codec.ts";
 import {
   ERROR_CODES,
@@ -195,7 +196,7 @@ describe("fromWireError", () => {
           expect(error.retryable).toBeTypeOf("boolean");
         },
       ),
-      { numRuns: 2_000 },
+      { numRuns: sized(300, 2_000) },
     );
     const huge = fromWireError({ code: "X".repeat(1e6), message: "y".repeat(1e6) });
     expect(huge.message.length).toBeLessThan(9_000);

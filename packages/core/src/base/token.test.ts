@@ -1,5 +1,6 @@
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
+import { sized } from "../../../../test/support/size.ts";
 import { MeshError } from "./errors.ts";
 import { escapeKey, token, unescapeKey } from "./token.ts";
 
@@ -44,7 +45,7 @@ describe("escapeKey", () => {
         expect(escaped).toMatch(/^[A-Za-z0-9_=-]+$/);
         expect(escaped.length).toBeLessThanOrEqual(128);
       }),
-      { numRuns: 5_000 },
+      { numRuns: sized(1_000, 5_000) },
     );
   });
 
@@ -53,7 +54,7 @@ describe("escapeKey", () => {
       fc.property(anyKey, anyKey, (a, b) => {
         expect(escapeKey(a) === escapeKey(b)).toBe(a === b);
       }),
-      { numRuns: 20_000 },
+      { numRuns: sized(2_000, 20_000) },
     );
   });
 
@@ -63,7 +64,7 @@ describe("escapeKey", () => {
         const once = escapeKey(key);
         expect(escapeKey(once) === once).toBe(once === key);
       }),
-      { numRuns: 5_000 },
+      { numRuns: sized(1_000, 5_000) },
     );
   });
 
@@ -75,7 +76,7 @@ describe("escapeKey", () => {
         const fits = key.isWellFormed() && key.length <= 14; // a character takes at most nine
         expect(fits && escaped.startsWith("=h")).toBe(false);
       }),
-      { numRuns: 5_000 },
+      { numRuns: sized(1_000, 5_000) },
     );
   });
 
@@ -139,7 +140,7 @@ describe("unescapeKey", () => {
           expect(key === undefined ? text : escapeKey(key)).toBe(text);
         },
       ),
-      { numRuns: 5_000 },
+      { numRuns: sized(1_000, 5_000) },
     );
   });
 });

@@ -1,5 +1,6 @@
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
+import { sized } from "../../../../test/support/size.ts";
 import {
   TIE_RULES,
   VOTING_RULES,
@@ -85,7 +86,7 @@ test.each(VOTING_RULES)(
         }
         return futures.every((all) => countVotes({ rule, ...terms }, all).value === value);
       }),
-      { numRuns: 600 },
+      { numRuns: sized(200, 600) },
     );
     expect(early).toBeGreaterThan(20);
   },

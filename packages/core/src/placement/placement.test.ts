@@ -1,5 +1,6 @@
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
+import { sized } from "../../../../test/support/size.ts";
 import type { Random } from "../base/clock.ts";
 import {
   PLACEMENTS,
@@ -98,7 +99,7 @@ describe("every placement", () => {
             }
           },
         ),
-        { numRuns: 100 },
+        { numRuns: sized(30, 100) },
       );
     },
   );
@@ -291,7 +292,7 @@ describe("consistentHash", () => {
           }
         },
       ),
-      { numRuns: 100 },
+      { numRuns: sized(30, 100) },
     );
   });
 

@@ -1,5 +1,6 @@
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
+import { sized } from "../../../../test/support/size.ts";
 import { buildRing, type Ring, type RingMember } from "./ring.ts";
 
 const member = (id: string, weight = 1): RingMember => ({ id, weight });
@@ -45,7 +46,7 @@ describe("a ring", () => {
     "that one joins moves at most 1.5/N of the keys, all of them to it (N = %i)",
     (count) => {
       const all = team(count);
-      for (const joining of all) {
+      for (const joining of sized(all.slice(-4), all)) {
         const before = buildRing(all.filter((one) => one !== joining));
         const after = buildRing(all);
         const keys = moved(before, after);
@@ -98,7 +99,7 @@ describe("a ring", () => {
   test("hands a key whose owner leaves to its first successor", () => {
     const all = team(8);
     const ring = buildRing(all);
-    for (const key of KEYS.slice(0, 500)) {
+    for (const key of KEYS.slice(0, sized(100, 500))) {
       const [owner, next] = [...ring.successors(key)];
       expect(buildRing(all.filter((one) => one !== owner)).owner(key)).toBe(next);
     }

@@ -1,10 +1,14 @@
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
+import { sized } from "../../../../test/support/size.ts";
 import { assignPartitions, type Assignment } from "./assignment.ts";
 import type { RingMember } from "../placement/ring.ts";
 
 const COUNTS = [64, 1_024];
-const SIZES = Array.from({ length: 31 }, (_, i) => i + 2); // 2 to 32
+const SIZES = sized(
+  [2, 3, 5, 8, 13, 32],
+  Array.from({ length: 31 }, (_, i) => i + 2),
+);
 
 const team = (count: number, weights: readonly number[] = [1]): RingMember[] =>
   Array.from({ length: count }, (_, i) => ({
@@ -102,6 +106,7 @@ describe("an assignment", () => {
           }
         },
       ),
+      { numRuns: sized(40, 100) },
     );
   });
 

@@ -2,6 +2,7 @@ import { runInNewContext } from "node:vm";
 import { decode as plainDecode, encode as plainEncode } from "@msgpack/msgpack";
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
+import { sized } from "../../../../test/support/size.ts";
 import { decodePayload, encodePayload } from "./codec.ts";
 import { MeshError } from "../base/errors.ts";
 import { asRecorded } from "./recorded.ts";
@@ -80,7 +81,7 @@ describe("what arrives", () => {
       fc.property(anyValue, (value) => {
         expect(sent(value)).toStrictEqual(value);
       }),
-      { numRuns: 2_000 },
+      { numRuns: sized(400, 2_000) },
     );
   });
 
@@ -213,7 +214,7 @@ describe("what an execution goes by is what a later one will read", () => {
         expect(asRecorded(first, asSent)).toStrictEqual(first);
         expect(sent(first)).toStrictEqual(sent(value));
       }),
-      { numRuns: 500, seed: 14 },
+      { numRuns: sized(150, 500), seed: 14 },
     );
   });
 

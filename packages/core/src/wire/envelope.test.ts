@@ -1,6 +1,7 @@
 import { decode as plainDecode, decodeMulti, encode as plainEncode } from "@msgpack/msgpack";
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
+import { sized } from "../../../../test/support/size.ts";
 import {
   Envelope,
   KINDS,
@@ -122,7 +123,7 @@ describe("a frame", () => {
       fc.property(fc.array(anyFields, { minLength: 1, maxLength: 8 }), (envelopes) => {
         expect(read(write(...envelopes)).map(fieldsOf)).toStrictEqual(envelopes);
       }),
-      { numRuns: 500 },
+      { numRuns: sized(60, 500) },
     );
   });
 
@@ -446,7 +447,7 @@ describe("bytes that are no envelope", () => {
           for (const envelope of visited) expect(() => fieldsOf(envelope)).not.toThrow();
         },
       ),
-      { numRuns: 3_000 },
+      { numRuns: sized(600, 3_000) },
     );
   });
 

@@ -2,6 +2,7 @@ import { Decoder, encode } from "@msgpack/msgpack";
 import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
+import { sized } from "../../../../test/support/size.ts";
 import { NOT_PLAIN, decodePlain } from "./plain-decoder.ts";
 
 const plainValue = fc.letrec((tie) => ({
@@ -40,7 +41,7 @@ describe("decodePlain", () => {
         const { plain, reference } = both(encode(value));
         expect(plain).toStrictEqual(reference);
       }),
-      { numRuns: 1_000 },
+      { numRuns: sized(300, 1_000) },
     );
   });
 
@@ -69,7 +70,7 @@ describe("decodePlain", () => {
         fc.pre(!(JSON.stringify(plain) ?? "").includes("\ufffd"));
         expect(plain).toStrictEqual(reference);
       }),
-      { numRuns: 5_000 },
+      { numRuns: sized(1_500, 5_000) },
     );
   });
 

@@ -4,6 +4,7 @@ import { inspect } from "node:util";
 import { decode, encode } from "@msgpack/msgpack";
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
+import { sized } from "../../../../test/support/size.ts";
 import { decodePayload, encodePayload } from "./codec.ts";
 import { ROOT, learn } from "./known-keys.ts";
 import { NOT_PLAIN, decodePlain } from "./plain-decoder.ts";
@@ -54,6 +55,8 @@ function compileNext(value: object): void {
   learn(Object.keys(value)[0] ?? "", ROOT, true).unshaped = Infinity;
 }
 
+const numRuns = sized(90, 300);
+
 test("each message of a series is written and read as @msgpack/msgpack does it", () => {
   let plain = 0;
   fc.assert(
@@ -68,9 +71,9 @@ test("each message of a series is written and read as @msgpack/msgpack does it",
         if (decodePlain(bytes) !== NOT_PLAIN) plain++;
       }
     }),
-    { numRuns: 300 },
+    { numRuns },
   );
-  expect(plain).toBeGreaterThan(500);
+  expect(plain).toBeGreaterThan((numRuns * 5) / 3);
 });
 
 test("a damaged message of a series is read as @msgpack/msgpack reads it, or left to it", () => {
@@ -88,7 +91,7 @@ test("a damaged message of a series is read as @msgpack/msgpack reads it, or lef
         compared++;
       }
     }),
-    { numRuns: 300 },
+    { numRuns },
   );
-  expect(compared).toBeGreaterThan(100);
+  expect(compared).toBeGreaterThan(numRuns / 3);
 });

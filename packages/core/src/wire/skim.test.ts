@@ -1,6 +1,7 @@
 import { decode as plainDecode, encode as plainEncode } from "@msgpack/msgpack";
 import * as fc from "fast-check";
 import { describe, expect, test } from "vitest";
+import { sized } from "../../../../test/support/size.ts";
 import { decodePayload, encodePayload } from "./codec.ts";
 import { KINDS, readFrame, type Envelope } from "./envelope.ts";
 import { MeshError } from "../base/errors.ts";
@@ -82,7 +83,7 @@ describe("skim and the decoder", () => {
           );
         },
       ),
-      { numRuns: 1_000 },
+      { numRuns: sized(200, 1_000) },
     );
   });
 
@@ -97,7 +98,7 @@ describe("skim and the decoder", () => {
         }
         expect(readable ? skimAll(bytes) : bytes.length).toBe(bytes.length);
       }),
-      { numRuns: 10_000 },
+      { numRuns: sized(1_000, 10_000) },
     );
   });
 
@@ -113,13 +114,13 @@ describe("skim and the decoder", () => {
 
 describe("hostile bytes", () => {
   test.each(Object.entries(READERS))(
-    "%s throws nothing but BAD_MESSAGE on 20,000 random messages",
+    "%s throws nothing but BAD_MESSAGE on random messages",
     (_, read) => {
       fc.assert(
         fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
           expect(outcome(read, bytes)).toMatch(READ_OR_REFUSED);
         }),
-        { numRuns: 20_000 },
+        { numRuns: sized(1_000, 20_000) },
       );
     },
   );
@@ -155,27 +156,24 @@ describe("hostile bytes", () => {
     }
   });
 
-  test.each(Object.entries(READERS))(
-    "%s survives 10,000 spliced and overwritten messages",
-    (_, read) => {
-      fc.assert(
-        fc.property(
-          fc.constantFrom(...samples),
-          fc.array(fc.tuple(fc.nat(2_000), fc.nat(255)), { minLength: 1, maxLength: 20 }),
-          fc.uint8Array({ maxLength: 20 }),
-          fc.nat(2_000),
-          (sample, overwrites, splice, at) => {
-            const bytes = Uint8Array.from(sample);
-            for (const [where, byte] of overwrites) bytes[where % bytes.length] = byte;
-            const cut = at % bytes.length;
-            const spliced = Buffer.concat([bytes.subarray(0, cut), splice, bytes.subarray(cut)]);
-            expect(outcome(read, spliced)).toMatch(READ_OR_REFUSED);
-          },
-        ),
-        { numRuns: 10_000 },
-      );
-    },
-  );
+  test.each(Object.entries(READERS))("%s survives spliced and overwritten messages", (_, read) => {
+    fc.assert(
+      fc.property(
+        fc.constantFrom(...samples),
+        fc.array(fc.tuple(fc.nat(2_000), fc.nat(255)), { minLength: 1, maxLength: 20 }),
+        fc.uint8Array({ maxLength: 20 }),
+        fc.nat(2_000),
+        (sample, overwrites, splice, at) => {
+          const bytes = Uint8Array.from(sample);
+          for (const [where, byte] of overwrites) bytes[where % bytes.length] = byte;
+          const cut = at % bytes.length;
+          const spliced = Buffer.concat([bytes.subarray(0, cut), splice, bytes.subarray(cut)]);
+          expect(outcome(read, spliced)).toMatch(READ_OR_REFUSED);
+        },
+      ),
+      { numRuns: sized(1_000, 10_000) },
+    );
+  });
 
   const array32 = [0xdd, 0xff, 0xff, 0xff, 0xff];
   const map32 = [0xdf, 0xff, 0xff, 0xff, 0xff];

@@ -8,6 +8,7 @@ import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { deployment, useModels } from "../../../../test/support/models.ts";
 import { DEMANDS, refusalOf, type Demand } from "../../../../test/support/provider-demands.ts";
+import { sized } from "../../../../test/support/size.ts";
 import type { Message } from "../base/model.ts";
 import type { GroupSpec } from "../routing/group.ts";
 import { tool } from "../tools/tool.ts";
@@ -161,8 +162,11 @@ test("a loop that one provider has begun is finished by any other", async () => 
     return refuse("Thought signature is not valid.");
   });
   const groups: Record<string, GroupSpec> = {};
-  const pairs = SEATS.flatMap((from) =>
-    SEATS.filter((to) => to !== from).map((to) => [from, to] as const),
+  // In the short form, each hands over to every fourth of the others.
+  const pairs = SEATS.flatMap((from, at) =>
+    [...SEATS.slice(at + 1), ...SEATS.slice(0, at)]
+      .filter((_, distance) => distance % sized(4, 1) === 0)
+      .map((to) => [from, to] as const),
   );
   for (const [seat, { spec }] of seats) groups[nameOf(seat)] = { deployments: [spec] };
   for (const [from, to] of pairs) {

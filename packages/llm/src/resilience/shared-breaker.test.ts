@@ -153,7 +153,7 @@ function simulate(seed: number): { trials: number[]; closedAt: number | undefine
   return { trials, closedAt };
 }
 
-const SCHEDULES = sized(500, 2_000);
+const SCHEDULES = sized(150, 2_000);
 
 test("a fleet makes at most one trial per reset time, whatever messages are lost and processes die, and recovers", () => {
   let made = 0;

@@ -22,10 +22,12 @@ test("no minute has more than 102 % of the rate, however greedy its takers", () 
           bucket = { level, atMs: now };
         }
         let first = 0;
+        let most = 0;
         for (const [last, at] of taken.entries()) {
           while (taken[first]! <= at - 60_000) first++;
-          expect(last - first + 1).toBeLessThanOrEqual(Math.ceil(count * 1.02) + 1);
+          most = Math.max(most, last - first + 1);
         }
+        expect(most).toBeLessThanOrEqual(Math.ceil(count * 1.02) + 1);
       },
     ),
     { numRuns: 50 },
