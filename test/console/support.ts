@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { startGateway, type GatewayOptions } from "@plexus/gateway";
 import { connect, type ConnectOptions } from "@plexus/mesh";
 import { startBroker } from "@plexus/testing";
-import { chromium, type Page } from "playwright-core";
+import type { Browser, Page } from "playwright-core";
 import { expect } from "vitest";
 import { silent } from "../support/mesh.ts";
 
@@ -21,9 +21,25 @@ if (noBrowser)
     `SKIPPED: the console's tests need ${CHROMIUM}. Install Chromium, or set PLEXUS_CHROMIUM.\n`,
   );
 
-/** A tab in Chromium. */
-export async function openBrowser() {
-  const browser = await chromium.launch({ executablePath: CHROMIUM, args: ["--disable-gpu"] });
+/** Chromium heeds only the last list, so this one repeats Playwright's. */
+const DISABLED_FEATURES = [
+  "AimEnabled,AvoidCorsURLLoaderRestartOnRedirect,AvoidUnnecessaryBeforeUnloadCheckSync",
+  "DestroyProfileOnBrowserClose,HttpsFirstBalancedModeAutoEnable,HttpsUpgrades,LensOverlay",
+  "MediaRouter,NetworkTimeServiceQuerying,OptimizationHints,PaintHolding,PreconnectToSearch",
+  "SuppressFullscreenFromUnfocusedView,ThirdPartyStoragePartitioning",
+  // Pages of the address bar, which each window loads for a second or two.
+  "WebUIOmniboxAimPopup,WebUIOmniboxPopup",
+].join();
+
+export async function launchChromium(): Promise<Browser> {
+  const { chromium } = await import("playwright-core");
+  const args = ["--disable-gpu", `--disable-features=${DISABLED_FEATURES}`];
+  return chromium.launch({ executablePath: CHROMIUM, args });
+}
+
+/** A tab that shares no cookies or storage, in this Chromium or in one of its own. */
+export async function openBrowser(shared?: Browser) {
+  const browser = shared ?? (await launchChromium());
   const page = await browser.newPage({ viewport: { width: 1440, height: 900 } });
   page.setDefaultTimeout(90_000); // it only ends what hangs
   const errors: string[] = [];
@@ -49,7 +65,7 @@ export async function openBrowser() {
         errors: [],
       });
     },
-    [Symbol.asyncDispose]: () => browser.close(),
+    [Symbol.asyncDispose]: () => (shared ? page : browser).close(),
   };
 }
 
@@ -81,9 +97,11 @@ export function askConsole(
 }
 
 export type TestConsole = Awaited<ReturnType<typeof openConsole>>;
+export type OpenConsole = (options?: Parameters<typeof openConsole>[1]) => Promise<TestConsole>;
 
 /** A broker, a mesh for the test's agents, a gateway on a connection of its own, and a tab that may write. */
 export async function openConsole(
+  browser: Browser,
   options: { mesh?: ConnectOptions; gateway?: GatewayOptions } = {},
 ) {
   await using stack = new AsyncDisposableStack();
@@ -100,7 +118,7 @@ export async function openConsole(
       ...options.gateway,
     }),
   );
-  const { page, check } = stack.use(await openBrowser());
+  const { page, check } = stack.use(await openBrowser(browser));
   const url = `${gateway.url}/console/`;
   const opened = stack.move();
   return {

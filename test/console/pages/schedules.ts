@@ -1,7 +1,7 @@
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { noBrowser, openConsole, type TestConsole } from "./support.ts";
+import { afterAll, beforeAll, expect, it } from "vitest";
+import type { OpenConsole, TestConsole } from "../support.ts";
 
-describe.skipIf(noBrowser)("the page Schedules", () => {
+export function schedulesPage(openConsole: OpenConsole): void {
   let t: TestConsole;
   beforeAll(async () => void (t = await openConsole()));
   afterAll(() => t.close());
@@ -45,4 +45,4 @@ describe.skipIf(noBrowser)("the page Schedules", () => {
     await t.confirm("Resume");
     await expect.poll(() => queues.pauses()).toEqual([]);
   });
-});
+}

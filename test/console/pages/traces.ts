@@ -1,10 +1,9 @@
 import { expect, onTestFinished, test } from "vitest";
-import { Shop, openShop } from "../traces/shop.ts";
-import { noBrowser, openConsole } from "./support.ts";
+import { Shop, openShop } from "../../traces/shop.ts";
+import type { OpenConsole } from "../support.ts";
 
-test.skipIf(noBrowser)(
-  "a person goes from the traces to a span, and on to why it happened",
-  async () => {
+export function tracesPage(openConsole: OpenConsole): void {
+  test("a person goes from the traces to a span, and on to why it happened", async () => {
     const t = await openConsole({
       mesh: { traces: { content: true } },
       gateway: { console: { server: "nats://ada:synthetic@127.0.0.1:1" } },
@@ -44,5 +43,5 @@ test.skipIf(noBrowser)(
     await page.getByRole("textbox").fill("coffee");
     await page.keyboard.press("Enter");
     expect(await page.getByRole("alert").textContent()).toContain("keeps no task or run");
-  },
-);
+  });
+}

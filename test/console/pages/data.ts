@@ -1,12 +1,12 @@
 import { journal, state, topic } from "@plexus/core";
 import type { WorkspaceConflict } from "@plexus/mesh";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, expect, it } from "vitest";
 import { z } from "zod";
-import { plexus } from "../support/cli.ts";
-import { jsonOf } from "../support/http.ts";
-import { askConsole, noBrowser, openConsole, type TestConsole } from "./support.ts";
+import { plexus } from "../../support/cli.ts";
+import { jsonOf } from "../../support/http.ts";
+import { askConsole, type OpenConsole, type TestConsole } from "../support.ts";
 
-describe.skipIf(noBrowser)("the page Data", () => {
+export function dataPage(openConsole: OpenConsole): void {
   let t: TestConsole;
   beforeAll(async () => void (t = await openConsole()));
   afterAll(() => t.close());
@@ -105,4 +105,4 @@ describe.skipIf(noBrowser)("the page Data", () => {
     await waiting;
     expect((await bob.diff(2, 3))[0]!.diff).toContain("+2, zwei");
   });
-});
+}

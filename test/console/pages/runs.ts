@@ -13,8 +13,8 @@ import {
 } from "@plexus/workflow";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { z } from "zod";
-import { plexus } from "../support/cli.ts";
-import { askConsole, noBrowser, openConsole, type TestConsole } from "./support.ts";
+import { plexus } from "../../support/cli.ts";
+import { askConsole, type OpenConsole, type TestConsole } from "../support.ts";
 
 const ODD = "case 7/ä?#%";
 
@@ -84,7 +84,7 @@ const show = async (...words: string[]): Promise<unknown> =>
     ).stdout,
   );
 
-describe.skipIf(noBrowser)("the console", () => {
+export function runsPages(openConsole: OpenConsole): void {
   beforeAll(async () => void (t = await openConsole({ mesh: { traces: { store: true } } })));
   afterAll(() => t.close());
 
@@ -279,4 +279,4 @@ describe.skipIf(noBrowser)("the console", () => {
       await expect(task.result()).rejects.toMatchObject({ code: "CANCELED" });
     });
   });
-});
+}

@@ -1,9 +1,9 @@
 import { MeshError, agent, entity, topic } from "@plexus/core";
 import { END, START, StateGraph, hostGraph, remoteGraph, type NodeContext } from "@plexus/workflow";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, expect, it } from "vitest";
 import { z } from "zod";
-import { fired, gate } from "../support/mesh.ts";
-import { noBrowser, openConsole, type TestConsole } from "./support.ts";
+import { fired, gate } from "../../support/mesh.ts";
+import type { OpenConsole, TestConsole } from "../support.ts";
 
 const text = { input: z.string(), output: z.string() };
 const Order = z.object({
@@ -54,7 +54,7 @@ const follow = (name: string) => main().getByRole("link", { name, exact: true })
 const field = (name: string) => main().getByLabel(name, { exact: true });
 const result = (hasText: string) => field("Result").filter({ hasText }).waitFor();
 
-describe.skipIf(noBrowser)("the page Agents", () => {
+export function agentsPage(openConsole: OpenConsole): void {
   afterAll(() => t.close());
   beforeAll(async () => {
     t = await openConsole({ mesh: { name: "shop", traces: { sample: 0.000001, logs: true } } });
@@ -239,4 +239,4 @@ describe.skipIf(noBrowser)("the page Agents", () => {
     await see(/^Errors: [1-9]/);
     expect(await main().getByText("Spent on models").textContent()).toContain(": $0.00");
   });
-});
+}

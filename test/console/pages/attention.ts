@@ -1,11 +1,11 @@
 import { MeshError, agent, topic } from "@plexus/core";
 import { budgetBucket, openModels, readHealth, setBudget } from "@plexus/llm";
 import { END, START, StateGraph, hostGraph, remoteGraph } from "@plexus/workflow";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, expect, it } from "vitest";
 import { z } from "zod";
-import { serve } from "../support/http.ts";
-import { upTo } from "../support/mesh.ts";
-import { noBrowser, openConsole, type TestConsole } from "./support.ts";
+import { serve } from "../../support/http.ts";
+import { upTo } from "../../support/mesh.ts";
+import type { OpenConsole, TestConsole } from "../support.ts";
 
 const down = () =>
   Promise.reject(new MeshError("AGENT_FAILED", "The bank does not answer.", { retryable: true }));
@@ -21,7 +21,7 @@ const refund = new StateGraph({ cents: z.number() }, { name: "refund" })
   .addEdge("pay", END)
   .compile();
 
-describe.skipIf(noBrowser)("the page Needs attention", () => {
+export function attentionPage(openConsole: OpenConsole): void {
   let t: TestConsole;
   beforeAll(async () => void (t = await openConsole()));
   afterAll(() => t.close());
@@ -93,4 +93,4 @@ describe.skipIf(noBrowser)("the page Needs attention", () => {
     expect(await t.page.getByText("Nothing needs you now").count()).toBe(0);
     await t.broker.restart();
   });
-});
+}

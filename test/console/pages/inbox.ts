@@ -2,13 +2,13 @@ import { assistant, conversation, serve } from "@plexus/assistant";
 import { agent } from "@plexus/core";
 import { tool } from "@plexus/llm";
 import { hostGraph } from "@plexus/workflow";
-import { afterAll, beforeAll, describe, expect, test } from "vitest";
+import { afterAll, beforeAll, expect, test } from "vitest";
 import { z } from "zod";
-import { askRefund, refund } from "../inbox/support.ts";
-import { deployment, useModels } from "../support/models.ts";
-import { noBrowser, openConsole, type TestConsole } from "./support.ts";
+import { askRefund, refund } from "../../inbox/support.ts";
+import { deployment, useModels } from "../../support/models.ts";
+import type { OpenConsole, TestConsole } from "../support.ts";
 
-describe.skipIf(noBrowser)("Inbox, Assistants and Models", { timeout: 180_000 }, () => {
+export function inboxPages(openConsole: OpenConsole): void {
   let t: TestConsole;
   const stubs = useModels();
   beforeAll(async () => void (t = await openConsole()), 120_000);
@@ -203,4 +203,4 @@ describe.skipIf(noBrowser)("Inbox, Assistants and Models", { timeout: 180_000 },
     await log.getByText("approved", { exact: true }).waitFor();
     await log.getByText(/^Tool repay/).waitFor();
   });
-});
+}

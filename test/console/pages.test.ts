@@ -1,0 +1,40 @@
+import type { Browser } from "playwright-core";
+import { afterAll, beforeAll, describe } from "vitest";
+import { agentsPage } from "./pages/agents.ts";
+import { attentionPage } from "./pages/attention.ts";
+import { dataPage } from "./pages/data.ts";
+import { inboxPages } from "./pages/inbox.ts";
+import { runsPages } from "./pages/runs.ts";
+import { schedulesPage } from "./pages/schedules.ts";
+import { tracesPage } from "./pages/traces.ts";
+import { launchChromium, noBrowser, openConsole, type OpenConsole } from "./support.ts";
+
+// The pages share a Chromium. Each has a broker, a gateway and a tab of its own.
+describe.skipIf(noBrowser)("the console", () => {
+  let browser: Browser;
+  beforeAll(async () => void (browser = await launchChromium()));
+  afterAll(() => browser.close());
+  const open: OpenConsole = (options) => openConsole(browser, options);
+
+  describe("the page Agents", () => {
+    agentsPage(open);
+  });
+  describe("the page Needs attention", () => {
+    attentionPage(open);
+  });
+  describe("the page Data", () => {
+    dataPage(open);
+  });
+  describe("Inbox, Assistants and Models", { timeout: 180_000 }, () => {
+    inboxPages(open);
+  });
+  describe("Runs and Tasks", () => {
+    runsPages(open);
+  });
+  describe("the page Schedules", () => {
+    schedulesPage(open);
+  });
+  describe("the page Traces", () => {
+    tracesPage(open);
+  });
+});
