@@ -16,7 +16,7 @@ import { reportJson } from "../../packages/examples/trading/src/demo/report.ts";
 import { plexus } from "../support/cli.ts";
 import { useMeshes } from "../support/mesh.ts";
 import { sized } from "../support/size.ts";
-import { ALL_BARS, expected, SOME_BARS } from "../support/trading.ts";
+import { ALL_BARS, expected, naming, SOME_BARS, startCalmModel } from "../support/trading.ts";
 
 // The roles share this process. trading.test.ts has the demo ask a model that works, and one that fails.
 
@@ -50,6 +50,18 @@ async function trade(
 function reasonsOf(outcome: Outcome): Record<string, number> {
   return reportJson(outcome, "", {})["degraded"] as Record<string, number>;
 }
+
+test("a model that works is asked once for each month and quarter", async () => {
+  const { bars, months, quarters } = sized(SOME_BARS, ALL_BARS);
+  await using model = await startCalmModel();
+  const plan = planRun({ symbols: 0, seed: 1, rate: 3_000, bars, modelWithinMs: 30_000 });
+  expect(await trade(plan, naming(model))).toMatchObject({
+    read: { model: months, lexicon: 0 },
+    written: { model: quarters, template: 0 },
+    closing: expected(plan).closing,
+  });
+  expect(model.count).toBe(months + quarters);
+});
 
 test("with a model that fails and is out for a while decisions keep flowing, degraded and counted, and it is used again by itself", async () => {
   // Bars for nearly two minutes; the run is stopped when all has happened.
@@ -87,6 +99,7 @@ test("with a model that fails and is out for a while decisions keep flowing, deg
   });
   const reasons = Object.values(reasonsOf(outcome)).reduce((sum, times) => sum + times, 0);
   expect([reasons, degraded]).toEqual([read.lexicon + written.template, reasons]);
+  expect(reportJson(outcome, "", {})).toMatchObject({ stopped: true });
   expect(faults.trial(outcome).recoveredMs).not.toBeNull();
 }, 240_000);
 
