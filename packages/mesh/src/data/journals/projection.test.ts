@@ -3,6 +3,7 @@ import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { Account, hostAccounts } from "../../../../../test/support/account.ts";
 import { inTurn, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
+import { sized } from "../../../../../test/support/size.ts";
 import type { Mesh } from "../../mesh.ts";
 import type { ProjectionProgress, ProjectionSpec } from "./projection.ts";
 
@@ -157,12 +158,13 @@ describe("a projection that the broker keeps", () => {
     const mesh = await meshes.join();
     let folded = 0;
     const counting = { ...sum("bucket"), on: { moved: (state: Sum) => (folded++, state) } };
-    await inTurn(upTo(60), async () => {
+    const rounds = sized(20, 60);
+    await inTurn(upTo(rounds), async () => {
       await fill(mesh, 20);
       await using projection = await mesh.project(Moves, counting);
       await projection.caughtUp;
     });
-    expect(folded).toBe(60 * 20);
+    expect(folded).toBe(rounds * 20);
   });
 
   test("is folded by one process at a time; the others see it, and one of them goes on", async () => {

@@ -9,6 +9,7 @@ import {
   hostAccounts,
 } from "../../../../../test/support/account.ts";
 import { gate, metric, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
+import { sized } from "../../../../../test/support/size.ts";
 import { commandFields } from "../../data/partitions/record.ts";
 import { envelopeBytes } from "../../runtime/stored-envelope.ts";
 
@@ -318,10 +319,11 @@ describe("the state of a key", () => {
     const caller = await meshes.join();
     const ada = caller.get(Account, "ada");
     const first = await hostAccounts(await meshes.join());
-    const notes = upTo(600).map(String);
+    const notes = upTo(sized(300, 600)).map(String);
     await Promise.all(notes.map((note) => ada.deposit.send(deposit(note), { id: note })));
     const { cents } = await ada.read();
-    expect(cents).toBe(600);
+    expect(cents).toBe(notes.length);
+    const last = notes.at(-1)!;
     await first.drain();
     const fold = vi.spyOn(Account.fold, "deposited");
     let owner = await hostAccounts(await meshes.join());
@@ -338,13 +340,13 @@ describe("the state of a key", () => {
     expect(await foldsAfter(["a", "b", "c"])).toBe(0);
     expect(await foldsAfter(["d", "e"])).toBe(2); // too few for a snapshot
     fold.mockRestore();
-    expect(await ada.deposit(deposit("599"), { id: "599" })).toBe(600);
+    expect(await ada.deposit(deposit(last), { id: last })).toBe(cents);
   });
 
   test("is read without passing over the many records of other keys between its own", async () => {
     const [caller, nats] = [await meshes.join(), await meshes.nats()];
     const first = await hostAccounts(await meshes.join());
-    const notes = upTo(5).map(String);
+    const notes = upTo(sized(4, 5)).map(String);
     for (const note of notes) {
       await caller.get(Account, "ada").deposit(deposit(note));
       const others = upTo(520).map((n) => caller.get(Account, `other ${n % 20}`));

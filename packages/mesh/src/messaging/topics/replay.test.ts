@@ -2,6 +2,7 @@ import { topic } from "@plexus/core";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { gate, inTurn, metric, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
+import { sized } from "../../../../../test/support/size.ts";
 import type { From } from "../../transport/stores/cursor-store.ts";
 
 const meshes = useMeshes();
@@ -14,15 +15,16 @@ const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 
 test("a replay reads all that is stored, in order, then what is published", async () => {
   const [mesh, reader] = [await meshes.join(), await meshes.join()];
-  await Promise.all(upTo(3_000).map((n) => mesh.publish(Numbers, n)));
+  const stored = sized(1_200, 3_000); // more than two windows
+  await Promise.all(upTo(stored).map((n) => mesh.publish(Numbers, n)));
   const got: number[] = [];
   const replay = await reader.subscribe(Numbers, (n) => void got.push(n), { from: "all" });
   await replay.caughtUp;
-  expect(got).toEqual(upTo(3_000));
-  await Promise.all(upTo(100).map((n) => mesh.publish(Numbers, 3_000 + n)));
-  await expect.poll(() => got.length).toBe(3_100);
-  expect(got).toEqual(upTo(3_100));
-  expect(replay.received).toBe(3_100);
+  expect(got).toEqual(upTo(stored));
+  await Promise.all(upTo(100).map((n) => mesh.publish(Numbers, stored + n)));
+  await expect.poll(() => got.length).toBe(stored + 100);
+  expect(got).toEqual(upTo(stored + 100));
+  expect(replay.received).toBe(stored + 100);
 });
 
 test("a replay begins at a sequence, at a time, or with what is new", async () => {

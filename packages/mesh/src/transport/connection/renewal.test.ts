@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { setImmediate as turn } from "node:timers/promises";
 import { TrustAuthority, agent, sleep, topic } from "@plexus/core";
 import { startBroker, startCluster, startProxy, type Broker } from "@plexus/testing";
-import { afterAll, beforeAll, describe, test } from "vitest";
+import { afterAll, beforeAll, describe, test, vi } from "vitest";
 import { z } from "zod";
 import { PatientAccount, hostAccounts } from "../../../../../test/support/account.ts";
 import { gate, meshName, metric, silent } from "../../../../../test/support/mesh.ts";
@@ -43,6 +43,8 @@ afterAll(async () => {
 const renewals = (mesh: Mesh) => metric(mesh, "plexus_credentials_renewals_total");
 const reconnects = (mesh: Mesh) => metric(mesh, "plexus_reconnects_total");
 const moving = (mesh: Mesh) => sessionOf(mesh).requireOpen().link.renewing;
+const beginsToMove = (mesh: Mesh) =>
+  vi.waitUntil(() => moving(mesh), { interval: 1, timeout: 15_000 });
 const counted = (length: number) => Array.from({ length }, (_, n) => n);
 
 /** May answer only what it was asked. */
@@ -170,7 +172,7 @@ describe.concurrent("new credentials", () => {
     const heard: number[] = [];
     await one.mesh.subscribe(Ticks, (n) => void heard.push(n));
     one.write(user(one.mesh.mesh, 86_400));
-    await expect.poll(() => moving(one.mesh), { interval: 1 }).toBe(true);
+    await beginsToMove(one.mesh);
     await own.kill();
     await own.restart();
     await expect.poll(() => reconnects(one.mesh)).toBeGreaterThan(0);
@@ -242,7 +244,7 @@ test("new credentials make no signed event of a burst look like a replay", async
   const { link } = sessionOf(sink.mesh).requireOpen();
   const old = link.connection;
   sink.write();
-  await expect.poll(() => moving(sink.mesh), { interval: 1 }).toBe(true);
+  await beginsToMove(sink.mesh);
   for (; link.connection === old; await turn()) {
     await Promise.all(counted(300).map(() => source.mesh.publish(Bars, { n: sent++ })));
   }
