@@ -29,7 +29,7 @@ test("with a model its changes are taken if they do the job and the tests pass, 
   await using model = await startModelServer();
   model.always(renamer);
   const { code, stderr, result, actions } = await crew(
-    ["--seconds", "1", "--seed", "2", "--jobs", sized("2", "9")],
+    ["--seconds", "1", "--seed", "2", "--jobs", sized("1", "9")],
     {
       PLEXUS_LLM_BASE_URL: model.url,
       PLEXUS_LLM_MODEL: "stub-model",

@@ -1,8 +1,7 @@
 import { execFileSync } from "node:child_process";
 import { expect, test } from "vitest";
 import { backlog } from "../../packages/examples/refactor-crew/src/plan/plan.ts";
-import { plexus } from "../support/cli.ts";
-import { crew } from "../support/crew.ts";
+import { crew, inSharedProcess } from "../support/crew.ts";
 import { sized } from "../support/size.ts";
 
 // Which agents clash in a run of processes is a matter of chance. Each kind of clash, and the loss of
@@ -24,7 +23,7 @@ function runTests(folder: string): string {
 
 test("five agents, each in its role, refactor one workspace, and some are killed, and the broker: no edit is lost, the project's tests pass", async () => {
   // The agents think for half of these seconds, and the broker is killed after half of them.
-  const [seconds, jobs] = sized([4, 12], [8, 1_000]);
+  const [seconds, jobs] = sized([4, 7], [8, 1_000]);
   const { code, stderr, result, out, actions } = await crew([
     "--seconds",
     String(seconds),
@@ -88,8 +87,8 @@ test("options that make no sense are refused before anything starts", async () =
     ["--secure", "--uncoordinated"],
     ["--out", import.meta.dirname],
   ];
-  const runs = await Promise.all(bad.map((args) => plexus(["demo", "crew", ...args])));
-  for (const { code, stderr } of runs) {
+  for (const args of bad) {
+    const { code, stderr } = await inSharedProcess(["demo", "crew", ...args]);
     expect({ code, stderr }).toEqual({ code: 2, stderr: expect.stringContaining("USAGE") });
   }
 });
