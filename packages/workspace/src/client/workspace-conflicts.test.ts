@@ -1,9 +1,10 @@
 import { expect, test } from "vitest";
 import { gate, useMeshes } from "../../../../test/support/mesh.ts";
-import { openWorkspace, refused } from "../../../../test/support/workspace.ts";
+import { openWorkspace, refused, useWorkspaces } from "../../../../test/support/workspace.ts";
 import type { Workspace, WorkspaceConflict } from "../index.ts";
 
 const meshes = useMeshes();
+const newWorkspace = useWorkspaces(meshes);
 
 /** Two versions of `plan.md` that know nothing of each other: what ada has committed, and what bob is about to. */
 async function disagree(ada: Workspace, bob: Workspace): Promise<void> {
@@ -24,7 +25,7 @@ async function waiting(
 }
 
 test("a person decides, and the commit that waited is made", async () => {
-  const [ada, bob] = await openWorkspace(meshes, "ada", "bob");
+  const [ada, bob] = newWorkspace("ada", "bob");
   await disagree(ada, bob);
   const { conflict, result } = await waiting(bob, { resolve: "escalate", message: "bob's plan" });
   expect(await ada.conflicts()).toMatchObject([
@@ -38,7 +39,7 @@ test("a person decides, and the commit that waited is made", async () => {
 });
 
 test("a person decides for the other side, and the commit that waited is told so", async () => {
-  const [ada, bob] = await openWorkspace(meshes, "ada", "bob");
+  const [ada, bob] = newWorkspace("ada", "bob");
   await disagree(ada, bob);
   const { conflict, result } = await waiting(bob, { resolve: "escalate" });
   expect(await ada.resolve(conflict, "theirs")).toBe("rejected");
@@ -48,7 +49,7 @@ test("a person decides for the other side, and the commit that waited is told so
 });
 
 test("a decision about what has changed since stays open, with what has come", async () => {
-  const [ada, bob] = await openWorkspace(meshes, "ada", "bob");
+  const [ada, bob] = newWorkspace("ada", "bob");
   await disagree(ada, bob);
   const { conflict, result } = await waiting(bob, { resolve: "escalate" });
   await ada.write("plan.md", "newer\n");
@@ -78,7 +79,7 @@ test("who gives up waiting leaves the conflict open, and the process that knows 
 });
 
 test("a function merges by meaning, and what its check refuses is not committed", async () => {
-  const [ada, bob] = await openWorkspace(meshes, "ada", "bob");
+  const [ada, bob] = newWorkspace("ada", "bob");
   await disagree(ada, bob);
   const merged = await bob.write("plan.md", "bob's\n", {
     resolve: {
@@ -101,7 +102,7 @@ test("a function merges by meaning, and what its check refuses is not committed"
 });
 
 test("a merge by meaning is made anew when a process commits meanwhile", async () => {
-  const [ada, bob] = await openWorkspace(meshes, "ada", "bob");
+  const [ada, bob] = newWorkspace("ada", "bob");
   await disagree(ada, bob);
   let merges = 0;
   const { version } = await bob.write("plan.md", "bob's\n", {
@@ -118,7 +119,7 @@ test("a merge by meaning is made anew when a process commits meanwhile", async (
 });
 
 test("a merge by meaning that fails goes by what is said for that", async () => {
-  const [ada, bob] = await openWorkspace(meshes, "ada", "bob");
+  const [ada, bob] = newWorkspace("ada", "bob");
   await ada.write("list", "1\n2\n3\n4\n5\n");
   await bob.read("list");
   await ada.write("list", "one\n2\n3\n4\n5\n");
@@ -161,7 +162,7 @@ test("agents vote, and the first among their candidates is committed", async () 
 });
 
 test("a ballot, and a merge, about what has changed since do not count", async () => {
-  const [ada, bob, cleo] = await openWorkspace(meshes, "ada", "bob", "cleo");
+  const [ada, bob, cleo] = newWorkspace("ada", "bob", "cleo");
   await disagree(ada, bob);
   const { conflict, result } = await waiting(bob, { resolve: { strategy: "vote", voters: 2 } });
   expect(await cleo.vote(conflict, ["ours"])).toBe("open");
@@ -178,7 +179,7 @@ test("a ballot, and a merge, about what has changed since do not count", async (
 });
 
 test("a vote that too few take part in is decided by those who do, and without any by what is said for it", async () => {
-  const [ada, bob, cleo] = await openWorkspace(meshes, "ada", "bob", "cleo");
+  const [ada, bob, cleo] = newWorkspace("ada", "bob", "cleo");
   await disagree(ada, bob);
   await refused(
     bob.write("plan.md", "bob's\n", { resolve: { strategy: "vote", voters: 2, timeout: 100 } }),
@@ -193,7 +194,7 @@ test("a vote that too few take part in is decided by those who do, and without a
 });
 
 test("a decision about several files needs all of them, and commits the rest with them", async () => {
-  const [ada, bob] = await openWorkspace(meshes, "ada", "bob");
+  const [ada, bob] = newWorkspace("ada", "bob");
   await ada.transact({}, (context) => {
     context.write("a", "1");
     context.write("b", "1");

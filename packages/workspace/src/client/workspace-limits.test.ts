@@ -3,13 +3,14 @@ import { Workspaces } from "@plexus/core";
 import { startProxy } from "@plexus/testing";
 import { expect, test } from "vitest";
 import { inTurn, upTo, useMeshes } from "../../../../test/support/mesh.ts";
-import { openWorkspace, refused } from "../../../../test/support/workspace.ts";
+import { openWorkspace, refused, useWorkspaces } from "../../../../test/support/workspace.ts";
 
 const meshes = useMeshes();
+const newWorkspace = useWorkspaces(meshes);
 const HASH = "x".repeat(43);
 
 test("a large binary file comes back as it was written, and one that is too large is refused before it is sent", async () => {
-  const [ada, bob] = await openWorkspace(meshes, "ada", "bob");
+  const [ada, bob] = newWorkspace("ada", "bob");
   const bytes = randomBytes(3_000_000);
   await ada.write("big.bin", bytes);
   expect(Buffer.compare((await bob.read("big.bin")).bytes, bytes)).toBe(0);
@@ -31,7 +32,7 @@ test("the same content is stored once, whichever process writes it wherever", as
 });
 
 test("a transaction of a thousand files is one commit, and of ten thousand is refused whole", async () => {
-  const [ada] = await openWorkspace(meshes, "ada");
+  const [ada] = newWorkspace("ada");
   const write = (count: number) =>
     ada.transact({}, (context) => {
       for (const n of upTo(count)) context.write(`dir ${n % 10}/file ${n}`, String(n));
@@ -43,7 +44,7 @@ test("a transaction of a thousand files is one commit, and of ten thousand is re
 });
 
 test("a commit whose record is larger than a message may be is refused whole", async () => {
-  const [ada] = await openWorkspace(meshes, "ada");
+  const [ada] = newWorkspace("ada");
   const name = "n".repeat(250);
   const work = ada.transact({}, (context) => {
     for (const n of upTo(3_000)) context.write(`${name}/${n}`, "");
@@ -69,7 +70,7 @@ test("paths that would leave the tree are refused, whichever process sends them"
 });
 
 test("letters are one whichever way they are written, and a name in another case is not another file", async () => {
-  const [ada, bob] = await openWorkspace(meshes, "ada", "bob");
+  const [ada, bob] = newWorkspace("ada", "bob");
   await ada.write("u\u0308.md", "1");
   expect(await bob.read("\u00FC.md")).toMatchObject({ text: "1", path: "\u00FC.md" });
   await expect(ada.write("\u00DC.md", "2")).rejects.toMatchObject({ code: "INVALID_INPUT" });
@@ -102,7 +103,7 @@ test("a commit that names what does not exist is refused: bases, hashes, ids tha
 });
 
 test("a commit that is sent twice is made once, and both are told of the same version", async () => {
-  const [ada, bob] = await openWorkspace(meshes, "ada", "bob");
+  const [ada, bob] = newWorkspace("ada", "bob");
   const write = () => ada.write("a", "1", { id: "once", base: 0 });
   const both = await Promise.all([write(), write()]);
   expect(both.map(({ version }) => version)).toEqual([1, 1]);

@@ -13,10 +13,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { upTo, useMeshes } from "../../../../test/support/mesh.ts";
-import { openWorkspace, refused } from "../../../../test/support/workspace.ts";
+import { openWorkspace, refused, useWorkspaces } from "../../../../test/support/workspace.ts";
 import { checkoutTree, exportToGit, importTree, type Workspace } from "../index.ts";
 
 const meshes = useMeshes();
+const newWorkspace = useWorkspaces(meshes);
 let folder = "";
 
 beforeEach(async () => {
@@ -31,7 +32,7 @@ const git = (...args: string[]): string =>
 
 /** Two versions of a text, and a binary file. */
 async function begin(): Promise<Workspace> {
-  const [ada, bob] = await openWorkspace(meshes, "ada", "bob");
+  const [ada, bob] = newWorkspace("ada", "bob");
   await ada.transact({ message: "begin the cart" }, (context) => {
     context.write("src/cart.ts", "one\ntwo\n");
     context.write("logo.png", new Uint8Array([0, 255, 1, 254]));
@@ -67,7 +68,7 @@ test("a checkout writes what differs, overwrites nothing unasked, and removes on
 });
 
 test("a file becomes a directory and back, and a file of a process's own in its place is not lost", async () => {
-  const [ada] = await openWorkspace(meshes, "ada");
+  const [ada] = newWorkspace("ada");
   await ada.write("a", "file");
   await checkout(ada);
   await ada.transact({}, (context) => {
@@ -185,14 +186,14 @@ test("what was imported into a workspace is imported into another one of its nam
 });
 
 test("a directory in which nothing can be written down is imported all the same", async () => {
-  const [ada] = await openWorkspace(meshes, "ada");
+  const [ada] = newWorkspace("ada");
   await writeFile(here("a"), "1");
   await writeFile(here(".plexus"), "in the way");
   expect(await importTree(ada, folder)).toMatchObject({ version: 1, written: ["a"] });
 });
 
 test("many files are imported as several commits, and what is the same is left alone", async () => {
-  const [ada] = await openWorkspace(meshes, "ada");
+  const [ada] = newWorkspace("ada");
   await ada.write("file 7", "7");
   await Promise.all(upTo(1_200).map((n) => writeFile(here(`file ${n}`), String(n))));
   expect(await importTree(ada, folder)).toMatchObject({ commits: 2, version: 3 });
