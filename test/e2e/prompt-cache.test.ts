@@ -17,6 +17,7 @@ import { beforeEach, describe, expect, test } from "vitest";
 import { z } from "zod";
 import { ClaudeCache } from "../support/claude-cache.ts";
 import { countingFleet, deployment, useModels } from "../support/models.ts";
+import { sized } from "../support/size.ts";
 import { turnsOf } from "../support/wire-turns.ts";
 
 const models = useModels();
@@ -123,41 +124,46 @@ const and =
   (step: number) =>
     all.flatMap((one) => one(step));
 
+const LOOPS: [
+  string,
+  () => Setup | Promise<Setup>,
+  (step: number) => StubToolCall[],
+  turns?: number,
+][] = [
+  ["in 20 steps", () => ({ tools: look }), looking],
+  ["with memory", async () => ({ tools: look, memory: await facts() }), and(looking, remembering)],
+  ["with summaries", () => ({ tools: look, summary }), looking],
+  ["with tools that it looks up", () => ({ tools: many }), searching],
+  [
+    "with all of these",
+    async () => ({ tools: many, memory: await facts(), summary, live }),
+    and(searching, remembering),
+  ],
+  [
+    "in 5 turns of 4 steps, with memory and looked-up tools",
+    async () => ({ tools: many, memory: await facts() }),
+    and(searching, remembering),
+    5,
+  ],
+];
+
 describe.each(Object.entries(ENTRANCES))(
   "at least 80 percent of the input of %s are read from the cache",
-  (_, enter) => {
-    test.for<
-      [string, () => Setup | Promise<Setup>, (step: number) => StubToolCall[], turns?: number]
-    >([
-      ["in 20 steps", () => ({ tools: look }), looking],
-      [
-        "with memory",
-        async () => ({ tools: look, memory: await facts() }),
-        and(looking, remembering),
-      ],
-      ["with summaries", () => ({ tools: look, summary }), looking],
-      ["with tools that it looks up", () => ({ tools: many }), searching],
-      [
-        "with all of these",
-        async () => ({ tools: many, memory: await facts(), summary, live }),
-        and(searching, remembering),
-      ],
-      [
-        "in 5 turns of 4 steps, with memory and looked-up tools",
-        async () => ({ tools: many, memory: await facts() }),
-        and(searching, remembering),
-        5,
-      ],
-    ])("%s", async ([, setup, calls, turns = 1], { annotate }) => {
-      script(20 / turns, calls);
-      const say = enter(await open(), await setup());
-      for (const turn of range(turns)) await say(`Check report_${40 + turn}.`);
-      const summaries = server.count - 20;
-      await annotate(
-        `${(cache.share * 100).toFixed(1)} % of ${cache.sum("input")} tokens, ${summaries} summaries`,
-      );
-      expect(cache.share).toBeGreaterThanOrEqual(0.8);
-    });
+  (entrance, enter) => {
+    // In the short form, an agent takes the last two, which have every option between them.
+    test.for(entrance === "modelAgent" ? sized(LOOPS.slice(-2), LOOPS) : LOOPS)(
+      "%s",
+      async ([, setup, calls, turns = 1], { annotate }) => {
+        script(20 / turns, calls);
+        const say = enter(await open(), await setup());
+        for (const turn of range(turns)) await say(`Check report_${40 + turn}.`);
+        const summaries = server.count - 20;
+        await annotate(
+          `${(cache.share * 100).toFixed(1)} % of ${cache.sum("input")} tokens, ${summaries} summaries`,
+        );
+        expect(cache.share).toBeGreaterThanOrEqual(0.8);
+      },
+    );
   },
 );
 

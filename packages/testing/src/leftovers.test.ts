@@ -55,14 +55,14 @@ test("a parent that is SIGKILLed leaves no broker, no child, no guard and no fil
   );
   expect(await files()).toHaveLength(6);
   await parent.kill("SIGKILL");
-  await expect.poll(running).toEqual([]);
+  await expect.poll(running, { interval: 200 }).toEqual([]);
   await expect.poll(files).toEqual([]);
 });
 
 test("a parent that exits without disposing leaves nothing", async () => {
   const parent = await startParent(`process.exit(3);`);
   expect(await parent.exited).toEqual({ code: 3, signal: null });
-  await expect.poll(running).toEqual([]);
+  await expect.poll(running, { interval: 200 }).toEqual([]);
   await expect.poll(files).toEqual([]);
 });
 
@@ -72,7 +72,7 @@ test("a parent that disposes what it opened ends by itself and leaves nothing", 
   );
   expect(await parent.exited).toEqual({ code: 0, signal: null });
   expect(await files()).toEqual([]);
-  await expect.poll(running).toEqual([]);
+  await expect.poll(running, { interval: 200 }).toEqual([]);
 });
 
 test("a process whose proxy is cut while a connection is ending can end", async () => {

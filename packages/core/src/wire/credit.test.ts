@@ -51,17 +51,21 @@ describe("CreditWindow", () => {
           let granted = window;
           let sent = 0;
           let consumed = 0;
+          let stuck = false;
+          let mostAhead = 0;
           for (let step = 0; step < 600; step++) {
             const maySend = sent < granted;
             const mayConsume = consumed < sent;
-            expect(maySend || mayConsume).toBe(true);
+            stuck ||= !maySend && !mayConsume;
             if (maySend && (!mayConsume || coin.next().value === true)) sent++;
             else {
               consumed++;
               granted += credit.consumed();
             }
-            expect(sent - consumed).toBeLessThanOrEqual(window);
+            mostAhead = Math.max(mostAhead, sent - consumed);
           }
+          expect(stuck).toBe(false);
+          expect(mostAhead).toBeLessThanOrEqual(window);
         },
       ),
     );

@@ -145,10 +145,10 @@ describe("hostile bytes", () => {
     }
   });
 
-  test.each(Object.entries(READERS))("%s survives every single flipped bit", (_, read) => {
+  test.each(Object.entries(READERS))("%s survives a flipped bit in any byte", (_, read) => {
     for (const sample of samples) {
       const bytes = Uint8Array.from(sample);
-      for (let bit = 0; bit < bytes.length * 8; bit++) {
+      for (let bit = 0; bit < bytes.length * 8; bit += sized(5, 1)) {
         bytes[bit >> 3]! ^= 1 << (bit & 7);
         expect(outcome(read, bytes)).toMatch(READ_OR_REFUSED);
         bytes[bit >> 3]! ^= 1 << (bit & 7);

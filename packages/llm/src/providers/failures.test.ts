@@ -81,7 +81,7 @@ describe.each(rows)("a failure of kind %s (%o)", (kind, behaviour, call = genera
   const rule = FAILURES[kind];
   const timeout = kind === "timeout" || kind === "stall" ? HANG_MS : undefined;
 
-  test(`is told as ${rule.code}`, async () => {
+  test(`is told as ${rule.code}, is ${rule.retry ? "" : "not "}tried again where there is no other deployment, and is charged ${rule.charge}`, async () => {
     main.always(behaviour);
     const llm = await open(false, timeout);
     const error: unknown = await call(llm).then(
@@ -91,16 +91,17 @@ describe.each(rows)("a failure of kind %s (%o)", (kind, behaviour, call = genera
     expect(error).toBeInstanceOf(MeshError);
     expect(error).toMatchObject({ code: rule.code, details: { kind, model: "main" } });
     expect(fleet.count("plexus_llm_calls_total", { group: "desk", outcome: rule.code })).toBe(1);
-  });
 
-  test(`is ${rule.retry ? "" : "not "}tried again where there is no other deployment`, async () => {
-    main.always(behaviour);
-    const llm = await open(false, timeout);
-    await call(llm).catch(() => undefined);
     // What has been read of a stream cannot be taken back; a repair is a second request, but no second attempt.
     const begun = kind === "stream" || kind === "stall";
     const requests = kind === "structure" ? 2 : rule.retry && !begun ? 2 : 1;
     expect(main.count).toBe(requests);
+
+    // Two answers of 10 tokens in and 5 out: both were given, and the provider counts both.
+    const least = { nothing: 0, usage: 2 * 20e-6, estimate: 1e-6 }[rule.charge];
+    const most = { nothing: 0, usage: 2 * 20e-6, estimate: 1e-3 }[rule.charge];
+    expect(spent("main")).toBeGreaterThanOrEqual(least);
+    expect(spent("main")).toBeLessThanOrEqual(most + 1e-12);
   });
 
   test(`is ${rule.fallback ? "" : "not "}answered by another deployment`, async () => {
@@ -114,17 +115,6 @@ describe.each(rows)("a failure of kind %s (%o)", (kind, behaviour, call = genera
     const begun = kind === "stream" || kind === "stall";
     expect(outcome).toBe(rule.fallback && !begun ? "answered" : "failed");
     expect(other.count).toBe(outcome === "answered" ? 1 : 0);
-  });
-
-  test(`is charged ${rule.charge}`, async () => {
-    main.always(behaviour);
-    const llm = await open(false, timeout);
-    await call(llm).catch(() => undefined);
-    // Two answers of 10 tokens in and 5 out: both were given, and the provider counts both.
-    const least = { nothing: 0, usage: 2 * 20e-6, estimate: 1e-6 }[rule.charge];
-    const most = { nothing: 0, usage: 2 * 20e-6, estimate: 1e-3 }[rule.charge];
-    expect(spent("main")).toBeGreaterThanOrEqual(least);
-    expect(spent("main")).toBeLessThanOrEqual(most + 1e-12);
   });
 
   test(`${rule.breaker === "failure" ? "trips" : "does not trip"} the breaker`, async () => {

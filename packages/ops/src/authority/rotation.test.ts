@@ -5,6 +5,7 @@ import { expect, test } from "vitest";
 import { z } from "zod";
 import { metric, silent } from "../../../../test/support/mesh.ts";
 import { startSecured } from "../../../../test/support/secured.ts";
+import { sized } from "../../../../test/support/size.ts";
 import { overlapping, type Key } from "./rotation.ts";
 
 const numbers = { input: z.number(), output: z.number() };
@@ -42,7 +43,7 @@ test("every key of a confidential mesh is replaced under load: no call fails, an
     for (; !stop.signal.aborted; n++) {
       const answer = await one(n).catch((error: unknown) => error);
       if (answer !== 2 * n) failures.push(answer);
-      await sleep(5);
+      await sleep(sized(25, 5));
     }
     return n;
   };

@@ -2,6 +2,7 @@ import * as langgraph from "@langchain/langgraph";
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { gate } from "../../../../test/support/mesh.ts";
+import { sized } from "../../../../test/support/size.ts";
 import { append, sum } from "../model/channel.ts";
 import { Command, END, START } from "../model/command.ts";
 import type { NodeContext } from "../model/context.ts";
@@ -177,6 +178,7 @@ describe("what is silent there and told here", () => {
 
   test("a run does not wait for who reads its stream there", async () => {
     const steps = 2_500;
+    const stepsThere = sized(steps / 2, steps);
     let executed = 0;
     const Count = Annotation.Root({
       n: Annotation<number>({ reducer: (a, b) => a + b, default: () => 0 }),
@@ -184,11 +186,11 @@ describe("what is silent there and told here", () => {
     const graph = new langgraph.StateGraph(Count)
       .addNode("node", () => ({ n: (executed++, 1) }))
       .addEdge(langgraph.START, "node")
-      .addConditionalEdges("node", ({ n }) => (n < steps ? "node" : langgraph.END))
+      .addConditionalEdges("node", ({ n }) => (n < stepsThere ? "node" : langgraph.END))
       .compile();
     const stream = await graph.stream({}, { streamMode: "updates", recursionLimit: steps + 1 });
     await stream[Symbol.asyncIterator]().next();
-    await expect.poll(() => executed, { timeout: 50_000 }).toBe(steps);
+    await expect.poll(() => executed, { timeout: 50_000 }).toBe(stepsThere);
 
     let executedHere = 0;
     const graphHere = new StateGraph({ n: sum() }, { maxSteps: steps + 1 })

@@ -45,7 +45,7 @@ test("a hosted run takes a large input, effect, question and answer, and streams
   const [question] = (await mesh.questions.list()).questions;
   await mesh.questions.answer(question!.id, signed, { by: "ada" });
   await expect
-    .poll(async () => (await remote.getState("b")).values["signed"] === signed)
+    .poll(async () => (await remote.getState("b")).values["signed"] === signed, { interval: 500 })
     .toBe(true);
 });
 

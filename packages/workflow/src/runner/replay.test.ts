@@ -181,7 +181,7 @@ describe("parallel branches", () => {
     });
   });
 
-  describe("of which one asks, and the other begins with an await,", () => {
+  describe.concurrent("of which one asks, and the other begins with an await,", () => {
     test("stop rather than give the approved effect the other's result", async () => {
       const run = payBoth(["pay", "pay"]);
       await run.start();

@@ -120,7 +120,9 @@ test(
         expect(calm.end).toBe(fails ? "Node fails: Error: in the end" : "completed");
 
         const { records } = await store.read(THREAD, { whole: true });
-        for (let length = 0; length < records.length; length++) {
+        // The short form cuts a long run in 40 places.
+        const stride = sized(Math.ceil(records.length / 40), 1);
+        for (let length = 0; length < records.length; length += stride) {
           // One after the other, as they share a world.
           world.forget();
           const cut = new MemoryCheckpointer();
