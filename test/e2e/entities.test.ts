@@ -4,17 +4,20 @@ import { connect, type Mesh } from "@plexus/mesh";
 import { startCluster, type NodeProcess } from "@plexus/testing";
 import { connect as connectNats } from "@nats-io/transport-node";
 import { expect, test, vi } from "vitest";
-import { Account, PatientAccount, hostAccounts } from "../support/account.ts";
+import { Account, PatientAccount, hostAccounts, type accountHandlers } from "../support/account.ts";
 import { startDeposits } from "../support/deposits.ts";
 import { faultsOf, readJournal } from "../support/journal.ts";
 import { leaderOf } from "../support/leader.ts";
-import { inTurn, meshName, silent, upTo, useMeshes } from "../support/mesh.ts";
+import { fired, gate, inTurn, meshName, silent, upTo, useMeshes } from "../support/mesh.ts";
+import { joinExposed } from "../support/moving-work.ts";
 import { sized } from "../support/size.ts";
 import { startAgent } from "../support/workers.ts";
 
 const meshes = useMeshes();
 const keys = upTo(24).map((n) => `key ${n}`);
-const REST_MS = sized(250, 0);
+const REST_MS = sized(600, 0);
+const CALLS = sized(100, 200);
+const EVERY = { timeout: 90_000, interval: 100 };
 const deposit = (note: string, cents = 1) => ({ cents, note });
 
 type Teller = NodeProcess & { readonly instance: string };
@@ -26,6 +29,11 @@ async function startTeller(args: string[] = []): Promise<Teller> {
   return Object.assign(teller, { instance: ready.slice("ready ".length) });
 }
 
+/** Hosts accounts in this process, for an owner that is never killed or paused. */
+async function joinTeller(contract = Account): Promise<{ readonly instance: string }> {
+  return (await hostAccounts(await meshes.join(), {}, {}, contract)).info;
+}
+
 /** Waits until these have all partitions, each a share. */
 async function shared(mesh: Mesh, ...instances: string[]): Promise<void> {
   await vi.waitFor(async () => {
@@ -33,7 +41,7 @@ async function shared(mesh: Mesh, ...instances: string[]): Promise<void> {
     const owners = shards.filter(({ state }) => state === "held").map(({ owner }) => owner);
     expect(owners).toHaveLength(Account.partitions);
     expect(new Set(owners)).toEqual(new Set(instances));
-  }, 90_000);
+  }, EVERY);
 }
 
 /** The process that owns a key. */
@@ -58,10 +66,10 @@ async function expectExactly(mesh: Mesh, answered: Map<string, string[]>): Promi
 test("an owner that is killed is replaced soon after its lease; every command is answered and recorded once", async () => {
   const mesh = await meshes.join();
   await using victim = await startTeller();
-  await using other = await startTeller();
+  const other = await joinTeller();
   await shared(mesh, victim.instance, other.instance);
   const load = startDeposits(mesh, keys, REST_MS);
-  await load.more(200);
+  await load.more(CALLS);
   load.reset();
   await victim.kill();
   await shared(mesh, other.instance);
@@ -75,7 +83,7 @@ test("an owner that is killed is replaced soon after its lease; every command is
 test("an owner that stands still for longer than its lease is replaced, and records nothing when it goes on", async () => {
   const mesh = await meshes.join();
   await using hung = await startTeller();
-  await using other = await startTeller();
+  const other = await joinTeller();
   await shared(mesh, hung.instance, other.instance);
   const mine: string[] = [];
   await inTurn(keys, async (key) => {
@@ -106,26 +114,27 @@ test("an owner that stands still for longer than its lease is replaced, and reco
 
 test("owners that join and leave as planned fail no command, keep the order, and let no lease run out", async () => {
   const mesh = await meshes.join();
-  const patient = ["patient"];
-  const tellers = new Set([await startTeller(patient), await startTeller(patient)]);
-  try {
-    await shared(mesh, ...[...tellers].map(({ instance }) => instance));
-    const load = startDeposits(mesh, keys, REST_MS);
-    await inTurn(upTo(sized(2, 3)), async () => {
-      const next = await startTeller(patient);
-      tellers.add(next);
-      await shared(mesh, ...[...tellers].map(({ instance }) => instance));
-      const [first] = tellers;
-      tellers.delete(first!);
-      await load.more(100);
-      expect(await first!.kill("SIGTERM")).toMatchObject({ code: 0 });
-    });
-    const answered = await load.end();
-    expect(load.longestMs).toBeLessThan(PatientAccount.leaseMs);
-    await expectExactly(mesh, answered);
-  } finally {
-    await Promise.all([...tellers].map((teller) => teller.kill()));
-  }
+  await using stack = new AsyncDisposableStack();
+  const start = async () => stack.use(await startTeller(["patient"]));
+  const leaving = await Promise.all([start(), start()]);
+  const owners = leaving.map(({ instance }) => instance);
+  await shared(mesh, ...owners);
+  const load = startDeposits(mesh, keys, REST_MS);
+  const rounds = sized(2, 3);
+  await inTurn(upTo(rounds), async (round) => {
+    if (leaving.length < rounds) {
+      leaving.push(await start());
+      owners.push(leaving.at(-1)!.instance);
+    } else {
+      owners.push((await joinTeller(PatientAccount)).instance);
+    }
+    await shared(mesh, ...owners.slice(round));
+    await load.more(100);
+    expect(await leaving[round]!.kill("SIGTERM")).toMatchObject({ code: 0 });
+  });
+  const answered = await load.end();
+  expect(load.longestMs).toBeLessThan(PatientAccount.leaseMs);
+  await expectExactly(mesh, answered);
 });
 
 test.each([
@@ -133,17 +142,16 @@ test.each([
   ["SIGTERM", sized([0], [0, 2_500])],
 ] as const)("commands under way outlive a broker that ends by %s", async (signal, outagesMs) => {
   const mesh = await meshes.join();
-  await using one = await startTeller();
-  await using two = await startTeller();
+  const [one, two] = [await joinTeller(), await joinTeller()];
   await shared(mesh, one.instance, two.instance);
   const load = startDeposits(mesh, keys, REST_MS);
   await inTurn(outagesMs, async (downMs) => {
-    await load.more(200);
+    await load.more(CALLS);
     await meshes.broker.restart({ signal, downMs });
   });
-  await load.more(200);
+  await load.more(CALLS);
   const answered = await load.end();
-  expect([...answered.values()].flat().length).toBeGreaterThan(200 * (outagesMs.length + 1));
+  expect([...answered.values()].flat().length).toBeGreaterThan(CALLS * (outagesMs.length + 1));
   await expectExactly(mesh, answered);
 });
 
@@ -164,6 +172,23 @@ test("durable commands whose sender dies at once are all executed, in the order 
   expect(teller.stderr()).toBe("");
 });
 
+/** An owner in this process, whom poison cuts off for good. To the broker that is a death. */
+async function joinMortal(): Promise<{ readonly exited: Promise<unknown> }> {
+  const { mesh, proxy } = await joinExposed(meshes, "teller");
+  const died = gate();
+  const poisonable: typeof accountHandlers.deposit = async (input, context) => {
+    context.emit("deposited", input);
+    if (input.note === "poison") {
+      await proxy.cut();
+      died.open();
+      await fired(context.signal);
+    }
+    return context.state.cents;
+  };
+  await hostAccounts(mesh, { deposit: poisonable }, { drainTimeout: 1 });
+  return { exited: died.opened };
+}
+
 test("a durable command that kills every owner is given up after ten at most, with the reason, and those behind it go on", async () => {
   const mesh = await meshes.join();
   const account = mesh.get(Account, "a");
@@ -174,9 +199,11 @@ test("a durable command that kills every owner is given up after ten at most, wi
   let over = false;
   const end = (): boolean => (over = true);
   answered.then(end, end);
+  await using stack = new AsyncDisposableStack();
+  const start = sized(joinMortal, async () => stack.use(startAgent(meshes, "teller")));
   const live = async (): Promise<number> => {
     for (let deaths = 0; ; deaths++) {
-      await using teller = startAgent(meshes, "teller");
+      const teller = await start();
       await Promise.race([teller.exited, answered]);
       if (over) return deaths;
     }
@@ -204,9 +231,9 @@ test("commands under way outlive the leader of the journal in a cluster", async 
   stack.defer(() => nats.close());
   await inTurn(upTo(sized(1, 2)), async () => {
     const leader = cluster.brokers[await leaderOf(cluster, `${name}-journal`)]!;
-    await load.more(sized(200, 500));
+    await load.more(sized(100, 500));
     await leader.kill();
-    await load.more(sized(200, 500));
+    await load.more(sized(100, 500));
     await leader.restart();
     await cluster.ready();
   });

@@ -135,8 +135,10 @@ test("a schedule that a full account leaves without a leader names the limit", a
   await expect.poll(standing).toMatchObject({ state: "active" });
   await full.fillAccount();
   await expect
-    .poll(standing, { timeout: 30_000 })
+    .poll(standing, { timeout: 30_000, interval: 200 })
     .toMatchObject({ state: "unattended", problem: expect.stringContaining("max_file") });
   await full.emptyAccount();
-  await expect.poll(standing, { timeout: 30_000 }).toMatchObject({ state: "active" });
+  await expect
+    .poll(standing, { timeout: 30_000, interval: 200 })
+    .toMatchObject({ state: "active" });
 });

@@ -20,6 +20,7 @@ import { sized } from "../support/size.ts";
 const meshes = useMeshes();
 const Essays = graphContract("essays");
 const ALL = Essays.partitions;
+const POLL_MS = 250;
 const THREADS = upTo(24).map((n) => `essay-${n}`);
 
 /** The node `draft` does what the test says; `polish` tells who has executed it. */
@@ -95,7 +96,7 @@ describe("an owner whose lease has lapsed", () => {
     expect(await repeats(host.mesh)).toBe(0);
   });
 
-  test.for([false, true])(
+  test.for(sized([true], [false, true]))(
     "finishes its steps for the host that has taken its partitions (forgettable: %s)",
     async (forgettable) => {
       const { answers, calls, begun, paying } = provider();
@@ -105,7 +106,7 @@ describe("an owner whose lease has lapsed", () => {
       await begun(THREADS.length);
       late.proxy.hold();
       await hostGraph(other, paying("b", forgettable), { lease: "3s" });
-      await ownsAtLeast(other, Essays, ALL / 4);
+      await ownsAtLeast(other, Essays, ALL / 4, POLL_MS);
       await late.proxy.heal();
       await sleep(500);
       answers.open();
@@ -180,7 +181,7 @@ async function scaledOut(threads: readonly string[]) {
   const streams = threads.map((thread) => remote.stream({}, { thread, mode: "tokens" }));
   await paid.begun(threads.length);
   const second = await hostGraph(b, graph("b"));
-  await ownsAtLeast(b, Essays, ALL / 2);
+  await ownsAtLeast(b, Essays, ALL / 2, POLL_MS);
   const shards = await b.agents.shards(Essays.name);
   const hasMoved = (thread: string) =>
     shards.some(
@@ -242,7 +243,7 @@ describe("a drain", () => {
     await begun(THREADS.length);
     await hostGraph(b, graph("b"));
     const drained = first.drain();
-    await ownsAtLeast(b, Essays, ALL);
+    await ownsAtLeast(b, Essays, ALL, POLL_MS);
     await sleep(3_500); // a quarter of the drain's time
     answers.open();
     await drained;
@@ -257,7 +258,7 @@ describe("a drain", () => {
     const running = invokeAll(await meshes.join());
     await begun(THREADS.length);
     const second = await hostGraph(b, paying("b"));
-    await ownsAtLeast(b, Essays, ALL / 2);
+    await ownsAtLeast(b, Essays, ALL / 2, POLL_MS);
     const drained = first.drain();
     await second.drain();
     answers.open();

@@ -21,7 +21,7 @@ const meshes = useMeshes();
 const state = { seats: z.number() };
 const spec = { input: z.object(state), output: z.object(state), durable: true } as const;
 const Travel = agent("travel", { capabilities: { book: spec, quote: spec } });
-const SOON = { timeout: 20_000 };
+const SOON = { timeout: 20_000, interval: 100 };
 
 /** A graph that holds seats, waits as `wait` does, and then issues tickets. Its hosts and the client are three connections. */
 async function openTravel(wait: (context: NodeContext) => unknown, options: HostOptions = {}) {

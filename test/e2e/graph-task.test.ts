@@ -84,7 +84,7 @@ test("an answer does nothing for a task that was canceled or has missed its dead
   await asks(canceled);
   await canceled.cancel();
   const late = await mesh.submit(Desk, "refund", { euros: 50 }, { deadline: "5s" });
-  await expect.poll(() => late.status()).toHaveProperty("error"); // in the queue, or during a look
+  await expect.poll(() => late.status(), { interval: 200 }).toHaveProperty("error"); // in the queue, or during a look
   for (const task of [canceled, late]) await expect(answer(task)).rejects.toThrow("has ended");
   expect(paid).toBe(0);
   await expect(mesh.get(Desk).refund({ euros: 50 })).rejects.toThrow("Submit it");

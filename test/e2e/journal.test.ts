@@ -184,7 +184,7 @@ test("a cluster that loses the journal's leader under load loses nothing that wa
 describe("a process that is killed", () => {
   test("in the middle of appending to several keys leaves whole sets behind", async () => {
     const mesh = await meshes.join();
-    await inTurn(upTo(3), async (round) => {
+    await inTurn(upTo(sized(2, 3)), async (round) => {
       await using mover = startAgent(meshes, "mover", ["transfer"]);
       await mover.waitForLine("busy", 60_000);
       await sleep(30 * round);

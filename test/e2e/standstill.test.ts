@@ -69,7 +69,7 @@ describe.concurrent("a process that has stood still", () => {
   test.for([
     ["kept", "running"],
     ["reset", "running"],
-    ["reset", "still"],
+    ...sized([], [["reset", "still"]] as const),
     ["forgotten", "still"],
   ] as const)(
     "has its first requests executed once by a new instance: connection %s, monotonic clock %s",
