@@ -1,4 +1,4 @@
-import { cpSync, existsSync, rmSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { sized } from "../support/size.ts";
@@ -40,12 +40,21 @@ const SOURCES = {
   },
 };
 
-/** Installs a package among the tools, and returns its folder. */
-async function fetched(name: string, version: string): Promise<string> {
-  const prefix = `${name}-${version}`;
-  if (!existsSync(tools.path(prefix)))
-    await tools.run("npm", "install", "--prefix", prefix, `${name}@${version}`);
-  return tools.path(prefix, "node_modules", name);
+/** Unpacks a package that depends on no other among the tools, or only one part of it, and returns its folder. */
+async function fetched(name: string, version: string, part = ""): Promise<string> {
+  const folder = tools.path(`${name}-${version}`);
+  if (!existsSync(folder)) {
+    const file = (await tools.run("npm", "pack", `${name}@${version}`, "--silent")).trim();
+    mkdirSync(folder);
+    await tools.run("tar", "-xzf", file, "-C", folder, `package/${part}`);
+  }
+  return join(folder, "package");
+}
+
+/** The compiler of this version of TypeScript. */
+async function compilerOf(version: string): Promise<string> {
+  const own = join(root, "node_modules", "typescript");
+  return join(version === "7" ? own : await fetched("typescript", version), "bin", "tsc");
 }
 
 interface Installation {
@@ -96,12 +105,11 @@ describe.each(sized([USUAL], [USUAL, UNUSUAL]))(
         strict: true,
         noEmit: true,
         declaration: true,
-        skipLibCheck: false,
+        skipLibCheck: version !== "7" && sized(true, false), // 5.9 is several times slower
         skipDefaultLibCheck: sized(true, false), // TypeScript's own lib.*.d.ts
       };
       project.write("tsconfig.json", JSON.stringify({ compilerOptions, include: ["*.mts"] }));
-      const tsc = join(await fetched("typescript", version), "bin", "tsc");
-      const said = await project.run(tsc).catch(String);
+      const said = await project.run(await compilerOf(version)).catch(String);
       return { errors: said.match(/^.*error TS.*/gm), said };
     }
     const ONLY_WRONG = [expect.stringMatching(/^wrong\.mts.*totl/)];
@@ -124,7 +132,7 @@ describe.each(sized([USUAL], [USUAL, UNUSUAL]))(
     test("the oldest Node.js that the package names runs a program", async () => {
       const machine = `${process.platform}-${process.arch}`;
       const name = machine === "darwin-arm64" ? `node-bin-${machine}` : `node-${machine}`;
-      const node = join(await fetched(name, OLDEST_NODE), "bin", "node");
+      const node = join(await fetched(name, OLDEST_NODE, "bin/node"), "bin", "node");
       expect(await project.run(node, "program.mjs")).toBe("42\n");
     });
 

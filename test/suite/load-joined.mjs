@@ -1,7 +1,7 @@
 // Loaded into each process of a run of tests. One that runs the sources gets those that join.ts has joined from there.
 if (process.execArgv.some((option) => option.endsWith("plexus-source"))) {
   const { existsSync, readFileSync } = process.getBuiltinModule("node:fs");
-  const { flushCompileCache, registerHooks } = process.getBuiltinModule("node:module");
+  const { registerHooks } = process.getBuiltinModule("node:module");
   const { pathToFileURL } = process.getBuiltinModule("node:url");
   const packages = JSON.parse(process.env.JOINED_SOURCES ?? "[]").map(([sources, folder]) => ({
     folder,
@@ -16,6 +16,7 @@ if (process.execArgv.some((option) => option.endsWith("plexus-source"))) {
       return { format: "module", source: readFileSync(facade), shortCircuit: true };
     },
   });
-  // Node saves what it has compiled on exit, and tests kill most of their processes.
-  setTimeout(() => flushCompileCache(), 1_000).unref();
 }
+
+// Node saves what it has compiled on exit, and tests kill most of their processes.
+setTimeout(() => process.getBuiltinModule?.("node:module").flushCompileCache?.(), 1_000).unref();
