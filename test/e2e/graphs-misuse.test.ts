@@ -14,6 +14,7 @@ import {
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { gate, upTo, useMeshes } from "../support/mesh.ts";
+import { sized } from "../support/size.ts";
 
 const meshes = useMeshes();
 const LEASE = "1s";
@@ -50,7 +51,7 @@ test("a wrong answer and the right one at once leave every thread as the right o
     .compile();
   await hostGraph(host, asks);
   const graph = remoteGraph(caller, asks);
-  const threads = upTo(60).map((n) => `t${n}`);
+  const threads = upTo(sized(30, 60)).map((n) => `t${n}`);
   await Promise.all(threads.map((thread) => graph.invoke({}, { thread })));
   const wrong = threads.map((thread) =>
     graph.invoke(new Command({ resume: "x", interrupt: "9:9" }), {
@@ -60,7 +61,7 @@ test("a wrong answer and the right one at once leave every thread as the right o
   );
   const right = threads.map((thread) => graph.invoke(new Command({ resume: "yes" }), { thread }));
   await Promise.allSettled(wrong);
-  expect(await outcomes(right)).toEqual({ completed: 60 });
+  expect(await outcomes(right)).toEqual({ completed: threads.length });
   const states = await Promise.all(threads.map((thread) => graph.getState(thread)));
   for (const { values } of states) expect(values).toEqual({ log: ["yes", "then"] });
 });
