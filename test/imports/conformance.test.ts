@@ -7,8 +7,9 @@ import { discoverOAuthServerInfo } from "@modelcontextprotocol/client";
 import { isMeshError, sleep } from "@plexus/core";
 import { startGateway } from "@plexus/gateway";
 import type { Mesh } from "@plexus/mesh";
-import { expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { useMeshes } from "../support/mesh.ts";
+import { sized } from "../support/size.ts";
 import { warningLog, type Warning } from "./log.ts";
 
 // The official runner plays the servers. The client is a gateway that imports each; the test is only its operator and its caller.
@@ -142,45 +143,35 @@ async function conformance(...selection: string[]) {
   return { output, givenUp: Object.keys(givenUp).toSorted() };
 }
 
-test.each([
-  { era: "2025-11-25", scenarios: 19, refused: ["scope-retry-limit"] },
-  {
-    era: "2026-07-28",
-    scenarios: 33,
-    refused: [
-      "iss-normalized",
-      "iss-supported-missing",
-      "iss-unexpected",
-      "iss-wrong-issuer",
-      "metadata-issuer-mismatch",
-      "resource-mismatch",
-      "scope-retry-limit",
-    ],
-  },
-])("the gateway passes all client scenarios of $era", async ({ era, scenarios, refused }) => {
-  const { output, givenUp } = await conformance("--suite", "all", "--spec-version", era);
-  expect(output).toMatch(/Total: \d+ passed, 0 failed, 0 warnings/);
-  expect(output.match(/^✓ /gm)).toHaveLength(scenarios);
-  // In these the server misbehaves, and a client passes by giving up.
-  expect(givenUp).toEqual(refused.map((one) => `auth/${one}`));
-});
-
-test.each([
-  { suite: "backcompat", scenarios: 2 },
-  { suite: "extensions", scenarios: 6 },
-])("the gateway passes the suite $suite", async ({ suite, scenarios }) => {
-  const { output, givenUp } = await conformance("--suite", suite);
-  expect(output).toMatch(/Total: \d+ passed, 0 failed, 0 warnings/);
-  expect(output.match(/^✓ /gm)).toHaveLength(scenarios);
-  expect(givenUp).toEqual([]);
-});
-
-test.each(["no-prefetch", "verify-digest", "verify-size", "verify-frontmatter"])(
-  "the gateway passes the scenario for skills: %s",
-  async (name) => {
-    const scenario = `sep-2640-client-${name}`;
-    const { output, givenUp } = await conformance("--scenario", scenario);
-    expect(output).toMatch(/Passed: [1-9]/);
-    expect(givenUp).toEqual(name === "no-prefetch" ? [] : [scenario]);
-  },
+/** In these the server misbehaves, and a client passes by giving up. */
+const REFUSED = [
+  "iss-normalized",
+  "iss-supported-missing",
+  "iss-unexpected",
+  "iss-wrong-issuer",
+  "metadata-issuer-mismatch",
+  "resource-mismatch",
+  "scope-retry-limit",
+].map((name) => `auth/${name}`);
+const FORGED_SKILLS = ["digest", "frontmatter", "size"].map(
+  (name) => `sep-2640-client-verify-${name}`,
 );
+
+test("the gateway passes all client scenarios: of both eras, of earlier ones, and of extensions", async () => {
+  // A scenario that both eras have runs in that of 2025-11-25.
+  const { output, givenUp } = await conformance("--suite", "all");
+  expect(output).toMatch(/Total: \d+ passed, 0 failed, 0 warnings/);
+  expect(output.match(/^✓ /gm)).toHaveLength(48);
+  expect(output.match(/^✓ sep-2640-client-\S+ [1-9]\d* passed/gm)).toHaveLength(4);
+  expect(givenUp).toEqual([...REFUSED, ...FORGED_SKILLS]);
+});
+
+// The test above has each of these scenarios, and 17 of them in this era.
+describe.each(sized([], ["2026-07-28"]))("in the era %s", (era) => {
+  test("the gateway passes all client scenarios", async () => {
+    const { output, givenUp } = await conformance("--suite", "all", "--spec-version", era);
+    expect(output).toMatch(/Total: \d+ passed, 0 failed, 0 warnings/);
+    expect(output.match(/^✓ /gm)).toHaveLength(33);
+    expect(givenUp).toEqual(REFUSED);
+  });
+});

@@ -22,7 +22,7 @@ async function run(program: string, ...words: string[]) {
       const child = execFile(
         process.execPath,
         [path, ...words],
-        { cwd, env: { HOME: cwd } },
+        { cwd, env: { HOME: cwd, NODE_COMPILE_CACHE: process.env["NODE_COMPILE_CACHE"] } },
         (error, stdout, stderr) => resolve({ cwd, failed: error !== null, stdout, stderr }),
       );
       onTestFinished(() => void child.kill());
