@@ -2,6 +2,7 @@ import { tool, type DeploymentSpec } from "@plexus/llm";
 import { afterAll, beforeAll, describe, expect, test, vi } from "vitest";
 import { z } from "zod";
 import { countingFleet, useModels } from "../support/models.ts";
+import { sized } from "../support/size.ts";
 import { BATCH, CONTEXT, noLlama, startLlama, type LlamaServer } from "./server.ts";
 import { FOREVER, GREETING, WIDTH } from "./tiny-model.ts";
 
@@ -166,4 +167,17 @@ describe.skipIf(noLlama)("with the real llama-server", () => {
     await expect.poll(() => llm.generate("desk", "Back?").then(({ text }) => text)).toBe(GREETING);
     expect(isOpen()).toBe(false);
   });
+});
+
+// test/assistant/browser.test.ts has the same steps with a stand-in, and the tests above have the server's streams and tools.
+describe.each(sized([], ["at full size"]))("with the real llama-server, %s", () => {
+  test("answers reach the guide's page over a reload, a killed gateway, a killed host and an approval", async ({
+    skip,
+  }) => {
+    const { noBrowser } = await import("../console/support.ts");
+    const { refundInBrowser } = await import("../assistant/browser/flow.ts");
+    skip(noLlama || noBrowser);
+    await using server = await startLlama();
+    expect(await refundInBrowser(server.baseUrl)).toEqual([GREETING, GREETING, GREETING]);
+  }, 300_000);
 });
