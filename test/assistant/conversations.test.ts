@@ -2,6 +2,7 @@ import { setImmediate } from "node:timers/promises";
 import { assistant, conversation, listConversations } from "@plexus/assistant";
 import { assistantContract, conversationThread } from "@plexus/core";
 import { tool } from "@plexus/llm";
+import type { StubBehaviour } from "@plexus/testing";
 import { describe, expect, it } from "vitest";
 import { z } from "zod";
 import { lastOf, shown, until, useAssistants } from "../support/assistants.ts";
@@ -373,4 +374,25 @@ it("a reader of an idle conversation ends when its mesh closes, and not at its n
   await setImmediate();
   expect(ended).toMatchObject({ code: "NOT_CONNECTED" });
   await reading;
+});
+
+const archive = { mediaType: "application/zip", data: new Uint8Array([80, 75, 3, 4, 0, 255]) };
+const filter = { error: { code: "content_filter", message: "The prompt was filtered." } };
+
+it.each<[string, string, StubBehaviour | undefined, (typeof archive)[]]>([
+  ["a file that the model does not read", "unsupported", undefined, [archive]],
+  ["a text that a filter stops", "refused", { kind: "status", status: 400, body: filter }, []],
+  ["a request that the provider calls invalid", "request", { kind: "status", status: 400 }, []],
+])("a conversation goes on without %s", async (_, kind, refusal, attachments) => {
+  const { mesh } = await rig.host(assistant("support", {}));
+  rig.provider.always(({ messages }) =>
+    messages.some(({ text }) => text.includes("Trouble")) ? refusal : undefined,
+  );
+  const chat = conversation(mesh, "support", "c");
+
+  const failed = chat.send("Trouble.", { attachments }).result;
+  await expect(failed).rejects.toMatchObject({ details: { kind } });
+  await chat.send("Hello.").result;
+
+  expect(rig.provider.calls.at(-1)!.messages.map(({ text }) => text)).toEqual(["Hello."]);
 });

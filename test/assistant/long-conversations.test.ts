@@ -93,7 +93,9 @@ it("nothing of a pruned conversation reaches the model", async () => {
   const { mesh, chat } = await begin();
   const stored = () => mesh.threads(assistantContract("support")).summary("c");
   expect(await stored()).toBeDefined();
-  await expect.poll(() => mesh.prune({ conversations: "0s" }).then(stored)).toBeUndefined();
+  await expect
+    .poll(() => mesh.prune({ conversations: "0s" }).then(stored), { interval: 200 })
+    .toBeUndefined();
 
   await chat.send("Anew.").result;
 

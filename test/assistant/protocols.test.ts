@@ -30,7 +30,7 @@ const noting = (words: string) => ({
 });
 const using = (name: string, input: Record<string, string>, text = "") =>
   ({ kind: "reply", text, toolCalls: [{ name, input }] }) as const;
-const WAIT = { timeout: 20_000 };
+const WAIT = { timeout: 20_000, interval: 100 };
 const {
   TASK_STATE_SUBMITTED: SUBMITTED,
   TASK_STATE_INPUT_REQUIRED: ASKS,

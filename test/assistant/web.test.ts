@@ -25,7 +25,7 @@ const say = (text: string) => ({ kind: "reply", text }) as const;
 const call = (name: string, order: string, text = "") =>
   ({ kind: "reply", text, toolCalls: [{ name, input: { order } }] }) as const;
 const userSays = (content: string) => ({ role: "user" as const, content });
-const WAIT = { timeout: 20_000 };
+const WAIT = { timeout: 20_000, interval: 100 };
 
 type Fetch = (path: string, init?: RequestInit) => Promise<Response>;
 

@@ -69,7 +69,7 @@ const deployment = (model: string, provider: "openai" | "anthropic" = "openai") 
 
 async function nextQuestion(mesh: Mesh) {
   const open = async () => (await mesh.questions.list({ state: "open" })).questions;
-  await expect.poll(open, { timeout: 90_000 }).toHaveLength(1); // a first call loads much
+  await expect.poll(open, { timeout: 90_000, interval: 300 }).toHaveLength(1); // a first call loads much
   return (await open())[0]!;
 }
 
@@ -136,7 +136,7 @@ describe("the programs of the guide", () => {
       env,
     });
     const before = Array.fromAsync(host.lines());
-    await expect.poll(requests, { timeout: 200_000 }).toEqual([3, 3, 3]);
+    await expect.poll(requests, { timeout: 200_000, interval: 100 }).toEqual([3, 3, 3]);
     process.kill(host.pid, "SIGKILL");
     await host.exited;
     stalls = false;
@@ -181,7 +181,9 @@ describe.each(KINDS)("an agent of $name", ({ host, delegate }) => {
         value: { tool: "refund" },
       });
       expect(asked.text).toMatch(/"order":"a1"/i);
-      await expect.poll(async () => (await task.status()).state).toBe("input_required");
+      await expect
+        .poll(async () => (await task.status()).state, { interval: 100 })
+        .toBe("input_required");
       await first[Symbol.asyncDispose]();
 
       await using second = await host(mesh, plan, options);

@@ -72,7 +72,7 @@ function clerk(work: () => unknown, options: { interruptBefore?: "tools"[] } = {
 
 async function answer(mesh: Mesh, value: unknown): Promise<unknown> {
   const open = async () => (await mesh.questions.list({ state: "open" })).questions;
-  await expect.poll(open, { timeout: 30_000 }).toHaveLength(1);
+  await expect.poll(open, { timeout: 30_000, interval: 300 }).toHaveLength(1);
   const [question] = await open();
   await mesh.questions.answer(question!.id, value);
   return question;
@@ -116,7 +116,7 @@ test("the page's program differs in five lines, survives kill -9 during the thir
   const program = file("hosted.ts", hosted);
   await using host = spawnNode(program, { env });
   const before = Array.fromAsync(host.lines());
-  await expect.poll(() => server.calls.length, { timeout: 120_000 }).toBe(3);
+  await expect.poll(() => server.calls.length, { timeout: 120_000, interval: 100 }).toBe(3);
   process.kill(host.pid, "SIGKILL");
   await host.exited;
   stalls = false;

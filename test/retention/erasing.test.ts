@@ -12,6 +12,7 @@ import { startSecured } from "../support/secured.ts";
 
 const rig = useAssistants();
 const { meshes } = rig;
+const SELDOM = { interval: 200 };
 const echo = () =>
   rig.provider.always((request) => ({
     kind: "reply",
@@ -59,7 +60,7 @@ test("deleting a conversation erases its messages, attachments, traces and promp
   const kinds = async (text: string) =>
     new Set((await holding(text)).map((one) => /traces|model-calls|\.s$|log/.exec(one)![0]));
   const everywhere = new Set(["log", "traces", "model-calls"]);
-  await expect.poll(() => kinds("STILL KEPT")).toEqual(everywhere);
+  await expect.poll(() => kinds("STILL KEPT"), SELDOM).toEqual(everywhere);
   expect(await kinds("TOP SECRET")).toEqual(everywhere);
   expect((await holding("TOP SECRET")).some((one) => one.endsWith(".s"))).toBe(true);
   await client.traces.list(); // so that it has a copy
@@ -98,7 +99,7 @@ test("old conversations are pruned with their marks, and their readers are told"
   await chat("asks").send("Refund it").result;
 
   await expect
-    .poll(() => mesh.prune({ conversations: "0s" }).then(() => holding("/ada/")))
+    .poll(() => mesh.prune({ conversations: "0s" }).then(() => holding("/ada/")), SELDOM)
     .toSatisfy((subjects: string[]) => subjects.every((one) => /asks|=o\.t$/.test(one)));
 
   const { conversations } = await listConversations(mesh, "support", { user: "ada" });
@@ -165,7 +166,7 @@ test("forgetting reaches the questions and schedules about a person, with their 
   await mesh.questions.answer(id, "TOP SECRET answer");
   await mesh.questions.post("Is STILL KEPT right?", { about: "bob" });
   const open = async () => (await mesh.questions.list()).questions.map(({ text }) => text);
-  await expect.poll(open).toHaveLength(2);
+  await expect.poll(open, SELDOM).toHaveLength(2);
 
   const expected = [
     "agent mailer",

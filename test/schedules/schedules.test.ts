@@ -15,7 +15,7 @@ const capabilities = {
 const Jobs = agent("jobs", { capabilities });
 const TARGET = { agent: Jobs, capability: "run", timeField: "due" } as const;
 const TICKS = { ...TARGET, cron: "* * * * * *" };
-const PATIENT = { timeout: 40_000 };
+const PATIENT = { timeout: 40_000, interval: 100 };
 const asking = new StateGraph({ topic: z.string(), ok: z.boolean() }, { name: "asking" })
   .addNode("ask", (_, ctx) => ({ ok: ctx.interrupt("Go?", z.boolean()) }))
   .addEdge(START, "ask")
