@@ -1,4 +1,5 @@
 import { agent } from "@plexus/core";
+import { Command, END, START, StateGraph, hostGraph, remoteGraph } from "@plexus/workflow";
 import { beforeAll, describe, expect, test, vi } from "vitest";
 import { z } from "zod";
 import { plexus } from "../support/cli.ts";
@@ -6,6 +7,7 @@ import { meshName, upTo, useMeshes } from "../support/mesh.ts";
 import { outcome, start, startHost } from "./processes.ts";
 import { hostDesk, hostWalker } from "./programs/agents.ts";
 import { Account, Desk, Walkers } from "./programs/contracts.ts";
+import { review } from "./programs/review.ts";
 import { hasRelease, releasedBuild } from "./released-build.ts";
 
 const meshes = useMeshes();
@@ -51,6 +53,49 @@ test.skipIf(!hasRelease)(
     ]);
     await mesh.resume(Desk);
     expect(JSON.parse(await outcome(start(meshes, "released", "ask"), "told"))).toEqual(["new"]);
+  },
+);
+
+/** The release's graph with one more channel, which asks in the node of this name. */
+const later = (ask: string) =>
+  new StateGraph(
+    { ...Object.fromEntries(review.plan.channels), words: z.string().transform(Number) },
+    { name: "review" },
+  )
+    .addNode(ask, (_, ctx) => void ctx.interrupt("Release it?", z.enum(["yes", "no"])))
+    .addEdge(START, ask)
+    .addEdge(ask, END)
+    .compile();
+
+test.skipIf(!hasRelease)(
+  "the last release continues threads that were rolled back or canceled here, and keeps what was set aside",
+  async () => {
+    const mesh = await meshes.join();
+    const runs = remoteGraph(mesh, "review");
+    for (const [thread, ask] of [
+      ["rolled-back", "ask"],
+      ["canceled", "approve"],
+    ] as const) {
+      await using _ = await hostGraph(mesh, later(ask));
+      await runs.invoke(ask === "ask" ? { words: "120" } : {}, { thread });
+    }
+    const rolledBack = await hostGraph(mesh, review);
+    await runs.updateState("rolled-back", { log: ["seen"] });
+    expect(await runs.cancel("canceled")).toBe(true);
+    await rolledBack.drain();
+    {
+      await using old = await startHost(meshes, "released", "old");
+      const yes = new Command({ resume: "yes" });
+      const { output } = await runs.invoke(yes, { thread: "rolled-back" });
+      expect(output).toMatchObject({ log: ["seen", "closed with yes"] });
+      const again = await remoteGraph(mesh, review).invoke({}, { thread: "canceled" });
+      expect(again.status).toBe("waiting");
+      expect(await runs.checkRuns()).toEqual([]);
+      await old.kill("SIGTERM");
+    }
+    await hostGraph(mesh, later("ask"));
+    const { output } = await runs.invoke({}, { thread: "rolled-back" });
+    expect(output).toMatchObject({ words: 120 });
   },
 );
 

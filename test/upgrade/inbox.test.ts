@@ -1,14 +1,16 @@
 import { hostGraph, remoteGraph } from "@plexus/workflow";
 import { beforeAll, expect, test } from "vitest";
 import { nextQuestion, race } from "../inbox/support.ts";
-import { useMeshes } from "../support/mesh.ts";
-import { startHost } from "./processes.ts";
+import { testKey, useGateways } from "../support/gateway.ts";
+import { jsonOf } from "../support/http.ts";
+import { start, startHost } from "./processes.ts";
 import { review } from "./programs/review.ts";
-import { hasRelease, releasedBuild } from "./released-build.ts";
+import { SECOND_RELEASE, buildReleases, hasRelease } from "./released-build.ts";
 
-const meshes = useMeshes();
+const meshes = useGateways();
+const patient = { timeout: 30_000 };
 
-beforeAll(() => void (hasRelease && releasedBuild()), 300_000);
+beforeAll(buildReleases, 600_000);
 
 test.skipIf(!hasRelease)(
   "questions of the last release are answered once, before and after its host is killed",
@@ -31,4 +33,36 @@ test.skipIf(!hasRelease)(
     await answerOnce("after");
     expect((await mesh.questions.list()).questions).toEqual([]);
   },
+);
+
+test.skipIf(!hasRelease)(
+  "questions that a host of the second release asks belong to the tenants of their tasks",
+  async () => {
+    await using old = start(meshes, SECOND_RELEASE, "tenants");
+    await old.waitForLine("ready", 60_000);
+    const questions = { from: ["*"], may: ["answer" as const] };
+    const north = testKey("north", { tenant: "north", questions });
+    const plain = testKey("plain", { questions: { ...questions, tenants: [] } });
+    const options = { questions: true, callers: { keys: [north.entry, plain.entry] } };
+    const { mesh, url, post } = await meshes.gateway(options);
+    await post("/agents/refunds/pay", {}, { ...north.headers, prefer: "respond-async" });
+    await expect.poll(async () => (await mesh.questions.list()).questions, patient).toHaveLength(7);
+    const listed = async (at: string, key: typeof north): Promise<Record<string, string>[]> =>
+      (await jsonOf(fetch(at, key))).questions;
+    const own = await listed(`${url}/questions`, north);
+    expect(own.map(({ tenant }) => tenant)).toEqual(["north", "north", "north"]);
+    expect(await listed(`${url}/questions`, plain)).toHaveLength(2);
+    for (const { id, task } of own) {
+      const answer = (key: typeof north) =>
+        post(`/questions/${id}/answer`, { answer: true }, key.headers);
+      expect([(await answer(plain)).status, (await answer(north)).status]).toEqual([404, 200]);
+      await mesh.tasks.get(task!).result();
+    }
+    // A gateway that has never seen the tasks wait.
+    const closed = `${(await meshes.gateway(options)).url}/questions?state=closed`;
+    expect(await listed(closed, north)).toHaveLength(3);
+    expect(await listed(closed, plain)).toEqual([]);
+    process.kill(old.pid, "SIGKILL");
+  },
+  120_000,
 );
