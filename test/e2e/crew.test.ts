@@ -14,7 +14,8 @@ function git(folder: string, ...args: string[]): string[] {
 
 function runTests(folder: string): string {
   const { NODE_TEST_CONTEXT: _, NODE_OPTIONS: __, ...env } = process.env;
-  return execFileSync(process.execPath, ["--test", "--test-reporter=tap", "test/*.test.ts"], {
+  const args = ["--test", "--test-isolation=none", "--test-reporter=tap", "test/*.test.ts"];
+  return execFileSync(process.execPath, args, {
     cwd: folder,
     encoding: "utf8",
     env,
