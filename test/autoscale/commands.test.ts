@@ -8,7 +8,7 @@ import { readMeshFile } from "../../packages/cli/src/dev/mesh-file.ts";
 import { planOf, policySchema } from "../../packages/ops/src/scaling/policy.ts";
 import { simulate } from "../../packages/ops/src/scaling/simulation.ts";
 import { Clerk } from "../containers/agents/contract.ts";
-import { plexus, startPlexus } from "../support/cli.ts";
+import { plexus, startPlexus, startShared } from "../support/cli.ts";
 
 const PATIENTLY = { timeout: 60_000 };
 const folder = mkdtempSync(join(tmpdir(), "plexus-autoscale-"));
@@ -32,20 +32,21 @@ test("plexus dev scales to zero and from it, obeys a pin and replaces a drained 
     folder,
   );
   const { url } = JSON.parse(await dev.waitForLine('"broker"')) as { url: string };
-  await using dry = startPlexus(["autoscale", file, "--server", url, "--dry-run", "--json"]);
+  await using dry = startShared(["autoscale", file, "--server", url, "--dry-run", "--json"]);
+  const autoscale = (...args: string[]) =>
+    plexus(["autoscale", ...args, "--server", url], { alone: false });
   await using mesh = await connect({ servers: url, http: false });
   await Promise.all([dev.waitForLine('"stopped"'), dry.waitForLine('"backlog":0')]);
 
   await mesh.queues.pause("clerk"); // so that the task is there whenever the dry run looks
   const task = await mesh.submit(Clerk, "file", { a: 1, b: 2, ms: 100 });
   const seen = await dry.waitForLine('"backlog":1');
+  await dry.kill("SIGINT");
   await mesh.queues.resume("clerk");
   await dev.waitForLine('"from":0,"to":1');
   expect(await task.result()).toMatchObject({ sum: 3 });
   await expect.poll(() => mesh.agents.list("clerk"), PATIENTLY).toEqual([]);
-  expect(await plexus(["autoscale", "pin", "clerk", "2", "--server", url])).toMatchObject({
-    code: 0,
-  });
+  expect(await autoscale("pin", "clerk", "2")).toMatchObject({ code: 0 });
   await mesh.agents.waitFor(Clerk, { instances: 2, ...PATIENTLY });
 
   const drained = mesh.agents.list("clerk")[0]!.instance;
@@ -54,10 +55,10 @@ test("plexus dev scales to zero and from it, obeys a pin and replaces a drained 
   await expect
     .poll(() => mesh.agents.list("clerk").filter(({ instance }) => instance !== drained), PATIENTLY)
     .toHaveLength(2);
-  const refused = await Promise.all([
-    plexus(["autoscale", "release", "clrek", "--server", url]),
-    plexus(["autoscale", "pin", "clerk", "1", "--for", "0s", "--server", url]),
-  ]);
+  const refused = [
+    await autoscale("release", "clrek"),
+    await autoscale("pin", "clerk", "1", "--for", "0s"),
+  ];
   expect(refused.map(({ stderr }) => stderr)).toEqual([
     expect.stringContaining("Did you mean clerk?"),
     expect.stringContaining("--for must be more than 0"),

@@ -70,7 +70,7 @@ export class Project implements Disposable {
   }
 
   plexus(...args: string[]): Promise<CliResult> {
-    return plexus(args, { cwd: this.folder, env: { PLEXUS_AUTH_DIR: "" } });
+    return plexus(args, { cwd: this.folder, env: { PLEXUS_AUTH_DIR: "" }, alone: false });
   }
 
   /** `plexus deploy render`, which must succeed. The NATS chart would have to be downloaded, so the result does not depend on it. */

@@ -142,9 +142,11 @@ describe.skipIf(noHelm)("the chart", () => {
       };
       writeFileSync(join(cwd, "tsconfig.json"), JSON.stringify({ compilerOptions }));
       writeFileSync(join(cwd, "all.mts"), lines.join("\n"));
-      const { stdout } = await run(join(root, "node_modules", ".bin", "tsc"), [], { cwd }).catch(
-        (error: { stdout: string }) => error,
-      );
+      const { stdout } = await run(
+        join(root, "node_modules", ".bin", "tsc"),
+        ["--singleThreaded"],
+        { cwd },
+      ).catch((error: { stdout: string }) => error);
       expect(stdout.trim().split("\n")).toEqual([expect.stringMatching(/^all\.mts\(1,.*selektor/)]);
     } finally {
       rmSync(cwd, { recursive: true, force: true });

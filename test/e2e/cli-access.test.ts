@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { startBroker, type Broker } from "@plexus/testing";
 import { afterAll, beforeAll, describe, expect, test } from "vitest";
 import { createAuthority, type Authority } from "../support/certificates.ts";
-import { plexus, startPlexus } from "../support/cli.ts";
+import { plexus, startShared } from "../support/cli.ts";
 import { createOperator } from "../support/operator.ts";
 
 let authority: Authority;
@@ -31,6 +31,8 @@ beforeAll(async () => {
   ];
   folder = mkdtempSync(join(import.meta.dirname, ".cli-access-")); // inside the repository, to find its packages
   cpSync(join(import.meta.dirname, "fixtures"), folder, { recursive: true });
+  const agents = { greeter: { module: "./greeter.ts" } };
+  writeFileSync(join(folder, "mesh.ts"), `export default ${JSON.stringify({ agents })};`);
 });
 afterAll(async () => {
   await broker[Symbol.asyncDispose]();
@@ -64,7 +66,7 @@ describe("the options that log in", () => {
 
   test("are handed on to the processes of `plexus dev`", async () => {
     const args = ["dev", join(folder, "mesh.ts"), "--no-watch", "--json", ...access];
-    await using dev = startPlexus(args, {}, folder);
+    await using dev = startShared(args, {}, folder);
     const seen: string[] = [];
     for await (const line of dev.lines()) {
       seen.push(line);
@@ -72,19 +74,21 @@ describe("the options that log in", () => {
     }
     expect(seen.at(-1)).toContain('"ready"');
     expect(seen.join("\n")).not.toContain("-----BEGIN ");
+    await dev.kill("SIGINT");
   });
 });
 
 test("`plexus dev` with a broker of its own pays no heed to credentials in the environment", async () => {
   const env = { PLEXUS_CREDS: creds, PLEXUS_TLS_CA: authority.ca, PLEXUS_INBOX_PREFIX: "_INBOX_a" };
   const args = ["dev", join(folder, "mesh.ts"), "--no-watch", "--json", "--port", "0"];
-  await using dev = startPlexus(args, env, folder);
+  await using dev = startShared(args, env, folder);
   let last = "";
   for await (const line of dev.lines()) {
     last = line;
     if (line.includes('"ready"')) break;
   }
   expect(last).toContain('"ready"');
+  await dev.kill("SIGINT");
 });
 
 test("--user alone is a token, with --password a user", async () => {

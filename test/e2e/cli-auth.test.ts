@@ -6,7 +6,7 @@ import { startBroker } from "@plexus/testing";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { z } from "zod";
 import { runCommandLine } from "../../packages/cli/src/program.ts";
-import { neutral, plexus, startPlexus } from "../support/cli.ts";
+import { neutral, plexus, startShared } from "../support/cli.ts";
 import { silent } from "../support/mesh.ts";
 import { createOperator } from "../support/operator.ts";
 
@@ -156,7 +156,7 @@ test("dev --secure names the line that a role lacks, applies the edit, and keeps
     await notes.put("seen", true);
     console.log(mesh.principal.role, known ? "is back" : "is new");`,
   );
-  await using first = startPlexus(["dev", "--secure", "--port", "0"], {}, folder);
+  await using first = startShared(["dev", "--secure", "--port", "0"], {}, folder);
   await first.waitForLine('[{ bucket: "notes" }]', 50_000);
   saveRole('writes: [{ bucket: "notes" }]');
   await first.waitForLine(/clerk is (new|back)/, 50_000);
@@ -169,7 +169,7 @@ test("dev --secure names the line that a role lacks, applies the edit, and keeps
     expect(script.principal?.name).toBe("admin");
   }
   await first.kill("SIGINT");
-  await using second = startPlexus(["dev", "--secure", "--port", "0"], {}, folder);
+  await using second = startShared(["dev", "--secure", "--port", "0"], {}, folder);
   await second.waitForLine("clerk is back", 50_000);
   const [, pages, key] = /(http\S+)#\/\?sign-in=(\S+)/.exec(
     String((await second.lines().next()).value),

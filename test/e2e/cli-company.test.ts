@@ -6,7 +6,7 @@ import { promisify } from "node:util";
 import { startBroker, startModelServer, type ModelServer } from "@plexus/testing";
 import OpenAI from "openai";
 import { afterAll, afterEach, beforeEach, expect, test } from "vitest";
-import { plexus, startPlexus } from "../support/cli.ts";
+import { plexus, startShared } from "../support/cli.ts";
 
 const cwd = mkdtempSync(join(tmpdir(), "plexus-company-"));
 afterAll(() => rmSync(cwd, { recursive: true }));
@@ -48,7 +48,7 @@ test("compare reports quality by the page's check, cost, and what cheap first sa
   writeFileSync(join(cwd, "check.ts"), check!);
   const args =
     "llm compare prompts.csv --check check.ts --models small,home-made,large --cheap-first";
-  const { code, stdout } = await plexus(args.split(" "), { cwd, env: models() });
+  const { code, stdout } = await plexus(args.split(" "), { cwd, env: models(), alone: false });
   expect(stdout).toMatch(/small +50.0 % +1 of 2 +0 +\$0.000200/);
   expect(stdout).toMatch(/home-made .* unknown/);
   expect(stdout).toMatch(/small → large +100.0 % +2 of 2 +0 +\$0.001200/);
@@ -91,13 +91,16 @@ test("the page's policy escalates", async () => {
 test("the page's mesh file serves a key of the command line, and its savings are reported", async () => {
   await using broker = await startBroker();
   const env = { ...keys, PLEXUS_SERVERS: broker.url };
-  const made = await plexus("gateway key support --models fast --usd 50 --per month".split(" "));
+  const made = await plexus("gateway key support --models fast --usd 50 --per month".split(" "), {
+    env,
+    alone: false,
+  });
   const [apiKey, entry] = made.stdout.match(/(?<=^ {2}).+/gm)!;
   const file = blocks("gateway/models.md")[0]!
     .replace(/\{\s+name: "support".*?…",?\s+\},?/s, entry!)
     .replace('fallback: ["big"]', 'cheapFirst: { strong: "big" }');
   writeFileSync(join(cwd, "company.ts"), file);
-  await using gateway = startPlexus(["gateway", "company.ts", "--port", "0"], env, cwd);
+  await using gateway = startShared(["gateway", "company.ts", "--port", "0"], env, cwd);
   const baseURL = /http\S+v1/.exec(await gateway.waitForLine(/Models at/))![0];
   const { chat } = new OpenAI({ baseURL, apiKey });
   await chat.completions.create({

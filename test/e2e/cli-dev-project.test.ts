@@ -3,7 +3,7 @@ import { dirname, join } from "node:path";
 import { findDevMesh } from "@plexus/mesh";
 import { spawnNode } from "@plexus/testing";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { neutral, plexus, startPlexus } from "../support/cli.ts";
+import { neutral, plexus, startPlexus, startShared } from "../support/cli.ts";
 
 let folder: string;
 
@@ -47,7 +47,7 @@ test("dev finds mesh.ts and suggests commands; these, and scripts, find the dev 
     }`,
   );
   save("two/mesh.ts", 'throw new Error("a program, and no mesh file");');
-  await using first = startPlexus(["dev", "--port", "0"], {}, one);
+  await using first = startShared(["dev", "--port", "0"], {}, one);
   await using second = startPlexus(["dev", "--port", "0", "--mesh", "second"], {}, two);
   await first.waitForLine(/^greeter +agent +1 +greet, spell, count$/, 60_000);
   const suggested = await first.waitForLine("npx plexus call");
@@ -86,7 +86,7 @@ test("dev, its agents and the commands read the project's .env, and the real env
     'console.log("has", process.env.SHOP_KEY, process.env.SHOP_REGION); setInterval(() => {}, 1000);',
   );
   const reading = { PLEXUS_ENV_FILE: undefined as never }; // the suite turns it off
-  await using dev = startPlexus(
+  await using dev = startShared(
     ["dev", "--port", "0"],
     { ...reading, SHOP_REGION: "south" },
     folder,
@@ -110,7 +110,7 @@ test("dev restarts what has imported a file and nothing else, and follows the me
   save("app/between.ts", 'export * from "../shared/word.ts";');
   save("shared/word.ts", 'export const word = "first";');
   save("app/b.ts", `console.log("b runs"); ${stay}`);
-  await using dev = startPlexus(["dev", "--port", "0"], {}, join(folder, "app"));
+  await using dev = startShared(["dev", "--port", "0"], {}, join(folder, "app"));
   await Promise.all([dev.waitForLine("│ first", 60_000), dev.waitForLine("b runs", 60_000)]);
 
   save("app/c.ts", `console.log("c runs"); ${stay}`); // nothing imports it

@@ -38,9 +38,9 @@ function start(args: readonly string[], stdout: "pipe" | number = "pipe"): Child
 
 /** What is said of a module whose graphs are none. */
 async function refusal(source: string): Promise<string> {
-  const file = join(folder, "graph.ts");
+  const file = join(mkdtempSync(join(folder, "graph-")), "graph.ts");
   writeFileSync(file, source);
-  const { code, stderr } = await plexus(["workflow", "graph", file]);
+  const { code, stderr } = await plexus(["workflow", "graph", file], { alone: false });
   expect(code).toBe(2);
   return stderr;
 }

@@ -4,10 +4,9 @@ import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:f
 import { createServer, type AddressInfo } from "node:net";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import type { NodeProcess } from "@plexus/testing";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { ERAS, clientOf } from "../mcp/clients.ts";
-import { plexus, startPlexus } from "../support/cli.ts";
+import { plexus, startPlexus, startShared, type SharedProcess } from "../support/cli.ts";
 
 const root = join(import.meta.dirname, "..", "..");
 const template = join(root, "packages", "bundle", "templates", "desk");
@@ -46,7 +45,7 @@ async function runBlocks([command, printed, ...rest]: string[], KEY = ""): Promi
 }
 
 /** The gateway's address, once it offers both agents. */
-async function gatewayOf(dev: NodeProcess): Promise<string> {
+async function gatewayOf(dev: SharedProcess): Promise<string> {
   const [url] = /http:\S+/.exec(await dev.waitForLine("gateway at", 60_000))!;
   await dev.waitForLine("Try it", 60_000);
   await expect
@@ -56,7 +55,7 @@ async function gatewayOf(dev: NodeProcess): Promise<string> {
 }
 
 test("the blocks of the gateway's first page work under plexus dev", async () => {
-  await using dev = startPlexus(["dev", "--port", "0"], {}, folder);
+  await using dev = startShared(["dev", "--port", "0"], {}, folder);
   const url = await gatewayOf(dev);
   for (const [at, heading] of ["Claude Code", "Codex", "Cursor"].entries()) {
     const client = await clientOf(
@@ -72,13 +71,14 @@ test("the blocks of the gateway's first page work under plexus dev", async () =>
   await runBlocks(blocksOf("curl", url));
 
   const [command, entry, ...calls] = blocksOf("Another company", url);
-  const { stdout } = await plexus(command!.split(" ").slice(2), { cwd: folder });
+  const { stdout } = await plexus(command!.split(" ").slice(2), { cwd: folder, alone: false });
   declare(entry!.replace("sha256:…", /sha256:\w+/.exec(stdout)![0]));
   await expect.poll(async () => (await fetch(`${url}/agents`)).status).toBe(401);
   await runBlocks(calls, /pxk_\S+/.exec(stdout)![0]);
 
   declare("gateway: { prot: 1 },");
   expect(await dev.waitForLine("no gateway runs")).toContain("prot");
+  await dev.kill("SIGINT");
 });
 
 test("under dev --secure the gateway has its role and avoids a taken port; plexus gateway is a replica of it", async () => {
@@ -88,7 +88,7 @@ test("under dev --secure the gateway has its role and avoids a taken port; plexu
     `gateway: { port: ${(taken.address() as AddressInfo).port}, role: gatewayRole("gateway", { calls: [Triage], submits: [Desk], runs: [{ graph: "ticket" }] }) },`,
     'import { gatewayRole } from "plexus/gateway"; import { Desk, Triage } from "./contracts.ts";',
   );
-  await using dev = startPlexus(["dev", "--secure", "--port", "0"], {}, folder);
+  await using dev = startShared(["dev", "--secure", "--port", "0"], {}, folder);
   const url = await gatewayOf(dev);
   await dev.waitForLine("its own port is taken");
   await using replica = startPlexus(["gateway", "--port", "0", "--json"], {}, folder);

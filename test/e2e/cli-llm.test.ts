@@ -22,6 +22,7 @@ afterEach(() => server[Symbol.asyncDispose]());
 const run = (args: string[], env: Record<string, string> = {}): Promise<CliResult> =>
   plexus(["llm", ...args], {
     env: { PLEXUS_SERVERS: meshes.broker.url, PLEXUS_MESH: meshes.name, ...env },
+    alone: false,
   });
 
 const gateway = () => ({

@@ -18,7 +18,7 @@ afterEach(() => rm(folder, { recursive: true, force: true }));
 
 function run(...args: string[]): Promise<CliResult> {
   const env = { PLEXUS_SERVERS: meshes.broker.url, PLEXUS_MESH: meshes.name, NO_COLOR: "1" };
-  return plexus(["workspace", ...args], { env });
+  return plexus(["workspace", ...args], { env, alone: false });
 }
 
 /** Two versions of one file and another one, by two agents. */

@@ -6,6 +6,7 @@ import { conversation } from "@plexus/assistant";
 import { connect } from "@plexus/mesh";
 import { spawnNode, startBroker, startModelServer } from "@plexus/testing";
 import { afterAll, beforeAll, expect, it } from "vitest";
+import { startInRunner } from "../support/runners.ts";
 
 const root = join(import.meta.dirname, "..", "..");
 const run = promisify(execFile);
@@ -46,9 +47,17 @@ beforeAll(() => {
 
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
+/** Starts a program that ends by itself, in a process that such programs share. */
+function start(name: string, { env = {} }: { env?: Record<string, string> } = {}) {
+  const program = join(folder, name);
+  return startInRunner({ program, args: [], env: { ...process.env, ...env }, cwd: root });
+}
+
 it("the pages' examples compile", async () => {
   const tsc = join(root, "node_modules", ".bin", "tsc");
-  const { stdout } = await run(tsc, ["-p", folder]).catch((error: { stdout: string }) => error);
+  const { stdout } = await run(tsc, ["-p", folder, "--singleThreaded"]).catch(
+    (error: { stdout: string }) => error,
+  );
   expect(stdout).toBe("");
 });
 
@@ -57,7 +66,7 @@ it("the agent and the caller of the page of concepts run as it says", async () =
   const options = { env: { PLEXUS_SERVERS: broker.url } };
   await using desk = spawnNode(join(folder, "desk.ts"), options);
   await desk.waitForLine(/^open: desk-/);
-  await using client = spawnNode(join(folder, "client.ts"), options);
+  await using client = start("client.ts", options);
   await client.waitForLine(/^300$/);
   await client.waitForLine(/^settled 1999 cents$/);
   expect((await client.exited).code).toBe(0);
@@ -86,13 +95,13 @@ it("the README's assistant has at most 15 lines and five names of Plexus, and re
 });
 
 it("workflow's smallest example runs as it says", async () => {
-  await using greet = spawnNode(join(folder, "greet.ts"));
+  await using greet = start("greet.ts");
   await greet.waitForLine(/^Hello, Ada$/);
   expect((await greet.exited).code).toBe(0);
 });
 
 it("the workflow's example runs as it says", async () => {
-  await using review = spawnNode(join(folder, "review.ts"));
+  await using review = start("review.ts");
   await review.waitForLine(/^Publish 3 notes\?$/);
   await review.waitForLine(/^2 topics, about cats, about dogs$/);
   expect((await review.exited).code).toBe(0);
@@ -103,7 +112,7 @@ it("the workflow's example on a mesh runs as it says", async () => {
   const options = { env: { PLEXUS_SERVERS: broker.url } };
   await using host = spawnNode(join(folder, "report-host.ts"), options);
   await host.waitForLine(/^hosting report$/);
-  await using ask = spawnNode(join(folder, "report-ask.ts"), options);
+  await using ask = start("report-ask.ts", options);
   await ask.waitForLine(/^Publish "All about cats"\?$/);
   await ask.waitForLine(/^All about cats$/);
   expect((await ask.exited).code).toBe(0);
@@ -114,7 +123,7 @@ it("the workflow's example of a LangGraph.js graph runs as it says", async () =>
   const options = { env: { PLEXUS_SERVERS: broker.url } };
   await using host = spawnNode(join(folder, "writer-host.ts"), options);
   await host.waitForLine(/^writing as writers-/);
-  await using write = spawnNode(join(folder, "write.ts"), options);
+  await using write = start("write.ts", options);
   await write.waitForLine(/^Publish "All about cats"\?$/);
   await write.waitForLine(/^All about cats$/);
   expect((await write.exited).code).toBe(0);

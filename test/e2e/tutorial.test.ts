@@ -2,9 +2,9 @@ import { execFile } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { spawnNode, type NodeProcess } from "@plexus/testing";
+import { spawnNode } from "@plexus/testing";
 import { afterAll, beforeAll, expect, test } from "vitest";
-import { main, neutral } from "../support/cli.ts";
+import { neutral, startShared, type SharedProcess } from "../support/cli.ts";
 
 const root = join(import.meta.dirname, "..", "..");
 const page = readFileSync(join(root, "docs", "workflow", "tutorial.md"), "utf8");
@@ -28,7 +28,7 @@ const texts = blocks.filter(({ kind }) => kind === "text").map(({ text }) => tex
 
 let folder: string;
 let url: string | undefined; // of the broker that the page starts
-const opened: NodeProcess[] = [];
+const opened: SharedProcess[] = [];
 
 beforeAll(() => {
   folder = mkdtempSync(join(root, "test", ".tutorial-"));
@@ -52,22 +52,19 @@ afterAll(async () => {
   rmSync(folder, { recursive: true, force: true });
 });
 
-function start(script: string, args: readonly string[] = []): NodeProcess {
-  const env = { ...neutral, PLEXUS_SERVERS: url, NO_COLOR: "1" };
-  const process = spawnNode(script, { args: [...args], env, cwd: folder });
+const env = () => ({ ...neutral, PLEXUS_SERVERS: url, NO_COLOR: "1" });
+
+/** Starts what is typed behind `$ plexus`. */
+function startPlexus(command: string): SharedProcess {
+  const words = command.match(/'[^']*'|\S+/g)!.map((word) => word.replaceAll("'", ""));
+  expect(words.shift()).toBe("plexus");
+  const process = startShared(words, env(), folder);
   opened.push(process);
   return process;
 }
 
-/** Starts what is typed behind `$ plexus`. */
-function startPlexus(command: string): NodeProcess {
-  const words = command.match(/'[^']*'|\S+/g)!.map((word) => word.replaceAll("'", ""));
-  expect(words.shift()).toBe("plexus");
-  return start(main, words);
-}
-
 /** Everything that a command writes: what happens goes to stderr, and its result, at the end, to stdout. */
-async function written(process: NodeProcess): Promise<string> {
+async function written(process: SharedProcess): Promise<string> {
   const lines = async (stream: "stdout" | "stderr"): Promise<string[]> => {
     const found: string[] = [];
     for await (const line of process.lines(stream)) found.push(`${line}\n`);
@@ -90,15 +87,16 @@ function alike(text: string): string {
 
 test("the programs of the page compile", { timeout: 120_000 }, async () => {
   const tsc = join(root, "node_modules", ".bin", "tsc");
-  const { stdout } = await run(tsc, ["-p", folder]).catch((error: { stdout: string }) => error);
+  const { stdout } = await run(tsc, ["-p", folder, "--singleThreaded"]).catch(
+    (error: { stdout: string }) => error,
+  );
   expect(stdout).toBe("");
 });
 
 test("LangGraph's graph comes to the same result", { timeout: 120_000 }, async () => {
   const { output } = typed.find(({ command }) => command.endsWith("--answer true"))!;
-  expect(await written(start(join(folder, "theirs.ts")))).toBe(
-    output.slice(output.indexOf("\n{") + 1),
-  );
+  await using theirs = spawnNode(join(folder, "theirs.ts"), { env: env(), cwd: folder });
+  expect(await written(theirs)).toBe(output.slice(output.indexOf("\n{") + 1));
 });
 
 test(

@@ -5,7 +5,7 @@ import { startBroker } from "@plexus/testing";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { createAuthority } from "../support/certificates.ts";
-import { startPlexus } from "../support/cli.ts";
+import { plexus, startShared } from "../support/cli.ts";
 import { gate, silent, useMeshes } from "../support/mesh.ts";
 import { startSecured } from "../support/secured.ts";
 
@@ -45,7 +45,7 @@ test("plexus monitor shows what waits for an agent that no process has ever host
     capability: "run",
     input: 1,
   });
-  await using monitor = startPlexus(["monitor", ...where()]);
+  await using monitor = startShared(["monitor", ...where()]);
   const { metrics } = JSON.parse(await monitor.waitForLine("metrics")) as { metrics: string };
   const asked = Date.now();
   const values = valuesIn(await (await fetch(`${metrics}/metrics`)).text());
@@ -63,6 +63,13 @@ test("plexus monitor shows what waits for an agent that no process has ever host
     (age: number) => age >= (asked - stored) / 1_000 && age <= (Date.now() - begun) / 1_000,
   );
   expect(values["schedule_late_seconds{state=unattended}"]).toBeGreaterThan(30);
+  await monitor.kill("SIGINT");
+});
+
+test("plexus monitor says what to do about a port that is taken", async () => {
+  const { url } = meshes.broker;
+  const args = ["monitor", "--server", url, "--port", new URL(url).port];
+  expect((await plexus(args, { alone: false })).stderr).toContain("Choose another --port");
 });
 
 test("a monitor makes no stream, and a host tells its slots and how long tasks have waited", async () => {
@@ -123,7 +130,7 @@ test("a process tells when the broker's certificate expires", async () => {
 
 test("the console of compose.yaml admits a session token, and nothing less", async () => {
   const file = join(import.meta.dirname, "..", "..", "deploy", "monitoring", "console.ts");
-  await using gateway = startPlexus(["gateway", file, ...where()]);
+  await using gateway = startShared(["gateway", file, ...where()]);
   const { url } = JSON.parse(await gateway.waitForLine("url")) as { url: string };
   const { token } = await (
     await meshes.join()

@@ -31,7 +31,10 @@ async function compile(): Promise<string> {
     const config = { extends: "../../tsconfig.base.json", compilerOptions, include: ["**/*.ts"] };
     writeFileSync(join(folder, "tsconfig.json"), JSON.stringify(config));
     const tsc = join(root, "node_modules", ".bin", "tsc");
-    const { stdout } = await run(tsc, ["-p", folder]).catch((error: { stdout: string }) => error);
+    // Several threads would each work out the same types.
+    const { stdout } = await run(tsc, ["-p", folder, "--singleThreaded"]).catch(
+      (error: { stdout: string }) => error,
+    );
     return stdout;
   } finally {
     rmSync(folder, { recursive: true, force: true });

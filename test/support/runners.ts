@@ -61,7 +61,7 @@ export function startInRunner(job: Omit<Job, "mark">): SharedProcess {
       const found = await buffers.stdout.find(match, timeoutMs);
       if ("line" in found) return found.line;
       throw new Error(
-        `plexus ${job.args.join(" ")} wrote no line with ${match} (${found.missing}). Its stderr:\n${buffers.stderr.tail(20)}`,
+        `${[job.program ?? "plexus", ...job.args].join(" ")} wrote no line with ${match} (${found.missing}). Its stderr:\n${buffers.stderr.tail(20)}`,
       );
     },
     [Symbol.asyncDispose]: async () => void (await kill()),
