@@ -1,8 +1,8 @@
 import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { startBroker, type NodeProcess } from "@plexus/testing";
+import { startBroker } from "@plexus/testing";
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
-import { isAlive, plexus, startPlexus } from "../support/cli.ts";
+import { isAlive, plexus, startPlexus, startShared, type SharedProcess } from "../support/cli.ts";
 
 const fixtures = join(import.meta.dirname, "fixtures");
 
@@ -20,7 +20,7 @@ interface DevEvent {
 }
 
 let folder: string;
-let dev: NodeProcess | undefined;
+let dev: SharedProcess | undefined;
 
 // Inside the repository, so that the copies find the workspaces' packages.
 beforeEach(() => {
@@ -29,15 +29,18 @@ beforeEach(() => {
 });
 
 afterEach(async () => {
-  await dev?.[Symbol.asyncDispose]();
+  await dev?.kill("SIGINT");
   dev = undefined;
   rmSync(folder, { recursive: true, force: true });
 });
 
-function start(...args: string[]): NodeProcess {
-  dev = startPlexus(["dev", join(folder, "mesh.ts"), "--port", "0", ...args], {}, folder);
+function start(...args: string[]): SharedProcess {
+  dev = startShared(["dev", join(folder, "mesh.ts"), "--port", "0", ...args], {}, folder);
   return dev;
 }
+
+/** Runs a `plexus dev` that ends by itself. */
+const refusal = (...args: string[]) => plexus(["dev", ...args], { alone: false });
 
 /** Has the mesh file name only these of the fixtures, one process of each. */
 function only(...names: string[]): void {
@@ -49,7 +52,7 @@ function only(...names: string[]): void {
 }
 
 /** Follows the events of `--json`. */
-function follow(process: NodeProcess) {
+function follow(process: SharedProcess) {
   const events: DevEvent[] = [];
   const reading = (async () => {
     for await (const line of process.lines()) events.push(JSON.parse(line) as DevEvent);
@@ -75,7 +78,11 @@ async function call(url: string, ...args: string[]): Promise<unknown> {
 }
 
 it("runs every replica on a broker of its own, and drains them on Ctrl-C", async () => {
-  const process = start("--json");
+  await using process = startPlexus(
+    ["dev", join(folder, "mesh.ts"), "--port", "0", "--json"],
+    {},
+    folder,
+  );
   const { events, seen, pids, reading } = follow(process);
   await seen("ready", 3);
   const { url } = events.find(({ event }) => event === "broker")!;
@@ -162,10 +169,11 @@ it("knows a process by its pid when its module gives itself a name", async () =>
 });
 
 it("leaves nothing behind when it is killed", async () => {
+  only("greeter", "clerk");
   const process = start("--json");
   const { events, seen, pids } = follow(process);
-  await seen("ready", 3);
-  expect(pids()).toHaveLength(3);
+  await seen("ready", 2);
+  expect(pids()).toHaveLength(2);
   const { url } = events.find(({ event }) => event === "broker")!;
   await process.kill("SIGKILL");
   await vi.waitFor(() => expect(pids().filter(isAlive)).toEqual([]), 15_000);
@@ -199,22 +207,23 @@ it("prefixes each line with its process for a person", async () => {
 });
 
 it("says once what a process says before each crash", async () => {
+  only("greeter");
   const stack = 'throw new Error("no luck");\n';
   writeFileSync(join(folder, "greeter.ts"), stack);
   const process = start();
-  await process.waitForLine(/^greeter-1 │ crashed: exit code 1$/, 90_000);
+  await process.waitForLine(/^greeter │ crashed: exit code 1$/, 90_000);
   await process.waitForLine(
-    /^greeter-1 │ crashed: exit code 1, with the same words as before$/,
+    /^greeter │ crashed: exit code 1, with the same words as before$/,
     90_000,
   );
-  await process.waitForLine(/^greeter-1 │ starts again in 1000 ms/, 90_000);
+  await process.waitForLine(/^greeter │ starts again in 1000 ms/, 90_000);
   const lines: string[] = [];
   const reading = (async () => {
     for await (const line of process.lines()) lines.push(line);
   })();
   await process.kill("SIGINT");
   await reading;
-  const ofOne = lines.filter((line) => line.startsWith("greeter-1"));
+  const ofOne = lines.filter((line) => line.startsWith("greeter"));
   expect(ofOne.filter((line) => line.includes("Error: no luck"))).toHaveLength(1);
   expect(ofOne.filter((line) => line.includes("crashed")).length).toBeGreaterThanOrEqual(3);
 });
@@ -240,14 +249,15 @@ function answer(id: string, value: string): string[] {
 }
 
 it("keeps questions and tasks when it is killed, and when it is stopped, until --fresh", async () => {
+  writeFileSync(join(folder, "pair.ts"), 'export { pair } from "./graphs.ts";');
   writeFileSync(
     join(folder, "mesh.ts"),
-    `export default { mesh: "office", agents: { desk: { module: "./graphs.ts", graphs: true } } };`,
+    `export default { mesh: "office", agents: { desk: { module: "./pair.ts", graphs: true } } };`,
   );
   const run = async (signal: NodeJS.Signals, commands: string[][], ...args: string[]) => {
     const process = start("--json", ...args);
     const { events, seen } = follow(process);
-    await seen("ready", 3);
+    await seen("ready", 1);
     const { url, store, fresh } = events.find(({ event }) => event === "broker")!;
     expect(store).toBe(join(folder, ".plexus", "dev", "mesh"));
     const office = ["--server", url!, "--mesh", "office", "--json"];
@@ -279,20 +289,21 @@ it("keeps questions and tasks when it is killed, and when it is stopped, until -
 
 it("gives a second one in the same folder a store of its own, and says so", async () => {
   only("clerk");
-  await using first = startPlexus(["dev", join(folder, "mesh.ts"), "--port", "0"], {}, folder);
+  await using first = startShared(["dev", join(folder, "mesh.ts"), "--port", "0"], {}, folder);
   await first.waitForLine(/ what it stores is kept in .*mesh$/, 90_000);
   const second = start();
   await second.waitForLine(/ what it stores is kept in .*mesh-2$/, 90_000);
   expect(second.stderr()).toMatch(/another plexus dev runs on .*mesh\. This one has a store/);
   const same = join(folder, ".plexus", "dev", "mesh");
-  const refused = await plexus(["dev", "--port", "0", "--store", same]);
+  const refused = await refusal("--port", "0", "--store", same);
   expect(refused).toMatchObject({ code: 2, stdout: "" });
   expect(refused.stderr).toContain(`Another plexus dev runs on ${same}`);
+  await first.kill("SIGINT");
 });
 
 it("removes no store that another process has written", async () => {
   mkdirSync(join(folder, "jetstream"));
-  const { code, stderr } = await plexus(["dev", "--port", "0", "--store", folder, "--fresh"]);
+  const { code, stderr } = await refusal("--port", "0", "--store", folder, "--fresh");
   expect(code).toBe(2);
   expect(stderr).toContain("that plexus dev has not written");
 });
@@ -320,10 +331,10 @@ it("refuses a mesh file that makes no sense, and a broker that is not there", as
     file,
     `export default { agents: { a: { module: "./greeter.ts", replicas: "two" } } };`,
   );
-  const wrong = await plexus(["dev", file]);
+  const wrong = await refusal(file);
   expect(wrong).toMatchObject({ code: 2, stdout: "" });
   expect(wrong.stderr).toMatch(/^plexus dev: USAGE: .*agents\.a\.replicas: .*number/);
-  expect((await plexus(["dev", join(folder, "none.ts")])).code).toBe(2);
+  expect((await refusal(join(folder, "none.ts"))).code).toBe(2);
   const nowhere = ["--server", "nats://127.0.0.1:1", "--timeout", "100ms"];
-  expect((await plexus(["dev", join(folder, "mesh.ts"), ...nowhere])).code).toBe(4);
+  expect((await refusal(join(folder, "mesh.ts"), ...nowhere)).code).toBe(4);
 });

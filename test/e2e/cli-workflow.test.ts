@@ -5,6 +5,7 @@ import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { agent } from "@plexus/core";
+import type { Mesh } from "@plexus/mesh";
 import { hostGraph, type RunResult, type StateSnapshot, type StreamItem } from "@plexus/workflow";
 import { afterAll, afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { z } from "zod";
@@ -21,6 +22,13 @@ import { held, pair, release } from "./fixtures/graphs.ts";
 
 const file = join(import.meta.dirname, "fixtures", "graphs.ts");
 const TIMEOUT_MS = 60_000; // of what happens for sure
+
+const HOSTS = {
+  held: (mesh: Mesh) => hostGraph(mesh, held),
+  pair: (mesh: Mesh) => hostGraph(mesh, pair),
+  release: (mesh: Mesh) => hostGraph(mesh, release.compile()),
+};
+type Name = keyof typeof HOSTS;
 
 const meshes = useMeshes();
 let folder = "";
@@ -53,20 +61,23 @@ function start(...args: string[]): SharedProcess {
   return process;
 }
 
-async function serve(): Promise<SharedProcess> {
-  const server = start("serve", file);
-  await server.waitForLine(/^Hosting held, pair, release in mesh /, TIMEOUT_MS);
+/** Writes a module that exports only this one of the graphs. */
+async function moduleOf(name: Name): Promise<string> {
+  const module = join(folder, `${name}.mjs`);
+  await writeFile(module, `export { ${name} } from ${JSON.stringify(file)};`);
+  return module;
+}
+
+async function serve(name: Name): Promise<SharedProcess> {
+  const server = start("serve", await moduleOf(name));
+  await server.waitForLine(`Hosting ${name} in mesh `, TIMEOUT_MS);
   return server;
 }
 
-/** Hosts the same graphs in this process, for a test that does nothing to their host. */
-async function host(): Promise<void> {
+/** Hosts graphs in this process, for a test that does nothing to their host. */
+async function host(...names: Name[]): Promise<void> {
   const mesh = await meshes.join();
-  await Promise.all([
-    hostGraph(mesh, held),
-    hostGraph(mesh, pair),
-    hostGraph(mesh, release.compile()),
-  ]);
+  await Promise.all(names.map((name) => HOSTS[name](mesh)));
 }
 
 type Line = Partial<StreamItem> & { thread?: string; result?: RunResult<unknown>; error?: object };
@@ -104,7 +115,7 @@ async function linesOf(process: SharedProcess): Promise<Line[]> {
 }
 
 test("a run asks, is answered and told of an event, each by a command that the one before has printed", async () => {
-  await host();
+  await host("release");
   const asked = await run("run", "release", '{"text":"v1"}', "--thread", "t");
   expect(asked.code).toBe(6);
   expect(asked.stdout).toBe(
@@ -126,7 +137,7 @@ test("a run asks, is answered and told of an event, each by a command that the o
 });
 
 test("with --json a run is lines of JSON: its thread, what it tells, its result", async () => {
-  await host();
+  await host("release");
   const asked = await run("run", "release", '{"text":"v1"}', "--thread", "t", "--json");
   expect([asked.code, asked.stderr]).toEqual([6, ""]);
   expect(lines(asked)).toMatchObject([
@@ -155,9 +166,9 @@ test("with --json a run is lines of JSON: its thread, what it tells, its result"
 
 describe("when the process that executes a run", () => {
   test("is killed, another one goes on, and who waits has the result", async () => {
-    const first = await serve();
+    const first = await serve("held");
     const running = await hold("gate");
-    await host();
+    await host("held");
     await first.kill("SIGKILL");
     await writeFile(join(folder, "gate"), "");
     const told = await linesOf(running);
@@ -170,7 +181,7 @@ describe("when the process that executes a run", () => {
   });
 
   test("drains, what is being executed ends, and the process that serves the graph next has the rest", async () => {
-    const first = await serve();
+    const first = await serve("held");
     const running = await hold("gate");
     process.kill(first.pid, "SIGINT");
     await said(first, "Handing over");
@@ -178,14 +189,14 @@ describe("when the process that executes a run", () => {
     expect(await first.exited).toMatchObject({ code: 130 });
     const shards = await (await meshes.join()).shards("workflow-held");
     expect(shards.every(({ state }) => state === "free")).toBe(true);
-    await host();
+    await host("held");
     expect((await linesOf(running)).at(-1)?.result).toMatchObject({
       output: { log: [`first ${first.pid}`, `second ${first.pid}`] },
     });
   });
 
   test("is told twice to end, it ends at once", async () => {
-    const server = await serve();
+    const server = await serve("held");
     const running = await hold("never");
     process.kill(server.pid, "SIGINT");
     await expect.poll(() => server.stderr()).toContain("Handing over");
@@ -199,14 +210,14 @@ describe("when the process that executes a run", () => {
 
 describe("when the only process that hosts a graph is killed", () => {
   test("its file runs by itself at once", async () => {
-    const server = await serve();
+    const server = await serve("release");
     await server.kill("SIGKILL");
     const own = await run("run", `${file}#release`, '{"text":"v1"}', "--thread", "t");
     expect(own).toMatchObject({ code: 6, stdout: expect.stringContaining("Release v1?") });
   });
 
   test("the process that waits for a run of its file goes on with it", async () => {
-    const server = await serve();
+    const server = await serve("held");
     const input = JSON.stringify({ file: join(folder, "gate") });
     const running = start("run", `${file}#held`, input, "--durability", "sync");
     await said(running, "first ✓");
@@ -220,7 +231,7 @@ describe("when the only process that hosts a graph is killed", () => {
   });
 
   test("who gives its run up is told that it goes on when a process serves the graph", async () => {
-    const server = await serve();
+    const server = await serve("held");
     const input = JSON.stringify({ file: join(folder, "gate") });
     const running = start("run", "held", input, "--thread", "t", "--durability", "sync");
     await said(running, "first ✓");
@@ -263,7 +274,7 @@ test("who gives up before a run has begun is told that nothing was begun", async
   expect(waiting.stderr()).toBe("thread t\nNothing was begun.");
 
   await idle.drain();
-  await host();
+  await host("held");
   const holding = await hold("gate");
   const queued = start("run", "held", "--thread", "t", "--busy", "enqueue");
   await said(queued, "thread t");
@@ -285,7 +296,7 @@ test("who gives up before a run has begun is told that nothing was begun", async
 });
 
 test("who waits for an owner that hangs is told of the time that was asked for", async () => {
-  await using server = startPlexus(["workflow", "serve", file], env());
+  await using server = startPlexus(["workflow", "serve", await moduleOf("held")], env());
   await server.waitForLine("Hosting", TIMEOUT_MS);
   const input = JSON.stringify({ file: join(folder, "gate") });
   const running = start("run", "held", input, "--thread", "t", "--timeout", "4s");
@@ -299,7 +310,7 @@ test("who waits for an owner that hangs is told of the time that was asked for",
 });
 
 test("Ctrl-C ends the waiting for a run; it goes on, and can be watched", async () => {
-  await host();
+  await host("held");
   const running = await hold("gate");
   expect(await running.kill("SIGINT")).toMatchObject({ code: 130 });
   const input = JSON.stringify({ file: join(folder, "gate") });
@@ -319,7 +330,7 @@ test("Ctrl-C ends the waiting for a run; it goes on, and can be watched", async 
 test.skipIf(!existsSync("/usr/bin/script"))(
   "at a terminal, the question is asked right there, until it is answered",
   async () => {
-    await host();
+    await host("release");
     const words = ["workflow", "run", "release", `'{"text":"v1"}'`, "--thread", "t"];
     const line = [process.execPath, "--conditions=plexus-source", main, ...words].join(" ");
     const terminal = spawn("/usr/bin/script", ["-qec", line, "/dev/null"], {
@@ -366,7 +377,7 @@ test("a file runs by itself when no process hosts its graph, and what is recorde
 });
 
 test("show tells the checkpoints and what is between them; fork and cancel begin and end with what they show", async () => {
-  await host();
+  await host("release");
   await run("run", "release", '{"text":"v1"}', "--thread", "t");
   await run("resume", "release", "t", "--answer", "yes");
   const history = await run("show", "release", "t", "--history", "--json");
@@ -407,7 +418,7 @@ test("show tells the checkpoints and what is between them; fork and cancel begin
 });
 
 test("a run that has failed is told to be, and goes on where it failed", async () => {
-  await host();
+  await host("held");
   await writeFile(join(folder, "broken"), "");
   const input = JSON.stringify({ file: join(folder, "broken") });
   const failed = await run("run", "held", input, "--thread", "t");
@@ -419,7 +430,7 @@ test("a run that has failed is told to be, and goes on where it failed", async (
 });
 
 test("a run pauses where it is told to, and goes on when it is", async () => {
-  await host();
+  await host("release");
   const before = ["--thread", "t", "--interrupt-before", "bob", "--interrupt-before", "write"];
   const unknown = await run("run", "release", '{"text":"v1"}', ...before);
   expect([unknown.code, unknown.stderr]).toMatchObject([1, expect.stringContaining("bob")]);
@@ -438,7 +449,7 @@ test("a run pauses where it is told to, and goes on when it is", async () => {
 });
 
 test("who would run where a run waits is told what it waits for, and how to answer or end it", async () => {
-  await host();
+  await host("release");
   await run("run", "release", '{"text":"v1"}', "--thread", "t");
   const again = await run("run", "release", '{"text":"v2"}', "--thread", "t");
   expect(again.code).toBe(1);
@@ -462,7 +473,7 @@ test("who would run where a run waits is told what it waits for, and how to answ
 });
 
 test("a graph that others host is executed as they have it, and who has another one is warned", async () => {
-  await host();
+  await host("pair");
   const other = join(folder, "other.mjs");
   const source = `import { END, START, StateGraph, append } from ${JSON.stringify(import.meta.resolve("@plexus/workflow"))};
     import { z } from ${JSON.stringify(import.meta.resolve("zod"))};
@@ -482,7 +493,7 @@ test("a graph that others host is executed as they have it, and who has another 
 });
 
 test("of several questions one must be named", async () => {
-  await host();
+  await host("pair");
   await run("run", "pair", "--thread", "t");
   const which = await run("resume", "pair", "t", "--answer", "1");
   expect(which.code).toBe(1);
@@ -504,7 +515,8 @@ test("a graph is drawn from its file, or by the process that hosts it", async ()
   const local = await run("graph", `${file}#release`);
   expect(local).toMatchObject({ code: 0, stderr: "" });
   expect(local.stdout).toMatch(/^START\n└─ write\n {3}└─ ask\n/);
-  await host();
+  const server = start("serve", file);
+  await server.waitForLine(/^Hosting held, pair, release in mesh /, TIMEOUT_MS);
   const [hosted, whole] = [
     await run("graph", "release", "--mermaid"),
     await run("graph", "release", "--json"),
@@ -515,6 +527,7 @@ test("a graph is drawn from its file, or by the process that hosts it", async ()
     version: "0.0.0",
     drawing: local.stdout.trimEnd(),
   });
+  await server.kill("SIGINT");
 });
 
 test("what cannot be is said at once, with what could be meant", async () => {
@@ -522,7 +535,7 @@ test("what cannot be is said at once, with what could be meant", async () => {
   await writeFile(nothing, "export const answer = 42;\n");
   const twice = join(folder, "twice.mjs");
   await writeFile(twice, "throw new Error('no');\n");
-  await host();
+  await host("held", "pair", "release");
   const cases: [string[], number, RegExp][] = [
     [["run", "relese"], 3, /NO_AGENT: .*Did you mean release\? Hosted are: held, pair, release/],
     [["show", "relese", "x"], 3, /NO_AGENT: No process has ever .*Did you mean release\?/],
