@@ -11,6 +11,8 @@ import { sized } from "./test/support/size.ts";
 const besideSources = ["packages/*/src/**/*.test.ts", "packages/examples/*/src/**/*.test.ts"];
 const acrossPackages = "test/**/*.test.ts";
 const containers = "test/containers/**/*.test.ts";
+/** Its libraries read their provider's address when they are loaded, so it needs a new worker. */
+const frameworks = "test/frameworks/agents.test.ts";
 
 // Not in watch mode, where the sources change after this has run.
 const joins = process.argv.includes("run") && process.env["PLEXUS_TEST_JOIN"] !== "0";
@@ -50,34 +52,38 @@ const setupFiles = ["test/support/seed.ts", "test/suite/undo.ts"];
  * The phases of a run, in their order. Each has as many workers as keep two cores busy without starving the tests that measure time.
  * The first two leave time for the linter, and for building images and earlier releases.
  */
-const phases: NonNullable<TestProjectInlineConfiguration["test"]>[] = [
-  { name: "waiting", include: waiting, setupFiles, maxWorkers: 8 },
-  // These share their workers. Those of "mesh" spend their time in other processes, and gain nothing by it.
-  {
-    name: "packages",
-    include: besideSources,
-    exclude: elsewhere,
-    setupFiles,
-    maxWorkers: 4,
-    isolate: false,
-  },
+const phases: NonNullable<TestProjectInlineConfiguration["test"]>[][] = [
+  [
+    { name: "frameworks", include: [frameworks], setupFiles, maxWorkers: 10, isolate: true },
+    { name: "waiting", include: waiting, setupFiles, maxWorkers: 10 },
+  ],
+  [{ name: "packages", include: besideSources, exclude: elsewhere, setupFiles, maxWorkers: 6 }],
   // They start no process, and many compute without a pause: no test of a broker runs beside them.
-  // They share their workers too, as starting one takes longer than most of these files.
-  { name: "units", include: brokerless, exclude: waiting, setupFiles, isolate: false },
-  { name: "mesh", include: [acrossPackages], exclude: [containers, ...elsewhere], setupFiles },
-  {
-    name: "containers",
-    include: [containers],
-    exclude: campaigns,
-    globalSetup: "test/containers/setup.ts",
-    setupFiles: "test/containers/built.ts",
-    env: { TESTCONTAINERS_RYUK_DISABLED: "true" },
-    maxWorkers: 2,
-  },
+  [{ name: "units", include: brokerless, exclude: waiting, setupFiles }],
+  [
+    {
+      name: "mesh",
+      include: [acrossPackages],
+      exclude: [containers, frameworks, ...elsewhere],
+      setupFiles,
+      maxWorkers: 4,
+    },
+  ],
+  [
+    {
+      name: "containers",
+      include: [containers],
+      exclude: campaigns,
+      globalSetup: "test/containers/setup.ts",
+      setupFiles: "test/containers/built.ts",
+      env: { TESTCONTAINERS_RYUK_DISABLED: "true" },
+      isolate: true,
+    },
+  ],
 ];
 
 /** What `npm run check` runs. */
-const check: typeof phases = [{ name: "check", include: brokerless, setupFiles }];
+const check: typeof phases = [[{ name: "check", include: brokerless, setupFiles }]];
 
 // Tests run the TypeScript sources of every package (export condition "plexus-source"), never a stale build.
 export default defineConfig({
@@ -98,13 +104,15 @@ export default defineConfig({
       },
     },
     sequence: { sequencer: LongestFirst },
-    projects: (process.env["PLEXUS_TEST_BROKER"] === "0" ? check : phases).map(
-      (test, groupOrder) => ({ extends: true, test: { ...test, sequence: { groupOrder } } }),
+    projects: (process.env["PLEXUS_TEST_BROKER"] === "0" ? check : phases).flatMap(
+      (projects, groupOrder) =>
+        projects.map((test) => ({ extends: true, test: { ...test, sequence: { groupOrder } } })),
     ),
     // These end what hangs; a bound that a test is about stands in that test.
     testTimeout: 120_000,
     hookTimeout: 120_000,
     maxWorkers: 3,
+    isolate: false, // a new worker costs more than most files: it loads the packages, and runs them unoptimised
     expect: { poll: { timeout: 15_000, interval: 20 } },
   },
 });

@@ -6,6 +6,7 @@ const LONG = [
   /test\/(?:install|upgrade|chaos)\//,
   /test\/e2e\/(?:trading|crew|cli-dev|cli-input)/,
   /\/(?:task-cluster|resume|cluster|rotation|matrix|conformance|demo)\.test/,
+  /test\/(?:console\/pages|e2e\/guides)/,
   /test\/containers\/(?:brokers|monitoring|project)/,
 ];
 

@@ -6,7 +6,6 @@ import { globSync } from "node:fs";
  */
 export const WAITING = [
   "threads/threads",
-  "frameworks/agents",
   "e2e/graphs",
   "e2e/graph-handover",
   "lease-faults",

@@ -5,7 +5,13 @@ import { text } from "node:stream/consumers";
 import { join } from "node:path";
 import { CONNECTION_VARIABLES } from "@plexus/mesh";
 import { spawnNode, type NodeProcess } from "@plexus/testing";
-import { runInRunner, startInRunner, type CliResult, type SharedProcess } from "./runners.ts";
+import {
+  leavesTraces,
+  runInRunner,
+  startInRunner,
+  type CliResult,
+  type SharedProcess,
+} from "./runners.ts";
 
 export type { CliResult, SharedProcess };
 
@@ -32,10 +38,6 @@ export const neutral = Object.fromEntries(
   ].map((name) => [name, undefined]),
 );
 
-/** Commands that run a project, and modules of the user's: what they do to a process stays. */
-const LEAVES_TRACES =
-  /^(?:init|dev|demo|crew|gateway|mcp|console|monitor|autoscale|deploy)$|\.[cm]?[jt]s\b/;
-
 /**
  * Runs `plexus ...args` to its end, on the sources. A command that leaves no traces shares its process with earlier ones (runners.ts).
  * @param options `alone` gives it a process of its own, as `input` does; `false` shares one even for a project or a module, which must not have changed since an earlier command loaded it
@@ -45,7 +47,7 @@ export async function plexus(
   options: { env?: Record<string, string>; input?: string; cwd?: string; alone?: boolean } = {},
 ): Promise<CliResult> {
   const env = { ...process.env, ...neutral, ...options.env };
-  const needsOwn = options.input !== undefined || args.some((arg) => LEAVES_TRACES.test(arg));
+  const needsOwn = options.input !== undefined || leavesTraces({ args });
   const { cwd = process.cwd(), alone = needsOwn } = options;
   if (!alone) return runInRunner({ args, env, cwd });
   const child = spawn(process.execPath, ["--conditions=plexus-source", main, ...args], {

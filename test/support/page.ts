@@ -11,10 +11,14 @@ const root = join(import.meta.dirname, "..", "..");
 const run = promisify(execFile);
 
 /** The programs of all pages of this test file, by the names of their files. One run of the compiler checks them all. */
-const sources = new Map<string, string>();
-let complaints: Promise<string> | undefined;
+interface Batch {
+  readonly sources: Map<string, string>;
+  complaints?: Promise<string>;
+}
 
-async function compile(): Promise<string> {
+let latest: Batch = { sources: new Map() };
+
+async function compile({ sources }: Batch): Promise<string> {
   const folder = mkdtempSync(join(root, "test", ".page-"));
   try {
     for (const [file, text] of sources) {
@@ -66,7 +70,9 @@ export function testPage(path: string, atLeast: number, options: PageOptions = {
       return { name: heading.toLowerCase().replaceAll(/\W+/g, "-"), text, output };
     },
   );
-  for (const { name, text } of programs) sources.set(`${path}/${name}.ts`, text);
+  if (latest.complaints) latest = { sources: new Map() }; // that of the worker's previous file
+  const batch = latest;
+  for (const { name, text } of programs) batch.sources.set(`${path}/${name}.ts`, text);
   let folder: string;
   let broker: Broker;
 
@@ -88,7 +94,7 @@ export function testPage(path: string, atLeast: number, options: PageOptions = {
   });
 
   test("the programs of the page compile", async () => {
-    expect(await (complaints ??= compile())).toBe("");
+    expect(await (batch.complaints ??= compile(batch))).toBe("");
   });
 
   test.each(programs)(

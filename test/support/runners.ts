@@ -1,4 +1,4 @@
-// Nine tenths of a short command's processor time go into starting Node and loading Plexus, so a test file keeps the processes.
+// Nine tenths of a short command's processor time go into starting Node and loading Plexus, so a worker keeps the processes.
 import { fork, type ChildProcess } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import type { Socket } from "node:net";
@@ -6,6 +6,7 @@ import { join } from "node:path";
 import { PassThrough } from "node:stream";
 import { text } from "node:stream/consumers";
 import type { Exit, NodeProcess } from "@plexus/testing";
+import { expect } from "vitest";
 import { LineBuffer } from "../../packages/local/src/processes/line-buffer.ts";
 
 const SCRIPT = join(import.meta.dirname, "command-runner.ts");
@@ -32,13 +33,23 @@ export interface CliResult {
 export type SharedProcess = Omit<NodeProcess, "pause" | "resume">;
 
 interface Runner {
-  /** What stays as its first command had it: `--wide`, and the variables other than those of Plexus, which Node may read only once. */
+  /** What stays as its first command had it: `--wide`, and the variables other than those of Plexus and vitest, which Node may read only once. */
   readonly kind: string;
   readonly child: ChildProcess;
   readonly exited: Promise<Exit>;
+  /** The test file that has left traces in it. No other file gets it. */
+  owner?: string | undefined;
 }
 
 const idle: Runner[] = [];
+
+/** Commands that run a project, and modules of the user's: what they do to a process stays. */
+const LEAVES_TRACES =
+  /^(?:init|dev|demo|crew|gateway|mcp|console|monitor|autoscale|deploy)$|\.[cm]?[jt]s\b/;
+
+export function leavesTraces({ program, args }: Pick<Job, "program" | "args">): boolean {
+  return program !== undefined || args.some((arg) => LEAVES_TRACES.test(arg));
+}
 
 /** Runs a command in a process that an earlier one has left idle, or else in a new one. No command waits for another. */
 export async function runInRunner(job: Omit<Job, "mark">): Promise<CliResult> {
@@ -69,7 +80,9 @@ export function startInRunner(job: Omit<Job, "mark">): SharedProcess {
 }
 
 function begin(job: Omit<Job, "mark">) {
-  const runner = take(job);
+  const { testPath } = expect.getState();
+  const runner = take(job, testPath);
+  if (leavesTraces(job)) runner.owner = testPath;
   const { child } = runner;
   const mark = `\0${randomUUID()}`;
   const [out, err] = [new PassThrough(), new PassThrough()];
@@ -96,10 +109,12 @@ function begin(job: Omit<Job, "mark">) {
   return { pid: child.pid!, out, err, exited, kill };
 }
 
-function take({ args, env }: Omit<Job, "mark">): Runner {
-  const variables = Object.entries(env).filter(([name]) => !name.startsWith("PLEXUS_"));
+function take({ args, env }: Omit<Job, "mark">, file: string | undefined): Runner {
+  const variables = Object.entries(env).filter(([name]) => !/^(?:PLEXUS|VITEST)_/.test(name));
   const kind = JSON.stringify([args.includes("--wide"), variables]);
-  const at = idle.findLastIndex((one) => one.kind === kind && one.child.connected);
+  const at = idle.findLastIndex(
+    (one) => one.kind === kind && (one.owner ?? file) === file && one.child.connected,
+  );
   if (at >= 0) return idle.splice(at, 1)[0]!;
   const child = fork(SCRIPT, { execArgv: ["--conditions=plexus-source"], env, silent: true });
   child.stdin!.end();

@@ -224,13 +224,6 @@ test("when the broker's storage runs out within a batch, no command is recorded 
   await broker.restart({ config: limited(100_000_000) });
   restart.isOver = true;
   const possible = await Promise.all(adding);
-  console.log(
-    possible.join(" "),
-    broker
-      .log(60)
-      .split("\n")
-      .filter((l) => /atch|ERR/.test(l)),
-  );
   const counts = await Promise.all(upTo(64).map(site.add));
   expect(await Promise.all(upTo(64).map(site.recorded))).toEqual(counts);
   for (const [key, count] of counts.entries()) expect(possible[key]).toContain(count - 1);
