@@ -9,7 +9,7 @@ import { planSystem } from "./system.mjs";
 
 /** What is checked before any test runs; each counts as one test. The first writes the declarations that the others read. */
 const checks = [
-  { name: "types", command: ["tsc", "-b"] },
+  { name: "types", command: ["tsc", "-b", "--checkers", "2"] }, // each further checker works out the same types again
   { name: "lint", command: ["oxlint", "--type-aware", "--deny-warnings"] },
   { name: "format", command: ["oxfmt", "--check"] },
   { name: "unused code", command: ["knip"] },
@@ -38,7 +38,8 @@ export async function test(args) {
   ]);
   if (types.failed > 0) return summary(types, { skipped: wanted.length }); // vitest counts as one
   const [others, tests] = await Promise.all([
-    pass(wanted.slice(1), env, { yields: true }), // they fill the time in which tests wait
+    // They fill the time in which tests wait. On one thread, the linter works out each type only once.
+    pass(wanted.slice(1), { ...env, GOMAXPROCS: "1" }, { yields: true }),
     system.provide(() => vitest(node, env, args)),
     args.length === 0 && buildReleases(node, env),
   ]);

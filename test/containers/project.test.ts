@@ -14,8 +14,8 @@ const images = inject("images");
 /** Stands in for Node's official image, without a network: this machine's npm, with the project's packages in its cache. */
 async function buildBuilder(project: Project): Promise<string> {
   using context = new Project();
-  const omitted = ["--omit=dev", "--omit=optional"]; // as in the project's Dockerfile
-  await project.run("npm", "install", ...omitted, "--cache", context.path("cache"));
+  await project.run("npm", "install", "--package-lock-only");
+  await project.run("npm", "ci", "--omit=dev", "--omit=optional", "--cache", context.path("cache"));
   cpSync(join(realpathSync(await which("npm")), "..", ".."), context.path("lib"), {
     recursive: true,
     dereference: true,
