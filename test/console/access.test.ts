@@ -108,7 +108,7 @@ test("other sites cannot use the API, not even those that may call agents", asyn
 test.skipIf(noBrowser)("a viewer signs in and out under a proxy's path", async () => {
   const { url, mesh } = await t.gateway(guarded);
   await mesh.halt("*");
-  await using proxy = createServer((asked, answer) => {
+  await using proxy = createServer({ keepAliveTimeout: 0 }, (asked, answer) => {
     const { method, headers, url: path = "" } = asked;
     if (!path.startsWith("/ops/")) answer.writeHead(404).end();
     else

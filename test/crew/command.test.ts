@@ -5,7 +5,6 @@ import type { Report } from "@plexus/crew";
 import type { StubBehaviour } from "@plexus/testing";
 import { afterAll, describe, expect, test } from "vitest";
 import { plexus, startPlexus } from "../support/cli.ts";
-import { inSharedProcess } from "../support/crew.ts";
 import { crewProject, fingerprint } from "../support/own-crew.ts";
 import { FRUIT, adding, planning, saying, says, scriptOf, stepOf } from "./fixtures.ts";
 
@@ -42,9 +41,9 @@ describe("plexus crew", () => {
   test("states plan and price, waits for a yes, and ends in a branch, through faults in OpenAI's shape", async () => {
     await using project = await crewProject(FRUIT, scriptOf(adding("kiwi"), adding("lime")));
     const faults = withFaults(project);
-    const options = { env: envOf(project, "openai", "gpt-4o"), cwd: project.root };
+    const options = { env: envOf(project, "openai", "gpt-4o"), cwd: project.root, alone: false };
     const before = fingerprint(project.root);
-    const planned = await inSharedProcess(
+    const planned = await plexus(
       ["crew", ".", "More fruit", "--test", 'test -z "$PLEXUS_LLM_API_KEY"', "--usd", "2"],
       options,
     );
@@ -58,7 +57,7 @@ describe("plexus crew", () => {
     expect(planned.stderr).toMatch(/provider +fails .*429/);
     expect(project.git("branch")).toBe("* main\n");
 
-    const done = await inSharedProcess(["crew", ".", "--resume", "--yes", "--json"], options);
+    const done = await plexus(["crew", ".", "--resume", "--yes", "--json"], options);
     const report = JSON.parse(done.stdout) as Report & { file: string };
     expect(report).toMatchObject({
       outcome: "ready",
@@ -94,7 +93,7 @@ describe("plexus crew", () => {
     expect(await first.exited).toMatchObject({ code: 130 });
 
     const faults = withFaults(project);
-    expect(await inSharedProcess(args, { env })).toMatchObject({
+    expect(await plexus(args, { env, alone: false })).toMatchObject({
       code: 0,
       stdout: expect.stringContaining("3 on crew/more-fruit"),
     });
@@ -126,7 +125,7 @@ describe("plexus crew", () => {
     const model = ["--provider", "openai", "--model", "gpt-4o", "--base-url", project.server.url];
     const env = { XDG_STATE_HOME: state, PLEXUS_LLM_API_KEY: "synthetic-key" };
     const crew = (...args: string[]) =>
-      inSharedProcess(["crew", project.root, ...args, ...model], { env });
+      plexus(["crew", project.root, ...args, ...model], { env, alone: false });
 
     expect(await crew("More fruit", "--yes")).toMatchObject({
       code: 1,
@@ -148,10 +147,12 @@ describe("plexus crew", () => {
   test("says where the key belongs when the provider refuses it", async () => {
     await using project = await crewProject(FRUIT, scriptOf(), { keys: ["another"] });
     const env = envOf(project, "openai", "gpt-4o");
-    expect(await inSharedProcess(["crew", project.root, "More fruit"], { env })).toMatchObject({
-      code: 1,
-      stdout: expect.stringMatching(/Stopped: .*401.*PLEXUS_LLM_API_KEY/),
-    });
+    expect(await plexus(["crew", project.root, "More fruit"], { env, alone: false })).toMatchObject(
+      {
+        code: 1,
+        stdout: expect.stringMatching(/Stopped: .*401.*PLEXUS_LLM_API_KEY/),
+      },
+    );
   });
 
   test("without a model shows the recorded request, says so, and leaves the repository alone", async () => {

@@ -1,7 +1,8 @@
 import { execFileSync } from "node:child_process";
 import { expect, test } from "vitest";
 import { backlog } from "../../packages/examples/refactor-crew/src/plan/plan.ts";
-import { crew, inSharedProcess } from "../support/crew.ts";
+import { plexus } from "../support/cli.ts";
+import { crew } from "../support/crew.ts";
 import { sized } from "../support/size.ts";
 
 // Which agents clash in a run of processes is a matter of chance. Each kind of clash, and the loss of
@@ -89,7 +90,7 @@ test("options that make no sense are refused before anything starts", async () =
     ["--out", import.meta.dirname],
   ];
   for (const args of bad) {
-    const { code, stderr } = await inSharedProcess(["demo", "crew", ...args]);
+    const { code, stderr } = await plexus(["demo", "crew", ...args], { alone: false });
     expect({ code, stderr }).toEqual({ code: 2, stderr: expect.stringContaining("USAGE") });
   }
 });

@@ -18,7 +18,8 @@ type Fields = Record<string, string>;
 /** A load balancer that gives each request to the next gateway of the list. Resolves with its address. */
 export async function balance(gateways: { address: string }[]): Promise<string> {
   let turn = 0;
-  const server = createServer((incoming, outgoing) => {
+  // It passes on the gateways' Keep-Alive header, so it must not close an idle connection sooner than they would.
+  const server = createServer({ keepAliveTimeout: 0 }, (incoming, outgoing) => {
     const { method, headers, url } = incoming;
     const onward = request(
       gateways[turn++ % gateways.length]!.address + url,
@@ -27,7 +28,10 @@ export async function balance(gateways: { address: string }[]): Promise<string> 
         pipeline(answer, outgoing.writeHead(answer.statusCode!, answer.headers), () => undefined);
       },
     );
-    incoming.pipe(onward).on("error", () => outgoing.destroy());
+    incoming.pipe(onward).on("error", ({ message }) => {
+      if (outgoing.headersSent) outgoing.destroy();
+      else outgoing.writeHead(502).end(`The gateway has not answered: ${message}`);
+    });
     outgoing.on("close", () => onward.destroy());
   });
   await once(server.listen(0, "127.0.0.1"), "listening");

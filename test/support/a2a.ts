@@ -112,7 +112,7 @@ export function story(events: AsyncIterable<StreamResponse>): Promise<unknown[]>
 
 /** Serves until the test ends, and resolves with the origin. */
 export async function serve(listener: RequestListener): Promise<string> {
-  const server = createServer(listener).listen(0, "127.0.0.1");
+  const server = createServer({ keepAliveTimeout: 0 }, listener).listen(0, "127.0.0.1");
   await once(server, "listening");
   onTestFinished(() => server.close().closeAllConnections());
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;

@@ -3,8 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import type { Action } from "@plexus/refactor-crew";
 import { onTestFinished } from "vitest";
-import { neutral, plexus, type CliResult } from "./cli.ts";
-import { runInRunner } from "./runners.ts";
+import { plexus } from "./cli.ts";
 
 /** The last line of `plexus demo crew --json`. */
 export interface CrewResult {
@@ -49,12 +48,4 @@ export async function crew(
     .map((line) => JSON.parse(line) as { kind: string });
   const actions = lines.slice(0, -1) as unknown as Action[];
   return { code, stderr, actions, result: lines.at(-1) as unknown as CrewResult, out };
-}
-
-/** Like `plexus()`, which gives each command of a crew a process of its own. These run none of a project's code in theirs, and can share it. */
-export function inSharedProcess(
-  args: readonly string[],
-  { env = {}, cwd = process.cwd() }: { env?: Record<string, string>; cwd?: string } = {},
-): Promise<CliResult> {
-  return runInRunner({ args, env: { ...process.env, ...neutral, ...env }, cwd });
 }

@@ -39,7 +39,7 @@ export async function startEmbeddings(usual = 64): Promise<EmbeddingServer> {
     const data = vectors.map((embedding, index) => ({ embedding, index })).toReversed();
     return { data, usage: { prompt_tokens: texts.length * 10 } };
   };
-  const server = createServer((request, response) => {
+  const server = createServer({ keepAliveTimeout: 0 }, (request, response) => {
     void json(request).then((asked) => {
       const { status, body } = own.fault ?? { status: 200, body: answer(asked as Body) };
       response.writeHead(status, { "content-type": "application/json" });

@@ -38,7 +38,7 @@ export async function serve(
   answer: (request: IncomingMessage, body: string) => Promise<[status: number, json?: unknown]>,
   headers: Record<string, string> = {},
 ): Promise<number> {
-  const server = createServer((request, response) => {
+  const server = createServer({ keepAliveTimeout: 0 }, (request, response) => {
     text(request)
       .then((body) => answer(request, body))
       .then(
