@@ -10,6 +10,7 @@ const PERIOD_MS = 200; // from one question to the broker to the next
 const SUSPECTED_MS = 10_000; // as long as a registry record lives that no process renews
 const DESCRIBE_MS = 2_000;
 const RECONNECT_MS = 5_000; // processes try to reconnect every 250 to 500 ms and then register again
+const STOPPING_MS = 250; // a broker that stops closes its connections one after the other
 const CHECK_EVERY_MS = 1_000;
 const CHECK_MS = 500;
 const CHECK_AGAIN_MS = 250; // in a cluster, where the news of a subscription takes a moment
@@ -35,9 +36,9 @@ interface Suspect {
  * Finds out which instances are alive: those are in the directory. The broker knows at once when a process dies; an empty message
  * to its subject, answered by "no responders", makes it tell. A process that hangs keeps its connection: it is asked itself.
  *
- * With a single broker, an instance that the broker does not know is dead. In a cluster it is only suspected: if its own broker has
- * died, it is back at another one within a second, but cannot say so while the registry has no leader. So it is asked directly until
- * it answers or its time is over.
+ * With a single broker, an instance that the broker does not know is dead, unless the broker is stopping and will close this process's
+ * connection next. In a cluster it is only suspected: if its own broker has died, it is back at another one within a second, but
+ * cannot say so while the registry has no leader. So it is asked directly until it answers or its time is over.
  */
 export class FailureDetector implements Liveness {
   readonly #runtime: Runtime;
@@ -49,6 +50,8 @@ export class FailureDetector implements Liveness {
   readonly #questions = new Map<string, string>();
   readonly #watched = new Map<string, Watched>();
   readonly #suspects = new Map<string, Suspect>();
+  /** By agent: until when it may turn out that its instance is unknown because the only broker stops. */
+  readonly #unknownUntilMs = new Map<string, number>();
   readonly #checked = new Set<string>();
   readonly #timer: NodeJS.Timeout;
   #reconnectedUntilMs = -Infinity;
@@ -125,7 +128,8 @@ export class FailureDetector implements Liveness {
   }
 
   returnsUntilMs(agent: string): number {
-    let latest = Math.max(this.#reconnectedUntilMs, this.#outdatedUntilMs);
+    const unknownUntilMs = this.#unknownUntilMs.get(agent) ?? -Infinity;
+    let latest = Math.max(this.#reconnectedUntilMs, this.#outdatedUntilMs, unknownUntilMs);
     for (const { info, untilMs } of this.#suspects.values()) {
       if (info.agent === agent) latest = Math.max(latest, untilMs);
     }
@@ -154,7 +158,7 @@ export class FailureDetector implements Liveness {
     if (mayReturn) {
       const untilMs = nowMs() + SUSPECTED_MS;
       this.#suspects.set(instance, { info: peer.info, untilMs, asking: false });
-    }
+    } else this.#unknownUntilMs.set(peer.info.agent, nowMs() + STOPPING_MS);
     directory.remove(instance);
   }
 
@@ -162,6 +166,9 @@ export class FailureDetector implements Liveness {
     if (!this.#runtime.link.connected) return;
     this.#askBroker(new Map(this.#followed.flatMap((awaited) => [...awaited()])));
     const now = nowMs();
+    for (const [agent, untilMs] of this.#unknownUntilMs) {
+      if (untilMs <= now) this.#unknownUntilMs.delete(agent);
+    }
     for (const [instance, suspect] of this.#suspects) {
       if (suspect.untilMs <= now) this.#suspects.delete(instance);
       else if (!suspect.asking) void this.#askSuspect(instance, suspect);
