@@ -39,6 +39,7 @@ export const WAITING = [
   "memory-loss",
   "broker-limits",
   "slow-command",
+  "deadly-command",
   "journals/projection",
   "e2e/full-storage",
   "e2e/graph-task",

@@ -7,6 +7,7 @@ import {
   type CommandRecord,
   type FenceRecord,
 } from "./record.ts";
+import { OwnerTries } from "./owner-tries.ts";
 import type { EntityServices } from "./services.ts";
 import { nowMs } from "../../base/clock.ts";
 import { isUndecided } from "../../transport/jetstream/error.ts";
@@ -61,7 +62,7 @@ export class PartitionLog {
   /** What this process has written last. */
   #newest = { subject: "", sequence: 0 };
   #cursor = 0;
-  #next: Pick<FenceRecord, "next" | "tries"> = NOTHING;
+  readonly #tries = new OwnerTries();
   #sinceFence = 0;
   #writing: Promise<unknown> = Promise.resolve();
 
@@ -110,7 +111,7 @@ export class PartitionLog {
       if (epoch > this.#owner.epoch && !this.#outlives(before!)) throw moved(this.#owner);
       this.#fence = before?.sequence ?? 0;
       this.#cursor = found.cursor && (await this.#keptCommands(found.cursor, before!));
-      this.#next = found;
+      this.#tries.found(found);
       try {
         await this.#raise();
         return;
@@ -161,24 +162,24 @@ export class PartitionLog {
 
   /**
    * A durable command is about to be executed as the first one of this owner.
-   * @returns how many owners have begun with it before, and never got past it
+   * @param lost the process that executed it last has vanished
+   * @returns how many owners have vanished over it
    */
-  async meet(durable: number): Promise<number> {
-    const before = this.#next.next === durable ? this.#next.tries : 0;
-    this.#next = { next: durable, tries: before + 1 };
+  async meet(durable: number, lost: boolean): Promise<number> {
+    const before = this.#tries.begin(durable, lost);
     await this.#inTurn(() => this.#raise());
     return before;
   }
 
   /**
    * Lets the fence say how far the durable commands are.
-   * @param leaving so that the next owner begins as if no process had ever failed
+   * @param leaving so that this owner does not count as vanished; a `guest` goes on with a durable command
    * @returns up to where they need not be kept
    */
-  async settle(leaving = false): Promise<number> {
+  async settle(leaving?: { readonly guest: boolean }): Promise<number> {
     await this.#inTurn(async () => {
-      if (leaving) this.#next = NOTHING;
-      if (this.#isBehind || (leaving && this.#said.tries > 0)) await this.#raise();
+      const recounted = leaving && this.#tries.leave(this.#cursor, leaving.guest);
+      if (this.#isBehind || recounted) await this.#raise();
     });
     return this.#said.cursor;
   }
@@ -304,8 +305,7 @@ export class PartitionLog {
   async #raise(deciding = false): Promise<void> {
     const { js, store, runtime } = this.#services;
     const { epoch, instance } = this.#owner;
-    const { next, tries } = this.#next;
-    const record: FenceRecord = { epoch, cursor: this.#cursor, next, tries };
+    const record: FenceRecord = { epoch, cursor: this.#cursor, ...this.#tries.count };
     const fields: EnvelopeFields = fenceFields(instance, newId(), record);
     const bytes = envelopeBytes(fields);
     for (let pause = PAUSE_MS; ; pause = Math.min(pause * 2, MAX_PAUSE_MS)) {

@@ -50,6 +50,8 @@ export interface FenceRecord {
   /** The durable command that was begun next, 0 for none in particular, and how many owners have begun with it. */
   readonly next: number;
   readonly tries: number;
+  /** One more has begun with it, and went on with it after it had handed the partition over. */
+  readonly guest?: true;
 }
 
 /** Last token of the subject of fences; no key is ever escaped to it. */
@@ -150,10 +152,10 @@ export const NOT_BEGUN = "The command could not begin; the log of its owner says
 
 /** Throws `BAD_MESSAGE`. */
 export function readFence(data: Uint8Array): FenceRecord {
-  const { epoch, cursor, next, tries } = (readKind(data, KINDS.control).value ??
+  const { epoch, cursor, next, tries, guest } = (readKind(data, KINDS.control).value ??
     {}) as Partial<FenceRecord>;
   demand(isNumber(epoch) && isNumber(cursor) && isNumber(next) && isNumber(tries));
-  return { epoch, cursor, next, tries };
+  return { epoch, cursor, next, tries, ...(guest === true && { guest }) };
 }
 
 /** The state after recorded events, brought up to what the contract has now. Throws `INCOMPATIBLE_EVENT`. */

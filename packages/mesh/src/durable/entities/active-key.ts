@@ -129,6 +129,12 @@ export class ActiveKey {
     return inheritance;
   }
 
+  /** Whether a former owner of the key has vanished while it executed this command. */
+  lostHostOf(id: string): boolean {
+    const found = this.#inheritance;
+    return found?.id === id && "repeat" in found && found.repeat.cause === "host_lost";
+  }
+
   /** Runs `work` when everything before it has ended; rejects if the key could not be loaded, or is forgotten. */
   async inTurn<T>(work: () => Promise<T>): Promise<T> {
     this.pending++;

@@ -42,6 +42,7 @@ export class DurableCommands {
   /** Ends when it is stopped; rejects with what keeps it from going on. */
   readonly ended: Promise<void>;
   #waiting: Waiting[] = [];
+  #execution: Execution | undefined;
   #begun = false;
   #unsettled = 0;
   #settling = false;
@@ -65,6 +66,11 @@ export class DurableCommands {
   /** Why they cannot be read. */
   get refusal(): MeshError | undefined {
     return this.#feed.refusal;
+  }
+
+  /** Whether one is being executed that goes on when the partition moves. */
+  get isSlow(): boolean {
+    return this.#execution !== undefined && this.#site.slow.has(this.#execution);
   }
 
   /** Looks for commands that were not told of. */
@@ -150,7 +156,10 @@ export class DurableCommands {
     const { key, name, command, envelope } = arrived;
     let outcome: Outcome;
     try {
-      const known = await keys.inTurn(key, async (active) => active.remembers(command.id));
+      const { known, lost } = await keys.inTurn(key, async (active) => ({
+        known: active.remembers(command.id),
+        lost: active.lostHostOf(command.id),
+      }));
       if (known) {
         journal.pass(sequence);
         return;
@@ -161,7 +170,7 @@ export class DurableCommands {
             command: decryptSent(await journal.personalKey("demand", escapeKey(key)), command),
           }
         : arrived;
-      outcome = await this.#executeUnhalted(clear, await this.#meet(sequence));
+      outcome = await this.#executeUnhalted(clear, await this.#meet(sequence, lost));
     } catch (error) {
       if (isMoved(error) || this.#site.stopping.aborted) throw error;
       if (isMeshError(error, "FORGOTTEN")) return journal.pass(sequence);
@@ -201,6 +210,7 @@ export class DurableCommands {
     const { key, command } = arrived;
     return underway.durable(key, executionOf(command), (execution) => {
       execution.command = arrived.name;
+      this.#execution = execution;
       return keys.inTurn(key, async (active) => {
         if (this.#site.lapsed) await this.#site.confirmed();
         this.#site.stopping.throwIfAborted();
@@ -212,10 +222,10 @@ export class DurableCommands {
   }
 
   /** What kills its owner is met first by the next one, which so can count. */
-  async #meet(sequence: number): Promise<number> {
+  async #meet(sequence: number, lost: boolean): Promise<number> {
     if (this.#begun) return 0;
     this.#begun = true;
-    return this.#site.journal.meet(sequence);
+    return this.#site.journal.meet(sequence, lost);
   }
 
   #read(data: Uint8Array, sequence: number): Arrived | undefined {

@@ -196,6 +196,6 @@ export class EntityPartition extends HostedPartition implements LaneSite {
   /** With the cursor and the snapshots, the next owner need not look at what has been executed here. */
   protected bequeath(): Promise<number> {
     this.keys.bequeath();
-    return this.journal.settle(true);
+    return this.journal.settle({ guest: this.#lane?.isSlow === true });
   }
 }

@@ -393,7 +393,7 @@ export class ThreadPartition
   /** With the table, the next owner need not look at what has been executed here. */
   protected async bequeath(): Promise<void> {
     await this.#table.write();
-    await this.journal.settle(true);
+    await this.journal.settle({ guest: false });
   }
 }
 
