@@ -33,11 +33,8 @@ export async function agentOf({
   if (!caller.agent(agent)) await edge.catalog.settled(agent);
   const found = (await caller.assistant(agent)) ?? caller.agent(agent);
   if (found) return found;
-  throw new Refusal(
-    404,
-    "NO_AGENT",
-    `No agent ${quote(agent)} is offered to you. GET /a2a lists those that are.`,
-  );
+  const text = `No agent ${quote(agent)} is offered to you. GET /a2a lists those that are.`;
+  throw caller.unready(agent) ?? new Refusal(404, "NO_AGENT", text);
 }
 
 /** Throws unless a request has given the id of a task. */

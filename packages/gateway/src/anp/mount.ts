@@ -98,5 +98,6 @@ function agentOf(c: Exchange, caller: Caller): OfferedAgent {
   const name = c.req.param("agent")!;
   const agent = caller.agent(name);
   if (agent) return agent;
-  throw new Refusal(404, "NO_AGENT", `No agent ${quote(name)} is offered to you.`);
+  const text = `No agent ${quote(name)} is offered to you.`;
+  throw caller.unready(name) ?? new Refusal(404, "NO_AGENT", text);
 }

@@ -1,11 +1,9 @@
 import { randomUUID } from "node:crypto";
 import { quote, runningHandler, toMeshError } from "@plexus/core";
 import { Refusal } from "../base/errors.ts";
-import type { OfferedAgent, OfferedAssistant } from "./offer.ts";
+import { CHAT, type OfferedAgent, type OfferedAssistant } from "./offer.ts";
 import type { Pass } from "./pass.ts";
 
-/** Rights and scopes treat an assistant as an agent with this one capability. */
-const CHAT = "chat";
 /** Of the user of a conversation. */
 const MAX_USER = 200;
 /** The limits of a budget that a stored message does not take along. */
@@ -48,7 +46,7 @@ export class CallerAssistants {
     if (!isKnown || !pass.mayCall(name, CHAT)) {
       if (isKnown) pass.audit("call", name, "refused");
       const text = `No assistant ${quote(name)} is offered to you. GET /assistants lists them.`;
-      throw new Refusal(404, "NO_AGENT", text);
+      throw pass.unready(name, CHAT) ?? new Refusal(404, "NO_AGENT", text);
     }
     const unkept = NOT_OF_TURNS.filter((one) => budget[one] !== undefined);
     if (unkept.length > 0) {

@@ -108,6 +108,11 @@ export class Caller {
     return this.#pass.sees(this.#pass.shared.catalog.get(name));
   }
 
+  /** Why a name was not found, if its agent or assistant is there and may still be offered. */
+  unready(name: string): Refusal | undefined {
+    return this.#pass.unready(name);
+  }
+
   /** Rejects with `NO_AGENT` or `NO_CAPABILITY`. */
   async capability(agent: string, name: string): Promise<CapabilityDescription> {
     const offer = this.#pass.find(agent, name) ?? (await this.#pass.demand(agent, name));

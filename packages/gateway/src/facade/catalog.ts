@@ -1,6 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 import { ASSISTANT_PREFIX, assistantOf, isMeshError, settledWithin } from "@plexus/core";
-import { frontOf, type Mesh } from "@plexus/mesh";
+import { frontOf, type InstanceInfo, type Mesh } from "@plexus/mesh";
 import { keepContract, keptContracts } from "./kept-contracts.ts";
 import { assistantIn, offerOf, type Offer, type OfferedAssistant } from "./offer.ts";
 import { names } from "./selection.ts";
@@ -66,6 +66,13 @@ export class Catalog {
     await (agent === undefined ? Promise.all(this.#learning.values()) : this.#learning.get(agent));
   }
 
+  /** The live instances of an agent whose contract is still being asked for. */
+  unread(agent: string): readonly InstanceInfo[] {
+    const isRead = this.#sources.has(agent) && !this.#learning.has(agent);
+    if (isRead || !this.#wants(agent) || !frontOf(this.#mesh).reaches(agent)) return [];
+    return this.#mesh.agents.list(agent);
+  }
+
   /** Returns the function that ends it. */
   watch(listener: () => void): () => void {
     this.#listeners.add(listener);
@@ -80,6 +87,10 @@ export class Catalog {
 
   #offers(agent: string): boolean {
     return this.#offered.includes("*") || names(this.#offered, agent);
+  }
+
+  #wants(agent: string): boolean {
+    return this.#offers(agent) || this.#offers(assistantOf(agent) ?? agent);
   }
 
   /** Learns from the broker what other gateways have learned of agents that may have no instance now. */
@@ -102,7 +113,7 @@ export class Catalog {
   }
 
   #refresh(agent: string): void {
-    if (this.#closed || !(this.#offers(agent) || this.#offers(assistantOf(agent) ?? agent))) return;
+    if (this.#closed || !this.#wants(agent)) return;
     const instances = this.#mesh.agents
       .list(agent)
       .toSorted((a, b) => b.startedAt - a.startedAt)

@@ -46,6 +46,9 @@ export interface OfferedAssistant {
   readonly description: string;
 }
 
+/** Rights and scopes treat an assistant as an agent with this one capability. */
+export const CHAT = "chat";
+
 const ASSISTANT_COMMANDS = ["send", "regenerate", "answer", "stop", "delete", "draft"];
 
 /** Undefined: the report is of no assistant, whatever its name begins with. */

@@ -1,11 +1,18 @@
 import { hash } from "node:crypto";
-import { MeshError, didYouMean, isMeshError, quote, type AuditEvent } from "@plexus/core";
+import {
+  ASSISTANT_PREFIX,
+  MeshError,
+  didYouMean,
+  isMeshError,
+  quote,
+  type AuditEvent,
+} from "@plexus/core";
 import { missingScope, type Front, type Mesh, type TokenSession } from "@plexus/mesh";
 import { Refusal } from "../base/errors.ts";
 import type { Rights, Settings } from "../base/settings.ts";
 import type { Catalog } from "./catalog.ts";
 import type { Feeds } from "./feeds.ts";
-import type { Offer, OfferedAgent } from "./offer.ts";
+import { CHAT, type Offer, type OfferedAgent } from "./offer.ts";
 import type { Quotas } from "./quotas.ts";
 import { covers } from "./selection.ts";
 
@@ -92,6 +99,8 @@ export class Pass {
     if (!this.find(agent, capability)) await catalog.settled(agent);
     const offer = this.find(agent, capability);
     if (offer) return offer;
+    const unready = this.unready(agent, capability);
+    if (unready) throw unready;
     if (catalog.get(agent) && !this.mayCall(agent, capability))
       this.audit("call", agent, "refused");
     const seen = this.sees(catalog.get(agent));
@@ -108,6 +117,23 @@ export class Pass {
       catalog.list().flatMap((one) => this.sees(one)?.name ?? []),
     );
     throw new Refusal(404, "NO_AGENT", `No agent ${quote(agent)} is offered to you.${near}`);
+  }
+
+  /** What to say instead of "not found" of a live agent or assistant that the caller may use, but whose contract has not come. */
+  unready(name: string, capability?: string): Refusal | undefined {
+    const { catalog } = this.shared;
+    const ofAgent = catalog.unread(name).some(({ capabilities, collects }) => {
+      const wanted = capability === undefined ? capabilities : [capability];
+      // Only hosts of entities and graphs announce `collects`.
+      return wanted.some((one) => this.#mayUse(name, one, !collects));
+    });
+    const ofAssistant =
+      (capability ?? CHAT) === CHAT &&
+      this.mayCall(name, CHAT) &&
+      catalog.unread(ASSISTANT_PREFIX + name).length > 0;
+    if (!ofAgent && !ofAssistant) return undefined;
+    const text = `${quote(name)} is in the mesh, but has not told the gateway its contract yet. Try again.`;
+    return new Refusal(503, "NO_AGENT", text);
   }
 
   /** True if the caller's session token was revoked. A broker that does not answer ends no request. */
@@ -167,15 +193,20 @@ export class Pass {
 
   #partOf(described: OfferedAgent): OfferedAgent | undefined {
     const { name, kind, capabilities } = described;
-    // Commands and runs take no budget along, so they would be a way around it.
-    if (kind !== "agent" && this.identity.budget) return undefined;
-    const named = this.shared.settings.agents.filter((one) => kind === "agent" || one !== "*");
-    const allowed = Object.entries(capabilities).filter(
-      ([one]) => covers(named, name, one) && this.mayCall(name, one),
+    const allowed = Object.entries(capabilities).filter(([one]) =>
+      this.#mayUse(name, one, kind === "agent"),
     );
     return allowed.length === 0
       ? undefined
       : { ...described, capabilities: Object.fromEntries(allowed) };
+  }
+
+  /** {@link mayCall}, where an entity or a graph must be offered by name. */
+  #mayUse(name: string, capability: string, isAgent: boolean): boolean {
+    // Commands and runs take no budget along, so they would be a way around it.
+    if (!isAgent && this.identity.budget) return false;
+    const named = this.shared.settings.agents.filter((one) => isAgent || one !== "*");
+    return covers(named, name, capability) && this.mayCall(name, capability);
   }
 
   #inScope(wanted: string): boolean {

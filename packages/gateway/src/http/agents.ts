@@ -31,13 +31,11 @@ export function mountAgents(edge: Edge): void {
   app.get("/agents", async (c) => sendJson(c, 200, { agents: (await edge.caller(c)).agents() }));
   app.get("/agents/:agent", async (c) => {
     const name = c.req.param("agent");
-    const found = (await edge.caller(c)).agent(name);
+    const caller = await edge.caller(c);
+    const found = caller.agent(name);
     if (found) return sendJson(c, 200, found);
-    throw new Refusal(
-      404,
-      "NO_AGENT",
-      `No agent ${quote(name)} is offered to you. GET /agents lists them.`,
-    );
+    const text = `No agent ${quote(name)} is offered to you. GET /agents lists them.`;
+    throw caller.unready(name) ?? new Refusal(404, "NO_AGENT", text);
   });
 }
 

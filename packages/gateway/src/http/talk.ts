@@ -148,9 +148,6 @@ export async function findTalker(
     agent &&
     talkersOf(agent).find((one) => model === one.model || model === `${name}.${one.capability}`);
   if (found || (await caller.assistants.has(model))) return found;
-  throw new Refusal(
-    404,
-    "NO_AGENT",
-    `There is no model ${quote(model)}. GET /v1/models lists the models that you may ask, and the agents that take and give text.`,
-  );
+  const text = `There is no model ${quote(model)}. GET /v1/models lists the models that you may ask, and the agents that take and give text.`;
+  throw caller.unready(name) ?? new Refusal(404, "NO_AGENT", text);
 }

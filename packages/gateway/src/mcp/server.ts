@@ -55,8 +55,13 @@ function addTools(mcp: McpServer, service: Service, peer: Peer): void {
   });
   server.use("tools/call", async (request, context, next) => {
     const { name, arguments: values } = request.params ?? {};
-    const tool = typeof name === "string" && (await tools.find(caller, name));
-    if (!tool) return next(request, context);
+    if (typeof name !== "string") return next(request, context);
+    const tool = await tools.find(caller, name);
+    if (!tool) {
+      const unready = registered(name) ? undefined : tools.unready(caller, name);
+      if (!unready) return next(request, context);
+      return inProtocol(service.facade.mesh.log, () => Promise.reject(unready));
+    }
     if (values !== undefined && !isObject(values))
       throw new ProtocolError(INVALID_PARAMS, "The arguments of a tool are an object.");
     const declared =

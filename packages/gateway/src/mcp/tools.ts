@@ -131,13 +131,8 @@ export class Tools {
   /** Also of an agent that is just joining or restarting. */
   async find(caller: Caller, name: string): Promise<MeshTool | undefined> {
     const live = this.of(caller).get(name);
-    if (live || name.length > 64) return live;
-    const given = this.#given.get(name)?.split(".", 1);
-    const beginnings = [...name.matchAll(/_/g)].map(({ index }) => name.slice(0, index));
-    const agents = given ?? [
-      ...new Set(beginnings.flatMap((one) => [one, one.replaceAll("_", "-")])),
-    ];
-    const offered = agents.map(async (one) => {
+    if (live) return live;
+    const offered = this.#agentsOf(name).map(async (one) => {
       await this.#catalog.settled(one);
       return (await caller.assistant(one)) ?? caller.agent(one);
     });
@@ -145,6 +140,19 @@ export class Tools {
       .flatMap((one) => this.#made(one))
       .filter((tool) => tool.listed.name === name);
     return found.length === 1 ? found[0] : undefined;
+  }
+
+  /** Why {@link find} has found nothing, if the tool may belong to an agent whose contract has not come. */
+  unready(caller: Caller, name: string): Error | undefined {
+    return this.#agentsOf(name).flatMap((one) => caller.unready(one) ?? [])[0];
+  }
+
+  /** Those whose tool could have this name. */
+  #agentsOf(name: string): string[] {
+    if (name.length > 64) return [];
+    const given = this.#given.get(name)?.split(".", 1);
+    const beginnings = [...name.matchAll(/_/g)].map(({ index }) => name.slice(0, index));
+    return given ?? [...new Set(beginnings.flatMap((one) => [one, one.replaceAll("_", "-")]))];
   }
 
   #made(agent: OfferedAgent | undefined): MeshTool[] {
