@@ -26,7 +26,9 @@ const commands = {
     const runsTests = names.length === 0 || names.includes("tests");
     if (!runsTests && !names.includes("autoscale")) return campaigns();
     const { planSystem } = await import("./system.mjs");
-    return (await planSystem((need) => runsTests || need === "containers")).provide(campaigns);
+    const system = await planSystem((need) => runsTests || need === "containers");
+    if (runsTests) await (await import("./conda.mjs")).provideLlama();
+    return system.provide(campaigns);
   },
 };
 

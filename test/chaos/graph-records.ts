@@ -103,12 +103,13 @@ function without(list: readonly string[], other: readonly string[]): string[] {
   });
 }
 
-/** An event without what depends on the clock or names this one run. */
+/** An event without what depends on the clock or the process, or names this one run. */
 function inWords(event: ThreadEvent): string {
   return JSON.stringify(event, (key, value: unknown) => {
     if (key === "run" || key === "id" || key === "details") return undefined;
     if (key === "input" && event.type === "start") return undefined; // only who asks from afar names it
     if (key === "cause" && event.type === "waits") return undefined; // it tells whether the node had paused, which is random
+    if (key === "stack") return String(value).replaceAll(/\n +at .*/g, ""); // frames name the files that a process has loaded
     return key === "retryAt" || key === "until" ? "then" : value;
   });
 }

@@ -18,7 +18,8 @@ export async function hostWorker(
     await sleep(ms, undefined, { signal });
   }
 
-  let info = { pid: process.pid, instance: "" };
+  // Calls arrive before `host` has resolved.
+  const { promise: info, resolve } = Promise.withResolvers<{ pid: number; instance: string }>();
   const hosted = await mesh.host(
     Worker,
     {
@@ -47,6 +48,6 @@ export async function hostWorker(
     },
     { drainTimeout },
   );
-  info = { ...info, instance: hosted.info.instance };
+  resolve({ pid: process.pid, instance: hosted.info.instance });
   return hosted;
 }
