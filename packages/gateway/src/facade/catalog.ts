@@ -130,6 +130,7 @@ export class Catalog {
 
   async #learn(agent: string, instances: readonly string[]): Promise<void> {
     const outdated = () => this.#closed || this.#sources.get(agent) !== instances[0];
+    let asksAgain = false;
     for (const instance of instances.slice(0, MAX_ASKED)) {
       try {
         const report = await this.#mesh.agents.inspect(instance);
@@ -158,8 +159,11 @@ export class Catalog {
           "the gateway cannot learn an agent's contract",
         );
         if (refused) return;
+        // A contract of which the gateway's role may use nothing stays what it is.
+        asksAgain ||= !isMeshError(err, "INVALID_CONTRACT");
       }
     }
+    if (!asksAgain) return;
     this.#sources.delete(agent);
     setTimeout(() => this.#refresh(agent), RETRY_MS).unref();
   }
