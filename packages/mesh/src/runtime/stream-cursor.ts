@@ -1,7 +1,8 @@
 import { toMeshError, type MeshError } from "@plexus/core";
 import { demandFetching } from "../transport/connection/rehearsal.ts";
+import { Backlog } from "../transport/jetstream/backlog.ts";
 import type { Delivery } from "../transport/jetstream/delivery.ts";
-import type { Mark } from "../transport/jetstream/history-evidence.ts";
+import { HistoryEvidence, type Mark, type Place } from "../transport/jetstream/history-evidence.ts";
 import type { ConsumerAddress } from "../transport/jetstream/pull-requests.ts";
 import { StandingPull } from "../transport/jetstream/standing-pull.ts";
 import type { CursorStore, From } from "../transport/stores/cursor-store.ts";
@@ -18,8 +19,8 @@ export interface CursorSource {
 
 /** What a cursor tells. */
 export interface CursorEvents {
-  /** It begins, again too. @param pending how many messages are stored that it has not taken yet */
-  begun?(pending: number): void;
+  /** All that was stored when it began has been taken, and nothing newer yet. Told once. */
+  readonly caughtUp?: () => void;
   /** A message, to be {@link StreamCursor.release | released} when it is done with. */
   take(delivery: Delivery): void;
   /** The broker has lost messages that were taken. What comes from now on lies behind the sequence `kept`; 0: the stream is a new one. */
@@ -39,6 +40,7 @@ export class StreamCursor {
   readonly #source: CursorSource;
   readonly #on: CursorEvents;
   readonly #window: number;
+  readonly #backlog: Backlog | undefined;
   #from: From;
   /** Sequence of the last message; 0: none has come since {@link #from}. */
   #last = 0;
@@ -65,6 +67,7 @@ export class StreamCursor {
     this.#from = from;
     this.#on = on;
     this.#window = window;
+    this.#backlog = on.caughtUp && new Backlog(on.caughtUp, () => this.#nextAtLeader());
   }
 
   /**
@@ -87,6 +90,7 @@ export class StreamCursor {
 
   async end(): Promise<void> {
     this.#ended = true;
+    this.#backlog?.close();
     this.#forget?.();
     this.#pull?.end();
     await this.#drop();
@@ -96,7 +100,7 @@ export class StreamCursor {
     const { store, runtime, js } = this.#services;
     const { stream, subject } = this.#source;
     await this.#source.open();
-    const { born, end } = await store.extent(stream);
+    const { born, end, ...extent } = await store.extent(stream);
     const rewound = this.#mark && (await js.history(stream).rewoundTo(this.#mark));
     const kept = this.#born !== undefined && born !== this.#born ? 0 : rewound;
     if (kept !== undefined && !this.#ended) {
@@ -106,8 +110,7 @@ export class StreamCursor {
       this.#on.rewound?.(kept);
     }
     this.#born = born;
-    const from = this.#last === 0 ? this.#from : { sequence: this.#last + 1 };
-    const made = await store.cursor(stream, subject, from);
+    const made = await store.cursor(stream, subject, this.#ahead());
     this.#address = made;
     await demandFetching(runtime.link, [made]);
     if (this.#ended) return this.#drop();
@@ -115,7 +118,8 @@ export class StreamCursor {
     if (made.pending === 0) this.#mark ??= end;
     this.#last = 0;
     this.#expected = 1;
-    this.#on.begun?.(made.pending);
+    this.#backlog?.begin(extent);
+    this.#backlog?.passed("sequence" in made.from ? made.from.sequence - 1 : 0, made.pending);
     // What was on its way when the connection broke does not come any more.
     this.#forget?.();
     this.#forget = runtime.whenConnected(() => void this.#again("the connection broke"));
@@ -134,12 +138,25 @@ export class StreamCursor {
           this.#expected++;
           this.#last = delivery.sequence;
           this.#mark = { sequence: delivery.sequence, storedAt: delivery.storedAt };
+          this.#backlog?.approaches(delivery.sequence);
           this.#on.take(delivery);
+          this.#backlog?.passed(delivery.sequence, delivery.pending);
         },
         failed: (why) => void this.#again(why),
       },
     );
     this.#pull = pull;
+  }
+
+  /** Where the messages begin that it has not taken. */
+  #ahead(): From {
+    return this.#last === 0 ? this.#from : { sequence: this.#last + 1 };
+  }
+
+  async #nextAtLeader(): Promise<number | undefined> {
+    const { stream, subject } = this.#source;
+    const from = this.#ahead() as Place; // a cursor that has begun has a place
+    return (await new HistoryEvidence(this.#services.js, stream).first(subject, from))?.sequence;
   }
 
   async #again(why: string): Promise<void> {

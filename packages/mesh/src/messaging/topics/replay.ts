@@ -42,7 +42,7 @@ export class Replay implements Subscription {
   readonly #ignoreHalts: () => void;
   /** Its turn has come, and this process is halted. */
   #halted: StoredEvent | undefined;
-  /** What was stored at the beginning and is not handled yet. */
+  /** What was stored at the beginning and is not handled yet, once all of that has come. */
   #left = Infinity;
   /** Events that have come and are not handled yet. */
   #inHand = 0;
@@ -73,7 +73,7 @@ export class Replay implements Subscription {
       subject: subjects.event(topicPattern(topic, where)),
     };
     const events = {
-      begun: (pending: number) => this.#begun(pending),
+      caughtUp: () => this.#await(this.#inHand),
       take: (delivery: Delivery) => this.#take(delivery),
       failed: (error: MeshError) =>
         log.error({ err: error, topic: topic.name }, "a replay gets no events any more"),
@@ -102,10 +102,9 @@ export class Replay implements Subscription {
     return this.unsubscribe();
   }
 
-  /** The first time, or again: the broker may have less by now. */
-  #begun(pending: number): void {
-    this.#left = Math.min(this.#left, this.#inHand + pending);
-    if (this.#left === 0) this.#caughtUp.resolve();
+  #await(events: number): void {
+    this.#left = events;
+    if (events === 0) this.#caughtUp.resolve();
   }
 
   #take(delivery: Delivery): void {
@@ -181,9 +180,7 @@ export class Replay implements Subscription {
   #handled(delivery: Delivery): void {
     this.#inHand--;
     this.#cursor.release(delivery);
-    if (this.#left <= 0) return;
-    this.#left = delivery.pending === 0 ? 0 : this.#left - 1;
-    if (this.#left === 0) this.#caughtUp.resolve();
+    if (this.#left > 0) this.#await(this.#left - 1);
   }
 
   async #end(): Promise<void> {

@@ -11,6 +11,9 @@ export interface Mark {
   readonly storedAt?: number | undefined;
 }
 
+/** A place in a stream. Times are milliseconds since the epoch, by the broker's clock. */
+export type Place = { readonly sequence: number } | { readonly time: number | Date };
+
 /** Asks the JetStream API. */
 export interface BrokerApi {
   api(name: string, body: object): Promise<Record<string, unknown>>;
@@ -68,6 +71,12 @@ export class HistoryEvidence {
     return Math.min(sequence, last, (newer?.sequence ?? Infinity) - 1);
   }
 
+  /** The first message on `subject` from a place on. */
+  first(subject: string, from: Place): Promise<StoredMessage | undefined> {
+    const start = "time" in from ? { start_time: brokerTime(from.time) } : { seq: from.sequence };
+    return this.#get({ ...start, next_by_subj: subject });
+  }
+
   /** Throws `NOT_CONNECTED` if the broker that answers may be a deposed leader, which tells of the past. */
   async demandMajority(): Promise<void> {
     const followers = (await this.#info()).cluster?.replicas ?? [];
@@ -88,7 +97,7 @@ export class HistoryEvidence {
   }
 
   #after(storedAt: number, subject: string): Promise<StoredMessage | undefined> {
-    return this.#get({ start_time: brokerTime(storedAt + 2 * ROUNDING_MS), next_by_subj: subject });
+    return this.first(subject, { time: storedAt + 2 * ROUNDING_MS });
   }
 
   async #info(): Promise<Info> {

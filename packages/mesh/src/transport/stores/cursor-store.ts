@@ -3,7 +3,7 @@ import { AckPolicy, DeliverPolicy, type ConsumerConfig } from "@nats-io/jetstrea
 import { MeshError } from "@plexus/core";
 import type { Link } from "../connection/link.ts";
 import { brokerTime } from "../jetstream/broker-time.ts";
-import type { Mark } from "../jetstream/history-evidence.ts";
+import type { Mark, Place } from "../jetstream/history-evidence.ts";
 import type { ConsumerAddress } from "../jetstream/pull-requests.ts";
 import { Streams } from "../streams/streams.ts";
 
@@ -14,6 +14,17 @@ export type From =
   | { readonly sequence: number }
   /** Milliseconds since the epoch, by the broker's clock. */
   | { readonly time: number | Date };
+
+/** A stream as its leader has it. */
+interface Extent {
+  /** When it was made. Another one of its name was made at another time. */
+  readonly born: string;
+  /** The last sequence that it has given. */
+  readonly last: number;
+  /** Its last message, if it ever had one. */
+  readonly end: Mark | undefined;
+  readonly replicated: boolean;
+}
 
 // Everything here is asked again, and a cluster that has just lost a node may entrust that one with a cursor: then with another one.
 const API_TIMEOUT_MS = 3_000;
@@ -32,24 +43,25 @@ export class CursorStore {
     this.streams = new Streams(link, API_TIMEOUT_MS, PATIENCE_MS);
   }
 
-  /** When a stream was made (another one of its name was made at another time), and its last message, if it ever had one. */
-  async extent(stream: string): Promise<{ born: string; end: Mark | undefined }> {
+  async extent(stream: string): Promise<Extent> {
     const info = await this.streams.info(stream);
     if (info === undefined) throw new MeshError("NOT_CONNECTED", `${stream} is gone.`);
     const [sequence, storedAt] = [info.state.last_seq, Date.parse(info.state.last_ts)];
-    return { born: info.created, end: storedAt > 0 ? { sequence, storedAt } : undefined };
+    const end = storedAt > 0 ? { sequence, storedAt } : undefined;
+    return { born: info.created, last: sequence, end, replicated: info.config.num_replicas > 1 };
   }
 
   /**
    * Makes a consumer, which lives as long as it is read, of what a stream holds on a subject, wildcards allowed. Tells where it
-   * begins, "new" being decided now, and how many messages it has before it.
+   * begins, "new" being decided now, and how many messages its replica has before it.
    */
   async cursor(
     stream: string,
     subject: string,
     from: From,
-  ): Promise<ConsumerAddress & { readonly from: From; readonly pending: number }> {
+  ): Promise<ConsumerAddress & { readonly from: Place; readonly pending: number }> {
     const name = `c${randomBytes(6).toString("hex")}`; // short: it is part of each delivery
+    const start = await this.start(stream, from);
     const made = await this.streams.addConsumer(stream, {
       name,
       filter_subject: subject,
@@ -57,11 +69,11 @@ export class CursorStore {
       inactive_threshold: KEPT_MS * NS_PER_MS,
       mem_storage: true,
       num_replicas: this.cursorReplicas,
-      ...(await this.start(stream, from)),
+      ...start,
     });
     if (made === undefined) throw new MeshError("CONFLICT", `Cursor ${name} exists.`);
-    const { opt_start_seq: sequence } = made.config;
-    const begins = sequence === undefined ? from : { sequence };
+    const timed = typeof from === "object" && "time" in from;
+    const begins = timed ? from : { sequence: start.opt_start_seq! };
     return {
       stream,
       consumer: made.name,

@@ -25,7 +25,7 @@ export async function* readRecords(
 ): AsyncGenerator<AuditRecord, void, undefined> {
   const { stream, subject } = services.store;
   const arrived: Delivery[] = [];
-  let pending = Infinity;
+  let caughtUp = false;
   let failure: MeshError | undefined;
   let news = Promise.withResolvers<void>();
   const failed = (error: MeshError): void => {
@@ -33,13 +33,12 @@ export async function* readRecords(
     news.resolve();
   };
   const events: CursorEvents = {
-    begun: (count) => {
-      pending = count;
+    caughtUp: () => {
+      caughtUp = true;
       news.resolve();
     },
     take: (delivery) => {
       arrived.push(delivery);
-      pending = delivery.pending;
       news.resolve();
     },
     rewound: () =>
@@ -58,7 +57,7 @@ export async function* readRecords(
       if (failure) throw failure;
       const delivery = arrived.shift();
       if (delivery === undefined) {
-        if (pending === 0 && last < Infinity) return;
+        if (caughtUp && last < Infinity) return;
         await (news = Promise.withResolvers()).promise;
         continue;
       }
