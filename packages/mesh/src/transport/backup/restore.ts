@@ -21,6 +21,8 @@ const MOST_NAMED = 5;
 const LOOK_MS = 50;
 /** For which a cluster may make no progress. */
 const PATIENCE_MS = 120_000;
+/** A replica's first request for a restored stream's messages may be lost. It asks again after 5 s, and passes for current until then. */
+const SECOND_REQUEST_MS = 6_000;
 
 const nameOf = ({ config }: StreamInfo): string => config.name;
 
@@ -66,6 +68,7 @@ export async function restoreMesh(
       const state = await putSnapshot(visit, saved, join(path, saved.snapshot.file), meter.count);
       restored.push({ ...saved, last: state.last_seq });
     }
+    if (visit.link.clustered) await sleep(SECOND_REQUEST_MS, visit.signal);
     for (const { config } of streams) await target.settled(config.name);
     await new Replay(visit, path).all(restored, meter.count);
     await target.open();
