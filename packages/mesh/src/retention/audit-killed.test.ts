@@ -7,6 +7,7 @@ import { role } from "@plexus/core";
 import { startBroker, startCluster } from "@plexus/testing";
 import { expect, test, vi } from "vitest";
 import { plexus } from "../../../../test/support/cli.ts";
+import { copiesAt } from "../../../../test/support/copies.ts";
 import { gate, silent } from "../../../../test/support/mesh.ts";
 import { Leases } from "../data/leases/leases.ts";
 import { connect, type Mesh } from "../index.ts";
@@ -77,16 +78,6 @@ async function trailAt(url: string): Promise<typeof WHOLE> {
   return { notes: await notes(mesh), intact, lost };
 }
 
-/** How many records one broker has in its own copy of the trail. */
-async function recordsAt(monitorUrl: string): Promise<number | undefined> {
-  const answer = await fetch(`${monitorUrl}/jsz?streams=true`);
-  const { account_details: accounts = [] } = (await answer.json()) as {
-    account_details?: { stream_detail?: { name: string; state: { messages: number } }[] }[];
-  };
-  const all = accounts.flatMap((account) => account.stream_detail ?? []);
-  return all.find(({ name }) => name === STREAM)?.state.messages;
-}
-
 async function backUp(stack: AsyncDisposableStack, url: string): Promise<string> {
   const home = await mkdtemp(join(tmpdir(), "plexus-killed-"));
   stack.defer(() => rm(home, { recursive: true, force: true }));
@@ -127,7 +118,8 @@ test("it reaches every broker when a process raises its replicas", async () => {
   const { config, state } = await streams.info(STREAM);
   await streams.update(STREAM, replicated(1, config.metadata));
   stack.use(await joinAt(cluster.url));
-  const copies = () => Promise.all(cluster.brokers.map(({ monitorUrl }) => recordsAt(monitorUrl)));
+  const copies = () =>
+    Promise.all(cluster.brokers.map(async (one) => (await copiesAt(one))[STREAM]));
   await expect.poll(copies, { timeout: 30_000 }).toEqual(cluster.brokers.map(() => state.messages));
   expect((await streams.info(STREAM)).config.retention).toBe(RetentionPolicy.Limits);
   expect(await trailAt(cluster.url)).toEqual(WHOLE);

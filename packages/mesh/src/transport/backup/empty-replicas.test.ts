@@ -7,6 +7,7 @@ import { topic } from "@plexus/core";
 import { startBroker, startCluster, type Cluster } from "@plexus/testing";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { z } from "zod";
+import { copiesAt } from "../../../../../test/support/copies.ts";
 import { silent, upTo } from "../../../../../test/support/mesh.ts";
 import { connect, type Mesh, type ReplayOptions } from "../../index.ts";
 import { backUpMesh } from "./back-up.ts";
@@ -59,17 +60,9 @@ async function stopLosing({ brokers }: Cluster): Promise<void> {
 }
 
 /** How many messages each broker has in its own copy of the trail and of the topic. */
-function copies({ brokers }: Cluster): Promise<number[][]> {
-  return Promise.all(
-    brokers.map(async ({ monitorUrl }) => {
-      const answer = await fetch(`${monitorUrl}/jsz?streams=true`);
-      const { account_details: accounts = [] } = (await answer.json()) as {
-        account_details?: { stream_detail?: { name: string; state: { messages: number } }[] }[];
-      };
-      const all = accounts.flatMap((account) => account.stream_detail ?? []);
-      return all.filter(({ name }) => READ.test(name)).map(({ state }) => state.messages);
-    }),
-  );
+async function copies({ brokers }: Cluster): Promise<number[][]> {
+  const all = await Promise.all(brokers.map(copiesAt));
+  return all.map((one) => Object.entries(one).flatMap(([name, n]) => (READ.test(name) ? [n] : [])));
 }
 
 async function replayed(mesh: Mesh, options: ReplayOptions): Promise<number[]> {

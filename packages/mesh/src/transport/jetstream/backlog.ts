@@ -37,7 +37,7 @@ export class Backlog {
     if (sequence > this.#end) this.#finish();
   }
 
-  /** The reader is behind `sequence`, and its consumer has `pending` more. */
+  /** The reader has taken all up to `sequence`, and its consumer has `pending` more. */
   passed(sequence: number, pending: number): void {
     if (this.#closed) return;
     if (sequence >= this.#end) this.#finish();
