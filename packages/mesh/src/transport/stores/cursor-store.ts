@@ -8,7 +8,12 @@ import type { ConsumerAddress } from "../jetstream/pull-requests.ts";
 import { Streams } from "../streams/streams.ts";
 
 /** Where reading a stream begins. */
-export type From = "new" | "all" | Place;
+export type From =
+  | "new"
+  | "all"
+  | { readonly sequence: number }
+  /** Milliseconds since the epoch, by the broker's clock. */
+  | { readonly time: number | Date };
 
 /** A stream as its leader has it. */
 interface Extent {
