@@ -4,13 +4,6 @@ const MAX_KEYS = 2_048;
 const MAX_TURNED_AWAY = 100_000;
 const FITS = /^[ -~]{1,15}$/;
 
-/** A compiled reader for objects with a frequent sequence of keys. */
-export interface Shape {
-  readonly count: number;
-  /** Reads an object with `count` keys, starting after its first key. */
-  readonly read: (depth: number, first: KnownKey) => unknown;
-}
-
 /**
  * A cached object key with its MessagePack bytes. Messages repeat their keys in the same order, so each key remembers its successor. The
  * codec checks that prediction, and then handles four bytes at a time. A wrong prediction costs only time.
@@ -22,10 +15,6 @@ export class KnownKey {
   next: KnownKey | undefined;
   /** If this key's value was an object last time: the first key of that object. It predicts the next nested key. */
   inner: KnownKey | undefined;
-  /** The compiled readers for objects that begin with this key. */
-  shapes: readonly Shape[] = [];
-  /** How many objects that begin with this key the generic decoder has read since it last considered compiling a reader for them. */
-  unshaped = 0;
   readonly #a: number = 0;
   readonly #b: number = 0;
   readonly #c: number = 0;

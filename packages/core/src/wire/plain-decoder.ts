@@ -1,6 +1,5 @@
 import { asciiAt } from "../base/ascii.ts";
 import { ROOT, learn, type KnownKey } from "./known-keys.ts";
-import { sample, type Cursor, type Decoder } from "./shapes.ts";
 
 /** The result of {@link decodePlain} for bytes that it leaves to the reference decoder, @msgpack/msgpack. */
 export const NOT_PLAIN = Symbol("not plain");
@@ -13,14 +12,13 @@ const utf8Slice = Buffer.prototype.utf8Slice;
 const words = Array.from<string | undefined>({ length: WORD_CACHE_SIZE });
 
 // The value being decoded. Decoding is synchronous and never nested, so one shared cursor is enough.
-const cursor: Cursor = {
+const cursor: { bytes: Uint8Array; view: DataView; at: number; end: number } = {
   bytes: Buffer.alloc(0),
   view: new DataView(new ArrayBuffer(0)),
   at: 0,
   end: 0,
 };
 let keyRead = "";
-const decoder: Decoder = { cursor, read, readRest };
 
 /**
  * Fast path for the types in almost every payload: objects with string keys, arrays, strings, numbers, booleans and nil. It takes a
@@ -160,35 +158,15 @@ function readArray(count: number, depth: number, within: KnownKey): unknown {
 function readMap(count: number, depth: number, within: KnownKey): unknown {
   if (!(count * 2 <= cursor.end - cursor.at) || depth >= MAX_DEPTH) return NOT_PLAIN;
   const map: Record<string, unknown> = {};
-  if (count === 0) return map;
-  const first = readKey(within, true);
-  if (first === undefined) return NOT_PLAIN;
-  const key = keyRead;
-  for (const shape of first.shapes) if (shape.count === count) return shape.read(depth, first);
-  const value = read(depth + 1, first);
-  if (typeof value === "symbol") return NOT_PLAIN;
-  map[key] = value;
-  return readRest(map, 1, count, depth, first, first);
-}
-
-function readRest(
-  map: Record<string, unknown>,
-  from: number,
-  count: number,
-  depth: number,
-  first: KnownKey,
-  before: KnownKey,
-): unknown {
-  let last: KnownKey | undefined = before;
-  for (let i = from; i < count; i++) {
-    last = readKey(last, false);
+  let last: KnownKey | undefined = within;
+  for (let i = 0; i < count; i++) {
+    last = readKey(last, i === 0);
     if (last === undefined) return NOT_PLAIN;
     const key = keyRead;
     const value = read(depth + 1, last);
     if (typeof value === "symbol") return NOT_PLAIN;
     map[key] = value;
   }
-  sample(first, map, count, decoder);
   return map;
 }
 

@@ -6,7 +6,6 @@ import * as fc from "fast-check";
 import { expect, test } from "vitest";
 import { sized } from "../../../../test/support/size.ts";
 import { decodePayload, encodePayload } from "./codec.ts";
-import { ROOT, learn } from "./known-keys.ts";
 import { NOT_PLAIN, decodePlain } from "./plain-decoder.ts";
 
 const key = fc.oneof(
@@ -50,18 +49,12 @@ const reference = (value: unknown): Uint8Array => encode(value, { ignoreUndefine
 const exactly = (value: unknown): string =>
   inspect(value, { depth: null, maxArrayLength: null, breakLength: Infinity });
 
-/** Has a reader compiled for the next object that begins like this one. */
-function compileNext(value: object): void {
-  learn(Object.keys(value)[0] ?? "", ROOT, true).unshaped = Infinity;
-}
-
 const numRuns = sized(90, 300);
 
 test("each message of a series is written and read as @msgpack/msgpack does it", () => {
   let plain = 0;
   fc.assert(
     fc.property(series, fc.uint8Array({ maxLength: 5 }), (values, beside) => {
-      compileNext(values[0]!);
       for (const value of values) {
         const bytes = reference(value);
         expect(Buffer.compare(encodePayload(value), bytes)).toBe(0);
@@ -80,7 +73,6 @@ test("a damaged message of a series is read as @msgpack/msgpack reads it, or lef
   let compared = 0;
   fc.assert(
     fc.property(series, fc.nat(), fc.nat(255), (values, position, byte) => {
-      compileNext(values[0]!);
       for (const bytes of values.map(reference)) {
         decodePlain(bytes);
         const damaged = bytes.with(position % bytes.length, byte);
