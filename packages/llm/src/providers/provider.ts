@@ -10,7 +10,6 @@ import type { DeploymentSpec } from "./families/deployment-spec.ts";
 import { embedOnce } from "./embedding.ts";
 import { echoes } from "../base/echo.ts";
 import { holdsError, parse, readErrorBody } from "../base/error-body.ts";
-import { Shortcut } from "./events/shortcut.ts";
 import { exactRequests, warnedOf } from "./exact-settings.ts";
 import { Failure } from "../base/failure.ts";
 import type {
@@ -228,7 +227,6 @@ export function providerModel(spec: DeploymentSpec): Model {
     },
     async *stream(request, options) {
       const isEvents = spec.sdkModel === undefined && apis.usual !== "bedrock";
-      const shortcut = new Shortcut(options.signal);
       const { stream, response, wire, asked } = await ask(
         toSent(request, options.whole ? "whole" : "pieces"),
         options,
@@ -244,7 +242,7 @@ export function providerModel(spec: DeploymentSpec): Model {
         return options.whole ? asWhole(request, reply, raw.content) : reply;
       };
       const reader = request.parts && new PartReader(request.parts);
-      yield* readStream(shortcut.around(stream), context, options.signal, end, reader);
+      yield* readStream(stream, context, options.signal, end, reader);
     },
   };
   return noticingCuts(withRelay(whole, { ask, toReply, toldInside, context }), spec, family);

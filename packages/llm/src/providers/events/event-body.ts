@@ -4,7 +4,6 @@ import { CallArguments } from "./call-arguments.ts";
 import { joinDeltas, textOf } from "./deltas.ts";
 import { watchEndMarker } from "./end-marker.ts";
 import { countUntil, pauseMs, restUntil } from "./pace.ts";
-import { shortcutOf } from "./shortcut.ts";
 
 /** A socket read of this size may have left more data waiting, so the next read follows without the usual batching pause. */
 const FULL_BYTES = 16 * 1024;
@@ -24,49 +23,39 @@ export function eventBody(
   const decoder = new TextDecoder();
   const errors = new BareErrors();
   const calls = new CallArguments();
-  const shortcut = shortcutOf(signal);
   const noteEnd = watchEndMarker(signal);
   const longestPauseMs = (listener?.patienceMs ?? Infinity) * OF_PATIENCE;
   let isCounted = false;
   let nextReadMs = 0;
 
-  /** Returns the events to pass to the provider's library, or undefined if they were text deltas that have bypassed the library. */
-  const gathered = (events: string, bytes: number): string | undefined => {
+  /** Returns the events to pass to the provider's library. */
+  const gathered = (events: string, bytes: number): string => {
     const restMs = Math.min(pauseMs(), longestPauseMs);
     const joined = isCounted && restMs === 0 ? undefined : joinDeltas(events);
     if (joined?.last && !isCounted) {
       isCounted = true;
       countUntil(reader.closed);
     }
-    if (joined?.last === undefined || restMs === 0) {
-      shortcut?.passing(undefined);
-      return joined && restMs > 0 ? textOf(joined) : events;
-    }
-    const { before, last, after } = joined;
-    if (bytes < FULL_BYTES) nextReadMs = performance.now() + restMs;
-    if (before === "" && after === "" && shortcut?.take(last)) return undefined;
-    shortcut?.passing(after === "" ? last : undefined);
+    if (joined === undefined || restMs === 0) return events;
+    if (joined.last && bytes < FULL_BYTES) nextReadMs = performance.now() + restMs;
     return textOf(joined);
   };
 
   return new ReadableStream(
     {
       async pull(controller) {
-        for (;;) {
-          await restUntil(nextReadMs);
-          const { done, value } = await reader.read();
-          if (done) {
-            const rest = calls.pass(errors.pass(decoder.decode()) + errors.end()) + calls.end();
-            noteEnd(rest);
-            controller.enqueue(Buffer.from(rest));
-            return controller.close();
-          }
-          listener?.heard();
-          const events = calls.pass(errors.pass(decoder.decode(value, { stream: true })));
-          noteEnd(events);
-          const text = gathered(events, value.length);
-          if (text !== undefined) return controller.enqueue(Buffer.from(text));
+        await restUntil(nextReadMs);
+        const { done, value } = await reader.read();
+        if (done) {
+          const rest = calls.pass(errors.pass(decoder.decode()) + errors.end()) + calls.end();
+          noteEnd(rest);
+          controller.enqueue(Buffer.from(rest));
+          return controller.close();
         }
+        listener?.heard();
+        const events = calls.pass(errors.pass(decoder.decode(value, { stream: true })));
+        noteEnd(events);
+        controller.enqueue(Buffer.from(gathered(events, value.length)));
       },
       cancel: (reason) => reader.cancel(reason),
     },
