@@ -13,7 +13,7 @@ import { describe, expect, it, onTestFinished } from "vitest";
 import { z } from "zod";
 import { COPYING } from "../../packages/assistant/src/log/copy.ts";
 import { OwnedLog } from "../../packages/assistant/src/host/owned-log.ts";
-import { ConversationKeeper } from "../../packages/assistant/src/host/keeper.ts";
+import { ConversationHost } from "../../packages/assistant/src/host/conversation-host.ts";
 import { until, useAssistants } from "../support/assistants.ts";
 import { call, openShop, say } from "../support/chat-page.ts";
 import { claude, found, says, searches, thinking } from "../support/claude-search.ts";
@@ -104,7 +104,7 @@ describe("titles, metadata and feedback", () => {
       await log.stored();
     }
     const parts = { assistant: assistant("desk"), store, publish() {} };
-    const { handlers } = new ConversationKeeper(parts as never);
+    const { handlers } = new ConversationHost(parts as never);
     const inputs = {
       rename: { title: "Mine" },
       feedback: { turn: "t", rating: "up" },

@@ -62,7 +62,7 @@ describe("the definition of a turn", () => {
   it("is stored again after the conversation was deleted", async () => {
     await using chat = new MemoryTurns(assistant("a", { model: model(), instructions: "Help." }));
     await chat.ask("Hi");
-    await chat.tell("delete", null);
+    await chat.sendCommand("delete", null);
     await chat.ask("Hi");
     expect(notesOf(chat).at(-1)!.body).toMatchObject({ instructions: "Help." });
   });

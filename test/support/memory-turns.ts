@@ -4,7 +4,7 @@ import { MeshError, isMeshError, type ConversationEntry, type TurnEndEntry } fro
 import { JsonForm, localFleet, openModels, type Models } from "@plexus/llm";
 import type { Assistant } from "../../packages/assistant/src/assistant.ts";
 import { readHostState } from "../../packages/assistant/src/files/fold.ts";
-import { ConversationKeeper } from "../../packages/assistant/src/host/keeper.ts";
+import { ConversationHost } from "../../packages/assistant/src/host/conversation-host.ts";
 import type {
   CommandInput,
   CommandOutput,
@@ -20,7 +20,7 @@ type EntryOf<Type> = Extract<ConversationEntry, { type: Type }>;
 
 /** One process that owns the conversation. */
 interface Owner {
-  readonly keeper: ConversationKeeper;
+  readonly conversationHost: ConversationHost;
   /** Fires when the process dies or begins to drain. It takes the thread no more from then on. */
   readonly gone: AbortController;
 }
@@ -56,20 +56,20 @@ export class MemoryTurns implements AsyncDisposable {
   }
 
   /** Gives a command, and repeats it under the same id if its owner goes away, as a client does. */
-  tell<K extends keyof ConversationCommands>(
+  sendCommand<K extends keyof ConversationCommands>(
     command: K,
     input: CommandInput<K>,
     id: string = randomUUID(),
   ): Promise<CommandOutput<K>> {
-    return this.#withOwner(({ keeper, gone: { signal } }) => {
+    return this.#withOwner(({ conversationHost, gone: { signal } }) => {
       const call = { thread: this.log.thread, id, signal, owned: signal };
-      return keeper.handlers[command]!(input, call) as Promise<CommandOutput<K>>;
+      return conversationHost.handlers[command]!(input, call) as Promise<CommandOutput<K>>;
     });
   }
 
   /** Sends a message, waits until the conversation is at rest, and returns the end of the last turn. */
   async ask(text: string, more: Omit<CommandInput<"send">, "text"> = {}): Promise<TurnEndEntry> {
-    await this.tell("send", { text, ...more });
+    await this.sendCommand("send", { text, ...more });
     return this.lastEnd();
   }
 
@@ -81,8 +81,8 @@ export class MemoryTurns implements AsyncDisposable {
 
   /** Resolves when no turn runs, no message waits, and the owner has given the thread back. */
   rest(): Promise<void> {
-    return this.#withOwner(async ({ keeper, gone }) => {
-      await keeper.resume(this.log.thread);
+    return this.#withOwner(async ({ conversationHost, gone }) => {
+      await conversationHost.resume(this.log.thread);
       gone.signal.throwIfAborted();
     });
   }
@@ -108,9 +108,9 @@ export class MemoryTurns implements AsyncDisposable {
   /** Drains the owner, and then starts the next one. That one serves `next`, as after a deploy. */
   async leave(next = this.#assistant, graceMs?: number): Promise<void> {
     const reason = new MeshError("FENCED", "The owner is leaving.");
-    const drain = async ({ keeper, gone }: Owner): Promise<Owner> => {
+    const drain = async ({ conversationHost, gone }: Owner): Promise<Owner> => {
       gone.abort(reason);
-      await keeper.leave([this.log.thread], reason, graceMs);
+      await conversationHost.leave([this.log.thread], reason, graceMs);
       this.#assistant = next;
       return this.#start();
     };
@@ -159,7 +159,7 @@ export class MemoryTurns implements AsyncDisposable {
       tools: readToolList(name, assistant.tools).own,
     };
     const gone = new AbortController();
-    const keeper = new ConversationKeeper({
+    const conversationHost = new ConversationHost({
       keysByCall: () => true,
       assistant,
       store: {
@@ -175,12 +175,13 @@ export class MemoryTurns implements AsyncDisposable {
       deleted: async () => undefined,
       hasEarlierHost: () => false,
       checkOutput: async () => null,
-      passOn: needsMesh,
-      seats: { speak: needsMesh, resume: needsMesh, leave: needsMesh },
+      forwardAnswer: needsMesh,
+      handoffRunner: { speak: needsMesh, resume: needsMesh, leave: needsMesh },
     });
     // The mesh resumes only a busy thread. `rest` reports a failure.
-    if (this.log.standing === "busy") keeper.resume(this.log.thread).catch(() => undefined);
-    return (this.#current = { keeper, gone });
+    if (this.log.standing === "busy")
+      conversationHost.resume(this.log.thread).catch(() => undefined);
+    return (this.#current = { conversationHost, gone });
   }
 }
 

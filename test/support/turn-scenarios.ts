@@ -50,8 +50,8 @@ function decides(text: string, approved: boolean): Scenario["play"] {
 
 function interjects(text: string, whileBusy: "wait" | "steer" | "replace"): Scenario["play"] {
   return async (shop) => {
-    await shop.chat.tell("send", { text: "wait a" });
-    await shop.duringTool(() => shop.chat.tell("send", { text, whileBusy }));
+    await shop.chat.sendCommand("send", { text: "wait a" });
+    await shop.duringTool(() => shop.chat.sendCommand("send", { text, whileBusy }));
   };
 }
 
@@ -83,24 +83,26 @@ export const SCENARIOS: Record<string, Scenario> = {
   "an approved call and then a stop": {
     async play(shop) {
       await decides("refund 999", true)(shop);
-      await shop.duringTool(() => shop.chat.tell("stop", {}));
+      await shop.duringTool(() => shop.chat.sendCommand("stop", {}));
     },
     outline: `${asked(999)} | answer | refund-999 ran | stopped`,
   },
   "an approved call and then a replacing message": {
     async play(shop) {
       await decides("refund 999", true)(shop);
-      await shop.duringTool(() => shop.chat.tell("send", { text: "Hi", whileBusy: "replace" }));
+      await shop.duringTool(() =>
+        shop.chat.sendCommand("send", { text: "Hi", whileBusy: "replace" }),
+      );
     },
     outline: `${asked(999)} | answer | > Hi | refund-999 ran | replaced | Hello. | completed`,
   },
   "an approval that waits behind a turn, and then a steering message": {
     async play(shop) {
       await shop.chat.ask("refund 500");
-      await shop.chat.tell("send", { text: "wait a" });
+      await shop.chat.sendCommand("send", { text: "wait a" });
       await shop.duringTool(async () => {
         await shop.answer(true);
-        await shop.chat.tell("send", { text: "Hi", whileBusy: "steer" });
+        await shop.chat.sendCommand("send", { text: "Hi", whileBusy: "steer" });
       });
     },
     outline: `${asked(500)} | > wait a | calls wait-a | answer | > Hi | wait-a ran | steer | Hello. | completed | refund-500 ran | Noted. | completed`,
@@ -158,15 +160,15 @@ export const SCENARIOS: Record<string, Scenario> = {
   "a regenerated answer": {
     async play({ chat }) {
       await chat.ask("lookup a");
-      await chat.tell("regenerate", null);
+      await chat.sendCommand("regenerate", null);
     },
     outline:
       "> lookup a | calls lookup-a | lookup-a ran | Done. | completed | regenerate | Done. | completed",
   },
   "a deletion during a tool": {
     async play(shop) {
-      await shop.chat.tell("send", { text: "wait a" });
-      await shop.duringTool(() => shop.chat.tell("delete", null));
+      await shop.chat.sendCommand("send", { text: "wait a" });
+      await shop.duringTool(() => shop.chat.sendCommand("delete", null));
       await shop.chat.ask("Hi");
     },
     outline: "> wait a | calls wait-a | deleted | > Hi | Hello. | completed",

@@ -66,7 +66,7 @@ export class WatchedShop implements AsyncDisposable {
 
   /** Answers the newest question, without waiting for the turn that follows. */
   async answer(approved: boolean): Promise<void> {
-    await this.chat.tell("answer", {
+    await this.chat.sendCommand("answer", {
       question: this.chat.entries("question").at(-1)!.id,
       approved,
     });

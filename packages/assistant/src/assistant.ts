@@ -16,12 +16,12 @@ import { checkJobOptions, type AssistantJobs } from "./job-options.ts";
 import type { AssistantShow } from "./log/shown.ts";
 import {
   VERSION_RULE,
-  demandBudgets,
-  demandChecks,
-  demandOf,
-  demandShow,
-  demandSkills,
-  demandTitle,
+  assertBudgets,
+  assertChecks,
+  asserterFor,
+  assertShow,
+  assertSkills,
+  assertTitle,
   isVersion,
   listOf,
   type AssistantBudget,
@@ -214,51 +214,51 @@ export function assistant<
   name: string,
   options: AssistantOptions<Output, Context, PageContext, Given> = {},
 ): Assistant<Output, Given> {
-  const demand = demandOf(name);
-  demand(
+  const assert = asserterFor(name);
+  assert(
     isToken(name) && name.length <= MAX_NAME,
     `its name is 1 to ${MAX_NAME} letters, digits, _ or -.`,
   );
   for (const option of Object.keys(options)) {
-    demand(OPTIONS.includes(option), `there is no option ${option}.${didYouMean(option, OPTIONS)}`);
+    assert(OPTIONS.includes(option), `there is no option ${option}.${didYouMean(option, OPTIONS)}`);
   }
   const spec = withFunctionsApart(options as AssistantOptions);
   for (const option of ["context", "pageContext"] as const) {
     const schema = options[option];
-    demand(
+    assert(
       schema === undefined || typeof schema?.safeParse === "function",
       `${option} is a zod schema.`,
     );
   }
   const { instructions = "", tools = [], whileBusy = "wait", maxSteps = 1 } = spec;
-  demand(
+  assert(
     typeof instructions === "string" || typeof instructions === "function",
     "instructions are a text, or a function that returns one.",
   );
-  demand(
+  assert(
     Array.isArray(tools),
     "tools is a list such as [lookup, refund], a record of tools, or a function that returns one.",
   );
   checkJobOptions(name, spec);
   const hasJobs = hasBackground(readToolList(name, tools)) || spec.reminders;
   const { version } = spec;
-  demand(
+  assert(
     version === undefined || typeof version === "function" || isVersion(version),
     `version is ${VERSION_RULE}, or a function that returns one.`,
   );
   const { handoffs = [] } = spec;
-  demand(Array.isArray(handoffs), "handoffs is a list, such as [billing].");
+  assert(Array.isArray(handoffs), "handoffs is a list, such as [billing].");
   readHandoffs({ name, handoffs });
-  demand(WHILE_BUSY.includes(whileBusy), `whileBusy is one of ${WHILE_BUSY.join(", ")}.`);
-  demand(Number.isInteger(maxSteps) && maxSteps >= 1, "maxSteps is a whole number from 1.");
+  assert(WHILE_BUSY.includes(whileBusy), `whileBusy is one of ${WHILE_BUSY.join(", ")}.`);
+  assert(Number.isInteger(maxSteps) && maxSteps >= 1, "maxSteps is a whole number from 1.");
   const { budget, memory, output, checks = {}, show = {} } = spec;
-  demandBudgets(listOf(budget), demand);
-  demandChecks(checks, demand);
-  demandTitle(spec.title, spec.perTurn?.model !== undefined, demand);
-  demandShow(show, demand);
-  demandSkills(listOf(spec.skills), demand);
-  demand(memory === undefined || memory?.maxFacts > 0, 'memory is a contract: memory("guests").');
-  demand(
+  assertBudgets(listOf(budget), assert);
+  assertChecks(checks, assert);
+  assertTitle(spec.title, spec.perTurn?.model !== undefined, assert);
+  assertShow(show, assert);
+  assertSkills(listOf(spec.skills), assert);
+  assert(memory === undefined || memory?.maxFacts > 0, 'memory is a contract: memory("guests").');
+  assert(
     output === undefined || typeof output?.safeParse === "function",
     "output is a zod schema.",
   );

@@ -42,7 +42,7 @@ export type {
   ToolProgress,
 } from "./client/events.ts";
 export type { ExportOptions, ForkOptions } from "./client/copies.ts";
-export type { MessageFormat } from "./formats/said.ts";
+export type { MessageFormat } from "./formats/neutral-message.ts";
 export type { HistoryOptions, HistoryPage } from "./client/history.ts";
 export type { OutputAnswer } from "./client/output-answer.ts";
 export type { LiveData } from "./client/events.ts";

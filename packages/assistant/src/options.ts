@@ -67,10 +67,10 @@ export interface AssistantChecks<Context = unknown, PageContext = unknown> {
   >;
 }
 
-type Demand = (condition: boolean, text: string) => void;
+type Assert = (condition: boolean, text: string) => void;
 
 /** Returns a function that throws `INVALID_CONTRACT` for an assistant unless its condition holds. */
-export function demandOf(assistant: string): Demand {
+export function asserterFor(assistant: string): Assert {
   return (condition, text) => {
     if (!condition)
       throw new MeshError("INVALID_CONTRACT", `Assistant ${quote(assistant)}: ${text}`);
@@ -92,52 +92,52 @@ export function listOf<T>(given: OneOrMore<T> | undefined): readonly T[] {
 }
 
 /** Validates budgets strictly, because a misspelled budget would limit nothing. */
-export function demandBudgets(budgets: readonly AssistantBudget[], demand: Demand): void {
+export function assertBudgets(budgets: readonly AssistantBudget[], assert: Assert): void {
   for (const budget of budgets) {
-    demandKeys("budget", budget, ["usd", "tokens", "per", "timeZone"], demand);
+    assertKeys("budget", budget, ["usd", "tokens", "per", "timeZone"], assert);
     const { usd, tokens, per, timeZone } = budget;
     const amounts = [usd, tokens].filter((one) => one !== undefined);
-    demand(
+    assert(
       amounts.length > 0 && amounts.every((one) => typeof one === "number" && one >= 0),
       "a budget has usd or tokens, as a number from 0.",
     );
-    demand(PERIODS.includes(per), `a budget's per is one of ${PERIODS.join(", ")}.`);
+    assert(PERIODS.includes(per), `a budget's per is one of ${PERIODS.join(", ")}.`);
     if (timeZone === undefined) continue;
-    demand(per === "day" || per === "month", 'a timeZone needs per: "day" or "month".');
+    assert(per === "day" || per === "month", 'a timeZone needs per: "day" or "month".');
     const ambiguity = zoneAmbiguity(timeZone);
-    demand(ambiguity === undefined, ambiguity ?? "");
-    demand(
+    assert(ambiguity === undefined, ambiguity ?? "");
+    assert(
       isTimeZone(timeZone),
       `${quote(timeZone)} is not a time zone. Name one such as "Europe/Berlin".`,
     );
   }
-  demand(
+  assert(
     new Set(budgets.map(({ per }) => per)).size === budgets.length,
     "two budgets have the same per. One budget can have both usd and tokens.",
   );
 }
 
 /** Validates checks strictly, because a misspelled check would let everything pass. */
-export function demandChecks(checks: AssistantChecks, demand: Demand): void {
-  demandKeys("checks", checks, ["before", "after"], demand);
-  demand(
+export function assertChecks(checks: AssistantChecks, assert: Assert): void {
+  assertKeys("checks", checks, ["before", "after"], assert);
+  assert(
     [...listOf(checks.before), ...listOf(checks.after)].every((one) => typeof one === "function"),
     "checks.before and checks.after are functions, or lists of functions.",
   );
 }
 
 /** @param choosesModel the assistant's `model` is a function, which only a turn can call */
-export function demandTitle(
+export function assertTitle(
   title: boolean | AssistantTitle | undefined,
   choosesModel: boolean,
-  demand: Demand,
+  assert: Assert,
 ): void {
   if (title === undefined || title === false) return;
   const given = title === true ? {} : title;
-  demandKeys("title", given, ["model", "instructions"], demand);
+  assertKeys("title", given, ["model", "instructions"], assert);
   const { model, instructions = "" } = given;
-  demand(typeof instructions === "string", "title.instructions is a text.");
-  demand(
+  assert(typeof instructions === "string", "title.instructions is a text.");
+  assert(
     model === undefined
       ? !choosesModel
       : Boolean(model) && ["string", "object"].includes(typeof model),
@@ -146,31 +146,31 @@ export function demandTitle(
 }
 
 /** Validates `show` strictly, because a misspelled option would show customers the detail that it was meant to hide. */
-export function demandShow(show: AssistantShow, demand: Demand): void {
-  demand(!Array.isArray(show), "show is an object, such as { cost: false }.");
-  demandKeys("show", show, SHOW_OPTIONS, demand);
+export function assertShow(show: AssistantShow, assert: Assert): void {
+  assert(!Array.isArray(show), "show is an object, such as { cost: false }.");
+  assertKeys("show", show, SHOW_OPTIONS, assert);
   for (const [name, value] of Object.entries(show)) {
-    demand(value === undefined || typeof value === "boolean", `show.${name} is true or false.`);
+    assert(value === undefined || typeof value === "boolean", `show.${name} is true or false.`);
   }
 }
 
 /** Checks only the form, because a process that merely talks to the assistant does not have the folders. */
-export function demandSkills(folders: readonly unknown[], demand: Demand): void {
+export function assertSkills(folders: readonly unknown[], assert: Assert): void {
   for (const folder of folders) {
-    demand(
+    assert(
       folder instanceof URL || (typeof folder === "string" && folder !== ""),
       'skills is a folder, such as "./skills" or new URL("./skills", import.meta.url), or a list of folders.',
     );
     const isLocal =
       folder instanceof URL ? folder.protocol === "file:" : !/^https?:/i.test(folder as string);
-    demand(isLocal, "skills are read from a local folder. Download them into your project.");
+    assert(isLocal, "skills are read from a local folder. Download them into your project.");
   }
 }
 
-function demandKeys(option: string, given: object, keys: string[], demand: Demand): void {
-  demand(typeof given === "object" && given !== null, `${option} is { ${keys.join(", ")} }.`);
+function assertKeys(option: string, given: object, keys: string[], assert: Assert): void {
+  assert(typeof given === "object" && given !== null, `${option} is { ${keys.join(", ")} }.`);
   for (const key of Object.keys(given)) {
-    demand(keys.includes(key), `${option} has no ${quote(key)}.${didYouMean(key, keys)}`);
+    assert(keys.includes(key), `${option} has no ${quote(key)}.${didYouMean(key, keys)}`);
   }
 }
 

@@ -6,8 +6,8 @@ import { colleagueRewinder } from "./branches/colleagues.ts";
 import { copyHandlers } from "./branches/copies.ts";
 import { editHandlers } from "./branches/edits.ts";
 import { delegate } from "./handoff/delegate.ts";
-import { Seats } from "./handoff/seats.ts";
-import { ConversationKeeper } from "./host/keeper.ts";
+import { HandoffRunner } from "./handoff/runner.ts";
+import { ConversationHost } from "./host/conversation-host.ts";
 import { eraseRecordings } from "./host/recordings.ts";
 import type { RunTurn } from "./host/session.ts";
 import { turnMetrics } from "./host/turn-metrics.ts";
@@ -19,8 +19,8 @@ import { shownBy } from "./log/shown.ts";
 import { outputChecker } from "./team/output-check.ts";
 import { admitPerson, withPerson } from "./team/person.ts";
 import { report } from "./team/report.ts";
-import { checkTeamRights, demandSpeakingRight } from "./team/rights-check.ts";
-import { Speaker } from "./team/speaker.ts";
+import { checkTeamRights, assertSpeakerRight } from "./team/rights-check.ts";
+import { TurnExecutor } from "./team/turn-executor.ts";
 import { TitleWriter } from "./team/title-writer.ts";
 import { hasEarlierHost } from "./upgraded.ts";
 
@@ -70,7 +70,7 @@ export async function serve(
   const { llm, lease, ...hosting } = options;
   const { name, description, forgettable = false, protection } = assistant;
   await using opened = new AsyncDisposableStack();
-  const speaker = opened.use(await Speaker.open(mesh, assistant, llm));
+  const speaker = opened.use(await TurnExecutor.open(mesh, assistant, llm));
   const { team, models } = speaker;
   const titles = new TitleWriter(mesh, assistant, speaker);
   const jobs = new JobHost(mesh, assistant);
@@ -101,7 +101,7 @@ export async function serve(
     contract,
     (store) => {
       noteServed(mesh, name, store);
-      const keeper = new ConversationKeeper({
+      const conversationHost = new ConversationHost({
         assistant,
         store,
         runTurn: takeTurn,
@@ -109,7 +109,10 @@ export async function serve(
         // A hand-off may reach the host of any assistant.
         keysByCall: () => !hasEarlierHost(mesh),
         observe: closingJobs(mesh, turnMetrics({ mesh, assistant })),
-        seats: new Seats({ mesh, name, colleagues: team.colleagues, shown, runTurn: speak }, store),
+        handoffRunner: new HandoffRunner(
+          { mesh, name, colleagues: team.colleagues, shown, runTurn: speak },
+          store,
+        ),
         deleted: async (thread, command, colleagues, ofJobs) => {
           titles.cancel(thread);
           await eraseRecordings(mesh, models, name, thread);
@@ -124,14 +127,14 @@ export async function serve(
         hasEarlierHost: () => hasEarlierHost(mesh, name),
         checkOutput: outputChecker(mesh, assistant),
         admitPerson: (thread, about) => admitPerson(mesh, assistant, thread, about),
-        admitSpeaking: (home) => demandSpeakingRight(mesh, home),
-        passOn: (...told) => team.passOn(...told),
+        admitSpeaking: (home) => assertSpeakerRight(mesh, home),
+        forwardAnswer: (...told) => team.forwardAnswer(...told),
         // Publish errors are ignored: readers notice a lost frame, and fetch its content.
         publish: (thread, frame) =>
           void mesh.publish(topic, { thread, frame }).catch(() => undefined),
       });
-      titles.owner = keeper.handlers;
-      return keeper;
+      titles.owner = conversationHost.handlers;
+      return conversationHost;
     },
     hosting,
   );

@@ -62,7 +62,7 @@ export type {
 export { decodePayload, decodeRecorded, encodePayload, lasting } from "./wire/codec.ts";
 export { asArriving, asRecorded, encodeChecked } from "./wire/recorded.ts";
 export { LiveSteps, type LiveContext } from "./loop/live-context.ts";
-export { approvalIn, approvalSchema, refusalOf, rulingOn } from "./loop/approval.ts";
+export { approvalIn, approvalSchema, refusalOf, approvalDecisionOn } from "./loop/approval.ts";
 export type {
   ApprovalAnswer,
   ApprovalRequest,
@@ -332,8 +332,8 @@ export { forgettableOf, keyBucket, type Forgettable } from "./contracts/forgetta
 export { allowedUntil } from "./trust/directory.ts";
 export { validate } from "./contracts/validate.ts";
 export { withCalls, withResults } from "./loop/changed.ts";
-export { changingParts, isStretch, joinParts, markStretches } from "./loop/stretches.ts";
-export { oncePerStretch, partsOf, sameStretch, summingMessages } from "./loop/stretches.ts";
+export { changingParts, isSegment, joinParts, markSegments } from "./loop/segments.ts";
+export { oncePerSegment, partsOf, sameSegment, summingMessages } from "./loop/segments.ts";
 export { attachmentsOf, messageTokens, type Summary } from "./loop/message.ts";
 export { attachmentIn, checkAttachments, describeAttachment, textIn } from "./media/attachment.ts";
 export { textProblem } from "./media/attachment.ts";
@@ -359,7 +359,12 @@ export type { PromptMessage } from "./loop/message.ts";
 export type { AnsweredCall, CallOutcome, LoopTool } from "./loop/tool-call.ts";
 export { errorText } from "./loop/tool-errors.ts";
 export { callTool, outcomeOfResult, resultOfOutcome, type ToolLimits } from "./loop/tool-call.ts";
-export { isSeat, personGroup, personOfThread, seatThread } from "./conversations/address.ts";
+export {
+  isHandoffLock,
+  personGroup,
+  personOfThread,
+  handoffLockThread,
+} from "./conversations/address.ts";
 export type { FeedbackEntry, Rating, TitleEntry } from "./conversations/details.ts";
 export type { TurnDefinition } from "./conversations/definition.ts";
 export { isAssistantContract } from "./conversations/contract.ts";

@@ -109,7 +109,7 @@ async function runSegment(scope: EffectScope, segment: Segment): Promise<Stop> {
   }
   const result = next.value;
   if (result.status === "completed") {
-    return { output: segment.asText ? textOf(demandMessage(result.output)) : result.output };
+    return { output: segment.asText ? textOf(assertMessage(result.output)) : result.output };
   }
   const [open] = result.interrupts;
   if (open) return { interrupt: open.id, question: open.value };
@@ -139,7 +139,7 @@ function lastMessage(state: unknown): Message | undefined {
   return Array.isArray(messages) ? (messages.at(-1) as Message | undefined) : undefined;
 }
 
-function demandMessage(state: unknown): Message {
+function assertMessage(state: unknown): Message {
   const last = lastMessage(state);
   if (last) return last;
   const text = "The graph has ended without messages. Give hostAgent its state's schema as output.";

@@ -10,7 +10,7 @@ import { effectScopes, type EffectScope } from "./effect-scope.ts";
 import {
   GROUPS,
   answering,
-  begun,
+  afterFirstChunk,
   either,
   inScope,
   isCharged,
@@ -84,7 +84,9 @@ function modelOf(
       await call(options, false, WHOLE)((whole) => (result = whole));
       return result;
     },
-    doStream: async (options) => ({ stream: await begun(streamOf(call(options, true, STREAM))) }),
+    doStream: async (options) => ({
+      stream: await afterFirstChunk(streamOf(call(options, true, STREAM))),
+    }),
   };
 }
 

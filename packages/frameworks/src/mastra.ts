@@ -7,7 +7,7 @@ import type { HostAgentOptions, HostedAgent } from "./host.ts";
 import { effectScopes, type EffectScope } from "./effect-scope.ts";
 import { STREAM } from "./language-model.ts";
 import { toolsIn, type Options, type Step } from "./mastra-tools.ts";
-import { begun, either, foreignCall } from "./model-call.ts";
+import { afterFirstChunk, either, foreignCall } from "./model-call.ts";
 
 /** A Mastra agent with any tools and output type. */
 export type MastraAgent = Pick<Agent, "id" | "name" | "getDescription">;
@@ -85,7 +85,7 @@ function modelIn(scope: EffectScope, model: StepModel): StepModel {
       }
       return async (options: LanguageModelV4CallOptions) => {
         const call = { provider, modelId, options, live: key === "doStream", ask, read };
-        return { stream: await begun(foreignCall(scope, { ...call, form: STREAM })) };
+        return { stream: await afterFirstChunk(foreignCall(scope, { ...call, form: STREAM })) };
       };
     },
   });

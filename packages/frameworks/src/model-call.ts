@@ -246,7 +246,7 @@ export function streamOf<P>(ask: Asking<P>): ReadableStream<P> {
 }
 
 /** Resolves to the stream once its first piece has arrived. A call that fails before that rejects, as a provider's call does. */
-export async function begun<P>(stream: ReadableStream<P>): Promise<ReadableStream<P>> {
+export async function afterFirstChunk<P>(stream: ReadableStream<P>): Promise<ReadableStream<P>> {
   const pieces = stream[Symbol.asyncIterator]();
   const first = await pieces.next();
   async function* all() {

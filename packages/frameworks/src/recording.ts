@@ -35,7 +35,7 @@ export class Recording {
   failure: { readonly error: unknown } | undefined;
   readonly #stop = new AbortController();
   readonly #stopped = Promise.withResolvers<void>();
-  readonly #begun = new Set<Promise<unknown>>();
+  readonly #pending = new Set<Promise<unknown>>();
 
   constructor(context: RecordingContext, options: RecordingOptions) {
     this.context = context;
@@ -52,13 +52,13 @@ export class Recording {
   awaits<T>(work: Promise<T>): Promise<T> {
     const settled: Promise<unknown> = work
       .then(ignore, ignore)
-      .then(() => this.#begun.delete(settled));
-    this.#begun.add(settled);
+      .then(() => this.#pending.delete(settled));
+    this.#pending.add(settled);
     return work;
   }
 
   async idle(): Promise<void> {
-    while (this.#begun.size > 0) await Promise.all(this.#begun);
+    while (this.#pending.size > 0) await Promise.all(this.#pending);
   }
 
   /** Fails the execution: no new effects start, and the signal fires once the running effects have ended. */

@@ -120,8 +120,8 @@ export { taskOf, taskThread } from "./remote/task-thread.ts";
 
 // For assistants, whose conversations are threads, too. Not public.
 export { ThreadClient, boundsOf } from "./remote/thread-client.ts";
-export { Succession, encodeOffer } from "./runner/succession.ts";
+export { Takeover, encodeHandoverResult } from "./runner/takeover.ts";
 export { asStep } from "./runner/traced-step.ts";
 export { decodeEvents, decodeParts, encodeParts, type Recorded } from "./storage/record.ts";
 export { RunLog, type LogWeight } from "./storage/run-log.ts";
-export { readStretch } from "./storage/thread.ts";
+export { readFromSnapshot } from "./storage/thread.ts";

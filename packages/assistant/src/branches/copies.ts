@@ -11,7 +11,7 @@ import {
 } from "@plexus/core";
 import { importedEntries } from "../formats/import.ts";
 import { INPUTS, parse } from "../host/inputs.ts";
-import type { KeeperAccess } from "../host/keeper.ts";
+import type { HostAccess } from "../host/conversation-host.ts";
 import type { OwnedLog } from "../host/owned-log.ts";
 import { COPYING, copied, type Origin } from "../log/copy.ts";
 import { forkOf } from "./fork.ts";
@@ -26,14 +26,16 @@ export interface Copy {
 const ENTRIES_PER_WRITE = 2_000;
 
 /** The commands `import` and `fork`, which go to the conversation that they fill. */
-export function copyHandlers(keeper: KeeperAccess): ThreadKeeper["handlers"] {
+export function copyHandlers(conversationHost: HostAccess): ThreadKeeper["handlers"] {
   /** The running copies by thread. A caller resends its command if the response is slow, and the retry then joins the same work. */
   const running = new Map<string, { readonly digest: string; readonly done: Promise<null> }>();
 
   function once(call: ThreadCall, digest: string, plan: () => Copy | Promise<Copy>): Promise<null> {
     const other = running.get(call.thread);
     if (other) return other.digest === digest ? other.done : Promise.reject(taken());
-    const done = fill(keeper, call, digest, plan).finally(() => running.delete(call.thread));
+    const done = fill(conversationHost, call, digest, plan).finally(() =>
+      running.delete(call.thread),
+    );
     running.set(call.thread, { digest, done });
     return done;
   }
@@ -50,7 +52,7 @@ export function copyHandlers(keeper: KeeperAccess): ThreadKeeper["handlers"] {
       const { source, before } = parse(INPUTS.fork, input);
       // A fork can copy only a conversation of the same user and tenant.
       const thread = conversationThread({ ...conversationAt(call.thread), id: source });
-      const plan = () => forkOf({ store: keeper.store, thread }, before);
+      const plan = () => forkOf({ store: conversationHost.store, thread }, before);
       return once(call, jsonDigest([thread, before ?? null]), plan);
     },
   };
@@ -62,22 +64,24 @@ function* inWrites(log: OwnedLog, entries: readonly ConversationEntry[]) {
 }
 
 async function fill(
-  keeper: KeeperAccess,
+  conversationHost: HostAccess,
   call: ThreadCall,
   digest: string,
   plan: () => Copy | Promise<Copy>,
 ): Promise<null> {
-  const { origin, copying } = await keeper.decide(call, ({ state }) => ({ ...state }));
+  const { origin, copying } = await conversationHost.decide(call, ({ state }) => ({ ...state }));
   if (origin?.digest === digest) return null;
   const copy = await plan();
-  const discard = () => keeper.delete({ ...call, id: randomUUID(), audit: undefined });
+  const discard = () => conversationHost.delete({ ...call, id: randomUUID(), audit: undefined });
   // An earlier import or fork stopped halfway, so delete the partial copy first.
   if (copying) await discard();
   const { budgetOf } = copy;
   try {
-    await keeper.hold(call, (log) => write(log, copy, { digest, ...(budgetOf && { budgetOf }) }));
+    await conversationHost.hold(call, (log) =>
+      write(log, copy, { digest, ...(budgetOf && { budgetOf }) }),
+    );
   } catch (error) {
-    const isPartial = keeper.decide(call, ({ state }) => state.copying);
+    const isPartial = conversationHost.decide(call, ({ state }) => state.copying);
     await isPartial.then((is) => is && discard()).catch(() => undefined);
     throw error;
   }

@@ -2,7 +2,7 @@ import type { MessageEntry, ThreadCall, ThreadKeeper } from "@plexus/core";
 import type { Assistant } from "../assistant.ts";
 import { decisions } from "../host/commands.ts";
 import { INPUTS, parse } from "../host/inputs.ts";
-import type { KeeperAccess } from "../host/keeper.ts";
+import type { HostAccess } from "../host/conversation-host.ts";
 import type { OwnedLog } from "../host/owned-log.ts";
 import { rewindReceipt } from "../log/branch.ts";
 import type { Taken } from "../log/commands.ts";
@@ -14,7 +14,7 @@ import { rewind, type RewindColleagues } from "./rewinder.ts";
 /** The commands `edit`, `redo` and `rewind`. */
 export function editHandlers(
   assistant: Assistant,
-  keeper: KeeperAccess,
+  conversationHost: HostAccess,
   colleagues: RewindColleagues,
 ): ThreadKeeper["handlers"] {
   const decide = decisions(assistant);
@@ -32,7 +32,7 @@ export function editHandlers(
     const { id } = call;
     const { replaces } = parse(INPUTS.replacing, input);
     let digest: unknown;
-    return rewind<Taken>(keeper, colleagues, call, {
+    return rewind<Taken>(conversationHost, colleagues, call, {
       replaces,
       check(log) {
         const { receipts } = log.state;
@@ -57,7 +57,7 @@ export function editHandlers(
   async function redo(input: unknown, call: ThreadCall): Promise<Taken> {
     const { id } = call;
     const { replaces } = parse(INPUTS.replacing, input);
-    return rewind<Taken>(keeper, colleagues, call, {
+    return rewind<Taken>(conversationHost, colleagues, call, {
       replaces,
       regenerates: true,
       check: (log) => (log.state.receipts.has(id) ? decide.regenerate(log, input, id) : undefined),
@@ -75,10 +75,10 @@ export function editHandlers(
 
   async function forget(input: unknown, call: ThreadCall): Promise<null> {
     const turns = new Set(parse(INPUTS.rewind, input).turns);
-    const first = await firstAskedBy({ store: keeper.store, thread: call.thread }, turns);
+    const first = await firstAskedBy({ store: conversationHost.store, thread: call.thread }, turns);
     if (first?.event.type !== "message") return null;
     const { id: replaces } = first.event;
-    return rewind<null>(keeper, colleagues, call, {
+    return rewind<null>(conversationHost, colleagues, call, {
       replaces,
       check: ({ state }) => (state.receipts.has(rewindReceipt(call.id)) ? null : undefined),
       find: (stored) => findMessage(stored, replaces),

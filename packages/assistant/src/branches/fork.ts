@@ -5,7 +5,7 @@ import {
   type ConversationEntry,
   type FileReference,
 } from "@plexus/core";
-import { branchBackwards, stretchAt, type StoredLog } from "../client/backwards.ts";
+import { branchBackwards, entriesAt, type StoredLog } from "../client/backwards.ts";
 import { readHostState } from "../files/fold.ts";
 import { filesIn, mapFiles, mapHolders } from "../files/holders.ts";
 import type { OwnedLog } from "../host/owned-log.ts";
@@ -42,10 +42,10 @@ export async function forkOf(source: StoredLog, before: string | undefined) {
   const abandoned = new Abandoned();
   abandoned.add({ after: cut.range.after, keeps: [...cut.range.keeps, ...outcomes.keeps] });
   /** The log positions to copy, grouped by segment (the entries after one snapshot). Rereading each segment keeps files out of memory. */
-  const stretches = new Map<number, Set<number>>();
-  for await (const { event, position, stretch } of branchBackwards(source, last, abandoned)) {
+  const batches = new Map<number, Set<number>>();
+  for await (const { event, position, batchEnd } of branchBackwards(source, last, abandoned)) {
     if (isCopied(event))
-      stretches.set(stretch, (stretches.get(stretch) ?? new Set<number>()).add(position));
+      batches.set(batchEnd, (batches.get(batchEnd) ?? new Set<number>()).add(position));
   }
 
   async function* writes(log: OwnedLog) {
@@ -56,8 +56,8 @@ export async function forkOf(source: StoredLog, before: string | undefined) {
       for (const one of filesIn(added).flatMap((file) => referenceOf(file) ?? []))
         files.set(one.digest, one);
     };
-    for (const [upTo, wanted] of [...stretches].toReversed()) {
-      const { entries } = await stretchAt(source, upTo);
+    for (const [upTo, wanted] of [...batches].toReversed()) {
+      const { entries } = await entriesAt(source, upTo);
       yield () => entries.forEach(({ event, position }) => wanted.has(position) && add(event));
     }
     const now = await source.store.read(source.thread);

@@ -1,10 +1,10 @@
 import { MeshError, sleep, type ThreadCall } from "@plexus/core";
 import type { Placed, StoredLog } from "../client/backwards.ts";
 import { stopJobs } from "../host/job-endings.ts";
-import type { KeeperAccess } from "../host/keeper.ts";
+import type { HostAccess } from "../host/conversation-host.ts";
 import type { OwnedLog } from "../host/owned-log.ts";
 import { branchOf, restoring, type Branch } from "../log/branch.ts";
-import { demandWhole } from "../log/copy.ts";
+import { assertCopyComplete } from "../log/copy.ts";
 import { owes } from "../log/deferred.ts";
 import { detailPositions } from "../log/details.ts";
 import { jobsNote, ownJobs } from "../log/jobs.ts";
@@ -44,23 +44,23 @@ const EDITED = "The conversation was changed before this point, so the request i
 
 /** Carries out a rewind. It reads the log while other commands go on, and begins again if they have changed the conversation. */
 export async function rewind<T>(
-  keeper: KeeperAccess,
+  conversationHost: HostAccess,
   colleagues: RewindColleagues,
   call: ThreadCall,
   job: Rewind<T>,
 ): Promise<T> {
-  const stored = { store: keeper.store, thread: call.thread };
+  const stored = { store: conversationHost.store, thread: call.thread };
   let found: Placed | undefined;
   let searched: string | undefined;
   for (; ; call.signal.throwIfAborted()) {
-    const now = await keeper.decide(call, (log) => {
+    const now = await conversationHost.decide(call, (log) => {
       const { state, position } = log;
-      demandWhole(state);
+      assertCopyComplete(state);
       const result = job.check(log);
       if (result !== undefined) return { result };
-      demandNothingOwed(state);
+      assertNothingOwed(state);
       const { colleagues: others = [], title } = state;
-      const isReady = searched === versionOf(state) && clearWay(log, found, call.id);
+      const isReady = searched === versionOf(state) && makeIdle(log, found, call.id);
       return {
         isReady: isReady && log.position === position,
         position,
@@ -88,7 +88,7 @@ export async function rewind<T>(
     const staying = pendingAt(cut).filter(
       ({ through = "", turn }) => !forgotten.get(through)?.has(turn),
     );
-    const done = await keeper.decide(call, (log) => {
+    const done = await conversationHost.decide(call, (log) => {
       if (apartFromJobs(log) !== now.apartFromJobs) return undefined;
       const kept = ownJobs(log.state).filter(({ position }) => position <= cut.position);
       const ofKept = log.state.questions.filter(({ inJob }) =>
@@ -130,7 +130,7 @@ function versionOf({ edits = 0, deletedAt = 0 }: ConversationState): string {
 const isOutcome = (one: Input) => one.type === "answer" || (one.type === "report" && !one.jobs);
 
 /** An edit must not drop a decision whose call has not run, or an outcome that the asking assistant has not been told. */
-function demandNothingOwed({ turn, waiting, caller }: ConversationState): void {
+function assertNothingOwed({ turn, waiting, caller }: ConversationState): void {
   const mustReport = turn && caller && firstPart(turn).inputs.some(isOutcome);
   // The value for a tool that the user answers runs nothing, so the edit can wait until a turn has stored it.
   const isDecision = (one: Input) =>
@@ -142,7 +142,7 @@ function demandNothingOwed({ turn, waiting, caller }: ConversationState): void {
 }
 
 /** Withdraws the waiting messages from the replaced one on, and stops the running turn. True once the conversation is idle. */
-function clearWay(log: OwnedLog, found: Placed | undefined, command: string): boolean {
+function makeIdle(log: OwnedLog, found: Placed | undefined, command: string): boolean {
   const { turn, waiting, receipts } = log.state;
   const from = found?.event.type === "message" ? found.before : 0;
   const inputs = waiting

@@ -1,5 +1,5 @@
 import type { Checkpointer, ConversationEntry } from "@plexus/core";
-import { decodeEvents, readStretch, type Recorded } from "@plexus/workflow";
+import { decodeEvents, readFromSnapshot, type Recorded } from "@plexus/workflow";
 import { Abandoned } from "../log/branch.ts";
 
 /** The log of one conversation. */
@@ -14,8 +14,8 @@ export interface Placed extends Recorded<ConversationEntry> {
 }
 
 /** Reads the log segment (the entries after one snapshot) that ends at position `upTo`, oldest first. */
-export async function stretchAt({ store, thread }: StoredLog, upTo: number) {
-  const { snapshot, records } = await readStretch(store, thread, upTo);
+export async function entriesAt({ store, thread }: StoredLog, upTo: number) {
+  const { snapshot, records } = await readFromSnapshot(store, thread, upTo);
   const begin = snapshot?.position ?? 0;
   const all = [...decodeEvents<ConversationEntry>(records)];
   const entries = all.map((one, at): Placed =>
@@ -31,12 +31,12 @@ export async function* branchBackwards(
   log: StoredLog,
   from = Infinity,
   abandoned = new Abandoned(),
-): AsyncGenerator<Placed & { readonly stretch: number }, void> {
+): AsyncGenerator<Placed & { readonly batchEnd: number }, void> {
   for (let upTo = abandoned.below(from); upTo > 0;) {
-    const { begin, entries } = await stretchAt(log, upTo);
+    const { begin, entries } = await entriesAt(log, upTo);
     for (const entry of entries.toReversed()) {
       if (entry.event.type === "deleted") return;
-      if (!abandoned.skips(entry)) yield { ...entry, stretch: upTo };
+      if (!abandoned.skips(entry)) yield { ...entry, batchEnd: upTo };
     }
     upTo = abandoned.below(begin);
   }
@@ -49,7 +49,7 @@ export async function* entriesBackwards(
   upTo: number,
 ): AsyncGenerator<Placed, void> {
   for (let end = upTo; end > after;) {
-    const { begin, entries } = await stretchAt(log, end);
+    const { begin, entries } = await entriesAt(log, end);
     yield* entries.filter(({ position }) => position > after).toReversed();
     end = begin;
   }

@@ -28,7 +28,7 @@ import {
 import { JOBS_FEATURE } from "../log/jobs.ts";
 import { contextIn } from "../log/message-context.ts";
 import {
-  demandOptions,
+  assertOptions,
   exportFrom,
   importInto,
   type ExportOptions,
@@ -48,7 +48,7 @@ import { readJobs } from "./jobs.ts";
 import { givenOutput, isOutputAnswer, type OutputAnswer } from "./output-answer.ts";
 import { Reader } from "./reader.ts";
 import { Source, type ReaderView } from "./source.ts";
-import { TurnStream, leavable } from "./turn-stream.ts";
+import { TurnStream, interruptible } from "./turn-stream.ts";
 import { sendMessage } from "./upload.ts";
 
 /** Options of a request that starts a turn. */
@@ -182,9 +182,9 @@ export class Conversation<Output = unknown, Context = unknown> {
     const { id = randomUUID(), signal, attachments, whileBusy, awaitsJobs, replaces } = options;
     const edit = replaces !== undefined && { replaces };
     const message = { text, attachments, whileBusy, awaitsJobs, ...edit, ...contextIn(options) };
-    const tell = () =>
+    const submit = () =>
       sendMessage(this.#source, message, { id, signal, feature: featureOf(options) });
-    return new TurnStream(this.#source, id, tell, signal);
+    return new TurnStream(this.#source, id, submit, signal);
   }
 
   /**
@@ -193,13 +193,13 @@ export class Conversation<Output = unknown, Context = unknown> {
    */
   regenerate(options: RegenerateOptions<Context> = {}): TurnStream<Output> {
     const { id = randomUUID(), signal, replaces } = options;
-    const telling = { id, signal, feature: featureOf(options) };
+    const commandOptions = { id, signal, feature: featureOf(options) };
     const earlier = { id, signal, feature: "Regenerating an earlier answer" };
-    const tell = () =>
+    const submit = () =>
       replaces === undefined
-        ? this.#source.tell("regenerate", contextIn(options), telling)
-        : this.#source.tell("redo", { replaces, ...contextIn(options) }, earlier);
-    return new TurnStream(this.#source, id, tell, signal);
+        ? this.#source.sendCommand("regenerate", contextIn(options), commandOptions)
+        : this.#source.sendCommand("redo", { replaces, ...contextIn(options) }, earlier);
+    return new TurnStream(this.#source, id, submit, signal);
   }
 
   /**
@@ -220,8 +220,8 @@ export class Conversation<Output = unknown, Context = unknown> {
     const { by, asUser, id, signal } = options;
     const reason = typeof answer === "object" ? answer.reason : undefined;
     const message = { question, approved: approvalIn(answer)!, reason, by, asUser };
-    const tell = () => this.#source.tell("answer", message, { id, signal });
-    return new TurnStream(this.#source, question, tell, signal);
+    const submit = () => this.#source.sendCommand("answer", message, { id, signal });
+    return new TurnStream(this.#source, question, submit, signal);
   }
 
   /** @internal Sends answers that share one turn, at least one of them a tool output. Returns the stream of the first answer's turn. */
@@ -229,9 +229,10 @@ export class Conversation<Output = unknown, Context = unknown> {
     answers: readonly GivenAnswer[],
     { by, asUser, quiet, id, signal }: AnswerOptions & { readonly quiet?: boolean } = {},
   ): TurnStream<Output> {
-    const telling = { id, signal, feature: USER_TOOLS };
-    const tell = () => this.#source.tell("answerAll", { answers, by, asUser, quiet }, telling);
-    return new TurnStream(this.#source, answers[0]!.question, tell, signal);
+    const commandOptions = { id, signal, feature: USER_TOOLS };
+    const submit = () =>
+      this.#source.sendCommand("answerAll", { answers, by, asUser, quiet }, commandOptions);
+    return new TurnStream(this.#source, answers[0]!.question, submit, signal);
   }
 
   /** Streams the stored events after a position, then live events. Stored events need no host, and the stream survives any host's crash. */
@@ -248,7 +249,7 @@ export class Conversation<Output = unknown, Context = unknown> {
         async function* events(): AsyncGenerator<ConversationEvent, void> {
           yield* (await opening).events(new Cursor(start), { catchUp: true, untilIdle });
         }
-        return leavable(
+        return interruptible(
           events() as AsyncGenerator<ConversationEvent<Output>, void>,
           left,
           async () => {
@@ -270,7 +271,7 @@ export class Conversation<Output = unknown, Context = unknown> {
 
   /** Copies the conversation, or its part before a message, into a new one of the same owner. The copy shares its budget. */
   async fork(options: ForkOptions = {}): Promise<Conversation<Output, Context>> {
-    demandOptions("fork", options, ["before", "id"]);
+    assertOptions("fork", options, ["before", "id"]);
     const { before, id = randomUUID() } = options;
     const { mesh, view } = this.#source;
     const copy = new Conversation<Output, Context>(
@@ -279,7 +280,11 @@ export class Conversation<Output = unknown, Context = unknown> {
       { ...this.address, id },
       view,
     );
-    await copy.#source.tell("fork", { source: this.address.id, before }, { feature: "A fork" });
+    await copy.#source.sendCommand(
+      "fork",
+      { source: this.address.id, before },
+      { feature: "A fork" },
+    );
     return copy;
   }
 
@@ -314,7 +319,7 @@ export class Conversation<Output = unknown, Context = unknown> {
 
   /** @internal Withdraws a waiting message, or stops the turn that the message has started. */
   async withdrawMessage(id: string): Promise<void> {
-    await this.#source.tell("stop", { asked: id });
+    await this.#source.sendCommand("stop", { asked: id });
   }
 
   /**
@@ -322,7 +327,7 @@ export class Conversation<Output = unknown, Context = unknown> {
    */
   async withdrawQuestion(question: string): Promise<void> {
     const [reason, by] = ["The user has withdrawn the request.", this.address.user];
-    await this.#source.tell("answer", {
+    await this.#source.sendCommand("answer", {
       question,
       approved: false,
       reason,
@@ -339,24 +344,24 @@ export class Conversation<Output = unknown, Context = unknown> {
 
   /** Cancels a background job and its child jobs. False if the job has already ended. Rejects with `INVALID_INPUT` for an unknown id. */
   cancelJob(job: string, { signal }: DetailOptions = {}): Promise<boolean> {
-    return this.#source.tell("cancelJob", { job }, { signal, feature: JOBS_FEATURE });
+    return this.#source.sendCommand("cancelJob", { job }, { signal, feature: JOBS_FEATURE });
   }
 
   /** Ends the running turn and all jobs but reminders, or only the turn of that id and its jobs. What they have done stays. False if there is none. */
   stop(turn?: string): Promise<boolean> {
-    return this.#source.tell("stop", { turn });
+    return this.#source.sendCommand("stop", { turn });
   }
 
   /** Sets a title of 1 to 200 characters, which no model overwrites. Rejects with `INVALID_INPUT` if the conversation has no message. */
   async rename(title: string, { signal }: DetailOptions = {}): Promise<void> {
     const input = checkDetail(DETAIL_INPUTS.rename, { title });
-    await this.#source.tell("rename", input, { signal, feature: "A title" });
+    await this.#source.sendCommand("rename", input, { signal, feature: "A title" });
   }
 
   /** Replaces your own data about the conversation: a JSON object of at most 4 KiB. Lists return it, and no customer or model gets it. */
   async setMetadata(metadata: ConversationMetadata, { signal }: DetailOptions = {}): Promise<void> {
     const input = metadataInput(metadata);
-    await this.#source.tell("setMetadata", input, { signal, feature: "Metadata" });
+    await this.#source.sendCommand("setMetadata", input, { signal, feature: "Metadata" });
   }
 
   /**
@@ -372,7 +377,7 @@ export class Conversation<Output = unknown, Context = unknown> {
     { signal }: DetailOptions = {},
   ): Promise<void> {
     const input = checkDetail(DETAIL_INPUTS.feedback, feedback);
-    await this.#source.tell("feedback", input, { signal, feature: "Feedback" });
+    await this.#source.sendCommand("feedback", input, { signal, feature: "Feedback" });
   }
 
   /** Reads the current title, metadata and feedback. It needs no host. */
@@ -382,7 +387,7 @@ export class Conversation<Output = unknown, Context = unknown> {
 
   /** Deletes the conversation, stops its turn and withdraws its questions. The id can be reused. Resolves to false if it did not exist. */
   delete(): Promise<boolean> {
-    return this.#source.tell("delete", null);
+    return this.#source.sendCommand("delete", null);
   }
 
   async #shown(reading: Promise<HistoryPage>): Promise<HistoryPage> {

@@ -1,7 +1,7 @@
 import { MeshError, quote, type ConversationEntry } from "@plexus/core";
 import { exported } from "../formats/export.ts";
 import { importText } from "../formats/import.ts";
-import type { Json, MessageFormat } from "../formats/said.ts";
+import type { Json, MessageFormat } from "../formats/neutral-message.ts";
 import { isUnfinished } from "../log/copy.ts";
 import { branchBackwards } from "./backwards.ts";
 import type { Source } from "./source.ts";
@@ -21,7 +21,7 @@ export interface ExportOptions {
 }
 
 /** Throws `INVALID_INPUT` for a misspelled option. A fork without its `before` would copy too much. */
-export function demandOptions(method: string, options: unknown, known: readonly string[]): void {
+export function assertOptions(method: string, options: unknown, known: readonly string[]): void {
   const isObject = typeof options === "object" && options !== null;
   const unknown = isObject ? Object.keys(options).find((key) => !known.includes(key)) : options;
   if (unknown === undefined) return;
@@ -33,12 +33,12 @@ export function demandOptions(method: string, options: unknown, known: readonly 
 export async function importInto(source: Source, messages: readonly unknown[]): Promise<void> {
   const text = importText(messages);
   if (messages.length > 0)
-    await source.tell("import", { messages: text }, { feature: "An import" });
+    await source.sendCommand("import", { messages: text }, { feature: "An import" });
 }
 
 /** See `Conversation.export`. */
 export async function exportFrom(source: Source, options: ExportOptions): Promise<Json[]> {
-  demandOptions("export", options, ["format"]);
+  assertOptions("export", options, ["format"]);
   const entries: { event: ConversationEntry }[] = await Array.fromAsync(branchBackwards(source));
   entries.reverse();
   const events = isUnfinished(entries) ? [] : entries.map(({ event }) => event);

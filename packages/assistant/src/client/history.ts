@@ -10,7 +10,7 @@ import {
   type StoredRecord,
   type VisibleEntry,
 } from "@plexus/core";
-import { decodeEvents, readStretch, type Recorded } from "@plexus/workflow";
+import { decodeEvents, readFromSnapshot, type Recorded } from "@plexus/workflow";
 import { Abandoned } from "../log/branch.ts";
 import { isUnfinished } from "../log/copy.ts";
 import { visible } from "../log/frames.ts";
@@ -53,7 +53,7 @@ const TURNS = 20;
 const AT_ONCE = 256;
 
 /** A batch of the log entries that clients may see, with the position of the last entry read, whether visible or not. */
-interface Stretch {
+interface EntryBatch {
   readonly entries: Recorded<VisibleEntry>[];
   readonly position: number;
 }
@@ -66,19 +66,20 @@ export async function* readAfter(
   { store, thread }: StoredConversation,
   after: number,
   last: number,
-): AsyncGenerator<Stretch, void> {
+): AsyncGenerator<EntryBatch, void> {
   if (last - after <= AT_ONCE) {
     const range = after === 0 ? { whole: true } : { behind: after + 1 };
     const { records, snapshot } = await store.read(thread, range);
-    yield stretchOf(records, after, snapshot?.position ?? 0);
+    yield entryBatchOf(records, after, snapshot?.position ?? 0);
     return;
   }
   const { deletedAt = 0 } = readState(await store.read(thread));
   const from = Math.max(after, deletedAt - 1);
-  for await (const records of store.readOnwards(thread, from)) yield stretchOf(records, from, from);
+  for await (const records of store.readOnwards(thread, from))
+    yield entryBatchOf(records, from, from);
 }
 
-function stretchOf(records: readonly StoredRecord[], after: number, begin: number): Stretch {
+function entryBatchOf(records: readonly StoredRecord[], after: number, begin: number): EntryBatch {
   const all = [...decodeEvents<ConversationEntry>(records)];
   const entries = all
     .slice(Math.max(0, all.findLastIndex(isDeletion)))
@@ -104,7 +105,7 @@ export async function isLost(
 ): Promise<boolean> {
   if (isKept(position, restores)) return false;
   const number = numberAt(position);
-  const { records } = await readStretch(store, thread, number);
+  const { records } = await readFromSnapshot(store, thread, number);
   const entry = [...decodeEvents(records)].at(-1);
   return entry?.position !== number || !isKept(position, restores, { at: entry.at });
 }
@@ -138,14 +139,14 @@ export async function readPage(
   let hasEntries = false;
   const abandoned = new Abandoned();
   while (upTo > 0) {
-    const { snapshot, records } = await readStretch(store, thread, upTo);
+    const { snapshot, records } = await readFromSnapshot(store, thread, upTo);
     upTo = snapshot?.position ?? 0;
-    const stretch = [...decodeEvents<ConversationEntry>(records)];
-    if (last === undefined) newest = stretch.at(-1);
-    last ??= stretch.at(-1)?.position ?? upTo;
-    if (before === undefined && !hasEntries && isUnfinished(stretch)) return page();
-    hasEntries ||= stretch.some(({ event }) => event.type !== "note" || event.mark);
-    for (const recorded of stretch.toReversed()) {
+    const batch = [...decodeEvents<ConversationEntry>(records)];
+    if (last === undefined) newest = batch.at(-1);
+    last ??= batch.at(-1)?.position ?? upTo;
+    if (before === undefined && !hasEntries && isUnfinished(batch)) return page();
+    hasEntries ||= batch.some(({ event }) => event.type !== "note" || event.mark);
+    for (const recorded of batch.toReversed()) {
       const { type } = recorded.event;
       if (type === "deleted") return page();
       if (abandoned.skips(recorded)) continue;

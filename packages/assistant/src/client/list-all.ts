@@ -3,7 +3,7 @@ import {
   assistantContract,
   conversationAt,
   isMeshError,
-  isSeat,
+  isHandoffLock,
   quote,
   runningHandler,
   type ConversationOwner,
@@ -107,7 +107,7 @@ export async function listAllConversations(
       at >= since &&
       at < until &&
       state !== "canceled" &&
-      !isSeat(thread) &&
+      !isHandoffLock(thread) &&
       (tenant === undefined || conversationAt(thread).tenant === tenant),
   );
   const found: { order: number; one: ConversationOverview }[] = [];

@@ -22,7 +22,7 @@ async function open() {
   onTestFinished(() => owner[Symbol.asyncDispose]());
   onTestFinished(() => left.abort());
   const listen = vi.spyOn(source, "listen");
-  vi.spyOn(source, "tell").mockImplementation(async () => owner.broadcast.draft);
+  vi.spyOn(source, "sendCommand").mockImplementation(async () => owner.broadcast.draft);
   vi.spyOn(source.store, "read").mockImplementation((thread, range) => log.read(thread, range));
   vi.spyOn(source.store, "restores").mockResolvedValue([]);
   const summarize = () => ({

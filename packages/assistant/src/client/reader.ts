@@ -9,7 +9,7 @@ import { isLost, readAfter } from "./history.ts";
 import type { Source } from "./source.ts";
 
 /** After this many ms without a live update from the owner, the client polls the store, because the last update may have been lost. */
-const LOOK_MS = { busy: 3_000, idle: 10_000 };
+const POLL_MS = { busy: 3_000, idle: 10_000 };
 /** Timeout in ms for fetching the model's unfinished reply from the process that owns the conversation. */
 const DRAFT_MS = 2_000;
 /** Maximum number of live updates buffered for a slow client. On overflow the client drops them, and fetches their content. */
@@ -80,7 +80,7 @@ export class Reader implements AsyncDisposable {
     { catchUp, untilIdle }: Reading,
   ): AsyncGenerator<ConversationEvent, void> {
     if (catchUp) {
-      yield* this.#look(cursor, true);
+      yield* this.#poll(cursor, true);
       if (this.#busy) yield* this.#askForDraft(cursor);
     }
     for (;;) {
@@ -89,13 +89,13 @@ export class Reader implements AsyncDisposable {
       const frame = this.#frames.shift();
       // The connection may have moved to a restored broker since the store was last read.
       if (frame && !("text" in frame) && !(await this.#isChecked(cursor)))
-        yield* this.#look(cursor);
+        yield* this.#poll(cursor);
       if (frame === undefined) {
-        if (!(await this.#arrival())) yield* this.#look(cursor);
+        if (!(await this.#arrival())) yield* this.#poll(cursor);
       } else if ("text" in frame) yield* this.#piece(cursor, frame);
       else if ("progress" in frame) yield* this.#progress(cursor, frame);
       else if (frame.position > cursor.entry) {
-        if (frame.entries === undefined || frame.after > cursor.entry) yield* this.#look(cursor);
+        if (frame.entries === undefined || frame.after > cursor.entry) yield* this.#poll(cursor);
         else {
           this.#busy = frame.busy;
           yield* this.#entries(cursor, frame.entries, frame.position);
@@ -113,7 +113,7 @@ export class Reader implements AsyncDisposable {
   async #arrival(): Promise<boolean> {
     if (this.#source.mesh.closed) return false;
     const { promise, resolve } = Promise.withResolvers<boolean>();
-    const timer = setTimeout(resolve, this.#busy ? LOOK_MS.busy : LOOK_MS.idle, false);
+    const timer = setTimeout(resolve, this.#busy ? POLL_MS.busy : POLL_MS.idle, false);
     this.#wake = resolve;
     try {
       return await promise;
@@ -123,7 +123,7 @@ export class Reader implements AsyncDisposable {
   }
 
   /** Yields the stored events after the cursor. During a broker outage it yields nothing, and the reader waits. */
-  async *#look(cursor: Cursor, mayBeGone = !this.#busy): AsyncGenerator<ConversationEvent, void> {
+  async *#poll(cursor: Cursor, mayBeGone = !this.#busy): AsyncGenerator<ConversationEvent, void> {
     const { store, thread, mesh } = this.#source;
     if (mesh.closed) throw new MeshError("NOT_CONNECTED", "The mesh is closed.");
     try {
@@ -140,7 +140,7 @@ export class Reader implements AsyncDisposable {
         }
         // More entries were stored during the read, so the state that was read first is outdated.
         if (cursor.entry > position) {
-          yield* this.#look(cursor);
+          yield* this.#poll(cursor);
           return;
         }
       }
@@ -182,7 +182,7 @@ export class Reader implements AsyncDisposable {
 
   async *#progress(cursor: Cursor, frame: ProgressFrame): AsyncGenerator<ConversationEvent, void> {
     const { position, number, progress } = frame;
-    if (position > cursor.entry) yield* this.#look(cursor);
+    if (position > cursor.entry) yield* this.#poll(cursor);
     // Drop stale or duplicate progress: a client that has read past this update may already have the tool call's result.
     if (position !== cursor.entry || this.#progressed.get(progressKey(progress)) === number) return;
     this.#progressed.set(progressKey(progress), number);
@@ -193,7 +193,7 @@ export class Reader implements AsyncDisposable {
   }
 
   async *#piece(cursor: Cursor, frame: TextFrame): AsyncGenerator<ConversationEvent, void> {
-    if (frame.position > cursor.entry) yield* this.#look(cursor);
+    if (frame.position > cursor.entry) yield* this.#poll(cursor);
     // The frame is stale: its reply was already read, or its host no longer owns the conversation.
     if (frame.position !== cursor.entry) return;
     if (frame.offset === 0 && this.#draft?.number !== frame.draft) {
@@ -214,17 +214,21 @@ export class Reader implements AsyncDisposable {
   async *#askForDraft(cursor: Cursor): AsyncGenerator<ConversationEvent, void> {
     const options = { timeout: DRAFT_MS, signal: this.#signal };
     const { parts } = this.#source.view;
-    const told = await this.#source
-      .tell("draft", parts ? { parts } : null, options)
+    const response = await this.#source
+      .sendCommand("draft", parts ? { parts } : null, options)
       .catch(() => null);
-    if (told === null) {
+    if (response === null) {
       // Drop the buffered text updates, because each would trigger another request for the unfinished reply.
       this.#frames.splice(0, Infinity, ...this.#frames.filter((one) => !("text" in one)));
       return;
     }
-    if (told.position > cursor.entry) yield* this.#look(cursor);
-    if (told.position !== cursor.entry) return;
-    this.#draft = { number: told.number, text: told.text, fragments: [...(told.fragments ?? [])] };
+    if (response.position > cursor.entry) yield* this.#poll(cursor);
+    if (response.position !== cursor.entry) return;
+    this.#draft = {
+      number: response.number,
+      text: response.text,
+      fragments: [...(response.fragments ?? [])],
+    };
     yield* cursor.grown(this.#draft);
   }
 }

@@ -19,7 +19,7 @@ export interface ReaderView {
 const EVERYTHING: ReaderView = { event: (event) => event, error: (error) => error };
 
 /** Options for sending one command. */
-export interface Telling {
+export interface CommandOptions {
   readonly id?: string | undefined;
   readonly signal?: AbortSignal | undefined;
   readonly timeout?: Duration | undefined;
@@ -47,10 +47,10 @@ export class Source {
   }
 
   /** Sends a command to the owner, and retries under the same id until an owner has accepted it. */
-  async tell<K extends keyof ConversationCommands>(
+  async sendCommand<K extends keyof ConversationCommands>(
     command: K,
     input: CommandInput<K>,
-    { id, signal, timeout, feature }: Telling = {},
+    { id, signal, timeout, feature }: CommandOptions = {},
   ): Promise<CommandOutput<K>> {
     const given = boundsOf({
       ...(signal && { detach: signal }),
@@ -59,12 +59,12 @@ export class Source {
     const bounds = { ...given, patient: this.mesh.connected };
     const give = (name: string, value: unknown) =>
       this.#owners.command(this.thread, name, value, id, bounds);
-    const told = feature
+    const response = feature
       ? give("upgraded", { feature, command, input }).catch((error: unknown) => {
           throw isMeshError(error, "NO_CAPABILITY") ? needsUpgrade(feature, this.assistant) : error;
         })
       : give(command, input);
-    return (await this.viewed(told)) as CommandOutput<K>;
+    return (await this.viewed(response)) as CommandOutput<K>;
   }
 
   /** Awaits `work`, and maps its error through the client's filter (`view`), which may hide details from the caller. */

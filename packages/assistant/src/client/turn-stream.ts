@@ -34,11 +34,11 @@ export class TurnStream<Output = unknown> implements AsyncIterable<ConversationE
   #result: Promise<TurnResult> | undefined;
 
   /** @internal Use `send` of a conversation. */
-  constructor(source: Source, id: string, tell: () => Promise<Taken>, signal?: AbortSignal) {
+  constructor(source: Source, id: string, submit: () => Promise<Taken>, signal?: AbortSignal) {
     this.id = id;
     this.#source = source;
     this.#signal = signal;
-    this.#taken = this.#give(tell);
+    this.#taken = this.#give(submit);
     this.accepted = this.#taken.then(async ({ after }) =>
       String(positionOf(after, await this.#restores())),
     );
@@ -59,12 +59,12 @@ export class TurnStream<Output = unknown> implements AsyncIterable<ConversationE
     return this.#read(true);
   }
 
-  async #give(tell: () => Promise<Taken>): Promise<Taken> {
+  async #give(submit: () => Promise<Taken>): Promise<Taken> {
     await Promise.resolve(); // lets a caller that iterates at once open its reader first
     this.#told = true;
     // The broker reads a connection in order, so it has the reader's subscription before the command. Only an outage is waited out.
     if (!this.#source.mesh.connected) await this.#early?.catch(() => undefined);
-    return tell();
+    return submit();
   }
 
   /** Lists the times that the broker's stream was restored from a backup, or none on error. A resume may then restart at position 0. */
@@ -87,7 +87,7 @@ export class TurnStream<Output = unknown> implements AsyncIterable<ConversationE
     const opening = Reader.open(this.#source, left.signal, outlines);
     const isEarly = !this.#told;
     if (isEarly) this.#early = opening;
-    return leavable(this.#events(opening, isEarly), left, async () => {
+    return interruptible(this.#events(opening, isEarly), left, async () => {
       ignore();
       await opening.then(
         (reader) => reader[Symbol.asyncDispose](),
@@ -122,7 +122,7 @@ export class TurnStream<Output = unknown> implements AsyncIterable<ConversationE
 }
 
 /** Wraps a generator so that `return()` works while it awaits: `left` is aborted first. `close` runs however the iteration ends. */
-export function leavable<T>(
+export function interruptible<T>(
   events: AsyncGenerator<T, void>,
   left: AbortController,
   close: () => Promise<void>,

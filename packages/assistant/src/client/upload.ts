@@ -1,7 +1,7 @@
 import { isMeshError, raceSignal } from "@plexus/core";
-import { demandMessageFits, sizeOfMessage } from "../files/limits.ts";
+import { assertMessageFits, sizeOfMessage } from "../files/limits.ts";
 import type { CommandInput, Taken } from "../log/commands.ts";
-import type { Source, Telling } from "./source.ts";
+import type { Source, CommandOptions } from "./source.ts";
 import { LARGE_UPLOAD_BYTES, UploadQueue } from "./upload-queue.ts";
 
 const uploads = new UploadQueue();
@@ -10,26 +10,30 @@ const uploads = new UploadQueue();
 export async function sendMessage(
   source: Source,
   message: CommandInput<"send"> & { readonly replaces?: string },
-  telling: Telling & { readonly id: string },
+  commandOptions: CommandOptions & { readonly id: string },
 ): Promise<Taken> {
-  const { id, signal } = telling;
+  const { id, signal } = commandOptions;
   const size = sizeOfMessage(message);
   const { replaces } = message;
-  const tell = () =>
+  const submit = () =>
     replaces === undefined
-      ? source.tell("send", message, telling)
-      : source.tell("edit", { ...message, replaces }, { ...telling, feature: "An edit" });
-  if (size.text + size.files <= LARGE_UPLOAD_BYTES) return tell();
-  demandMessageFits(size);
+      ? source.sendCommand("send", message, commandOptions)
+      : source.sendCommand(
+          "edit",
+          { ...message, replaces },
+          { ...commandOptions, feature: "An edit" },
+        );
+  if (size.text + size.files <= LARGE_UPLOAD_BYTES) return submit();
+  assertMessageFits(size);
   const entering = uploads.enter(`${source.assistant} ${source.thread}`);
   try {
     await (signal ? raceSignal(entering, signal) : entering);
     const question = { text: "", announces: { id, ...size } };
-    await source.tell("send", question, { signal }).catch((error: unknown) => {
+    await source.sendCommand("send", question, { signal }).catch((error: unknown) => {
       // A host of an earlier release has no limits, and refuses the announcement as an empty message.
       if (!isMeshError(error, "INVALID_INPUT")) throw error;
     });
-    return await tell();
+    return await submit();
   } finally {
     void entering.then((place) => place[Symbol.dispose]());
   }

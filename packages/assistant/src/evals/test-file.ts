@@ -11,7 +11,7 @@ import {
 import type { Mesh } from "@plexus/mesh";
 import { branchBackwards } from "../client/backwards.ts";
 import { exported } from "../formats/export.ts";
-import { demandWhole, isUnfinished } from "../log/copy.ts";
+import { assertCopyComplete, isUnfinished } from "../log/copy.ts";
 import { casesIn, type Case } from "./cases.ts";
 import { literal } from "./literal.ts";
 
@@ -58,7 +58,7 @@ export async function testFileOf(
     thread: conversationThread(address),
   };
   const stored = (await Array.fromAsync(branchBackwards(log))).toReversed();
-  if (isUnfinished(stored)) demandWhole({ copying: true });
+  if (isUnfinished(stored)) assertCopyComplete({ copying: true });
   const entries = stored.map(({ event }): ConversationEntry => event);
   const all = casesIn(entries);
   if (all.length === 0) {

@@ -1,4 +1,4 @@
-import { assistantContract, conversationAt, isMeshError, isSeat } from "@plexus/core";
+import { assistantContract, conversationAt, isMeshError, isHandoffLock } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import { entriesBackwards, type StoredLog } from "../client/backwards.ts";
 import {
@@ -41,7 +41,7 @@ export async function compareVersions(
   const wanted = threads.filter(
     ({ thread, at }) =>
       at >= since &&
-      !isSeat(thread) &&
+      !isHandoffLock(thread) &&
       (tenant === undefined || conversationAt(thread).tenant === tenant),
   );
   const deadline = performance.now() + limits.ms;

@@ -13,7 +13,7 @@ import { describe, expect, it } from "vitest";
 import { readState, type ConversationState } from "../log/state.ts";
 import { applyWithReferences } from "./fold.ts";
 import { filesIn } from "./holders.ts";
-import { demandBytesFit, sizeOfMessage } from "./limits.ts";
+import { assertBytesFit, sizeOfMessage } from "./limits.ts";
 import { withReferences } from "./references.ts";
 import { decodeState, encodeState } from "./snapshot.ts";
 import { TurnFiles } from "./turn-files.ts";
@@ -105,13 +105,13 @@ describe("a conversation", () => {
   it("refuses a user's file when its files are at their limit, until it is deleted", () => {
     const state = empty();
     state.fileBytes = { total: 1024 * MIB - 40_000, since: 0 };
-    demandBytesFit(state, files(30_000));
+    assertBytesFit(state, files(30_000));
     add(state, message("1", "", [photo]));
 
-    expect(() => demandBytesFit(state, files(30_000))).toThrow("1024 MiB of files");
-    demandBytesFit(state, { text: 100, files: 0 });
+    expect(() => assertBytesFit(state, files(30_000))).toThrow("1024 MiB of files");
+    assertBytesFit(state, { text: 100, files: 0 });
     add(state, { type: "deleted", id: "2" });
-    demandBytesFit(state, files(30_000));
+    assertBytesFit(state, files(30_000));
   });
 
   it("keeps and counts a tool's file beyond that limit", () => {
@@ -126,11 +126,11 @@ describe("a conversation", () => {
 
   it("lets one message of any allowed size wait, and counts its text", () => {
     const state = empty();
-    demandBytesFit(state, files(32 * MIB));
+    assertBytesFit(state, files(32 * MIB));
     add(state, message("1", "x".repeat(10 * MIB)));
 
-    demandBytesFit(state, files(6 * MIB));
-    expect(() => demandBytesFit(state, files(6 * MIB + 1))).toThrow("At most 16 MiB");
+    assertBytesFit(state, files(6 * MIB));
+    expect(() => assertBytesFit(state, files(6 * MIB + 1))).toThrow("At most 16 MiB");
   });
 });
 

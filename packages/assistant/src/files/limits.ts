@@ -28,15 +28,15 @@ export function sizeOfMessage(message: {
 }
 
 /** Throws `MESSAGE_TOO_LARGE` for a message that no conversation accepts. */
-export function demandMessageFits({ text, files }: MessageSize): void {
+export function assertMessageFits({ text, files }: MessageSize): void {
   if (text + files <= MAX_MESSAGE_BYTES) return;
   const problem = `A message may have ${inMib(MAX_MESSAGE_BYTES)} of text and files, and this one has ${inMib(text + files)}.`;
   throw new MeshError("MESSAGE_TOO_LARGE", problem);
 }
 
 /** Throws `MESSAGE_TOO_LARGE` if a conversation will never accept a message, and `OVERLOADED` if it has no room now. */
-export function demandBytesFit(state: ConversationState, { text, files }: MessageSize): void {
-  demandMessageFits({ text, files });
+export function assertBytesFit(state: ConversationState, { text, files }: MessageSize): void {
+  assertMessageFits({ text, files });
   if (files > 0 && storedFileBytes(state) + files > MAX_FILE_BYTES) {
     const problem = `A conversation may have ${inMib(MAX_FILE_BYTES)} of files, and this one has no room for more. Send the file in a new conversation.`;
     throw new MeshError("MESSAGE_TOO_LARGE", problem);

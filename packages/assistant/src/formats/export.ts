@@ -1,6 +1,6 @@
 import { MeshError, quote, type ConversationEntry } from "@plexus/core";
 import { toOpenAi } from "./openai.ts";
-import type { Call, Json, MessageFormat, Said } from "./said.ts";
+import type { Call, Json, MessageFormat, NeutralMessage } from "./neutral-message.ts";
 import { toUi } from "./to-ui.ts";
 
 const WRITERS = { ui: toUi, openai: toOpenAi };
@@ -10,16 +10,16 @@ export function exported(entries: Iterable<ConversationEntry>, format: MessageFo
   if (!Object.hasOwn(WRITERS, format)) {
     throw new MeshError("INVALID_INPUT", `The format is "ui" or "openai", not ${quote(format)}.`);
   }
-  return saidIn(entries).flatMap((said) =>
+  return neutralMessagesIn(entries).flatMap((said) =>
     said.original?.format === format ? said.original.messages : WRITERS[format](said),
   );
 }
 
-function saidIn(entries: Iterable<ConversationEntry>): Said[] {
-  const all = new Map<string, Said>();
+function neutralMessagesIn(entries: Iterable<ConversationEntry>): NeutralMessage[] {
+  const all = new Map<string, NeutralMessage>();
   const calls = new Map<string, Call>();
   /** The message of each turn. A turn that continues another shares its message. */
-  const answers = new Map<string | undefined, Said & { readonly role: "assistant" }>();
+  const answers = new Map<string | undefined, NeutralMessage & { readonly role: "assistant" }>();
   /** The calls that need approval, by the ids of their questions. */
   const asked = new Map<string, Call | undefined>();
   for (const entry of entries) {
@@ -57,7 +57,7 @@ function saidIn(entries: Iterable<ConversationEntry>): Said[] {
       const result = { output: fullOutput ?? output, written, state: failed ? "failed" : "done" };
       Object.assign(calls.get(call.id) ?? {}, result, approval && { approval });
     } else if (entry.type === "note" && entry.mark === "original") {
-      const said = entry.value as Said;
+      const said = entry.value as NeutralMessage;
       if (said.role === "system") all.set(said.id, said);
       else Object.assign(all.get(said.id) ?? {}, { original: said.original });
     }

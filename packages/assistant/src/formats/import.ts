@@ -9,7 +9,7 @@ import {
 } from "@plexus/core";
 import { callEffect, replyEffect } from "../log/transcript.ts";
 import { fromOpenAi, toOpenAi } from "./openai.ts";
-import { NOT_RUN, refusal, type Said, type Step } from "./said.ts";
+import { NOT_RUN, refusal, type NeutralMessage, type Step } from "./neutral-message.ts";
 import { toUi } from "./to-ui.ts";
 import { fromUi } from "./ui.ts";
 
@@ -55,7 +55,7 @@ export function importedEntries(messages: readonly unknown[]): ConversationEntry
   return entries.concat(turnOf({ role: "assistant", id, steps: [] }, inputs, calls));
 }
 
-function messageOf(said: Said & { readonly role: "user" }): MessageEntry {
+function messageOf(said: NeutralMessage & { readonly role: "user" }): MessageEntry {
   const { id, text, attachments, metadata } = said;
   const isEmpty = text.trim() === "" && attachments.length === 0;
   const parts = said.parts ?? (isEmpty && [{ type: "text" as const, text }]);
@@ -91,7 +91,7 @@ function partsOf({ parts = [] }: Step, ids: CallIds): { parts?: ReplyPart[] } {
 }
 
 function turnOf(
-  said: Said & { readonly role: "assistant" },
+  said: NeutralMessage & { readonly role: "assistant" },
   inputs: readonly string[],
   ids: CallIds,
 ): ConversationEntry[] {
@@ -150,7 +150,7 @@ function turnOf(
 }
 
 /** Builds a hidden entry with an imported message's original form, if an export could not rebuild that form from the other entries. */
-function originalOf(said: Said): ConversationEntry[] {
+function originalOf(said: NeutralMessage): ConversationEntry[] {
   const { id, role, original } = said;
   if (original === undefined) return [];
   const written = () => (original.format === "ui" ? toUi(said) : toOpenAi(said));

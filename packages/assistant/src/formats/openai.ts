@@ -7,12 +7,12 @@ import {
   read,
   refusal,
   urlOf,
-  userSaid,
+  userMessage,
   type Call,
   type Json,
-  type Said,
+  type NeutralMessage,
   type Step,
-} from "./said.ts";
+} from "./neutral-message.ts";
 
 const Content = z.union([z.string(), z.array(z.looseObject({ type: z.string() }))]).nullish();
 type Content = z.output<typeof Content>;
@@ -66,8 +66,8 @@ const File = z.object({
 const Audio = z.object({ input_audio: z.object({ data: z.string(), format: z.string() }) });
 
 /** Reads OpenAI's chat messages. The replies and results between two messages of the user become one turn. Throws `INVALID_INPUT`. */
-export function fromOpenAi(messages: readonly unknown[]): Said[] {
-  const all: Said[] = [];
+export function fromOpenAi(messages: readonly unknown[]): NeutralMessage[] {
+  const all: NeutralMessage[] = [];
   /** The calls of the last reply that have no result yet. */
   let open: Call[] = [];
   for (const [at, given] of messages.entries()) {
@@ -95,7 +95,7 @@ export function fromOpenAi(messages: readonly unknown[]): Said[] {
     } else if (message.role === "user") {
       const files: Attachment[] = [];
       const texts = textsIn(message.content, place, files);
-      all.push({ ...userSaid(id, texts, files, place), original });
+      all.push({ ...userMessage(id, texts, files, place), original });
     } else
       all.push({ role: "system", id, text: textsIn(message.content, place).join("\n"), original });
   }
@@ -169,7 +169,7 @@ function fileIn(part: { readonly type: string }, place: string): Attachment | un
 }
 
 /** Converts to OpenAI's chat messages. Each call is directly followed by its result, as providers require. */
-export function toOpenAi(said: Said): Json[] {
+export function toOpenAi(said: NeutralMessage): Json[] {
   const { role } = said;
   if (role === "assistant") {
     return said.steps.flatMap(({ text, calls }): Json[] => {

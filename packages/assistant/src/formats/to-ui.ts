@@ -1,8 +1,8 @@
 import { outputText, type ReplyPart } from "@plexus/core";
-import { urlOf, type Call, type Json, type Said, type Step } from "./said.ts";
+import { urlOf, type Call, type Json, type NeutralMessage, type Step } from "./neutral-message.ts";
 
 /** Writes the AI SDK's `UIMessage`s. */
-export function toUi(said: Said): Json[] {
+export function toUi(said: NeutralMessage): Json[] {
   const { id, role } = said;
   if (role === "assistant") {
     const parts = answerParts(said.steps);

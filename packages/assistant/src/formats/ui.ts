@@ -6,12 +6,12 @@ import {
   notRun,
   read,
   refusal,
-  userSaid,
+  userMessage,
   type Call,
   type Json,
-  type Said,
+  type NeutralMessage,
   type Step,
-} from "./said.ts";
+} from "./neutral-message.ts";
 
 const Part = z.looseObject({ type: z.string() });
 type Part = z.output<typeof Part>;
@@ -55,8 +55,8 @@ const Tool = z.object({
 });
 
 /** Reads the AI SDK's `UIMessage`s. Throws `INVALID_INPUT` for a part that the SDK does not make. */
-export function fromUi(messages: readonly unknown[]): Said[] {
-  return messages.map((given, at): Said => {
+export function fromUi(messages: readonly unknown[]): NeutralMessage[] {
+  return messages.map((given, at): NeutralMessage => {
     const place = `messages.${at}`;
     const { id: own, role, parts, metadata } = read(Message, given, place);
     const id = own || `imported-${at}`;
@@ -81,7 +81,7 @@ export function fromUi(messages: readonly unknown[]): Said[] {
     if (role === "system") return { role, id, text: texts.join("\n"), ...kept };
     const isPlain = shown.slice(0, files.length).every(({ type }) => type === "file");
     const hasOrder = !isPlain || shown.length > files.length + Math.min(1, texts.length);
-    return { ...userSaid(id, texts, files, place), ...(hasOrder && { parts: shown }), ...kept };
+    return { ...userMessage(id, texts, files, place), ...(hasOrder && { parts: shown }), ...kept };
   });
 }
 

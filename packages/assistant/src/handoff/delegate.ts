@@ -2,22 +2,22 @@ import {
   ASSISTANT_PREFIX,
   fromWireError,
   isMeshError,
-  seatThread,
+  handoffLockThread,
   sleep,
   toMeshError,
 } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import type { Assistant } from "../assistant.ts";
 import { Source } from "../client/source.ts";
-import type { Spoken } from "../log/commands.ts";
+import type { SpeakResult } from "../log/commands.ts";
 import { isEnding, owes } from "../log/deferred.ts";
 import { chosenBudget } from "../team/chosen.ts";
 import { lacksRight } from "../team/rights-check.ts";
 import { budgetsOf, declareLimit } from "../turn/budget.ts";
 import type { TurnContext, TurnOutcome } from "../turn/context.ts";
 import { valuesOfTurn } from "../turn/turn-values.ts";
-import { POLL_MS } from "./seats.ts";
-import { isUnreachable } from "./seat-log.ts";
+import { POLL_MS } from "./runner.ts";
+import { isUnreachable } from "./remote-log.ts";
 
 /** Timeout in ms for the response of the assistant that took a hand-off, when the turn is stopped or this process is draining. */
 const PARTING_MS = POLL_MS + 2_000;
@@ -37,7 +37,7 @@ export async function delegate(
 ): Promise<TurnOutcome> {
   const { home, thread, state, turn, effects } = context;
   const [speaker, { signal }] = [turn.speaker!, effects];
-  const seat = new Source(mesh, speaker, seatThread(home, thread));
+  const lockSource = new Source(mesh, speaker, handoffLockThread(home, thread));
   let charged = { ...context, mesh, assistant };
   if (assistant.perTurn?.budget && !isEnding(turn)) {
     try {
@@ -47,20 +47,21 @@ export async function delegate(
       if (!signal.aborted) return { error: toMeshError(error) };
     }
   }
-  const speech = { home, thread, turn: turn.id, part: turn.earlier.length, about: context.about };
+  const request = { home, thread, turn: turn.id, part: turn.earlier.length, about: context.about };
   const speak = (pause: boolean, bounds: { signal?: AbortSignal; timeout?: number }) =>
-    seat.tell("speak", { ...speech, budgets: budgetsOf(charged), pause }, bounds);
+    lockSource.sendCommand("speak", { ...request, budgets: budgetsOf(charged), pause }, bounds);
   const rest = (ms: number) => effects.resumable(() => sleep(ms, signal)).catch(() => undefined);
 
   const began = performance.now();
-  let told: Spoken | undefined;
+  let response: SpeakResult | undefined;
   while (!signal.aborted) {
     try {
-      if (told === undefined) await declareLimit(charged);
-      told = await effects.resumable(() => speak(false, { signal }));
-      if (told.is === "ended" && told.error && told.unheard) throw fromWireError(told.error);
-      if (told.is === "ended") return outcomeOf(told);
-      if (told.is === "paused") await rest(PAUSE_MS);
+      if (response === undefined) await declareLimit(charged);
+      response = await effects.resumable(() => speak(false, { signal }));
+      if (response.is === "ended" && response.error && response.unheard)
+        throw fromWireError(response.error);
+      if (response.is === "ended") return outcomeOf(response);
+      if (response.is === "paused") await rest(PAUSE_MS);
     } catch (error) {
       if (signal.aborted) break;
       const fields = { err: error, assistant: home, conversation: thread };
@@ -83,13 +84,13 @@ export async function delegate(
   }
   // Wait for the assistant that took the hand-off to record its running steps, before the turn ends here or moves to another owner.
   const hasLeft =
-    told?.is === "paused" && mesh.agents.list(ASSISTANT_PREFIX + speaker).length === 0;
-  for (let isRunning = !hasLeft; isRunning; isRunning = told?.is === "running") {
-    told = await speak(!isEnding(turn), { timeout: PARTING_MS }).catch(() => undefined);
+    response?.is === "paused" && mesh.agents.list(ASSISTANT_PREFIX + speaker).length === 0;
+  for (let isRunning = !hasLeft; isRunning; isRunning = response?.is === "running") {
+    response = await speak(!isEnding(turn), { timeout: PARTING_MS }).catch(() => undefined);
   }
-  return told?.is === "ended" ? outcomeOf(told) : { error: toMeshError(signal.reason) };
+  return response?.is === "ended" ? outcomeOf(response) : { error: toMeshError(signal.reason) };
 }
 
-function outcomeOf({ error, summary }: Extract<Spoken, { is: "ended" }>): TurnOutcome {
+function outcomeOf({ error, summary }: Extract<SpeakResult, { is: "ended" }>): TurnOutcome {
   return error ? { error: fromWireError(error), summary } : { done: true, summary };
 }

@@ -60,7 +60,8 @@ export async function answerAll(
       throw new MeshError("INVALID_INPUT", "These questions cannot be answered together.");
     }
     for (const [at, question] of questions.entries()) {
-      if (isOutput(answers[at]!)) await demandFit(answers[at]!, question, call.thread, checkOutput);
+      if (isOutput(answers[at]!))
+        await assertOutputFits(answers[at]!, question, call.thread, checkOutput);
     }
     const taken = await decide((log) => takeAnswers(log, answers, call.id));
     if (!taken.repeated) audit.record("ok");
@@ -126,7 +127,7 @@ function entryOf(answer: Answer, { id, outputSchema }: OpenQuestion, command: st
   };
 }
 
-async function demandFit(
+async function assertOutputFits(
   { output, error }: Answer,
   question: OpenQuestion,
   thread: string,

@@ -9,7 +9,11 @@ async function asked(shop: WatchedShop): Promise<string> {
 }
 
 async function approveAsUser(shop: WatchedShop) {
-  return shop.chat.tell("answer", { question: await asked(shop), approved: true, asUser: true });
+  return shop.chat.sendCommand("answer", {
+    question: await asked(shop),
+    approved: true,
+    asUser: true,
+  });
 }
 
 describe("send", () => {
@@ -19,23 +23,33 @@ describe("send", () => {
     await chat.ask("Hi");
     const after = chat.log.recorded.length;
 
-    expect(await chat.tell("send", { text: "Again" }, "id")).toEqual({ after, repeated: false });
+    expect(await chat.sendCommand("send", { text: "Again" }, "id")).toEqual({
+      after,
+      repeated: false,
+    });
     chat.crash();
-    expect(await chat.tell("send", { text: "Again" }, "id")).toEqual({ after, repeated: true });
+    expect(await chat.sendCommand("send", { text: "Again" }, "id")).toEqual({
+      after,
+      repeated: true,
+    });
     expect(chat.entries("message")).toHaveLength(2);
   });
 
   it("refuses another text under a known id", async () => {
     await using shop = new WatchedShop();
-    await shop.chat.tell("send", { text: "Hi" }, "id");
-    await expect(shop.chat.tell("send", { text: "Ho" }, "id")).rejects.toEqual(coded("CONFLICT"));
+    await shop.chat.sendCommand("send", { text: "Hi" }, "id");
+    await expect(shop.chat.sendCommand("send", { text: "Ho" }, "id")).rejects.toEqual(
+      coded("CONFLICT"),
+    );
   });
 
   it.each([{ text: " \n" }, { text: 5 }, { text: "Hi", whileBusy: "later" }])(
     "refuses %j and stores nothing",
     async (input) => {
       await using shop = new WatchedShop();
-      await expect(shop.chat.tell("send", input as never)).rejects.toEqual(coded("INVALID_INPUT"));
+      await expect(shop.chat.sendCommand("send", input as never)).rejects.toEqual(
+        coded("INVALID_INPUT"),
+      );
       expect(shop.chat.entries()).toEqual([]);
     },
   );
@@ -52,18 +66,20 @@ describe("send", () => {
     const budgets = [{ id: "token-ada", usd: 1 }];
     const spy = vi.spyOn(runningHandler, "modelBudgets").mockReturnValue(budgets);
     onTestFinished(() => spy.mockRestore());
-    await shop.chat.tell("send", { text: "Hi" });
+    await shop.chat.sendCommand("send", { text: "Hi" });
     expect(shop.chat.entries("message")[0]!.request).toEqual({ budgets });
   });
 
   it("lets 100 messages wait, and refuses the next", async () => {
     await using shop = new WatchedShop();
     const { chat } = shop;
-    await chat.tell("send", { text: "wait a" });
+    await chat.sendCommand("send", { text: "wait a" });
     await shop.duringTool(async () => {
-      await Promise.all(Array.from({ length: 100 }, () => chat.tell("send", { text: "Hi" })));
-      await expect(chat.tell("send", { text: "Hi" })).rejects.toEqual(coded("OVERLOADED"));
-      await chat.tell("delete", null);
+      await Promise.all(
+        Array.from({ length: 100 }, () => chat.sendCommand("send", { text: "Hi" })),
+      );
+      await expect(chat.sendCommand("send", { text: "Hi" })).rejects.toEqual(coded("OVERLOADED"));
+      await chat.sendCommand("delete", null);
     });
   });
 });
@@ -72,10 +88,10 @@ describe("regenerate", () => {
   it("is refused in an empty conversation, and during a turn", async () => {
     await using shop = new WatchedShop();
     const { chat } = shop;
-    await expect(chat.tell("regenerate", null)).rejects.toEqual(coded("INVALID_INPUT"));
-    await chat.tell("send", { text: "wait a" });
+    await expect(chat.sendCommand("regenerate", null)).rejects.toEqual(coded("INVALID_INPUT"));
+    await chat.sendCommand("send", { text: "wait a" });
     await shop.duringTool(() =>
-      expect(chat.tell("regenerate", null)).rejects.toEqual(coded("CONFLICT")),
+      expect(chat.sendCommand("regenerate", null)).rejects.toEqual(coded("CONFLICT")),
     );
   });
 
@@ -84,7 +100,7 @@ describe("regenerate", () => {
     const { chat } = shop;
     await chat.ask("say First.");
     await chat.ask("a secret");
-    await chat.tell("regenerate", null);
+    await chat.sendCommand("regenerate", null);
 
     expect(await chat.lastEnd()).toMatchObject({ text: "Blocked.", blocked: true });
     expect((await chat.state()).messages.map(({ role }) => role).join()).toBe(
@@ -99,17 +115,17 @@ describe("answer", () => {
     const { chat } = shop;
     const given = { question: await asked(shop), approved: false, reason: "No.", by: "ada" };
 
-    const { after } = await chat.tell("answer", given, "id");
+    const { after } = await chat.sendCommand("answer", given, "id");
 
-    expect(await chat.tell("answer", given, "id")).toEqual({ after, repeated: true });
-    await expect(chat.tell("answer", given)).rejects.toEqual(coded("CONFLICT"));
+    expect(await chat.sendCommand("answer", given, "id")).toEqual({ after, repeated: true });
+    await expect(chat.sendCommand("answer", given)).rejects.toEqual(coded("CONFLICT"));
     expect(chat.entries("answer")).toMatchObject([{ approved: false, reason: "No.", by: "ada" }]);
   });
 
   it("is refused for an unknown question", async () => {
     await using shop = new WatchedShop();
     await asked(shop);
-    const answer = shop.chat.tell("answer", { question: "other", approved: true });
+    const answer = shop.chat.sendCommand("answer", { question: "other", approved: true });
     await expect(answer).rejects.toEqual(coded("NO_QUESTION"));
   });
 
@@ -126,18 +142,18 @@ describe("stop", () => {
   it("ends only the turn that it names, and its repetition spares a later turn", async () => {
     await using shop = new WatchedShop();
     const { chat } = shop;
-    expect(await chat.tell("stop", {})).toBe(false);
-    await chat.tell("send", { text: "wait a" });
+    expect(await chat.sendCommand("stop", {})).toBe(false);
+    await chat.sendCommand("send", { text: "wait a" });
     await shop.duringTool(async () => {
-      expect(await chat.tell("stop", { turn: "another" })).toBe(false);
-      expect(await chat.tell("stop", { turn: chat.entries("turn-start")[0]!.turn }, "id")).toBe(
-        true,
-      );
+      expect(await chat.sendCommand("stop", { turn: "another" })).toBe(false);
+      expect(
+        await chat.sendCommand("stop", { turn: chat.entries("turn-start")[0]!.turn }, "id"),
+      ).toBe(true);
     });
     await chat.rest();
-    await chat.tell("send", { text: "Hi" });
+    await chat.sendCommand("send", { text: "Hi" });
 
-    expect(await chat.tell("stop", {}, "id")).toBe(true);
+    expect(await chat.sendCommand("stop", {}, "id")).toBe(true);
     await chat.rest();
     expect(chat.entries("turn-end").map(({ status }) => status)).toEqual(["stopped", "completed"]);
   });
@@ -145,10 +161,10 @@ describe("stop", () => {
   it("withdraws a waiting message that it names, and lets the running turn go on", async () => {
     await using shop = new WatchedShop();
     const { chat } = shop;
-    await chat.tell("send", { text: "wait a" }, "first");
+    await chat.sendCommand("send", { text: "wait a" }, "first");
     await shop.duringTool(async () => {
-      await chat.tell("send", { text: "Hi" }, "second");
-      expect(await chat.tell("stop", { asked: "second" })).toBe(false);
+      await chat.sendCommand("send", { text: "Hi" }, "second");
+      expect(await chat.sendCommand("stop", { asked: "second" })).toBe(false);
     });
     await chat.rest();
 
@@ -160,12 +176,12 @@ describe("delete", () => {
   it("says whether there was a conversation, and its repetition spares a new one", async () => {
     await using shop = new WatchedShop();
     const { chat } = shop;
-    expect(await chat.tell("delete", null)).toBe(false);
+    expect(await chat.sendCommand("delete", null)).toBe(false);
     await chat.ask("Hi");
-    expect(await chat.tell("delete", null, "id")).toBe(true);
+    expect(await chat.sendCommand("delete", null, "id")).toBe(true);
     await chat.ask("Anew");
 
-    expect(await chat.tell("delete", null, "id")).toBe(true);
+    expect(await chat.sendCommand("delete", null, "id")).toBe(true);
     expect((await chat.state()).title).toBe("Anew");
   });
 });
@@ -177,11 +193,11 @@ describe("report", () => {
   it("starts one turn, which bears its cost, and is dropped if there is no conversation", async () => {
     await using shop = new WatchedShop();
     const { chat } = shop;
-    expect(await chat.tell("report", report)).toBe(false);
+    expect(await chat.sendCommand("report", report)).toBe(false);
     await chat.ask("Hi");
 
-    expect(await chat.tell("report", report, "id")).toBe(true);
-    expect(await chat.tell("report", report, "id")).toBe(true);
+    expect(await chat.sendCommand("report", report, "id")).toBe(true);
+    expect(await chat.sendCommand("report", report, "id")).toBe(true);
 
     expect(await chat.lastEnd()).toMatchObject({ inputs: ["id"], text: "Noted.", costUsd: 0.5 });
     expect(chat.entries("turn-end")).toHaveLength(2);

@@ -8,7 +8,7 @@ import {
   type MessageEntry,
 } from "@plexus/core";
 import type { Assistant } from "../assistant.ts";
-import { demandBytesFit, sizeOfMessage, type MessageSize } from "../files/limits.ts";
+import { assertBytesFit, sizeOfMessage, type MessageSize } from "../files/limits.ts";
 import type {
   CommandOutput,
   ConversationCommands,
@@ -55,7 +55,7 @@ export function decisions(assistant: Assistant): { readonly [K in Change]: Decid
     send(log, input, id) {
       const given = parse(INPUTS.send, input);
       const { text, attachments = [], whileBusy, caller, announces } = given;
-      if (announces) return once(log, announces.id, () => demandRoom(log, announces));
+      if (announces) return once(log, announces.id, () => assertQueueCapacity(log, announces));
       const files = checkAttachments(attachments, "the message");
       if (text.trim() === "" && files.length === 0) {
         throw new MeshError("INVALID_INPUT", "A message needs a text or an attachment.");
@@ -69,7 +69,7 @@ export function decisions(assistant: Assistant): { readonly [K in Change]: Decid
         throw new MeshError("CONFLICT", problem, { retryable: false });
       }
       return once(log, id, () => {
-        demandRoom(log, sizeOfMessage(said));
+        assertQueueCapacity(log, sizeOfMessage(said));
         const policy = whileBusy ?? assistant.whileBusy ?? "wait";
         const guards = log.state.speaker?.guards ?? assistant.checks?.before !== undefined;
         log.add({
@@ -163,8 +163,8 @@ function withdraw(log: OwnedLog, asked: string): boolean {
   return log.state.turn?.inputs.some(isMeant) ?? false;
 }
 
-function demandRoom({ state }: OwnedLog, size: MessageSize): void {
-  demandBytesFit(state, size);
+function assertQueueCapacity({ state }: OwnedLog, size: MessageSize): void {
+  assertBytesFit(state, size);
   // Approval requests relayed from background jobs share this queue, but must not count against the user's limit of waiting messages.
   if (state.waiting.filter((one) => !("relays" in one)).length < MAX_WAITING) return;
   const problem = `${MAX_WAITING} messages wait in this conversation already.`;

@@ -6,7 +6,7 @@ import {
   type ThreadCall,
   type ThreadKeeper,
 } from "@plexus/core";
-import { decodeEvents, readStretch } from "@plexus/workflow";
+import { decodeEvents, readFromSnapshot } from "@plexus/workflow";
 import { DETAIL_INPUTS, checkDetail } from "../log/detail-inputs.ts";
 import { detailsOf } from "../log/details.ts";
 import type { OwnedLog } from "./owned-log.ts";
@@ -98,7 +98,7 @@ async function firstTurnOf(
 ): Promise<string | undefined> {
   for (let upTo = position; upTo > 0;) {
     signal.throwIfAborted();
-    const { snapshot, records } = await readStretch(store, thread, upTo);
+    const { snapshot, records } = await readFromSnapshot(store, thread, upTo);
     for (const { event } of [...decodeEvents<ConversationEntry>(records)].toReversed()) {
       if (event.type === "deleted") return undefined;
       if (event.type === "turn-start" && event.turn === turn) return event.continues ?? turn;

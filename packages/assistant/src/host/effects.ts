@@ -1,5 +1,5 @@
 import { MeshError, onAbort, raceSignal, type ConversationEntry } from "@plexus/core";
-import { encodeOffer, type Succession } from "@plexus/workflow";
+import { encodeHandoverResult, type Takeover } from "@plexus/workflow";
 import { isEnding } from "../log/deferred.ts";
 import type { RunningTurn } from "../log/running-turn.ts";
 import { recordOf } from "../log/transcript.ts";
@@ -16,7 +16,7 @@ export class Effects implements TurnEffects {
   readonly #log: EffectLog;
   readonly #thread: string;
   readonly #turn: RunningTurn;
-  readonly #succession: Succession | undefined;
+  readonly #takeover: Takeover | undefined;
   readonly #abort = new AbortController();
   readonly #abandoned = new AbortController();
   readonly #running = new Set<Promise<unknown>>();
@@ -27,11 +27,11 @@ export class Effects implements TurnEffects {
   #resumable = 0;
 
   /** @param succession set after a takeover: gives access to effects of this turn that the previous process began and did not record */
-  constructor(log: EffectLog, thread: string, turn: RunningTurn, succession?: Succession) {
+  constructor(log: EffectLog, thread: string, turn: RunningTurn, takeover?: Takeover) {
     this.#log = log;
     this.#thread = thread;
     this.#turn = turn;
-    this.#succession = succession;
+    this.#takeover = takeover;
   }
 
   get signal(): AbortSignal {
@@ -44,7 +44,7 @@ export class Effects implements TurnEffects {
 
   /** True if this process has taken the turn over from another process, and has not recorded an effect of its own yet. */
   get inherits(): boolean {
-    return this.#succession !== undefined && !this.#hasRecorded;
+    return this.#takeover !== undefined && !this.#hasRecorded;
   }
 
   async record<E extends ConversationEntry>(
@@ -53,7 +53,7 @@ export class Effects implements TurnEffects {
   ): Promise<E> {
     const known = recordOf(this.#turn, name);
     if (known !== undefined) return known as E;
-    const running = this.#carryOut(name, run);
+    const running = this.#execute(name, run);
     this.#running.add(running);
     try {
       return await running;
@@ -126,7 +126,7 @@ export class Effects implements TurnEffects {
     if (this.#refusal && onlyWaits && !isEnding(this.#turn)) this.#abort.abort(this.#refusal);
   }
 
-  async #carryOut<E extends ConversationEntry>(
+  async #execute<E extends ConversationEntry>(
     name: string,
     run: (key: string) => E | Promise<E>,
   ): Promise<E> {
@@ -149,18 +149,18 @@ export class Effects implements TurnEffects {
       return recorded;
     } catch (error) {
       const { handover } = log.thread;
-      if (handover?.offering) handover.offer(encodeOffer(key, entry));
+      if (handover?.offering) handover.offer(encodeHandoverResult(key, entry));
       throw error;
     }
   }
 
   /** Runs an effect, unless the previous owner had begun the same effect and offers its result. */
   #first(name: string, key: string, run: () => unknown): unknown {
-    const succession = this.#succession;
-    if (succession === undefined) return run();
-    return succession.first(key, () => {
+    const takeover = this.#takeover;
+    if (takeover === undefined) return run();
+    return takeover.first(key, () => {
       const attempt = { thread: this.#thread, run: this.#turn.id, node: "turn" };
-      if (!this.#hasRecorded) succession.repeats("effect", name, attempt);
+      if (!this.#hasRecorded) takeover.repeats("effect", name, attempt);
       return run();
     });
   }

@@ -1,7 +1,7 @@
 import {
   conversationAt,
   conversationGroup,
-  isSeat,
+  isHandoffLock,
   type Checkpointer,
   type ConversationEntry,
   type OwnedThread,
@@ -13,7 +13,7 @@ import { TurnFiles } from "../files/turn-files.ts";
 import type { Frame } from "../log/frames.ts";
 import { overviewOf } from "../log/overview.ts";
 import { DEFAULT_SHOWN, stamped, type Shown } from "../log/shown.ts";
-import { standingOf, type ConversationState } from "../log/state.ts";
+import { threadStateOf, type ConversationState } from "../log/state.ts";
 import { Broadcast } from "./broadcast.ts";
 import type { RecentState, RecentStates } from "./recent-states.ts";
 
@@ -46,7 +46,7 @@ export class OwnedLog implements AsyncDisposable {
     try {
       const stored = recent?.take(name, thread.revision) ?? (await store.read(name));
       // Index the thread before its first entry, so that no conversation is missing from its user's list.
-      if (thread.position === 0 && !isSeat(name))
+      if (thread.position === 0 && !isHandoffLock(name))
         await thread.fileUnder?.(conversationGroup(conversationAt(name)));
       const { maxPartBytes } = store;
       const clock = { at: 0 };
@@ -82,7 +82,7 @@ export class OwnedLog implements AsyncDisposable {
     this.#position = thread.position;
     this.broadcast = new Broadcast(publish, thread.position);
     log.follow(
-      () => standingOf(state),
+      () => threadStateOf(state),
       () => JSON.stringify(overviewOf(state)),
     );
   }
@@ -108,7 +108,7 @@ export class OwnedLog implements AsyncDisposable {
     const { event, records } = this.#log.encode(stamped(entry, this.#shown));
     const before = this.#position;
     const recorded = { event, position: (this.#position += records.length), at: this.#clock.at };
-    const waits = event.type === "message" && standingOf(this.state) === "busy";
+    const waits = event.type === "message" && threadStateOf(this.state) === "busy";
     const applied = applyWithReferences(this.state, recorded, before, (digest, file) => {
       this.#needsSnapshot = true;
       if (!waits) this.files.keep(digest, file);
@@ -121,7 +121,7 @@ export class OwnedLog implements AsyncDisposable {
       this.#needsSnapshot = true;
     if (!this.#needsSnapshot && !waits)
       this.#log.snapshotIfDue((most) => encodeState(this.state, most));
-    this.broadcast.add(recorded, bytes, standingOf(this.state) === "busy");
+    this.broadcast.add(recorded, bytes, threadStateOf(this.state) === "busy");
     return applied;
   }
 

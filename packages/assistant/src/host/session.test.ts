@@ -88,8 +88,8 @@ describe("a drain", () => {
     };
 
     await Promise.all([
-      chat.tell("answer", { question, approved: true }),
-      chat.tell("send", { text: "Hi", whileBusy: "replace" }),
+      chat.sendCommand("answer", { question, approved: true }),
+      chat.sendCommand("send", { text: "Hi", whileBusy: "replace" }),
     ]);
     await chat.rest();
 
@@ -103,7 +103,7 @@ describe("a drain", () => {
     await using shop = new WatchedShop();
     const { chat } = shop;
     let left: Promise<void> | undefined;
-    await chat.tell("send", { text: "wait a" });
+    await chat.sendCommand("send", { text: "wait a" });
     await shop.duringTool(async () => {
       left = chat.leave(assistant("shop", { model: scriptedModel([({ last }) => last]) }));
     });
@@ -117,13 +117,13 @@ describe("a stop", () => {
   it("keeps the text that the model has written", async () => {
     const story = "word ".repeat(2_000);
     await using chat = new MemoryTurns(assistant("shop", { model: scriptedModel([story]) }));
-    await chat.tell("send", { text: "Tell me a story." });
+    await chat.sendCommand("send", { text: "Tell me a story." });
     const isSilent = () =>
       chat.log.standing === "busy" && !chat.frames.some((one) => "text" in one);
     while (isSilent()) await new Promise(setImmediate);
-    expect(story.startsWith((await chat.tell("draft", null))!.text)).toBe(true);
+    expect(story.startsWith((await chat.sendCommand("draft", null))!.text)).toBe(true);
 
-    await chat.tell("stop", {});
+    await chat.sendCommand("stop", {});
 
     const { status, text } = await chat.lastEnd();
     expect(status).toBe("stopped");
@@ -134,9 +134,9 @@ describe("a stop", () => {
 
   it("that is stored before a crash keeps the next owner from repeating the tool", async () => {
     await using shop = new WatchedShop();
-    await shop.chat.tell("send", { text: "wait a" });
+    await shop.chat.sendCommand("send", { text: "wait a" });
     await shop.duringTool(async () => {
-      await shop.chat.tell("stop", {});
+      await shop.chat.sendCommand("stop", {});
       shop.chat.crash();
     });
 
@@ -148,11 +148,11 @@ describe("a stop", () => {
 it("a replacing message shares its turn with the message that waits before it, and a waiting one does not", async () => {
   await using shop = new WatchedShop();
   const { chat } = shop;
-  await chat.tell("send", { text: "wait a" }, "first");
+  await chat.sendCommand("send", { text: "wait a" }, "first");
   await shop.duringTool(async () => {
-    await chat.tell("send", { text: "Hi" }, "waits");
-    await chat.tell("send", { text: "Hi", whileBusy: "replace" }, "replaces");
-    await chat.tell("send", { text: "Hi" }, "last");
+    await chat.sendCommand("send", { text: "Hi" }, "waits");
+    await chat.sendCommand("send", { text: "Hi", whileBusy: "replace" }, "replaces");
+    await chat.sendCommand("send", { text: "Hi" }, "last");
   });
   await chat.rest();
 
@@ -167,7 +167,7 @@ it("a deletion erases the earlier entries from the store", async () => {
   await using shop = new WatchedShop();
   const { chat } = shop;
   await chat.ask("Hi");
-  await chat.tell("delete", null);
+  await chat.sendCommand("delete", null);
 
   const { records } = await chat.log.read(chat.log.thread, { whole: true });
   expect(records.map(({ position }) => position)).toEqual([chat.log.recorded.at(-1)!.position]);

@@ -1,6 +1,6 @@
 import { randomUUID } from "node:crypto";
 import { MeshError, onAbort, toMeshError, type HandoffEntry, type NextSpeaker } from "@plexus/core";
-import { Succession } from "@plexus/workflow";
+import { Takeover } from "@plexus/workflow";
 import { answeredTogether, continuedBy } from "../log/continuation.ts";
 import { isEnding, writtenOff } from "../log/deferred.ts";
 import { answersIn, newsIn } from "../log/relayed.ts";
@@ -160,10 +160,10 @@ export class Session {
 
   async #take(turn: RunningTurn): Promise<void> {
     const { log } = this;
-    const succession = turn === this.#inherited ? await this.#takeOver() : undefined;
+    const takeover = turn === this.#inherited ? await this.#takeOver() : undefined;
     if (this.#leaving || this.#closed || log.state.turn !== turn) return;
     this.#inherited = undefined;
-    const effects = (this.#effects = new Effects(log, this.#thread, turn, succession));
+    const effects = (this.#effects = new Effects(log, this.#thread, turn, takeover));
     const { state, broadcast } = log;
     const beginDraft = () => broadcast.beginDraft();
     const place = { home: this.#home, thread: this.#thread, withFiles: log.files.withFiles };
@@ -200,15 +200,15 @@ export class Session {
   }
 
   /** Records the takeover before the turn resumes, because the turn may crash this process too. */
-  async #takeOver(): Promise<Succession | undefined> {
+  async #takeOver(): Promise<Takeover | undefined> {
     const { handover } = this.log.thread;
     const cause = handover?.interrupted;
     this.log.add({ type: "takeover", lost: cause === "host_lost" });
     await this.log.stored();
     if (cause === undefined) return undefined;
-    const succession = new Succession(handover!, cause);
-    await succession.listen();
-    return succession;
+    const takeover = new Takeover(handover!, cause);
+    await takeover.listen();
+    return takeover;
   }
 
   /** Abandons the session at once, as if the process had crashed. */

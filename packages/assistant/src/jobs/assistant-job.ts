@@ -3,7 +3,7 @@ import type { Source } from "../client/source.ts";
 import type { JobOutcome } from "../log/job-commands.ts";
 import { JOBS_FEATURE, hasEnded, type JobRecord } from "../log/jobs.ts";
 import { contextIn } from "../log/message-context.ts";
-import { readState, standingOf } from "../log/state.ts";
+import { readState, threadStateOf } from "../log/state.ts";
 import { deleteAsked, sourceOfJob } from "../team/colleague.ts";
 import { ChildView } from "./child-view.ts";
 import { closeJob } from "./commands.ts";
@@ -41,24 +41,24 @@ export async function followAssistant(
   const left = new AbortController();
   const signal = AbortSignal.any([link.leaving, link.ended, left.signal]);
   try {
-    if (hasEnded(record.job)) return await callOffAssistant(link, child);
+    if (hasEnded(record.job)) return await cancelAssistantJob(link, child);
     const outcome = await follow(link, record, child, signal, finish, rested);
     if (outcome === undefined) return;
     rested();
     await finish(outcome);
-    await callOffAssistant(link, child);
+    await cancelAssistantJob(link, child);
   } catch (error) {
     if (!link.ended.aborted) throw error;
     rested();
-    await callOffAssistant(link, child);
-    await link.tell("updateJob", await link.rest());
+    await cancelAssistantJob(link, child);
+    await link.sendCommand("updateJob", await link.rest());
   } finally {
     left.abort();
   }
 }
 
 /** Stops or deletes a canceled job's conversation, which a message in flight may have started after the parent was stopped or deleted. */
-async function callOffAssistant(link: JobLink, child: Source): Promise<void> {
+async function cancelAssistantJob(link: JobLink, child: Source): Promise<void> {
   await persistently(child, link.leaving, async () => {
     if (link.isDeleted) return deleteAsked(child);
     const last = await child.store.summary(child.thread).catch(unlessRefused);
@@ -88,15 +88,15 @@ async function follow(
   const refusal = await send(child, record, { id: work!.key, text: message }, sending, true);
   if (refusal) return refusal;
   void readOn(child, "0", signal, (event) => {
-    view.hear(event);
+    view.handleEvent(event);
     if (view.hasRested) rested();
-    if (event.type !== "text" && event.type !== "progress") link.bell.ring();
+    if (event.type !== "text" && event.type !== "progress") link.wakeSignal.notify();
   });
   let [sent, relayed] = [0, record.relayed ?? 0];
   link.sent = Math.max(link.sent, record.messages?.length ?? 0);
   for (;;) {
     if (sent < link.sent) {
-      const { messages = [] } = (await link.tell("fetchJob", {}, signal)) ?? {};
+      const { messages = [] } = (await link.sendCommand("fetchJob", {}, signal)) ?? {};
       for (const more of messages.slice(sent)) {
         const refused = await send(child, record, more, sending, false);
         if (refused) return refused;
@@ -104,7 +104,7 @@ async function follow(
       link.sent = Math.max(link.sent, (sent = messages.length));
     }
     while (relayed < view.news.length)
-      await link.tell("relayJob", { ...view.news[relayed]!, count: ++relayed }, signal);
+      await link.sendCommand("relayJob", { ...view.news[relayed]!, count: ++relayed }, signal);
     if (view.isDeleted) return { status: "canceled", text: "The job's conversation was deleted." };
     if (view.mayBeDone && (await persistently(child, signal, () => isAtRest(child, view)))) {
       if (relayed < view.news.length) continue;
@@ -115,13 +115,13 @@ async function follow(
     if (await persistently(child, signal, isOverdue)) return overdue(work!);
     const leftMs = timeLeft();
     const pauseMs = view.mayBeDone || leftMs <= 0 ? RECHECK_MS : leftMs;
-    await link.bell.next(signal, pauseMs);
+    await link.wakeSignal.next(signal, pauseMs);
   }
 }
 
 async function isAtRest({ store, thread }: Source, view: ChildView): Promise<boolean> {
   const state = readState(await store.read(thread));
-  return standingOf(state) === "over" && state.lastTurn === view.lastTurn;
+  return threadStateOf(state) === "over" && state.lastTurn === view.lastTurn;
 }
 
 async function hasReadAll({ store, thread }: Source, view: ChildView): Promise<boolean> {
@@ -143,7 +143,7 @@ async function send(
     try {
       // A message that is on its way is not given up for a cancellation, which has to follow it.
       const timeout = Math.min(Math.max(timeLeft(), SEND_MS.least), SEND_MS.most);
-      await child.tell("send", message, { id, timeout, feature: JOBS_FEATURE });
+      await child.sendCommand("send", message, { id, timeout, feature: JOBS_FEATURE });
       return undefined;
     } catch (error) {
       const codes = ["INVALID_INPUT", "MESSAGE_TOO_LARGE", "UNAUTHORIZED", "UNTRUSTED"] as const;

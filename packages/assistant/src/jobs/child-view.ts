@@ -55,7 +55,7 @@ export class ChildView {
     return { status, text: output === undefined ? text : JSON.stringify(output) };
   }
 
-  hear(event: ConversationEvent): void {
+  handleEvent(event: ConversationEvent): void {
     this.#watch(event);
     this.#hearOfQuestions(event);
     if (event.type === "deleted") this.isDeleted ||= !event.restored;

@@ -6,7 +6,7 @@ import type { Source } from "../client/source.ts";
 import { INPUTS, parse } from "../host/inputs.ts";
 import { costOfJobs } from "../host/job-endings.ts";
 import type { BroadcastObserver } from "../host/broadcast.ts";
-import type { KeeperAccess } from "../host/keeper.ts";
+import type { HostAccess } from "../host/conversation-host.ts";
 import type { OwnedLog } from "../host/owned-log.ts";
 import type { CommandInput } from "../log/commands.ts";
 import type { JobCommands, JobReading } from "../log/job-commands.ts";
@@ -81,7 +81,7 @@ function inputOf<K extends keyof JobCommands>(command: K, input: unknown): Comma
 
 /** Ends all work in the conversation of a job. */
 export async function closeJob(source: Source, signal?: AbortSignal): Promise<void> {
-  await source.tell("closeJob", null, { feature: JOBS_FEATURE, signal });
+  await source.sendCommand("closeJob", null, { feature: JOBS_FEATURE, signal });
 }
 
 const close = async (source: Source) =>
@@ -127,7 +127,7 @@ export async function deleteJobs(
 }
 
 /** The handlers of the commands about jobs. Every assistant has them, because a hand-off's speaker may start jobs in its conversations. */
-export function jobHandlers(mesh: Mesh, keeper: KeeperAccess): ThreadKeeper["handlers"] {
+export function jobHandlers(mesh: Mesh, conversationHost: HostAccess): ThreadKeeper["handlers"] {
   const handler =
     <K extends keyof JobCommands>(
       command: K,
@@ -135,26 +135,26 @@ export function jobHandlers(mesh: Mesh, keeper: KeeperAccess): ThreadKeeper["han
     ) =>
     async (input: unknown, call: ThreadCall) => {
       const given = inputOf(command, input);
-      return keeper.decide(call, (log) => decision(log, given, call));
+      return conversationHost.decide(call, (log) => decision(log, given, call));
     };
 
   async function cancelJob(input: unknown, call: ThreadCall): Promise<boolean> {
     const { job: id, byModel } = inputOf("cancelJob", input);
     const [top = "", ...path] = id.split(".");
-    const decided = await keeper.decide(call, (log) => {
+    const decided = await conversationHost.decide(call, (log) => {
       const record = decide.jobNamed(log.state, id);
       if (record.work || hasEnded(record.job)) return decide.cancel(log, record, byModel);
       return decide.jobNamed(log.state, top).job;
     });
     if (typeof decided === "boolean") return decided;
-    const telling = { id: call.id, feature: JOBS_FEATURE };
+    const commandOptions = { id: call.id, feature: JOBS_FEATURE };
     const below = { job: `job-${path.join(".")}` };
-    return sourceOfJob(mesh, call.thread, decided).tell("cancelJob", below, telling);
+    return sourceOfJob(mesh, call.thread, decided).sendCommand("cancelJob", below, commandOptions);
   }
 
   async function readJobs(input: unknown, call: ThreadCall): Promise<JobReading | null> {
     const given = inputOf("readJobs", input);
-    const found = await keeper.decide(call, ({ state }) => waitedFor(state, given));
+    const found = await conversationHost.decide(call, ({ state }) => waitedFor(state, given));
     if (found === null) return null;
     const { ended, ...reading } = found;
     const whole = await Promise.all(ended.map((one) => withWholeResult(one, call.thread)));
@@ -164,7 +164,10 @@ export function jobHandlers(mesh: Mesh, keeper: KeeperAccess): ThreadKeeper["han
   async function withWholeResult(record: JobRecord, thread: string): Promise<JobRecord> {
     const { readAt, resultAt, ...rest } = record;
     if (readAt === undefined) return record;
-    for await (const { event } of entriesBackwards({ store: keeper.store, thread }, ...resultAt!)) {
+    for await (const { event } of entriesBackwards(
+      { store: conversationHost.store, thread },
+      ...resultAt!,
+    )) {
       if (event.type === "job" && event.change?.result)
         return { ...rest, result: event.change.result };
     }
@@ -183,14 +186,14 @@ export function jobHandlers(mesh: Mesh, keeper: KeeperAccess): ThreadKeeper["han
       ownJobs(state).flatMap((one) => (isAbandoned(one) ? [] : one.job)),
     ),
     async closeJob(_input, call) {
-      const passed = await keeper.decide(call, (log) => {
+      const passed = await conversationHost.decide(call, (log) => {
         decide.close(log);
         return log.state.questions.filter(({ through, inJob }) => through && !inJob);
       });
       // Open approval requests of an assistant that was called as a tool are withdrawn in that assistant's own conversation.
       const refusal = { approved: false, reason: WITHDRAWN, ended: "withdrawn" };
       const withdraw = ({ id }: { id: string }) =>
-        keeper.answer({ question: id, ...refusal }, { ...call, id: `withdrawn ${id}` });
+        conversationHost.answer({ question: id, ...refusal }, { ...call, id: `withdrawn ${id}` });
       await Promise.allSettled(passed.map(withdraw));
       return null;
     },

@@ -17,7 +17,7 @@ import { nextConversation } from "./placement.ts";
  */
 const GATHER_MS = { least: 5_000, most: 600_000 };
 const MAX_MESSAGES = 100;
-const CALLED_OFF = "The job was called off.";
+const CANCELED_TEXT = "The job was called off.";
 
 function byKey(state: ConversationState, key: string): JobRecord | undefined {
   return ownJobs(state).find(({ work }) => work!.key === key);
@@ -167,8 +167,8 @@ export function close(log: OwnedLog): null {
   if (inputs.length > 0) log.add({ type: "withdrawal", inputs });
   if (turn) log.add({ type: "stop", id: `close ${turn.id}` });
   for (const question of questions.filter(({ through }) => !through))
-    log.add(withdrawn(question, CALLED_OFF));
-  stopJobs(log, CALLED_OFF, () => true);
+    log.add(withdrawn(question, CANCELED_TEXT));
+  stopJobs(log, CANCELED_TEXT, () => true);
   return null;
 }
 

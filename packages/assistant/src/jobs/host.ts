@@ -27,7 +27,7 @@ import { JobLink } from "./link.ts";
 import { bounded, type Finish } from "./outcomes.ts";
 import { partitionsHere } from "./placement.ts";
 import { executeJob } from "./tool-job.ts";
-import { withJobTools, type JobAddress, type JobDesk } from "./tools.ts";
+import { withJobTools, type JobAddress, type JobServices } from "./tools.ts";
 import { Watches } from "./watch.ts";
 
 /** A tool's result that the conversation has not taken within this time is recorded in the task, so that a drain does not lose it. */
@@ -38,7 +38,7 @@ const FOLLOW_MS = 24 * 3_600_000;
 const TASK_DEADLINE: Duration = "3650d";
 
 /** Executes the jobs of one assistant in this process, as tasks of the mesh, and gives its turns the tools that start them. */
-export class JobHost implements JobDesk {
+export class JobHost implements JobServices {
   readonly mesh: Mesh;
   readonly watches = new Watches();
   refusal: Error | undefined;
@@ -122,9 +122,9 @@ export class JobHost implements JobDesk {
   }
 
   async #wake({ home, thread, key }: JobAddress): Promise<null> {
-    const telling = { feature: JOBS_FEATURE, signal: this.#draining.signal };
+    const commandOptions = { feature: JOBS_FEATURE, signal: this.#draining.signal };
     const source = new Source(this.mesh, home, thread);
-    return this.#outsideTasks(() => source.tell("wakeJob", { key }, telling)).catch(
+    return this.#outsideTasks(() => source.sendCommand("wakeJob", { key }, commandOptions)).catch(
       unlessForgotten,
     );
   }
@@ -135,10 +135,12 @@ export class JobHost implements JobDesk {
     using link = new JobLink(new Source(this.mesh, home, thread), key, task.signal);
     const outside = this.#outsideTasks;
     try {
-      using _ = await outside(() => this.watches.add(link.source, (event) => link.hear(event)));
+      using _ = await outside(() =>
+        this.watches.add(link.source, (event) => link.handleEvent(event)),
+      );
       const beginning = AbortSignal.any([link.leaving, draining]);
       const begins = { begins: true, partitions: partitionsHere(this.mesh) };
-      const record = await outside(() => link.tell("fetchJob", begins, beginning));
+      const record = await outside(() => link.sendCommand("fetchJob", begins, beginning));
       if (record === null) return null;
       link.begin(record.job);
       const { tenant } = conversationAt(thread);
@@ -194,7 +196,7 @@ export class JobHost implements JobDesk {
     forJob: <T>(work: () => T) => T,
     finish: Finish,
   ): Promise<void> {
-    const untold = await task.effect("tool", () =>
+    const unreported = await task.effect("tool", () =>
       forJob(async (): Promise<JobOutcome | null> => {
         const outcome = bounded(await executeJob(this.#assistant, link, record));
         const told = raceSignal(finish(outcome), AbortSignal.timeout(FINISH_MS));
@@ -204,9 +206,9 @@ export class JobHost implements JobDesk {
         );
       }),
     );
-    if (untold)
+    if (unreported)
       await raceSignal(
-        forJob(() => finish(untold)),
+        forJob(() => finish(unreported)),
         this.#draining.signal,
       );
   }
@@ -215,11 +217,11 @@ export class JobHost implements JobDesk {
     return async (outcome, sent) => {
       const told = { ...(await link.rest()), ...(sent !== undefined && { sent }) };
       const { ended, wakeInMs } = await link
-        .tell("endJob", { ...told, ...bounded(outcome) })
+        .sendCommand("endJob", { ...told, ...bounded(outcome) })
         .catch((error: unknown) => {
           if (!isMeshError(error, "MESSAGE_TOO_LARGE")) throw error;
           const text = `The result is too large to be stored: ${error.message}`;
-          return link.tell("endJob", { status: "failed", text });
+          return link.sendCommand("endJob", { status: "failed", text });
         });
       if (!ended) link.update(told);
       if (wakeInMs !== undefined) await this.submit(address, work!.about, Date.now() + wakeInMs);

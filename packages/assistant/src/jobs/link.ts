@@ -4,7 +4,7 @@ import type { Source } from "../client/source.ts";
 import type { CommandInput, CommandOutput, ConversationCommands } from "../log/commands.ts";
 import type { JobUpdate } from "../log/job-commands.ts";
 import { JOBS_FEATURE, hasEnded } from "../log/jobs.ts";
-import { Bell } from "./watch.ts";
+import { WakeSignal } from "./watch.ts";
 
 const RETRY_MS = 1_000;
 /** Bounds in ms on the pause between a job's progress updates. Updates are stored, so the pause grows: a tenth of the job's age. */
@@ -48,7 +48,7 @@ export class JobLink implements Disposable {
   /** Fires when this host gives the job up. Another host continues it. */
   readonly leaving: AbortSignal;
   /** Wakes the job's loop when the parent conversation's model has sent the job a follow-up message. */
-  readonly bell = new Bell();
+  readonly wakeSignal = new WakeSignal();
   /** The number of follow-up messages that the parent conversation is known to have stored for the job. */
   sent = 0;
   isDeleted = false;
@@ -80,10 +80,10 @@ export class JobLink implements Disposable {
 
   begin(job: Job): void {
     this.#job = job;
-    for (const event of this.#early.splice(0)) this.hear(event);
+    for (const event of this.#early.splice(0)) this.handleEvent(event);
   }
 
-  hear(event: ConversationEvent): void {
+  handleEvent(event: ConversationEvent): void {
     if (event.type !== "job" && event.type !== "deleted") return;
     if (this.#job === undefined) return void this.#early.push(event);
     if (event.type === "deleted") {
@@ -94,18 +94,20 @@ export class JobLink implements Disposable {
       this.#ended.abort(new MeshError("CANCELED", "The job was canceled."));
     else if (event.sent) {
       this.sent = Math.max(this.sent, event.sent);
-      this.bell.ring();
+      this.wakeSignal.notify();
     }
   }
 
-  tell<K extends keyof ConversationCommands>(
+  sendCommand<K extends keyof ConversationCommands>(
     command: K,
     input: Omit<CommandInput<K>, "key">,
     signal = this.leaving,
   ): Promise<CommandOutput<K>> {
     const keyed = { ...input, key: this.key } as CommandInput<K>;
-    const telling = { feature: JOBS_FEATURE, signal };
-    return persistently(this.source, signal, () => this.source.tell(command, keyed, telling));
+    const commandOptions = { feature: JOBS_FEATURE, signal };
+    return persistently(this.source, signal, () =>
+      this.source.sendCommand(command, keyed, commandOptions),
+    );
   }
 
   /** Batches a job's progress changes, and sends them to the parent conversation at a bounded rate. */
@@ -137,7 +139,7 @@ export class JobLink implements Disposable {
   #schedule(ms: number): void {
     const send = async (): Promise<void> => {
       if (this.#pending === undefined) return void (this.#timer = undefined);
-      await (this.#updating = this.tell("updateJob", this.#take()).catch(() => undefined));
+      await (this.#updating = this.sendCommand("updateJob", this.#take()).catch(() => undefined));
       const age = Date.now() - this.#job!.startedAt!;
       if (!this.#isDisposed)
         this.#schedule(Math.min(Math.max(age / 10, UPDATE_MS.least), UPDATE_MS.most));

@@ -30,7 +30,7 @@ export class JobOpener {
       const batch = this.#waiting.splice(0, MAX_BATCH);
       const jobs = batch.map(({ job }) => job);
       try {
-        const answers = await this.#source.tell("openJobs", jobs, { feature: JOBS_FEATURE });
+        const answers = await this.#source.sendCommand("openJobs", jobs, { feature: JOBS_FEATURE });
         for (const [at, answer] of answers.entries()) {
           if ("id" in answer) batch[at]!.resolve(answer.id);
           else batch[at]!.reject(new MeshError("STEP_LIMIT", answer.refusal));

@@ -21,8 +21,8 @@ import { askedIn, clipped } from "../log/job-words.ts";
 import { JOBS_FEATURE, hasEnded } from "../log/jobs.ts";
 import { contextOfTurn } from "../log/message-context.ts";
 import { requestOf } from "../log/running-turn.ts";
-import { demandProtected } from "../team/safeguards.ts";
-import { waitElsewhere } from "../team/waiting.ts";
+import { assertProtected } from "../team/safeguards.ts";
+import { awaitRemote } from "../team/waiting.ts";
 import type { BindableTool } from "../turn/bound-tool.ts";
 import { budgetsOf } from "../turn/budget.ts";
 import type { TurnContext } from "../turn/context.ts";
@@ -30,10 +30,10 @@ import { evalLimitsOf } from "../turn/setting.ts";
 import { backgroundOf, type Background } from "./background.ts";
 import { JobOpener } from "./opener.ts";
 import { reminderTools } from "./reminders.ts";
-import { Bell, type Watches } from "./watch.ts";
+import { WakeSignal, type Watches } from "./watch.ts";
 
 /** The host's services that the tools for starting and managing background jobs need. */
-export interface JobDesk {
+export interface JobServices {
   readonly mesh: Mesh;
   readonly watches: Watches;
   /** Submits the task of a job, or the timer of a reminder. */
@@ -77,7 +77,7 @@ const INPUTS = {
 
 /** The tools of one turn, in which background tools start jobs, and the tools with which the model manages these. */
 export function withJobTools(
-  desk: JobDesk,
+  desk: JobServices,
   assistant: Assistant,
   context: TurnContext,
   tools: readonly Tool[],
@@ -107,13 +107,13 @@ export function withJobTools(
 
 /** Executes one turn's job-related tool calls, as commands to the conversation's owner, which is another process after a hand-off. */
 class JobCalls {
-  readonly #desk: JobDesk;
+  readonly #desk: JobServices;
   readonly #assistant: Assistant;
   readonly #context: TurnContext;
   readonly #source: Source;
   readonly #opener: JobOpener;
 
-  constructor(desk: JobDesk, assistant: Assistant, context: TurnContext) {
+  constructor(desk: JobServices, assistant: Assistant, context: TurnContext) {
     this.#desk = desk;
     this.#assistant = assistant;
     this.#context = context;
@@ -159,7 +159,10 @@ class JobCalls {
       description: "Lists your background jobs and reminders, with their status and progress.",
       input: INPUTS.none,
       run: async (_, { signal }) => {
-        const jobs = await this.#source.tell("listJobs", null, { feature: JOBS_FEATURE, signal });
+        const jobs = await this.#source.sendCommand("listJobs", null, {
+          feature: JOBS_FEATURE,
+          signal,
+        });
         const first = [
           ...jobs.filter((one) => !hasEnded(one)),
           ...jobs.filter(hasEnded).toReversed(),
@@ -173,7 +176,7 @@ class JobCalls {
       input: INPUTS.cancel,
       run: async ({ job: id }, { key }) => {
         const told = { job: id, byModel: true };
-        if (!(await this.#source.tell("cancelJob", told, { feature: JOBS_FEATURE })))
+        if (!(await this.#source.sendCommand("cancelJob", told, { feature: JOBS_FEATURE })))
           return `${id} has ended already.`;
         this.#context.remarks.set(key, { jobs: [id] });
         return `${id} is canceled. What it has done until now stays done.`;
@@ -198,7 +201,7 @@ class JobCalls {
         "Sends a further message to an assistant that is still working on a job of yours.",
       input: INPUTS.message,
       run: async ({ job: id, message: text }, { key }) => {
-        await this.#source.tell(
+        await this.#source.sendCommand(
           "messageJob",
           { job: id, text },
           { id: key, feature: JOBS_FEATURE },
@@ -218,7 +221,7 @@ class JobCalls {
     const [assistant, context, { mesh }] = [this.#assistant, this.#context, this.#desk];
     const { home, thread, state, turn, about } = context;
     if (this.#desk.refusal) throw this.#desk.refusal;
-    if (named.assistant) demandProtected(mesh, context, ASSISTANT_PREFIX + named.assistant);
+    if (named.assistant) assertProtected(mesh, context, ASSISTANT_PREFIX + named.assistant);
     const { max = JOB_DEFAULTS.max, deadline = JOB_DEFAULTS.deadline } = assistant.jobs ?? {};
     const own = assistant.jobs?.depth ?? JOB_DEFAULTS.depth;
     const jobDepth = Math.min(own, state.caller?.jobDepth ?? own);
@@ -259,18 +262,22 @@ class JobCalls {
   /** Waits for jobs' results. Storing this call's result marks the jobs as read, so a job's result is returned here or starts a turn. */
   async #wait(wanted: CommandInput<"readJobs">, { key, signal, timeoutMs }: ToolContext) {
     const ends = Date.now() + (timeoutMs ?? Infinity) * 0.8;
-    const reading = await waitElsewhere(this.#context, async () => {
-      const bell = new Bell();
+    const reading = await awaitRemote(this.#context, async () => {
+      const wakeSignal = new WakeSignal();
       using _ = await this.#desk.watches.add(this.#source, (event) => {
         const isRoutine = event.type === "job" && ["queued", "running"].includes(event.job.status);
-        if (!isRoutine && event.type !== "progress") bell.ring();
+        if (!isRoutine && event.type !== "progress") wakeSignal.notify();
       });
       for (;;) {
         const until = Date.now() < ends ? wanted.until : "now";
-        const telling = { feature: JOBS_FEATURE, signal };
-        const read = await this.#source.tell("readJobs", { ...wanted, until }, telling);
+        const commandOptions = { feature: JOBS_FEATURE, signal };
+        const read = await this.#source.sendCommand(
+          "readJobs",
+          { ...wanted, until },
+          commandOptions,
+        );
         if (read) return read;
-        await bell.next(signal, ends - Date.now());
+        await wakeSignal.next(signal, ends - Date.now());
         await sleep(SETTLE_MS, signal);
       }
     });

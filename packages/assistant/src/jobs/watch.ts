@@ -11,17 +11,17 @@ export async function readOn(
   source: Source,
   after: string,
   signal: AbortSignal,
-  hear: (event: ConversationEvent) => void,
+  onEvent: (event: ConversationEvent) => void,
 ): Promise<void> {
   const cursor = new Cursor(after);
   while (!signal.aborted && !source.mesh.closed) {
     try {
       await using reader = await Reader.open(source, signal, true);
-      for await (const event of reader.events(cursor, { catchUp: true })) hear(event);
+      for await (const event of reader.events(cursor, { catchUp: true })) onEvent(event);
     } catch (err) {
       if (signal.aborted || source.mesh.closed) return;
       if (isMeshError(err, "FORGOTTEN"))
-        return hear({ type: "deleted", id: "", position: "0", at: Date.now() });
+        return onEvent({ type: "deleted", id: "", position: "0", at: Date.now() });
       const fields = { err, assistant: source.assistant, conversation: source.thread };
       source.mesh.log.warn(fields, "a job cannot read a conversation; trying again");
       await sleep(RETRY_MS, signal).catch(() => undefined);
@@ -77,18 +77,18 @@ async function readPosition({ store, thread }: Source): Promise<{ position: stri
 }
 
 /** A wake-up signal for a loop. If `ring` is called while the loop is working, the loop's next wait ends at once. */
-export class Bell {
-  #hasRung = false;
+export class WakeSignal {
+  #isNotified = false;
   #wake: (() => void) | undefined;
 
-  ring(): void {
-    this.#hasRung = true;
+  notify(): void {
+    this.#isNotified = true;
     this.#wake?.();
   }
 
   /** Resolves at the next call of `ring`, or after `ms`. Rejects with the signal's reason. */
   async next(signal: AbortSignal, ms = Infinity): Promise<void> {
-    if (!this.#hasRung && !signal.aborted) {
+    if (!this.#isNotified && !signal.aborted) {
       const { promise, resolve } = Promise.withResolvers<void>();
       const timer = setTimeout(resolve, Math.min(Math.max(0, ms), MAX_TIMER_MS));
       const ignore = onAbort(signal, () => resolve());
@@ -97,7 +97,7 @@ export class Bell {
       clearTimeout(timer);
       ignore();
     }
-    this.#hasRung = false;
+    this.#isNotified = false;
     signal.throwIfAborted();
   }
 }

@@ -46,7 +46,7 @@ export interface TurnPart {
 }
 
 /** The owner's request that the assistant to which a conversation was handed (the speaker) run its part of a turn. */
-export interface Speech extends TurnPart {
+export interface SpeakRequest extends TurnPart {
   /** The name of the assistant that the conversation belongs to, as opposed to one that took a hand-off. */
   readonly home: string;
   readonly thread: string;
@@ -58,7 +58,7 @@ export interface Speech extends TurnPart {
 }
 
 /** The status of a `speak` request. `paused` means that nothing is running, and the next `speak` resumes after the recorded steps. */
-export type Spoken =
+export type SpeakResult =
   | { readonly is: "running" | "paused" }
   | {
       readonly is: "ended";
@@ -165,7 +165,7 @@ export interface ConversationCommands extends DetailCommands, JobCommands {
   /**
    * Sent to the assistant that took a hand-off. Starts its work on the turn unless that is running, and waits a few seconds for the end.
    */
-  speak(input: Speech): Spoken;
+  speak(input: SpeakRequest): SpeakResult;
   /** Sent by the assistant that took a hand-off, to append its entries. An entry whose effect is already recorded is skipped. */
   relay(
     input: TurnPart & {

@@ -38,7 +38,7 @@ export function isUnfinished(entries: readonly { readonly event: ConversationEnt
 }
 
 /** Throws `CONFLICT` if an import or a fork into the conversation is unfinished. */
-export function demandWhole({ copying }: Copied): void {
+export function assertCopyComplete({ copying }: Copied): void {
   if (!copying) return;
   const text =
     "An import or a fork into this conversation has not ended. Wait for it, repeat it, or delete the conversation.";

@@ -4,7 +4,7 @@ import * as fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import * as log from "../../../../test/support/entries.ts";
 import { sized } from "../../../../test/support/size.ts";
-import { apply, readState, standingOf } from "./state.ts";
+import { apply, readState, threadStateOf } from "./state.ts";
 
 const { anyLog, fold, message, start, reply, call, result, question, answer, note, end, failure } =
   log;
@@ -263,6 +263,6 @@ describe("the state", () => {
     ["over", [...calling, question("c", { through: "billing" }), end(), answer("c", true)]],
     ["busy", [{ type: "seat", is: "taken" }]],
   ])("tells the mesh that the thread is %s (%#)", (standing, entries) => {
-    expect(standingOf(fold(entries))).toBe(standing);
+    expect(threadStateOf(fold(entries))).toBe(standing);
   });
 });

@@ -21,7 +21,7 @@ import { applyDefinition, type KnowsDefinitions } from "./definition.ts";
 import { applyDetails, type Details } from "./details.ts";
 import { branchIn, restore, rewindReceipt } from "./branch.ts";
 import { applyCopyMark, type Origin } from "./copy.ts";
-import { REFUSED_EFFECT, withLessonsOf, type Lessons } from "./lessons.ts";
+import { REFUSED_EFFECT, withReductionsOf, type PromptReduction } from "./prompt-reductions.ts";
 import { applyJobs, type JobConversations, type JobsState } from "./jobs.ts";
 import { colleaguesIn } from "./choice.ts";
 import { continuationOf, noteContinuable, type Continuable } from "./continuation.ts";
@@ -46,7 +46,7 @@ export interface ConversationState extends Pick<KnowsDefinitions, "definitions">
     readonly skills?: readonly string[];
   };
   /** The messages, files and prompt sizes that models have refused in this conversation, so that later prompts avoid them. */
-  lessons?: readonly Lessons[];
+  lessons?: readonly PromptReduction[];
   /** The messages of the last turn, if `messages` lacks their content. `stubs` is the number of placeholders for them in `messages`. */
   unread?: { readonly turn: string; readonly inputs: MessageEntry[]; readonly stubs: number };
   /** The beginning of the first message, until a title is set. Absent if there is no message, so that the conversation does not exist. */
@@ -108,7 +108,7 @@ export function readState({ snapshot, records }: StoredThread): ConversationStat
 }
 
 /** The thread state for the mesh: a new owner resumes a `busy` thread, the inbox reads a `waiting` one, and lists omit a `canceled` one. */
-export function standingOf(state: ConversationState): ThreadState {
+export function threadStateOf(state: ConversationState): ThreadState {
   const { title, turn, waiting, questions, seat } = state;
   if (state.copying) return "canceled";
   if (turn !== undefined || waiting.length > 0 || seat === "taken" || state.jobs?.due)
@@ -311,7 +311,7 @@ function end(state: ConversationState, { summary, error }: TurnEndEntry): void {
   const context = contextOfTurn(turn);
   if (Object.keys(context).length > 0) state.lastContext = { ...context, turn: turn.id };
   else delete state.lastContext;
-  const lessons = withLessonsOf(turn, error !== undefined, state.lessons);
+  const lessons = withReductionsOf(turn, error !== undefined, state.lessons);
   if (lessons.length > 0) state.lessons = lessons;
   const isDropped = isRefusal(error) && wasDroppedWhenRefused(turn);
   const added = isDropped ? beforeHandoff(turn) : messagesOf(turn);

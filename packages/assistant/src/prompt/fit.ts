@@ -26,7 +26,7 @@ import {
 import type { AcceptedHistory } from "./omit.ts";
 
 /** The sizes that a prompt must keep to, in estimated tokens. */
-export interface Room {
+export interface TokenLimits {
   /** The limit for text and files together. */
   readonly total: number;
   /** The limit for the text alone. */
@@ -56,7 +56,11 @@ const countFiles = summingMessages((message: PromptMessage) => attachmentsOf(mes
  * Composes a prompt from the summary and the later messages. If they exceed the limits, the oldest files are dropped first, then long texts
  * are cut, and then the oldest messages are dropped. The user's messages of the running turn stay whole.
  */
-export function fit(history: AcceptedHistory, summary: Summary | undefined, room: Room): Prompt {
+export function fit(
+  history: AcceptedHistory,
+  summary: Summary | undefined,
+  room: TokenLimits,
+): Prompt {
   const { messages: all, own } = history;
   const covers = summary?.covers ?? 0;
   const asked = all.findLastIndex((_, at) => at < covers && isUsersOwn(history, at));
@@ -80,7 +84,7 @@ export function fit(history: AcceptedHistory, summary: Summary | undefined, room
   const hasFiles = beside.length > 0 || countFiles(newer) > 0;
   if (hasFiles || fixed() + tokensOf(newer) > Math.min(room.total, room.text)) {
     const left = room.total - fixed();
-    const dropped = filesGivingWay(history, start, beside, { ...room, total: left });
+    const dropped = filesToDrop(history, start, beside, { ...room, total: left });
     gaps.push(...[...dropped].map((file) => fileGap(file, "size")).toReversed());
     files = beside.filter((file) => !dropped.has(file));
     const lighter = newer.map((one, i) =>
@@ -131,11 +135,11 @@ export function summaryLimit(history: History, total: number): number {
 }
 
 /** Selects the files to drop from a prompt. Text keeps a quarter of the token limit, or up to half for the running turn's results. */
-function filesGivingWay(
+function filesToDrop(
   history: History,
   start: number,
   beside: readonly Attachment[],
-  { total: room, steady }: Room,
+  { total: room, steady }: TokenLimits,
 ): Set<Attachment> {
   const { messages, own } = history;
   const others = (from: number) =>

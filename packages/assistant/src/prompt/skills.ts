@@ -1,6 +1,6 @@
 import { messageTokens, withResults, type PromptMessage, type Summary } from "@plexus/core";
 import { LOAD_SKILL, loadedBy, loadedSkills } from "../log/skills.ts";
-import { fit, floorOf, type Prompt, type Room } from "./fit.ts";
+import { fit, floorOf, type Prompt, type TokenLimits } from "./fit.ts";
 import type { Gap } from "./history.ts";
 import type { AcceptedHistory } from "./omit.ts";
 
@@ -25,7 +25,7 @@ export function skillTokens(history: AcceptedHistory, texts: SkillTexts): number
 export function fitWithSkills(
   history: AcceptedHistory,
   summary: Summary | undefined,
-  room: Room,
+  room: TokenLimits,
   texts: SkillTexts,
 ): Prompt {
   const share = (room.total - floorOf(history)) * (1 - HISTORY_SHARE);

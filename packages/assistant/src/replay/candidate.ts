@@ -2,7 +2,7 @@ import { MeshError, runningHandler, type MessageContext } from "@plexus/core";
 import { JsonForm, type ModelSpec, type Models } from "@plexus/llm";
 import type { Mesh } from "@plexus/mesh";
 import type { Assistant } from "../assistant.ts";
-import { withJobTools, type JobDesk } from "../jobs/tools.ts";
+import { withJobTools, type JobServices } from "../jobs/tools.ts";
 import type { RecordedTool } from "../log/definition.ts";
 import { contextOfTurn } from "../log/message-context.ts";
 import { openSkills } from "../skills/open.ts";
@@ -45,7 +45,7 @@ export interface Resolved extends Described {
 const quiet = (): void => undefined;
 /** A stub mesh for building tools that never run: a tool takes its mesh when it is created, but uses it only when it runs. */
 const NO_MESH = { agents: {}, threads: quiet } as unknown as Mesh;
-const NO_DESK = { mesh: NO_MESH } as JobDesk;
+const NO_JOB_SERVICES = { mesh: NO_MESH } as JobServices;
 
 /** Evaluates the definition under test for each recorded turn. Calls the functions in `instructions`, `tools` and `model`, no others. */
 export class Candidate {
@@ -107,7 +107,7 @@ export class Candidate {
     const team = new Team(NO_MESH, { ...assistant, tools: others, userApproves: [] });
     const tools = await team.toolsOf(setting, values);
     for (const item of live) tools.push(...(await this.#liveTools(item, setting, old)));
-    return withJobTools(NO_DESK, assistant, setting, tools).map(recordedTool);
+    return withJobTools(NO_JOB_SERVICES, assistant, setting, tools).map(recordedTool);
   }
 
   async #liveTools(item: AgentAsTools, turn: TurnContext, old: Described | undefined) {

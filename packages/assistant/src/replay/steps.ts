@@ -78,7 +78,7 @@ export interface StepOptions {
 }
 
 /** Consecutive model steps of a turn that ran under the same recorded assistant definition (`note`). */
-interface Stretch {
+interface StepGroup {
   readonly note: DefinitionNote | undefined;
   readonly steps: number[];
 }
@@ -136,9 +136,9 @@ class PartReader {
 
   async *steps(part: RecordedPart): AsyncGenerator<ReplayStep | UnaskedStep, void> {
     const { conversation, turn, speaker } = part;
-    const before = turn.earlier.flatMap(stretchesOf).flatMap(({ steps }) => steps).length;
+    const before = turn.earlier.flatMap(stepGroupsOf).flatMap(({ steps }) => steps).length;
     const placeOf = (step: number) => ({ conversation, turn: turn.id, number: before + step });
-    for (const { note, steps } of stretchesOf(turn)) {
+    for (const { note, steps } of stepGroupsOf(turn)) {
       let prepared: Awaited<ReturnType<PartReader["prepare"]>> | Pick<UnaskedStep, "is" | "why">;
       try {
         prepared =
@@ -231,16 +231,16 @@ class PartReader {
 }
 
 /** Groups a turn's model replies by the definition recorded before them. Skips replies that staff released from an earlier turn. */
-function stretchesOf(turn: RecordedPart["turn"]): Stretch[] {
-  const stretches: Stretch[] = [{ note: undefined, steps: [] }];
+function stepGroupsOf(turn: RecordedPart["turn"]): StepGroup[] {
+  const groups: StepGroup[] = [{ note: undefined, steps: [] }];
   let last = releasedReply({ turn }) ? 1 : 0;
   for (const entry of turn.steps) {
     const note = definitionIn(entry);
-    if (note) stretches.push({ note, steps: [] });
+    if (note) groups.push({ note, steps: [] });
     const step = Number(REPLY.exec(entry.effect ?? "")?.[1]);
-    if (step > last) stretches.at(-1)!.steps.push((last = step));
+    if (step > last) groups.at(-1)!.steps.push((last = step));
   }
-  return stretches.filter(({ steps }) => steps.length > 0);
+  return groups.filter(({ steps }) => steps.length > 0);
 }
 
 function skipped(why: string) {

@@ -4,7 +4,7 @@ import type { Mesh } from "@plexus/mesh";
 import type { AgentAsTools } from "../tool-list.ts";
 import type { TurnContext } from "../turn/context.ts";
 import { submitFor } from "./safeguards.ts";
-import { callOff, hasTimedOut, isCalledOff, waitElsewhere } from "./waiting.ts";
+import { awaitCancellation, hasTimedOut, isCanceled, awaitRemote } from "./waiting.ts";
 
 /** A tool whose calls need the turn that makes them. */
 export interface TeamTool extends Tool {
@@ -24,14 +24,14 @@ export function capabilityTools(mesh: Mesh, contract: Agent, item: AgentAsTools)
       ...called,
       timeout, // the capability's own timeout bounds one attempt, not the task
       runIn: (turn, input, { key, signal }) =>
-        waitElsewhere(turn, async () => {
+        awaitRemote(turn, async () => {
           const options = { key, cancelWithParent: false };
           const task = await submitFor(mesh, turn, contract, name, input, options);
           try {
             return await task.result({ signal, timeout: MAX_TIMER_MS });
           } catch (error) {
-            const isStopped = isCalledOff(turn) && isMeshError(signal.reason, "CANCELED");
-            if (isStopped || hasTimedOut(signal)) await callOff(task.cancel());
+            const isStopped = isCanceled(turn) && isMeshError(signal.reason, "CANCELED");
+            if (isStopped || hasTimedOut(signal)) await awaitCancellation(task.cancel());
             throw error;
           }
         }),

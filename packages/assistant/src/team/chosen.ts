@@ -3,24 +3,24 @@ import type { Log } from "@plexus/llm";
 import type { Assistant, PerTurn, TurnScope } from "../assistant.ts";
 import { CHOICE_EFFECT, type Choice } from "../log/choice.ts";
 import { recordOf } from "../log/transcript.ts";
-import { demandBudgets, demandOf, listOf, type AssistantBudget } from "../options.ts";
+import { assertBudgets, asserterFor, listOf, type AssistantBudget } from "../options.ts";
 import { isToolClient, type AssistantTool, type ToolClient } from "../tool-list.ts";
 import type { TurnContext } from "../turn/context.ts";
 import { functionBounds } from "../turn/setting.ts";
 
 /** The turn for which the functions of a definition are called. */
-export interface Choosing extends Pick<TurnContext, "thread" | "turn" | "effects"> {
+export interface ChoiceContext extends Pick<TurnContext, "thread" | "turn" | "effects"> {
   readonly assistant: Assistant;
   readonly values: MessageContext;
 }
 
-/** The subset of `Choosing` that is needed to call a definition's function, which also happens outside a turn. */
-type Calling = Omit<Choosing, "turn" | "effects"> & {
+/** The subset of `ChoiceContext` that is needed to call a definition's function, which also happens outside a turn. */
+type ChoiceCallContext = Omit<ChoiceContext, "turn" | "effects"> & {
   readonly effects: { readonly signal: AbortSignal };
 };
 
 /** The choice that an earlier process has recorded for this turn. */
-export function recordedChoice({ turn }: Pick<Choosing, "turn">): Choice | undefined {
+export function recordedChoice({ turn }: Pick<ChoiceContext, "turn">): Choice | undefined {
   const entry = recordOf(turn, CHOICE_EFFECT);
   return entry?.type === "note" ? (entry.value as Choice) : undefined;
 }
@@ -31,7 +31,7 @@ export function recordedChoice({ turn }: Pick<Choosing, "turn">): Choice | undef
  * @param opened gets the clients that the function in `tools` has returned
  */
 export async function chosenDefinition(
-  site: Choosing,
+  site: ChoiceContext,
   opened: AsyncDisposableStack,
   log: Log,
 ): Promise<Assistant> {
@@ -42,28 +42,28 @@ export async function chosenDefinition(
   let { model, tools } = assistant;
   if (model === undefined && perTurn.model) {
     model = known?.model ?? (await call(site, "model", perTurn.model));
-    demandOf(assistant.name)(Boolean(model), "the function in model has returned no model.");
+    asserterFor(assistant.name)(Boolean(model), "the function in model has returned no model.");
   }
   if (tools === undefined && perTurn.tools) tools = await chosenTools(site, opened, log);
   return { ...assistant, ...(model && { model }), ...(tools && { tools }), budget };
 }
 
 /** The budgets of a turn. Throws `INVALID_CONTRACT` for a function whose result would limit nothing by mistake. */
-export async function chosenBudget(site: Choosing): Promise<readonly AssistantBudget[]> {
+export async function chosenBudget(site: ChoiceContext): Promise<readonly AssistantBudget[]> {
   const { name, budget, perTurn } = site.assistant;
   if (budget !== undefined || perTurn?.budget === undefined) return listOf(budget);
-  const demand = demandOf(name);
+  const assert = asserterFor(name);
   const chosen = await call(site, "budget", perTurn.budget);
-  demand(
+  assert(
     chosen !== undefined,
     "the function in budget has returned nothing. Return [] for no limit.",
   );
-  demandBudgets(listOf(chosen), demand);
+  assertBudgets(listOf(chosen), assert);
   return listOf(chosen);
 }
 
 /** Calls the function in `tools`. The clients that it returns are closed with `opened`. */
-export async function chosenTools(site: Calling, opened: AsyncDisposableStack, log: Log) {
+export async function chosenTools(site: ChoiceCallContext, opened: AsyncDisposableStack, log: Log) {
   const { name, perTurn } = site.assistant;
   const close = async (client: ToolClient): Promise<void> => {
     try {
@@ -74,7 +74,7 @@ export async function chosenTools(site: Calling, opened: AsyncDisposableStack, l
   };
   return call(site, "tools", async (scope, options): Promise<AssistantTool[]> => {
     const given = await perTurn!.tools!(scope, options);
-    demandOf(name)(
+    asserterFor(name)(
       Object(given) === given,
       "the function in tools has returned no tools. Return [] for none.",
     );
@@ -88,7 +88,7 @@ export async function chosenTools(site: Calling, opened: AsyncDisposableStack, l
   });
 }
 
-function call<T>(site: Calling, option: string, run: PerTurn<T>): Promise<T> {
+function call<T>(site: ChoiceCallContext, option: string, run: PerTurn<T>): Promise<T> {
   const scope = { ...conversationAt(site.thread), ...site.values } as TurnScope;
   const what = `The function in the ${option} of ${site.assistant.name}`;
   return withTimeout((signal) => run(scope, { signal }), { what, ...functionBounds(site) });

@@ -21,8 +21,8 @@ import { FREE, plus } from "../turn/turn-end.ts";
 import type { TeamTool } from "./capabilities.ts";
 import { watcher } from "./colleague-progress.ts";
 import { mayReport } from "./rights-check.ts";
-import { demandProtected } from "./safeguards.ts";
-import { callOff, hasTimedOut, waitElsewhere } from "./waiting.ts";
+import { assertProtected } from "./safeguards.ts";
+import { awaitCancellation, hasTimedOut, awaitRemote } from "./waiting.ts";
 
 /** Identifies the calling conversation, which uses another assistant as a tool. */
 type Parent = Pick<TurnContext, "home" | "thread">;
@@ -66,7 +66,7 @@ export class Colleague {
       const problem = `Assistants must not ask each other in a circle: ${circle}. Answer with what you know.`;
       throw new MeshError("INVALID_INPUT", problem);
     }
-    demandProtected(this.#mesh, context, ASSISTANT_PREFIX + this.name);
+    assertProtected(this.#mesh, context, ASSISTANT_PREFIX + this.name);
     const source = askedBy(this.#mesh, context, this.name);
     const budgets = budgetsOf({ ...context, mesh: this.#mesh, assistant: this.#parent });
     const caller = {
@@ -77,10 +77,10 @@ export class Colleague {
       ...(about && { about }),
     };
     const message = { text, whileBusy: "wait", caller, ...contextOfTurn(turn) } as const;
-    const tell = () => source.tell("send", message, { id: key, signal });
+    const submit = () => source.sendCommand("send", message, { id: key, signal });
     const watch = this.#parent.show?.colleagues ? watcher(this.name, call.progress) : undefined;
     const answer = async (): Promise<TurnResult> => {
-      const stream = new TurnStream(source, key, tell, signal);
+      const stream = new TurnStream(source, key, submit, signal);
       // A turn that has failed has a cost, too, and may have asked questions.
       for await (const event of stream) {
         watch?.(event);
@@ -91,7 +91,7 @@ export class Colleague {
       return stream.result;
     };
     try {
-      return this.#resultOf(await waitElsewhere(context, answer), home);
+      return this.#resultOf(await awaitRemote(context, answer), home);
     } catch (error) {
       if (hasTimedOut(signal)) await withdraw(source, key);
       throw error;
@@ -120,7 +120,7 @@ export const askTool = (assistant: string): string => `ask_${assistant}`;
 
 /** Cancels the work of an assistant that was called as a tool, on one message or on all messages of a turn, begun or not. */
 export async function withdraw(source: Source, asked: string): Promise<void> {
-  await callOff(source.tell("stop", { asked }));
+  await awaitCancellation(source.sendCommand("stop", { asked }));
 }
 
 /** Returns the client of the child conversation in which a parent conversation calls `assistant` as a tool. */
@@ -142,7 +142,7 @@ export function sourceOfJob(
 
 /** Deletes the child conversation of an assistant that was called as a tool. Needs no host if that conversation never started. */
 export async function deleteAsked(source: Source, id?: string): Promise<void> {
-  if (await source.store.summary(source.thread)) await source.tell("delete", null, { id });
+  if (await source.store.summary(source.thread)) await source.sendCommand("delete", null, { id });
 }
 
 function shortened(id: string): string {

@@ -1,4 +1,4 @@
-import { seatThread, withTimeout } from "@plexus/core";
+import { handoffLockThread, withTimeout } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import { sdkTool } from "../ai-sdk/tool.ts";
 import type { Assistant } from "../assistant.ts";
@@ -19,8 +19,8 @@ export function outputChecker(mesh: Mesh, assistant: Assistant): CheckOutput {
   return async (given, speaker = assistant.name) => {
     const { thread, tool: name, output } = given;
     if (speaker !== assistant.name) {
-      const seat = new Source(mesh, speaker, seatThread(assistant.name, thread));
-      return seat.tell("checkOutput", given, { feature: USER_TOOLS });
+      const lockSource = new Source(mesh, speaker, handoffLockThread(assistant.name, thread));
+      return lockSource.sendCommand("checkOutput", given, { feature: USER_TOOLS });
     }
     await using opened = new AsyncDisposableStack();
     const values = valuesOf(assistant, given);

@@ -15,7 +15,7 @@ import { firstPart, requestOf, type RunningTurn } from "../log/running-turn.ts";
 import { nextSpeaker, type TurnContext, type TurnOutcome } from "../turn/context.ts";
 import { FREE, endOf, plus } from "../turn/turn-end.ts";
 import { lacksRight } from "./rights-check.ts";
-import { callOff } from "./waiting.ts";
+import { awaitCancellation } from "./waiting.ts";
 
 const RETRY_MS = 5_000;
 
@@ -54,14 +54,14 @@ export async function report(
     ...contextOfTurn(turn),
   };
   // The parent's turn, too, spends from the budgets of the request that has led to the question.
-  const tell = (signal?: AbortSignal) =>
+  const submit = (signal?: AbortSignal) =>
     runningHandler.within(requestOf(turn)?.budgets ?? [], () =>
-      source.tell("report", told, { id: turn.id, signal }),
+      source.sendCommand("report", told, { id: turn.id, signal }),
     );
   const { signal } = effects;
   while (!turn.ending) {
     try {
-      await effects.resumable(() => tell(signal));
+      await effects.resumable(() => submit(signal));
       return outcome;
     } catch (error) {
       if (effects.isOver && !turn.ending) return { ...outcome, error: toMeshError(error) };
@@ -76,7 +76,7 @@ export async function report(
       await effects.resumable(() => sleep(RETRY_MS, signal)).catch(() => undefined);
     }
   }
-  await callOff(tell());
+  await awaitCancellation(submit());
   return outcome;
 }
 

@@ -30,7 +30,7 @@ export async function checkTeamRights(mesh: Mesh, assistant: Assistant): Promise
 }
 
 /** Rejects with `UNAUTHORIZED` if this process may not write to the conversations of `home`, and so cannot speak in them. */
-export async function demandSpeakingRight(mesh: Mesh, home: string): Promise<void> {
+export async function assertSpeakerRight(mesh: Mesh, home: string): Promise<void> {
   const rights = new PartnerRights(mesh);
   const runs: Grant = { right: "runs", kind: "assistant", name: ASSISTANT_PREFIX + home };
   if ((await rights.missing([{ ...runs, only: ["relay"] }])).length === 0) return;
@@ -39,7 +39,7 @@ export async function demandSpeakingRight(mesh: Mesh, home: string): Promise<voi
 }
 
 /** Throws `UNAUTHORIZED` if no host of `home` may give a turn to `speaker`. */
-export function demandOwnersRight(mesh: Mesh, home: string, speaker: string): void {
+export function assertOwnerRight(mesh: Mesh, home: string, speaker: string): void {
   const [owner, name] = [ASSISTANT_PREFIX + home, ASSISTANT_PREFIX + speaker];
   const roles = new PartnerRights(mesh).hostRoles(owner, name);
   if (roles.length === 0 || roles.some(({ maySend }) => maySend)) return;

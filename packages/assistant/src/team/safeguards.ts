@@ -37,13 +37,13 @@ export function keysGap(partner: string): string {
  * Throws `UNAUTHORIZED` if a partner would get the text of a confidential conversation in the clear.
  * @param partner an agent, or the entity of an assistant
  */
-export function demandProtected(mesh: Mesh, { home }: Pick<Origin, "home">, partner: string): void {
+export function assertProtected(mesh: Mesh, { home }: Pick<Origin, "home">, partner: string): void {
   const gap = protectionGap(mesh, home, partner);
   if (gap) refuseOrWarn(mesh, gap);
 }
 
-/** Resolves with true if this process can encrypt a person's data for a partner. Rejects like {@link demandProtected} if it cannot. */
-export async function demandKeys(mesh: Mesh, partner: string): Promise<boolean> {
+/** Resolves with true if this process can encrypt a person's data for a partner. Rejects like {@link assertProtected} if it cannot. */
+export async function assertKeys(mesh: Mesh, partner: string): Promise<boolean> {
   if (await new PartnerRights(mesh).mayUseKeys(partner)) return true;
   refuseOrWarn(mesh, keysGap(partner));
   return false;
@@ -58,8 +58,8 @@ export async function submitFor(
   input: unknown,
   options: SubmitOptions,
 ): Promise<TaskHandle> {
-  demandProtected(mesh, origin, contract.name);
-  if (origin.about === undefined || !(await demandKeys(mesh, contract.name)))
+  assertProtected(mesh, origin, contract.name);
+  if (origin.about === undefined || !(await assertKeys(mesh, contract.name)))
     return mesh.submit(contract, capability, input, options);
   // Hosts decrypt a task whatever their contract says. An earlier attempt may have stored the input's fingerprint without a key.
   const keyed: Agent = { ...contract, forgettable: true };

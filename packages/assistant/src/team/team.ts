@@ -14,7 +14,7 @@ import { recordedChoice } from "./chosen.ts";
 import { Colleague, askTool, askedBy, deleteAsked, sourceOfJob, withdraw } from "./colleague.ts";
 import { LiveAgent } from "./live-agent.ts";
 import { transferTools } from "./transfer.ts";
-import { callOff, isCalledOff } from "./waiting.ts";
+import { awaitCancellation, isCanceled } from "./waiting.ts";
 
 /** Maximum number of cached live agents. A function in `tools` may name a different agent for each customer. */
 const MAX_LIVE_AGENTS = 1_000;
@@ -71,15 +71,17 @@ export class Team {
   }
 
   /** Ends the work of the assistants that a stopped or deleted turn has asked. A process that takes such a turn over does so too. */
-  async callOffIfEnded(context: TurnContext): Promise<void> {
-    if (!isCalledOff(context)) return;
+  async cancelIfEnded(context: TurnContext): Promise<void> {
+    if (!isCanceled(context)) return;
     const { state, turn } = context;
     const open = new Set(openCalls(turn).map(({ name }) => name));
     const names = new Set([...this.colleagues, ...(recordedChoice(context)?.colleagues ?? [])]);
     const end = (name: string) => {
       const source = askedBy(this.#mesh, context, name);
       // A message may have been on its way while the conversation was deleted.
-      return state.turn === turn ? withdraw(source, turn.id) : callOff(deleteAsked(source));
+      return state.turn === turn
+        ? withdraw(source, turn.id)
+        : awaitCancellation(deleteAsked(source));
     };
     await Promise.all([...names].filter((name) => open.has(askTool(name))).map(end));
   }
@@ -91,7 +93,7 @@ export class Team {
   }
 
   /** Forwards an answer to the colleague that raised the question. A user's reason first passes this assistant's checks. */
-  async passOn(
+  async forwardAnswer(
     thread: string,
     to: string,
     answer: CommandInput<"answer">,
@@ -105,7 +107,7 @@ export class Team {
     const source = inJob
       ? sourceOfJob(this.#mesh, thread, { assistant: to, conversation: inJob })
       : this.#askedIn(thread, to);
-    await source.tell("answer", { ...answer, reason }, { id });
+    await source.sendCommand("answer", { ...answer, reason }, { id });
   }
 
   #askedIn(thread: string, name: string) {

@@ -1,4 +1,4 @@
-import { ASSISTANT_PREFIX, MeshError, isMeshError, seatThread } from "@plexus/core";
+import { ASSISTANT_PREFIX, MeshError, isMeshError, handoffLockThread } from "@plexus/core";
 import { tool, type ToolContext } from "@plexus/llm";
 import type { Mesh } from "@plexus/mesh";
 import { z } from "zod";
@@ -6,9 +6,9 @@ import { Source } from "../client/source.ts";
 import { transferTool, type AssistantAsTool } from "../tool-list.ts";
 import type { TurnContext } from "../turn/context.ts";
 import type { TeamTool } from "./capabilities.ts";
-import { demandOwnersRight } from "./rights-check.ts";
-import { demandProtected } from "./safeguards.ts";
-import { waitElsewhere } from "./waiting.ts";
+import { assertOwnerRight } from "./rights-check.ts";
+import { assertProtected } from "./safeguards.ts";
+import { awaitRemote } from "./waiting.ts";
 
 /** Maximum number of hand-offs in one turn. Assistants that pass a message back and forth would never answer it. */
 const MAX_HANDOFFS = 5;
@@ -34,12 +34,12 @@ export function transferTools(mesh: Mesh, targets: readonly AssistantAsTool[]): 
     if (first !== transferTool(assistant)) {
       throw new MeshError("CONFLICT", `Only the first hand-off of a step counts: ${first}.`);
     }
-    demandProtected(mesh, context, ASSISTANT_PREFIX + assistant);
+    assertProtected(mesh, context, ASSISTANT_PREFIX + assistant);
     // `greet` below tests only this host's right, and this host is the owner only at the first hand-off.
-    if (turn.speaker !== undefined && assistant !== home) demandOwnersRight(mesh, home, assistant);
-    const seat = new Source(mesh, assistant, seatThread(home, thread));
-    const greet = () => seat.tell("greet", { home }, { signal, timeout: GREET_MS });
-    const { guards } = await waitElsewhere(context, greet).catch((error: unknown) => {
+    if (turn.speaker !== undefined && assistant !== home) assertOwnerRight(mesh, home, assistant);
+    const lockSource = new Source(mesh, assistant, handoffLockThread(home, thread));
+    const greet = () => lockSource.sendCommand("greet", { home }, { signal, timeout: GREET_MS });
+    const { guards } = await awaitRemote(context, greet).catch((error: unknown) => {
       if (!isMeshError(error, "NO_AGENT") && !isMeshError(error, "TIMEOUT")) throw error;
       const problem = `${assistant} cannot be reached now, so the conversation stays with you.`;
       throw new MeshError("NO_AGENT", problem, { cause: error });

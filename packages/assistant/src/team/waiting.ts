@@ -3,15 +3,12 @@ import { isEnding } from "../log/deferred.ts";
 import type { TurnContext } from "../turn/context.ts";
 
 /** Time in ms that a turn which ends early waits for other processes to acknowledge a cancellation. */
-const CALL_OFF_MS = 5_000;
+const CANCEL_WAIT_MS = 5_000;
 
 /**
  * Waits for remote work that the next owner can find again by the call's key. The wait suspends the tool's timeout, and a drain aborts it.
  */
-export async function waitElsewhere<T>(
-  { effects }: TurnContext,
-  wait: () => Promise<T>,
-): Promise<T> {
+export async function awaitRemote<T>({ effects }: TurnContext, wait: () => Promise<T>): Promise<T> {
   const done = keepWaiting();
   try {
     return await effects.resumable(wait);
@@ -21,7 +18,7 @@ export async function waitElsewhere<T>(
 }
 
 /** True if the turn was stopped, replaced or deleted. One that moves to another process still wants its results. */
-export function isCalledOff({ state, turn }: TurnContext): boolean {
+export function isCanceled({ state, turn }: TurnContext): boolean {
   return isEnding(turn) || state.turn !== turn;
 }
 
@@ -31,6 +28,6 @@ export function hasTimedOut({ reason }: AbortSignal): boolean {
 }
 
 /** Waits briefly for a cancellation. A slower cancellation continues in the background, without delaying the turn. */
-export async function callOff(telling: Promise<unknown>): Promise<void> {
-  await settledWithin(telling, CALL_OFF_MS);
+export async function awaitCancellation(cancellation: Promise<unknown>): Promise<void> {
+  await settledWithin(cancellation, CANCEL_WAIT_MS);
 }

@@ -6,7 +6,7 @@ import { askJudge, openModels, type NamedBudget } from "@plexus/llm";
 import type { Mesh } from "@plexus/mesh";
 import type { Assistant } from "../assistant.ts";
 import type { Conversation } from "../client/conversation.ts";
-import { demandOptions } from "../client/copies.ts";
+import { assertOptions } from "../client/copies.ts";
 import { serve, type ServeOptions, type ServedAssistant } from "../serve.ts";
 import type { EvalLimits } from "../turn/setting.ts";
 import type { EvalOptions } from "./eval-options.ts";
@@ -54,7 +54,7 @@ export class Eval {
     this.#served = { mesh, assistant };
     // The host of the previous test may still be listed for a moment.
     for (let tries = 0; this.#hosts > 0 && tries < LEAVING.tries; tries++) await sleep(LEAVING.ms);
-    this.#demandHosts(0);
+    this.#assertHosts(0);
     const evalLimits: EvalLimits = {
       budgets: this.#budgets,
       restrict: (served) => this.#stubs.restrict(served),
@@ -67,16 +67,16 @@ export class Eval {
 
   /** Takes a turn, and rejects if the model has called a tool that may not run, or if the cap is reached. */
   async watch<T>(chat: Pick<Conversation, "address">, turn: () => Promise<T>): Promise<T> {
-    this.#demandHosts(1);
+    this.#assertHosts(1);
     let result: T;
     try {
       result = await turn();
     } catch (error) {
       if (this.isSpent(error)) throw this.#spent(error);
-      this.#stubs.demandNoneRefused(chat.address.id);
+      this.#stubs.assertNoneRefused(chat.address.id);
       throw error;
     }
-    this.#stubs.demandNoneRefused(chat.address.id);
+    this.#stubs.assertNoneRefused(chat.address.id);
     return result;
   }
 
@@ -86,7 +86,7 @@ export class Eval {
     criterion: string,
     options: { readonly reference?: string },
   ): Promise<void> {
-    demandOptions("judge", options, ["reference"]);
+    assertOptions("judge", options, ["reference"]);
     const { mesh, assistant } = this.#served;
     const { live, llm, judge = live ? assistant.model : undefined } = this.#options;
     if (judge === undefined && (!live || assistant.perTurn?.model)) {
@@ -127,7 +127,7 @@ export class Eval {
   }
 
   /** Throws if another host serves the assistant: that host would run eval turns with real tools, and this one real turns with stubs. */
-  #demandHosts(most: number): void {
+  #assertHosts(most: number): void {
     const { assistant } = this.#served;
     if (this.#hosts <= most) return;
     const text = `An eval needs a mesh on which nothing else serves assistant ${assistant.name}. Leave out the option mesh, and give a stored conversation as from.`;

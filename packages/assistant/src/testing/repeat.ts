@@ -1,6 +1,6 @@
 import { AssertionError } from "node:assert";
 import { MeshError, errorText, isMeshError } from "@plexus/core";
-import { demandOptions } from "../client/copies.ts";
+import { assertOptions } from "../client/copies.ts";
 
 /** How often a case is tried, and how many of its runs must pass. */
 export interface RepeatOptions {
@@ -29,7 +29,7 @@ export async function repeat(
   run: () => Promise<void>,
   isFatal: (error: unknown) => boolean,
 ): Promise<RepeatResult> {
-  demandOptions("repeat", options ?? null, ["runs", "passRate"]);
+  assertOptions("repeat", options ?? null, ["runs", "passRate"]);
   const { runs, passRate = 1 } = options;
   const isRate = typeof passRate === "number" && passRate > 0 && passRate <= 1;
   if (!Number.isSafeInteger(runs) || runs < 1 || !isRate) {

@@ -59,7 +59,7 @@ export class Stubs {
   }
 
   /** Throws `NO_CAPABILITY` if a call has been refused in this conversation since the last check. */
-  demandNoneRefused(conversation: string): void {
+  assertNoneRefused(conversation: string): void {
     const tools = [...(this.#refused.get(conversation) ?? [])];
     if (!this.#refused.delete(conversation)) return;
     const hint = didYouMean(tools[0]!, [...this.#stubs.keys(), ...this.#real]);

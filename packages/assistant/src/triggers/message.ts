@@ -66,7 +66,7 @@ export async function deliver(
 }
 
 /** Whether an error is transient, so that a later attempt to deliver the message may succeed. */
-export function isPassing(error: unknown): boolean {
+export function isTransientError(error: unknown): boolean {
   return (error instanceof MeshError && error.retryable) || isTransient(error, "AGENT_LOST");
 }
 

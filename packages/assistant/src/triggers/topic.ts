@@ -9,7 +9,7 @@ import type {
 import type { z } from "zod";
 import type { Assistant } from "../assistant.ts";
 import { nameOf } from "../client/conversation.ts";
-import { deliver, isPassing, type Mapped } from "./message.ts";
+import { deliver, isTransientError, type Mapped } from "./message.ts";
 
 /** Options of `onTopic`: how events become messages, plus the options of a named subscription. */
 export interface OnTopicOptions<T extends Topic> extends Omit<
@@ -70,7 +70,7 @@ export async function onTopic<T extends Topic>(
       try {
         return await deliver(mesh, target, { source, id }, message, signal);
       } catch (error) {
-        if (signal.aborted || !isPassing(error)) throw error;
+        if (signal.aborted || !isTransientError(error)) throw error;
         const about = { err: error, assistant: target, topic: topic.name, event: id };
         if (attempt === 1) mesh.log.warn(about, `an event waits for assistant ${target}`);
       }

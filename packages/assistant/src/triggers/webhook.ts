@@ -15,7 +15,7 @@ import type { Assistant } from "../assistant.ts";
 import { nameOf } from "../client/conversation.ts";
 import { readRaw } from "../raw-body.ts";
 import { parseBody } from "./body.ts";
-import { deliver, isPassing, type Mapped } from "./message.ts";
+import { deliver, isTransientError, type Mapped } from "./message.ts";
 import { runVerifier, type WebhookVerifier } from "./own-verifier.ts";
 import { Verifier } from "./signatures.ts";
 import { SLACK_ANSWER_MS, challengeIn, isCertificateCheck } from "./slack.ts";
@@ -140,7 +140,7 @@ export function onWebhook(
       await deliver(mesh, name, { source: signature ?? "verify", id }, message, signal);
       return taken(202, "Accepted.");
     } catch (error) {
-      if (!signal.aborted && !isPassing(error)) throw error;
+      if (!signal.aborted && !isTransientError(error)) throw error;
       const about = { err: error, assistant: name, event: id };
       mesh.log.warn(about, `assistant ${name} cannot take a webhook now`);
       return tryLater();
@@ -177,24 +177,24 @@ function answer(status: number, text: string, headers: Record<string, string> = 
 
 function checkOptions(options: OnWebhookOptions): void {
   for (const option of Object.keys(options ?? {})) {
-    demand(OPTIONS.includes(option), `there is no option ${option}.${didYouMean(option, OPTIONS)}`);
+    assert(OPTIONS.includes(option), `there is no option ${option}.${didYouMean(option, OPTIONS)}`);
   }
-  demand(typeof options?.message === "function", "message is a function that returns { text }.");
+  assert(typeof options?.message === "function", "message is a function that returns { text }.");
   const { verify, maxBytes = 1 } = options;
   if (verify !== undefined) {
-    demand(
+    assert(
       typeof verify === "function",
       "verify is a function that returns true, false or { id }.",
     );
     for (const unused of ["signature", "secret", "tolerance"] as const)
-      demand(options[unused] === undefined, `verify takes the place of ${unused}. Give only one.`);
+      assert(options[unused] === undefined, `verify takes the place of ${unused}. Give only one.`);
   }
-  demand(
+  assert(
     Number.isInteger(maxBytes) && maxBytes >= 1,
     `maxBytes is a whole number from 1, not ${quote(maxBytes)}.`,
   );
 }
 
-function demand(condition: boolean, text: string): void {
+function assert(condition: boolean, text: string): void {
   if (!condition) throw new MeshError("INVALID_CONTRACT", `onWebhook(): ${text}`);
 }

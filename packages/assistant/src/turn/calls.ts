@@ -1,7 +1,7 @@
 import {
   callTool,
   outcomeOfResult,
-  rulingOn,
+  approvalDecisionOn,
   toJson,
   type CallOutcome,
   type ConversationCall,
@@ -67,7 +67,7 @@ export class StepCalls {
       (await effects.record(rule, async () => ({ type: "note", value: await run() }) as const))
         .value;
     const site = { effect, ...functionBounds(setting) };
-    const ruling = tool && (await rulingOn(tool, call.input, name, site));
+    const ruling = tool && (await approvalDecisionOn(tool, call.input, name, site));
     return effects.record(name, async (effectKey): Promise<CallEntry> => {
       const key = callKey(setting, name) ?? effectKey;
       if (ruling?.is === "refuse") return failedEntry(setting, call, ruling.why);

@@ -18,7 +18,7 @@ import {
   type RecordedBriefing,
   type RecordedTool,
 } from "../log/definition.ts";
-import { VERSION_RULE, demandOf, isVersion } from "../options.ts";
+import { VERSION_RULE, asserterFor, isVersion } from "../options.ts";
 import { readHandoffs } from "../tool-list.ts";
 import type { BindableTool } from "./bound-tool.ts";
 import type { TurnContext } from "./context.ts";
@@ -167,7 +167,7 @@ async function versionOf(
   const bounds = { what, ...functionBounds({ assistant, effects }) };
   const chosen = await withTimeout((signal) => version(scope, { signal }), bounds);
   const problem = `the function in version has returned ${quote(chosen)}. Return ${VERSION_RULE}.`;
-  demandOf(name)(isVersion(chosen), problem);
+  asserterFor(name)(isVersion(chosen), problem);
   return chosen;
 }
 

@@ -2,7 +2,7 @@ import {
   CallIds,
   MeshError,
   checkTools,
-  markStretches,
+  markSegments,
   messageTokens,
   runSteps,
   withTimeout,
@@ -23,7 +23,7 @@ import { PromptSearch, type StepCall } from "./prompt-search.ts";
 import { askForDraft, askForReply, callOptions } from "./reply.ts";
 import { functionBounds, withCatalog, type TurnSetting } from "./setting.ts";
 import { steering } from "./steering.ts";
-import { summarizer, summaryOptions, tellOfSummary } from "./summary.ts";
+import { summarizer, summaryOptions, notifyOfSummary } from "./summary.ts";
 import { waitsForUser } from "./user-calls.ts";
 
 const MAX_STEPS = 20;
@@ -42,7 +42,7 @@ export async function runLoop(
   const tools = skills ? [...setting.tools, ...skills.tools] : setting.tools;
   if (skills) checkTools(tools, undefined);
   const { maxSteps = MAX_STEPS, maxTools } = assistant;
-  markStretches(state.messages, messageTokens);
+  markSegments(state.messages, messageTokens);
   const messages = state.messages.concat(openingOf(turn));
   const transfers = new Set(readHandoffs(assistant).map((one) => transferTool(one.assistant)));
   const aside = callOptions(setting);
@@ -50,7 +50,7 @@ export async function runLoop(
     ...summaryOptions(assistant),
     onSummary(made: Summary | undefined) {
       if (made) onSummary(made);
-      tellOfSummary(setting, made);
+      notifyOfSummary(setting, made);
     },
   };
   const plan = {

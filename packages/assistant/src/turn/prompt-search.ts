@@ -8,7 +8,12 @@ import {
   type Summary,
 } from "@plexus/core";
 import type { Ask } from "@plexus/llm";
-import { REFUSED_EFFECT, lessonsEffect, recall, type Lessons } from "../log/lessons.ts";
+import {
+  REFUSED_EFFECT,
+  reductionEffect,
+  recall,
+  type PromptReduction,
+} from "../log/prompt-reductions.ts";
 import { recordOf } from "../log/transcript.ts";
 import { fit, floorOf, summaryLimit, type Prompt } from "../prompt/fit.ts";
 import {
@@ -19,8 +24,8 @@ import {
   textOnly,
   type History,
 } from "../prompt/history.ts";
-import { blamed, firstAttempt, nextGuess, omittable, smaller } from "../prompt/ladder.ts";
-import type { Attempt, Known } from "../prompt/ladder.ts";
+import { blamed, firstAttempt, nextGuess, omittable, smaller } from "../prompt/fallbacks.ts";
+import type { Attempt, KnownRefusals } from "../prompt/fallbacks.ts";
 import { omit } from "../prompt/omit.ts";
 import { refusalIn, type Refusal } from "../prompt/refusal.ts";
 import { fitWithSkills, skillTokens } from "../prompt/skills.ts";
@@ -57,7 +62,7 @@ export class PromptSearch {
   readonly #setting: TurnSetting;
   readonly #prompter: Prompter;
   readonly #base: Omit<History, "messages">;
-  #known: Known;
+  #known: KnownRefusals;
   #doubtful: readonly string[] = [];
 
   constructor(setting: TurnSetting, prompter: Prompter) {
@@ -204,7 +209,7 @@ export class PromptSearch {
     }
     const room = attempt.room === 0 ? floorOf(history) : attempt.room;
     this.#known = { room, omitted, suspects: [] };
-    await this.#record(lessonsEffect(step), room, omitted, this.#doubtful);
+    await this.#record(reductionEffect(step), room, omitted, this.#doubtful);
   }
 
   async #record(
@@ -214,7 +219,7 @@ export class PromptSearch {
     doubtful: readonly string[],
   ): Promise<void> {
     const { turn, effects } = this.#setting;
-    const value: Lessons = {
+    const value: PromptReduction = {
       model: modelOf(this.#setting),
       at: turn.startedAt,
       ...(room !== undefined && { room }),

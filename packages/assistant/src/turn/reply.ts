@@ -36,13 +36,14 @@ export async function askForReply(
       ...callOptions(setting),
       idempotencyKey,
     });
-    let tell = draftWriter(setting, stepIds);
-    stream.onPiece = (piece) => (piece ? tell(piece) : void (tell = draftWriter(setting, stepIds)));
+    let writePiece = draftWriter(setting, stepIds);
+    stream.onPiece = (piece) =>
+      piece ? writePiece(piece) : void (writePiece = draftWriter(setting, stepIds));
     let said = "";
     try {
       for await (const piece of stream) {
         said += piece;
-        tell(piece);
+        writePiece(piece);
       }
       const answer = await stream.answer;
       const { text, model, finishReason } = answer;

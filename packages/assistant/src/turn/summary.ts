@@ -14,9 +14,9 @@ export function summaryOptions({ summary }: Assistant): SummaryOptions {
 }
 
 /** Calls the user's `onSummary`. The turn does not wait for the callback, and an error from it is only logged. */
-export function tellOfSummary({ assistant, mesh, thread }: TurnSetting, made?: Summary): void {
-  const tell = async () => assistant.summary?.onSummary?.(made);
-  tell().catch((err: unknown) => {
+export function notifyOfSummary({ assistant, mesh, thread }: TurnSetting, made?: Summary): void {
+  const notify = async () => assistant.summary?.onSummary?.(made);
+  notify().catch((err: unknown) => {
     const fields = { err, assistant: assistant.name, conversation: thread };
     mesh.log.warn(fields, `onSummary of assistant ${assistant.name} has failed`);
   });

@@ -145,7 +145,7 @@ it("a regenerated answer sends a refused item again", async () => {
   await shop.chat.ask("lookup poison");
   const sent = shop.executions.length;
 
-  await shop.chat.tell("regenerate", null);
+  await shop.chat.sendCommand("regenerate", null);
 
   expect(await shop.chat.lastEnd()).toMatchObject({ status: "completed" });
   expect(shop.executions[sent]!.what).toContain("poison is done");
@@ -153,7 +153,7 @@ it("a regenerated answer sends a refused item again", async () => {
 
 it("a check that throws on a steering message fails that message's own turn, and not the running one", async () => {
   const steer = async () => {
-    await chat.tell("send", { text: "Other", whileBusy: "steer" });
+    await chat.sendCommand("send", { text: "Other", whileBusy: "steer" });
     return LOOKUP;
   };
   await using chat: MemoryTurns = scripted([steer, "Done."], {

@@ -51,7 +51,7 @@ export class PartWriter {
     const number = ++this.#count;
     if (!isData(part)) return this.#store(`${number}`, part, bytes);
     if (part.transient) {
-      demand(bytes <= MAX_BYTES, `A part may have ${MAX_BYTES} bytes.`);
+      assert(bytes <= MAX_BYTES, `A part may have ${MAX_BYTES} bytes.`);
       return this.#send({ call: this.#call, slot: this.#transientSlot(part, number), value: part });
     }
     // The id lets a page match the live part with the stored part, even after the tool has run again on another host.
@@ -70,7 +70,7 @@ export class PartWriter {
   #store(slot: string, part: WrittenPart, bytes: number): void {
     const replaced = this.#stored.get(slot);
     const total = this.#bytes - (replaced?.bytes ?? 0) + bytes;
-    demand(
+    assert(
       total <= MAX_BYTES && (replaced !== undefined || this.#stored.size < MAX_PARTS),
       `A call may write ${MAX_PARTS} parts of ${MAX_BYTES} bytes in all. Give an update the id of the part that it replaces, and link to a large file.`,
     );
@@ -95,13 +95,13 @@ function checked(given: WrittenPart): WrittenPart {
   const { type = "" } = Object(given) as { type?: string };
   const schema = /^data-.{1,100}$/.test(type) ? DATA : Object.hasOwn(OTHERS, type) && OTHERS[type];
   const known = `data-…, ${Object.keys(OTHERS).join(", ")}`;
-  demand(Boolean(schema), `A tool can write the parts ${known}, but not ${quote(given?.type)}.`);
+  assert(Boolean(schema), `A tool can write the parts ${known}, but not ${quote(given?.type)}.`);
   const part: unknown = JSON.parse(JSON.stringify(toJson(given)));
   const { error } = (schema as z.ZodType).safeParse(part);
-  if (error) demand(false, `The part ${type} is malformed: ${z.prettifyError(error)}`);
+  if (error) assert(false, `The part ${type} is malformed: ${z.prettifyError(error)}`);
   return part as WrittenPart;
 }
 
-function demand(condition: boolean, problem: string): void {
+function assert(condition: boolean, problem: string): void {
   if (!condition) throw new MeshError("INVALID_INPUT", problem);
 }

@@ -7,7 +7,7 @@ import type { ReaderView } from "../client/source.ts";
 import { DEFAULT_SHOWN, narrowed, shownBy, type Shown } from "../log/shown.ts";
 import { requestError } from "./customer-errors.ts";
 import { customerEvent } from "./customer-view.ts";
-import { EXPIRED } from "./request-life.ts";
+import { EXPIRED } from "./request-lifetime.ts";
 import { withMetadata, type MessageMetadata } from "./message-metadata.ts";
 
 /** For each mesh, the `show` settings that the hosts of its assistants last announced. */

@@ -7,7 +7,7 @@ import {
   unansweredOf,
   unfinishedOf,
   type FollowedChat,
-  type Heard,
+  type FollowedEvent,
   type ShownJob,
   type ShownMessage,
 } from "./page/chat.ts";
@@ -263,7 +263,7 @@ class Follower<Message extends ShownMessage> {
     const reopening = sleep(REOPEN_MS);
     try {
       await this.#server.events(this.#position, (event) => {
-        if (event) this.#hear(event);
+        if (event) this.#handleEvent(event);
         works();
       });
     } catch (error) {
@@ -274,10 +274,10 @@ class Follower<Message extends ShownMessage> {
     await reopening;
   }
 
-  #hear(event: Heard): void {
+  #handleEvent(event: FollowedEvent): void {
     this.#position = event.position;
-    this.#stops.hear(event);
-    this.#jobs?.hear(event);
+    this.#stops.handleEvent(event);
+    this.#jobs?.handleEvent(event);
     // If the user stopped this turn before it started, also stop the resumed stream, which may be showing that turn.
     const isUndone = event.type === "turn-start" && this.#isResuming && this.#stops.isStopped;
     if (isUndone) void this.#chat.stop?.();

@@ -1,5 +1,5 @@
 import { onAbort, raceSignal } from "@plexus/core";
-import { EXPIRED, type RequestLife } from "./request-life.ts";
+import { EXPIRED, type RequestLifetime } from "./request-lifetime.ts";
 import type { ChatFrames } from "./routes.ts";
 
 /** Interval in ms between keep-alive comments. Proxies close connections that are silent for long. */
@@ -13,7 +13,7 @@ const KEEP_ALIVE_MS = 15_000;
 export async function bodyOf(
   { frames, interrupted }: ChatFrames,
   failed: (error: unknown) => string,
-  life: RequestLife,
+  life: RequestLifetime,
 ): Promise<ReadableStream<Uint8Array>> {
   const { signal } = life;
   const source = frames[Symbol.asyncIterator]();

@@ -62,7 +62,7 @@ export function checkHandlerOptions(options: ChatHandlerOptions) {
       "chatHandler needs { owner: (request) => ({ user }) }, so that each person reaches only their own conversations.",
     );
   }
-  demandKnown("chatHandler", options, OPTIONS);
+  assertKnown("chatHandler", options, OPTIONS);
   const { owner, maxBodyBytes = MAX_BODY_BYTES, maxStreamTime = "1h" } = options;
   const { context, origins, rate = RATE, maxOpen = MAX_OPEN } = options;
   const { messageMetadata } = options;
@@ -81,7 +81,7 @@ export function checkHandlerOptions(options: ChatHandlerOptions) {
   })) {
     if (!(value >= 1)) throw invalid(`${name} is a number of 1 or more, not ${quote(value)}.`);
   }
-  demandKnown("The rate of chatHandler", rate, ["requests", "per"]);
+  assertKnown("The rate of chatHandler", rate, ["requests", "per"]);
   const per = toMs(rate.per ?? "1s");
   if (per === 0) throw invalid("rate.per is a duration above 0.");
   if (origins !== undefined && !(Array.isArray(origins) && origins.every(isOrigin))) {
@@ -111,7 +111,7 @@ function isOrigin(text: string): boolean {
   return url !== null && text === `${url.protocol}//${url.host}` && !text.includes("*");
 }
 
-function demandKnown(subject: string, given: object, known: readonly string[]): void {
+function assertKnown(subject: string, given: object, known: readonly string[]): void {
   const key = Object.keys(given).find((one) => !known.includes(one));
   if (key === undefined) return;
   const advice = didYouMean(key, known) || ` It takes ${known.join(", ")}.`;

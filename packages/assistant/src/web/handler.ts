@@ -19,8 +19,8 @@ import { readRaw } from "../raw-body.ts";
 import { bodyOf } from "./frames-body.ts";
 import { checkHandlerOptions, type ChatHandlerOptions, type ChatOwner } from "./handler-options.ts";
 import { LargePosts, type Post } from "./large-posts.ts";
-import { demandOrigin } from "./origin.ts";
-import { RequestLife } from "./request-life.ts";
+import { assertOrigin } from "./origin.ts";
+import { RequestLifetime } from "./request-lifetime.ts";
 import { CHAT_ROUTES, type ChatRoute } from "./routes.ts";
 import { sharedConnection, type ChatConnection } from "./shared-connection.ts";
 import { nextShutdown } from "./shutdown.ts";
@@ -117,10 +117,10 @@ function handlerOn(
   return async (request) => {
     let post: Post | undefined;
     let body: ReadableStream<Uint8Array> | undefined;
-    const life = new RequestLife(request, maxStreamMs, (shutdown ??= nextShutdown()));
+    const life = new RequestLifetime(request, maxStreamMs, (shutdown ??= nextShutdown()));
     const { signal } = life;
     try {
-      demandOrigin(request, origins);
+      assertOrigin(request, origins);
       const login = await owner(request);
       const { user, tenant } = login ?? {};
       if (user === undefined || user === null || user === "") {

@@ -9,7 +9,7 @@ const FORM_TYPE = /^\s*(?:application\/x-www-form-urlencoded|multipart\/form-dat
  * @param origins the other origins that may. Without the list, the server's CORS policy decides, and only requests that bypass
  * CORS are refused: forms, beacons, `no-cors` fetches, and another site's posts with cookies that have had no preflight.
  */
-export function demandOrigin(request: Request, origins: readonly string[] | undefined): void {
+export function assertOrigin(request: Request, origins: readonly string[] | undefined): void {
   if (SAFE_METHODS.has(request.method) || isOwn(request)) return;
   const origin = request.headers.get("origin") ?? "null";
   if (origins ? origins.includes(origin) : usesCors(request)) return;

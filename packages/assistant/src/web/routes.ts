@@ -7,7 +7,7 @@ import { DETAIL_INPUTS, checkDetail } from "../log/detail-inputs.ts";
 import { customerConversation, customerConversations } from "./customer-conversation.ts";
 import type { MessageMetadata } from "./message-metadata.ts";
 import { uiHistory } from "./ui-history.ts";
-import { wishIn } from "./ui-request.ts";
+import { parseUiRequest } from "./ui-request.ts";
 import { resumed, streamOf, type UiStream } from "./ui-turns.ts";
 
 /** A request to a chat route, independent of the HTTP server. */
@@ -132,9 +132,14 @@ export const CHAT_ROUTES: readonly ChatRoute[] = [
     method: "POST",
     path: "",
     async answer(request) {
-      const wish = wishIn(await request.json());
+      const uiRequest = parseUiRequest(await request.json());
       return uiFrames(
-        streamOf(chatOf(request, wish.id).withParts(), wish, request.signal, request.context),
+        streamOf(
+          chatOf(request, uiRequest.id).withParts(),
+          uiRequest,
+          request.signal,
+          request.context,
+        ),
       );
     },
   },

@@ -113,10 +113,10 @@ export class UiChunks {
       case "turn-start":
         return [
           ...runsAgain(event),
-          ...(event.speaker === undefined ? [] : [spokenBy(event.speaker)]),
+          ...(event.speaker === undefined ? [] : [speakerChunk(event.speaker)]),
         ];
       case "handoff":
-        return [spokenBy(event.to)];
+        return [speakerChunk(event.to)];
       case "turn-end":
         return this.#end(event);
       default:
@@ -282,7 +282,7 @@ function runsAgain({ turn, continues }: EventOf<"turn-start">): UiChunk[] {
 }
 
 /** The metadata chunk that names the speaker. `useChat` merges the chunk into the message's existing metadata. */
-function spokenBy(speaker: string): UiChunk {
+function speakerChunk(speaker: string): UiChunk {
   return { type: "message-metadata", messageMetadata: { speaker } };
 }
 

@@ -2,9 +2,9 @@ import { checkAttachments, type Attachment } from "@plexus/core";
 import type { Conversation, TurnOptions } from "../client/conversation.ts";
 import type { EventOf } from "../client/events.ts";
 import type { TurnStream } from "../client/turn-stream.ts";
-import type { Said, Wish } from "./ui-request.ts";
+import type { UserMessage, UiRequest } from "./ui-request.ts";
 
-type Asking = Extract<Wish, { said: Said }>;
+type MessageRequest = Extract<UiRequest, { said: UserMessage }>;
 
 /** The events on the current branch that belong to the messages which a request names. */
 interface Found {
@@ -22,9 +22,9 @@ interface Found {
 /** Decides whether a request of `useChat` is a new message, an edit or a regeneration. Returns the function that gives that command. */
 export async function turnStarter(
   chat: Conversation,
-  wish: Asking,
+  uiRequest: MessageRequest,
 ): Promise<(options: TurnOptions) => TurnStream> {
-  const { type, said, messageId } = wish;
+  const { type, said, messageId } = uiRequest;
   const { id, text, attachments } = said;
   const send = (replaces?: string) => (options: TurnOptions) =>
     chat.send(text, { ...options, id, attachments, replaces });
@@ -32,10 +32,10 @@ export async function turnStarter(
     chat.regenerate({ ...options, ...given });
   if (type === "send" && messageId !== id) return send();
 
-  const { message, answer, lastTurn, lastEnd, isLast, position } = await find(chat, wish);
+  const { message, answer, lastTurn, lastEnd, isLast, position } = await find(chat, uiRequest);
   // The message has never arrived, as when a client tries again.
   if (message === undefined) return send();
-  if (!saysTheSame(message, said)) return send(id);
+  if (!hasSameContent(message, said)) return send(id);
   if (type === "send") return send(isLast ? undefined : id);
   if (answer === undefined) return regenerate(isLast ? {} : { replaces: id });
 
@@ -49,7 +49,7 @@ export async function turnStarter(
   );
 }
 
-async function find(chat: Conversation, { said, messageId }: Asking): Promise<Found> {
+async function find(chat: Conversation, { said, messageId }: MessageRequest): Promise<Found> {
   const found: { -readonly [Key in keyof Found]: Found[Key] } = { isLast: true };
   for await (const event of chat.backwards()) {
     found.position ??= event.position;
@@ -64,7 +64,7 @@ async function find(chat: Conversation, { said, messageId }: Asking): Promise<Fo
   return found;
 }
 
-function saysTheSame(stored: EventOf<"message">, said: Said): boolean {
+function hasSameContent(stored: EventOf<"message">, said: UserMessage): boolean {
   if (stored.text !== said.text) return false;
   const [ours, theirs] = [contentsOf(stored.attachments ?? []), contentsOf(said.attachments)];
   return ours.length === theirs.length && ours.every((one, at) => one === theirs[at]);

@@ -20,7 +20,7 @@ interface Found {
 }
 
 /** The result of sending a request's tool outputs to the owner. */
-interface Given {
+interface OutputsResult {
   /** The calls whose results the response may show. */
   readonly shown: readonly ShownResponse[];
   readonly events?: Events;
@@ -37,7 +37,7 @@ export async function giveOutputs(
   outputs: readonly PostedOutput[] = [],
   approvals: readonly Approval[],
   signal: AbortSignal,
-): Promise<Given> {
+): Promise<OutputsResult> {
   if (outputs.length === 0) return { shown: [], others: approvals };
   const { questions, answers } = await lookUp(chat, [...outputs, ...approvals]);
   const known = outputs.flatMap((one) => {

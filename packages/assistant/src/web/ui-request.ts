@@ -4,7 +4,7 @@ import type { OutputAnswer } from "../client/output-answer.ts";
 import { MAX_QUESTIONS } from "../log/state.ts";
 
 /** A message of the user. */
-export interface Said {
+export interface UserMessage {
   readonly id: string;
   readonly text: string;
   readonly attachments: readonly Attachment[];
@@ -27,10 +27,10 @@ export interface PostedOutput {
 }
 
 /** The parsed request in a POST from `useChat` to the conversation `id`. */
-export type Wish = { readonly id: string; readonly outputs?: readonly PostedOutput[] } & (
+export type UiRequest = { readonly id: string; readonly outputs?: readonly PostedOutput[] } & (
   | {
       readonly type: "send" | "regenerate";
-      readonly said: Said;
+      readonly said: UserMessage;
       readonly pageContext: unknown;
       /** The message that the page edits, or whose answer it regenerates. */
       readonly messageId?: string | null | undefined;
@@ -62,20 +62,20 @@ const Responded = z.object({
  * Extracts the new content of a body: the user's last message with the fields that the page added, or responses to approvals. Throws
  * `INVALID_INPUT`.
  */
-export function wishIn(body: unknown): Wish {
+export function parseUiRequest(body: unknown): UiRequest {
   const { id, messages, trigger, messageId, ...added } = parse(Body, body, "body");
   const pageContext = Object.keys(added).length > 0 ? added : undefined;
   const read = (at: number) => parse(Message, messages[at], `body.messages.${at}`);
   if (trigger === "regenerate-message") {
     const at = messages.findLastIndex((one) => fieldOf(one, "role") === "user");
-    const said = saidIn(at < 0 ? undefined : read(at));
+    const said = userMessageIn(at < 0 ? undefined : read(at));
     return { id, type: "regenerate", said, pageContext, messageId };
   }
   const named = messageId ? messages.findIndex((one) => fieldOf(one, "id") === messageId) : -1;
   const meant = read(named < 0 ? messages.length - 1 : named);
   const outputs = outputsIn(messages, meant.role === "assistant" ? meant.id : undefined);
   if (meant.role !== "assistant")
-    return { id, type: "send", said: saidIn(meant), pageContext, messageId, outputs };
+    return { id, type: "send", said: userMessageIn(meant), pageContext, messageId, outputs };
   const approvals = meant.parts
     .filter((part) => part["state"] === "approval-responded")
     .map((part): Approval => {
@@ -119,7 +119,7 @@ function fieldOf(message: unknown, key: string): unknown {
   return (Object(message) as Record<string, unknown>)[key];
 }
 
-function saidIn(message: z.output<typeof Message> | undefined): Said {
+function userMessageIn(message: z.output<typeof Message> | undefined): UserMessage {
   if (message?.role !== "user") {
     const text = `Send a message with the role "user", not ${quote(message?.role)}.`;
     throw new MeshError("INVALID_INPUT", text);

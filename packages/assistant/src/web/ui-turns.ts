@@ -6,7 +6,7 @@ import { UiChunks, type ShownResponse, type UiChunk } from "./ui-chunks.ts";
 import { turnStarter } from "./ui-edits.ts";
 import { backwards, isTurnStart } from "./ui-history.ts";
 import { giveOutputs, giveOutputsQuietly, withEarlierTurns } from "./ui-outputs.ts";
-import type { Approval, Wish } from "./ui-request.ts";
+import type { Approval, UiRequest } from "./ui-request.ts";
 
 type Events = AsyncIterable<ConversationEvent>;
 
@@ -22,18 +22,23 @@ export type UiStream = AsyncGenerator<UiChunk | undefined, void>;
  */
 export async function* streamOf(
   chat: Conversation,
-  wish: Wish,
+  uiRequest: UiRequest,
   signal: AbortSignal,
   contextOf?: () => unknown,
 ): UiStream {
-  if (wish.type === "approve") {
-    const { shown, events, others } = await giveOutputs(chat, wish.outputs, wish.approvals, signal);
-    yield* chunksOf(outcomes(chat, others, signal, events), [...wish.approvals, ...shown]);
+  if (uiRequest.type === "approve") {
+    const { shown, events, others } = await giveOutputs(
+      chat,
+      uiRequest.outputs,
+      uiRequest.approvals,
+      signal,
+    );
+    yield* chunksOf(outcomes(chat, others, signal, events), [...uiRequest.approvals, ...shown]);
     return;
   }
-  if (wish.outputs?.length) await giveOutputsQuietly(chat, wish.outputs, signal);
-  const options = { context: await contextOf?.(), pageContext: wish.pageContext, signal };
-  yield* chunksOf((await turnStarter(chat, wish))(options).outline());
+  if (uiRequest.outputs?.length) await giveOutputsQuietly(chat, uiRequest.outputs, signal);
+  const options = { context: await contextOf?.(), pageContext: uiRequest.pageContext, signal };
+  yield* chunksOf((await turnStarter(chat, uiRequest))(options).outline());
 }
 
 /** Streams the running turn from its start, or the turn that is about to run. Returns undefined if the conversation is idle. */

@@ -5,7 +5,7 @@ import { protectionIn, type Protected } from "./protection.ts";
 import { MeshError } from "../base/errors.ts";
 import { toJsonSchema } from "../json/json-schema.ts";
 import { isSchema, notSchema } from "./schema.ts";
-import { demandKeyFields } from "./flow.ts";
+import { assertKeyFields } from "./flow.ts";
 import { resolveDurability, type Durability } from "./task.ts";
 import { token } from "../base/token.ts";
 import { forgettableOf, type Forgettable } from "./forgettable.ts";
@@ -107,7 +107,7 @@ export function agent<const Capabilities extends Record<string, Capability>>(
       throw new MeshError("INVALID_CONTRACT", `${name}.${key}: a stream cannot be durable.`);
     }
     const { flow } = resolveDurability(capability.durable);
-    if (flow) demandKeyFields(flow, capability.input, `${name}.${key}`);
+    if (flow) assertKeyFields(flow, capability.input, `${name}.${key}`);
   }
   return {
     kind: "agent",

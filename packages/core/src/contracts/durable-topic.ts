@@ -33,26 +33,26 @@ export function resolveDurableTopic(
   name: string,
   durable: true | DurableTopic,
 ): ResolvedDurableTopic {
-  const demand = (condition: boolean, text: string): void => {
+  const assert = (condition: boolean, text: string): void => {
     if (!condition) throw new MeshError("INVALID_CONTRACT", `Topic ${name}: durable: ${text}.`);
   };
-  demand(
+  assert(
     durable === true || (typeof durable === "object" && durable !== null),
     "use true or options",
   );
   const { partitions = 1, keep = "7d", maxBytes, dedupe } = durable === true ? {} : durable;
   const keepMs = toMs(keep);
   const dedupeMs = dedupe === undefined ? Math.min(toMs("2m"), keepMs) : toMs(dedupe);
-  demand(
+  assert(
     Number.isInteger(partitions) && partitions >= 1 && partitions <= MAX_PARTITIONS,
     `partitions must be 1 to ${MAX_PARTITIONS}`,
   );
-  demand(keepMs >= MIN_KEEP_MS, `keep must be at least ${MIN_KEEP_MS} ms`);
-  demand(
+  assert(keepMs >= MIN_KEEP_MS, `keep must be at least ${MIN_KEEP_MS} ms`);
+  assert(
     maxBytes === undefined || (Number.isSafeInteger(maxBytes) && maxBytes >= 1),
     "maxBytes must be a whole number from 1",
   );
-  demand(
+  assert(
     dedupeMs >= MIN_DEDUPE_MS && dedupeMs <= keepMs,
     `dedupe must be ${MIN_DEDUPE_MS} ms to ${keepMs} ms, which is how long events are kept`,
   );

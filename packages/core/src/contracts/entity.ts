@@ -107,23 +107,23 @@ export function entity<
 ): Entity<State, EventSchemas<Events>, Commands> {
   assertParts(`Entity ${quote(name)}`, spec, ["events", "fold", "commands"]);
   const { state, events, commands, fold, initial } = spec;
-  const demand = (condition: boolean, text: string): void => {
+  const assert = (condition: boolean, text: string): void => {
     if (!condition) throw new MeshError("INVALID_CONTRACT", `Entity ${name}: ${text}.`);
   };
   const { description, version } = asAgent(name, spec.description, spec.version, commands);
   const partitions = spec.partitions ?? DEFAULT_PARTITIONS;
-  demand(
+  assert(
     Number.isInteger(partitions) && partitions >= 1 && partitions <= MAX_PARTITIONS,
     `partitions must be 1 to ${MAX_PARTITIONS}, not ${partitions}`,
   );
   const leaseMs = toMs(spec.lease ?? "5s");
-  demand(leaseMs >= MIN_LEASE_MS, `lease must be at least ${MIN_LEASE_MS} ms`);
-  demand(isSchema(state), `state ${notSchema(state)}`);
+  assert(leaseMs >= MIN_LEASE_MS, `lease must be at least ${MIN_LEASE_MS} ms`);
+  assert(isSchema(state), `state ${notSchema(state)}`);
   const types = new EventTypes(`Entity ${name}`, events);
   for (const event of Object.keys(events)) {
-    demand(typeof fold[event] === "function", `no fold for event ${event}`);
+    assert(typeof fold[event] === "function", `no fold for event ${event}`);
   }
-  for (const event of Object.keys(fold)) demand(event in events, `a fold for no event: ${event}`);
+  for (const event of Object.keys(fold)) assert(event in events, `a fold for no event: ${event}`);
   const first = (key: string): z.output<State> => {
     const make = initial as (key: string) => unknown;
     const parsed = state.safeParse(typeof initial === "function" ? make(key) : initial);

@@ -39,23 +39,23 @@ const OPTIONS = ["by", "concurrency", "throttle", "debounce", "singleton"];
 
 /** Fills in the defaults. Throws `INVALID_CONTRACT` if an option is out of range. */
 export function resolveFlow(flow: Flow): ResolvedFlow {
-  demand(typeof flow === "object" && flow !== null, "must be an object");
+  assert(typeof flow === "object" && flow !== null, "must be an object");
   const unknown = Object.keys(flow).find((name) => !OPTIONS.includes(name));
-  demand(unknown === undefined, `has no option ${unknown}; use ${OPTIONS.join(", ")}`);
+  assert(unknown === undefined, `has no option ${unknown}; use ${OPTIONS.join(", ")}`);
   const { by = [], concurrency, throttle, debounce, singleton } = flow;
-  demand(
+  assert(
     [concurrency, throttle, debounce, singleton].some((one) => one !== undefined),
     "needs one of concurrency, throttle, debounce and singleton",
   );
-  demand(
+  assert(
     concurrency === undefined || (isCount(concurrency) && concurrency <= MAX_OPEN_PER_KEY),
     `has a concurrency of 1 to ${MAX_OPEN_PER_KEY}`,
   );
-  demand(
+  assert(
     singleton === undefined || singleton === "skip" || singleton === "cancel",
     'has a singleton of "skip" or "cancel"',
   );
-  demand(
+  assert(
     singleton === undefined || concurrency === undefined,
     "cannot have both singleton and concurrency: a singleton runs one task at a time",
   );
@@ -69,7 +69,7 @@ export function resolveFlow(flow: Flow): ResolvedFlow {
 }
 
 /** Throws `INVALID_CONTRACT` if the input schema certainly lacks a field that `by` names, because every task would be refused. */
-export function demandKeyFields({ by }: ResolvedFlow, input: z.ZodType, where: string): void {
+export function assertKeyFields({ by }: ResolvedFlow, input: z.ZodType, where: string): void {
   for (const path of by) {
     let schema: z.ZodType | undefined = input;
     for (const field of path) {
@@ -90,15 +90,15 @@ function mayHaveAnyField({ def }: z.ZodType): boolean {
 }
 
 function pathOf(text: string): string[] {
-  demand(typeof text === "string", 'is by the name of a field, such as "customer"');
+  assert(typeof text === "string", 'is by the name of a field, such as "customer"');
   const path = text === "." ? [] : text.split(".");
-  demand(!path.includes(""), `cannot be by ${JSON.stringify(text)}`);
+  assert(!path.includes(""), `cannot be by ${JSON.stringify(text)}`);
   return path;
 }
 
 function throttleOf(throttle: NonNullable<Flow["throttle"]>): ResolvedFlow["throttle"] & {} {
   const { limit, per } = Object(throttle) as Partial<typeof throttle>;
-  demand(isCount(limit) && per !== undefined, 'has a throttle such as { limit: 10, per: "1m" }');
+  assert(isCount(limit) && per !== undefined, 'has a throttle such as { limit: 10, per: "1m" }');
   return { limit, perMs: period(per, "throttle.per") };
 }
 
@@ -106,13 +106,13 @@ function debounceOf(debounce: NonNullable<Flow["debounce"]>): ResolvedFlow["debo
   const { wait, atMost } = typeof debounce === "object" ? debounce : { wait: debounce };
   const waitMs = period(wait, "debounce");
   const atMostMs = atMost === undefined ? Infinity : toMs(atMost);
-  demand(atMostMs >= waitMs, "cannot have a debounce.atMost below its wait");
+  assert(atMostMs >= waitMs, "cannot have a debounce.atMost below its wait");
   return { waitMs, atMostMs };
 }
 
 function period(duration: Duration, name: string): number {
   const ms = toMs(duration);
-  demand(ms > 0 && ms < Infinity, `needs a ${name} above 0`);
+  assert(ms > 0 && ms < Infinity, `needs a ${name} above 0`);
   return ms;
 }
 
@@ -120,6 +120,6 @@ function isCount(value: unknown): value is number {
   return Number.isInteger(value) && (value as number) >= 1;
 }
 
-function demand(condition: boolean, text: string): asserts condition {
+function assert(condition: boolean, text: string): asserts condition {
   if (!condition) throw new MeshError("INVALID_CONTRACT", `durable: flow ${text}.`);
 }

@@ -49,12 +49,12 @@ export function stateMachine<State, Command extends z.ZodType, Result = undefine
   const of = `Machine ${token("Machine name", name)}`;
   assertParts(of, spec);
   const { initial, command, apply } = spec;
-  const demand = (condition: boolean, text: string): void => {
+  const assert = (condition: boolean, text: string): void => {
     if (!condition) throw new MeshError("INVALID_CONTRACT", `${of}: ${text}.`);
   };
-  demand(initial !== undefined, "initial, its first state, is missing");
-  demand(isSchema(command), `command ${notSchema(command)}`);
-  demand(typeof apply === "function", `apply is a function, not ${quote(apply)}`);
+  assert(initial !== undefined, "initial, its first state, is missing");
+  assert(isSchema(command), `command ${notSchema(command)}`);
+  assert(typeof apply === "function", `apply is a function, not ${quote(apply)}`);
   encodePayload({ initial });
   return { kind: "machine", name, initial, command, apply };
 }

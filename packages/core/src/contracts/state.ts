@@ -48,20 +48,20 @@ export function state<Schema extends z.ZodType>(
   name: string,
   spec: StateSpec<Schema>,
 ): State<Schema> {
-  const demand = (condition: boolean, text: string): void => {
+  const assert = (condition: boolean, text: string): void => {
     if (!condition) throw new MeshError("INVALID_CONTRACT", `State ${name}: ${text}.`);
   };
   assertParts(`State ${quote(name)}`, spec);
   const { schema, description = "", storage = "file", ttl } = spec;
   token("State", name);
-  demand(isSchema(schema), `schema ${notSchema(schema)}`);
-  demand(storage === "file" || storage === "memory", "storage is file or memory");
-  demand(
+  assert(isSchema(schema), `schema ${notSchema(schema)}`);
+  assert(storage === "file" || storage === "memory", "storage is file or memory");
+  assert(
     ttl === undefined || storage === "memory",
     "values with a ttl must be in memory (storage: memory): on file they can stop all writes on nats-server 2.14.0 to 2.14.4",
   );
   const ttlMs = ttl === undefined ? undefined : toMs(ttl);
-  demand(ttlMs === undefined || ttlMs >= MIN_TTL_MS, `ttl must be at least ${MIN_TTL_MS} ms`);
+  assert(ttlMs === undefined || ttlMs >= MIN_TTL_MS, `ttl must be at least ${MIN_TTL_MS} ms`);
   return {
     kind: "state",
     name,

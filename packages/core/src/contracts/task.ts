@@ -68,8 +68,8 @@ const MIN_ACK_WAIT_MS = 300;
 export function resolveRetry(policy: RetryPolicy = {}): ResolvedRetry {
   const { attempts = 5, first = "200ms", max = "30s", factor = 2 } = policy;
   const backoff = { firstMs: toMs(first), maxMs: toMs(max), factor };
-  demand(Number.isInteger(attempts) && attempts >= 1, "retry.attempts must be 1 or more");
-  demand(factor >= 1 && Number.isFinite(factor), "retry.factor must be 1 or more");
+  assert(Number.isInteger(attempts) && attempts >= 1, "retry.attempts must be 1 or more");
+  assert(factor >= 1 && Number.isFinite(factor), "retry.factor must be 1 or more");
   return { attempts, backoff };
 }
 
@@ -78,19 +78,19 @@ export function resolveDurability(durable: true | Durability): ResolvedDurabilit
   const options = durable === true ? {} : durable;
   const { retry, ackWait = "3s", deliveries = 10, tenantConcurrency = Infinity } = options;
   const ackWaitMs = toMs(ackWait);
-  demand(ackWaitMs >= MIN_ACK_WAIT_MS, `ackWait must be at least ${MIN_ACK_WAIT_MS} ms`);
-  demand(Number.isInteger(deliveries) && deliveries >= 1, "deliveries must be 1 or more");
-  demand(
+  assert(ackWaitMs >= MIN_ACK_WAIT_MS, `ackWait must be at least ${MIN_ACK_WAIT_MS} ms`);
+  assert(Number.isInteger(deliveries) && deliveries >= 1, "deliveries must be 1 or more");
+  assert(
     tenantConcurrency === Infinity ||
       (Number.isInteger(tenantConcurrency) && tenantConcurrency >= 1),
     "tenantConcurrency must be 1 or more",
   );
   const resolved = { retry: resolveRetry(retry), ackWaitMs, deliveries, tenantConcurrency };
   if (options.flow === undefined) return resolved;
-  demand(tenantConcurrency === Infinity, "give flow or tenantConcurrency, not both");
+  assert(tenantConcurrency === Infinity, "give flow or tenantConcurrency, not both");
   return { ...resolved, flow: resolveFlow(options.flow) };
 }
 
-function demand(condition: boolean, text: string): void {
+function assert(condition: boolean, text: string): void {
   if (!condition) throw new MeshError("INVALID_CONTRACT", `durable: ${text}.`);
 }

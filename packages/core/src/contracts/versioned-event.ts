@@ -134,20 +134,20 @@ export function unpackEvent(packed: unknown): RecordedEvent {
 }
 
 function resolve(what: string, spec: EventSpec): VersionedEvent {
-  const demand = (condition: boolean, text: string): void => {
+  const assert = (condition: boolean, text: string): void => {
     if (!condition) throw new MeshError("INVALID_CONTRACT", `${what} ${text}.`);
   };
   if (isSchema(spec)) return { version: 1, schema: spec, upcast: {} };
   const { version, schema, upcast = {} } = (spec ?? {}) as Partial<VersionedEvent>;
-  demand(isSchema(schema), `${notSchema(schema ?? spec)}, nor { version, schema, upcast }`);
-  demand(Number.isSafeInteger(version) && version! >= 1, "needs a version, a whole number from 1");
+  assert(isSchema(schema), `${notSchema(schema ?? spec)}, nor { version, schema, upcast }`);
+  assert(Number.isSafeInteger(version) && version! >= 1, "needs a version, a whole number from 1");
   for (const [from, step] of Object.entries(upcast)) {
     const number = Number(from);
-    demand(
+    assert(
       Number.isInteger(number) && number >= 1 && number < version!,
       `has an upcaster from ${from}, which leads to no version up to ${version}`,
     );
-    demand(
+    assert(
       typeof step === "function",
       `has an upcaster from version ${from} that is not a function`,
     );

@@ -55,12 +55,12 @@ export function conversationAt(thread: string): ConversationAddress {
  * Names the thread in which an assistant works on a conversation that the assistant `home` has handed off to it.
  * Unlike a conversation's thread name, it has two segments.
  */
-export function seatThread(home: string, thread: string): string {
+export function handoffLockThread(home: string, thread: string): string {
   return `${home}/${jsonDigest(thread).slice(0, 32)}`;
 }
 
-/** True for a thread in which an assistant works on a handed-off conversation ({@link seatThread}). It is not a conversation itself. */
-export function isSeat(thread: string): boolean {
+/** True for a thread in which an assistant works on a handed-off conversation ({@link handoffLockThread}). It is not a conversation itself. */
+export function isHandoffLock(thread: string): boolean {
   return thread.split("/").length === 2;
 }
 

@@ -61,7 +61,7 @@ export async function refusalOf(
   name: string,
   site: ApprovalSite,
 ): Promise<string | undefined> {
-  const ruled = rulingOn(tool, input, name, site);
+  const ruled = approvalDecisionOn(tool, input, name, site);
   // Await only a real promise. An extra `await` would change the call position by which a replay finds this question's stored answer.
   const ruling = ruled instanceof Promise ? await ruled : ruled;
   if (ruling.is === "refuse") return ruling.why;
@@ -75,17 +75,17 @@ export async function refusalOf(
 }
 
 /** The decision of a tool's `approve` about one call. `why` is a text for the model. */
-export type Ruling =
+export type ApprovalDecision =
   | { readonly is: "run" | "ask" }
   | { readonly is: "refuse"; readonly why: string };
 
 /** Applies a tool's `approve` to a call. A rule that throws or times out refuses the call. */
-export function rulingOn(
+export function approvalDecisionOn(
   tool: GuardedTool,
   input: unknown,
   name: string,
   site: Omit<ApprovalSite, "ask">,
-): Ruling | Promise<Ruling> {
+): ApprovalDecision | Promise<ApprovalDecision> {
   const { approve } = tool;
   if (approve === undefined || approve === false) return { is: "run" };
   const checked = tool.check(input);
@@ -94,7 +94,7 @@ export function rulingOn(
   }
   if (typeof approve !== "function") return { is: "ask" };
   const decided = site.effect(`${name}.rule`, () => decide(approve, checked.value, site));
-  return Promise.resolve(decided).then(({ asks, problem }): Ruling => {
+  return Promise.resolve(decided).then(({ asks, problem }): ApprovalDecision => {
     if (problem === undefined) return { is: asks ? "ask" : "run" };
     return { is: "refuse", why: `It is unknown whether this is allowed: ${problem}` };
   });

@@ -1,7 +1,7 @@
 import { jsonDigest } from "../json/canonical-json.ts";
 import { withCalls, withResults } from "./changed.ts";
 import type { PromptMessage } from "./message.ts";
-import { isStretch, joinParts, oncePerStretch, partsOf, sameStretch } from "./stretches.ts";
+import { isSegment, joinParts, oncePerSegment, partsOf, sameSegment } from "./segments.ts";
 import type { AnsweredCall } from "./tool-call.ts";
 
 /** Mistral takes exactly nine letters and digits as the id of a call, and the other providers take those too. */
@@ -45,16 +45,16 @@ export class CallIds {
 export function acceptable(messages: readonly PromptMessage[]): PromptMessage[] {
   const ids = new CallIds();
   const accept = (part: readonly PromptMessage[]): readonly PromptMessage[] =>
-    isStretch(part) && isAcceptable(part) && ids.claimAll(idsOf(part)) ? part : accepted(part, ids);
+    isSegment(part) && isAcceptable(part) && ids.claimAll(idsOf(part)) ? part : accepted(part, ids);
   return joinParts(partsOf(messages).map(accept));
 }
 
-const idsOf = oncePerStretch((part: readonly PromptMessage[]) =>
+const idsOf = oncePerSegment((part: readonly PromptMessage[]) =>
   part.flatMap((message) => callsOf(message).map(({ id }) => id)),
 );
 
-const isAcceptable = oncePerStretch(
-  (part: readonly PromptMessage[]) => sameStretch(part, accepted(part, new CallIds())) === part,
+const isAcceptable = oncePerSegment(
+  (part: readonly PromptMessage[]) => sameSegment(part, accepted(part, new CallIds())) === part,
 );
 
 function accepted(messages: readonly PromptMessage[], ids: CallIds): PromptMessage[] {

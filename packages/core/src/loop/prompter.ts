@@ -2,7 +2,7 @@ import { MeshError, quote } from "../base/errors.ts";
 import { acceptable } from "./call-ids.ts";
 import { bare, clipped, type PromptMessage, type Summary } from "./message.ts";
 import { Summarizer, type CachedStep, type Summarise, type SummaryOptions } from "./summarizer.ts";
-import { changingParts } from "./stretches.ts";
+import { changingParts } from "./segments.ts";
 import type { SummaryContent } from "./summary-request.ts";
 import type { LoopCall } from "./tool-call.ts";
 import { ToolSearch, type PromptTool, type Rank } from "./tool-search.ts";

@@ -4,7 +4,7 @@ import { describeAttachment, type Attachment } from "../media/attachment.ts";
 import { forModel, type ToolOutput } from "../media/tool-output.ts";
 import { withResults } from "./changed.ts";
 import type { PromptMessage } from "./message.ts";
-import { isStretch, joinParts, oncePerStretch, partsOf, sameStretch } from "./stretches.ts";
+import { isSegment, joinParts, oncePerSegment, partsOf, sameSegment } from "./segments.ts";
 
 const BYTES_PER_TOKEN = 4;
 /** Tool results with more tokens than this fit no model's context, so they are truncated without first trying a request. */
@@ -49,7 +49,7 @@ export class ResultCutter {
   }
 
   #shown(part: readonly PromptMessage[]): readonly PromptMessage[] {
-    return isStretch(part) && !this.#hasCut ? uncut(part) : fitting(part, (one) => this.#fit(one));
+    return isSegment(part) && !this.#hasCut ? uncut(part) : fitting(part, (one) => this.#fit(one));
   }
 
   #fit(result: ToolOutput): Fitted {
@@ -85,8 +85,8 @@ export class ResultCutter {
 }
 
 /** Prepares a range of messages for the model while the provider has not yet refused a prompt as too long. The result is cached. */
-const uncut = oncePerStretch((part: readonly PromptMessage[]) =>
-  sameStretch(part, fitting(part, firstFit)),
+const uncut = oncePerSegment((part: readonly PromptMessage[]) =>
+  sameSegment(part, fitting(part, firstFit)),
 );
 
 function fitting(

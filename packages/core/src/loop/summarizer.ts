@@ -2,7 +2,7 @@ import { jsonDigest } from "../json/canonical-json.ts";
 import { toJson } from "../json/to-json.ts";
 import type { Attachment } from "../media/attachment.ts";
 import { attachmentsOf, bare, messageTokens, type PromptMessage, type Summary } from "./message.ts";
-import { joinParts, oncePerStretch, partsOf, summingMessages } from "./stretches.ts";
+import { joinParts, oncePerSegment, partsOf, summingMessages } from "./segments.ts";
 import {
   readSummary,
   summaryAfter,
@@ -204,7 +204,7 @@ function pieceEnd(
 
 const tokensOf = summingMessages(messageTokens);
 
-const summariesIn = oncePerStretch((part: readonly PromptMessage[]) =>
+const summariesIn = oncePerSegment((part: readonly PromptMessage[]) =>
   part.flatMap(({ summary }) => summary || []),
 );
 

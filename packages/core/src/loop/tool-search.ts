@@ -1,6 +1,6 @@
 import { withCalls, withResults } from "./changed.ts";
 import { clipped, type PromptMessage } from "./message.ts";
-import { changingParts } from "./stretches.ts";
+import { changingParts } from "./segments.ts";
 
 /** A tool in the tool loop's format. */
 export interface PromptTool {

@@ -58,20 +58,20 @@ export interface Call {
 }
 
 /** The state of the running branch, kept in the async context. */
-interface Line {
+interface BranchState {
   readonly calls?: Calls;
   readonly parent?: Call | undefined;
   readonly last?: Call;
 }
 
-const lines = new AsyncLocalStorage<Line>();
+const branchStates = new AsyncLocalStorage<BranchState>();
 let starting = 0;
 
 /** Calls a handler or node whose effects are replayed, in a fresh async context whose changes do not leak to the caller. */
 export function startReplayed<T>(handler: () => T): T {
   starting++;
   try {
-    const result = lines.run({}, handler);
+    const result = branchStates.run({}, handler);
     return result instanceof Promise ? (outermostBranch(result) as T) : result;
   } finally {
     starting--;
@@ -107,7 +107,7 @@ export class Calls {
 
   /** Registers a call of an effect or wait. Its position is known one microtask later, once all synchronous calls have been made. */
   add(): Call {
-    const line = lines.getStore();
+    const line = branchStates.getStore();
     const { parent, last: before } = line?.calls === this ? line : {};
     const joins = before !== undefined && this.#burst?.at(-1) === before;
     const burst = joins ? this.#burst! : this.#beginBurst();
@@ -129,13 +129,13 @@ export class Calls {
     const call = { parent, before, burst, branch, loose, stray, woken, cause, overtaken, turn };
     burst.push(call);
     this.#last = call;
-    lines.enterWith({ calls: this, parent, last: call });
+    branchStates.enterWith({ calls: this, parent, last: call });
     return call;
   }
 
   /** Runs the function of an effect, with that effect as the parent of the calls that it makes. */
   inside<T>(parent: Call, run: () => T): T {
-    return lines.run({ calls: this, parent }, run);
+    return branchStates.run({ calls: this, parent }, run);
   }
 
   #isLoose(parent: Call | undefined, before: Call | undefined): boolean {

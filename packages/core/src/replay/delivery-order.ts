@@ -4,7 +4,7 @@ import { afterMicrotasks } from "./microtasks.ts";
 import type { EffectOrigin, Entry, Records } from "./records.ts";
 
 /** How long a replay waits for a branch that is busy with something other than effects. After one such timeout, it never waits again. */
-const PATIENCE_MS = 2_000;
+const BRANCH_WAIT_MS = 2_000;
 /** The wait is counted in timer ticks, so that it lasts longer when the process is too busy to run the awaited branch. */
 const TICK_MS = 50;
 
@@ -105,7 +105,7 @@ export class DeliveryOrder {
     } else if (this.#behind.length > 0) for (const release of this.#behind.splice(0)) release();
     else if (!this.#patient && this.#doubts.length > 0) this.#doubts.shift()!.release();
     else {
-      if (early || this.#doubts.length > 0) this.#timer ??= this.#tick(PATIENCE_MS);
+      if (early || this.#doubts.length > 0) this.#timer ??= this.#tick(BRANCH_WAIT_MS);
       return;
     }
     clearTimeout(this.#timer);
@@ -116,7 +116,7 @@ export class DeliveryOrder {
   #tick(leftMs: number): NodeJS.Timeout {
     return setTimeout(() => {
       const isDue = !this.#lead || !this.#calls.progress.mayBeOnItsWay(this.#lead);
-      if (!isDue) this.#timer = this.#tick(PATIENCE_MS);
+      if (!isDue) this.#timer = this.#tick(BRANCH_WAIT_MS);
       else if (leftMs > TICK_MS) this.#timer = this.#tick(leftMs - TICK_MS);
       else {
         this.#patient = false;

@@ -3,10 +3,10 @@ import {
   changingParts,
   checkAttachments,
   forModel,
-  oncePerStretch,
+  oncePerSegment,
   joinParts,
   partsOf,
-  sameStretch,
+  sameSegment,
   summingMessages,
   textIn,
   tokensOfAll,
@@ -33,8 +33,8 @@ export function conversationOf(ask: {
   return all;
 }
 
-const checkedPart = oncePerStretch((part: readonly Message[], first: number) =>
-  sameStretch(
+const checkedPart = oncePerSegment((part: readonly Message[], first: number) =>
+  sameSegment(
     part,
     part.map((message, at) => checked(message, first + at)),
   ),

@@ -1,4 +1,4 @@
-import { isStretch, markStretches, messageTokens, partsOf } from "@plexus/core";
+import { isSegment, markSegments, messageTokens, partsOf } from "@plexus/core";
 import { seededRandom, type StubBehaviour } from "@plexus/testing";
 import { expect, test } from "vitest";
 import { z } from "zod";
@@ -70,7 +70,7 @@ test.for([
   const history: Message[] = [];
   for (let turn = 1; turn <= 48; turn++) {
     history.push(...randomTurn(random, turn));
-    markStretches(history, messageTokens);
+    markSegments(history, messageTokens);
     if (turn === 32)
       history.splice(
         0,
@@ -81,7 +81,7 @@ test.for([
     const refused = turn === 24;
     expect(await sent(messages, refused)).toEqual(await sent(structuredClone(messages), refused));
   }
-  expect(partsOf(history).filter(isStretch).length).toBeGreaterThan(3);
+  expect(partsOf(history).filter(isSegment).length).toBeGreaterThan(3);
 });
 
 test("an old result is read only to be sent", async () => {
@@ -100,7 +100,7 @@ test("an old result is read only to be sent", async () => {
     { role: "tool", results: [{ id: `c${at}`, name: "look", output: at === 6 ? output : STORY }] },
     { role: "assistant", text: "So it is." },
   ]).flat();
-  markStretches(messages, messageTokens);
+  markSegments(messages, messageTokens);
   const summary = { maxTokens: 1_000_000 };
   const ask = (prompt: string) => llm.run("clerk", { messages, prompt, tools }, { summary });
   await ask("First");

@@ -4,7 +4,7 @@ import { MemoryCache } from "../model/node-cache.ts";
 import { Command } from "../model/command.ts";
 import { drawGraph } from "./drawing.ts";
 import { GraphLog } from "../runner/graph-log.ts";
-import { Admission } from "../runner/admission.ts";
+import { RunStarter } from "../runner/run-starter.ts";
 import { cancelRun } from "../runner/cancel.ts";
 import type { Driver } from "../runner/driver.ts";
 import { outputOf } from "../runner/input-output.ts";
@@ -30,7 +30,7 @@ import {
 import { RunStream, type StreamItem, type StreamMode } from "../runner/stream.ts";
 import { isOver } from "../model/task.ts";
 import { checkWrites, publicValues } from "../runner/state-view.ts";
-import { droppedOfUpdate, judgeDropped } from "../runner/unknown-fields.ts";
+import { droppedOfUpdate, checkDroppedFields } from "../runner/unknown-fields.ts";
 
 /** How often `updateState` retries while another call is using the thread. */
 const MAX_UPDATE_TRIES = 100;
@@ -42,7 +42,7 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
   readonly #options: CompileOptions;
   readonly #sessions: Sessions;
   readonly #history: History;
-  readonly #admission: Admission;
+  readonly #starter: RunStarter;
 
   /** @internal Use `StateGraph.compile`. */
   constructor(plan: Plan, options: CompileOptions) {
@@ -62,7 +62,7 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
       },
       options,
     );
-    this.#admission = new Admission(plan, this.#sessions, options);
+    this.#starter = new RunStarter(plan, this.#sessions, options);
     this.#history = new History(plan, options.checkpointer, now);
   }
 
@@ -212,7 +212,7 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
   ): Promise<void> {
     const writes = checkWrites(this.plan, "The update", update, undefined, "INVALID_INPUT");
     const { id, strays } = options;
-    const warning = judgeDropped(this.plan, droppedOfUpdate(this.plan, update), strays);
+    const warning = checkDroppedFields(this.plan, droppedOfUpdate(this.plan, update), strays);
     if (warning) this.#options.log?.warn({ graph: this.plan.name, thread }, warning);
     for (let tries = 0; ; tries++) {
       let updated = false;
@@ -269,7 +269,7 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
         return undefined;
       });
     }
-    return this.#admission.begin(thread, input, options);
+    return this.#starter.begin(thread, input, options);
   }
 
   /** Answers or continues a run. Validates the request first, so that an invalid request records nothing. */

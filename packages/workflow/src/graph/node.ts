@@ -84,24 +84,24 @@ export interface SubgraphOptions<C extends Channels, Input, Output> extends Comm
 export type Settings = Omit<NodePlan, "name" | "run" | "nested" | "next" | "joins" | "routes">;
 
 export function resolveOptions(name: string, options: NodeOptions<Channels>): Settings {
-  const demand = (condition: boolean, text: string): void => {
+  const assert = (condition: boolean, text: string): void => {
     if (!condition) throw new MeshError("INVALID_CONTRACT", `Node ${name}: ${text}.`);
   };
   const { concurrency = Infinity, maxVisits = Infinity, retry, failures, cache } = options;
-  demand(isCount(concurrency), "concurrency must be 1 or more");
-  demand(isCount(maxVisits), "maxVisits must be 1 or more");
-  demand(
+  assert(isCount(concurrency), "concurrency must be 1 or more");
+  assert(isCount(maxVisits), "maxVisits must be 1 or more");
+  assert(
     cache === undefined || options.compensate === undefined,
     "what comes from a cache cannot be undone: cache and compensate exclude each other",
   );
-  demand(
+  assert(
     options.compensateStopped === undefined || options.compensate !== undefined,
     "compensateStopped needs compensate, which undoes an execution that has returned",
   );
   if (failures !== undefined) {
     const { atMost = Infinity, instead } = failures;
-    demand(isCount(atMost), "failures.atMost must be 1 or more");
-    demand(typeof instead === "function", "failures.instead is not a function");
+    assert(isCount(atMost), "failures.atMost must be 1 or more");
+    assert(typeof instead === "function", "failures.instead is not a function");
   }
   return {
     ends: options.ends ?? [],

@@ -1,6 +1,6 @@
 import { MeshError, isMeshError, runningHandler } from "@plexus/core";
 import { newId } from "../model/id.ts";
-import { beginning, fresh, type Ask, type Beginning } from "./beginning.ts";
+import { planStart, fresh, type Ask, type StartPlan } from "./start-plan.ts";
 import type { LangGraphChunk, LangGraphMode, LangGraphResume, LangGraphState } from "./contract.ts";
 import { isRecord, toPlain } from "./data.ts";
 import { toCoded } from "./errors.ts";
@@ -128,9 +128,9 @@ export class LangGraphRuns {
     this.#busy.add(thread);
     let threadLease: ThreadLease | undefined;
     try {
-      let begun: Beginning;
+      let startPlan: StartPlan;
       if (this.#saverStore === undefined) {
-        begun = fresh(
+        startPlan = fresh(
           this.#name,
           thread,
           ask,
@@ -139,13 +139,21 @@ export class LangGraphRuns {
       } else {
         threadLease = await ThreadLease.acquire(this.#saverStore, thread, leaseRequest);
         const run = { id: recorded ?? digestOf(ask), task };
-        begun = beginning(this.#name, this.#graph, threadLease, run, ask, await this.#read(thread));
-        await threadLease.note(begun.run!);
+        startPlan = planStart(
+          this.#name,
+          this.#graph,
+          threadLease,
+          run,
+          ask,
+          await this.#read(thread),
+        );
+        await threadLease.note(startPlan.run!);
       }
       const { values, open } =
-        begun.outcome ?? (yield* this.#execute(thread, begun.input, request, signal, threadLease));
+        startPlan.outcome ??
+        (yield* this.#execute(thread, startPlan.input, request, signal, threadLease));
       await threadLease?.note({
-        ...begun.run!,
+        ...startPlan.run!,
         ended: open === undefined ? "completed" : "waiting",
       });
       if (open === undefined) return { status: "completed", thread, output: this.#output(values) };

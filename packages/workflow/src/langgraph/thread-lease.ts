@@ -39,13 +39,13 @@ export const THREAD_LEASE = "__plexus_tenure";
 
 /** How long a call waits for a thread's lease: slightly longer than a dead host's lease lasts. */
 const LEASE_WAIT_MS = 12_000;
-const PUT_OFF_MS = 500;
-const UNDER_WAY: ReadonlySet<TaskState> = new Set(["submitted", "working", "input_required"]);
+const POSTPONE_MS = 500;
+const ACTIVE_STATES: ReadonlySet<TaskState> = new Set(["submitted", "working", "input_required"]);
 
 /** The error for a thread that another run holds. For a task it is a temporary refusal, which does not count as an attempt. */
 export function threadTaken({ agent, task }: LeaseRequest, thread: string): MeshError {
   return new MeshError("CONFLICT", `A run of ${agent} is under way on thread ${thread}.`, {
-    details: task === undefined ? {} : { retryAfterMs: PUT_OFF_MS },
+    details: task === undefined ? {} : { retryAfterMs: POSTPONE_MS },
   });
 }
 
@@ -158,7 +158,7 @@ async function isReserved(
 ): Promise<boolean> {
   if (!durable || owner === undefined || owner === task) return false;
   try {
-    return UNDER_WAY.has((await mesh.tasks.get(owner, { agent }).status()).state);
+    return ACTIVE_STATES.has((await mesh.tasks.get(owner, { agent }).status()).state);
   } catch (error) {
     if (isMeshError(error, "NO_TASK")) return false;
     throw error;

@@ -114,11 +114,11 @@ export type NewMessage = z.input<typeof NewMessage>;
  * any other is appended. A message without an id gets one. {@link removeMessage} takes a message out.
  */
 export function messages(): Channel<readonly Message[], readonly NewMessage[]> {
-  return { kind: "messages", schema: z.array(NewMessage), initial: () => [], merge: conversed };
+  return { kind: "messages", schema: z.array(NewMessage), initial: () => [], merge: mergeMessages };
 }
 
 /** The merge function of {@link messages}. Where possible, the engine merges in place instead, to avoid the copy. */
-export function conversed(
+export function mergeMessages(
   current: readonly Message[],
   updates: readonly (readonly NewMessage[])[],
 ): readonly Message[] {

@@ -1,4 +1,4 @@
-import { REMOVE, appended, conversed, type Channel, type Message } from "./channel.ts";
+import { REMOVE, appended, mergeMessages, type Channel, type Message } from "./channel.ts";
 
 /** Lists with at least this many items grow in place. Shorter lists are cheaper to copy at each step. */
 const LONG = 256;
@@ -124,7 +124,7 @@ function grown(before: readonly unknown[], { added, replaced }: Growth): unknown
 
 /** Whether the engine may let the channel's value grow in place. */
 export function grows(channel: Channel | undefined, value: unknown): value is unknown[] {
-  const isList = channel?.merge === appended || channel?.merge === conversed;
+  const isList = channel?.merge === appended || channel?.merge === mergeMessages;
   return isList && Array.isArray(value) && value.length >= LONG;
 }
 

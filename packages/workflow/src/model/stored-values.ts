@@ -26,7 +26,7 @@ export function withDefaults(schema: z.ZodType, value: unknown): unknown {
  * Explains why a stored value does not match a schema, or returns undefined if it matches. Unknown fields are allowed.
  * @param isMade whether the part at a path is the output of this transform, so that the transform's input schema does not apply
  */
-export function misfitOf(
+export function schemaMismatchOf(
   schema: z.ZodType,
   value: unknown,
   isMade: (transform: z.core.$ZodType, path: FieldPath) => boolean,

@@ -147,7 +147,7 @@ export function answered(
  * Returns the agents that take over, and the tool calls that record the hand-offs. Throws `INVALID_OUTPUT` for no target, a target not in
  * `names`, or too many targets: one is allowed, or with `several`, each agent once. A model's excess calls get a failed result instead.
  */
-export function carryOut(
+export function applyHandoffs(
   turn: string,
   { orders, others }: Handoff,
   names: readonly string[],

@@ -179,7 +179,7 @@ export function modelAgent(
       options,
       prompt: {
         system,
-        messages: input.messages.map((one) => told(input, one)),
+        messages: input.messages.map((one) => forModel(input, one)),
         task: input.task,
         tools: unshadowed([...(live?.tools ?? []), ...(options.tools ?? [])]),
         pinned: live?.tools ?? [],
@@ -236,7 +236,7 @@ function orderOf(call: ToolCall, to: string): Order {
 }
 
 /** Prepares a message for the model: drops ids, so that equal prompts are identical, and prefixes other agents' text with their names. */
-function told({ agent }: AgentInput, message: ChatMessage): WithoutNames<ChatMessage> {
+function forModel({ agent }: AgentInput, message: ChatMessage): WithoutNames<ChatMessage> {
   const { id: _, name, scratch: __, ...rest } = message;
   if (rest.role !== "assistant" || name === undefined || name === agent || rest.text === "") {
     return rest;

@@ -13,7 +13,7 @@ import {
   type PatternOptions,
 } from "./agent.ts";
 import { conversation } from "./conversation-channel.ts";
-import { carryOut, pathOf } from "./handoff.ts";
+import { applyHandoffs, pathOf } from "./handoff.ts";
 import { addMember } from "./member.ts";
 import { assertCount, assertSharing, shownTo } from "./sharing.ts";
 
@@ -88,7 +88,7 @@ export function network(options: NetworkOptions): PatternGraph<NetworkChannels> 
           const update = { messages: record(id, agent, turn), active: agent };
           return new Command({ update, goto: END });
         }
-        const { to, calls } = carryOut(id, turn.handoff, allowed, false);
+        const { to, calls } = applyHandoffs(id, turn.handoff, allowed, false);
         const update = { messages: record(id, agent, turn, calls), active: to[0]! };
         return new Command({ update, goto: to });
       },

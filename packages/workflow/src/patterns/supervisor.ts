@@ -15,7 +15,7 @@ import {
   type PatternOptions,
 } from "./agent.ts";
 import { conversation } from "./conversation-channel.ts";
-import { carryOut, pathOf, transferBack } from "./handoff.ts";
+import { applyHandoffs, pathOf, transferBack } from "./handoff.ts";
 import { addMember } from "./member.ts";
 import { assertCount, assertSharing, shownTo } from "./sharing.ts";
 
@@ -70,7 +70,7 @@ export function supervisor(options: SupervisorOptions): PatternGraph {
       if (turn.handoff === undefined) {
         return new Command({ update: { messages: record(id, SELF, turn) }, goto: END });
       }
-      const { to, calls } = carryOut(id, turn.handoff, names, true);
+      const { to, calls } = applyHandoffs(id, turn.handoff, names, true);
       return new Command({ update: { messages: record(id, SELF, turn, calls) }, goto: to });
     },
     { ends: [...names, END] },

@@ -2,7 +2,7 @@ import { encodePayload, lasting } from "@plexus/core";
 import type { Effect, RunEvent } from "../model/event.ts";
 import { GraphStreams, type Watcher } from "./graph-contract.ts";
 import type { GraphMesh } from "./graph-port.ts";
-import { KeptItems } from "./kept-items.ts";
+import { LargeItemCache } from "./large-item-cache.ts";
 import type { Listener } from "../runner/recorder.ts";
 import type { Machine } from "../engine/machine.ts";
 import { itemsOf, type StreamItem, type StreamMode } from "../runner/stream.ts";
@@ -10,7 +10,7 @@ import { itemsOf, type StreamItem, type StreamMode } from "../runner/stream.ts";
 /** The size limit for a published stream item, and the store from which callers fetch larger items. */
 interface Large {
   readonly bytes: number;
-  readonly kept: KeptItems;
+  readonly kept: LargeItemCache;
 }
 
 /** Publishes a run's stream items to a caller in another process. An item that cannot be sent leaves a gap in the sequence numbers. */
@@ -92,7 +92,7 @@ export class Broadcasts {
 
   /** @param maxBytes the largest stream item that is published. A larger item is kept for the streaming caller to fetch. */
   constructor(mesh: Pick<GraphMesh, "publish">, silenceMs: number, maxBytes: number) {
-    this.#large = { bytes: maxBytes, kept: new KeptItems(silenceMs) };
+    this.#large = { bytes: maxBytes, kept: new LargeItemCache(silenceMs) };
     this.#mesh = mesh;
     this.#silenceMs = silenceMs;
   }

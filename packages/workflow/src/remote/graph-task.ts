@@ -9,7 +9,7 @@ import { isAbandoned, taskThread } from "./task-thread.ts";
 const MAX_TEXT = 300; // the most characters of the text that says why a task is waiting
 const PAUSE_MS = 500;
 /** Error codes that mean the run is temporarily unreachable. They say nothing about the run's outcome. */
-const OUT_OF_REACH = new Set<string>([
+const UNREACHABLE_CODES = new Set<string>([
   "AGENT_LOST",
   "CANCELED",
   "DEADLINE_EXCEEDED",
@@ -74,7 +74,7 @@ export function graphTask<Input, Output>(
       ? remote.invoke(null, { thread, id: `${id}.${before.checkpoint}` })
       : remote.invoke(input, { thread, id });
     const run = await running.catch(async (error: unknown) => {
-      if (!isMeshError(error) || isOutOfReach(error)) throw error;
+      if (!isMeshError(error) || isUnreachable(error)) throw error;
       const { status, checkpoint = 0 } = (await look()) ?? {};
       if (status !== "failed") throw error;
       await wasReported(checkpoint);
@@ -104,7 +104,7 @@ export function graphTask<Input, Output>(
       try {
         return await follow(input, id, wasReported);
       } catch (error) {
-        if (!isOutOfReach(error)) throw error;
+        if (!isUnreachable(error)) throw error;
         await sleep(PAUSE_MS, signal); // the signal fires at the deadline of the task or call
       }
     }
@@ -114,8 +114,8 @@ export function graphTask<Input, Output>(
 }
 
 /** Whether the run was unreachable. A failure of the run itself may have any code, but always has `details.step`. */
-function isOutOfReach(error: unknown): boolean {
-  if (!isMeshError(error) || !OUT_OF_REACH.has(error.code)) return false;
+function isUnreachable(error: unknown): boolean {
+  if (!isMeshError(error) || !UNREACHABLE_CODES.has(error.code)) return false;
   const details = error.details as { step?: unknown } | undefined;
   return details?.step === undefined;
 }
@@ -148,7 +148,7 @@ function inputRequired(
   }
   const question = typeof first.value === "string" ? first.value : inspect(first.value);
   const brief = question.length > 120 ? `${question.slice(0, 120).toWellFormed()}…` : question;
-  const takes = inWords(answerSchemas?.[first.id] ?? {});
+  const takes = describeSchema(answerSchemas?.[first.id] ?? {});
   const text = `${brief} Answer ${takes}: plexus workflow resume ${graph} ${thread} --interrupt ${first.id} --answer <answer>`;
   if (interrupts.length > 1 || text.length > MAX_TEXT) {
     return new MeshError(
@@ -168,14 +168,14 @@ interface Schema {
   readonly properties?: Readonly<Record<string, Schema>>;
 }
 
-function inWords(schema: Schema): string {
+function describeSchema(schema: Schema): string {
   const { type = "JSON", enum: choices, properties, anyOf = schema.oneOf } = schema;
   if ("const" in schema) return JSON.stringify(schema.const);
-  if (anyOf) return anyOf.map(inWords).join(" or ");
+  if (anyOf) return anyOf.map(describeSchema).join(" or ");
   if (type === "boolean") return "true or false";
   if (choices) return choices.map((one) => JSON.stringify(one)).join(" or ");
   if (properties === undefined) return `<${type}>`;
   return `{${Object.entries(properties)
-    .map(([name, one]) => `"${name}": ${inWords(one)}`)
+    .map(([name, one]) => `"${name}": ${describeSchema(one)}`)
     .join(", ")}}`;
 }

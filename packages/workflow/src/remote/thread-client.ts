@@ -207,7 +207,7 @@ export class ThreadClient {
         const bounds = { timeout, ...(signal && { signal }) };
         return await owner[verb]!(message, { id, anyInput: true, ...bounds }); // `waitMs` differs between repeats
       } catch (error) {
-        const outage = patient === true && isOfOutage(error, wasConnected);
+        const outage = patient === true && isOutageError(error, wasConnected);
         if (outage) giveUpMs = now() + GIVE_UP_MS;
         const passing = outage || mayResend(error);
         const late = now() >= untilMs && isMeshError(error, "TIMEOUT") && !signal?.aborted;
@@ -229,7 +229,7 @@ function mayResend(error: unknown): boolean {
 }
 
 /** Whether an outage caused the error: no broker in time, or no owner just after a reconnect. A closed connection is no outage. */
-function isOfOutage(error: unknown, wasConnected: boolean | undefined): boolean {
+function isOutageError(error: unknown, wasConnected: boolean | undefined): boolean {
   if (isMeshError(error, "NOT_CONNECTED")) return !error.retryable;
   return wasConnected === false && isMeshError(error, "NO_AGENT");
 }

@@ -22,7 +22,7 @@ const CHANGED =
   "The question has changed since it was answered, so the answer does not count for it.";
 
 /** The position of a wait in the node's execution, and the result that led to it. */
-type Spot = Pick<Asked, "within" | "after" | "branch" | "cause">;
+type WaitPosition = Pick<Asked, "within" | "after" | "branch" | "cause">;
 
 /** One call of `interrupt`, `sleep`, `waitFor` or `until`, with the earlier answer or new wake-up value that was found for it. */
 export interface Waiting {
@@ -160,7 +160,7 @@ export class Answers {
   }
 
   /** Returns a wait's position in the node. Waits that are called with no `await` between them share it, and are answered in order. */
-  #spotOf({ call, branch }: Waiting): Spot {
+  #spotOf({ call, branch }: Waiting): WaitPosition {
     const { within, after } = placeOf(call.burst[0]!);
     return {
       cause: typeof call.cause === "string" ? call.cause : call.cause.rank,
@@ -173,7 +173,7 @@ export class Answers {
   /**
    * Whether two positions of a wait match. Tolerates a `Promise.all` that ended with plain I/O in one attempt, and an effect in the next.
    */
-  #isAt(to: Spot, here: Spot): boolean {
+  #isAt(to: WaitPosition, here: WaitPosition): boolean {
     if (to.within !== here.within || to.after !== here.after) return false;
     if (!mayBeOneBranch(to.branch, here.branch)) return false;
     const { progress } = this.replay.calls;

@@ -11,7 +11,7 @@ import { Execution, type Host } from "./execute.ts";
 import { EventQueue } from "./event-queue.ts";
 import type { Noted, ExecutionServices } from "./execution-context.ts";
 import { Executions } from "./executions.ts";
-import { Succession, encodeOffer } from "./succession.ts";
+import { Takeover, encodeHandoverResult } from "./takeover.ts";
 import { Recorder, type Listener, type RunSetting } from "./recorder.ts";
 import { cancelingOn } from "./stop-check.ts";
 import { TaskTimers } from "./task-timers.ts";
@@ -37,7 +37,7 @@ export class Driver {
   readonly #executing = new Executions(() => this.#leaveIfIdle());
   readonly #handover: ThreadHandover | undefined;
   /** Set if this process has taken the run over mid-step, and so repeats work that the previous owner had started. */
-  #succession: Succession | undefined;
+  #takeover: Takeover | undefined;
   /** The tasks that the previous owner had started and this driver has not restarted yet. */
   #repeated: Set<string> | undefined;
   readonly #wanted: (() => Promise<void>) | undefined;
@@ -119,9 +119,9 @@ export class Driver {
     const cause = this.#handover?.interrupted;
     if (!this.take({ type: "takeover", ...(cause && { cause }) })) return undefined;
     if (cause === undefined) return this.#log.stored();
-    const succession = (this.#succession = new Succession(this.#handover!, cause));
+    const takeover = (this.#takeover = new Takeover(this.#handover!, cause));
     this.#repeated = new Set(tasks);
-    return this.#log.stored().then(() => succession.listen());
+    return this.#log.stored().then(() => takeover.listen());
   }
 
   /** False once the run has ended, suspended or been abandoned in this process. The driver then executes nothing more. */
@@ -158,7 +158,7 @@ export class Driver {
     if (this.#recorder.stoppedNodes.waiting) return; // stopped nodes are still executing
     const stop = (): void => this.stop(leaving.error);
     const left = (): void => {
-      const inherited = this.#repeated?.size ? this.#succession?.cause : undefined;
+      const inherited = this.#repeated?.size ? this.#takeover?.cause : undefined;
       if (this.active && !this.#executing.cut) this.#handover?.left(inherited);
       stop();
     };
@@ -236,12 +236,12 @@ export class Driver {
   #services(id: string, { run, task }: Located): ExecutionServices {
     const repeated = this.#repeated?.delete(id) === true;
     const attempt = { thread: this.#thread, run: this.run.run, node: task.node };
-    if (repeated) this.#succession!.repeats("node", task.node, attempt);
+    if (repeated) this.#takeover!.repeats("node", task.node, attempt);
     return {
-      succession: repeated ? this.#succession : undefined,
+      takeover: repeated ? this.#takeover : undefined,
       betweenEffects: () => this.#executing.betweenEffects(id),
       offer: (key, value) => {
-        if (this.#handover?.offering) this.#handover.offer(encodeOffer(key, value));
+        if (this.#handover?.offering) this.#handover.offer(encodeHandoverResult(key, value));
       },
       thread: this.#thread,
       run: this.run.run,

@@ -15,7 +15,7 @@ import { Answers, type Taken, type Waiting } from "./answers.ts";
 import type { GraphLog } from "./graph-log.ts";
 import { Races } from "./races.ts";
 import { replayOf } from "./task-replay.ts";
-import type { Succession } from "./succession.ts";
+import type { Takeover } from "./takeover.ts";
 import { Suspension, Suspensions } from "./suspension.ts";
 import { takeAnswer, type Take } from "./wait-answer.ts";
 import { describedSchema } from "../model/described-schema.ts";
@@ -44,7 +44,7 @@ export interface ExecutionServices {
   /** Called after one effect and before the next. Aborts the attempt if the run is being handed over to another process. */
   betweenEffects(): void;
   /** Set if another process had started this attempt. */
-  readonly succession?: Succession | undefined;
+  readonly takeover?: Takeover | undefined;
   /** Copies a value, in its recorded form, so that the node may keep and mutate it. */
   copy(value: unknown): unknown;
   tell(mode: "custom" | "tokens", value: unknown): void;
@@ -226,10 +226,10 @@ export class ExecutionContext implements NodeContext {
     if (this.#hasRecorded && this.#due === 0) this.#around.betweenEffects();
     this.#due++;
     try {
-      this.#demandActive();
+      this.#assertActive();
       // Wait for storage first. Otherwise the effect could act on an approval that a crash then loses.
       await Promise.all([effect.prepare(), this.#around.stored()]);
-      this.#demandActive();
+      this.#assertActive();
       const key = `${this.execution}:${effect.id}`;
       this.#begun++;
       try {
@@ -243,17 +243,17 @@ export class ExecutionContext implements NodeContext {
     }
   }
 
-  #demandActive(): void {
+  #assertActive(): void {
     const stopped = this.#aborted ?? this.#retired;
     if (stopped !== undefined) throw stopped;
   }
 
   /** Runs an effect. The previous owner may have started the first unrecorded effects, and may still deliver their results. */
   #run(name: string, key: string, run: () => unknown): unknown {
-    const { succession } = this.#around;
-    if (succession === undefined) return run();
-    return succession.first(key, () => {
-      if (!this.#hasRecorded) succession.repeats("effect", name, this);
+    const { takeover: takeover } = this.#around;
+    if (takeover === undefined) return run();
+    return takeover.first(key, () => {
+      if (!this.#hasRecorded) takeover.repeats("effect", name, this);
       return run();
     });
   }
@@ -317,7 +317,7 @@ export class ExecutionContext implements NodeContext {
     const first = this.#suspension?.first;
     if (first === undefined || this.broken) return undefined;
     try {
-      if (!this.#answers.areOfEarlierRelease) this.races.demandNone(this.node);
+      if (!this.#answers.areOfEarlierRelease) this.races.assertNone(this.node);
       const wait = this.#answers.complete(first.waiting, first.wait, this.node);
       return { wait, ...this.#answers.taken };
     } catch (error) {
@@ -343,7 +343,7 @@ export class ExecutionContext implements NodeContext {
     const task = this.#task;
     this.#given ??= new Answers(
       task,
-      replayOf(task, this.#around, () => this.#demandActive()),
+      replayOf(task, this.#around, () => this.#assertActive()),
     );
     return this.#given;
   }

@@ -111,7 +111,7 @@ export class Races {
   }
 
   /** Throws `INVALID_CONTRACT` if the node would wait although another branch of a race could win. */
-  demandNone(node: string): void {
+  assertNone(node: string): void {
     const race = [...(this.#withWaits ?? [])].find(isOverWait);
     if (race === undefined) return;
     const text = `Node ${node} has a wait in Promise.${race.name}(), which cannot be replayed: a node waits for one thing at a time, and a wait cannot lose. To limit a wait, use its timeout: ctx.interrupt(question, schema, { timeout: "1h" }) and ctx.waitFor(event, { timeout: "1h" }) return undefined when the time is over. For the first of several events, send them under one name, and tell them apart by their value. To limit concurrency, race a Set of the running branches.`;

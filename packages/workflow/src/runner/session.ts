@@ -104,10 +104,10 @@ export class Sessions {
       taken.resolve();
       const state = await driven;
       if (runContext.kept?.wakes === false) this.#wakeAt(thread, wakesAt(state));
-      if (isOver(state)) this.#tell(thread);
+      if (isOver(state)) this.#notify(thread);
       return state;
     } catch (error) {
-      this.#tell(thread); // waiting callers try again, and either get the same error or succeed
+      this.#notify(thread); // waiting callers try again, and either get the same error or succeed
       throw error;
     } finally {
       // Remove only this call's entry, because a call that waited for this one may be acquiring the thread by now.
@@ -129,7 +129,7 @@ export class Sessions {
     this.#alarms.set(thread, setTimeout(wake, Math.min(left, MAX_TIMER_MS)).unref());
   }
 
-  #tell(thread: string): void {
+  #notify(thread: string): void {
     this.#watching.get(thread)?.resolve();
     this.#watching.delete(thread);
   }

@@ -11,8 +11,8 @@ export class Suspension extends Error {
   constructor(message: string, ofWait = false) {
     super(message);
     this.ofWait = ofWait;
-    if (!process.listeners("unhandledRejection").includes(forgive)) {
-      process.on("unhandledRejection", forgive);
+    if (!process.listeners("unhandledRejection").includes(ignoreSuspension)) {
+      process.on("unhandledRejection", ignoreSuspension);
     }
   }
 }
@@ -21,9 +21,9 @@ export class Suspension extends Error {
  * Ignores unhandled suspensions, which must not crash the process. A wait can end the node before the node has awaited another waiting
  * branch, as in `Promise.all([ask(ctx), ctx.sleep("1h")])`. Any other unhandled rejection is passed back to Node.js.
  */
-function forgive(reason: unknown): void {
+function ignoreSuspension(reason: unknown): void {
   if (isSuspension(reason) || process.listenerCount("unhandledRejection") > 1) return;
-  process.off("unhandledRejection", forgive);
+  process.off("unhandledRejection", ignoreSuspension);
   void Promise.reject(reason);
 }
 

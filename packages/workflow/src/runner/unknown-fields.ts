@@ -24,7 +24,7 @@ export function droppedOfUpdate({ channels }: Plan, update: unknown): string[] {
  * Throws `INVALID_INPUT` if the host would drop a field that the caller's graph version knows. Returns a warning for other fields.
  * @param strays the fields that the caller's version does not know either, or undefined if the caller does not have the graph
  */
-export function judgeDropped(
+export function checkDroppedFields(
   { name, version }: Plan,
   dropped: readonly string[],
   strays: readonly string[] | undefined,

@@ -4,7 +4,7 @@ import type { Channel } from "../model/channel.ts";
 import type { Plan } from "../model/plan.ts";
 import { isOpaque, isSameShape, type RecordedGraph } from "../model/recorded-graph.ts";
 import type { RecordedChannel, RunState, SetAside, Task, Writes } from "../model/run.ts";
-import { misfitOf, withDefaults } from "../model/stored-values.ts";
+import { schemaMismatchOf, withDefaults } from "../model/stored-values.ts";
 import { childOf, isOver, resultOf } from "../model/task.ts";
 import { collected, isUnmerged, unmerged } from "./unmerged.ts";
 
@@ -133,7 +133,7 @@ function problemOf(
   // Skip validation if the schema is unchanged: its transforms may have produced a value that it would reject as input.
   if ((kind !== "overwrite" && kind !== "append") || isSameShape(schema, was.shape))
     return undefined;
-  const misfit = misfitOf(
+  const misfit = schemaMismatchOf(
     schema,
     value,
     (transform, path) =>

@@ -2,7 +2,7 @@ import { setImmediate as others } from "node:timers/promises";
 import { MeshError, type Checkpointer, type StoredThread } from "@plexus/core";
 import type { Plan } from "../model/plan.ts";
 import { decodeEvents, type Recorded } from "./record.ts";
-import { ThreadReader, readStretch } from "./thread.ts";
+import { ThreadReader, readFromSnapshot } from "./thread.ts";
 
 /** The approximate limit on the memory that a thread's past states take at one time. */
 const MAX_KEPT_BYTES = 32 * 1024 * 1024;
@@ -33,7 +33,7 @@ export async function* readPast<T>(
 ): AsyncGenerator<T, void> {
   let left = most;
   for (let upTo = before - 1; left > 0 && upTo > 0;) {
-    const stored = await readStretch(kept, thread, upTo);
+    const stored = await readFromSnapshot(kept, thread, upTo);
     const begin = stored.snapshot?.position ?? 0;
     assertRecorded(thread, stored);
     const room = values ? roomFor(plan, stored) : Infinity;

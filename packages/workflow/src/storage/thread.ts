@@ -98,7 +98,7 @@ export async function readBefore(
 ): Promise<StoredThread | undefined> {
   for (let upTo = Infinity; upTo > 0;) {
     // Search backwards, one snapshot at a time, for a `start` event.
-    const { snapshot, records } = await readStretch(checkpointer, thread, upTo);
+    const { snapshot, records } = await readFromSnapshot(checkpointer, thread, upTo);
     const begin = snapshot?.position ?? 0;
     let previous = begin;
     let found: { readonly run: string; readonly behind: number } | undefined;
@@ -116,7 +116,7 @@ export async function readBefore(
 }
 
 /** Reads the last snapshot strictly before position `upTo`, and the records from there up to `upTo`. */
-export async function readStretch(
+export async function readFromSnapshot(
   checkpointer: Checkpointer,
   thread: string,
   upTo: number,

@@ -45,7 +45,7 @@ export interface ToolOutput {
 }
 
 /** The fields of a conversation's event that `followChat` reads. */
-export interface Heard {
+export interface FollowedEvent {
   readonly type: string;
   readonly position: string;
   readonly id?: string;

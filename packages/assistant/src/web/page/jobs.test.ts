@@ -18,18 +18,18 @@ function open(...answers: Response[]) {
   return {
     shown,
     show: () => jobs.show(server),
-    hear: (one: ShownJob) => jobs.hear({ type: "job", position: "1", job: one }),
-    rewind: () => jobs.hear({ type: "rewind", position: "1" }),
+    handleEvent: (one: ShownJob) => jobs.handleEvent({ type: "job", position: "1", job: one }),
+    rewind: () => jobs.handleEvent({ type: "rewind", position: "1" }),
   };
 }
 
 it("keeps the changes that arrive while the jobs are loading, in the order of the tree", async () => {
   const page = open(Response.json({ jobs: [job("job-2", "running"), job("job-10", "running")] }));
   const loading = page.show();
-  page.hear(job("job-10", "completed"));
-  page.hear(job("job-2.1", "failed"));
-  page.hear(job("job-11", "running"));
-  page.hear(job("job-11", "completed"));
+  page.handleEvent(job("job-10", "completed"));
+  page.handleEvent(job("job-2.1", "failed"));
+  page.handleEvent(job("job-11", "running"));
+  page.handleEvent(job("job-11", "completed"));
   await loading;
   await page.show();
   expect(page.shown).toEqual([
@@ -45,7 +45,7 @@ it("does not bring back a job that an edit has abandoned", async () => {
   await page.show();
   page.rewind();
   await page.show();
-  page.hear(job("job-1", "canceled"));
+  page.handleEvent(job("job-1", "canceled"));
   await page.show();
   expect(page.shown.at(-1)).toEqual([]);
 });

@@ -1,4 +1,4 @@
-import type { Heard, ShownJob } from "./chat.ts";
+import type { FollowedEvent, ShownJob } from "./chat.ts";
 import { isFinal } from "./errors.ts";
 import type { ChatServer } from "./server.ts";
 
@@ -16,7 +16,7 @@ export class Jobs {
     this.#onJobs = onJobs;
   }
 
-  hear({ type, job }: Heard): void {
+  handleEvent({ type, job }: FollowedEvent): void {
     if (type === "rewind" || type === "deleted") this.#mustLoad = true;
     if (job === undefined) return;
     this.#changes.set(job.id, job);

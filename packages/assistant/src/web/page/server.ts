@@ -1,16 +1,16 @@
 import { createParser } from "eventsource-parser";
-import type { Heard, ShownJob } from "./chat.ts";
+import type { FollowedEvent, ShownJob } from "./chat.ts";
 import { isSignedOut, reword } from "./errors.ts";
 
-type Given<T> = T | PromiseLike<T> | (() => T | PromiseLike<T>);
+type Resolvable<T> = T | PromiseLike<T> | (() => T | PromiseLike<T>);
 
 /** Options of {@link followChat}. The AI SDK's `DefaultChatTransport` takes the same `api`, `headers`, `credentials` and `fetch`. */
 export interface FollowChatOptions {
   /** Where `chatHandler` is mounted, or `/assistants/{name}` of a gateway. Default `/api/chat`. */
   readonly api?: string;
   /** Request headers. A function is called before each request, so it can renew a token. */
-  readonly headers?: Given<Record<string, string> | Headers>;
-  readonly credentials?: Given<"include" | "omit" | "same-origin">;
+  readonly headers?: Resolvable<Record<string, string> | Headers>;
+  readonly credentials?: Resolvable<"include" | "omit" | "same-origin">;
   readonly fetch?: typeof fetch;
   /** Makes the chat's `stop()` end the turn on the server. By default it ends only the reading, and the turn goes on. */
   readonly stopEndsTurn?: boolean;
@@ -23,7 +23,7 @@ export interface FollowChatOptions {
 }
 
 /** Interval in ms at which the local chat object is polled for changes. Polling makes no request. */
-const LOOK_MS = 100;
+const POLL_MS = 100;
 const RETRY_MS = { first: 250, most: 8_000 };
 /** The pauses in ms after consecutive 401s. The first is short, because `headers` may renew a token. */
 const SIGNED_OUT_MS = [1_000, 5_000, 20_000, 60_000];
@@ -55,7 +55,7 @@ export class ChatServer {
     let failures = 0;
     const works = () => void (failures = 0);
     while (!this.#left.aborted) {
-      let ms = LOOK_MS;
+      let ms = POLL_MS;
       try {
         if (Date.now() >= Math.max(this.#notBefore.signIn, this.#notBefore.retry)) {
           await step(works);
@@ -106,7 +106,7 @@ export class ChatServer {
   }
 
   /** Reads the events after a position until the server ends the stream. `hear` gets `undefined` for a comment. */
-  async events(after: string, hear: (event: Heard | undefined) => void): Promise<void> {
+  async events(after: string, onEvent: (event: FollowedEvent | undefined) => void): Promise<void> {
     const silence = new AbortController();
     let timer: ReturnType<typeof setTimeout> | undefined;
     const watch = () => {
@@ -118,8 +118,8 @@ export class ChatServer {
       const { body } = await this.#ask(this.#pathOf(`events?after=${after}`), {}, silence.signal);
       const reader = body!.pipeThrough(new TextDecoderStream()).getReader();
       const parser = createParser({
-        onEvent: ({ data }) => hear(eventIn(data)),
-        onComment: () => hear(undefined),
+        onEvent: ({ data }) => onEvent(eventIn(data)),
+        onComment: () => onEvent(undefined),
       });
       for (let read = await reader.read(); !read.done; read = await reader.read()) {
         watch();
@@ -169,8 +169,8 @@ function timeIn(retryAfter: string): number {
     : Date.parse(retryAfter);
 }
 
-function eventIn(data: string): Heard {
-  const event = JSON.parse(data) as Heard | { readonly error: object };
+function eventIn(data: string): FollowedEvent {
+  const event = JSON.parse(data) as FollowedEvent | { readonly error: object };
   if ("type" in event) return event;
   throw reword(new Error(data));
 }

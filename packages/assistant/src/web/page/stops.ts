@@ -5,7 +5,7 @@ import {
   unansweredOf,
   unfinishedOf,
   type FollowedChat,
-  type Heard,
+  type FollowedEvent,
   type ShownMessage,
 } from "./chat.ts";
 import { isFinal } from "./errors.ts";
@@ -52,7 +52,7 @@ export class Stops {
     for (const { id } of unansweredOf(this.#chat.messages)) this.#stopped.delete(id);
   }
 
-  hear({ type, turn, inputs = [], regenerates }: Heard): void {
+  handleEvent({ type, turn, inputs = [], regenerates }: FollowedEvent): void {
     if (type === "deleted") this.#running = undefined;
     if (turn === undefined) return;
     if (type === "turn-start") {

@@ -1,4 +1,4 @@
-import { isStretch, joinParts, oncePerStretch, partsOf, withResults } from "@plexus/core";
+import { isSegment, joinParts, oncePerSegment, partsOf, withResults } from "@plexus/core";
 import type { Message } from "../../base/model.ts";
 import type { HistoryRules } from "./history-rules.ts";
 import { callsAsText, paired, withSignatures } from "./tool-history.ts";
@@ -18,7 +18,7 @@ export function repaired(
 ): readonly Message[] {
   const used = new Set<string>();
   const parts = partsOf(messages).map((part) => {
-    const alone = isStretch(part) ? repairedAlone(part, rules, offersTools) : undefined;
+    const alone = isSegment(part) ? repairedAlone(part, rules, offersTools) : undefined;
     if (alone === undefined || alone.ids.some((id) => used.has(id))) {
       return repairedPart(part, rules, offersTools, used);
     }
@@ -33,7 +33,7 @@ export function repaired(
  * Adapts one segment of a history to a provider's rules, with caching. Undefined if its tool calls need new ids, which depend on earlier
  * calls.
  */
-const repairedAlone = oncePerStretch(
+const repairedAlone = oncePerSegment(
   (part: readonly Message[], rules: HistoryRules, offersTools: boolean) => {
     const used = new Set<string>();
     const messages = repairedPart(part, rules, offersTools, used);

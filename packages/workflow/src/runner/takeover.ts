@@ -8,7 +8,7 @@ interface Attempt {
 }
 
 /** The state of a takeover in mid-step: reports repeated work, and collects effect results that the previous owner still sends. */
-export class Succession {
+export class Takeover {
   readonly cause: RepeatCause;
   readonly #handover: ThreadHandover;
   /** The results that the previous owner has sent, by effect key. */
@@ -47,6 +47,6 @@ export class Succession {
 }
 
 /** Encodes an effect's result for the thread's next owner. Throws `UNENCODABLE`. */
-export function encodeOffer(key: string, value: unknown): Uint8Array {
+export function encodeHandoverResult(key: string, value: unknown): Uint8Array {
   return Buffer.from(encodePayload(value === undefined ? [key] : [key, value]));
 }

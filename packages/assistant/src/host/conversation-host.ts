@@ -2,7 +2,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import {
   ChurnMap,
   isMeshError,
-  isSeat,
+  isHandoffLock,
   toMeshError,
   type Checkpointer,
   type EffectGrace,
@@ -11,8 +11,14 @@ import {
   type ThreadKeeper,
 } from "@plexus/core";
 import type { Assistant } from "../assistant.ts";
-import type { CheckOutput, CommandInput, Speech, Spoken, Taken } from "../log/commands.ts";
-import { demandWhole } from "../log/copy.ts";
+import type {
+  CheckOutput,
+  CommandInput,
+  SpeakRequest,
+  SpeakResult,
+  Taken,
+} from "../log/commands.ts";
+import { assertCopyComplete } from "../log/copy.ts";
 import type { Frame } from "../log/frames.ts";
 import type { JobConversations } from "../log/jobs.ts";
 import { contextIn } from "../log/message-context.ts";
@@ -29,8 +35,8 @@ import { OwnedLog } from "./owned-log.ts";
 import { RecentStates } from "./recent-states.ts";
 import { Session, type RunTurn } from "./session.ts";
 
-/** The operations that a `ConversationKeeper` offers to commands that read the log or take several steps. */
-export interface KeeperAccess {
+/** The operations that a `ConversationHost` offers to commands that read the log or take several steps. */
+export interface HostAccess {
   readonly store: Checkpointer;
   /** Runs `decide` on the conversation's log, and resolves when its entries are stored. */
   decide<T>(call: ThreadCall, decide: (log: OwnedLog) => T): Promise<T>;
@@ -40,8 +46,8 @@ export interface KeeperAccess {
   answer(input: unknown, call: ThreadCall): Promise<unknown>;
 }
 
-/** The dependencies of a `ConversationKeeper`. */
-export interface KeeperParts {
+/** The dependencies of a `ConversationHost`. */
+export interface HostParts {
   readonly assistant: Assistant;
   readonly store: Checkpointer;
   readonly runTurn: RunTurn;
@@ -60,7 +66,7 @@ export interface KeeperParts {
     jobs?: JobConversations,
   ): Promise<void>;
   /** Forwards an answer to the assistant that was asked as a tool and raised the question. */
-  passOn(
+  forwardAnswer(
     thread: string,
     to: string,
     answer: CommandInput<"answer">,
@@ -74,10 +80,10 @@ export interface KeeperParts {
   /** Rejects if this assistant may not speak in the conversations of `home`. */
   admitSpeaking?(home: string): Promise<void>;
   /** Makes the handlers of edits, forks and imports. */
-  branching?(keeper: KeeperAccess): ThreadKeeper["handlers"];
+  branching?(conversationHost: HostAccess): ThreadKeeper["handlers"];
   /** Handles the lock threads (seats) under which this assistant runs turns that other assistants have handed off to it. */
-  readonly seats: {
-    speak(speech: Speech, call: ThreadCall): Promise<Spoken>;
+  readonly handoffRunner: {
+    speak(request: SpeakRequest, call: ThreadCall): Promise<SpeakResult>;
     resume(seat: string): Promise<void>;
     leave(seat: string, reason: Error, graceMs: number): Promise<void>;
   };
@@ -88,11 +94,11 @@ const GRACE_MS = 10_000;
 const RECENT_DELETIONS = 256;
 
 /** Executes the commands for the conversations that this process owns. Only active and recently active conversations stay in memory. */
-export class ConversationKeeper implements ThreadKeeper {
+export class ConversationHost implements ThreadKeeper {
   readonly handsOver = true;
   readonly shows: Shown;
   readonly handlers: ThreadKeeper["handlers"];
-  readonly #parts: KeeperParts;
+  readonly #parts: HostParts;
   readonly #sessions = new ChurnMap<string, Session>();
   readonly #opening = new ChurnMap<string, Promise<unknown>>();
   readonly #recent = new RecentStates();
@@ -100,11 +106,11 @@ export class ConversationKeeper implements ThreadKeeper {
   /** Runs a function outside the command's async context, because a session outlives that command and runs turns for other callers. */
   readonly #outsideCommands = AsyncLocalStorage.snapshot();
 
-  constructor(parts: KeeperParts) {
+  constructor(parts: HostParts) {
     this.#parts = parts;
     this.shows = shownBy(parts.assistant.show);
-    const decideIfWhole: KeeperAccess["decide"] = (call, decide) =>
-      this.#decide(call, (log) => (demandWhole(log.state), decide(log)));
+    const decideIfWhole: HostAccess["decide"] = (call, decide) =>
+      this.#decide(call, (log) => (assertCopyComplete(log.state), decide(log)));
     const { answer, delete: remove, ...others } = decisions(parts.assistant);
     const changes = Object.entries(others).map(([name, decide]) => [
       name,
@@ -170,7 +176,7 @@ export class ConversationKeeper implements ThreadKeeper {
         if (home && home !== parts.assistant.name) await parts.admitSpeaking?.(home);
         return { guards: parts.assistant.checks?.before !== undefined };
       },
-      speak: async (input, call) => parts.seats.speak(parse(INPUTS.speak, input), call),
+      speak: async (input, call) => parts.handoffRunner.speak(parse(INPUTS.speak, input), call),
       upgraded: async (wrapped, call) => {
         const { feature, command, input } = parse(INPUTS.upgraded, wrapped);
         if (parts.hasEarlierHost() || !Object.hasOwn(this.handlers, command))
@@ -197,7 +203,7 @@ export class ConversationKeeper implements ThreadKeeper {
   }
 
   async resume(thread: string): Promise<void> {
-    if (isSeat(thread)) return this.#parts.seats.resume(thread);
+    if (isHandoffLock(thread)) return this.#parts.handoffRunner.resume(thread);
     const reason = await this.#within(thread, (session) => session.ended);
     if (reason) throw reason;
   }
@@ -209,7 +215,8 @@ export class ConversationKeeper implements ThreadKeeper {
     effects?: EffectGrace,
   ): Promise<void> {
     const leave = async (thread: string): Promise<void> => {
-      if (isSeat(thread)) return this.#parts.seats.leave(thread, reason, effects?.endMs ?? graceMs);
+      if (isHandoffLock(thread))
+        return this.#parts.handoffRunner.leave(thread, reason, effects?.endMs ?? graceMs);
       await this.#opening.get(thread)?.catch(() => undefined);
       const session = this.#sessions.get(thread);
       session?.leave(reason, effects?.endMs ?? graceMs);
@@ -228,7 +235,7 @@ export class ConversationKeeper implements ThreadKeeper {
     let context: MessageContext = {};
     let inJob: string | undefined;
     const output = await this.#decide(call, (log) => {
-      demandWhole(log.state);
+      assertCopyComplete(log.state);
       audit.note(log.state);
       const { questions, speaker: current } = log.state;
       const question = questions.find(({ id }) => id === given.question);
@@ -242,7 +249,7 @@ export class ConversationKeeper implements ThreadKeeper {
     });
     if (typeof output !== "string") return output;
     // The assistant that has asked the question decides whether this answer counts.
-    await this.#parts.passOn(call.thread, output, passed, call.id, context, inJob);
+    await this.#parts.forwardAnswer(call.thread, output, passed, call.id, context, inJob);
     return this.#decide(call, decide);
   }
 

@@ -3,7 +3,14 @@ import { describe, expect, it } from "vitest";
 import { png } from "../../../../test/support/files.ts";
 import { fit } from "./fit.ts";
 import type { History } from "./history.ts";
-import { blamed, firstAttempt, nextGuess, smaller, type Attempt, type Known } from "./ladder.ts";
+import {
+  blamed,
+  firstAttempt,
+  nextGuess,
+  smaller,
+  type Attempt,
+  type KnownRefusals,
+} from "./fallbacks.ts";
 import { omit } from "./omit.ts";
 import type { Refusal } from "./refusal.ts";
 
@@ -18,7 +25,7 @@ const messages: PromptMessage[] = [
   { role: "user", text: "NEW" },
 ];
 const history: History = { messages, offset: 0, own: 5, files: [] };
-const NOTHING: Known = { omitted: [], suspects: [] };
+const NOTHING: KnownRefusals = { omitted: [], suspects: [] };
 const refusal = (cause: Refusal["cause"], message = ""): Refusal => {
   return { cause, message, blamesContent: true };
 };

@@ -10,7 +10,7 @@ export type Ask =
   | { readonly resume: unknown; readonly interrupt: string | undefined };
 
 /** The plan for executing a request: the input to give LangGraph, or the outcome if it is already known. */
-export interface Beginning {
+export interface StartPlan {
   /** The input for LangGraph. Null continues from the last checkpoint. */
   readonly input: unknown;
   /** The id of the interrupt that the request answers. */
@@ -38,7 +38,7 @@ export function fresh(
   thread: string,
   ask: Ask,
   state: ThreadState | undefined,
-): Beginning {
+): StartPlan {
   if ("input" in ask) return { input: assertInput(ask.input) };
   if (state === undefined) {
     throw new MeshError("NO_RUN", `${agent} knows nothing of thread ${thread}.`);
@@ -66,14 +66,14 @@ export function fresh(
  * Plans a request on a thread that records its runs. A redelivered task continues its run, and so does a repeat of a call whose run was
  * interrupted. Neither gives the graph an input or an answer that is already stored.
  */
-export function beginning(
+export function planStart(
   agent: string,
   graph: LangGraph,
   { thread, previous }: ThreadLease,
   own: Pick<Run, "id" | "task">,
   ask: Ask,
   state: ThreadState | undefined,
-): Beginning {
+): StartPlan {
   const repeated = previous?.id === own.id && (own.task !== undefined || !previous.ended);
   if (repeated && state !== undefined) {
     const { values, open, next, checkpoint, marks } = state;

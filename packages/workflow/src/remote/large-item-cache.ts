@@ -2,7 +2,7 @@
 const MAX_KEPT_BYTES = 32 * 1024 * 1024;
 
 /** Holds each stream item that is too large to publish, until the streaming caller fetches it or it expires. */
-export class KeptItems {
+export class LargeItemCache {
   readonly #keepMs: number;
   readonly #items = new Map<string, { readonly bytes: Uint8Array; release(): void }>();
   readonly #sizes = new Map<string, number>();

@@ -13,7 +13,7 @@ export const EXPIRED = new MeshError("NOT_CONNECTED", "The request has lasted to
 const ENDED = new MeshError("CANCELED", "The client has gone.");
 
 /** Ends a request when its client leaves, its time is over, its login has ended, or the server shuts down. */
-export class RequestLife {
+export class RequestLifetime {
   readonly #end = new AbortController();
   /** Fires when the request is over, for whatever reason. */
   readonly signal: AbortSignal = this.#end.signal;

@@ -13,12 +13,12 @@ import { checkInput, route, startView } from "./input-output.ts";
 import { replacedError, takeWithListener, wasTaken } from "./run-commands.ts";
 import { assertInputOf } from "./same-input.ts";
 import { busy, waitingSignal, type Sessions } from "./session.ts";
-import { droppedOfInput, judgeDropped } from "./unknown-fields.ts";
+import { droppedOfInput, checkDroppedFields } from "./unknown-fields.ts";
 
 const nothing = (): void => undefined;
 
 /** Starts runs. If the thread already has an unfinished run, applies the caller's busy policy to the new input. */
-export class Admission {
+export class RunStarter {
   readonly #plan: Plan;
   readonly #sessions: Sessions;
   readonly #options: CompileOptions;
@@ -151,7 +151,7 @@ export class Admission {
   ): { readonly writes: Writes; readonly warning: string | undefined } {
     const plan = this.#plan;
     const writes = checkInput(plan, input);
-    return { writes, warning: judgeDropped(plan, droppedOfInput(plan, input), strays) };
+    return { writes, warning: checkDroppedFields(plan, droppedOfInput(plan, input), strays) };
   }
 
   /** The call's breakpoints, with the compiled graph's breakpoints as defaults. */

@@ -1,7 +1,7 @@
 import type { RunningTurn } from "./running-turn.ts";
 
 /** Records how a prompt had to be reduced before a model accepted it. Later turns start from this, and skip the refused attempts. */
-export interface Lessons {
+export interface PromptReduction {
   /** Identifies the model, by its deployments, to which this record applies. Another model gets the whole history again. */
   readonly model: string;
   /** When the model accepted or finally refused the reduced prompt, in milliseconds since the epoch. */
@@ -15,29 +15,29 @@ export interface Lessons {
 }
 
 /** Content that a model refused is sent again after this many ms, because a link may work again or a setting may have been fixed. */
-const LESSONS_MS = 3_600_000;
+const REDUCTION_TTL_MS = 3_600_000;
 /** Maximum number of models for which refused prompt content is remembered. Hand-offs move a conversation between a few models. */
 const MAX_MODELS = 4;
 const PREFIX = "lessons.";
 
 /** The effect name under which a step records how its prompt was reduced before the model accepted it. */
-export const lessonsEffect = (step: number): string => PREFIX + step;
+export const reductionEffect = (step: number): string => PREFIX + step;
 
 /** The effect name under which a turn records the content to blame, when the model has refused every reduced prompt. */
 export const REFUSED_EFFECT = "refused";
 
 /** Adds a turn's records of refused prompt content to the conversation's. They replace older records about the same model. */
-export function withLessonsOf(
+export function withReductionsOf(
   turn: RunningTurn,
   hasFailed: boolean,
-  older: readonly Lessons[] = [],
-): readonly Lessons[] {
+  older: readonly PromptReduction[] = [],
+): readonly PromptReduction[] {
   let all = older;
   for (const step of [...turn.earlier, turn].flatMap(({ steps }) => steps)) {
     const counts = step.effect?.startsWith(PREFIX) || (hasFailed && step.effect === REFUSED_EFFECT);
     if (step.type !== "note" || !counts) continue;
-    const lessons = step.value as Lessons;
-    all = [...all.filter(({ model }) => model !== lessons.model), lessons].slice(-MAX_MODELS);
+    const reduction = step.value as PromptReduction;
+    all = [...all.filter(({ model }) => model !== reduction.model), reduction].slice(-MAX_MODELS);
   }
   return all;
 }
@@ -47,10 +47,10 @@ export function withLessonsOf(
  * omitted first after a new refusal.
  * @param now `Infinity` makes all records expire
  */
-export function recall(all: readonly Lessons[], model: string, now: number) {
+export function recall(all: readonly PromptReduction[], model: string, now: number) {
   const own = all.find((one) => one.model === model);
   if (own === undefined) return { omitted: [], suspects: all.flatMap((one) => one.omitted) };
-  if (now - own.at >= LESSONS_MS) return { omitted: [], suspects: own.omitted };
+  if (now - own.at >= REDUCTION_TTL_MS) return { omitted: [], suspects: own.omitted };
   const doubtful = new Set(own.doubtful);
   const omitted = own.omitted.filter((key) => !doubtful.has(key));
   return { room: own.room, omitted, suspects: own.doubtful };

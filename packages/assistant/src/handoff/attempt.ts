@@ -5,14 +5,14 @@ import { TurnFiles } from "../files/turn-files.ts";
 import { Effects } from "../host/effects.ts";
 import type { OwnedLog } from "../host/owned-log.ts";
 import { execute, type RunTurn } from "../host/session.ts";
-import type { Speech, Spoken } from "../log/commands.ts";
+import type { SpeakRequest, SpeakResult } from "../log/commands.ts";
 import { isEnding } from "../log/deferred.ts";
 import type { Shown } from "../log/shown.ts";
 import { lacksRight } from "../team/rights-check.ts";
-import { SeatLog, isUnreachable } from "./seat-log.ts";
+import { RemoteLog, isUnreachable } from "./remote-log.ts";
 
 /** The assistant that this process serves, in its role as the speaker in other assistants' conversations. */
-export interface Speaker {
+export interface SpeakerSetup {
   readonly mesh: Mesh;
   readonly name: string;
   /** The names of the assistants that this assistant may call as tools. */
@@ -27,19 +27,19 @@ const PAUSED = { is: "paused" } as const;
  * One attempt at a speaker's part of a turn. The attempt holds one of the speaker's threads (the seat) as a lock, which stores only that it
  * is taken. So one process at a time executes the part, and the mesh waits for that process when the thread's partition moves.
  */
-export class Seat {
-  readonly #speaker: Speaker;
+export class HandoffAttempt {
+  readonly #speaker: SpeakerSetup;
   readonly #dropped = new AbortController();
-  #log: SeatLog | undefined;
+  #log: RemoteLog | undefined;
   #effects: Effects | undefined;
   #leaving: Error | undefined;
 
-  constructor(speaker: Speaker) {
+  constructor(speaker: SpeakerSetup) {
     this.#speaker = speaker;
   }
 
   /** Runs a handed-off turn while holding its lock thread. Without `speech`, only records that the lock's previous holder has died. */
-  async take(own: OwnedLog, speech: Speech | undefined): Promise<Spoken> {
+  async take(own: OwnedLog, request: SpeakRequest | undefined): Promise<SpeakResult> {
     await using held = own;
     // Abort the attempt on exit, which also cancels the grace period timer that `leave` may have started.
     using _ = {
@@ -49,16 +49,16 @@ export class Seat {
     onAbort(signal, () => this.#drop(toMeshError(signal.reason)));
     const before = held.state.seat ?? "free";
     const mark = (is: "taken" | "free" | "lost") => (held.add({ type: "seat", is }), held.stored());
-    if (speech === undefined) {
+    if (request === undefined) {
       if (before === "taken") await mark("lost");
       return PAUSED;
     }
     await mark("taken");
     const { signal: dropped } = this.#dropped;
     const spoken = await raceSignal(
-      this.#speak(speech, held.position, before !== "free"),
+      this.#speak(request, held.position, before !== "free"),
       dropped,
-    ).catch((error: unknown): Spoken =>
+    ).catch((error: unknown): SpeakResult =>
       dropped.aborted || isUnreachable(error)
         ? PAUSED
         : { is: "ended", error: toMeshError(error).toJSON(), unheard: lacksRight(error) },
@@ -69,8 +69,8 @@ export class Seat {
   }
 
   /** Asks the owner whether the turn has been stopped, or its conversation deleted. */
-  look(): void {
-    this.#log?.look();
+  flush(): void {
+    this.#log?.flush();
   }
 
   /** Lets running effects finish, and starts no new ones. */
@@ -86,16 +86,16 @@ export class Seat {
     onAbort(this.#dropped.signal, () => clearTimeout(limit));
   }
 
-  async #speak(speech: Speech, attempt: number, lost: boolean): Promise<Spoken> {
+  async #speak(request: SpeakRequest, attempt: number, lost: boolean): Promise<SpeakResult> {
     const { mesh, name, colleagues, shown, runTurn } = this.#speaker;
-    const { home, thread, budgets, about } = speech;
+    const { home, thread, budgets, about } = request;
     const source = new Source(mesh, home, thread);
-    const log = new SeatLog({
+    const log = new RemoteLog({
       source,
       shown,
-      part: { turn: speech.turn, part: speech.part, attempt },
+      part: { turn: request.turn, part: request.part, attempt },
       signal: this.#dropped.signal,
-      heard: (current) => {
+      onRelayed: (current) => {
         if (current) this.#effects?.stopIfDue();
         else this.#drop(new MeshError("CANCELED", "The turn is gone."));
       },
@@ -103,7 +103,7 @@ export class Seat {
     await log.open({ type: "attempt", number: attempt, lost, colleagues });
     const { state } = log;
     const { turn } = state;
-    const isOwn = turn?.id === speech.turn && turn.attempt === attempt && turn.speaker === name;
+    const isOwn = turn?.id === request.turn && turn.attempt === attempt && turn.speaker === name;
     if (!isOwn || this.#leaving) return PAUSED;
     const effects = new Effects(log, thread, turn);
     [this.#log, this.#effects] = [log, effects];

@@ -1,16 +1,16 @@
 import type { TurnEndEntry } from "@plexus/core";
 import { describe, expect, it } from "vitest";
 import { end, failure, fold, message, note, start } from "../../../../test/support/entries.ts";
-import { recall, type Lessons } from "./lessons.ts";
+import { recall, type PromptReduction } from "./prompt-reductions.ts";
 
 const HOUR = 3_600_000;
-const about = (model: string, ...omitted: string[]): Lessons => ({
+const about = (model: string, ...omitted: string[]): PromptReduction => ({
   model,
   at: 0,
   omitted,
   doubtful: [],
 });
-const turnWith = (effect: string, lessons: Lessons, last: TurnEndEntry) => [
+const turnWith = (effect: string, lessons: PromptReduction, last: TurnEndEntry) => [
   message("a"),
   start("a"),
   note(effect, lessons),

@@ -27,7 +27,7 @@ export interface Attempt {
 }
 
 /** The results of the provider's earlier refusals, which shape the first prompt of a step. */
-export interface Known {
+export interface KnownRefusals {
   readonly room?: number | undefined;
   /** The keys of the messages, files and tool results that this model has refused recently. */
   readonly omitted: readonly string[];
@@ -41,7 +41,7 @@ const MIN_HALVED_TOKENS = 400;
 const USABLE_SHARE = 0.8;
 
 /** The limits for a step's first prompt. A token limit learned earlier always leaves some history beside the user's new messages. */
-export function firstAttempt(history: History, { room, omitted }: Known): Attempt {
+export function firstAttempt(history: History, { room, omitted }: KnownRefusals): Attempt {
   if (room === undefined) return { omitted, rung: 0 };
   return { room: Math.max(room, Math.ceil(floorOf(history) * 1.25)), omitted, rung: 0 };
 }
@@ -60,7 +60,7 @@ export function smaller(history: History, last: Attempt, sent: number, refusal: 
 /** The next guess at the content that the provider refuses. Returns undefined if no guess is left. */
 export function nextGuess(
   history: History,
-  known: Known,
+  known: KnownRefusals,
   last: Attempt,
   refusal: Refusal,
   hasSummary: boolean,
@@ -74,16 +74,16 @@ export function nextGuess(
   const suspects = fresh(known.suspects, known.omitted);
   const base = [...known.omitted, ...suspects];
   const guesses = guessesFor(items, refusal).map((keys) => fresh(keys, base));
-  const rungs = [suspects, ...guesses];
+  const fallbacks = [suspects, ...guesses];
   // A vague refusal may be transient, so the same request is sent once more before any item is blamed.
   const repeats = refusal.cause === "invalid" && suspects.length + guesses[0]!.length === 0;
-  for (const [at, keys] of rungs.entries()) {
+  for (const [at, keys] of fallbacks.entries()) {
     if (at < last.rung) continue;
     const isRepeat = at === 1 && repeats && guesses.some(({ length }) => length > 0);
     const isNew = keys.length > 0 && !guesses.slice(0, Math.max(0, at - 1)).some(includes(keys));
     if (!isRepeat && !isNew) continue;
     // Filters do not always decide alike, so one refusal must not hide the whole history from later turns.
-    const isWide = refusal.cause === "filter" && at >= rungs.length - 2;
+    const isWide = refusal.cause === "filter" && at >= fallbacks.length - 2;
     const { doubtful: _, ...kept } = last;
     const omitted = at === 0 ? base : [...base, ...keys];
     const doubt = (isWide || refusal.cause === "budget") && { doubtful: true as const };

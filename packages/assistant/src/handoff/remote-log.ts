@@ -19,7 +19,7 @@ export function isUnreachable(error: unknown): boolean {
   return isTransient(error, "NO_AGENT", "AGENT_LOST", "OVERLOADED");
 }
 
-interface SeatDraft {
+interface RemoteDraft {
   readonly number: number;
   text: string;
   sent: number;
@@ -28,7 +28,7 @@ interface SeatDraft {
   sentFragments: number;
 }
 
-/** The dependencies of a `SeatLog`. */
+/** The dependencies of a `RemoteLog`. */
 interface Parts {
   /** The client through which the conversation's log is read and commands reach its owner. */
   readonly source: Source;
@@ -38,14 +38,14 @@ interface Parts {
   /** Aborts the retries. */
   readonly signal: AbortSignal;
   /** Called after the owner's response is applied to the state. `current` is true if this attempt still executes the turn. */
-  heard(current: boolean): void;
+  onRelayed(current: boolean): void;
 }
 
 /**
  * A speaker's proxy for the log of a conversation: a local copy of the state, and a relay to the owner. An entry changes the copy at once,
  * and the owner stores it. One command is in flight at a time, and is retried until an owner accepts it.
  */
-export class SeatLog implements EffectLog {
+export class RemoteLog implements EffectLog {
   readonly thread: { readonly signal: AbortSignal };
   readonly #parts: Parts;
   readonly #unsent: ConversationEntry[] = [];
@@ -55,7 +55,7 @@ export class SeatLog implements EffectLog {
   readonly #outsideTurn = AsyncLocalStorage.snapshot();
   #state: ConversationState | undefined;
   #position = 0;
-  #draft: SeatDraft | undefined;
+  #draft: RemoteDraft | undefined;
   #gathering: NodeJS.Timeout | undefined;
   #last = Promise.resolve();
   /** The queued command that has not been sent yet. */
@@ -94,23 +94,23 @@ export class SeatLog implements EffectLog {
   /** Starts streaming a new model reply, replacing any unfinished one. Returns a function that appends the next chunk. */
   beginDraft(): DraftWriter {
     const number = randomInt(2 ** 30);
-    const draft: SeatDraft = { number, text: "", sent: 0, fragments: [], sentFragments: 0 };
+    const draft: RemoteDraft = { number, text: "", sent: 0, fragments: [], sentFragments: 0 };
     this.#draft = draft;
     return (piece) => {
       if (typeof piece === "string") draft.text += piece;
       else addPiece(draft.fragments, [draft.text.length, piece]);
-      this.#gathering ??= setTimeout(() => this.look(), GATHER_MS);
+      this.#gathering ??= setTimeout(() => this.flush(), GATHER_MS);
     };
   }
 
   /** Sends a call's progress with the next command. It is lost if the owner changes meanwhile. */
   progress(progress: Progress): void {
     this.#progress.set(progressKey(progress), progress);
-    this.#gathering ??= setTimeout(() => this.look(), GATHER_MS);
+    this.#gathering ??= setTimeout(() => this.flush(), GATHER_MS);
   }
 
   /** Syncs with the owner in the background. Callers that await {@link stored} get any failure. */
-  look(): void {
+  flush(): void {
     this.stored().catch(() => undefined);
   }
 
@@ -134,19 +134,19 @@ export class SeatLog implements EffectLog {
       text: isPartial ? "" : draft.text.slice(draft.sent),
       more,
     };
-    const told = await this.#tell(entries, rest);
-    this.#position = told.position;
-    if (this.#state) this.#takeIn(this.#state, told);
-    this.#parts.heard(told.current);
-    if (!told.current) throw new MeshError("FENCED", "The turn has ended, or has moved.");
+    const response = await this.#relay(entries, rest);
+    this.#position = response.position;
+    if (this.#state) this.#takeIn(this.#state, response);
+    this.#parts.onRelayed(response.current);
+    if (!response.current) throw new MeshError("FENCED", "The turn has ended, or has moved.");
     if (draft === undefined) return;
-    draft.sent = told.drafted;
-    draft.sentFragments = told.fragments ?? Infinity;
+    draft.sent = response.drafted;
+    draft.sentFragments = response.fragments ?? Infinity;
     // Send again if the owner lacks some of the unfinished reply. A new owner needs the reply from its beginning.
-    if (isPartial || draft.sent < rest!.offset || draft.sentFragments < sent) this.look();
+    if (isPartial || draft.sent < rest!.offset || draft.sentFragments < sent) this.flush();
   }
 
-  async #tell(
+  async #relay(
     entries: ConversationEntry[],
     draft: CommandInput<"relay">["draft"],
   ): Promise<Relayed> {
@@ -155,7 +155,7 @@ export class SeatLog implements EffectLog {
     this.#progress.clear();
     for (;;) {
       try {
-        return await source.tell("relay", { ...part, entries, draft, progress }, { signal });
+        return await source.sendCommand("relay", { ...part, entries, draft, progress }, { signal });
       } catch (error) {
         if (!isUnreachable(error) || signal.aborted) throw error;
         await sleep(RETRY_MS, signal);

@@ -57,7 +57,7 @@ export function notRun(call: Omit<Call, "state">): Call {
 }
 
 /** A format-neutral message of a user, an assistant's turn or the system. */
-export type Said = {
+export type NeutralMessage = {
   readonly id: string;
   readonly metadata?: unknown;
   /** The imported messages, which an export in the same format returns unchanged. */
@@ -87,12 +87,12 @@ export function read<T>(schema: z.ZodType<T>, value: unknown, place: string): T 
 }
 
 /** Checks the files of a user's message as `send` does. */
-export function userSaid(
+export function userMessage(
   id: string,
   texts: string[],
   files: Attachment[],
   place: string,
-): Said & { readonly role: "user" } {
+): NeutralMessage & { readonly role: "user" } {
   const text = texts.join("\n");
   const attachments = checkAttachments(files, place);
   const [undecodable] = attachments.flatMap((file) => textProblem(file) ?? []);

@@ -16,7 +16,7 @@ import { ModelPool } from "./model-pool.ts";
 import { Team } from "./team.ts";
 
 /** Executes the turns of one assistant in this process, each with the model, the tools and the budget that its definition chooses. */
-export class Speaker implements AsyncDisposable {
+export class TurnExecutor implements AsyncDisposable {
   readonly team: Team;
   /** The models of an assistant with a fixed model, or the shared ones. */
   readonly models: Models;
@@ -29,18 +29,18 @@ export class Speaker implements AsyncDisposable {
   readonly #fixed: Pick<Served, "memory" | "form" | "skills">;
 
   /** @param shared the `llm` of `serve`. Rejects with `INVALID_CONTRACT`. */
-  static async open(mesh: Mesh, assistant: Assistant, shared?: Models): Promise<Speaker> {
+  static async open(mesh: Mesh, assistant: Assistant, shared?: Models): Promise<TurnExecutor> {
     const { model, perTurn } = assistant;
     const team = new Team(mesh, assistant);
     const skills = await openSkills(assistant, mesh.log);
     if (shared && typeof model !== "object")
-      return new Speaker(mesh, assistant, team, shared, shared, skills);
+      return new TurnExecutor(mesh, assistant, team, shared, shared, skills);
     // If `model` is a function, no default model is needed. The client opened here then only ranks memory facts and erases logged calls.
     const needsNone = model === undefined && perTurn?.model && !process.env["PLEXUS_LLM_MODEL"];
     const given = needsNone ? { groups: {} } : model && { model };
     const models = await openModels({ fleet: mesh, ...given });
     try {
-      return new Speaker(mesh, assistant, team, models, undefined, skills);
+      return new TurnExecutor(mesh, assistant, team, models, undefined, skills);
     } catch (error) {
       await models[Symbol.asyncDispose]();
       throw error;
@@ -75,7 +75,7 @@ export class Speaker implements AsyncDisposable {
       (served) => runTurn(served, context),
       (error: unknown) => this.#unserved(context, error),
     );
-    await this.team.callOffIfEnded(context);
+    await this.team.cancelIfEnded(context);
     return outcome;
   }
 
