@@ -1,4 +1,4 @@
-// Runs an assistant's real keeper, session and turns on a log in memory. It needs no broker.
+// Runs an assistant's real conversation host, session and turns on a log in memory. It needs no broker.
 import { randomUUID } from "node:crypto";
 import { MeshError, isMeshError, type ConversationEntry, type TurnEndEntry } from "@plexus/core";
 import { JsonForm, localFleet, openModels, type Models } from "@plexus/llm";

@@ -24,7 +24,7 @@ export interface SpeakerSetup {
 const PAUSED = { is: "paused" } as const;
 
 /**
- * One attempt at a speaker's part of a turn. The attempt holds one of the speaker's threads (the seat) as a lock, which stores only that it
+ * One attempt at a speaker's part of a turn. The attempt holds one of the speaker's threads as a lock, which stores only that it
  * is taken. So one process at a time executes the part, and the mesh waits for that process when the thread's partition moves.
  */
 export class HandoffAttempt {
@@ -38,7 +38,7 @@ export class HandoffAttempt {
     this.#speaker = speaker;
   }
 
-  /** Runs a handed-off turn while holding its lock thread. Without `speech`, only records that the lock's previous holder has died. */
+  /** Runs a handed-off turn while holding its lock thread. Without `request`, only records that the lock's previous holder has died. */
   async take(own: OwnedLog, request: SpeakRequest | undefined): Promise<SpeakResult> {
     await using held = own;
     // Abort the attempt on exit, which also cancels the grace period timer that `leave` may have started.

@@ -20,7 +20,7 @@ interface RunningAttempt {
   readonly ended: Promise<SpeakResult>;
 }
 
-/** Tracks the handed-off turns that this process executes for other assistants' conversations, each under a lock thread (a seat). */
+/** Tracks the handed-off turns that this process executes for other assistants' conversations, each under a lock thread. */
 export class HandoffRunner {
   readonly #speaker: SpeakerSetup;
   readonly #store: Checkpointer;

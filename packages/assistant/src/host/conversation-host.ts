@@ -81,7 +81,7 @@ export interface HostParts {
   admitSpeaking?(home: string): Promise<void>;
   /** Makes the handlers of edits, forks and imports. */
   branching?(conversationHost: HostAccess): ThreadKeeper["handlers"];
-  /** Handles the lock threads (seats) under which this assistant runs turns that other assistants have handed off to it. */
+  /** Handles the lock threads under which this assistant runs turns that other assistants have handed off to it. */
   readonly handoffRunner: {
     speak(request: SpeakRequest, call: ThreadCall): Promise<SpeakResult>;
     resume(seat: string): Promise<void>;

@@ -26,7 +26,7 @@ export class Effects implements TurnEffects {
   #hasRecorded = false;
   #resumable = 0;
 
-  /** @param succession set after a takeover: gives access to effects of this turn that the previous process began and did not record */
+  /** @param takeover set after a takeover: gives access to effects of this turn that the previous process began and did not record */
   constructor(log: EffectLog, thread: string, turn: RunningTurn, takeover?: Takeover) {
     this.#log = log;
     this.#thread = thread;

@@ -76,7 +76,7 @@ async function readPosition({ store, thread }: Source): Promise<{ position: stri
   return { position: String(positionOf(last?.position ?? 0, restores)) };
 }
 
-/** A wake-up signal for a loop. If `ring` is called while the loop is working, the loop's next wait ends at once. */
+/** A wake-up signal for a loop. If `notify` is called while the loop is working, the loop's next wait ends at once. */
 export class WakeSignal {
   #isNotified = false;
   #wake: (() => void) | undefined;
@@ -86,7 +86,7 @@ export class WakeSignal {
     this.#wake?.();
   }
 
-  /** Resolves at the next call of `ring`, or after `ms`. Rejects with the signal's reason. */
+  /** Resolves at the next call of `notify`, or after `ms`. Rejects with the signal's reason. */
   async next(signal: AbortSignal, ms = Infinity): Promise<void> {
     if (!this.#isNotified && !signal.aborted) {
       const { promise, resolve } = Promise.withResolvers<void>();

@@ -77,7 +77,7 @@ export interface ConversationState extends Pick<KnowsDefinitions, "definitions">
   jobs?: JobsState;
   /** Identifies the job conversations from before the last deletion, so that a retry of the deletion still finds them. */
   deletedJobs?: JobConversations;
-  /** The status of a seat: the thread on which a speaker runs handed-off turns. A seat's state holds nothing else. */
+  /** The status of a hand-off lock: the thread on which a speaker runs handed-off turns. A lock's state holds nothing else. */
   seat?: "taken" | "free" | "lost";
   /** The size of the files that the log has stored since the deletion at position `since`, or 0. */
   fileBytes?: { readonly total: number; readonly since: number };

@@ -12,7 +12,7 @@ import {
 } from "./history.ts";
 import type { Refusal } from "./refusal.ts";
 
-/* A provider rarely says which item it refuses. The ladder is a fixed list of guesses, each of which costs one request. */
+/* A provider rarely says which item it refuses. The fallbacks are a fixed list of guesses, each of which costs one request. */
 
 /** The size limit and omissions for one try at a prompt that the provider may refuse. Stored, so that another host can continue. */
 export interface Attempt {

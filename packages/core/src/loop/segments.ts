@@ -1,6 +1,6 @@
 /*
  * Each step prepares the whole conversation for the model in about twenty passes, yet most of a long conversation never changes. Its owner
- * therefore marks stretches (immutable runs of messages). A pass processes each stretch once, and later only compares pointers.
+ * therefore marks segments (immutable runs of messages). A pass processes each segment once, and later only compares pointers.
  */
 
 /** The fields of a message that this module reads. */
@@ -15,7 +15,7 @@ interface SegmentMessage {
  */
 const SEGMENT_TOKENS = 3_000;
 
-/** The message ranges ("stretches") that are marked as immutable and cacheable, keyed by their first message. */
+/** The message ranges ("segments") that are marked as immutable and cacheable, keyed by their first message. */
 const segments = new WeakMap<SegmentMessage, readonly SegmentMessage[]>();
 
 /** True if a user message at `at` follows a finished answer. Messages on both sides can be processed separately, except for call ids. */
@@ -26,7 +26,7 @@ function isSegmentBoundary(messages: readonly SegmentMessage[], at: number): boo
 }
 
 /**
- * Marks ranges of a conversation's messages ("stretches") as immutable, so that their processing can be cached. Each tool call must be
+ * Marks ranges of a conversation's messages ("segments") as immutable, so that their processing can be cached. Each tool call must be
  * followed by its result, and the messages must be deeply immutable, so never pass messages that a user's code holds.
  */
 export function markSegments<M extends SegmentMessage>(
@@ -89,7 +89,7 @@ export function joinParts<M>(parts: readonly (readonly M[])[]): M[] {
 }
 
 /**
- * Memoizes a pure function for each immutable message range ("stretch"), while its `settings` stay the same by `===`. A function that
+ * Memoizes a pure function for each immutable message range ("segment"), while its `settings` stay the same by `===`. A function that
  * returns messages must pass them through {@link sameSegment}, so that later transformations can cache them too.
  */
 export function oncePerSegment<M extends SegmentMessage, Settings extends readonly unknown[], R>(

@@ -53,7 +53,7 @@ test.for([
   { provider: "google", model: "gemini-3-pro-preview" },
   { provider: "mistral", model: "mistral-small-2603" },
   { provider: "perplexity", model: "sonar" },
-] as const)("$provider gets the same requests with stretches as without", async (seat) => {
+] as const)("$provider gets the same requests with segments as without", async (seat) => {
   const random = seededRandom(3);
   const server = await models.server();
   const llm = await models.open({
