@@ -1,4 +1,4 @@
-import { countVotes, standingAfter, weightOf, type Standing } from "@plexus/core/decisions";
+import { countVotes, updateStanding, weightOf, type Standing } from "@plexus/core/decisions";
 import { seededRandom } from "@plexus/testing";
 
 /** Synthetic voters: how often each is right about a question with two answers. The first `alike` of them err together. */
@@ -38,7 +38,7 @@ export function accuracyOf({ skills, alike }: (typeof PANELS)["equal"], seed = 1
         );
       }
     }
-    standing = standingAfter(standing, marks);
+    standing = updateStanding(standing, marks);
   }
   const [best, majority, weighted] = [Math.max(...alone), together.majority, together.weighted].map(
     (right) => (100 * right) / QUESTIONS,

@@ -94,7 +94,7 @@ export function listOf<T>(given: OneOrMore<T> | undefined): readonly T[] {
 /** Validates budgets strictly, because a misspelled budget would limit nothing. */
 export function demandBudgets(budgets: readonly AssistantBudget[], demand: Demand): void {
   for (const budget of budgets) {
-    demandKeys("budget", budget, ["usd", "tokens", "per", "timeZone"], demand);
+    assertKnownKeys("budget", budget, ["usd", "tokens", "per", "timeZone"], demand);
     const { usd, tokens, per, timeZone } = budget;
     const amounts = [usd, tokens].filter((one) => one !== undefined);
     demand(
@@ -119,7 +119,7 @@ export function demandBudgets(budgets: readonly AssistantBudget[], demand: Deman
 
 /** Validates checks strictly, because a misspelled check would let everything pass. */
 export function demandChecks(checks: AssistantChecks, demand: Demand): void {
-  demandKeys("checks", checks, ["before", "after"], demand);
+  assertKnownKeys("checks", checks, ["before", "after"], demand);
   demand(
     [...listOf(checks.before), ...listOf(checks.after)].every((one) => typeof one === "function"),
     "checks.before and checks.after are functions, or lists of functions.",
@@ -134,7 +134,7 @@ export function demandTitle(
 ): void {
   if (title === undefined || title === false) return;
   const given = title === true ? {} : title;
-  demandKeys("title", given, ["model", "instructions"], demand);
+  assertKnownKeys("title", given, ["model", "instructions"], demand);
   const { model, instructions = "" } = given;
   demand(typeof instructions === "string", "title.instructions is a text.");
   demand(
@@ -148,7 +148,7 @@ export function demandTitle(
 /** Validates `show` strictly, because a misspelled option would show customers the detail that it was meant to hide. */
 export function demandShow(show: AssistantShow, demand: Demand): void {
   demand(!Array.isArray(show), "show is an object, such as { cost: false }.");
-  demandKeys("show", show, SHOW_OPTIONS, demand);
+  assertKnownKeys("show", show, SHOW_OPTIONS, demand);
   for (const [name, value] of Object.entries(show)) {
     demand(value === undefined || typeof value === "boolean", `show.${name} is true or false.`);
   }
@@ -167,7 +167,7 @@ export function demandSkills(folders: readonly unknown[], demand: Demand): void 
   }
 }
 
-function demandKeys(option: string, given: object, keys: string[], demand: Demand): void {
+function assertKnownKeys(option: string, given: object, keys: string[], demand: Demand): void {
   demand(typeof given === "object" && given !== null, `${option} is { ${keys.join(", ")} }.`);
   for (const key of Object.keys(given)) {
     demand(keys.includes(key), `${option} has no ${quote(key)}.${didYouMean(key, keys)}`);

@@ -26,5 +26,5 @@ export {
   type RecordSigner,
   type Signed,
 } from "./decisions/signatures.ts";
-export { marksOf, standingAfter, weightOf, type Standing } from "./decisions/weights.ts";
-export { demandKeys } from "./roles/resource.ts";
+export { marksOf, updateStanding, weightOf, type Standing } from "./decisions/weights.ts";
+export { assertKnownKeys } from "./roles/resource.ts";

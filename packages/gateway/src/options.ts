@@ -60,12 +60,12 @@ export function checkGatewayOptions(options: GatewayOptions): CheckedOptions {
   });
   const problem = parsed.success
     ? contradiction(parsed.data)
-    : parsed.error.issues.map(inWords).join(" ");
+    : parsed.error.issues.map(describeIssue).join(" ");
   if (problem !== undefined) throw new MeshError("INVALID_INPUT", problem);
   return parsed.data!;
 }
 
-function inWords(issue: z.core.$ZodIssue): string {
+function describeIssue(issue: z.core.$ZodIssue): string {
   const misspelt = issue.code === "unrecognized_keys" && issue.path.length === 0;
   const near = misspelt ? didYouMean(issue.keys[0]!, Object.keys(schema.shape)) : "";
   return `${["gateway", ...issue.path.map(String)].join(".")}: ${issue.message}.${near}`;

@@ -13,7 +13,7 @@ import {
   type Ask,
   type CallOptions,
 } from "./answers/answer.ts";
-import { gaveUp } from "./resilience/attempt.ts";
+import { abortFailure } from "./resilience/attempt.ts";
 import { Budgets } from "./spending/budgets.ts";
 import { budgetBucket } from "./spending/budget-admin.ts";
 import { checkBudgets } from "./spending/budget-limits.ts";
@@ -325,7 +325,7 @@ class OpenModels implements Models {
       request.relay?.hear(found.reply.relayed ?? []);
       return found.reply.vectors ? { ...answer, vectors: found.reply.vectors } : answer;
     } catch (error) {
-      const gone = call.signal.aborted && !isMeshError(error) ? gaveUp(call.signal) : error;
+      const gone = call.signal.aborted && !isMeshError(error) ? abortFailure(call.signal) : error;
       const told = gone instanceof Failure ? gone.toMeshError(group.name) : gone;
       this.#metrics.call(group.name, isMeshError(told) ? told.code : "AGENT_FAILED");
       end(undefined, told);

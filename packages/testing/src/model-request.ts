@@ -17,7 +17,7 @@ export type StubRequest = {
   readonly body: Record<string, unknown>;
 };
 
-type Asked = Pick<StubRequest, "model" | "messages" | "schema">;
+type ReplyInput = Pick<StubRequest, "model" | "messages" | "schema">;
 
 /** A reply with all defaults filled in. */
 export type FullReply = {
@@ -63,7 +63,7 @@ export const FILE = "[a file]";
 const TOKENS_PER_FILE = 1_000;
 
 /** Fills in a reply's defaults. The default text says that it is a stub's, or is the smallest value that matches the schema. */
-export function completeReply(request: Asked, reply: StubReply, id: string): FullReply {
+export function completeReply(request: ReplyInput, reply: StubReply, id: string): FullReply {
   const toolCalls = (reply.toolCalls ?? []).map((call, index) => ({
     id: call.id ?? `call_${id}_${index}`,
     name: call.name,
@@ -122,7 +122,7 @@ function tokens(characters: number): number {
   return Math.ceil(characters / CHARACTERS_PER_TOKEN);
 }
 
-function defaultText(request: Asked, reply: StubReply, callsTools: boolean): string {
+function defaultText(request: ReplyInput, reply: StubReply, callsTools: boolean): string {
   if (reply.json !== undefined) return json(reply.json);
   if (callsTools) return "";
   if (request.schema !== undefined) return json(smallest(request.schema));

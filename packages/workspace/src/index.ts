@@ -41,5 +41,5 @@ export type { MergeModels, MergeProof, ModelMergeOptions } from "./editing/model
 export { git, gitBytes } from "./directories/git-command.ts";
 export { writeGitCommits, type GitFile } from "./directories/git-commits.ts";
 export { mergeLines, textOf } from "./base/text-merge.ts";
-export { meantInput } from "./editing/tool.ts";
+export { repairToolInput } from "./editing/tool.ts";
 export { pathOf as editorPath } from "./editing/paths.ts";

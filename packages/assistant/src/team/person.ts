@@ -2,7 +2,7 @@ import { ASSISTANT_PREFIX, personGroup, personOfThread, type OwnedThread } from 
 import { PartnerRights, type Mesh } from "@plexus/mesh";
 import type { Assistant } from "../assistant.ts";
 import type { TurnContext } from "../turn/context.ts";
-import { demandKeys } from "./safeguards.ts";
+import { assertKnownKeys } from "./safeguards.ts";
 
 /** Adds `about` to the context of a turn if its conversation is forgettable, or works for a forgettable one. */
 export function withPerson(mesh: Mesh, assistant: Assistant, context: TurnContext): TurnContext {
@@ -25,7 +25,7 @@ export async function admitPerson(
 ): Promise<(log: Pick<TurnContext, "state"> & { readonly thread: OwnedThread }) => void> {
   const entity = ASSISTANT_PREFIX + name;
   if (!forgettable) {
-    if (!(await demandKeys(mesh, entity))) return () => undefined;
+    if (!(await assertKnownKeys(mesh, entity))) return () => undefined;
     await new PartnerRights(mesh).makeKey(entity, thread);
   }
   return (log) => {

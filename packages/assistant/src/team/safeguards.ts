@@ -43,7 +43,7 @@ export function demandProtected(mesh: Mesh, { home }: Pick<Origin, "home">, part
 }
 
 /** Resolves with true if this process can encrypt a person's data for a partner. Rejects like {@link demandProtected} if it cannot. */
-export async function demandKeys(mesh: Mesh, partner: string): Promise<boolean> {
+export async function assertKnownKeys(mesh: Mesh, partner: string): Promise<boolean> {
   if (await new PartnerRights(mesh).mayUseKeys(partner)) return true;
   refuseOrWarn(mesh, keysGap(partner));
   return false;
@@ -59,7 +59,7 @@ export async function submitFor(
   options: SubmitOptions,
 ): Promise<TaskHandle> {
   demandProtected(mesh, origin, contract.name);
-  if (origin.about === undefined || !(await demandKeys(mesh, contract.name)))
+  if (origin.about === undefined || !(await assertKnownKeys(mesh, contract.name)))
     return mesh.submit(contract, capability, input, options);
   // Hosts decrypt a task whatever their contract says. An earlier attempt may have stored the input's fingerprint without a key.
   const keyed: Agent = { ...contract, forgettable: true };

@@ -141,7 +141,7 @@ export function inspectMesh<T>(
   options: MeshOptions,
   work: (mesh: Mesh, signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
-  const absent = options.json ? () => undefined : tellAbsent(options);
+  const absent = options.json ? () => undefined : absentMeshWarner(options);
   return whileJoined(() => joinMesh(options, note, absent), work);
 }
 
@@ -162,7 +162,7 @@ function whileJoined<T>(
 }
 
 /** Returns a function that warns of an unknown mesh, because no later output would reveal a misspelled name. */
-function tellAbsent({ mesh = "plexus" }: MeshOptions): (meshes: readonly string[]) => void {
+function absentMeshWarner({ mesh = "plexus" }: MeshOptions): (meshes: readonly string[]) => void {
   return (meshes) => {
     const near = closest(mesh, meshes);
     const others =

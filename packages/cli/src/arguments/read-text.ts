@@ -9,7 +9,7 @@ const usage = (message: string) => new UsageError(message);
 
 /** The text of a file that a command reads. Throws a usage error that says why it cannot be read. */
 export async function readTextFile(path: string): Promise<string> {
-  await demandFile(path);
+  await assertFile(path);
   return readWhole(createReadStream(path, { highWaterMark: PIECE }), path);
 }
 
@@ -43,7 +43,7 @@ function tooLong(what: string, most: number): UsageError {
 }
 
 /** Throws a usage error if a file cannot be read. */
-export async function demandFile(path: string): Promise<void> {
+export async function assertFile(path: string): Promise<void> {
   try {
     await access(path, constants.R_OK);
     if ((await stat(path)).isDirectory()) throw new Error("it is a folder");

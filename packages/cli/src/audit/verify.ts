@@ -2,7 +2,7 @@ import { readAuditCheckpoint, type AuditCheckpoint, type AuditReport } from "@pl
 import { verifyAuditExport } from "@plexus/mesh";
 import { Option, type Command } from "commander";
 import { inspectMesh, meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
-import { demandFile, linesOf, readTextFile } from "../arguments/read-text.ts";
+import { assertFile, linesOf, readTextFile } from "../arguments/read-text.ts";
 import { EXIT, UsageError } from "../terminal/exit-codes.ts";
 import { saveLines } from "../terminal/lines.ts";
 import { note, oneLine, paint, print, printJson } from "../terminal/output.ts";
@@ -32,7 +32,7 @@ export function auditVerifyCommand(): Command {
       if (accept && save === undefined) throw new UsageError("--accept needs --save <file>.");
       const checkpoint = await checkpointIn(options.checkpoint);
       if (file !== undefined) {
-        await demandFile(file);
+        await assertFile(file);
         return show(await verifyAuditExport(linesOf(file), { checkpoint }), options);
       }
       await inspectMesh(options, async (mesh, signal) => {

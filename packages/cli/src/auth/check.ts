@@ -1,5 +1,5 @@
 import { checkRole, connect, type RightCheck } from "@plexus/mesh";
-import { passingCredentials, roleIn } from "@plexus/ops";
+import { ephemeralCredentials, roleIn } from "@plexus/ops";
 import type { Command } from "commander";
 import { readableLog } from "../arguments/mesh-options.ts";
 import { EXIT } from "../terminal/exit-codes.ts";
@@ -35,7 +35,7 @@ async function check(name: string, options: AuthOptions & { creds?: string }): P
     log: readableLog(() => undefined), // refusals are expected here, so do not print them
     ...(options.timeout === undefined ? {} : { timeout: options.timeout }),
     ...(state.operator && {
-      creds: options.creds ?? passingCredentials(state, "auth-check", name),
+      creds: options.creds ?? ephemeralCredentials(state, "auth-check", name),
     }),
   });
   const others = state.roles.map((one) => one.role);

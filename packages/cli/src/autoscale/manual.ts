@@ -1,7 +1,7 @@
 import { MeshError, didYouMean, toMs, type Duration } from "@plexus/core";
 import { localUser } from "@plexus/local";
 import type { Mesh } from "@plexus/mesh";
-import { Records, pinInWords, inWords } from "@plexus/ops";
+import { Records, describePin, describeDecision } from "@plexus/ops";
 import { InvalidArgumentError, type Command } from "commander";
 import {
   durationArgument,
@@ -30,7 +30,7 @@ export function statusCommand(): Command {
         if (options.json) return printJson(status ?? { decisions: [] });
         if (!status || Date.now() - status.atMs > SILENT_MS) note(SILENT);
         if (status) print(oneLine(`Decided ${ago(status.atMs)} by ${status.leader}:`));
-        for (const decision of status?.decisions ?? []) print(oneLine(inWords(decision)));
+        for (const decision of status?.decisions ?? []) print(oneLine(describeDecision(decision)));
       }),
   );
 }
@@ -50,7 +50,7 @@ export function pinCommand(): Command {
 }
 
 /** Throws if the leading autoscaler does not scale an agent of this name. If no autoscaler is reporting, any name is accepted. */
-async function demandScaled(records: Records, name: string): Promise<void> {
+async function assertScaled(records: Records, name: string): Promise<void> {
   const status = await records.status();
   const names = status?.decisions.map((one) => one.name) ?? [];
   if (!status || Date.now() - status.atMs > SILENT_MS) note(SILENT);
@@ -65,14 +65,14 @@ async function pin(mesh: Mesh, name: string, replicas: number, options: PinOptio
   if (options.for !== undefined && toMs(options.for) === 0)
     throw new UsageError("--for must be more than 0. `plexus autoscale release` ends a pin.");
   const records = new Records(mesh);
-  await demandScaled(records, name);
+  await assertScaled(records, name);
   const pinned = {
     replicas,
     by: mesh.principal?.name ?? localUser(),
     ...(options.reason && { reason: shorten(options.reason, 200) }),
     ...(options.for !== undefined && { untilMs: Date.now() + toMs(options.for) }),
   };
-  const words = pinInWords(name, pinned);
+  const words = describePin(name, pinned);
   await records.pin(name, pinned);
   if (options.json) printJson({ name, pinned });
   else print(oneLine(`${name} is ${words}.`));
@@ -86,7 +86,7 @@ export function releaseCommand(): Command {
         const records = new Records(mesh);
         const released = await records.pinOf(name);
         if (released) await records.pin(name, undefined);
-        else await demandScaled(records, name);
+        else await assertScaled(records, name);
         if (options.json) printJson({ name, released: released ?? null });
         else print(released ? `The policy of ${name} decides again.` : `${name} is not pinned.`);
       }),

@@ -81,7 +81,7 @@ async function run(
         view.show({ event: "autoscaler", problem: message }),
       ),
     );
-  if (driver) await demandAny(driver, names, signal);
+  if (driver) await assertAnyAgent(driver, names, signal);
 
   const where = { ...options, mesh: options.mesh ?? definition.mesh ?? "plexus" };
   const mesh = stack.use(await joinAsService(AUTOSCALER, where, { log: readableLog(note) }));
@@ -140,7 +140,7 @@ function check(
 }
 
 /** Throws if no workload can be read, which suggests wrong flags. One missing workload does not keep the others from being scaled. */
-async function demandAny(
+async function assertAnyAgent(
   driver: Driver,
   names: readonly string[],
   signal: AbortSignal,

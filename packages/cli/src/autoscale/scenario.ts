@@ -1,7 +1,7 @@
 import { toMs, type Duration } from "@plexus/core";
 import type { Scenario } from "@plexus/ops";
 import { z } from "zod";
-import { demandFile, linesOf } from "../arguments/read-text.ts";
+import { assertFile, linesOf } from "../arguments/read-text.ts";
 import { UsageError } from "../terminal/exit-codes.ts";
 
 type Given = Partial<Scenario> & Pick<Scenario, "arrivals">;
@@ -36,7 +36,7 @@ const Line = z.object({
 
 /** Reads the task arrivals of an entry's first agent from the output of `plexus autoscale --dry-run --json`. */
 export async function recordedLoad(path: string, name: string): Promise<Given> {
-  await demandFile(path).catch(({ message }: Error) => {
+  await assertFile(path).catch(({ message }: Error) => {
     throw new UsageError(`--recorded: ${message}`);
   });
   const arrivals: number[] = [];

@@ -1,5 +1,5 @@
 import { toMs, type Duration } from "@plexus/core";
-import { inWords, inSeconds, simulate } from "@plexus/ops";
+import { describeDecision, inSeconds, simulate } from "@plexus/ops";
 import { Command } from "commander";
 import { countArgument, durationArgument, nameArgument } from "../arguments/mesh-options.ts";
 import { UsageError } from "../terminal/exit-codes.ts";
@@ -66,7 +66,7 @@ async function run(
     `${seconds} s of ${load ? "synthetic" : "recorded"} load; a task takes ${inSeconds(taskMs)}, a replica has ${slots} slots.`,
   );
   for (const change of result.changes)
-    print(`${String(change.second).padStart(6)} s  ${inWords(change)}`);
+    print(`${String(change.second).padStart(6)} s  ${describeDecision(change)}`);
   print(
     `${result.ended} tasks ended, ${result.left} are left; wait p95 ${inSeconds(result.waitP95Ms)}.`,
   );

@@ -1,5 +1,5 @@
 import type { BackupProgress, BackupSummary } from "@plexus/mesh/backup";
-import { inWords } from "../terminal/bytes.ts";
+import { formatBytes } from "../terminal/bytes.ts";
 import { note, oneLine } from "../terminal/output.ts";
 
 const EVERY_MS = 1_000;
@@ -16,14 +16,16 @@ export function progressNote(json: boolean | undefined): (progress: BackupProgre
     note(
       json
         ? JSON.stringify({ [phase]: progress })
-        : oneLine(`${phase}: stream ${number} of ${streams} (${stream}), ${inWords(bytes)} so far`),
+        : oneLine(
+            `${phase}: stream ${number} of ${streams} (${stream}), ${formatBytes(bytes)} so far`,
+          ),
     );
   };
 }
 
 export function sizeOf({ streams, bytes }: BackupSummary): string {
   const count = streams.length === 1 ? "1 stream" : `${streams.length} streams`;
-  return `${count}, ${inWords(Math.max(bytes, 1_024))}`;
+  return `${count}, ${formatBytes(Math.max(bytes, 1_024))}`;
 }
 
 /** Whether a backup has a key-value bucket with this name prefix. Both prefixes name buckets that hold cryptographic keys. */

@@ -154,7 +154,7 @@ export class Dialogue implements Disposable {
       if (hasExited) break;
       if (screen.isInteractive) {
         this.#pressed = this.#stopsNext = false;
-        void this.#take(line).catch((error: unknown) => this.#complain(error));
+        void this.#take(line).catch((error: unknown) => this.#showError(error));
         this.#showState();
       } else {
         const end = await this.#take(line);
@@ -292,7 +292,7 @@ export class Dialogue implements Disposable {
       this.#running = undefined;
       const isAwaited = this.#isFinishing || event.inputs.some((id) => this.#awaited.has(id));
       const isThrown = isAwaited && !this.#screen.isInteractive;
-      if (event.error && !isThrown && !this.#options.json) this.#complain(event.error);
+      if (event.error && !isThrown && !this.#options.json) this.#showError(event.error);
       for (const id of event.inputs) this.#awaited.get(id)?.(event);
     }
     this.#showState();
@@ -306,7 +306,7 @@ export class Dialogue implements Disposable {
     this.#screen.setBusy(this.#isBusy);
   }
 
-  #complain(error: unknown): void {
+  #showError(error: unknown): void {
     if (this.#leaving.signal.aborted) return;
     this.#screen.note(paint("red", oneLine((error as Error).message)));
   }
@@ -321,7 +321,7 @@ export class Dialogue implements Disposable {
   #stopTurn(): void {
     this.#stopsNext = this.#running === undefined;
     if (this.#stopsNext) return;
-    this.#chat.stop(this.#running).catch((error: unknown) => this.#complain(error));
+    this.#chat.stop(this.#running).catch((error: unknown) => this.#showError(error));
   }
 
   readonly #onSignal = (): void => {

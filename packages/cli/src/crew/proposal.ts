@@ -2,15 +2,15 @@ import { join } from "node:path";
 import type { Proposal, Terms } from "@plexus/crew";
 import { paint } from "../terminal/output.ts";
 import {
-  costInWords,
+  describeCost,
   count,
-  limitInWords,
+  describeLimit,
   outputLines,
   prose,
   row,
   some,
   withheldLines,
-} from "./words.ts";
+} from "./format.ts";
 
 /** Formats the terms of a run, which the user reads before anything is spent. */
 export function termsLines(terms: Terms): string[] {
@@ -33,7 +33,7 @@ export function termsLines(terms: Terms): string[] {
         `Agents do not get ${path}: it is over 512 KiB, or a link to no committed document.`,
       ),
     ),
-    row("Limit", `${limitInWords(terms.limit)}, the plan included`),
+    row("Limit", `${describeLimit(terms.limit)}, the plan included`),
     row("Tests", commands.join("; ") || "none: name a command with --test"),
     row("Sandbox", terms.sandbox),
     "",
@@ -75,9 +75,9 @@ export function proposalLines({
       ),
     row(
       "Price",
-      `roughly ${costInWords(estimate)}, guessed from the files' sizes; the plan took ${costInWords(spent)}`,
+      `roughly ${describeCost(estimate)}, guessed from the files' sizes; the plan took ${describeCost(spent)}`,
     ),
-    row("Limit", `${limitInWords(limit)}${isTight ? ": that may not be enough" : ""}`),
+    row("Limit", `${describeLimit(limit)}${isTight ? ": that may not be enough" : ""}`),
     "",
   ];
 }

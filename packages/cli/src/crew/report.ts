@@ -2,16 +2,16 @@ import { resolve } from "node:path";
 import type { Report, Repository } from "@plexus/crew";
 import { oneLine, paint, shellWord, shorten, uptime } from "../terminal/output.ts";
 import {
-  costInWords,
+  describeCost,
   count,
-  decisionInWords,
-  limitInWords,
+  describeDecision,
+  describeLimit,
   outputLines,
   prose,
   row,
   some,
   withheldLines,
-} from "./words.ts";
+} from "./format.ts";
 
 /** Advice to append to a model's error, by the kind of failure. */
 const ADVICE: Partial<Record<string, string>> = {
@@ -59,7 +59,10 @@ export function reportLines(report: Report, resume: string, isKept: boolean): st
     ),
     ...withheldLines(report),
     ...report.unseen.map(({ agent, what }) => row("Not seen", `by ${agent}: ${what}`)),
-    row("Spent", `${costInWords(spent)} in ${uptime(spent.ms / 1_000)}, of ${limitInWords(limit)}`),
+    row(
+      "Spent",
+      `${describeCost(spent)} in ${uptime(spent.ms / 1_000)}, of ${describeLimit(limit)}`,
+    ),
     "",
     verdict(report, resume),
     ...nextSteps(report),
@@ -89,7 +92,7 @@ function conflictLines({ conflicts, told }: Report): string[] {
     ),
     ...conflicts.flatMap((conflict) => {
       const { path, agent, others, wouldLose } = conflict;
-      const what = `  ${oneLine(path)}, ${agent} against ${some(others)}: ${decisionInWords(conflict)}`;
+      const what = `  ${oneLine(path)}, ${agent} against ${some(others)}: ${describeDecision(conflict)}`;
       if (wouldLose.lines === 0) return [what];
       return [
         what,

@@ -1,7 +1,7 @@
 import type { CrewEvent } from "@plexus/crew";
 import { paint, shorten, uptime, write } from "../terminal/output.ts";
 import { termsLines } from "./proposal.ts";
-import { costInWords, decisionInWords, limitInWords, prose, some } from "./words.ts";
+import { describeCost, describeDecision, describeLimit, prose, some } from "./format.ts";
 
 /** Shows a crew's progress: a line for each event and, on a terminal, a live row below them for each working agent. */
 export class CrewView implements Disposable {
@@ -20,11 +20,11 @@ export class CrewView implements Disposable {
 
   show(event: CrewEvent): void {
     if (event.type === "terms") {
-      this.#limit = limitInWords(event.terms.limit);
+      this.#limit = describeLimit(event.terms.limit);
       return this.say(termsLines(event.terms).join("\n"));
     }
     if (event.type === "spent") {
-      this.#spent = `${costInWords(event.spent)} in ${uptime(event.spent.ms / 1_000)}, of ${this.#limit}`;
+      this.#spent = `${describeCost(event.spent)} in ${uptime(event.spent.ms / 1_000)}, of ${this.#limit}`;
       return this.say();
     }
     if (event.type === "trouble") {
@@ -44,7 +44,7 @@ export class CrewView implements Disposable {
     const text = shorten(
       prose(
         type === "conflict"
-          ? `${event.conflict.path}: ${decisionInWords(event.conflict)}`
+          ? `${event.conflict.path}: ${describeDecision(event.conflict)}`
           : event.text,
       ),
       160,

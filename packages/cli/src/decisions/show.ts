@@ -5,7 +5,7 @@ import { inspectMesh, meshCommand, type MeshOptions } from "../arguments/mesh-op
 import { saveLines } from "../terminal/lines.ts";
 import { ago, note, oneLine, paint, print, printJson, shellWord } from "../terminal/output.ts";
 import { printTable } from "../terminal/table.ts";
-import { resultOf, said } from "./words.ts";
+import { resultOf, formatValue } from "./format.ts";
 
 interface ShowOptions extends MeshOptions {
   readonly topic?: string;
@@ -44,7 +44,7 @@ export function decideListCommand(): Command {
             one.topic,
             ago(one.openedAt),
             resultOf(one),
-            said(one.question),
+            formatValue(one.question),
           ]),
           { cut: ["QUESTION", "RESULT"], spare: ["ASKED"] },
         );
@@ -87,18 +87,18 @@ export function proofOf({ id, proof }: DecisionRecord): unknown {
 export function printDecision(decision: DecisionRecord): void {
   const { id, topic, question, scores, votes, openedAt, deadline, status } = decision;
   print(`Decision  ${oneLine(id)} in topic ${topic}, asked ${ago(openedAt)}`);
-  print(`Question  ${said(question)}`);
+  print(`Question  ${formatValue(question)}`);
   print(`Result    ${paint("bold", resultOf(decision))}`);
   if (status === "open") print(`Deadline  ${new Date(deadline).toISOString()}`);
   print(
-    `Scores    ${scores.map(({ answer, score }) => `${said(answer)}: ${score}`).join(", ") || "-"}\n`,
+    `Scores    ${scores.map(({ answer, score }) => `${formatValue(answer)}: ${score}`).join(", ") || "-"}\n`,
   );
   printTable(
     ["VOTER", "BALLOT", "ANSWER", "WEIGHT", "SIGNED BY", "WHY"],
     votes.map(({ voter, by = voter, state, answer, weight, signer = "-", why = "" }) => [
       oneLine(by === voter ? voter : `${voter} (${by})`),
       state,
-      said(answer ?? "-"),
+      formatValue(answer ?? "-"),
       String(weight),
       signer.replace(/^(key=.{8}).+/, "$1…"),
       oneLine(why),

@@ -3,7 +3,7 @@ import type { Command } from "commander";
 import { inspectMesh, meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
 import { ago, oneLine, print, printJson } from "../terminal/output.ts";
 import { printTable } from "../terminal/table.ts";
-import { said } from "./words.ts";
+import { formatValue } from "./format.ts";
 
 interface WeightOptions extends MeshOptions {
   readonly topic?: string;
@@ -79,7 +79,7 @@ async function showHistory(mesh: Mesh, topic: string, { json }: WeightOptions): 
     changes.map(({ decision, at, answer, voters }) => [
       oneLine(decision),
       ago(at),
-      said(answer),
+      formatValue(answer),
       oneLine(voters.map(({ voter, weight }) => `${voter} ${weight}`).join(", ")),
     ]),
     { cut: ["ANSWER"], wrap: ["WEIGHTS"] },

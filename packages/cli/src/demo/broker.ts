@@ -56,7 +56,7 @@ export async function demoBroker(
       version: version ?? "unknown",
       mesh,
       kill: undefined,
-      ...entrance(server, mesh, say),
+      ...brokerAccess(server, mesh, say),
       console: (notice) => announced(serveConsole(server, mesh, true, notice), say),
       async [Symbol.asyncDispose]() {
         if (version === undefined) return; // no server has answered, so nothing was left there
@@ -82,7 +82,7 @@ export async function demoBroker(
     address: broker.url,
     version: broker.version,
     mesh,
-    ...entrance(broker.url, mesh, say, secured),
+    ...brokerAccess(broker.url, mesh, say, secured),
     console: async (notice) =>
       announced(
         serveConsole(
@@ -137,7 +137,7 @@ async function serveConsole(
   return { ...served, mesh, [Symbol.asyncDispose]: () => opened.disposeAsync() };
 }
 
-function entrance(
+function brokerAccess(
   server: string,
   mesh: string,
   say: (line: string) => void,

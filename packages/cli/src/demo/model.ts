@@ -1,7 +1,7 @@
 import { UsageError } from "../terminal/exit-codes.ts";
 
 /** The model that the environment names, in words. Throws a usage error if it names one incompletely. */
-export async function modelInWords(): Promise<string> {
+export async function describeModel(): Promise<string> {
   const { environmentGroups } = await import("@plexus/llm");
   try {
     const [group] = Object.values(environmentGroups(process.env));

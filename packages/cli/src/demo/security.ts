@@ -38,7 +38,7 @@ export function securityOf(
 }
 
 /** Describes the security settings, for the header of a demo. */
-export function securityInWords({ protection }: DemoSecurity): string {
+export function describeSecurity({ protection }: DemoSecurity): string {
   const messages = { none: "not signed", signed: "signed", confidential: "signed and encrypted" };
   return `Secured: the broker lets each process do only what its role lists; messages are ${messages[protection]}.`;
 }

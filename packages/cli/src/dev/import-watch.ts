@@ -18,12 +18,12 @@ export class ImportWatch implements Disposable {
   readonly #records = mkdtempSync(join(tmpdir(), "plexus-dev-"));
   /** For each process name, the files that the process has loaded, each with a fingerprint of its metadata for detecting changes. */
   readonly #loaded = new Map<string, Map<string, string>>();
-  readonly #tell: (changes: Changes) => void;
+  readonly #onChanges: (changes: Changes) => void;
   #changes = new Map<string, Set<string>>();
   #timer = setTimeout(() => this.#look(), LOOK_MS);
 
   constructor(tell: (changes: Changes) => void) {
-    this.#tell = tell;
+    this.#onChanges = tell;
   }
 
   /** Returns the Node `--import` option that makes the named process record the files that it loads. */
@@ -74,7 +74,7 @@ export class ImportWatch implements Disposable {
     if (!isQuiet || this.#changes.size === 0) return;
     const changes = this.#changes;
     this.#changes = new Map();
-    this.#tell(changes);
+    this.#onChanges(changes);
   }
 
   #recordOf(name: string): [file: string, stamp: string][] {

@@ -88,7 +88,7 @@ export class Project implements Driver, AsyncDisposable {
     this.#definition = definition;
     this.#supervisor = new Supervisor({
       onEvent: (event) => this.#note(event),
-      beforeStart: (name) => this.#watchAnew(name),
+      beforeStart: (name) => this.#rewatch(name),
       stopTimeoutMs: STOP_MS,
       isDraining: (name) => this.#isDraining(name),
     });
@@ -180,7 +180,7 @@ export class Project implements Driver, AsyncDisposable {
       .filter((name) => !this.#ended.has(name) && !this.#draining.has(name));
   }
 
-  #watchAnew(name: string): void {
+  #rewatch(name: string): void {
     const spec = this.#specs.get(name);
     this.#imports?.forget(name);
     if (spec) this.#imports?.begin(name, spec.module);

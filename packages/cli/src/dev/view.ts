@@ -1,5 +1,5 @@
 import type { ProcessEvent } from "@plexus/local";
-import { inWords, type ScalingEvent } from "@plexus/ops";
+import { describeDecision, type ScalingEvent } from "@plexus/ops";
 import type { BrokerFacts } from "./broker.ts";
 import { shown } from "./store.ts";
 import { note, paint, print, printJson } from "../terminal/output.ts";
@@ -120,7 +120,7 @@ function describe(event: DevEvent): string {
       if ("problem" in event) return paint("yellow", `no gateway runs: ${event.problem}`);
       return `gateway at ${event.url} (HTTP, MCP, A2A)${event.taken ? paint("yellow", ": its own port is taken") : ""}`;
     case "decision":
-      return event.problem ? paint("yellow", inWords(event)) : inWords(event);
+      return event.problem ? paint("yellow", describeDecision(event)) : describeDecision(event);
     case "autoscaler":
       if ("problem" in event) return paint("yellow", `autoscaler: ${event.problem}`);
       return paint("dim", `this autoscaler ${event.leading ? "leads" : "does not lead"}`);

@@ -1,5 +1,5 @@
 import type { JetStreamReport } from "@plexus/mesh";
-import { inWords } from "../terminal/bytes.ts";
+import { formatBytes } from "../terminal/bytes.ts";
 import type { Check } from "./check.ts";
 
 /** The streams of a mesh, by the feature that needs them. Each bucket, shared state, journal and durable topic adds one more. */
@@ -90,9 +90,9 @@ function roomCheck(check: string, room: Account["file"], setting: string): Check
   if (free === Infinity && ofOneStream === Infinity) {
     return { check, status: "ok", detail: "no limit" };
   }
-  const each = ofOneStream === Infinity ? "" : `, ${inWords(ofOneStream)} for one stream`;
-  const held = reserved === 0 ? "" : `; streams have reserved ${inWords(reserved)}`;
-  const detail = `${inWords(free)} are free${each}${held}`;
+  const each = ofOneStream === Infinity ? "" : `, ${formatBytes(ofOneStream)} for one stream`;
+  const held = reserved === 0 ? "" : `; streams have reserved ${formatBytes(reserved)}`;
+  const detail = `${formatBytes(free)} are free${each}${held}`;
   const most = Math.min(free, ofOneStream);
   if (most >= LITTLE) return { check, status: "ok", detail };
   return {
@@ -110,8 +110,10 @@ function roomCheck(check: string, room: Account["file"], setting: string): Check
 function growthChecks(use: NonNullable<JetStreamReport["use"]>): Check[] {
   const details = use.flatMap(({ store, bytes, share, subjects }) => {
     if (share >= FILLING)
-      return `${store} has used ${Math.floor(100 * share)} % of its room (${inWords(bytes)})`;
-    return subjects > MANY_SUBJECTS ? `${store} has ${subjects} subjects (${inWords(bytes)})` : [];
+      return `${store} has used ${Math.floor(100 * share)} % of its room (${formatBytes(bytes)})`;
+    return subjects > MANY_SUBJECTS
+      ? `${store} has ${subjects} subjects (${formatBytes(bytes)})`
+      : [];
   });
   if (details.length === 0) return [];
   const remedy = "Set a retention and run `plexus prune` regularly, or give the store more room.";
@@ -137,7 +139,7 @@ function fullChecks(streams: JetStreamReport["fullStreams"], mesh: string): Chec
     }));
   const tight = streams.filter(({ takesUsual }) => takesUsual);
   if (tight.length === 0) return checks;
-  const rooms = tight.map(({ stream, freeBytes }) => `${stream} ${inWords(freeBytes)}`);
+  const rooms = tight.map(({ stream, freeBytes }) => `${stream} ${formatBytes(freeBytes)}`);
   return checks.concat({
     check: "little room",
     status: "warn",

@@ -10,7 +10,7 @@ import {
 import { PLEXUS } from "../terminal/command-name.ts";
 import { note, print, printJson, shellWord } from "../terminal/output.ts";
 import { answererIn } from "../workflow/answers.ts";
-import { standing } from "./list.ts";
+import { describeState } from "./list.ts";
 
 interface Options extends MeshOptions {
   readonly by: string;
@@ -86,7 +86,7 @@ function action(name: string, description: string, act: Act): Command {
       const { state, reminders, expiresAt, thread = question.task } = question;
       const until = expiresAt ? `, and expires at ${new Date(expiresAt).toISOString()}` : "";
       print(
-        `Question ${id} is ${standing(question)}${until}.${name === "remind" ? ` Reminders: ${reminders}.` : ""}`,
+        `Question ${id} is ${describeState(question)}${until}.${name === "remind" ? ` Reminders: ${reminders}.` : ""}`,
       );
       if (state === "answered" && thread)
         note(`What led to it: ${PLEXUS} why ${shellWord(thread)}`);

@@ -87,7 +87,7 @@ export function showCommand(): Command {
           thread,
           task,
           asked: ago(askedAt),
-          state: standing(question),
+          state: describeState(question),
           via,
           expires: expiresAt && `in ${uptime(Math.max(0, expiresAt - Date.now()) / 1_000)}`,
           reminders,
@@ -105,7 +105,7 @@ export function showCommand(): Command {
 }
 
 /** Describes a question's state, with the people involved. */
-export function standing({ state, by, claim, to }: Question): string {
+export function describeState({ state, by, claim, to }: Question): string {
   if (state !== "open") return oneLine(by ? `${state} by ${by}` : state);
   return oneLine(
     claim ? `claimed by ${claim.by}` : to.length > 0 ? `open for ${to.join(", ")}` : state,
@@ -118,7 +118,7 @@ function cells(question: Question): string[] {
     paint("bold", id),
     oneLine(from),
     ago(askedAt),
-    standing(question),
+    describeState(question),
     shorten(oneLine(text), 160),
   ];
 }

@@ -5,10 +5,10 @@ import { assertPosix } from "@plexus/local";
 import { Command, Option } from "commander";
 import { NotInstalled } from "../terminal/exit-codes.ts";
 import { note, print, printJson } from "../terminal/output.ts";
-import { inWordsOf, managerFor, type Manager } from "./manager.ts";
+import { adaptToManager, managerFor, type Manager } from "./manager.ts";
 import { projectManifest, readManifest } from "./manifest.ts";
 import { ownPackage, vendor } from "./own-package.ts";
-import { assertRoom, writeProject } from "./project.ts";
+import { assertNoOverwrite, writeProject } from "./project.ts";
 import { PAGE_PACKAGES, TEMPLATES, firstCommands, hasPage, templateFiles } from "./template.ts";
 
 interface InitOptions {
@@ -41,10 +41,10 @@ function init(given: string, { template, install, json }: InitOptions): void {
   assertPosix();
   const [folder, own] = [resolve(given), ownPackage()];
   const texts = templateFiles(join(own, "dist", "templates"), template);
-  assertRoom(folder, texts);
+  assertNoOverwrite(folder, texts);
   const manager = managerFor(folder, !hasCurrentNode());
   const files = new Map([
-    ...[...texts].map(([path, text]) => [path, inWordsOf(manager, text)] as const),
+    ...[...texts].map(([path, text]) => [path, adaptToManager(manager, text)] as const),
     ...Object.entries(manager.files ?? {}),
   ]);
   const found = readManifest(folder);
@@ -64,7 +64,7 @@ function init(given: string, { template, install, json }: InitOptions): void {
     ...(install ? [] : [`${manager.name} install`]),
     `${manager.name} run dev`,
   ];
-  const test = inWordsOf(manager, "npm test");
+  const test = adaptToManager(manager, "npm test");
   print(`Created ${folder}: ${TEMPLATES[template]}.\n\nStart it:\n  ${steps.join("\n  ")}`);
   if (hasPage(files)) print("\nOpen the chat at the address that it prints. It needs no key.");
   print(`\nThen, in a second terminal in that folder:\n  ${firstCommands(files).join("\n  ")}`);

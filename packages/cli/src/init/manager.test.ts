@@ -2,7 +2,7 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
-import { inWordsOf, managerFor } from "./manager.ts";
+import { adaptToManager, managerFor } from "./manager.ts";
 
 const templates = join(import.meta.dirname, "..", "..", "..", "bundle", "templates");
 const read = (path: string) => readFileSync(join(templates, path), "utf8");
@@ -28,12 +28,12 @@ test.each([
   const manager = calledBy(agent);
   expect(manager.name).toBe(name);
   for (const template of ["desk", "minimal", "pipeline", "research"]) {
-    const readme = inWordsOf(manager, read(`${template}/README.md`));
+    const readme = adaptToManager(manager, read(`${template}/README.md`));
     expect(readme).not.toMatch(/\bnp[mx]\b| -- /);
     expect(readme).toContain(`\n${name} run test `);
   }
-  expect(inWordsOf(manager, read("common/AGENTS.md"))).not.toMatch(/\bnp[mx]\b/);
-  const steps = inWordsOf(manager, read("common/Dockerfile")).match(/^RUN .*/gm);
+  expect(adaptToManager(manager, read("common/AGENTS.md"))).not.toMatch(/\bnp[mx]\b/);
+  const steps = adaptToManager(manager, read("common/Dockerfile")).match(/^RUN .*/gm);
   expect(steps).toEqual([expect.stringContaining(pinned)]);
 });
 

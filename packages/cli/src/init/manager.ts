@@ -113,7 +113,7 @@ function describe(name: ManagerName, version: string, bringsNode: boolean): Mana
 }
 
 /** Rewrites the npm commands in a template's text for another package manager. */
-export function inWordsOf({ name, installInImage, allowNode }: Manager, text: string): string {
+export function adaptToManager({ name, installInImage, allowNode }: Manager, text: string): string {
   if (name === "npm") return text;
   return text
     .replace(/^RUN \["npm".*/m, `RUN ${JSON.stringify(installInImage).replaceAll('","', '", "')}`)

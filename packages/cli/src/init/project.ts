@@ -15,7 +15,7 @@ const LISTS = new Set([".gitignore", ".dockerignore"]);
 const NOTES = new Set(["README.md", "AGENTS.md"]);
 
 /** Checks that writing the files would overwrite or break nothing in the folder. @throws UsageError */
-export function assertRoom(folder: string, files: ReadonlyMap<string, string>): void {
+export function assertNoOverwrite(folder: string, files: ReadonlyMap<string, string>): void {
   if (!existsSync(folder)) return;
   if (!statSync(folder).isDirectory()) throw new UsageError(`${folder} is a file, not a folder.`);
   const taken = [...files.keys()].filter(

@@ -7,7 +7,7 @@ import {
   type MeshOptions,
 } from "../arguments/mesh-options.ts";
 import { print, printJson } from "../terminal/output.ts";
-import { demandFile, linesOf } from "../arguments/read-text.ts";
+import { assertFile, linesOf } from "../arguments/read-text.ts";
 
 /** `plexus journal import` */
 export function journalImportCommand(): Command {
@@ -24,7 +24,7 @@ export function journalImportCommand(): Command {
     )
     .action((journal: string, file: string, options: MeshOptions) =>
       withMesh(options, async (mesh, signal) => {
-        await demandFile(file);
+        await assertFile(file);
         const onProgress = progressNote("import", options.json);
         const result = await mesh.journals.import(journal, () => linesOf(file), {
           signal,

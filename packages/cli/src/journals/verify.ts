@@ -9,7 +9,7 @@ import {
   type MeshOptions,
 } from "../arguments/mesh-options.ts";
 import { print, printJson } from "../terminal/output.ts";
-import { demandFile, linesOf } from "../arguments/read-text.ts";
+import { assertFile, linesOf } from "../arguments/read-text.ts";
 
 interface VerifyOptions extends MeshOptions {
   readonly file?: string;
@@ -30,7 +30,7 @@ export function journalVerifyCommand(): Command {
       }
       const onProgress = progressNote("verify", options.json);
       if (options.file !== undefined) {
-        await demandFile(options.file);
+        await assertFile(options.file);
         const tell = (events: number): void => onProgress({ events, done: 0, of: 1 });
         return report(await checkArchive(linesOf(options.file), tell), options);
       }

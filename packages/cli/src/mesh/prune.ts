@@ -4,7 +4,7 @@ import { checkRetention, type Mesh, type PruneReport, type Retention } from "@pl
 import { InvalidArgumentError, type Command } from "commander";
 import { inspectMesh, meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
 import { findMeshFile, readMeshFile } from "../dev/mesh-file.ts";
-import { inWords } from "../terminal/bytes.ts";
+import { formatBytes } from "../terminal/bytes.ts";
 import { EXIT, UsageError } from "../terminal/exit-codes.ts";
 import { note, oneLine, print } from "../terminal/output.ts";
 import { askLine } from "../terminal/question.ts";
@@ -122,7 +122,12 @@ function table({ dryRun, places }: PruneReport): void {
   if (places.length === 0) return print("The mesh stores nothing that has an age.");
   printTable(
     ["KIND", "NAME", dryRun ? "TO DELETE" : "DELETED", "ABOUT"],
-    places.map(({ kind, name, deleted, bytes }) => [kind, name, String(deleted), inWords(bytes)]),
+    places.map(({ kind, name, deleted, bytes }) => [
+      kind,
+      name,
+      String(deleted),
+      formatBytes(bytes),
+    ]),
   );
   for (const { kind, name, problem } of places) {
     if (problem) print(`Not pruned, ${kind} of ${name}: ${oneLine(problem)}`);

@@ -118,11 +118,11 @@ export function replayCommand(): Command {
   for (const [heading, options] of Object.entries(groups))
     for (const one of options) command.addOption(one.helpGroup(heading));
   return command.action(async (assistant: string, options: ReplayOptions) => {
-    demandPairs(options);
+    assertCompatibleOptions(options);
     // A replay keeps little, but by default V8 lets its garbage grow to several times that.
     boundYoungHeap();
     setFlagsFromString("--heap-growing-percent=30");
-    if (options.html !== undefined) demandWritable(options.html);
+    if (options.html !== undefined) assertWritable(options.html);
     process.exitCode = await (options.from
       ? interruptible((signal) => start(assistant, options, undefined, signal))
       : inspectMesh(options, (mesh, signal) => start(assistant, options, mesh, signal)));
@@ -138,7 +138,7 @@ function jsonArgument(text: string): unknown {
 }
 
 /** Checks early that the report file can be written, since it is written only after all model calls have been paid for. */
-function demandWritable(path: string): void {
+function assertWritable(path: string): void {
   try {
     accessSync(dirname(path), constants.W_OK);
   } catch (error) {
@@ -146,7 +146,14 @@ function demandWritable(path: string): void {
   }
 }
 
-function demandPairs({ criterion, judge, oldModel, noise, recorded, model }: ReplayOptions): void {
+function assertCompatibleOptions({
+  criterion,
+  judge,
+  oldModel,
+  noise,
+  recorded,
+  model,
+}: ReplayOptions): void {
   if (criterion !== undefined && !judge) throw new UsageError("--criterion needs --judge <model>.");
   if (criterion?.trim() === "") throw new UsageError("--criterion is empty.");
   if (oldModel !== undefined && !noise) throw new UsageError("--old-model needs --noise.");

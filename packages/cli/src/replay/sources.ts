@@ -9,7 +9,7 @@ import {
 } from "@plexus/assistant";
 import { isMeshError } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
-import { demandFile, linesOf, readTextFile } from "../arguments/read-text.ts";
+import { assertFile, linesOf, readTextFile } from "../arguments/read-text.ts";
 import { UsageError } from "../terminal/exit-codes.ts";
 import type { ReplayOptions } from "./options.ts";
 
@@ -65,7 +65,7 @@ export async function fileSource(assistant: string, options: ReplayOptions): Pro
 
 /** A `.json` file has one conversation or a list of them. Any other file has one in each line. */
 async function* valuesIn(path: string): AsyncGenerator<[number, () => unknown], void> {
-  await demandFile(path);
+  await assertFile(path);
   if (path.endsWith(".json")) {
     const text = await readTextFile(path);
     const all = inFile(path, (): unknown => JSON.parse(text));

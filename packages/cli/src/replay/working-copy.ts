@@ -2,7 +2,7 @@ import { existsSync } from "node:fs";
 import { dirname, join, relative } from "node:path";
 import type { Assistant } from "@plexus/assistant";
 import { loadModule } from "../arguments/load-module.ts";
-import { demandFile } from "../arguments/read-text.ts";
+import { assertFile } from "../arguments/read-text.ts";
 import { findMeshFile } from "../dev/mesh-file.ts";
 import { UsageError } from "../terminal/exit-codes.ts";
 import type { ReplayOptions } from "./options.ts";
@@ -26,7 +26,7 @@ export async function workingCopy(
       `Name a candidate: --definition <module> that exports assistant ${name}, or --model <name>.`,
     );
   }
-  await demandFile(path);
+  await assertFile(path);
   const all = Object.values(await loadModule(path)).filter(isAssistant);
   const assistant = all.find((one) => one.name === name);
   if (assistant) return { path, assistant };

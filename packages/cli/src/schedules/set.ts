@@ -119,7 +119,7 @@ async function set(name: string, what: string[], options: SetOptions): Promise<v
       else print(next.map((time) => timeIn(time, timeZone)).join("\n") || "It would never fire.");
       return;
     }
-    await demandClearZone(mesh, name, timeZone);
+    await assertUnambiguousZone(mesh, name, timeZone);
     const target = await (graph === undefined
       ? taskOf(mesh, what, json)
       : runOf(mesh, graph, json));
@@ -142,7 +142,7 @@ async function runOf(mesh: Mesh, graph: string, json: unknown) {
 }
 
 /** Rejects an ambiguous time zone, unless the schedule already has it, so that a script which sets it at each deploy keeps working. */
-async function demandClearZone(
+async function assertUnambiguousZone(
   mesh: Mesh,
   name: string,
   timeZone: string | undefined,

@@ -17,7 +17,7 @@ export async function finalState(options: OutcomeOptions): Promise<string> {
     if (begun?.busy === undefined || begun.busy === "reject") return "Nothing was begun.";
     return "Nothing was begun yet; it may be when the thread is free.";
   }
-  if (goesOn(state)) {
+  if (continuesByItself(state)) {
     const others = await presence(mesh, executed.graph.name).catch(() => "silent");
     const when = executed.isHere || others !== "there" ? " when a process serves the graph" : "";
     return `The run continues${when}: \`${next("watch")}\`, or \`${next("cancel")}\`.`;
@@ -29,7 +29,7 @@ export async function finalState(options: OutcomeOptions): Promise<string> {
 }
 
 /** Whether a run continues by itself: it is being executed, or sleeps. */
-function goesOn({ status, interrupts, waits, paused = [] }: StateSnapshot): boolean {
+function continuesByItself({ status, interrupts, waits, paused = [] }: StateSnapshot): boolean {
   if (status !== "waiting" && status !== "compensating") return status === "running";
   if (interrupts.length > 0 || paused.length > 0) return false;
   return waits.length === 0 || waits.some(({ until }) => until !== undefined);

@@ -89,14 +89,14 @@ async function threadsOf(
   for (const graph of wanted === undefined ? known : [wanted]) {
     for await (const thread of mesh.threads(graphContract(graph)).summaries()) {
       if (!thread.thread.toLowerCase().includes(search.toLowerCase())) continue;
-      const row = { graph, ...thread, ...standing(thread) };
+      const row = { graph, ...thread, ...stateColumns(thread) };
       if (state === undefined || row.state === state) rows.push(row);
     }
   }
   return rows.toSorted((a, b) => a.at - b.at || a.position - b.position);
 }
 
-function standing({ state }: ThreadSummary): Pick<Row, "state" | "until"> {
+function stateColumns({ state }: ThreadSummary): Pick<Row, "state" | "until"> {
   return typeof state === "string" ? { state } : { state: "asleep", until: state.until };
 }
 

@@ -4,7 +4,7 @@ import type { ExecutedGraph } from "./executed.ts";
 import type { NextCommand } from "./target.ts";
 
 /** A run that a command has begun. */
-export interface Begun {
+export interface StartedRun {
   readonly run: string;
   readonly busy?: BusyPolicy;
   readonly durability?: DurabilityMode;
@@ -16,7 +16,7 @@ export interface OutcomeOptions {
   readonly executed: Pick<ExecutedGraph, "graph" | "isHere">;
   readonly thread: string;
   /** The run that this command started, if any. */
-  readonly begun?: Begun;
+  readonly begun?: StartedRun;
   /** Whether this command has given an answer. Only then is a refused answer reported. */
   readonly answered?: boolean;
   readonly json: boolean;

@@ -97,7 +97,7 @@ export function importCommand(): Command {
       "\nA checkout and an import write down in .plexus/ what the directory holds: the next import commits what has changed since.\nWithout that, it overwrites no file that differs: CONFLICT.",
     )
     .action(async (name: string, directory: string, options: ImportCommandOptions) => {
-      await demandDirectory(directory);
+      await assertDirectory(directory);
       await withWorkspace(options, name, async (repo, signal) => {
         const { message, prune, resolve: strategy, timeout } = options;
         const waiting: string[] = [];
@@ -126,7 +126,7 @@ export function importCommand(): Command {
 }
 
 /** Throws a usage error if there is no directory that can be read. */
-async function demandDirectory(directory: string): Promise<void> {
+async function assertDirectory(directory: string): Promise<void> {
   await readdir(directory).catch((error: unknown) => {
     const text = `The directory ${directory} cannot be read: ${(error as Error).message}.`;
     throw new UsageError(text, { cause: error });

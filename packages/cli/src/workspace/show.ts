@@ -63,7 +63,7 @@ export function logCommand(): Command {
           const commits = await repo.log({ limit, ...(path === undefined ? {} : { path }) });
           if (options.json) printJson(commits);
           else if (commits.length === 0) print(`No commits in ${path ?? name}.`);
-          else for (const commit of commits) tell(commit);
+          else for (const commit of commits) printCommit(commit);
         }),
     );
 }
@@ -113,7 +113,7 @@ export function diffCommand(): Command {
     );
 }
 
-function tell({
+function printCommit({
   version,
   by,
   message,

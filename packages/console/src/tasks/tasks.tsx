@@ -16,7 +16,7 @@ import {
 } from "../ui/index.ts";
 import { Bulk } from "./bulk.tsx";
 import { StateTabs } from "./state-tabs.tsx";
-import { useGists } from "./use-gists.ts";
+import { usePreviews } from "./use-previews.ts";
 
 type Row = Output<"tasks/list">["rows"][number];
 
@@ -35,7 +35,7 @@ export function Tasks() {
   const [agent, capability, state, q] = ["agent", "capability", "state", "q"].map(param);
   const filter = { agent, capability, state, q };
   const list = useData("tasks/list", { ...filter, page: param("page") });
-  const gistOf = useGists(list.data?.rows);
+  const gistOf = usePreviews(list.data?.rows);
   // A list of dead letters has no counts for the other states, so fetch those separately.
   const others = useData("tasks/list", state === "dead" ? { agent, capability, q } : undefined);
   const { counts, agents = [], capabilities = [] } = others.data ?? list.data ?? {};

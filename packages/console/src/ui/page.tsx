@@ -46,14 +46,14 @@ export function Page({ title, command, about, back, actions, children }: PagePro
 }
 
 /** Adds the flags that point a `plexus` command at this mesh. */
-function aimed(command: string): string {
+function withMeshFlags(command: string): string {
   if (!session.value || !/^plexus (?!--help|dev$)/.test(command)) return command;
   const { server, mesh } = session.value;
   return `${command}${server ? ` --server ${shellWord(server)}` : ""} --mesh ${mesh}`;
 }
 
 export function Command({ text: bare }: { text: string }) {
-  const text = aimed(bare);
+  const text = withMeshFlags(bare);
   const [copied, setCopied] = useState<string>();
   return (
     <span class="command">

@@ -146,7 +146,7 @@ export class AuditVerification {
     const due = (known?.last ?? 0) + 1;
     if (first < due) {
       const late = problemIn(chain, sequence, ["reordered", first, "stands behind later ones"]);
-      this.#turnedUp(late, (one) => one.chain === chain && one.entry === first);
+      this.#reportOutOfOrder(late, (one) => one.chain === chain && one.entry === first);
       return false;
     }
     if (first > due && known === undefined && this.#counts.chains > this.#maxChains) {
@@ -181,7 +181,7 @@ export class AuditVerification {
     }
     const message = `Record ${sequence} comes after record ${this.#sequence}.`;
     const isIt = (one: AuditProblem) => one.chain === undefined && one.sequence === sequence;
-    this.#turnedUp({ kind: "reordered", sequence, message }, isIt);
+    this.#reportOutOfOrder({ kind: "reordered", sequence, message }, isIt);
   }
 
   #missing(upTo: number): void {
@@ -203,7 +203,7 @@ export class AuditVerification {
   }
 
   /** Reports a record that is out of order. If it was reported as removed before, this problem replaces that report. */
-  #turnedUp(problem: AuditProblem, isIt: (missing: AuditProblem) => boolean): void {
+  #reportOutOfOrder(problem: AuditProblem, isIt: (missing: AuditProblem) => boolean): void {
     const at = this.#problems.findIndex((one) => one.kind === "removed" && isIt(one));
     if (at < 0) this.#found(problem);
     else this.#problems[at] = problem;

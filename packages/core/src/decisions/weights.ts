@@ -32,7 +32,7 @@ export function marksOf({ rule, votes }: DecisionRecord, answer: unknown): Marks
 }
 
 /** Updates the voters' track records with one outcome. If there are too many voters, those that voted least recently are dropped. */
-export function standingAfter(standing: Standing, marks: Marks): Standing {
+export function updateStanding(standing: Standing, marks: Marks): Standing {
   const others = new Map(standing.map((one) => [one.voter, one]));
   const marked = marks.map(({ voter, right: hit }) => {
     const { right = 0, wrong = 0 } = others.get(voter) ?? {};

@@ -114,7 +114,7 @@ function textOf(attachment: Attachment): FileText | undefined {
 /** Describes an attachment briefly: `shot.png, image/png, 300 KB`. A URL is omitted, because it may hold a secret. */
 export function describeAttachment(attachment: Attachment): string {
   const { name, mediaType, url } = attachment;
-  const size = url === undefined ? inWords(attachmentBytes(attachment)) : "by URL";
+  const size = url === undefined ? formatBytes(attachmentBytes(attachment)) : "by URL";
   return [name, mediaType, size].filter(Boolean).join(", ");
 }
 
@@ -137,7 +137,7 @@ export function attachmentBytes(attachment: Attachment): number {
   return data?.byteLength ?? referenceOf(attachment)?.bytes ?? 0;
 }
 
-function inWords(bytes: number): string {
+function formatBytes(bytes: number): string {
   if (bytes < 1_000) return `${bytes} bytes`;
   return bytes < 1e6 ? `${Math.round(bytes / 1e3)} KB` : `${(bytes / 1e6).toFixed(1)} MB`;
 }

@@ -104,7 +104,7 @@ export function onPrepare(self: Member, prepare: Prepare): void {
   if (!self.inWindow(prepare.seq) || prepare.view < self.log.view) return;
   const slot = self.log.slot(prepare.seq);
   if (slot.prepared?.prePrepare.view === prepare.view) return;
-  if (!isNews(slot.prepares, prepare) || !self.authentic(prepare)) return;
+  if (!isNewVote(slot.prepares, prepare) || !self.authentic(prepare)) return;
   slot.prepares.set(prepare.from, prepare);
   vote(self, slot);
 }
@@ -112,7 +112,7 @@ export function onPrepare(self: Member, prepare: Prepare): void {
 export function onCommit(self: Member, commit: Commit): void {
   if (!self.inWindow(commit.seq)) return;
   const slot = self.log.slot(commit.seq);
-  if (!slot.committed && isNews(slot.commits, commit) && self.authentic(commit))
+  if (!slot.committed && isNewVote(slot.commits, commit) && self.authentic(commit))
     countCommit(self, slot, commit);
 }
 
@@ -142,7 +142,7 @@ export function onContents(self: Member, { seq, batch }: Contents): void {
   if (digest === slot.digest) self.record({ type: "batch", seq, digest, batch });
 }
 
-function isNews(votes: ReadonlyMap<string, Claim>, { from, view }: Prepare | Commit): boolean {
+function isNewVote(votes: ReadonlyMap<string, Claim>, { from, view }: Prepare | Commit): boolean {
   return view > (votes.get(from)?.view ?? -1);
 }
 

@@ -12,7 +12,7 @@ export class Retransmission {
   readonly #self: Member;
   readonly #execution: Execution;
   readonly #checkpoints: Checkpoints;
-  readonly #heard = new Map<string, Status>();
+  readonly #peerStatuses = new Map<string, Status>();
   #executedBefore: number | undefined;
   #ticks = 0;
 
@@ -23,13 +23,13 @@ export class Retransmission {
   }
 
   onStatus(status: Status): void {
-    const known = this.#heard.get(status.from);
+    const known = this.#peerStatuses.get(status.from);
     if ((!known || status.at > known.at) && this.#self.authentic(status))
-      this.#heard.set(status.from, status);
+      this.#peerStatuses.set(status.from, status);
   }
 
   tick(now: number): void {
-    for (const status of this.#heard.values()) {
+    for (const status of this.#peerStatuses.values()) {
       let bytes = 0;
       for (const message of this.#lacking(status)) {
         this.#self.effects.send(message, status.from);
@@ -37,7 +37,7 @@ export class Retransmission {
         if (bytes >= HELP_BYTES) break;
       }
     }
-    this.#heard.clear();
+    this.#peerStatuses.clear();
     this.#report(now);
   }
 

@@ -1,7 +1,7 @@
 import type { Candidate, Picker } from "./candidate.ts";
 import { effectiveWeight } from "./ring.ts";
 
-interface Seat {
+interface Slot {
   readonly candidate: Candidate;
   readonly index: number;
   /** The offset of the candidate's round-robin credit, which is `base + picks × weight`. The candidate with the most credit is next. */
@@ -11,7 +11,7 @@ interface Seat {
 /** The candidates of one weight. They gain credit at the same rate, so the next in rotation always has the most. */
 interface Row {
   readonly weight: number;
-  readonly seats: Seat[];
+  readonly seats: Slot[];
   next: number;
 }
 

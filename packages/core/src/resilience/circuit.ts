@@ -56,7 +56,7 @@ export class Circuit {
   #pauseMs: number;
   #dueMs = Infinity;
   /** When the latest trial call started, if that call cannot be retried on another target. */
-  #dearMs = Infinity;
+  #unretryableTrialMs = Infinity;
 
   constructor(random: Random, rules: CircuitRules = CIRCUIT) {
     this.#random = random;
@@ -97,7 +97,7 @@ export class Circuit {
     if (nowMs < this.#dueMs || (dear && ++this.#spared < SPARED)) return false;
     this.#pauseMs = Math.min(this.#rules.maxMs, this.#pauseMs * 2);
     this.#pause(nowMs);
-    this.#dearMs = dear ? nowMs : Infinity;
+    this.#unretryableTrialMs = dear ? nowMs : Infinity;
     return true;
   }
 
@@ -136,7 +136,7 @@ export class Circuit {
     const { firstMs, successes } = this.#rules;
     if (failed) {
       this.#streak = 0;
-      if (startedMs >= this.#dearMs) {
+      if (startedMs >= this.#unretryableTrialMs) {
         const respiteMs = Math.min(MAX_RESPITE_MS, RESPITE * (nowMs - startedMs));
         this.#dueMs = Math.max(this.#dueMs, nowMs + respiteMs);
       }

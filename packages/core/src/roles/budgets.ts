@@ -1,7 +1,7 @@
 import { quote } from "../base/errors.ts";
 import { escapeKey, unescapeKey } from "../base/token.ts";
 import { MODEL_BUCKETS, type Grant } from "./grant.ts";
-import { demandKeys, invalid } from "./resource.ts";
+import { assertKnownKeys, invalid } from "./resource.ts";
 
 /** Lets a role use models, but not set or release budgets. */
 export interface ModelsRight {
@@ -41,7 +41,7 @@ export function isBudgetList(budgets: unknown): budgets is ModelsRight["budgets"
 function readBudgets(of: string, models: unknown): ModelsRight["budgets"] {
   if (typeof models !== "object" || models === null || Array.isArray(models))
     throw invalid(`${of}: models is true or false, or { budgets }.`);
-  demandKeys(`${of}: models`, models, ["budgets"]);
+  assertKnownKeys(`${of}: models`, models, ["budgets"]);
   const { budgets } = models as { budgets?: unknown };
   if (isBudgetList(budgets)) return budgets;
   throw invalid(

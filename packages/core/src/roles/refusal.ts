@@ -4,7 +4,7 @@ import { lineOf, type Grant } from "./grant.ts";
 const ADD = "Add to the role: ";
 
 /** The `details` of an error that says which right a role lacks. */
-interface Lack {
+interface MissingRight {
   readonly role: string;
   /** Lines for the role's declaration, any one of which would grant the right. */
   readonly add: readonly string[];
@@ -14,7 +14,7 @@ interface Lack {
 }
 
 /** Creates an `UNAUTHORIZED` error that says which line the role needs. `what` is the message's first sentence. */
-export function lackOfRight(what: string, details: Lack, cause?: unknown): MeshError {
+export function lackOfRight(what: string, details: MissingRight, cause?: unknown): MeshError {
   const behind = details.external
     ? `. If the role has that, update the broker's permissions: plexus auth role add <file>, then plexus auth permissions ${details.role}`
     : "";
@@ -29,7 +29,7 @@ export function lackOfRight(what: string, details: Lack, cause?: unknown): MeshE
  */
 export function withRight<E>(error: E, grant: Grant, meaning?: string): E | MeshError {
   if (!isMeshError(error, "UNAUTHORIZED")) return error;
-  const lack = Object(error.details) as Partial<Lack>;
+  const lack = Object(error.details) as Partial<MissingRight>;
   const { role, add } = lack;
   // Keep the error if its advice is not a missing right, as when a stream is missing or a contract is declared differently.
   if (role === undefined || !/^\w+: /.test(add?.[0] ?? "")) return error;

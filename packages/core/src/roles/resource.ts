@@ -180,7 +180,7 @@ function contractOf(
 function bucketOf(reference: BucketReference): Resource {
   const { bucket, storage, ttl, maxBytes } = reference;
   const name = token("Bucket", bucket);
-  demandKeys(`Bucket ${name}`, reference, ["bucket", "storage", "ttl", "maxBytes"]);
+  assertKnownKeys(`Bucket ${name}`, reference, ["bucket", "storage", "ttl", "maxBytes"]);
   if (OWN_BUCKETS.has(name)) throw invalid(`Bucket ${name} is the mesh's own.`);
   if (storage !== undefined && storage !== "file" && storage !== "memory") {
     throw invalid(`Bucket ${name}: storage is file or memory, not ${quote(storage)}.`);
@@ -195,7 +195,7 @@ function bucketOf(reference: BucketReference): Resource {
 }
 
 /** Throws `INVALID_CONTRACT` for a misspelt key. */
-export function demandKeys(of: string, value: object, known: readonly string[]): void {
+export function assertKnownKeys(of: string, value: object, known: readonly string[]): void {
   const key = Object.keys(value).find((one) => !known.includes(one));
   if (key === undefined) return;
   const advice = didYouMean(key, known) || ` It takes ${known.join(", ")}.`;

@@ -22,7 +22,7 @@ import {
   type Right,
 } from "./grant.ts";
 import {
-  demandKeys,
+  assertKnownKeys,
   invalid,
   resourceOf,
   type AssistantReference,
@@ -129,7 +129,7 @@ export function role(name: string, spec: RoleSpec): Role {
   const of = `Role ${token("Role name", name)}`;
   if (name === ADMIN.name) throw invalid(`${of} is built in: use ADMIN, or another name.`);
   assertParts(of, spec);
-  demandKeys(of, spec, [...NAMES, "models", "strict", "description"]);
+  assertKnownKeys(of, spec, [...NAMES, "models", "strict", "description"]);
   const { description = "", models = false, strict = false } = spec;
   const grants: Grant[] = [];
   for (const right of NAMES) {
@@ -221,7 +221,7 @@ function readDecisions(where: string, entry: unknown): Resource {
     Forgettable & {
       topic: string;
     };
-  demandKeys(where, spec, ["topic", "protection", "forgettable"]);
+  assertKnownKeys(where, spec, ["topic", "protection", "forgettable"]);
   return {
     kind: "decision",
     name: token(`${where}: topic`, spec.topic),

@@ -99,7 +99,7 @@ export function elapse(claim: Claim, { partition, now, timing }: ClaimContext): 
         return dropped(claim.lease, partition, "expired", now);
       }
       if (claim.kind === "owned" || now < claim.giveUpAt) return stay(claim);
-      return letGo(claim.lease, partition, "quiesce_timeout", now);
+      return stopAndRelease(claim.lease, partition, "quiesce_timeout", now);
     default:
       // Once the lease has expired, other processes may take it over, so stop trying to release it.
       return stay(now < claim.lease.validUntil ? claim : { kind: "none", retryAt: now });
@@ -172,7 +172,7 @@ export function conclude(claim: Claim, outcome: WriteOutcome, context: ClaimCont
 /** Continues a partition's handover once its last running command has finished and is recorded. */
 export function quiesced(claim: Claim, epoch: number, { partition, now }: ClaimContext): Step {
   return claim.kind === "quiescing" && claim.lease.epoch === epoch
-    ? letGo(claim.lease, partition, "released", now)
+    ? stopAndRelease(claim.lease, partition, "released", now)
     : stay(claim);
 }
 
@@ -268,7 +268,7 @@ function dropped(lease: Lease, partition: number, reason: DropReason, now: numbe
 }
 
 /** Stops using the partition first, and then releases its lease. */
-function letGo(lease: Lease, partition: number, reason: DropReason, now: number): Step {
+function stopAndRelease(lease: Lease, partition: number, reason: DropReason, now: number): Step {
   return {
     claim: { kind: "releasing", lease: { ...lease, nextAt: now } },
     effects: [{ type: "drop", partition, epoch: lease.epoch, reason }],

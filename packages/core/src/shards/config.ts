@@ -55,19 +55,22 @@ export function shardConfig(config: Partial<ShardConfig> & Pick<ShardConfig, "se
     quiesceMs,
   };
   for (const [name, value] of Object.entries(times)) {
-    demand(value >= 0, `${name} must not be negative, but is ${value}.`);
+    assertConfig(value >= 0, `${name} must not be negative, but is ${value}.`);
   }
-  demand(
+  assertConfig(
     Number.isSafeInteger(partitions) && partitions > 0,
     `${partitions} is not a valid number of partitions: use 1 or more.`,
   );
-  demand(capacityFactor >= 1, `capacityFactor must be 1 or more, not ${capacityFactor}.`);
-  demand(ttlMs > 0 && ttlMs < Infinity, `ttlMs must be above 0, not ${ttlMs}.`);
-  demand(renewMs > 0 && renewMs < ttlMs, `renewMs must be below ttlMs ${ttlMs}, not ${renewMs}.`);
-  demand(stallMs > 0, `stallMs must be above 0, not ${stallMs}.`);
+  assertConfig(capacityFactor >= 1, `capacityFactor must be 1 or more, not ${capacityFactor}.`);
+  assertConfig(ttlMs > 0 && ttlMs < Infinity, `ttlMs must be above 0, not ${ttlMs}.`);
+  assertConfig(
+    renewMs > 0 && renewMs < ttlMs,
+    `renewMs must be below ttlMs ${ttlMs}, not ${renewMs}.`,
+  );
+  assertConfig(stallMs > 0, `stallMs must be above 0, not ${stallMs}.`);
   return full;
 }
 
-function demand(holds: boolean, message: string): void {
+function assertConfig(holds: boolean, message: string): void {
   if (!holds) throw new MeshError("INVALID_CONTRACT", message);
 }

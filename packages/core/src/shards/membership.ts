@@ -32,7 +32,7 @@ export class Membership {
   #present = new Map<string, RingMember>();
   #settled = new Map<string, RingMember>();
   readonly #silent = new Map<string, number>(); // when each member's exclusion ends
-  readonly #unseasoned = new Map<string, number>(); // when each new member will have been present for `seasonMs`
+  readonly #newMembers = new Map<string, number>(); // when each new member will have been present for `seasonMs`
   readonly #leaving = new Set<string>();
   #version = 0;
 
@@ -61,11 +61,11 @@ export class Membership {
     if (!present.has(this.#self.id)) present.set(this.#self.id, this.#self);
     if (this.#phase.kind !== "new" && same(present, this.#present)) return;
     for (const id of present.keys()) {
-      if (!this.#present.has(id)) this.#unseasoned.set(id, now + this.#timing.seasonMs);
+      if (!this.#present.has(id)) this.#newMembers.set(id, now + this.#timing.seasonMs);
     }
     this.#present = present;
     this.#version++;
-    for (const id of this.#unseasoned.keys()) if (!present.has(id)) this.#unseasoned.delete(id);
+    for (const id of this.#newMembers.keys()) if (!present.has(id)) this.#newMembers.delete(id);
     for (const id of this.#silent.keys()) if (!present.has(id)) this.#silent.delete(id);
     for (const id of this.#leaving) if (!present.has(id)) this.#leaving.delete(id);
     if (this.settled && same(present, this.#settled)) this.#phase = { kind: "calm" };
@@ -82,9 +82,9 @@ export class Membership {
       this.#silent.delete(id);
       this.#version++;
     }
-    for (const [id, until] of this.#unseasoned) {
+    for (const [id, until] of this.#newMembers) {
       if (now < until) continue;
-      this.#unseasoned.delete(id);
+      this.#newMembers.delete(id);
       this.#version++;
     }
     if (this.#phase.kind !== "changing") return;
@@ -133,7 +133,7 @@ export class Membership {
   /** The trusted members that have been present long enough to see a lease expire, or all trusted members if none has. */
   seasoned(): readonly RingMember[] {
     const trusted = this.trusted();
-    const seasoned = trusted.filter(({ id }) => !this.#unseasoned.has(id));
+    const seasoned = trusted.filter(({ id }) => !this.#newMembers.has(id));
     return seasoned.length > 0 ? seasoned : trusted;
   }
 

@@ -62,7 +62,7 @@ export class Standing {
     } else if (before === Infinity) {
       const heardMs = this.#worseMs! + HEAR_MS + Math.min(2, failing) * HERD_MS;
       const dueMs = Math.max(this.#nextMs, heardMs);
-      if (!worse.some(({ isOwn }) => isOwn)) forgive(worse, nowMs);
+      if (!worse.some(({ isOwn }) => isOwn)) clearStaleFaults(worse, nowMs);
       else if (nowMs >= dueMs) this.#leave(nowMs);
     } else if (before === 0) {
       if (owned > 0 && nowMs - this.#sinceMs < LEAVING_MS) this.#nextMs = nowMs + this.#pauseMs;
@@ -107,7 +107,7 @@ export class Standing {
 }
 
 /** Clears the failures of commands that the owner has not received for a while, perhaps because it has no partitions. */
-function forgive(worse: readonly KeyFaults[], nowMs: number): void {
+function clearStaleFaults(worse: readonly KeyFaults[], nowMs: number): void {
   for (const faults of worse) if (nowMs - faults.heardMs > QUIET_MS) faults.close(nowMs);
 }
 

@@ -62,7 +62,7 @@ export class Sealer {
     const { kind, scope, rule } = channel;
     const sealedAt = this.#now();
     const objection =
-      this.#standing(certificate, channel, scope, sealedAt) ??
+      this.#checkSigner(certificate, channel, scope, sealedAt) ??
       (kind === "task" &&
         this.#impersonation(channel, certificate, sealedAt, contents.data.subarray()));
     if (objection) return objection;
@@ -128,7 +128,7 @@ export class Sealer {
     const { skewMs } = this.#identity.directory;
     if (!("window" in arrival)) {
       const storedAt = arrival.scheduled && channel.kind === "task" ? 0 : arrival.storedAt || 0;
-      return this.#standing(
+      return this.#checkSigner(
         signer,
         channel,
         seal.scope,
@@ -140,10 +140,10 @@ export class Sealer {
     if (channel.kind !== "answer" && Math.abs(now - seal.sealedAt) > skewMs) {
       return new Rejection("late", signer.principal.name);
     }
-    return this.#standing(signer, channel, seal.scope, now);
+    return this.#checkSigner(signer, channel, seal.scope, now);
   }
 
-  #standing(
+  #checkSigner(
     signer: Certificate,
     { access }: Channel,
     scope: string,

@@ -4,7 +4,7 @@ import { MeshError, isMeshError, normalizePath } from "@plexus/core";
 import { tool, type Tool, type ToolContext } from "@plexus/llm";
 import {
   editorPath,
-  meantInput,
+  repairToolInput,
   textOf,
   type WorkspaceEditor,
   type WorkspaceTree,
@@ -103,7 +103,7 @@ export function commandTools(
     input: Input,
     run,
   });
-  return [{ ...made, check: (input) => made.check(meantInput(Input.shape, input)) }];
+  return [{ ...made, check: (input) => made.check(repairToolInput(Input.shape, input)) }];
 }
 
 /** Reads a regular text file. Undefined if the path involves a symbolic link, which could point to any of the user's files. */

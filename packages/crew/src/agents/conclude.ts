@@ -1,6 +1,6 @@
 import { isMeshError } from "@plexus/core";
 import { tool } from "@plexus/llm";
-import { meantInput, workspaceEditor } from "@plexus/workspace";
+import { repairToolInput, workspaceEditor } from "@plexus/workspace";
 import type { z } from "zod";
 import type { CrewContext } from "./crew-context.ts";
 import { candid, noteUnseen } from "./withheld.ts";
@@ -43,7 +43,10 @@ export async function conclude<S extends z.ZodObject>(
       prompt,
       tools: [
         ...editor.tools.map((one) => candid(crew, agent, one)),
-        { ...submit, check: (input: unknown) => submit.check(meantInput(schema.shape, input)) },
+        {
+          ...submit,
+          check: (input: unknown) => submit.check(repairToolInput(schema.shape, input)),
+        },
       ],
     };
     const { text } = await llm.run(agent, ask, {

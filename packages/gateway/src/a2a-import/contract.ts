@@ -14,7 +14,7 @@ const input = z.union([
     .partial()
     .refine(({ text, data }) => (text ?? data ?? null) !== null, "expected text or data"),
 ]);
-export type Said = Exclude<z.output<typeof input>, string>;
+export type InputMessage = Exclude<z.output<typeof input>, string>;
 
 const output = z.object({
   state: z.enum(["completed", "input_required"]),

@@ -2,15 +2,15 @@ import { randomUUID } from "node:crypto";
 import { SendMessageRequest, TaskState, type StreamResponse } from "@a2a-js/sdk";
 import type { Client } from "@a2a-js/sdk/client";
 import { MeshError, backoffMs, isMeshError, sleep } from "@plexus/core";
-import { heard } from "../imports/guard.ts";
+import { resetIdleTimer } from "../imports/guard.ts";
 import { Answer } from "./answer.ts";
-import type { Reply, Said } from "./contract.ts";
+import type { Reply, InputMessage } from "./contract.ts";
 import { refusalOf } from "./errors.ts";
 
 const POLLING = { firstMs: 50, maxMs: 2_000 };
 const CANCEL_MS = 5_000;
 
-export interface Partner {
+export interface RemoteAgentClient {
   readonly name: string;
   readonly client: Client;
   readonly streaming: boolean;
@@ -19,8 +19,8 @@ export interface Partner {
 
 /** Sends one message, once, and yields the text of the answer. A task that the caller no longer waits for is canceled. */
 export async function* converse(
-  partner: Partner,
-  said: Said,
+  partner: RemoteAgentClient,
+  said: InputMessage,
   signal: AbortSignal,
 ): AsyncGenerator<string, Reply> {
   const { name, client, serviceParameters } = partner;
@@ -28,7 +28,7 @@ export async function* converse(
   let silent = true;
   try {
     for await (const event of events(partner, said, answer, signal)) {
-      heard(signal);
+      resetIdleTimer(signal);
       const text = answer.take(event);
       silent &&= text === "";
       if (text) yield text;
@@ -48,8 +48,8 @@ export async function* converse(
 
 /** Yields the answer's events from the stream, and polls the task if the stream ends early. */
 async function* events(
-  partner: Partner,
-  said: Said,
+  partner: RemoteAgentClient,
+  said: InputMessage,
   answer: Answer,
   signal: AbortSignal,
 ): AsyncGenerator<StreamResponse> {
@@ -91,8 +91,8 @@ async function* events(
 }
 
 function send(
-  { client, streaming, serviceParameters }: Partner,
-  { text, data, skill, ...ids }: Said,
+  { client, streaming, serviceParameters }: RemoteAgentClient,
+  { text, data, skill, ...ids }: InputMessage,
   signal: AbortSignal,
 ): AsyncGenerator<StreamResponse> {
   const parts = [

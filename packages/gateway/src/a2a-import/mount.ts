@@ -3,8 +3,8 @@ import { tidy } from "../imports/guard.ts";
 import { Imported } from "../imports/imported.ts";
 import { capabilityName, type Remote, type RemoteCapability } from "../imports/remote.ts";
 import type { Edge } from "../server/edge.ts";
-import { SEND, STREAM, type Said } from "./contract.ts";
-import { converse, type Partner } from "./conversation.ts";
+import { SEND, STREAM, type InputMessage } from "./contract.ts";
+import { converse, type RemoteAgentClient } from "./conversation.ts";
 import type { A2aRemote } from "./options.ts";
 import { Peer } from "./peer.ts";
 
@@ -31,14 +31,14 @@ export async function importA2a(
   await Promise.all(starts);
 }
 
-function remoteOf({ description, version, skills }: AgentCard, partner: Partner): Remote {
-  const begin = (input: unknown, signal: AbortSignal, fixed: Said = {}) =>
+function remoteOf({ description, version, skills }: AgentCard, partner: RemoteAgentClient): Remote {
+  const begin = (input: unknown, signal: AbortSignal, fixed: InputMessage = {}) =>
     converse(
       partner,
-      { ...(typeof input === "string" ? { text: input } : (input as Said)), ...fixed },
+      { ...(typeof input === "string" ? { text: input } : (input as InputMessage)), ...fixed },
       signal,
     );
-  const calling = (fixed: Said): RemoteCapability => ({
+  const calling = (fixed: InputMessage): RemoteCapability => ({
     ...SEND,
     async run(input, signal) {
       const texts = begin(input, signal, fixed);

@@ -1,5 +1,9 @@
 import type { Message, StreamResponse, Task, TaskStatus } from "@a2a-js/sdk";
-import { questionText, rests, type AssistantTaskView } from "../facade/assistant-task-view.ts";
+import {
+  questionText,
+  isEndedOrWaiting,
+  type AssistantTaskView,
+} from "../facade/assistant-task-view.ts";
 import { STATES, artifactOf, messageOf } from "./events.ts";
 import { partOf } from "./parts.ts";
 
@@ -38,14 +42,14 @@ export function* assistantTaskUpdates(
         value: { ...ids, artifact: artifactOf(name, value), append, lastChunk },
       },
     }) as const;
-  const isLast = rests(view) && view.state !== "input_required";
+  const isLast = isEndedOrWaiting(view) && view.state !== "input_required";
   if (view.text !== before.text || (isLast && view.text !== "" && view.state !== before.state)) {
     // If text was retracted, replace the whole artifact with the remaining text.
     const append = before.text !== "" && view.text.startsWith(before.text);
     yield update("text", view.text.slice(append ? before.text.length : 0), append, isLast);
   }
   if (view.output !== before.output) yield update("result", view.output, false, true);
-  if (view.state !== before.state || rests(view))
+  if (view.state !== before.state || isEndedOrWaiting(view))
     yield { payload: { $case: "statusUpdate", value: { ...ids, status: statusOf(view) } } };
 }
 

@@ -14,7 +14,11 @@ import {
   toMeshError,
   type ApprovalAnswer,
 } from "@plexus/core";
-import { hasEnded, rests, type AssistantTaskView } from "../facade/assistant-task-view.ts";
+import {
+  hasEnded,
+  isEndedOrWaiting,
+  type AssistantTaskView,
+} from "../facade/assistant-task-view.ts";
 import { AssistantTasks, type AssistantTask } from "../facade/assistant-tasks.ts";
 import { toA2aTask, assistantTaskUpdates } from "./assistant-events.ts";
 import { checked } from "./messages.ts";
@@ -41,7 +45,7 @@ export function sendToAssistant(
     const { task } = await take(context, tasks, request);
     if (!request.configuration?.returnImmediately) {
       for await (const view of task.watch(endsOf(context), context.edge.settings.limits.call))
-        if (rests(view)) break;
+        if (isEndedOrWaiting(view)) break;
     }
     return toA2aTask(task.view);
   });
@@ -51,14 +55,14 @@ export function streamToAssistant(
   context: RequestContext,
   request: SendMessageRequest,
 ): AsyncGenerator<StreamResponse> {
-  return follow(context, rests, (tasks) => take(context, tasks, request));
+  return follow(context, isEndedOrWaiting, (tasks) => take(context, tasks, request));
 }
 
 export function subscribeToAssistantTask(
   context: RequestContext,
   id: string,
 ): AsyncGenerator<StreamResponse> {
-  return follow(context, context.legacy ? rests : hasEnded, async (tasks) => {
+  return follow(context, context.legacy ? isEndedOrWaiting : hasEnded, async (tasks) => {
     const task = await tasks.get(taskIdIn(id));
     if (hasEnded(task.view) && !context.legacy)
       throw new UnsupportedOperationError(`Task ${id} has ended. GetTask tells how.`);

@@ -62,7 +62,7 @@ export function valueOf(parts: readonly Part[], schema: unknown): unknown {
 }
 
 /** Converts a message's parts to text and attachments for an assistant. Data become JSON text. */
-export function saidIn(parts: readonly Part[]): { text: string; attachments: Attachment[] } {
+export function contentIn(parts: readonly Part[]): { text: string; attachments: Attachment[] } {
   const texts: string[] = [];
   const attachments: Attachment[] = [];
   for (const { content, mediaType, filename } of parts) {

@@ -3,7 +3,7 @@ import { EventStream, LAST_EVENT, frame } from "../server/event-stream.ts";
 import { SENT } from "../server/exchange.ts";
 import type { Outcome } from "./dispatch.ts";
 
-function tellsEnd(event: unknown): boolean {
+function isFinalEvent(event: unknown): boolean {
   const { statusUpdate } = event as { statusUpdate?: { status?: { state?: string } } };
   return /_(?:COMPLETED|FAILED|CANCELED|REJECTED)$/.test(statusUpdate?.status?.state ?? "");
 }
@@ -17,7 +17,7 @@ export async function sendEvents(
 ): Promise<Response> {
   async function* frames() {
     for await (const { result } of events) {
-      const id = c.req.method === "GET" && tellsEnd(result) ? LAST_EVENT : undefined;
+      const id = c.req.method === "GET" && isFinalEvent(result) ? LAST_EVENT : undefined;
       yield frame(JSON.stringify(body(result)), undefined, id);
     }
   }

@@ -4,7 +4,7 @@ import { z } from "zod";
 import { useGateways } from "../../../../test/support/gateway.ts";
 import { Orders, jsonOf, serve } from "../../../../test/support/http.ts";
 import { fired, gate } from "../../../../test/support/mesh.ts";
-import { Setter } from "../webhooks/setter.ts";
+import { Setter } from "../webhooks/creator-token.ts";
 
 const t = useGateways();
 const patient = { timeout: 20_000 };

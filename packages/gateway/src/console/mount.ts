@@ -45,7 +45,7 @@ export function mountConsole(edge: Edge, { local, server, notice }: ConsoleOptio
   app.post(`${API}*`, async (c) => {
     const name = c.req.path.slice(API.length);
     c.env.outgoing.setHeaders(HEADERS);
-    access.demandOwnPage(c);
+    access.assertOwnPage(c);
     if (name === "sign-out") return sendJson(c, 200, access.signOut(c));
     if (name === "sign-in") {
       const one = await access.signIn(c);

@@ -3,7 +3,7 @@ import type { Mesh, TaskFilter } from "@plexus/mesh";
 import { graphContract, hostedGraphs, taskThread } from "@plexus/workflow";
 import { z } from "zod";
 import { field } from "../why/findings.ts";
-import { gist } from "../why/gist.ts";
+import { preview } from "../why/preview.ts";
 import { learn } from "./agents/contract.ts";
 import { PAGE_SIZE, pageNumber } from "./frame/paging.ts";
 import { read, write, type Backend } from "./frame/route.ts";
@@ -45,7 +45,9 @@ export const taskRoutes = ({ mesh }: Backend) => ({
     for (const id of ids) {
       if (performance.now() > until) break;
       const report = await mesh.tasks.report(id).catch(() => undefined);
-      gists.push(gist(field(report?.result, "summary") ?? report?.result ?? report?.input ?? ""));
+      gists.push(
+        preview(field(report?.result, "summary") ?? report?.result ?? report?.input ?? ""),
+      );
     }
     return gists;
   }),

@@ -25,7 +25,7 @@ export function hasEnded({ state }: AssistantTaskView): boolean {
 }
 
 /** Whether the task has ended or waits for a person. */
-export function rests(view: AssistantTaskView): boolean {
+export function isEndedOrWaiting(view: AssistantTaskView): boolean {
   return hasEnded(view) || view.state === "input_required";
 }
 
@@ -67,7 +67,7 @@ export class AssistantTaskFold {
     if (hasEnded(this.view)) return;
     const { questions } = this.view;
     if (event.type === "turn-start" || event.type === "steer") {
-      if (!this.#takeUp(event.inputs)) return;
+      if (!this.#consumeInputs(event.inputs)) return;
       this.turn = event.turn;
       this.#become("working", event);
     } else if (event.type === "answer" && questions.some(({ id }) => id === event.id)) {
@@ -76,7 +76,7 @@ export class AssistantTaskFold {
       this.#become(event.ended === "withdrawn" ? "canceled" : "working", event, left);
     } else if (event.type === "deleted") this.#become("canceled", event, { questions: [] });
     else if (event.type === "withdrawal") {
-      if (this.#takeUp(event.inputs)) this.#become("canceled", event);
+      if (this.#consumeInputs(event.inputs)) this.#become("canceled", event);
     } else if (this.turn !== undefined) this.#takeOwn(event);
   }
 
@@ -111,7 +111,7 @@ export class AssistantTaskFold {
     else this.#become("completed", end, output === undefined ? {} : { output: toJson(output) });
   }
 
-  #takeUp(inputs: readonly string[]): boolean {
+  #consumeInputs(inputs: readonly string[]): boolean {
     return inputs.filter((id) => this.#waiting.delete(id)).length > 0;
   }
 

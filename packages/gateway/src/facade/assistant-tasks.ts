@@ -29,7 +29,7 @@ const CONVERSATIONS = 10;
 const MAX_KEY = 128;
 
 /** A message for an assistant. */
-interface Said {
+interface UserMessage {
   readonly text: string;
   readonly attachments?: readonly Attachment[];
   /** The conversation to continue. Default: a new conversation, whose id is derived from `key`. */
@@ -39,7 +39,7 @@ interface Said {
 }
 
 /** The filter and the page for listing an assistant's tasks. */
-interface Wanted {
+interface TaskQuery {
   readonly limit: number;
   readonly cursor: string | undefined;
   readonly conversation: string | undefined;
@@ -70,7 +70,7 @@ export class AssistantTasks {
   }
 
   /** Sends a message, and resolves when it is stored. Rejects with `CONFLICT` if a different message had the same key. */
-  async send(said: Said, signal?: AbortSignal): Promise<AssistantTask> {
+  async send(said: UserMessage, signal?: AbortSignal): Promise<AssistantTask> {
     const { text, attachments, key = randomUUID() } = said;
     const chat = this.#chat(said.conversation ?? digest(key));
     const id = shortened(key);
@@ -98,7 +98,7 @@ export class AssistantTasks {
   }
 
   /** Lists tasks by conversation, most recently used conversation first, and newest task first. A page may be short. */
-  async list(wanted: Wanted): Promise<{ views: AssistantTaskView[]; next: string | undefined }> {
+  async list(wanted: TaskQuery): Promise<{ views: AssistantTaskView[]; next: string | undefined }> {
     const [from, last] = placeIn(wanted.cursor);
     const { assistant, owner } = this.#admitted;
     const { conversations, next } =
@@ -192,7 +192,7 @@ export class AssistantTask {
     which: { question?: string | undefined; key?: string },
   ): Promise<void> {
     const { asked, view } = this.#fold;
-    const meant = this.#meant(which.question);
+    const meant = this.#questionToAnswer(which.question);
     const isLeftOver = hasEnded(view) && view.questions.some(({ id }) => id === meant);
     if (!asked.includes(meant) || isLeftOver) {
       const text = `Task ${this.view.id} does not wait for this answer.`;
@@ -206,11 +206,11 @@ export class AssistantTask {
 
   /** The schema of the value that a question takes, by default the first. Undefined: it asks for an approval. */
   outputSchemaOf(question: string | undefined): QuestionEntry["outputSchema"] {
-    return this.#fold.schemas.get(this.#meant(question));
+    return this.#fold.schemas.get(this.#questionToAnswer(question));
   }
 
   /** Chooses the question to answer. A closed question is passed on too, because the host can tell a repeat from a late answer. */
-  #meant(question: string | undefined): string {
+  #questionToAnswer(question: string | undefined): string {
     return question ?? this.view.questions[0]?.id ?? this.#fold.asked.at(-1) ?? "";
   }
 

@@ -8,7 +8,7 @@ import {
   settledWithin,
 } from "@plexus/core";
 import { frontOf, type InstanceInfo, type Mesh } from "@plexus/mesh";
-import { keepContract, keptContracts } from "./kept-contracts.ts";
+import { storeContract, storedContracts } from "./stored-contracts.ts";
 import { assistantIn, offerOf, type Offer, type OfferedAssistant } from "./offer.ts";
 import { names } from "./selection.ts";
 
@@ -105,7 +105,7 @@ export class Catalog {
     const mesh = this.#mesh;
     try {
       const wanted = (agent: string) => this.#offers(agent) && frontOf(mesh).reaches(agent);
-      const kept = (await keptContracts(mesh, wanted)).slice(0, MAX_ABSENT);
+      const kept = (await storedContracts(mesh, wanted)).slice(0, MAX_ABSENT);
       const learned = kept.map(async (description) => {
         const offer = await offerOf(mesh, { description, shards: undefined });
         if (!this.get(description.name)) this.#absent.set(description.name, offer);
@@ -153,7 +153,7 @@ export class Catalog {
         this.#absent.delete(agent);
         this.#live.set(agent, offer);
         if (!report.shards) {
-          keepContract(this.#mesh, report.description).catch((err: unknown) =>
+          storeContract(this.#mesh, report.description).catch((err: unknown) =>
             this.#mesh.log.debug({ err, agent }, "the gateway cannot keep an agent's contract"),
           );
         }

@@ -78,7 +78,7 @@ export class CallerTasks {
     const release = this.#authorizer.shared.quotas.hold(this.#authorizer.owner);
     try {
       for await (const task of viewsOf(this.#authorizer.shared.mesh, await this.#own(id), signal)) {
-        await this.#demandSession();
+        await this.#assertSession();
         yield task;
       }
     } finally {
@@ -100,7 +100,7 @@ export class CallerTasks {
         ...(signal && { signal }),
       });
       await Promise.allSettled([result]);
-      await this.#demandSession();
+      await this.#assertSession();
       return toJson(await result) ?? null;
     } finally {
       release();
@@ -166,7 +166,7 @@ export class CallerTasks {
   }
 
   /** Throws if the token was revoked, so that a waiting caller learns nothing that happened after the revocation. */
-  async #demandSession(): Promise<void> {
+  async #assertSession(): Promise<void> {
     if (await this.#authorizer.isRevoked()) throw revocation();
   }
 

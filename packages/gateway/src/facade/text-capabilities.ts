@@ -53,14 +53,16 @@ function isText(schema: Schema | undefined): boolean {
 }
 
 function writer(schema: Schema): TextCapability["inputOf"] | undefined {
-  if (isText(schema)) return lastSaid;
+  if (isText(schema)) return lastMessageText;
   if (schema.items?.properties?.["role"]) return (messages) => messages;
   const { properties = {}, required = Object.keys(properties) } = schema;
   const [field = "", ...more] = required;
   if (more.length > 0) return undefined;
   if (field === "messages" && properties[field]?.type === "array")
     return (messages) => ({ messages });
-  return isText(properties[field]) ? (messages) => ({ [field]: lastSaid(messages) }) : undefined;
+  return isText(properties[field])
+    ? (messages) => ({ [field]: lastMessageText(messages) })
+    : undefined;
 }
 
 function reader(schema: Schema): TextOf | undefined {
@@ -73,7 +75,7 @@ function reader(schema: Schema): TextOf | undefined {
     : (value) => (value as Record<string, string>)[field] ?? "";
 }
 
-function lastSaid(messages: Messages): string {
+function lastMessageText(messages: Messages): string {
   const last = messages.findLast(({ role }) => role === "user");
   if (last) return last.content;
   throw new MeshError("INVALID_INPUT", 'Send a message with the role "user".');

@@ -9,7 +9,7 @@ import { openAiError } from "../models/wire.ts";
 import type { Edge, Exchange } from "../server/edge.ts";
 import { sendJson } from "../server/exchange.ts";
 import { bodyAs, preferences } from "./request.ts";
-import { answerTalk, completionTalk, findTextCapability, talkOf } from "./talk.ts";
+import { answerChat, readCompletion, findTextCapability, chatRequestOf } from "./chat.ts";
 
 const Addressed = z.looseObject({ model: z.string() });
 
@@ -68,8 +68,8 @@ export function mountModels(edge: Edge, groups: ModelGroups | undefined): void {
         if (groups?.names(caller).includes(body.model))
           return groups.complete(c, caller, chat(), preferences(c).waitMs);
         const textCapability = await findTextCapability(edge, caller, body.model);
-        const talk = path === COMPLETIONS ? completionTalk(c) : talkOf(chat());
-        return answerTalk(edge, c, caller, textCapability, talk);
+        const talk = path === COMPLETIONS ? readCompletion(c) : chatRequestOf(chat());
+        return answerChat(edge, c, caller, textCapability, talk);
       });
     });
   }

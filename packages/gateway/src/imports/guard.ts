@@ -25,10 +25,10 @@ const LONGEST_PAUSE = 8; // the longest breaker pause, as a multiple of the firs
 const MAX_TEXT = 2_000;
 
 /** The silence timers of calls that have no configured timeout, keyed by each call's signal. */
-const silences = new WeakMap<AbortSignal, NodeJS.Timeout>();
+const idleTimers = new WeakMap<AbortSignal, NodeJS.Timeout>();
 
 /** How long the remote side may be silent: the import's timeout, or else a default. */
-export function patienceMs({ timeout }: Pick<ImportRules, "timeout">): number {
+export function idleTimeoutMs({ timeout }: Pick<ImportRules, "timeout">): number {
   return timeout ?? 2 * silence.ms;
 }
 
@@ -38,8 +38,8 @@ export function longestMs({ timeout }: Pick<ImportRules, "timeout">): number {
 }
 
 /** Restarts the silence timer of the call with this signal, because the remote side has shown progress. */
-export function heard(signal: AbortSignal): void {
-  silences.get(signal)?.refresh();
+export function resetIdleTimer(signal: AbortSignal): void {
+  idleTimers.get(signal)?.refresh();
 }
 
 /** Sanitizes remote text for a log or an error: one line of bounded length, without secrets. */
@@ -66,7 +66,7 @@ export class Guard {
   constructor(mesh: Mesh, name: string, rules: ImportRules, onOpen: () => void) {
     const { failures, pause } = rules.breaker;
     this.#name = name;
-    this.#timeoutMs = patienceMs(rules);
+    this.#timeoutMs = idleTimeoutMs(rules);
     this.#byDefault = rules.timeout === undefined;
     this.#onOpen = onOpen;
     this.#spend = rules.budget && sharedBudget(mesh.bucket(SECRET_BUCKET), name, rules.budget);
@@ -96,7 +96,7 @@ export class Guard {
     const timer = setTimeout(() => {
       own.abort(new MeshError("TIMEOUT", `${target} has not answered in ${this.#timeoutMs} ms.`));
     }, this.#timeoutMs);
-    if (this.#byDefault) silences.set(own.signal, timer);
+    if (this.#byDefault) idleTimers.set(own.signal, timer);
     const stopWaiting = keepWaiting();
     let fault: boolean | undefined = false;
     return {
@@ -116,7 +116,7 @@ export class Guard {
       },
       [Symbol.dispose]: () => {
         clearTimeout(timer);
-        silences.delete(own.signal);
+        idleTimers.delete(own.signal);
         stopWaiting();
         unlink();
         if (fault === undefined) return;

@@ -11,7 +11,7 @@ import {
 } from "@plexus/core";
 import type { Hosted, Logger, Mesh, TaskContext } from "@plexus/mesh";
 import type { Edge } from "../server/edge.ts";
-import { Guard, longestMs, patienceMs, reasonOf, tidy } from "./guard.ts";
+import { Guard, longestMs, idleTimeoutMs, reasonOf, tidy } from "./guard.ts";
 import type { ImportRules } from "./options.ts";
 import type { Connect, Connection, Remote, RemoteCapability } from "./remote.ts";
 
@@ -109,8 +109,8 @@ export class Imported {
       const open = (connection = await within(startTimeout, ended, (s) => connect(events, s)));
       for (;;) {
         // A server that handles one request at a time answers the listing only after its current call.
-        const patience = startTimeout + (since === Infinity ? 0 : patienceMs(this.#rules));
-        const remote = await within(patience, ended, (s) => raceSignal(open.describe(s), s));
+        const timeoutMs = startTimeout + (since === Infinity ? 0 : idleTimeoutMs(this.#rules));
+        const remote = await within(timeoutMs, ended, (s) => raceSignal(open.describe(s), s));
         ended.throwIfAborted();
         this.#remote = remote;
         await this.#host(remote);

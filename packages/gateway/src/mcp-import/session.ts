@@ -15,7 +15,7 @@ import { TasksClientExtension } from "@modelcontextprotocol/client/ext/tasks";
 import { MAX_TIMER_MS, MeshError, raceSignal, settledWithin } from "@plexus/core";
 import type { Logger } from "@plexus/mesh";
 import { z } from "zod";
-import { heard, longestMs, reasonOf, tidy } from "../imports/guard.ts";
+import { resetIdleTimer, longestMs, reasonOf, tidy } from "../imports/guard.ts";
 import type { Connection, ConnectionEvents, Remote } from "../imports/remote.ts";
 import type { McpServer } from "./options.ts";
 import { skillCapabilities } from "./skills.ts";
@@ -119,7 +119,7 @@ export class McpSession implements Connection {
     // Drop the output schema, because the gateway never compiles a remote schema.
     const { outputSchema: _, ...toolDefinition } = tool;
     const params = { name: tool.name, arguments: input };
-    const options = { ...until(signal), toolDefinition, onprogress: () => heard(signal) };
+    const options = { ...until(signal), toolDefinition, onprogress: () => resetIdleTimer(signal) };
     if (this.#client.getProtocolEra() === "modern") {
       const outcome = await this.#tasks.callTool(params, options);
       return outcome.kind === "result" ? outcome.result : this.#task(outcome.task.taskId, signal);
@@ -136,7 +136,7 @@ export class McpSession implements Connection {
       .waitFor(id, {
         signal,
         onUpdate: async (task) => {
-          heard(signal);
+          resetIdleTimer(signal);
           if (task.status !== "input_required") return;
           for (const [key, request] of Object.entries(task.inputRequests)) {
             if (answered.has(key)) continue;

@@ -10,7 +10,7 @@ import { reasonOf, tidy } from "../imports/guard.ts";
 import type { Remote } from "../imports/remote.ts";
 
 const MANIFEST = "SKILL.md";
-const Wanted = z.object({
+const SkillQuery = z.object({
   skill: z.string().describe("Its uri, as skills_list gives it"),
   file: z.string().default(MANIFEST),
 });
@@ -25,7 +25,7 @@ export function skillCapabilities(
   const list = async (signal: AbortSignal) =>
     (await skills.list({}, { signal, timeout: MAX_TIMER_MS })).skills;
 
-  async function read({ skill: uri, file }: z.output<typeof Wanted>, signal: AbortSignal) {
+  async function read({ skill: uri, file }: z.output<typeof SkillQuery>, signal: AbortSignal) {
     const skill = find(await list(signal), uri);
     const options = { signal, timeout: MAX_TIMER_MS };
     try {
@@ -56,8 +56,8 @@ export function skillCapabilities(
     skills_read: {
       ...common,
       description: "Reads the instructions of a skill, or a file that they name.",
-      input: Wanted,
-      run: (input, signal) => track(read(Wanted.parse(input), signal)),
+      input: SkillQuery,
+      run: (input, signal) => track(read(SkillQuery.parse(input), signal)),
     },
   };
 }

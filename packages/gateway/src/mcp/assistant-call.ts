@@ -11,7 +11,11 @@ import {
 import { MeshError, isMeshError, type QuestionEntry } from "@plexus/core";
 import { z } from "zod";
 import type { PublicError } from "../base/errors.ts";
-import { questionText, rests, type AssistantTaskView } from "../facade/assistant-task-view.ts";
+import {
+  questionText,
+  isEndedOrWaiting,
+  type AssistantTaskView,
+} from "../facade/assistant-task-view.ts";
 import { AssistantTasks, type AssistantTask } from "../facade/assistant-tasks.ts";
 import { formOf as valueForm } from "./forms.ts";
 import { failureOf, textOf } from "./results.ts";
@@ -109,7 +113,7 @@ class Waiting {
       const known = view.text.startsWith(this.#reported) ? this.#reported.length : Infinity;
       this.#reported = view.text;
       if (view.text.length > known) await this.#calling.report(view.text.slice(known));
-      if (rests(view)) break;
+      if (isEndedOrWaiting(view)) break;
     }
     signal.throwIfAborted();
     return this.#task.view;

@@ -54,14 +54,14 @@ export class Legacy {
   }
 
   async get(c: Exchange, peer: Peer): Promise<void> {
-    const session = await this.#demand(c, peer);
+    const session = await this.#requireSession(c, peer);
     const bookmark = c.req.header("last-event-id");
     if (!bookmark) return this.#notify(c, peer, session);
     return this.#request(c, peer, requestIn(bookmark), session);
   }
 
   async delete(c: Exchange, peer: Peer): Promise<void> {
-    await this.#sessions.end(await this.#demand(c, peer));
+    await this.#sessions.end(await this.#requireSession(c, peer));
     c.env.outgoing.writeHead(200).end();
   }
 
@@ -76,7 +76,7 @@ export class Legacy {
     return id === undefined ? undefined : this.#sessions.find(peer, id);
   }
 
-  async #demand(c: Exchange, peer: Peer): Promise<Session> {
+  async #requireSession(c: Exchange, peer: Peer): Promise<Session> {
     const session =
       c.req.header("mcp-session-id") &&
       c.env.incoming.method !== "HEAD" &&

@@ -38,7 +38,7 @@ export function notificationOf(change: McpChange) {
 export class Notices {
   readonly #service: Service;
   readonly #caller: Caller;
-  readonly #tell: (change: McpChange) => void;
+  readonly #notify: (change: McpChange) => void;
   readonly #unwatch: () => void;
   readonly #followed = new Map<string, Promise<() => void>>();
   readonly #due = new Map<string, McpChange>();
@@ -48,7 +48,7 @@ export class Notices {
   constructor(service: Service, caller: Caller, tell: (change: McpChange) => void) {
     this.#service = service;
     this.#caller = caller;
-    this.#tell = tell;
+    this.#notify = tell;
     let known = caller.agentsAndAssistants();
     this.#unwatch = service.facade.catalog.watch(() => {
       const now = caller.agentsAndAssistants();
@@ -64,7 +64,7 @@ export class Notices {
     this.#due.set(JSON.stringify(change), change);
     this.#timer ??= setTimeout(() => {
       this.#timer = undefined;
-      for (const one of this.#due.values()) this.#tell(one);
+      for (const one of this.#due.values()) this.#notify(one);
       this.#due.clear();
     }, GATHER_MS);
   };

@@ -51,7 +51,7 @@ function about<T>(
 /** Topics and states as resources. */
 export class Resources {
   /** The newest event of each URI that this gateway follows, for topics that store no events. */
-  readonly #heard = new Map<string, { followers: number; value?: unknown }>();
+  readonly #latestEvents = new Map<string, { followers: number; value?: unknown }>();
 
   list({ topics, states }: Caller): Resource[] {
     return [
@@ -103,26 +103,27 @@ export class Resources {
     const stop = await caller.topics.follow(
       address.topic,
       ({ value }) => {
-        const kept = this.#heard.get(uri);
+        const kept = this.#latestEvents.get(uri);
         if (kept && !durable) kept.value = value;
         changed();
       },
       address,
     );
-    const heard = this.#heard.get(uri) ?? { followers: 0 };
-    this.#heard.set(uri, heard);
+    const heard = this.#latestEvents.get(uri) ?? { followers: 0 };
+    this.#latestEvents.set(uri, heard);
     heard.followers++;
     return () => {
       stop();
-      if (--heard.followers === 0) this.#heard.delete(uri);
+      if (--heard.followers === 0) this.#latestEvents.delete(uri);
     };
   }
 
   async #value(caller: Caller, uri: string): Promise<unknown> {
     const address = addressOf(caller, uri);
     if ("topic" in address)
-      return ((await caller.topics.last(address.topic, address.where)) ?? this.#heard.get(uri))
-        ?.value;
+      return (
+        (await caller.topics.last(address.topic, address.where)) ?? this.#latestEvents.get(uri)
+      )?.value;
     if (address.key === undefined) return caller.states.keys(address.state);
     const found = await caller.states.get(address.state, address.key);
     if (!found) throw new ResourceNotFoundError(uri);

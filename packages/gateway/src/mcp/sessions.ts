@@ -3,14 +3,14 @@ import type { z } from "zod";
 import type { McpSettings } from "./options.ts";
 import type { Peer } from "./service.ts";
 import { SessionStore, noSession, type Session } from "./session-store.ts";
-import { SessionNews } from "./shared.ts";
+import { SessionEvents } from "./shared.ts";
 
-type News = Omit<z.output<typeof SessionNews.schema>, "from" | "session">;
+type SessionEvent = Omit<z.output<typeof SessionEvents.schema>, "from" | "session">;
 /**
  * Receives the events of an MCP session.
  * @param here true if the event originated at this gateway, which waits for the listener
  */
-type Listener = (news: News, here: boolean) => void | Promise<void>;
+type Listener = (event: SessionEvent, here: boolean) => void | Promise<void>;
 
 /** A cached session is trusted only for this long, because invalidation messages can be lost. */
 const FRESH_MS = 5_000;
@@ -60,10 +60,10 @@ export class Sessions {
   }
 
   /** Sends an event to the session's open requests at all gateways. */
-  async tell({ id }: Session, news: News): Promise<void> {
+  async tell({ id }: Session, event: SessionEvent): Promise<void> {
     await Promise.all([
-      this.#heard(id, news, true),
-      this.#mesh.publish(SessionNews, { ...news, session: id, from: this.#self }),
+      this.#onEvent(id, event, true),
+      this.#mesh.publish(SessionEvents, { ...event, session: id, from: this.#self }),
     ]);
   }
 
@@ -93,9 +93,9 @@ export class Sessions {
   }
 
   #subscribe(): Promise<Subscription> {
-    const subscription = this.#mesh.subscribe(SessionNews, (news) => {
-      if (news.from === this.#self) return;
-      this.#heard(news.session, news, false).catch((err: unknown) =>
+    const subscription = this.#mesh.subscribe(SessionEvents, (event) => {
+      if (event.from === this.#self) return;
+      this.#onEvent(event.session, event, false).catch((err: unknown) =>
         this.#mesh.log.warn({ err }, "news of an MCP session was dropped"),
       );
     });
@@ -103,13 +103,13 @@ export class Sessions {
     return subscription;
   }
 
-  async #heard(id: string, news: News, here: boolean): Promise<void> {
-    if (news.kind === "changed" || news.kind === "ended") {
+  async #onEvent(id: string, event: SessionEvent, here: boolean): Promise<void> {
+    if (event.kind === "changed" || event.kind === "ended") {
       this.#changes++;
       this.#copies.delete(id);
     }
     await Promise.all(
-      Array.from(this.#listeners.get(id) ?? [], async (listener) => listener(news, here)),
+      Array.from(this.#listeners.get(id) ?? [], async (listener) => listener(event, here)),
     );
   }
 }

@@ -2,7 +2,7 @@ import { topic, type RoleSpec } from "@plexus/core";
 import { z } from "zod";
 
 /** The topic on which gateways exchange events of MCP sessions. */
-export const SessionNews = topic("gateway-mcp-sessions", {
+export const SessionEvents = topic("gateway-mcp-sessions", {
   description: "What an MCP client has sent to one gateway and another one waits for",
   schema: z.object({
     from: z.string(),
@@ -28,7 +28,7 @@ export const SESSIONS = {
 
 /** The permissions that MCP needs in a gateway's role. */
 export const MCP_NEEDS: RoleSpec = {
-  publishes: [SessionNews, Changes],
-  subscribes: [SessionNews, Changes],
+  publishes: [SessionEvents, Changes],
+  subscribes: [SessionEvents, Changes],
   writes: [SESSIONS],
 };

@@ -23,7 +23,7 @@ const OF_PROVIDER: Partial<Record<ErrorCode, string>> = {
 };
 
 /** Converts a model failure for the caller, with the headers that tell clients whether and when to retry. */
-export function toldFailure(err: unknown, group: string, log: Logger): unknown {
+export function callerFailure(err: unknown, group: string, log: Logger): unknown {
   if (!isMeshError(err) || err instanceof Refusal) return err;
   const { kind, retryAfterMs } = (err.details ?? {}) as {
     kind?: FailureKind;

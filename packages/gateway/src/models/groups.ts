@@ -14,10 +14,10 @@ import { EventStream } from "../server/event-stream.ts";
 import { SENT, sendJson, signalOf } from "../server/exchange.ts";
 import { Accounts } from "./accounts.ts";
 import { askOf } from "./ask.ts";
-import { Demands } from "./demands.ts";
+import { AnswerConstraints } from "./constraints.ts";
 import type { Chat } from "./dialect.ts";
 import { embeddingsOf, readEmbeddings } from "./embeddings.ts";
-import { toldFailure } from "./failures.ts";
+import { callerFailure } from "./failures.ts";
 import { MetadataSealer } from "./metadata-sealer.ts";
 import type { ModelOptions } from "./options.ts";
 import { Replier } from "./reply.ts";
@@ -110,7 +110,7 @@ export class ModelGroups {
     try {
       return await running;
     } catch (error) {
-      throw toldFailure(error, group, this.#edge.mesh.log);
+      throw callerFailure(error, group, this.#edge.mesh.log);
     } finally {
       this.#running.delete(running);
     }
@@ -132,20 +132,23 @@ export class ModelGroups {
     const { model } = chat;
     const { secrets, mesh } = this.#edge;
     const sealer = new MetadataSealer(secrets, caller.owner);
-    const demands = new Demands(chat);
-    const reply = new Replier(chat, demands, sealer);
+    const constraints = new AnswerConstraints(chat);
+    const reply = new Replier(chat, constraints, sealer);
     const ask = await askOf(chat, sealer);
     const how = {
       ...(await this.#how(c, caller, model, waitMs)),
       ...this.#caching(c, caller, chat),
     };
     const checked = () =>
-      this.#llm.generate(model, ask, { ...how, check: (said) => demands.problem(said) ?? true });
+      this.#llm.generate(model, ask, {
+        ...how,
+        check: (said) => constraints.problem(said) ?? true,
+      });
     if (!chat.stream) return sendJson(c, 200, await reply.whole(await checked()));
-    const isWhole = demands.whole || (this.#options.groups[model]!.cheapFirst && ask.tools);
+    const isWhole = constraints.whole || (this.#options.groups[model]!.cheapFirst && ask.tools);
     await new EventStream(c).pour(
       reply.frames(isWhole ? checked() : this.#llm.stream(model, ask, how)),
-      (error) => chat.writer.failed(toldFailure(error, model, mesh.log)),
+      (error) => chat.writer.failed(callerFailure(error, model, mesh.log)),
       () => chat.writer.waiting?.(),
     );
     return SENT;

@@ -27,7 +27,7 @@ type Block = { readonly type: string; readonly input?: unknown } & Record<string
 /** Writes an answer in the shape of Anthropic's messages: a text, then reasoning, then calls. */
 export class MessageWriter implements Writer {
   readonly #head: object;
-  #begun = false;
+  #started = false;
   #speaks = false;
 
   constructor(model: string) {
@@ -78,8 +78,8 @@ export class MessageWriter implements Writer {
 
   /** Writes `message_start` once, with zero usage. Clients take the real usage from `message_delta`. */
   #begin(): string {
-    if (this.#begun) return "";
-    this.#begun = true;
+    if (this.#started) return "";
+    this.#started = true;
     const empty = { content: [], stop_reason: null, stop_sequence: null, usage: usageOf() };
     return event("message_start", { message: { ...this.#head, ...empty } });
   }

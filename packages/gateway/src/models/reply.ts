@@ -1,6 +1,6 @@
 import { MeshError } from "@plexus/core";
 import type { Answer, AnswerStream, SectionLabel, TextSection } from "@plexus/llm";
-import type { Demands } from "./demands.ts";
+import type { AnswerConstraints } from "./constraints.ts";
 import type { Chat, Reply } from "./dialect.ts";
 import type { MetadataSealer } from "./metadata-sealer.ts";
 
@@ -9,14 +9,14 @@ const BETWEEN_MESSAGES = "\n\n";
 /** Converts a model's answer to one request into the caller's response. */
 export class Replier {
   readonly #chat: Chat;
-  readonly #demands: Demands;
+  readonly #constraints: AnswerConstraints;
   readonly #sealer: MetadataSealer;
   /** Identifies which of the answer's messages the last streamed chunk belonged to, since a model may answer in several messages. */
   #label: SectionLabel | undefined;
 
-  constructor(chat: Chat, demands: Demands, sealer: MetadataSealer) {
+  constructor(chat: Chat, constraints: AnswerConstraints, sealer: MetadataSealer) {
     this.#chat = chat;
-    this.#demands = demands;
+    this.#constraints = constraints;
     this.#sealer = sealer;
   }
 
@@ -33,7 +33,7 @@ export class Replier {
     if (isWhole) for (const one of this.#sectionsOf(await source)) yield this.#piece(one.text, one);
     else for await (const text of source) yield this.#piece(text, source.label);
     const answer = await (isWhole ? source : source.answer);
-    const problem = isWhole ? undefined : this.#demands.problem(answer);
+    const problem = isWhole ? undefined : this.#constraints.problem(answer);
     if (problem !== undefined)
       throw new MeshError(
         "INVALID_OUTPUT",
@@ -43,7 +43,7 @@ export class Replier {
   }
 
   #sectionsOf(answer: Answer): readonly TextSection[] {
-    const text = this.#demands.content(answer);
+    const text = this.#constraints.content(answer);
     const { sections = [{ text }] } = answer;
     return text === answer.text ? sections : [{ ...sections.at(-1), text }];
   }

@@ -23,14 +23,14 @@ export type Identify = (request: IncomingMessage) => unknown;
 export class Bodies {
   readonly #most: number;
   readonly #ordinary: number;
-  readonly #patienceMs: number;
+  readonly #memoryWaitMs: number;
   readonly #memory: BodyMemory;
   /** Total bytes of the ordinary bodies that are still arriving. */
   #arriving = 0;
 
   constructor({ limits }: Settings) {
     ({ most: this.#most, ordinary: this.#ordinary } = bodyLimits(limits));
-    this.#patienceMs = limits.receive / 2; // the other half of the timeout is for reading the body
+    this.#memoryWaitMs = limits.receive / 2; // the other half of the timeout is for reading the body
     this.#memory = new BodyMemory(limits.largeBodiesBytes);
   }
 
@@ -137,7 +137,7 @@ export class Bodies {
     // Also watch the socket, because a pipelined request that waits behind another gets no close event.
     socket.on("close", over);
     response.on("close", over);
-    const timer = setTimeout(over, this.#patienceMs);
+    const timer = setTimeout(over, this.#memoryWaitMs);
     await promise.finally(() => clearTimeout(timer));
     return share;
   }

@@ -120,15 +120,19 @@ export class PromptHost {
     const { input: schema, streaming } = await this.#caller.capability(...this.#target);
     const input = inputOf(schema, prompt);
     if (!streaming)
-      return this.#say(reply, await this.#caller.call(...this.#target, input, { signal }), signal);
+      return this.#sendReply(
+        reply,
+        await this.#caller.call(...this.#target, input, { signal }),
+        signal,
+      );
     const stream = await this.#caller.stream(...this.#target, input, { signal });
     let silent = true;
     for await (const chunk of stream) {
       silent = false;
-      await this.#say(reply, chunk, signal);
+      await this.#sendReply(reply, chunk, signal);
     }
     const result = await stream.result;
-    if (silent) await this.#say(reply, result, signal);
+    if (silent) await this.#sendReply(reply, result, signal);
   }
 
   #read(data: Uint8Array): string {
@@ -139,7 +143,7 @@ export class PromptHost {
     throw new MeshError("INVALID_INPUT", wanted);
   }
 
-  async #say(reply: string, value: unknown, signal: AbortSignal): Promise<void> {
+  async #sendReply(reply: string, value: unknown, signal: AbortSignal): Promise<void> {
     const text = typeof value === "string" ? value : JSON.stringify(value);
     // A character is at most six bytes of JSON.
     const pieces = new RegExp(`.{1,${Math.floor(this.#link.maxPayload / 8)}}`, "gsu");

@@ -7,9 +7,9 @@ import type { Facade } from "../facade/facade.ts";
 import { revocation } from "../facade/authorizer.ts";
 import { shownTask, type TaskView } from "../facade/task-view.ts";
 import type { WebhookOptions } from "./options.ts";
-import { questionNews } from "./question-news.ts";
-import { Setter } from "./setter.ts";
-import { standingOf } from "./standing.ts";
+import { questionChanges } from "./question-changes.ts";
+import { CreatorToken } from "./creator-token.ts";
+import { ownerRightsOf } from "./owner-rights.ts";
 import type { WebhookStore } from "./store.ts";
 import type { Format, Webhook } from "./webhook.ts";
 
@@ -38,7 +38,7 @@ export class DeliveryWorker {
   readonly #services: DeliveryServices;
   readonly #owner: string;
   readonly #signal: AbortSignal;
-  readonly #setter: Setter | undefined;
+  readonly #creatorToken: CreatorToken | undefined;
   readonly #revoked = new AbortController();
   /** Fires with `#signal`, and also when the token that created the webhook is revoked. */
   readonly #delivering: AbortSignal;
@@ -50,7 +50,7 @@ export class DeliveryWorker {
     this.#owner = owner;
     this.#webhook = webhook;
     this.#signal = signal;
-    this.#setter = Setter.of(services.facade.mesh.tokens, webhook.identity);
+    this.#creatorToken = CreatorToken.of(services.facade.mesh.tokens, webhook.identity);
     this.#delivering = AbortSignal.any([signal, this.#revoked.signal]);
   }
 
@@ -58,7 +58,7 @@ export class DeliveryWorker {
   async run(): Promise<void> {
     const { serial } = this.#webhook;
     const { store, facade } = this.#services;
-    if (this.#setter) void this.#watchSession();
+    if (this.#creatorToken) void this.#watchSession();
     try {
       while (this.#webhook.state === "active") {
         await this.#follow().catch((error: unknown) => this.#failed(error));
@@ -82,18 +82,21 @@ export class DeliveryWorker {
   }
 
   async #checkSession(): Promise<void> {
-    if (await this.#setter?.isRevoked()) this.#revoked.abort(revocation());
+    if (await this.#creatorToken?.isRevoked()) this.#revoked.abort(revocation());
   }
 
   async #follow(): Promise<void> {
     const { task, topic, notBefore = 0 } = this.#webhook;
     while (Date.now() < notBefore) await sleep(notBefore - Date.now(), this.#delivering);
     if (task !== undefined) return this.#followTask(task);
-    return topic === undefined ? this.#tellOfInbox() : this.#followTopic(topic);
+    return topic === undefined ? this.#deliverInboxChanges() : this.#followTopic(topic);
   }
 
-  async #tellOfInbox(): Promise<void> {
-    for await (const { id, told, message } of questionNews(this.#caller().inbox, this.#webhook)) {
+  async #deliverInboxChanges(): Promise<void> {
+    for await (const { id, told, message } of questionChanges(
+      this.#caller().inbox,
+      this.#webhook,
+    )) {
       if (message) await this.#post(message.what, message.body);
       const { [id]: _, ...others } = this.#webhook.told ?? {};
       this.#note({
@@ -153,7 +156,7 @@ export class DeliveryWorker {
 
   #caller(): Caller {
     const { facade } = this.#services;
-    return facade.callerFor(standingOf(this.#webhook, facade.settings));
+    return facade.callerFor(ownerRightsOf(this.#webhook, facade.settings));
   }
 
   #bodyOf(task: TaskView): unknown {

@@ -37,7 +37,7 @@ export interface Webhook extends WebhookRequest {
   /** A digest of the task's open questions, once they have been delivered. */
   readonly asked?: string | undefined;
   /** For an inbox webhook, the delivered state of each open question, by question id. */
-  readonly told?: Readonly<Record<string, Told>> | undefined;
+  readonly told?: Readonly<Record<string, DeliveredState>> | undefined;
   /** The time that the receiver's last `Retry-After` named. It is stored, so that a gateway that takes over also respects it. */
   readonly notBefore?: number;
   readonly failure?: { readonly attempts: number; readonly message: string } | undefined;
@@ -47,4 +47,9 @@ export interface Webhook extends WebhookRequest {
 export type Format = (task: TaskView, webhook: Webhook) => unknown;
 
 /** What a webhook has delivered about an open question: the numbers of notifications and reminders, and digests of assignees and claim. */
-export type Told = readonly [messages: number, reminders: number, to: string, claim: string];
+export type DeliveredState = readonly [
+  messages: number,
+  reminders: number,
+  to: string,
+  claim: string,
+];

@@ -2,10 +2,10 @@ import { readModelCalls } from "@plexus/llm";
 import type { Mesh } from "@plexus/mesh";
 import type { Findings } from "./findings.ts";
 import { messageOf } from "./of-trace.ts";
-import type { Reach } from "./subject.ts";
+import type { WorkScope } from "./subject.ts";
 
 /** Adds the logged model calls of a task or run, and of the work that it has caused. */
-export async function ofModels(mesh: Mesh, reach: Reach, found: Findings): Promise<void> {
+export async function ofModels(mesh: Mesh, reach: WorkScope, found: Findings): Promise<void> {
   const { task, run, trace, root, below } = reach;
   const [ofTask, ofRun, ofTrace] = await Promise.all([
     task ? readModelCalls(mesh, { handled: task }) : [],

@@ -30,7 +30,7 @@ export async function ofUnanswered(
 function add(questions: readonly Question[], found: Findings): void {
   let tools = 0;
   for (const one of questions.toReversed()) {
-    const { text, tone } = fateOf(one);
+    const { text, tone } = describeOutcome(one);
     const value = { question: one.value, answer: one.answer };
     const fact = {
       text: `${text} The question: ${words(one.text)}`,
@@ -47,7 +47,7 @@ function add(questions: readonly Question[], found: Findings): void {
 }
 
 /** Describes the outcome of a question in words. */
-export function fateOf({
+export function describeOutcome({
   state,
   by,
   answer,

@@ -9,8 +9,8 @@ import {
 } from "@plexus/workflow";
 import type { Fact } from "./explanation.ts";
 import { field, verdict, words, type Findings } from "./findings.ts";
-import { fateOf, ofUnanswered } from "./of-questions.ts";
-import { gist } from "./gist.ts";
+import { describeOutcome, ofUnanswered } from "./of-questions.ts";
+import { preview } from "./preview.ts";
 import type { RunPlace } from "./subject.ts";
 
 /** Adds the events that a thread has recorded for one run. */
@@ -54,7 +54,7 @@ function note(event: CourseEvent, asked: Map<string, unknown>, found: Findings):
       found.reasons(writes["why"]);
       const next = [...new Set(goto.map((to) => (typeof to === "string" ? to : to.node)))];
       const wrote = Object.keys(writes).length > 0;
-      const did = wrote ? `wrote ${gist(writes)}` : "ended";
+      const did = wrote ? `wrote ${preview(writes)}` : "ended";
       const then = next.length > 0 ? ` Next step: "${next.join('", "')}".` : "";
       return step(
         `Step "${event.node}" ${did}${did.endsWith("…") ? "" : "."}${then}`,
@@ -91,7 +91,7 @@ function note(event: CourseEvent, asked: Map<string, unknown>, found: Findings):
             : "Who answered was not recorded: the answer did not come through the inbox.",
         );
       const { text, tone } = expired
-        ? fateOf({ state: "expired", by, answer })
+        ? describeOutcome({ state: "expired", by, answer })
         : verdict(words(by ?? claimed ?? "A person"), answer);
       return found.add("approvals", {
         text: text + questionIn(question),

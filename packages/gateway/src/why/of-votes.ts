@@ -2,7 +2,7 @@ import type { DecisionRecord, DecisionVote } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import { field, words, type Findings } from "./findings.ts";
 import { messageOf } from "./of-trace.ts";
-import type { Reach } from "./subject.ts";
+import type { WorkScope } from "./subject.ts";
 
 const MAX_HANDLERS = 20;
 const WITHOUT_ANSWER = {
@@ -16,7 +16,7 @@ const WITHOUT_ANSWER = {
 /** Adds the decisions requested by a task or run, or by the work that it has caused. */
 export async function ofVotes(
   mesh: Mesh,
-  { task, run, below }: Reach,
+  { task, run, below }: WorkScope,
   found: Findings,
 ): Promise<void> {
   const handlers = [...new Set([task, ...below.map(messageOf)])].filter((id) => id !== undefined);

@@ -12,7 +12,7 @@ export interface RunPlace {
 }
 
 /** The ids and spans that cover the work of a task or run, used to find that work in the mesh's logs. */
-export interface Reach {
+export interface WorkScope {
   readonly task: string | undefined;
   readonly run: (RunPlace & { readonly since: number; readonly until: number }) | undefined;
   readonly trace: string | undefined;

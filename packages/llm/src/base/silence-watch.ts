@@ -34,7 +34,7 @@ export function listenerOf(signal: AbortSignal | null | undefined): Listener | u
 
 /** Ends an attempt whose provider has been silent for too long. */
 export class SilenceWatch implements Listener {
-  readonly #patience: SilenceTimeouts;
+  readonly #timeouts: SilenceTimeouts;
   readonly #onEnd: (waitedMs: number) => void;
   #countdown: Countdown;
   /** True if the current countdown is shorter than the full timeout. */
@@ -44,15 +44,15 @@ export class SilenceWatch implements Listener {
   /** True if the last chunk was answer text, so that silence cannot mean that the model is thinking. */
   #writing = false;
 
-  constructor(patience: SilenceTimeouts, signal: AbortSignal, onEnd: (waitedMs: number) => void) {
-    this.#patience = patience;
+  constructor(timeouts: SilenceTimeouts, signal: AbortSignal, onEnd: (waitedMs: number) => void) {
+    this.#timeouts = timeouts;
     this.#onEnd = onEnd;
-    this.#countdown = new Countdown(patience.ms, () => this.#judge());
+    this.#countdown = new Countdown(timeouts.ms, () => this.#judge());
     watches.set(signal, this);
   }
 
   get patienceMs(): number {
-    return this.#patience.ms;
+    return this.#timeouts.ms;
   }
 
   heard(): void {
@@ -70,7 +70,7 @@ export class SilenceWatch implements Listener {
     this.#pieceMs = this.#heardMs = awakeMs();
     if (!this.#shortened) return this.#countdown.resume(true);
     this.#countdown.stop();
-    this.#wait(this.#patience.ms);
+    this.#wait(this.#timeouts.ms);
   }
 
   stop(): void {
@@ -78,12 +78,12 @@ export class SilenceWatch implements Listener {
   }
 
   #wait(ms: number): void {
-    this.#shortened = ms < this.#patience.ms;
+    this.#shortened = ms < this.#timeouts.ms;
     this.#countdown = new Countdown(ms, () => this.#judge());
   }
 
   #judge(): void {
-    const { ms, byDefault } = this.#patience;
+    const { ms, byDefault } = this.#timeouts;
     if (byDefault === undefined) return this.#onEnd(ms);
     const { longestMs, thinks } = byDefault;
     byDefault.onSlow();

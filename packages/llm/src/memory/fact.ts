@@ -1,5 +1,5 @@
 import { MeshError } from "@plexus/core";
-import type { Meaning } from "./embedder.ts";
+import type { TextEmbedding } from "./embedder.ts";
 
 /** A fact that an agent has stored in a memory. */
 export interface Fact {
@@ -13,7 +13,7 @@ export interface Fact {
 }
 
 export interface StoredFact extends Omit<Fact, "ageMs"> {
-  readonly meaning?: Meaning | undefined;
+  readonly meaning?: TextEmbedding | undefined;
 }
 
 /** All facts about one id, newest first. They are stored as one value, so that a write can enforce the limit and find duplicates. */
@@ -33,10 +33,10 @@ export function shown({ id, text, source, at }: StoredFact): Fact {
 
 /** Whether two texts differ only in capitals, spaces and a full stop. */
 export function sameText(one: string, other: string): boolean {
-  return gist(one) === gist(other);
+  return normalized(one) === normalized(other);
 }
 
-function gist(text: string): string {
+function normalized(text: string): string {
   return text
     .normalize("NFC")
     .toLowerCase()
@@ -56,7 +56,7 @@ export function fitting(facts: readonly StoredFact[], maxFacts: number): StoredF
 }
 
 /** Validates and trims a text. The `INVALID_INPUT` error omits the text, because errors are logged. */
-export function demandText(what: string, text: unknown, most: number): string {
+export function requireText(what: string, text: unknown, most: number): string {
   if (typeof text === "string" && text.trim() !== "" && text.length <= most) {
     return text.trim().toWellFormed();
   }

@@ -7,7 +7,7 @@ import type { FactStore } from "./fact-store.ts";
 import {
   MAX_SOURCE,
   MAX_TEXT,
-  demandText,
+  requireText,
   fitting,
   sameText,
   shown,
@@ -55,7 +55,7 @@ export class FactList {
     text: string,
     options: FactOptions & { readonly id?: string } = {},
   ): Promise<KeptFact> {
-    const id = options.id === undefined ? undefined : demandText("A fact's id", options.id, 100);
+    const id = options.id === undefined ? undefined : requireText("A fact's id", options.id, 100);
     return (await this.#write(
       text,
       options,
@@ -111,8 +111,12 @@ export class FactList {
     idIn: (facts: readonly StoredFact[], text: string) => string | undefined,
   ): Promise<KeptFact | undefined> {
     const { store, maxFacts } = this.#parts;
-    const text = demandText("A fact", given, MAX_TEXT);
-    const source = demandText("A source", options.source ?? options.agent ?? "program", MAX_SOURCE);
+    const text = requireText("A fact", given, MAX_TEXT);
+    const source = requireText(
+      "A source",
+      options.source ?? options.agent ?? "program",
+      MAX_SOURCE,
+    );
     const before = await store.read(options);
     if (idIn(before, text) === undefined) return undefined;
     const known = before.find((one) => one.text === text)?.meaning;

@@ -16,7 +16,7 @@ export function factTools(facts: FactList, readOnly: boolean, options: FactOptio
     async run({ query }, { signal }) {
       const own = { ...use, signal, limit: BRIEFED };
       const found = await (query.trim() ? facts.recall(query, own) : facts.list(own));
-      return found.slice(0, BRIEFED).map(told);
+      return found.slice(0, BRIEFED).map(formatFact);
     },
   });
   if (readOnly) return [recall];
@@ -53,7 +53,7 @@ export async function briefing(facts: FactList, request: string, use: MemoryUse)
   const found = all.length > BRIEFED ? await facts.recall(request, { ...use, limit: 9 }) : [];
   const others = all.filter(({ id }) => !found.some((one) => one.id === id));
   const chosen = [...found, ...others].slice(0, BRIEFED);
-  return listed(chosen.map(told), all.length);
+  return listed(chosen.map(formatFact), all.length);
 }
 
 /** Lists all facts for a system prompt, or undefined if there are too many. Shows dates, not ages, so the text rarely changes. */
@@ -74,7 +74,7 @@ function listed(facts: readonly object[], total: number): string {
 }
 
 /** A fact as the model sees it. The age is coarse, so that the prompt stays the same for the provider's cache. */
-function told({ id, text, source, ageMs }: Fact): object {
+function formatFact({ id, text, source, ageMs }: Fact): object {
   const hours = Math.floor(ageMs / 3_600_000);
   const age = hours < 48 ? `${hours || "under 1"} h` : `${Math.floor(hours / 24)} days`;
   return { id, text, source, age };

@@ -1,4 +1,4 @@
-type Told = Readonly<Record<string, unknown>>;
+type Fields = Readonly<Record<string, unknown>>;
 
 /** Names of the standard service tier, to which the price list applies. */
 const STANDARD = /^(?:default|auto|standard|on_demand|unspecified|traffic_type_unspecified)$/;
@@ -57,7 +57,7 @@ export class BillingDetails {
   }
 
   /** OpenAI's usage counts no tools, but its output lists their calls. Of the actions of a web search, only a search has a fee. */
-  #ran(output: readonly Told[]): void {
+  #ran(output: readonly Fields[]): void {
     const searches = output.filter(
       ({ type, action }) =>
         type === "web_search_call" && (fields(action)["type"] ?? "search") === "search",
@@ -84,13 +84,13 @@ export class BillingDetails {
   }
 }
 
-const NOTHING: Told = {};
+const NOTHING: Fields = {};
 
-function fields(value: unknown): Told {
-  return typeof value === "object" && value !== null ? (value as Told) : NOTHING;
+function fields(value: unknown): Fields {
+  return typeof value === "object" && value !== null ? (value as Fields) : NOTHING;
 }
 
-function first(list: unknown): Told {
+function first(list: unknown): Fields {
   return fields(Array.isArray(list) ? list[0] : undefined);
 }
 

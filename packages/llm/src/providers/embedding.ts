@@ -3,7 +3,7 @@ import type { AttemptOptions, ModelReply, ModelRequest } from "../base/model.ts"
 import type { DeploymentSpec } from "./families/deployment-spec.ts";
 import { toFailure, type FailureContext } from "./failure.ts";
 import { wireOf } from "./families/table.ts";
-import { toldCost } from "./usage.ts";
+import { reportedCost } from "./usage.ts";
 import type { OpenModel } from "./wires/open-model.ts";
 
 const BYTES_PER_TOKEN = 3; // errs towards too many tokens when the provider reports no count
@@ -42,7 +42,7 @@ export async function embedOnce(
     .map(({ vector }) => vector);
   const counted = Math.max(0, usage?.tokens ?? 0);
   const inputTokens = counted || Math.ceil(Buffer.byteLength(values.join("")) / BYTES_PER_TOKEN);
-  const costUsd = toldCost(context.family, body.usage, response?.headers);
+  const costUsd = reportedCost(context.family, body.usage, response?.headers);
   return {
     text: "",
     toolCalls: [],

@@ -12,7 +12,7 @@ import {
   TypeValidationError,
   UnsupportedFunctionalityError,
 } from "@ai-sdk/provider";
-import { OVERLOADED, waitInWords } from "./families/answer-texts.ts";
+import { OVERLOADED, waitInMessage } from "./families/answer-texts.ts";
 import { holdsError, parse, readErrorBody, type ErrorBody } from "../base/error-body.ts";
 import { Failure } from "../base/failure.ts";
 import type { ProviderFamily } from "./families/family.ts";
@@ -81,7 +81,7 @@ function issuesOf({ cause }: TypeValidationError): string {
 }
 
 /** Details of the HTTP response that carried an error, if the error was a response of its own. */
-interface ToldWith {
+interface ErrorResponse {
   readonly status?: number;
   readonly headers?: ResponseHeaders;
   readonly cause?: unknown;
@@ -89,18 +89,18 @@ interface ToldWith {
 }
 
 /** Classifies an error object that arrived as a response body or inside a stream. */
-export function toldFailure(
+export function failureOfErrorObject(
   body: unknown,
   context: FailureContext,
-  { status = 200, headers, cause, url }: ToldWith = {},
+  { status = 200, headers, cause, url }: ErrorResponse = {},
 ): Failure {
   const aws = headers?.["x-amzn-errortype"]?.split(":")[0];
   const read = readErrorBody(body);
   const told = aws === undefined ? read : { ...read, codes: [...read.codes, aws] };
-  const words = clip(context.redact(inWords(told)));
+  const words = clip(context.redact(errorTextOf(told)));
   const all = { ...told.headers, ...headers };
   const statedMs = retryAfterMs(all, Date.now(), told.wait);
-  const askedMs = statedMs ?? retryAfterMs({}, Date.now(), waitInWords(words));
+  const askedMs = statedMs ?? retryAfterMs({}, Date.now(), waitInMessage(words));
   const kind = verdict(context.family, status, told, askedMs !== undefined);
   const waitMs = askedMs ?? (kind === "rateLimit" ? resetMs(all, Date.now()) : undefined);
   const shown = status === 200 ? told.status : status;
@@ -130,14 +130,15 @@ function ofCall(error: APICallError, context: FailureContext): Failure {
   const answer: unknown = responseBody;
   if (typeof answer === "object" && answer !== null) {
     return "error" in answer && holdsError(answer)
-      ? toldFailure({ error: answer.error }, context, { headers: headers ?? {} })
+      ? failureOfErrorObject({ error: answer.error }, context, { headers: headers ?? {} })
       : malformed(undefined);
   }
   const cause = presentable(error, context.redact);
   if (status === undefined) return broken(error, cause, context);
   const body = responseBody === undefined ? undefined : (parse(responseBody) ?? responseBody);
   if (status < 400) {
-    if (holdsError(body)) return toldFailure(body, context, { headers: headers ?? {}, cause });
+    if (holdsError(body))
+      return failureOfErrorObject(body, context, { headers: headers ?? {}, cause });
     // The status reported success, but the body was cut off or malformed.
     return isBroken(error.cause)
       ? new Failure("network", `the answer broke off (${rootOf(error)}).`, { cause, begun: true })
@@ -146,7 +147,12 @@ function ofCall(error: APICallError, context: FailureContext): Failure {
         : malformed(cause);
   }
   const told = body === undefined || body === "" ? error.message : body;
-  return toldFailure(told, context, { status, headers: headers ?? {}, cause, url: error.url });
+  return failureOfErrorObject(told, context, {
+    status,
+    headers: headers ?? {},
+    cause,
+    url: error.url,
+  });
 }
 
 /** The requested URL without its query, which may hold a key, and a hint about a likely mistake in `baseUrl`. */
@@ -173,7 +179,7 @@ function withoutKeys(error: unknown, { redact }: FailureContext): unknown {
 }
 
 /** The error text of a response body. The upstream provider's messages come before a gateway's. */
-function inWords({ messages, codes, params, html }: ErrorBody): string {
+function errorTextOf({ messages, codes, params, html }: ErrorBody): string {
   const said = messages.join(" – ") || codes.join(", ");
   const unnamed = params.filter((name) => !said.includes(name));
   const text = unnamed.length === 0 ? said : `${said} (${unnamed.join(", ")})`;

@@ -92,16 +92,20 @@ export function withReasoning(
 }
 
 type Turn = Extract<Message, { role: "assistant" }>;
-type Said = Extract<LanguageModelV4Message, { role: "assistant" }>;
+type AssistantMessage = Extract<LanguageModelV4Message, { role: "assistant" }>;
 
 /** Converts an assistant turn to the SDK's format, with as much of its reasoning as the target model accepts. */
-export function toTurn({ text, toolCalls = [] }: Turn, to: TargetModel, hasTools: boolean): Said {
+export function toTurn(
+  { text, toolCalls = [] }: Turn,
+  to: TargetModel,
+  hasTools: boolean,
+): AssistantMessage {
   if (toolCalls.length === 0 && to.rules.returnReasoning !== "always" && text !== "") {
     return { role: "assistant", content: [{ type: "text", text }] };
   }
   const kept = keptIn(toolCalls);
   const own = kept.model === to.model;
-  const content: Said["content"] = [];
+  const content: AssistantMessage["content"] = [];
   const { returnReasoning } = to.rules;
   if (
     to.wire === "openai" &&

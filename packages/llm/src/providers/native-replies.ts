@@ -13,7 +13,7 @@ import { parsedInput } from "./events/part-reader.ts";
 import { isOwnTool } from "./provider-tools.ts";
 import { REASONING, type SelectedThinking } from "./history/signed-thinking.ts";
 
-type Said = Extract<LanguageModelV4Message, { role: "assistant" }>;
+type AssistantMessage = Extract<LanguageModelV4Message, { role: "assistant" }>;
 type Turn = Extract<Message, { role: "assistant" }>;
 type Options = { readonly providerOptions?: SharedV4ProviderOptions };
 
@@ -21,7 +21,10 @@ type Options = { readonly providerOptions?: SharedV4ProviderOptions };
 type Kept =
   | ({ readonly type: "text"; readonly length: number } & Options)
   | { readonly type: "call" }
-  | Extract<Said["content"][number], { type: "reasoning" | "tool-call" | "tool-result" }>;
+  | Extract<
+      AssistantMessage["content"][number],
+      { type: "reasoning" | "tool-call" | "tool-result" }
+    >;
 
 /** Builds the provider-specific form of an answer. Undefined if the provider ran no tool. */
 export function nativeReply(
@@ -117,10 +120,10 @@ function isUsable({ native, text }: Turn, to: TargetModel): boolean {
 }
 
 /** Converts a reply to its provider's own format, with provider-run tool calls. `plain` is the generic form, with the ordinary calls. */
-export function inNativeForm(plain: Said, { text, native }: Turn): Said {
+export function inNativeForm(plain: AssistantMessage, { text, native }: Turn): AssistantMessage {
   const calls = plain.content.filter(({ type }) => type === "tool-call");
   let at = 0;
-  const content = (native!.content as Kept[]).flatMap((part): Said["content"] => {
+  const content = (native!.content as Kept[]).flatMap((part): AssistantMessage["content"] => {
     if (part.type === "call") return calls.splice(0, 1);
     if (part.type !== "text") return [part];
     const { length, ...rest } = part;

@@ -3,7 +3,7 @@ import type { DeploymentSpec } from "./families/deployment-spec.ts";
 import { withExactSettings } from "./exact-settings.ts";
 import type { RequestRules, Wire } from "./families/family.ts";
 import { familyOf } from "./families/table.ts";
-import { patientFetch } from "./wires/patient-fetch.ts";
+import { fetchWithoutTimeouts } from "./wires/fetch-without-timeouts.ts";
 import { streamFetch } from "./stream-fetch.ts";
 import { openBedrock } from "./wires/bedrock.ts";
 import type { Secrets } from "./wires/credentials.ts";
@@ -24,7 +24,8 @@ export async function openModel(
   void globalThis.Response; // makes Node.js load `fetch` now, which would otherwise delay the first chunk
   if (sdkModel) return openSdkModel(sdkModel, spec);
   // Bedrock's streams are binary rather than server-sent events.
-  if (wire === "bedrock") return openBedrock(spec, withExactSettings(patientFetch), secrets);
+  if (wire === "bedrock")
+    return openBedrock(spec, withExactSettings(fetchWithoutTimeouts), secrets);
   const family = familyOf(spec);
   const own = {
     fetch: withExactSettings(streamFetch),

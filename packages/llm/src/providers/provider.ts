@@ -23,7 +23,7 @@ import type {
 } from "../base/model.ts";
 import { SignedThinking, type SelectedThinking } from "./history/signed-thinking.ts";
 import { withReasoning, type TargetModel } from "./kept-reasoning.ts";
-import { noticingCuts } from "./families/ollama-cuts.ts";
+import { detectTruncation } from "./families/ollama-truncation.ts";
 import {
   displacedFiles,
   mediaAfter,
@@ -36,13 +36,13 @@ import {
 import { detailsOf, withOneText } from "./details.ts";
 import { PartReader, parsedInput } from "./events/part-reader.ts";
 import { toCallOptions } from "./prompt.ts";
-import { toFailure, toldFailure, type FailureContext } from "./failure.ts";
+import { toFailure, failureOfErrorObject, type FailureContext } from "./failure.ts";
 import { openModel } from "./open.ts";
 import { billing, type Billing } from "./bill.ts";
 import { UNNAMED_END, readStream, saysEnd, type RawReply } from "./stream.ts";
 import type { RequestRules, Wire } from "./families/family.ts";
 import { familyOf } from "./families/table.ts";
-import { toldCost, usageOf, withSavings } from "./usage.ts";
+import { reportedCost, usageOf, withSavings } from "./usage.ts";
 import { secretsOf } from "./redact.ts";
 import { CONTEXT_FULL, mayBeSilent, readFinish, replyFailure } from "./reply-failure.ts";
 import { ownCall, relayedCall, withRelay } from "./relay.ts";
@@ -58,7 +58,7 @@ import { withProviderOptions } from "./wires/provider-options.ts";
 const MAX_CHANGES = 8;
 
 /** The details of the sent request that are needed to build its reply. */
-type Asked = Pick<ModelReply, "unshown" | "displaced"> &
+type RequestDetails = Pick<ModelReply, "unshown" | "displaced"> &
   Partial<Pick<SelectedThinking, "originOf">> & { readonly to?: TargetModel };
 
 /**
@@ -89,7 +89,7 @@ export function providerModel(spec: DeploymentSpec): Model {
     request: SentRequest,
     options: AttemptOptions,
     call: (model: OpenModel, options: LanguageModelV4CallOptions) => PromiseLike<T>,
-  ): Promise<T & { wire: Wire; asked?: Asked }> => {
+  ): Promise<T & { wire: Wire; asked?: RequestDetails }> => {
     const tried = [apis.first(request, rules)];
     if (request.exact) exactRequests.set(options.signal, request);
     let mine = rules;
@@ -158,7 +158,7 @@ export function providerModel(spec: DeploymentSpec): Model {
 
   const toReply = (
     request: ModelRequest,
-    raw: RawReply & { readonly asked?: Asked | undefined },
+    raw: RawReply & { readonly asked?: RequestDetails | undefined },
     wire: Wire,
   ): ModelReply => {
     const { text, reasoning, toolCalls } = partsOf(raw.content);
@@ -177,7 +177,7 @@ export function providerModel(spec: DeploymentSpec): Model {
       replyFailure({ ...said, hasOtherParts, reasoningTokens, maxTokens }) ??
       (spec.sdkModel && warnedOf(request, raw.warnings));
     const used = usageOf(request, usage, reasoning + text, toolCalls);
-    const costUsd = toldCost(family, usage.raw, raw.headers);
+    const costUsd = reportedCost(family, usage.raw, raw.headers);
     const terms = raw.extras.terms.used(usage.raw).named(raw.headers?.["x-gemini-service-tier"]);
     const sections = request.exact && sectionsOf(raw.content);
     return {
@@ -212,7 +212,7 @@ export function providerModel(spec: DeploymentSpec): Model {
       const result = await ask(toSent(request, "whole"), options, (model, own) =>
         model.doGenerate(own),
       );
-      const failure = toldInside(result.response?.body, context);
+      const failure = embeddedError(result.response?.body, context);
       if (failure !== undefined) throw failure;
       if (result.content.length === 0 && !saysEnd(result.finishReason)) {
         throw new Failure(
@@ -247,7 +247,11 @@ export function providerModel(spec: DeploymentSpec): Model {
       yield* readStream(shortcut.around(stream), context, options.signal, end, reader);
     },
   };
-  return noticingCuts(withRelay(whole, { ask, toReply, toldInside, context }), spec, family);
+  return detectTruncation(
+    withRelay(whole, { ask, toReply, toldInside: embeddedError, context }),
+    spec,
+    family,
+  );
 }
 
 /** Converts a reply's text to match the caller's schema. OpenAI's models may add commentary before they answer with an object. */
@@ -272,11 +276,11 @@ function asWhole(
 }
 
 /** Finds an error in a response with status 200, either beside the answer or in place of its text. */
-function toldInside(body: unknown, context: FailureContext): Failure | undefined {
-  if (holdsError(body)) return toldFailure(body, context);
+function embeddedError(body: unknown, context: FailureContext): Failure | undefined {
+  if (holdsError(body)) return failureOfErrorObject(body, context);
   const { choices } = (body ?? {}) as { choices?: unknown };
   const choice: unknown = Array.isArray(choices) ? choices[0] : undefined;
-  return holdsError(choice) ? toldFailure(choice, context) : undefined;
+  return holdsError(choice) ? failureOfErrorObject(choice, context) : undefined;
 }
 
 function partsOf(content: readonly LanguageModelV4Content[]): {

@@ -91,7 +91,10 @@ function isRich(part: LanguageModelV4StreamPart | LanguageModelV4Content): boole
 }
 
 /** Extends a model to accept relayed requests. */
-export function withRelay(model: Model, { ask, toReply, toldInside, context }: Provider): Model {
+export function withRelay(
+  model: Model,
+  { ask, toReply, toldInside: embeddedError, context }: Provider,
+): Model {
   async function* relayed(request: ModelRequest, attempt: AttemptOptions) {
     const { streams, model: own } = request.relay!;
     const options = optionsOf(request.relay!);
@@ -105,7 +108,7 @@ export function withRelay(model: Model, { ask, toReply, toldInside, context }: P
     };
     if (!streams) {
       const { wire, ...result } = await ask(sent, attempt, (one, all) => one.doGenerate(all));
-      const failure = toldInside(result.response?.body, context);
+      const failure = embeddedError(result.response?.body, context);
       if (failure !== undefined) throw failure;
       [untold, rich] = [[result], result.content.some(isRich)];
       const extras = new ResponseExtras().read(result.response?.body);

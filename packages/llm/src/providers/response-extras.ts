@@ -6,7 +6,7 @@ type Block = Record<string, unknown>;
 
 const AT_LIMIT = new Set<unknown>(["length", "max_tokens", "MAX_TOKENS", "max_output_tokens"]);
 
-interface Said {
+interface ChoiceMessage {
   readonly content?: unknown;
   readonly reasoning?: unknown;
   readonly reasoning_content?: unknown;
@@ -28,8 +28,8 @@ interface Completion {
   readonly search_results?: unknown;
   readonly error?: unknown;
   readonly choices?: readonly {
-    readonly message?: Said;
-    readonly delta?: Said;
+    readonly message?: ChoiceMessage;
+    readonly delta?: ChoiceMessage;
     readonly finish_reason?: unknown;
     readonly native_finish_reason?: unknown;
     readonly error?: unknown;
@@ -107,7 +107,7 @@ export class ResponseExtras {
   }
 
   /** Collects citations. Perplexity repeats its whole list in each chunk; OpenAI and OpenRouter annotate incrementally. */
-  #cite({ citations, search_results: results }: Completion, { annotations }: Said): void {
+  #cite({ citations, search_results: results }: Completion, { annotations }: ChoiceMessage): void {
     const [listed, annotated] = [addressesIn(citations ?? results), addressesIn(annotations)];
     if (listed.length > 0) this.sources = listed;
     else if (annotated.length > 0) this.sources = [...new Set([...this.sources, ...annotated])];
@@ -142,7 +142,7 @@ export class ResponseExtras {
   }
 }
 
-function isPiece(delta: Said): boolean {
+function isPiece(delta: ChoiceMessage): boolean {
   return Boolean(
     delta.content || delta.reasoning || delta.reasoning_content || delta.tool_calls?.length,
   );

@@ -8,7 +8,7 @@ import type {
 import type { SectionLabel, TextSection } from "../base/model.ts";
 import type { Wire } from "./families/family.ts";
 
-type Said = Extract<LanguageModelV4Message, { role: "assistant" }>;
+type AssistantMessage = Extract<LanguageModelV4Message, { role: "assistant" }>;
 
 /** The label of the message that a text belongs to. Undefined if the provider's format has one message per answer. */
 export function labelOf(metadata: SharedV4ProviderMetadata = {}): SectionLabel | undefined {
@@ -33,13 +33,17 @@ export function sectionsOf(content: readonly LanguageModelV4Content[]): TextSect
  * Divides the texts of a model's turn into its messages, each with its phase. Formats that have one message for a turn get a line break
  * between them.
  */
-export function inSections(turn: Said, sections: readonly TextSection[], wire: Wire): Said {
+export function inSections(
+  turn: AssistantMessage,
+  sections: readonly TextSection[],
+  wire: Wire,
+): AssistantMessage {
   const whole = sections.map(({ text }) => text).join("");
   /** The index of the message that is being built, its start offset in `whole`, and the offset up to which `whole` is consumed. */
   let [index, begin, at] = [0, 0, 0];
-  const content = turn.content.flatMap((part): Said["content"] => {
+  const content = turn.content.flatMap((part): AssistantMessage["content"] => {
     if (part.type !== "text") return [part];
-    const pieces: Said["content"] = [];
+    const pieces: AssistantMessage["content"] = [];
     // Reasoning may divide the turn's text, and blank parts of it have been left out.
     const found = whole.indexOf(part.text, at);
     if (found < 0) return [part];

@@ -2,7 +2,7 @@ import { listenerOf, type Listener } from "../base/silence-watch.ts";
 import { holdsError, parse } from "../base/error-body.ts";
 import { CallArguments } from "./events/call-arguments.ts";
 import { eventBody } from "./events/event-body.ts";
-import { patientFetch } from "./wires/patient-fetch.ts";
+import { fetchWithoutTimeouts } from "./wires/fetch-without-timeouts.ts";
 
 /** The `Accept` header of a streaming request. */
 export const EVENT_STREAM = "text/event-stream";
@@ -12,7 +12,7 @@ export const EVENT_STREAM = "text/event-stream";
  * the stream's only event, because the SDK reads nothing but events.
  */
 export const streamFetch: typeof fetch = async (input, init) => {
-  const response = await patientFetch(input, init);
+  const response = await fetchWithoutTimeouts(input, init);
   const wanted = new Headers(init?.headers).get("accept") === EVENT_STREAM;
   const given = response.headers.get("content-type") ?? "";
   const isPage = given.startsWith("text/html");

@@ -15,7 +15,7 @@ import { hasEndMarker } from "./events/end-marker.ts";
 import { holdsError, parse } from "../base/error-body.ts";
 import { Failure } from "../base/failure.ts";
 import type { ModelPart, ModelReply, SectionLabel } from "../base/model.ts";
-import { notAnAnswer, toFailure, toldFailure, type FailureContext } from "./failure.ts";
+import { notAnAnswer, toFailure, failureOfErrorObject, type FailureContext } from "./failure.ts";
 import type { PartReader } from "./events/part-reader.ts";
 import { labelOf } from "./sections.ts";
 
@@ -92,7 +92,7 @@ export async function* readStream(
       } else if (part.type === "finish") {
         const { usage } = part;
         const finishReason = saysEnd(part.finishReason) ? part.finishReason : UNNAMED_END;
-        if (extras.error) throw toldFailure({ error: extras.error }, context);
+        if (extras.error) throw failureOfErrorObject({ error: extras.error }, context);
         if (broken !== undefined) throw broken;
         if (finishReason === UNNAMED_END) {
           const isWhole = extras.isClosed(hasEndMarker(signal)) && !content.some(isCutCall);
@@ -146,10 +146,12 @@ function isCutCall(part: LanguageModelV4Content): boolean {
 /** Classifies an error in a stream, which is either the SDK's `Error` or an object that the provider sent. */
 function streamFailure(error: unknown, context: FailureContext): Failure {
   if (TypeValidationError.isInstance(error) && holdsError(error.value)) {
-    return toldFailure(error.value, context);
+    return failureOfErrorObject(error.value, context);
   }
   if (TypeValidationError.isInstance(error) && typeof error.value === "string") {
     return notAnAnswer(error.value, error, context);
   }
-  return error instanceof Error ? toFailure(error, context) : toldFailure({ error }, context);
+  return error instanceof Error
+    ? toFailure(error, context)
+    : failureOfErrorObject({ error }, context);
 }

@@ -50,7 +50,7 @@ export function usageOf(
  * The cost in US dollars that the provider reports in the usage or in LiteLLM's header ("Response headers",
  * https://docs.litellm.ai/docs/proxy/response_headers). Undefined if it reports none, in which case the price list applies.
  */
-export function toldCost(
+export function reportedCost(
   { name, cost }: ProviderFamily,
   raw: unknown,
   headers: ResponseHeaders | undefined,

@@ -7,14 +7,14 @@ import { SilenceWatch, type SilenceTimeouts } from "../base/silence-watch.ts";
  * half-open breaker can hang. `run` gets a signal of its own, so that no attempt can abort another.
  */
 export async function attempt<T>(
-  patience: SilenceTimeouts,
+  timeouts: SilenceTimeouts,
   signal: AbortSignal,
   run: (signal: AbortSignal) => Promise<T>,
 ): Promise<T> {
-  if (signal.aborted) throw gaveUp(signal);
+  if (signal.aborted) throw abortFailure(signal);
   const own = new AbortController();
-  const watch = new SilenceWatch(patience, own.signal, (ms) => own.abort(unanswered(ms)));
-  const stop = onAbort(signal, () => own.abort(gaveUp(signal)));
+  const watch = new SilenceWatch(timeouts, own.signal, (ms) => own.abort(unanswered(ms)));
+  const stop = onAbort(signal, () => own.abort(abortFailure(signal)));
   try {
     return await raceSignal(run(own.signal), own.signal);
   } finally {
@@ -28,7 +28,7 @@ export function unanswered(ms: number): Failure {
 }
 
 /** Converts an aborted signal to a `Failure`, keeping the signal's reason if that already is a `Failure`. */
-export function gaveUp({ reason }: AbortSignal): Failure {
+export function abortFailure({ reason }: AbortSignal): Failure {
   if (reason instanceof Failure) return reason;
   return new Failure("aborted", "the caller gave up.", { cause: reason });
 }

@@ -58,7 +58,7 @@ export class Breaker {
   /** A probe is sent after this many consecutive failures of one conversation. */
   readonly #probeAt: number;
   /** Advances the rolling window by one bucket. With opossum's own timer, the window could not be emptied. */
-  readonly #turner = new EventEmitter();
+  readonly #windowRotator = new EventEmitter();
   readonly #timer: NodeJS.Timeout;
   /** Counts how often the breaker has closed. Failures of calls that began before the last close are ignored. */
   #period = 0;
@@ -90,7 +90,7 @@ export class Breaker {
         resetTimeout: resetMs,
         rollingCountTimeout: this.windowMs,
         rollingCountBuckets: BUCKETS,
-        rotateBucketController: this.#turner,
+        rotateBucketController: this.#windowRotator,
         enableSnapshots: false,
         rollingPercentilesEnabled: false,
         // opossum also passes the call's arguments, although its types omit them.
@@ -178,7 +178,7 @@ export class Breaker {
   }
 
   #turn(buckets: number): void {
-    for (let i = 0; i < buckets; i++) this.#turner.emit("rotate");
+    for (let i = 0; i < buckets; i++) this.#windowRotator.emit("rotate");
   }
 
   #reopen(only: string | undefined, quiet: boolean): void {

@@ -1,5 +1,5 @@
 import { onAbort, overloaded } from "@plexus/core";
-import { gaveUp } from "./attempt.ts";
+import { abortFailure } from "./attempt.ts";
 
 /** Default limit on the number of waiting calls. */
 const QUEUE = 256;
@@ -43,7 +43,7 @@ export class Bulkhead {
         `${this.#limit} calls are under way and ${this.#waiting.size} wait: raise concurrency, or make fewer calls at once.`,
       );
     }
-    if (signal.aborted) throw gaveUp(signal);
+    if (signal.aborted) throw abortFailure(signal);
     await new Promise<void>((resolve, reject) => {
       const start = (): void => {
         this.#waiting.delete(start);
@@ -53,7 +53,7 @@ export class Bulkhead {
       this.#waiting.add(start);
       const stop = onAbort(signal, () => {
         this.#waiting.delete(start); // remove at once, so that no slot goes to an aborted call
-        reject(gaveUp(signal));
+        reject(abortFailure(signal));
       });
     });
   }

@@ -74,7 +74,7 @@ export function breaker<A extends unknown[], R>(
     resetMs,
     ...(errorPercent === undefined ? {} : { errorPercent }),
     ...(minimumCalls === undefined ? {} : { minimumCalls }),
-    isNeutral: (error) => error instanceof Harmless,
+    isNeutral: (error) => error instanceof UncountedError,
   });
   let openedMs = 0;
   own.onChange((state) => {
@@ -91,11 +91,13 @@ export function breaker<A extends unknown[], R>(
         try {
           return await run(...args);
         } catch (error) {
-          throw isFailure === undefined || isFailure(error, ...args) ? error : new Harmless(error);
+          throw isFailure === undefined || isFailure(error, ...args)
+            ? error
+            : new UncountedError(error);
         }
       });
     } catch (error) {
-      throw error instanceof Harmless ? error.error : error;
+      throw error instanceof UncountedError ? error.error : error;
     }
   };
   return Object.defineProperties(guarded, {
@@ -105,7 +107,7 @@ export function breaker<A extends unknown[], R>(
 }
 
 /** Wraps an error that the breaker must not count as a failure. */
-class Harmless {
+class UncountedError {
   readonly error: unknown;
 
   constructor(error: unknown) {

@@ -1,5 +1,5 @@
 import { onAbort, raceSignal } from "@plexus/core";
-import { gaveUp, unanswered } from "./attempt.ts";
+import { abortFailure, unanswered } from "./attempt.ts";
 import { SilenceWatch, type SilenceTimeouts } from "../base/silence-watch.ts";
 import { Failure } from "../base/failure.ts";
 import type { ModelPart } from "../base/model.ts";
@@ -10,7 +10,7 @@ const OVER = new DOMException("The stream is over.", "AbortError");
 /** The time limit and the abort signal of a stream. */
 export interface StreamLimits {
   /** The longest silence before the first chunk and between chunks. Time spent in a slow consumer does not count. */
-  readonly patience: SilenceTimeouts;
+  readonly timeouts: SilenceTimeouts;
   readonly signal: AbortSignal;
 }
 
@@ -19,19 +19,19 @@ export interface StreamLimits {
  * caller's signal also ends the stream.
  */
 export async function* guardedStream(
-  { patience, signal }: StreamLimits,
+  { timeouts, signal }: StreamLimits,
   open: (signal: AbortSignal) => AsyncIterable<ModelPart>,
 ): AsyncGenerator<ModelPart> {
-  if (signal.aborted) throw gaveUp(signal);
+  if (signal.aborted) throw abortFailure(signal);
   const own = new AbortController();
-  const stop = onAbort(signal, () => own.abort(gaveUp(signal)));
+  const stop = onAbort(signal, () => own.abort(abortFailure(signal)));
   let begun = false;
   const stalled = (ms: number): void =>
     own.abort(
       begun ? new Failure("stall", `the stream has stalled for ${ms} ms.`) : unanswered(ms),
     );
   const parts = open(own.signal)[Symbol.asyncIterator]();
-  const silence = new SilenceWatch(patience, own.signal, stalled);
+  const silence = new SilenceWatch(timeouts, own.signal, stalled);
   try {
     for (;;) {
       const next = await raceSignal(parts.next(), own.signal);

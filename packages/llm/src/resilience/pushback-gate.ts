@@ -17,7 +17,7 @@ interface Waiter {
 export class PushbackGate {
   readonly #random: Random;
   /** Returns the number of free concurrency slots. The gate releases no more calls than that. */
-  readonly #room: () => number;
+  readonly #freeSlots: () => number;
   readonly #waiting = new Set<Waiter>();
   #resumesMs = -Infinity;
   #passed = 0;
@@ -26,7 +26,7 @@ export class PushbackGate {
   #timer: NodeJS.Timeout | undefined;
 
   constructor(room: () => number, random: Random = Math.random) {
-    this.#room = room;
+    this.#freeSlots = room;
     this.#random = random;
   }
 
@@ -123,7 +123,7 @@ export class PushbackGate {
     this.#timer = undefined;
     const now = performance.now();
     const allowed = this.#allowed;
-    let room = this.#room();
+    let room = this.#freeSlots();
     for (const waiter of this.#waiting) {
       const passes = room > 0 && this.#passed < allowed;
       if (!passes && waiter.untilMs > now) continue;

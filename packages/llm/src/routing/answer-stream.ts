@@ -3,7 +3,7 @@ import type { Answer } from "../answers/answer.ts";
 import type { Deployment } from "./deployment.ts";
 import { Failure } from "../base/failure.ts";
 import type { AnswerPart, Relay, SectionLabel } from "../base/model.ts";
-import { gaveUp } from "../resilience/attempt.ts";
+import { abortFailure } from "../resilience/attempt.ts";
 import type { Call } from "./route.ts";
 
 /** A call whose answer is streamed. No request is sent until `parts` is read. */
@@ -76,7 +76,7 @@ export class AnswerStream implements AsyncIterable<string> {
     let answer: Answer | undefined;
     let failure: unknown;
     try {
-      if (call.signal.aborted) throw gaveUp(call.signal);
+      if (call.signal.aborted) throw abortFailure(call.signal);
       for await (const { part, deployment } of parts) {
         if (part.type === "piece") {
           this.onPiece?.(part.piece);

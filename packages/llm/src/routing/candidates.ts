@@ -7,7 +7,7 @@ import type { Group } from "./group.ts";
 import { rank } from "./router.ts";
 
 /** Why a deployment was skipped. */
-export type Passed = Unavailable | "limited";
+export type SkipReason = Unavailable | "limited";
 
 /** The deployment that a call tries next. */
 export interface NextDeployment {
@@ -39,7 +39,7 @@ export class Candidates {
   readonly #random: Random;
   readonly #time: CallTime;
   readonly #failures = new Map<Deployment, { last: Failure; count: number }>();
-  readonly #passed = new Map<Deployment, Passed>();
+  readonly #skipped = new Map<Deployment, SkipReason>();
   /** Attempts by group, not counting attempts that a busy provider turned away. */
   readonly #asked = new Map<Group, number>();
   #attempts = 0;
@@ -74,7 +74,7 @@ export class Candidates {
         const alternatives =
           choice.length > 1 ||
           this.#at + 1 < this.#groups.length ||
-          this.#groups.some((one) => this.#crowded(one).length > 0);
+          this.#groups.some((one) => this.#saturated(one).length > 0);
         this.#group = group;
         return { group, deployment, failures, alternatives };
       }
@@ -107,8 +107,8 @@ export class Candidates {
   }
 
   /** Skips a deployment. The call returns to it only if it is merely cooling down, or if the call can wait in its queue. */
-  pass(deployment: Deployment, why: Passed): void {
-    this.#passed.set(deployment, why);
+  pass(deployment: Deployment, why: SkipReason): void {
+    this.#skipped.set(deployment, why);
   }
 
   /** Stops the call from trying any further deployment. */
@@ -118,13 +118,13 @@ export class Candidates {
 
   /** Builds the error for the whole call, including each deployment's failure. */
   error(group: string): MeshError {
-    const told = this.#told();
+    const told = this.#failureToReport();
     if (told !== undefined) {
       const { deployment, failure } = told;
       const waitMs = failure.busy ? this.#waitMs(deployment, failure) : undefined;
       return failure.toMeshError(deployment.id, this.#others(deployment), waitMs);
     }
-    const reasons = [...this.#passed];
+    const reasons = [...this.#skipped];
     // Prefer a deployment that recovers by itself: it says more about when to retry than one that an operator has to fix.
     const [first, why] = reasons.find(([, reason]) => reason !== "locked") ?? reasons[0] ?? [];
     const waits = reasons.map(([deployment, reason]) =>
@@ -144,7 +144,7 @@ export class Candidates {
   }
 
   /** The failure to report: the last one, unless an earlier deployment's failure is retryable and the last is not. */
-  #told(): { deployment: Deployment; failure: Failure } | undefined {
+  #failureToReport(): { deployment: Deployment; failure: Failure } | undefined {
     if (this.#last === undefined || this.#ended || this.#last.failure.rule.retryable)
       return this.#last;
     for (const [deployment, { last }] of this.#failures) {
@@ -154,7 +154,7 @@ export class Candidates {
   }
 
   #others(told: Deployment): OtherFailure[] {
-    const passed = [...this.#passed.keys()].map((one) => [one.id, this.#lockOf(one)] as const);
+    const passed = [...this.#skipped.keys()].map((one) => [one.id, this.#lockOf(one)] as const);
     const failed = [...this.#failures].map(([{ id }, { last }]) => [id, last] as const);
     const reasons = new Map([...passed, ...failed]);
     reasons.delete(told.id);
@@ -174,7 +174,7 @@ export class Candidates {
     const own = Math.max(retryAfterMs, Math.ceil(told.coolingMs));
     const others = this.#groups.flatMap(({ deployments }) => deployments);
     const waits = others.flatMap((one) =>
-      one !== told && this.#isPutOff(one) ? [Math.ceil(one.coolingMs)] : [],
+      one !== told && this.#isOnlyDelayed(one) ? [Math.ceil(one.coolingMs)] : [],
     );
     return Math.min(own, ...waits);
   }
@@ -192,10 +192,10 @@ export class Candidates {
   #choose(group: Group): Deployment[] {
     const able: Deployment[] = [];
     for (const deployment of group.deployments) {
-      if (this.#passed.has(deployment)) continue;
+      if (this.#skipped.has(deployment)) continue;
       const { unavailable } = deployment;
       if (unavailable === undefined) able.push(deployment);
-      else this.#passed.set(deployment, unavailable);
+      else this.#skipped.set(deployment, unavailable);
     }
     const fresh = able.filter((one) => !this.#failures.has(one));
     const again = able.filter((one) => this.#again(one));
@@ -214,9 +214,9 @@ export class Candidates {
   /** For a durable call that has no answer yet: the first deployment that was skipped only for lack of capacity. */
   #inLine(): NextDeployment | undefined {
     for (const [at, group] of this.#groups.entries()) {
-      const [deployment] = rank(group.strategy, this.#crowded(group), this.#random);
+      const [deployment] = rank(group.strategy, this.#saturated(group), this.#random);
       if (deployment === undefined) continue;
-      this.#passed.delete(deployment);
+      this.#skipped.delete(deployment);
       this.#at = at;
       this.#group = group;
       return { group, deployment, failures: 0, alternatives: false };
@@ -225,10 +225,10 @@ export class Candidates {
   }
 
   /** The deployments of a model group that the call skipped for lack of capacity, and in whose queue it may wait. */
-  #crowded(group: Group): Deployment[] {
+  #saturated(group: Group): Deployment[] {
     if (!this.#time.durable || !this.#hasAttempts(group)) return [];
     return group.deployments.filter((one) => {
-      const why = this.#passed.get(one);
+      const why = this.#skipped.get(one);
       return why === "limited" || (why === "full" && one.spec.queue === undefined);
     });
   }
@@ -239,7 +239,7 @@ export class Candidates {
     for (const group of this.#groups) {
       if (!this.#hasAttempts(group)) continue;
       for (const deployment of group.deployments) {
-        if (!this.#isPutOff(deployment)) continue;
+        if (!this.#isOnlyDelayed(deployment)) continue;
         if (soonest && soonest.deployment.coolingMs <= deployment.coolingMs) continue;
         soonest = { deployment, group };
       }
@@ -248,22 +248,22 @@ export class Candidates {
     const { deployment, group } = soonest;
     // Leave a margin beyond the cool-down. Otherwise `PushbackGate` would reject the call at once, in a busy loop that starves timers.
     if (deployment.coolingMs + SHORTEST_WAIT_MS >= this.#time.waitMs) return undefined;
-    for (const [one, why] of this.#passed) if (why === "cooling") this.#passed.delete(one);
+    for (const [one, why] of this.#skipped) if (why === "cooling") this.#skipped.delete(one);
     this.#at = 0; // if this attempt fails, all groups get another chance
     this.#group = group;
     return { group, deployment, failures: 0, alternatives: false };
   }
 
   /** Whether only a cool-down or a busy answer keeps this deployment from serving the call. */
-  #isPutOff(deployment: Deployment): boolean {
-    const passed = this.#passed.get(deployment);
+  #isOnlyDelayed(deployment: Deployment): boolean {
+    const passed = this.#skipped.get(deployment);
     if (passed !== undefined && passed !== "cooling") return false;
     const failure = this.#failures.get(deployment)?.last;
     return failure === undefined ? passed === "cooling" : failure.busy;
   }
 }
 
-const texts: Record<Passed, string> = {
+const texts: Record<SkipReason, string> = {
   open: "blocked by its breaker",
   cooling: "cooling down",
   limited: "at its rate limit",

@@ -17,7 +17,7 @@ import { providerModel } from "../providers/provider.ts";
 import { PushbackGate } from "../resilience/pushback-gate.ts";
 import { canProbe, contentKey, originOf, type Origin } from "../resilience/origin.ts";
 import { OutputLimit } from "./output-limit.ts";
-import { Pace } from "./pace.ts";
+import { SilencePolicy } from "./silence-policy.ts";
 import { isUnproven, mayBeProvoked, probed } from "./probe.ts";
 import type { Candidate } from "./router.ts";
 
@@ -25,7 +25,7 @@ import type { Candidate } from "./router.ts";
 export type Unavailable = "open" | "cooling" | "locked" | "full";
 
 /** Options of an attempt at a deployment. */
-export interface Asking extends AttemptOptions {
+export interface AttemptContext extends AttemptOptions {
   /** True if the call sets no `maxTokens`, so that a limit which the provider rejects may be lowered. */
   readonly lowers?: boolean;
   /** Receives the chunks of a non-streamed call's answer when that answer is fetched as a stream. */
@@ -63,7 +63,7 @@ export class Deployment implements Candidate {
   readonly promptCache: PromptCache;
   readonly timeoutMs: number;
   readonly output: OutputLimit;
-  readonly #pace: Pace;
+  readonly #silencePolicy: SilencePolicy;
   readonly #model: Model;
   readonly #bulkhead: Bulkhead;
   /** The last failure that was the deployment's fault or that asked for a pause. */
@@ -81,8 +81,8 @@ export class Deployment implements Candidate {
     this.promptCache = { rule: cacheRuleOf(familyOf(spec).name, spec.model, wanted), wanted };
     this.weight = spec.weight ?? 1;
     this.output = new OutputLimit(spec);
-    this.#pace = new Pace(spec);
-    this.timeoutMs = this.#pace.timeoutMs;
+    this.#silencePolicy = new SilencePolicy(spec);
+    this.timeoutMs = this.#silencePolicy.timeoutMs;
     this.#model = model;
     const { concurrency = familyOf(spec).free ? CONCURRENCY.own : CONCURRENCY.provider } = spec;
     this.#bulkhead = new Bulkhead(concurrency, spec.queue);
@@ -188,7 +188,11 @@ export class Deployment implements Candidate {
   }
 
   /** One attempt, under the breaker. Rejects with a `Failure`, or with `EOPENBREAKER`. */
-  async generate(request: ModelRequest, options: Asking, time: CallTime): Promise<ModelReply> {
+  async generate(
+    request: ModelRequest,
+    options: AttemptContext,
+    time: CallTime,
+  ): Promise<ModelReply> {
     const startedMs = performance.now();
     const origin = originOf(request, options.thread);
     const ask = () =>
@@ -199,12 +203,16 @@ export class Deployment implements Candidate {
     this.gate.answered();
     const tookMs = performance.now() - startedMs;
     this.#noteLatency(tookMs);
-    this.#pace.answered(reply.usage, tookMs);
+    this.#silencePolicy.answered(reply.usage, tookMs);
     return reply;
   }
 
   /** One streaming attempt, under the breaker. The breaker gets the outcome when the stream ends. */
-  async *stream(request: ModelRequest, options: Asking, time: CallTime): AsyncGenerator<ModelPart> {
+  async *stream(
+    request: ModelRequest,
+    options: AttemptContext,
+    time: CallTime,
+  ): AsyncGenerator<ModelPart> {
     const startedMs = performance.now();
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     const origin = originOf(request, options.thread);
@@ -215,7 +223,7 @@ export class Deployment implements Candidate {
     try {
       if (refuses) await guarded;
       for await (const part of time.receiving(this.#pieces(request, options, time))) {
-        if (part.type === "end") this.#pace.answered(part.reply.usage, 0);
+        if (part.type === "end") this.#silencePolicy.answered(part.reply.usage, 0);
         if (!begun) {
           this.gate.answered();
           this.#noteLatency(performance.now() - startedMs);
@@ -243,7 +251,7 @@ export class Deployment implements Candidate {
   async #blame(
     error: unknown,
     request: ModelRequest,
-    how: Asking & { origin: Origin; time: CallTime; streams: boolean },
+    how: AttemptContext & { origin: Origin; time: CallTime; streams: boolean },
   ): Promise<unknown> {
     if (!(error instanceof Failure)) return error;
     const { origin, time, streams, signal, onProbe } = how;
@@ -251,23 +259,27 @@ export class Deployment implements Candidate {
     const hurried = error.rule.code === "TIMEOUT" && time.leftMs < 2 * this.timeoutMs;
     const counted = mayBeProvoked(error) && canProbe(request) && !hurried;
     if (!isUnproven(error, request) && !(counted && this.breaker.needsProbe(origin))) return error;
-    const patience = { ms: this.timeoutMs };
+    const timeouts = { ms: this.timeoutMs };
     return probed(error, request, async (probe) => {
       if (!streams) {
         const ask = (own: AbortSignal) => this.#model.generate(probe, { signal: own });
-        const reply = await attempt(patience, signal, ask);
+        const reply = await attempt(timeouts, signal, ask);
         return onProbe?.(reply);
       }
       const open = (own: AbortSignal) => this.#model.stream(probe, { signal: own });
-      for await (const part of guardedStream({ patience, signal }, open))
+      for await (const part of guardedStream({ timeouts, signal }, open))
         if (part.type === "end") onProbe?.(part.reply);
     });
   }
 
-  async #whole(request: ModelRequest, options: Asking, time: CallTime): Promise<ModelReply> {
+  async #whole(
+    request: ModelRequest,
+    options: AttemptContext,
+    time: CallTime,
+  ): Promise<ModelReply> {
     const { signal, lowers } = options;
     let refusedStream = false;
-    if (this.#pace.streams(request)) {
+    if (this.#silencePolicy.streams(request)) {
       try {
         for await (const part of this.#pieces(request, { ...options, whole: true }, time)) {
           if (part.type === "end") return part.reply;
@@ -279,11 +291,11 @@ export class Deployment implements Candidate {
       }
     }
     try {
-      const patience = this.#pace.patience(request, false, time, refusedStream);
-      const reply = await attempt(patience, signal, (own) =>
+      const timeouts = this.#silencePolicy.timeouts(request, false, time, refusedStream);
+      const reply = await attempt(timeouts, signal, (own) =>
         this.#model.generate(request, { ...options, signal: own }),
       );
-      if (refusedStream) this.#pace.cannotStream();
+      if (refusedStream) this.#silencePolicy.cannotStream();
       return reply;
     } catch (error) {
       const shorter = lowers ? this.output.lowered(request, error) : undefined;
@@ -294,13 +306,13 @@ export class Deployment implements Candidate {
 
   async *#pieces(
     request: ModelRequest,
-    options: Asking,
+    options: AttemptContext,
     time: CallTime,
   ): AsyncGenerator<ModelPart> {
     const { signal, lowers } = options;
     let begun = false;
     try {
-      const limits = { patience: this.#pace.patience(request, true, time), signal };
+      const limits = { timeouts: this.#silencePolicy.timeouts(request, true, time), signal };
       const open = (own: AbortSignal) => this.#model.stream(request, { ...options, signal: own });
       for await (const part of guardedStream(limits, open)) {
         begun = true;

@@ -68,8 +68,11 @@ export class Health {
       if (state !== "half-open") log.warn({ deployment: deployment.id, state }, "breaker");
       if (shared.applying || state === "half-open") return;
       const { only } = deployment.breaker;
-      void this.#tell(shared, { type: state === "open" ? "opened" : "recovered", only }).catch(
-        (error: unknown) => log.warn({ err: error }, "a breaker's state could not be shared"),
+      void this.#enqueueWrite(shared, {
+        type: state === "open" ? "opened" : "recovered",
+        only,
+      }).catch((error: unknown) =>
+        log.warn({ err: error }, "a breaker's state could not be shared"),
       );
     });
     for (const replay of this.#unused.get(deployment.sharedKey)?.values() ?? []) replay(shared);
@@ -115,7 +118,7 @@ export class Health {
   async mayTry(deployment: Deployment): Promise<boolean> {
     const shared = this.#shared.get(deployment.sharedKey)!;
     try {
-      const accepted = await this.#tell(shared, { type: "due" });
+      const accepted = await this.#enqueueWrite(shared, { type: "due" });
       return accepted && !deployment.breaker.refuses;
     } catch (error) {
       if (isBrokerTransient(error)) return true;
@@ -129,7 +132,7 @@ export class Health {
     await Promise.all([...this.#shared.values()].map(({ turn }) => turn));
   }
 
-  #tell(shared: Shared, input: BreakerInput): Promise<boolean> {
+  #enqueueWrite(shared: Shared, input: BreakerInput): Promise<boolean> {
     const told = shared.turn.then(() => this.#write(shared, input));
     shared.turn = told.catch(() => undefined);
     return told;

@@ -1,13 +1,13 @@
 import { raceSignal, settledWithin } from "@plexus/core";
 import type { Answer, Charge, CheapFirstOutcome } from "../answers/answer.ts";
-import { gaveUp } from "../resilience/attempt.ts";
+import { abortFailure } from "../resilience/attempt.ts";
 import { BudgetExceeded } from "../spending/budget-exceeded.ts";
 import { NOTHING, nanoUsd, usd, type Amount } from "../base/amount.ts";
 import { attachedTokens } from "../base/attachments.ts";
 import type { BudgetScope } from "../spending/budget-limits.ts";
 import type { Budgets, Reservation } from "../spending/budgets.ts";
 import type { CallTime } from "../base/call-time.ts";
-import type { Asking, Deployment } from "./deployment.ts";
+import type { AttemptContext, Deployment } from "./deployment.ts";
 import { LEAST_OUTPUT } from "./output-limit.ts";
 import { Countdown } from "../base/countdown.ts";
 import { Failure, STOPPED_READING } from "../base/failure.ts";
@@ -94,7 +94,7 @@ export interface MeterParts {
 }
 
 /** Thrown if the deployment was locked or paused while the call waited for a concurrency slot. */
-export class TurnedAway extends Error {}
+export class DeploymentUnavailable extends Error {}
 
 const BYTES_PER_TOKEN = 4; // assumed if the provider reports no token count
 
@@ -177,12 +177,13 @@ export class UsageMeter {
       const queued = deployment.full;
       await time.aside(deployment.enter(signal, time.durable && !call.alternatives));
       try {
-        if (queued && (deployment.locked || deployment.gate.pausedMs > 0)) throw new TurnedAway();
+        if (queued && (deployment.locked || deployment.gate.pausedMs > 0))
+          throw new DeploymentUnavailable();
         const open = () => this.#open(deployment, request, call);
         return await time.withBrokerRetry(open, signal, this.#parts.onOutage);
       } catch (error) {
         deployment.leave();
-        if (signal.aborted && error === signal.reason) throw gaveUp(signal);
+        if (signal.aborted && error === signal.reason) throw abortFailure(signal);
         if (!(error instanceof BudgetExceeded) || !(await mayFit(error, call))) throw error;
       }
     }
@@ -246,14 +247,14 @@ async function mayFit(refused: BudgetExceeded, { signal, time }: MeteredCall): P
   const settling = refused.settling(AbortSignal.any([signal, late.signal]), time.patient);
   const waited = await (time.patient ? time.aside(settling) : settling);
   patience?.stop();
-  if (signal.aborted && gaveUp(signal).kind !== "deadline") throw gaveUp(signal);
+  if (signal.aborted && abortFailure(signal).kind !== "deadline") throw abortFailure(signal);
   return waited && !late.signal.aborted && !signal.aborted;
 }
 
 /** One attempt whose cost is reserved. */
 class MeteredAttempt {
   readonly request: ModelRequest;
-  readonly options: Asking;
+  readonly options: AttemptContext;
   readonly #parts: MeterParts;
   readonly #deployment: Deployment;
   readonly #call: MeteredCall;

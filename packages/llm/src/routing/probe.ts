@@ -1,7 +1,7 @@
 import { echoes } from "../base/echo.ts";
 import { Failure } from "../base/failure.ts";
 import type { ModelRequest } from "../base/model.ts";
-import { OVERLOADED, waitInWords } from "../providers/families/answer-texts.ts";
+import { OVERLOADED, waitInMessage } from "../providers/families/answer-texts.ts";
 import { canProbe } from "../resilience/origin.ts";
 
 const TEXT = "Say OK.";
@@ -11,7 +11,7 @@ const MAX_TOKENS = 16; // the lowest limit that OpenAI's Responses API accepts
 export function isUnproven(failure: Failure, request: ModelRequest): boolean {
   const { otherwise, busy, message } = failure;
   if (otherwise !== undefined) return true;
-  return busy && waitInWords(message) !== undefined && echoes(message, request);
+  return busy && waitInMessage(message) !== undefined && echoes(message, request);
 }
 
 /**

@@ -14,7 +14,12 @@ import { chain, type Group } from "./group.ts";
 import type { Health } from "./health.ts";
 import { Candidates, type NextDeployment } from "./candidates.ts";
 import type { Log } from "../base/log.ts";
-import { TurnedAway, type MeteredCall, type MeterParts, type UsageMeter } from "./metering.ts";
+import {
+  DeploymentUnavailable,
+  type MeteredCall,
+  type MeterParts,
+  type UsageMeter,
+} from "./metering.ts";
 import type { AnswerPart, ModelReply, ModelRequest } from "../base/model.ts";
 import type { RateLimit } from "../spending/rate-limit.ts";
 import { contextFull, cutOff } from "../providers/reply-failure.ts";
@@ -267,10 +272,10 @@ export class Route {
       }
       candidates.failed(deployment, error);
       this.#parts.onFailedAttempt?.(error.toMeshError(deployment.id));
-    } else if (error instanceof TurnedAway || isMeshError(error, "OVERLOADED")) {
+    } else if (error instanceof DeploymentUnavailable || isMeshError(error, "OVERLOADED")) {
       const putOff = deployment.locked ? "locked" : "cooling";
       candidates.uncount();
-      candidates.pass(deployment, error instanceof TurnedAway ? putOff : "full");
+      candidates.pass(deployment, error instanceof DeploymentUnavailable ? putOff : "full");
     } else if (isRefusal(error)) candidates.pass(deployment, "open");
     else throw error;
   }

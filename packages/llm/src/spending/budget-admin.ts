@@ -11,7 +11,7 @@ import {
 import type { Bucket, Fleet } from "../base/fleet.ts";
 import { checkLimit, limitOf, type NamedBudget } from "./budget-limits.ts";
 import { changeBudget, holderKey, seal } from "./budget-records.ts";
-import { fold, forgive, newBudget, type BudgetRecord, type HolderRecord } from "./budget.ts";
+import { fold, refundAssumed, newBudget, type BudgetRecord, type HolderRecord } from "./budget.ts";
 import { periodAt } from "./calendar.ts";
 
 type BudgetFleet = Pick<Fleet, "bucket" | "audit" | "onlySpends" | "log">;
@@ -84,12 +84,12 @@ export async function readBudget(bucket: Bucket, name: string): Promise<BudgetRe
 
 /** Sets a budget's limit. Each process applies the new limit the next time that it reserves a share of the budget. */
 export async function setBudget(bucket: Bucket, name: string, limit: BudgetLimit): Promise<void> {
-  demandOperator(bucket, `set budget ${name}`);
+  assertOperator(bucket, `set budget ${name}`);
   await writeLimit(bucket, name, limit);
 }
 
 /** Spending rewrites the record that holds the limit, so the broker cannot tell the two apart, and the process checks its own role. */
-function demandOperator(bucket: Bucket, action: string): void {
+function assertOperator(bucket: Bucket, action: string): void {
   if (!fleets.get(bucket)?.onlySpends) return;
   const text = `This process may not ${action}, because its role has models: { budgets }, which allows only spending. Use an admin's credentials, or a role with models: true.`;
   throw new MeshError("UNAUTHORIZED", text, { details: { add: ["models: true"] } });
@@ -140,7 +140,7 @@ export async function declareBudget(
  * release and their spending still counts, but their calls in flight can then exceed the limit.
  */
 export async function releaseBudget(bucket: Bucket, name: string): Promise<void> {
-  demandOperator(bucket, `release budget ${name}`);
+  assertOperator(bucket, `release budget ${name}`);
   const found = (await bucket.get(name))?.value as BudgetRecord | undefined;
   for (const holder of Object.keys(found?.granted ?? {})) {
     // First make the process's spending record read-only (sealed), so that its total can no longer change.
@@ -150,7 +150,7 @@ export async function releaseBudget(bucket: Bucket, name: string): Promise<void>
   await changeBudget(
     bucket,
     name,
-    (record) => record?.assumed && forgive(record, Object.keys(record.assumed)),
+    (record) => record?.assumed && refundAssumed(record, Object.keys(record.assumed)),
   );
   if (found) fleets.get(bucket)?.audit?.record({ action: "budget.release", target: name });
 }

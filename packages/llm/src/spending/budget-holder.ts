@@ -5,13 +5,13 @@ import {
   crossed,
   fold,
   force,
-  forgive,
+  refundAssumed,
   grant,
-  isNews,
+  shouldReport,
   keep,
   newBudget,
   roomFor,
-  tell,
+  recordSpending,
   used,
   type BudgetRecord,
   type HolderRecord,
@@ -197,7 +197,7 @@ export class BudgetHolder {
     const entry = await this.#bucket.get(this.#budget);
     const found = entry?.value as BudgetRecord | undefined;
     if (this.#listed && found !== undefined && !(this.#holder in found.granted)) {
-      await this.#startAnew();
+      await this.#rejoin();
       return this.#read();
     }
     this.#adopt(found ?? newBudget(this.#settings.limit), entry?.revision ?? 0);
@@ -230,7 +230,7 @@ export class BudgetHolder {
         this.#main = undefined;
         continue;
       }
-      const told = tell(changed, this.#holder, this.#spent);
+      const told = recordSpending(changed, this.#holder, this.#spent);
       const { record: noted, threshold } = crossed(told, this.#settings.thresholds);
       this.#main = undefined;
       try {
@@ -277,7 +277,8 @@ export class BudgetHolder {
         this.#recorded = spent;
         confirm();
         if (!fitsIn(this.#committed(), this.#granted)) await this.#inTurn(() => this.#catchUp());
-        else if (this.#hasNews) this.#inTurn(() => this.#tell()).catch(() => undefined); // else reported with the next change
+        else if (this.#shouldReport)
+          this.#inTurn(() => this.#reportSpending()).catch(() => undefined); // else reported with the next change
       } catch (error) {
         this.#dirty = true;
         const late = performance.now() > this.#untilMs;
@@ -289,15 +290,16 @@ export class BudgetHolder {
     }
   }
 
-  get #hasNews(): boolean {
+  get #shouldReport(): boolean {
     const { record } = this.#main ?? {};
     return (
-      record !== undefined && isNews(record, this.#holder, this.#spent, this.#settings.thresholds)
+      record !== undefined &&
+      shouldReport(record, this.#holder, this.#spent, this.#settings.thresholds)
     );
   }
 
-  async #tell(): Promise<void> {
-    if (this.#hasNews) await this.#change((record) => record);
+  async #reportSpending(): Promise<void> {
+    if (this.#shouldReport) await this.#change((record) => record);
   }
 
   /** Rereads this holder's record after a write with an unknown outcome, or after another process sealed the record. */
@@ -307,14 +309,14 @@ export class BudgetHolder {
     if (found?.sealed) {
       await this.#inTurn(async () => {
         if (key !== holderKey(this.#budget, this.#holder)) return; // the holder already has a new name
-        await this.#startAnew();
+        await this.#rejoin();
         await this.#read();
       });
     } else if (key === holderKey(this.#budget, this.#holder)) this.#revision = entry?.revision ?? 0;
   }
 
   /** Rejoins the budget under a new id after a revocation, carrying over the spending that the old id has not recorded yet. */
-  async #startAnew(): Promise<void> {
+  async #rejoin(): Promise<void> {
     const entry = await this.#bucket.get(holderKey(this.#budget, this.#holder));
     const said = (entry?.value as HolderRecord | undefined)?.spent ?? NOTHING;
     this.#spent = minus(this.#spent, said);
@@ -337,7 +339,7 @@ export class BudgetHolder {
     await changeBudget(this.#bucket, this.#budget, (found) => {
       let record = found ?? newBudget(this.#settings.limit);
       for (const [holder, said] of this.#former) record = fold(record, holder, said);
-      return keep(forgive(record, [...this.#former.keys()]), this.#holder, this.#committed());
+      return keep(refundAssumed(record, [...this.#former.keys()]), this.#holder, this.#committed());
     });
     this.#former.clear();
   }
@@ -378,7 +380,12 @@ export class BudgetHolder {
   #exceeded(need: Amount): BudgetExceeded {
     const { record } = this.#main!;
     const free = minus(this.#granted, plus(this.#spent, this.#reserved));
-    const refusal = refuse(this.#budget, tell(record, this.#holder, this.#spent), free, need);
+    const refusal = refuse(
+      this.#budget,
+      recordSpending(record, this.#holder, this.#spent),
+      free,
+      need,
+    );
     const holders = heldBy(record, this.#holder, this.#missing(need, NOTHING));
     if (holders === undefined) this.#waiting.wakeFirst(); // the next waiting call may be hopeless too
     return new BudgetExceeded(refusal, async (signal, patient) => {

@@ -9,7 +9,7 @@ import {
   keep,
   left,
   newBudget,
-  tell,
+  recordSpending,
   used,
   type BudgetRecord,
 } from "./budget.ts";
@@ -38,10 +38,10 @@ describe("a budget", () => {
     const thresholds = [0.5, 0.8, 1];
     const granted = force(dollars(100), "a", usd(100));
     expect(crossed(granted, thresholds).threshold).toBeUndefined(); // it is not spent yet
-    const half = crossed(tell(granted, "a", usd(55)), thresholds);
+    const half = crossed(recordSpending(granted, "a", usd(55)), thresholds);
     expect(half.threshold).toBe(0.5);
     expect(crossed(half.record, thresholds).threshold).toBeUndefined();
-    expect(crossed(tell(half.record, "a", usd(100)), thresholds).threshold).toBe(1);
+    expect(crossed(recordSpending(half.record, "a", usd(100)), thresholds).threshold).toBe(1);
     expect(crossed(fold(half.record, "a", usd(80)), thresholds).threshold).toBe(0.8);
     expect(used(dollars(0))).toBe(1);
     expect(used(newBudget({ nanoUsd: Infinity, tokens: Infinity }))).toBe(0);

@@ -146,7 +146,7 @@ export function writeOff(
 }
 
 /** Refunds the spending that was only assumed for these processes when they were presumed dead. */
-export function forgive(record: BudgetRecord, holders: readonly string[]): BudgetRecord {
+export function refundAssumed(record: BudgetRecord, holders: readonly string[]): BudgetRecord {
   const entries = Object.entries(record.assumed ?? {});
   const forgiven = total(
     entries.flatMap(([holder, amount]) => (holders.includes(holder) ? amount : [])),
@@ -156,7 +156,7 @@ export function forgive(record: BudgetRecord, holders: readonly string[]): Budge
 }
 
 /** Records a holder's total spending. */
-export function tell(record: BudgetRecord, holder: string, spent: Amount): BudgetRecord {
+export function recordSpending(record: BudgetRecord, holder: string, spent: Amount): BudgetRecord {
   if (!(holder in record.granted)) return record;
   return { ...record, spent: { ...record.spent, [holder]: spent } };
 }
@@ -177,13 +177,13 @@ export function used(record: BudgetRecord): number {
  * Whether a process should report its spending now rather than with its next change to the budget's record. It should if the spending
  * crosses an alert threshold, or if all processes together could otherwise leave over 1% of the limit unreported.
  */
-export function isNews(
+export function shouldReport(
   record: BudgetRecord,
   holder: string,
   spent: Amount,
   thresholds: readonly number[],
 ): boolean {
-  const told = tell(record, holder, spent);
+  const told = recordSpending(record, holder, spent);
   const holders = Object.keys(record.granted).length;
   return (
     used(told) - used(record) >= AHEAD / holders ||

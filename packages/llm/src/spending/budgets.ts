@@ -149,7 +149,7 @@ export class Budgets {
   async close(): Promise<void> {
     await Promise.all(this.#leaving);
     await Promise.all(
-      [...this.#holders].map(([name, holder]) => closeOrTell(name, holder, this.#log)),
+      [...this.#holders].map(([name, holder]) => closeOrWarn(name, holder, this.#log)),
     );
     await Promise.all(this.#leaving);
     this.#reclaimer?.close();
@@ -217,7 +217,7 @@ export class Budgets {
       if (this.#holders.size < MAX_HOLDERS) return;
       if (holder.busy) continue;
       this.#holders.delete(name);
-      const leaving = closeOrTell(name, holder, this.#log).finally(() =>
+      const leaving = closeOrWarn(name, holder, this.#log).finally(() =>
         this.#leaving.delete(leaving),
       );
       this.#leaving.add(leaving);
@@ -225,7 +225,7 @@ export class Budgets {
   }
 }
 
-async function closeOrTell(
+async function closeOrWarn(
   budget: string,
   holder: BudgetHolder,
   log: Log | undefined,

@@ -48,7 +48,7 @@ export class Reclaimer {
     this.#timer = setInterval(() => {
       if (fleet.closed) return this.close();
       if (this.#announced) void this.#beat();
-      if (!this.#looking) void this.#lookAround();
+      if (!this.#looking) void this.#reclaimDead();
     }, BEAT_MS).unref();
   }
 
@@ -78,7 +78,7 @@ export class Reclaimer {
   }
 
   /** Reclaims the shares of processes without a heartbeat at two checks in a row. After a broker outage, live processes need a moment. */
-  async #lookAround(): Promise<void> {
+  async #reclaimDead(): Promise<void> {
     this.#looking = true;
     const before = this.#suspects;
     this.#suspects = new Set();

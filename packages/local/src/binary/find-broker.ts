@@ -86,7 +86,8 @@ export async function findBroker(options: FindBrokerOptions = {}): Promise<Broke
   if (best && !(isOutdated(best) && (await mayUpdate(cache)))) return best;
 
   const allowed = options.fetch === false ? [] : downloads.filter(([source]) => wanted(source));
-  if (allowed.length > 0) tell(`fetching nats-server ${testedVersion} into ${cache} (once)`);
+  if (allowed.length > 0)
+    reportProgress(`fetching nats-server ${testedVersion} into ${cache} (once)`);
   for (const [source, locate] of allowed) {
     const found = await attempt(source, locate);
     if (found?.version === testedVersion) return found;
@@ -95,7 +96,7 @@ export async function findBroker(options: FindBrokerOptions = {}): Promise<Broke
   }
   if (best && allowed.length > 0) {
     await noteUpdateFailed(cache);
-    tell(`nats-server ${testedVersion} cannot be fetched; using ${best.version}`);
+    reportProgress(`nats-server ${testedVersion} cannot be fetched; using ${best.version}`);
   }
   if (best) return best;
   if (options.fetch === false) tried.push("download: not allowed (fetch is false)");
@@ -107,7 +108,7 @@ function isOutdated({ version }: BrokerBinary): boolean {
 }
 
 /** Reports progress on stderr, because a download takes half a minute and would look like a hang. */
-function tell(line: string): void {
+function reportProgress(line: string): void {
   process.stderr.write(`plexus: ${line}\n`);
 }
 

@@ -184,7 +184,10 @@ class Supervised {
     });
     this.#state = { is: "up", child };
     this.#options.onEvent({ event: "started", process: name, pid: child.pid });
-    const told = Promise.all([this.#tell(child, "stdout"), this.#tell(child, "stderr")]);
+    const told = Promise.all([
+      this.#forwardOutput(child, "stdout"),
+      this.#forwardOutput(child, "stderr"),
+    ]);
     this.#ended = this.#follow(child, told);
   }
 
@@ -196,7 +199,7 @@ class Supervised {
     this.#gone(exit, ranMs);
   }
 
-  async #tell(child: NodeProcess, stream: "stdout" | "stderr"): Promise<void> {
+  async #forwardOutput(child: NodeProcess, stream: "stdout" | "stderr"): Promise<void> {
     for await (const line of child.lines(stream)) {
       this.#options.onEvent({ event: "line", process: this.spec.name, stream, line });
     }

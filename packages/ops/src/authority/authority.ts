@@ -141,14 +141,14 @@ export class Authority {
 
   /** Writes new credentials for a principal, and returns their path. The principal's earlier credentials stay valid. */
   async issue(name: string, role: string, options: IssueOptions = {}): Promise<string> {
-    demandOther(name);
+    assertNotOwnPrincipal(name);
     using _ = await this.folder.lock();
     return admit(this.folder, this.folder.load(), name, role, options);
   }
 
   revoke(name: string): Promise<void> {
     return this.#change((state) => {
-      demandOther(name);
+      assertNotOwnPrincipal(name);
       revoke(state, principalIn(state, name));
       record(state, "revoke", name);
     });
@@ -270,7 +270,7 @@ function writeConfig(folder: Folder, { operator }: State): void {
   folder.write(FILES.config, head + renderConfig(brokerConfig(operator)), { mode: 0o644 });
 }
 
-function demandOther(name: string): void {
+function assertNotOwnPrincipal(name: string): void {
   if (name === OWN_PRINCIPAL) {
     throw invalid(
       `The authority itself joins the mesh as ${name}. \`plexus auth rotate principal ${name}\` replaces its keys.`,

@@ -17,7 +17,7 @@ const PASSING_MS = 600_000;
 /** Issues additional credentials for a principal. Saves the state before the file appears, so that every credential can be revoked. */
 export function writeCredentials(folder: Folder, state: State, principal: PrincipalEntry): void {
   const { name, role, expiresAt, file } = principal;
-  demandReplaceable(folder.pathOf(file));
+  assertReplaceable(folder.pathOf(file));
   const { login, text } = newCredentials(state, name, role, expiresAt);
   principal.logins = [...principal.logins.filter(isRecent), login];
   principal.due = false;
@@ -25,7 +25,7 @@ export function writeCredentials(folder: Folder, state: State, principal: Princi
 }
 
 /** Short-lived credentials that never leave this process. */
-export function passingCredentials(state: State, name: string, role: string): string {
+export function ephemeralCredentials(state: State, name: string, role: string): string {
   return newCredentials(state, name, role, Date.now() + PASSING_MS).text;
 }
 
@@ -71,7 +71,7 @@ function isRecent({ expiresAt = Infinity }: Login): boolean {
   return expiresAt + KEEP_EXPIRED_MS > Date.now();
 }
 
-function demandReplaceable(path: string): void {
+function assertReplaceable(path: string): void {
   const found = statSync(path, { throwIfNoEntry: false });
   if (found === undefined) return;
   if (found.isFile() && /^$|-BEGIN PLEXUS IDENTITY-/.test(readFileSync(path, "utf8"))) return;

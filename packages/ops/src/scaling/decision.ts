@@ -196,6 +196,6 @@ function greatestNeed({ policy, replicas, loads }: Situation, trends: Memory["tr
   );
 }
 
-export function inWords({ name, from, to, reasons }: Omit<Decision, "memory">): string {
+export function describeDecision({ name, from, to, reasons }: Omit<Decision, "memory">): string {
   return `${name} ${from === to ? `stays at ${to}` : `${from} → ${to}`}: ${reasons.join("; ")}`;
 }

@@ -4,7 +4,7 @@ import type { Driver } from "./drivers/driver.ts";
 import type { Load } from "./load.ts";
 import { Observer } from "./observer.ts";
 import type { Plan, Policy } from "./policy.ts";
-import { Records, pinInWords } from "./records.ts";
+import { Records, describePin } from "./records.ts";
 
 /** A decision as it was carried out. */
 export interface Outcome extends Omit<Decision, "memory"> {
@@ -61,7 +61,7 @@ export class LeaderLoop {
     );
     this.#signal.throwIfAborted();
     return Promise.all(
-      decide(situations, nowMs, budget).map((one, at) => this.#carryOut(one, situations[at]!)),
+      decide(situations, nowMs, budget).map((one, at) => this.#execute(one, situations[at]!)),
     );
   }
 
@@ -86,10 +86,10 @@ export class LeaderLoop {
       await this.#records.pin(name, { replicas: count, by: "a change from outside" });
     known.expected = [count, count];
     const pin = await this.#records.pinOf(name);
-    return pin && { replicas: pin.replicas, why: pinInWords(name, pin) };
+    return pin && { replicas: pin.replicas, why: describePin(name, pin) };
   }
 
-  async #carryOut(
+  async #execute(
     { memory, ...decision }: Decision,
     { loads, fixed, policy }: Situation,
   ): Promise<Outcome> {

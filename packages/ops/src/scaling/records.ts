@@ -53,7 +53,7 @@ export class Records {
   }
 }
 
-export function pinInWords(name: string, { replicas, by, reason, untilMs }: Pin): string {
+export function describePin(name: string, { replicas, by, reason, untilMs }: Pin): string {
   const until = untilMs ? new Date(untilMs).toISOString() : `\`plexus autoscale release ${name}\``;
   return `pinned at ${replicas} by ${by}${reason ? ` (${reason})` : ""} until ${until}`;
 }

@@ -4,7 +4,7 @@ import { CONCURRENCY } from "./concurrency.ts";
 import type { WorkspaceServices } from "./services.ts";
 
 /** Stores missing file contents again, from this process's cache or from those that pruning set aside. Resolves to those not found. */
-export async function storeAgain(
+export async function restoreContents(
   services: WorkspaceServices,
   names: readonly ContentName[],
 ): Promise<ContentName[]> {
@@ -36,7 +36,7 @@ export async function withContents<T>(
   } catch (error) {
     if (!isMeshError(error, "NO_FILE")) throw error;
     const { missing } = Object(error.details) as { missing?: ContentName[] };
-    if (missing === undefined || (await storeAgain(services, missing)).length > 0) throw error;
+    if (missing === undefined || (await restoreContents(services, missing)).length > 0) throw error;
     return send();
   }
 }

@@ -36,7 +36,7 @@ export async function runTransaction<T>(
 ): Promise<CommitResult & { readonly value: T }> {
   const { id = newId(), retry = false, attempts = retry ? ATTEMPTS : 1, signal } = options;
   for (let attempt = 1; ; attempt++) {
-    if (signal?.aborted) throw givenUp(signal);
+    if (signal?.aborted) throw abortError(signal);
     const own = { ...options, id: attempt === 1 ? id : `${id}.${attempt}` };
     try {
       // Only a conflict or a restart leads to another attempt.
@@ -63,7 +63,7 @@ async function runOnce<T>(
     committer.hasSent(id),
   );
   const { signal } = options;
-  const stop = onAbort(signal, () => context.close(givenUp(signal!)));
+  const stop = onAbort(signal, () => context.close(abortError(signal!)));
   try {
     const value = await raceSignal((async () => run(context))(), context.signal);
     const footprint = await context.footprint(options);
@@ -107,7 +107,7 @@ async function begin(
   }
 }
 
-function givenUp({ reason }: AbortSignal): MeshError {
+function abortError({ reason }: AbortSignal): MeshError {
   if (isMeshError(reason)) return reason;
   return new MeshError("CANCELED", "The transaction was given up.", { cause: reason });
 }

@@ -78,11 +78,11 @@ export class TransactionRun implements WorkspaceTransaction {
   readonly #sides = new Map<string, Promise<Side>>();
   readonly #writes = new Map<string, Uint8Array | undefined>();
   readonly #listeners = new Set<(update: WorkspaceUpdate) => void>();
-  readonly #news: StoredCommit[] = [];
+  readonly #otherCommits: StoredCommit[] = [];
   /** The changes already reported to listeners, as `<version> <path>`. */
-  readonly #told = new Set<string>();
+  readonly #reported = new Set<string>();
   readonly #isOwn: (commit: string) => boolean;
-  #telling = Promise.resolve();
+  #reporting = Promise.resolve();
   #follower: WorkspaceFollower | undefined;
   #failure: Restart | undefined;
 
@@ -111,7 +111,7 @@ export class TransactionRun implements WorkspaceTransaction {
   }
 
   async find(path: string): Promise<WorkspaceContent | undefined> {
-    const name = this.#demand(path);
+    const name = this.#checkPath(path);
     const { services } = this.#reader;
     if (!this.#writes.has(name)) return contentOf(services, name, await this.#seen(name));
     const own = this.#writes.get(name);
@@ -122,7 +122,7 @@ export class TransactionRun implements WorkspaceTransaction {
   }
 
   async list(prefix?: string): Promise<WorkspaceFile[]> {
-    this.#demandGoing();
+    this.#assertActive();
     const reader = this.#reader;
     const tree = treeOf(reader.services, this.head, {
       side: (path) => reader.sideAt(path, this.head),
@@ -132,7 +132,7 @@ export class TransactionRun implements WorkspaceTransaction {
   }
 
   write(path: string, content: string | Uint8Array): void {
-    const name = this.#demand(path);
+    const name = this.#checkPath(path);
     this.#writes.set(name, Uint8Array.from(contentBytes(name, content)));
     this.#touch(name);
   }
@@ -143,7 +143,7 @@ export class TransactionRun implements WorkspaceTransaction {
   }
 
   remove(path: string): void {
-    const name = this.#demand(path);
+    const name = this.#checkPath(path);
     this.#writes.set(name, undefined);
     this.#touch(name);
   }
@@ -171,11 +171,11 @@ export class TransactionRun implements WorkspaceTransaction {
   }
 
   onUpdate(listener: (update: WorkspaceUpdate) => void): () => void {
-    this.#demandGoing();
+    this.#assertActive();
     const { services, journal } = this.#reader;
     this.#listeners.add(listener);
     this.#follower ??= new WorkspaceFollower(services, journal, this.#sequence + 1, (record) =>
-      this.#hear(record),
+      this.#onRecord(record),
     );
     return () => this.#listeners.delete(listener);
   }
@@ -187,7 +187,7 @@ export class TransactionRun implements WorkspaceTransaction {
   }
 
   async adapt(path: string): Promise<WorkspaceContent | undefined> {
-    const name = this.#demand(path);
+    const name = this.#checkPath(path);
     const { head, files } = await this.#reader.stat([name]);
     const side = files[0] ?? NOTHING;
     this.#bases.set(name, head);
@@ -220,12 +220,12 @@ export class TransactionRun implements WorkspaceTransaction {
     this.#ending.abort(reason);
   }
 
-  #demandGoing(): void {
+  #assertActive(): void {
     if (this.#ending.signal.aborted) throw this.#ending.signal.reason;
   }
 
-  #demand(path: string): string {
-    this.#demandGoing();
+  #checkPath(path: string): string {
+    this.#assertActive();
     return normalizePath(path);
   }
 
@@ -241,36 +241,36 @@ export class TransactionRun implements WorkspaceTransaction {
 
   /** Reports the commits to this path that arrived before the transaction first used the path. */
   #touch(path: string): void {
-    for (const commit of this.#news) {
+    for (const commit of this.#otherCommits) {
       if (commit.changes.some((change) => change.path === path)) void this.#enqueue(commit);
     }
   }
 
-  #hear(record: WorkspaceRecord): Promise<void> | undefined {
+  #onRecord(record: WorkspaceRecord): Promise<void> | undefined {
     const commit = committedIn(record);
     if (commit === undefined || this.#isOwn(commit.id)) return undefined;
-    this.#news.push(commit);
+    this.#otherCommits.push(commit);
     return this.#enqueue(commit);
   }
 
   /** Reports commits one at a time, so that listeners see the changes of a path in order. */
   #enqueue(commit: StoredCommit): Promise<void> {
     const { log } = this.#reader.services.mesh;
-    this.#telling = this.#telling
-      .then(() => this.#tell(commit))
+    this.#reporting = this.#reporting
+      .then(() => this.#report(commit))
       .catch((error: unknown) =>
         log.warn({ err: error, version: commit.version }, "an update was not told"),
       );
-    return this.#telling;
+    return this.#reporting;
   }
 
-  async #tell(commit: StoredCommit): Promise<void> {
+  async #report(commit: StoredCommit): Promise<void> {
     const { services } = this.#reader;
     const unseen = commit.changes.filter(
       ({ path }) =>
         (this.#writes.has(path) || this.#sides.has(path)) &&
         commit.version > (this.#bases.get(path) ?? this.head) &&
-        !this.#told.has(`${commit.version} ${path}`),
+        !this.#reported.has(`${commit.version} ${path}`),
     );
     if (unseen.length === 0) return;
     const changes = await Promise.all(
@@ -288,7 +288,7 @@ export class TransactionRun implements WorkspaceTransaction {
       })),
     );
     if (this.#ending.signal.aborted) return;
-    for (const { path } of unseen) this.#told.add(`${commit.version} ${path}`);
+    for (const { path } of unseen) this.#reported.add(`${commit.version} ${path}`);
     const update = { version: commit.version, commit, changes };
     for (const listener of this.#listeners) {
       try {

@@ -67,7 +67,7 @@ export async function checkoutTree(
   const dirty: string[] = [];
   const leaving = new Set(gone);
   await mapConcurrently(wanted, CONCURRENCY, async ({ path, hash }) => {
-    const file = await demandInside(directory, path);
+    const file = await checkInside(directory, path);
     if (file !== undefined && !leaving.has(file)) dirty.push(file);
     const there = file === undefined ? await hashOf(directory, path) : undefined;
     if (there === hash) return;
@@ -78,7 +78,7 @@ export async function checkoutTree(
     } else if (there !== undefined && there !== owned[path]?.hash) dirty.push(path);
   });
   await mapConcurrently(gone, CONCURRENCY, async (path) => {
-    await demandInside(directory, path);
+    await checkInside(directory, path);
     const there = await hashOf(directory, path);
     if (there === undefined) return;
     if (there !== owned[path]?.hash) dirty.push(path);
@@ -106,7 +106,7 @@ export async function readRecord(
   directory: string,
   by: RecordedBy,
 ): Promise<CheckoutRecord | undefined> {
-  await demandInside(directory, join(CHECKOUT_FOLDER, `${by}.json`));
+  await checkInside(directory, join(CHECKOUT_FOLDER, `${by}.json`));
   const file = join(directory, CHECKOUT_FOLDER, `${by}.json`);
   let text: string;
   try {
@@ -159,7 +159,7 @@ async function filesBelow(directory: string, folder: string): Promise<string[]> 
  * Throws `INVALID_INPUT` if a parent directory of the path is a symbolic link, which could lead anywhere. Returns a parent path that exists
  * but is not a directory, if there is one.
  */
-async function demandInside(directory: string, path: string): Promise<string | undefined> {
+async function checkInside(directory: string, path: string): Promise<string | undefined> {
   let found: string | undefined;
   for (let folder = dirname(path); folder !== "."; folder = dirname(folder)) {
     const there = await lstat(join(directory, folder)).catch(() => undefined);

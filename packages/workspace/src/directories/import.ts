@@ -46,7 +46,7 @@ export async function importTree(
   const own = based.files;
   const known = new Map((await head.list()).map(({ path, hash }) => [path, hash]));
   const names = isGit ? await filesInWorkTree(directory) : await walk(directory);
-  const found = await demandFiles(directory, names);
+  const found = await assertFiles(directory, names);
   const hashes = new Map<string, string>();
   await mapConcurrently([...found], CONCURRENCY, async ([path, name]) => {
     hashes.set(path, nameOf(await readFile(join(directory, name))).hash);
@@ -120,7 +120,7 @@ async function walk(directory: string): Promise<string[]> {
 }
 
 /** Maps workspace paths to file names. Throws `INVALID_INPUT`, listing the files that cannot be imported, such as symbolic links. */
-async function demandFiles(
+async function assertFiles(
   directory: string,
   names: readonly string[],
 ): Promise<Map<string, string>> {

@@ -77,7 +77,7 @@ export async function recordFinding(
     whole: paths === undefined,
     files: paths?.map((path) => [path, hashes.get(path) ?? null]) ?? [...hashes],
   };
-  const shelf = shelfOf(repo);
+  const shelf = findingsWorkspaceOf(repo);
   await shelf.write(`${kind}/${jsonDigest([repo.agent, name])}.json`, JSON.stringify(stored), {
     message: `${kind} of version ${tree.version}: ${passed ? "passed" : "failed"}`,
     base: await shelf.head(),
@@ -94,7 +94,7 @@ export async function readFindings(
   repo: Workspace,
   tree?: WorkspaceTree,
 ): Promise<WorkspaceFinding[]> {
-  const files = (await shelfOf(repo).list())
+  const files = (await findingsWorkspaceOf(repo).list())
     .filter(({ path }) => /^(review|test)\/[\w-]{20,}\.json$/.test(path))
     .toSorted((a, b) => a.version - b.version);
   const now = await hashesOf(tree ?? repo);
@@ -106,7 +106,7 @@ export async function readFindings(
 }
 
 /** Findings are stored as files of a sibling workspace. So they need no stream or permission, and stay out of checkouts and git. */
-function shelfOf(repo: Workspace): Workspace {
+function findingsWorkspaceOf(repo: Workspace): Workspace {
   const { name } = repo;
   const short = name.length <= 54 ? name : name.slice(0, 40) + jsonDigest(name).slice(0, 14);
   return repo.sibling(`${short}-findings`);

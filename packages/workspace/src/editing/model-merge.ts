@@ -4,7 +4,7 @@ import { regionsOf, type Overlap } from "../base/text-merge.ts";
 import type { MergeInput, SemanticMerge } from "../client/conflict.ts";
 import { clipped, inPlaceOfLines, withLf } from "./excerpts.ts";
 import type { TreeTest } from "./findings.ts";
-import { lostIn } from "./kept.ts";
+import { describeMergeLoss } from "./merge-loss.ts";
 
 interface MergeCall {
   readonly agent?: string;
@@ -160,12 +160,12 @@ async function mergeFile(
       ...(typeof next === "string" && { after: next.slice(0, AROUND) }),
     });
     let text = await ask(question);
-    const first = lostIn(text, region);
+    const first = describeMergeLoss(text, region);
     if (first)
       text = await ask(
         `${question}\n\n${blocks({ refused: text })}\nThat answer was refused: ${first}.`,
       );
-    const lost = first && lostIn(text, region);
+    const lost = first && describeMergeLoss(text, region);
     if (lost) fail(`drops what one of both wanted: ${lost}`);
     merged += inPlaceOfLines(region.theirs || region.ours, text);
   }

@@ -19,7 +19,7 @@ interface Call {
 /** The timeout of tools that wait for tests, a merge or a vote. */
 export const SLOW = { timeout: "15m" } as const;
 
-/** Defines a tool that tolerates common mistakes in a model's input. See {@link meantInput}. */
+/** Defines a tool that tolerates common mistakes in a model's input. See {@link repairToolInput}. */
 export function editorTool<Shape extends z.ZodRawShape>(
   name: string,
   description: string,
@@ -33,7 +33,7 @@ export function editorTool<Shape extends z.ZodRawShape>(
     description,
     schema,
     check(input) {
-      const parsed = form.safeParse(meantInput(shape, input));
+      const parsed = form.safeParse(repairToolInput(shape, input));
       if (parsed.success) return { value: parsed.data };
       const problem =
         typeof input === "string"
@@ -48,7 +48,7 @@ export function editorTool<Shape extends z.ZodRawShape>(
 }
 
 /** Repairs a model's input: drops fields that are null, and parses numbers, booleans and lists that were sent as text. */
-export function meantInput(shape: z.ZodRawShape, input: unknown): unknown {
+export function repairToolInput(shape: z.ZodRawShape, input: unknown): unknown {
   if (input && typeof input !== "object") return input;
   return Object.fromEntries(
     Object.entries(input ?? {})

@@ -117,7 +117,7 @@ async function writeWhole(state: EditorState, path: string, content: string): Pr
   const { draft } = state;
   const entry = await draft.peek(path);
   const before = entry.edit ?? entry.seen;
-  if (before.hash === undefined) await demandRoom(state, path);
+  if (before.hash === undefined) await assertPathFree(state, path);
   else if (!draft.entries.has(path) || entry.unread) {
     refuse(
       `${path} holds text that you have not seen. Read it first, to its end, or use edit_file.`,
@@ -134,14 +134,18 @@ async function moveFile(state: EditorState, path: string, to: string): Promise<s
   const target = await draft.peek(to);
   if ((target.edit ?? target.seen).hash !== undefined)
     refuse(`${to} exists. Remove it first, or choose another path.`);
-  await demandRoom(state, to, path);
+  await assertPathFree(state, to, path);
   change(state, to, { ...target, unread: entry.unread ?? !draft.entries.has(path) }, text);
   change(state, path, entry, undefined);
   return `Moved ${path} to ${to}; not committed yet.`;
 }
 
 /** Rejects a new path that clashes with another file on some file system. Ignores `leaving`, the file that is being moved. */
-async function demandRoom({ draft }: EditorState, path: string, leaving?: string): Promise<void> {
+async function assertPathFree(
+  { draft }: EditorState,
+  path: string,
+  leaving?: string,
+): Promise<void> {
   const own = `${path.toLowerCase()}/`;
   for (const file of await draft.files()) {
     const other = `${file.path.toLowerCase()}/`;

@@ -61,7 +61,7 @@ export class WorkspaceFollower {
         const heard = this.#heard;
         this.#heard = false;
         const found = await this.#drain();
-        if (heard && found === 0) await this.#comeUp();
+        if (heard && found === 0) await this.#pollAnnounced();
       } catch (error) {
         if (this.#closed) break;
         if (!isMeshError(error)) throw error;
@@ -74,7 +74,7 @@ export class WorkspaceFollower {
   }
 
   /** Polls briefly for a record that was announced but is not stored yet, and may never be. */
-  async #comeUp(): Promise<void> {
+  async #pollAnnounced(): Promise<void> {
     for (let lags = 0; lags < MAX_LAGS && !this.#closed; lags++) {
       await sleep(LAG_MS);
       if ((await this.#drain()) > 0) return;

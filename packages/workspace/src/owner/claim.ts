@@ -1,6 +1,6 @@
 import type { Verdict } from "@plexus/core";
 import type { CommandContext } from "../base/mesh-port.ts";
-import { missingContents, storeAgain } from "../base/missing-contents.ts";
+import { missingContents, restoreContents } from "../base/missing-contents.ts";
 import type { WorkspaceServices } from "../base/services.ts";
 
 interface Named {
@@ -20,7 +20,7 @@ export async function claimContents(
   if (sizes.size === 0) return;
   const names = [...sizes].map(([hash, size]) => ({ hash, size }));
   const absent = (await services.mesh.claim?.(key, version, names)) ?? [];
-  const missing = await storeAgain(services, absent);
+  const missing = await restoreContents(services, absent);
   const first = files.find(({ hash }) => hash === missing[0]?.hash);
   if (missing.length > 0) throw missingContents(first!.path, missing);
 }

@@ -99,21 +99,21 @@ export function workspaceHandlers(services: WorkspaceServices): WorkspaceHandler
       return carryOut(services, context, decideCommit(state, request, version, clashes));
     },
     resolve: ({ id, by, decisions, seen }, context) => {
-      const conflict = demandOpen(context.state, id);
+      const conflict = requireOpenConflict(context.state, id);
       if (!hasSeen(conflict, seen)) return stillOpen(context, conflict);
       return decide(context, conflict, by, decisions);
     },
     ballot: ({ id, by, ranking, seen }, context) => {
-      const before = demandOpen(context.state, id);
+      const before = requireOpenConflict(context.state, id);
       const voters = votersOf(before);
       if (!hasSeen(before, seen)) return stillOpen(context, before);
       context.emit("ballot_cast", { id, by, ranking, at: context.version });
-      const conflict = demandOpen(context.state, id);
+      const conflict = requireOpenConflict(context.state, id);
       if (conflict.ballots.length < voters) return stillOpen(context, conflict);
       return count(context, conflict);
     },
     tally: ({ id, by }, context) => {
-      const conflict = demandOpen(context.state, id);
+      const conflict = requireOpenConflict(context.state, id);
       votersOf(conflict);
       if (conflict.ballots.length > 0) return count(context, conflict);
       const { otherwise = "reject" } = conflict.clashes.find(isVote)!.strategy;
@@ -243,7 +243,7 @@ async function carryOut(
   return answer;
 }
 
-function demandOpen({ conflicts }: WorkspaceState, id: string): OpenConflict {
+function requireOpenConflict({ conflicts }: WorkspaceState, id: string): OpenConflict {
   if (Object.hasOwn(conflicts, id)) return conflicts[id]!;
   throw new MeshError("NO_FILE", `No conflict ${id} is open.`);
 }

@@ -1,7 +1,7 @@
 import { isDeepStrictEqual } from "node:util";
 import { quote, raceSignal, toMeshError } from "@plexus/core";
 import { askJudge, parseModelJson, type CallOptions, type Models } from "@plexus/llm";
-import { demandFile } from "../../arguments/read-text.ts";
+import { assertFile } from "../../arguments/read-text.ts";
 import { loadModule } from "../../arguments/load-module.ts";
 import { UsageError } from "../../terminal/exit-codes.ts";
 import type { Prompt } from "./prompt.ts";
@@ -17,7 +17,7 @@ export type Judge = (text: string, row: Prompt["row"], signal: AbortSignal) => P
 /** Loads the check that a module exports. Without a module, answers are compared with `expected`. */
 export async function loadJudge(path: string | undefined): Promise<Judge> {
   if (path === undefined) return async (text, { expected }) => byExpectation(text, expected);
-  await demandFile(path);
+  await assertFile(path);
   const { default: main, check = main } = await loadModule(path);
   if (typeof check !== "function")
     throw new UsageError(

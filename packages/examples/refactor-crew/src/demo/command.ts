@@ -6,11 +6,11 @@ import {
   type ExitCode,
   interruptible,
   InvalidArgumentError,
-  modelInWords,
+  describeModel,
   positiveNumber,
   printJson,
   type SecurityFlags,
-  securityInWords,
+  describeSecurity,
   securityOf,
   startProcesses,
   UsageError,
@@ -82,14 +82,14 @@ async function runCrew(options: CrewOptions, stop: AbortSignal): Promise<ExitCod
   const plan = CrewPlan.parse({ agents, seed, seconds, jobs, mode, out });
   const say = (line: string): void =>
     void write(json ? process.stderr : process.stdout, `${line}\n`);
-  const model = namesModel(process.env) ? await modelInWords() : undefined;
+  const model = namesModel(process.env) ? await describeModel() : undefined;
   const security = securityOf(options, roles);
   const { place, where, broker } = await found(plan, stack, () =>
     demoBroker(options.server, say, security),
   );
   const view = new CrewView();
   say(`Plexus crew demo: ${agents} agents refactor one project, ${where}; seed ${seed}`);
-  if (security) say(securityInWords(security));
+  if (security) say(describeSecurity(security));
   if (broker && !json) stack.use(await broker.console());
   if (model !== undefined) say(`Changes by ${model}, or by rules where it fails.`);
   stop.addEventListener("abort", () =>

@@ -5,10 +5,10 @@ import {
   type ExitCode,
   fired,
   interruptible,
-  modelInWords,
+  describeModel,
   positiveNumber,
   printJson,
-  securityInWords,
+  describeSecurity,
   securityOf,
   wholeNumber,
   withAccess,
@@ -105,7 +105,7 @@ async function runDemo(
   const out = options.json ? process.stderr : process.stdout;
   const view = demoView(out, plan);
   const say = (line: string): void => view.say(line);
-  const model = options.llmFaults || !namesModel(process.env) ? undefined : await modelInWords();
+  const model = options.llmFaults || !namesModel(process.env) ? undefined : await describeModel();
   const security = securityOf(options, roles);
   await using broker = await demoBroker(options.server, say, security);
   await using mesh = await broker.join("desk");
@@ -114,7 +114,7 @@ async function runDemo(
   say(
     `Plexus trading demo: ${desk.seatNames.length} agent processes, nats-server ${broker.version} at ${broker.address}, mesh ${broker.mesh}`,
   );
-  if (security) say(securityInWords(security));
+  if (security) say(describeSecurity(security));
   const staying = stays(options);
   let notice: string | undefined;
   await using pages = options.json && !staying ? undefined : await broker.console(() => notice);

@@ -18,7 +18,7 @@ export const trial = z.object({
     .array(z.object({ role: z.enum(["user", "assistant"]), content: z.string() }))
     .optional(),
 });
-type Trial = z.output<typeof trial>;
+type PlaygroundCall = z.output<typeof trial>;
 
 /** One update in the stream of a playground call. */
 export interface Piece {
@@ -37,9 +37,9 @@ const FOLLOW = "1h";
 const hex = (bytes: number): string => randomBytes(bytes).toString("hex");
 
 /** Calls a capability in a new trace, which is recorded regardless of the sampling rate. */
-export async function* tryOut(
+export async function* runPlaygroundCall(
   mesh: Mesh,
-  asked: Trial,
+  asked: PlaygroundCall,
   signal: AbortSignal,
 ): AsyncGenerator<Piece> {
   const pieces = perform(mesh, await learn(mesh, asked.name), asked, signal);
@@ -64,7 +64,7 @@ export async function* tryOut(
 async function* perform(
   mesh: Mesh,
   { report, textCapabilities, contract }: Awaited<ReturnType<typeof learn>>,
-  { name, capability, input, key, asTask, messages }: Trial,
+  { name, capability, input, key, asTask, messages }: PlaygroundCall,
   signal: AbortSignal,
 ): AsyncGenerator<Piece> {
   const target = `${name}.${capability}`;

@@ -6,9 +6,9 @@ import { read, stream, write, type Backend } from "../frame/route.ts";
 import { learn } from "./contract.ts";
 import { lastHour } from "./hour.ts";
 import { mapOf } from "./map.ts";
-import { trial, tryOut } from "./playground.ts";
+import { trial, runPlaygroundCall } from "./playground.ts";
 import { agentRows, stateOf, type AgentRow } from "./rows.ts";
-import { Survey } from "./survey.ts";
+import { AgentStatsCache } from "./stats-cache.ts";
 
 const named = z.object({ name: z.string().refine(isToken, "this is no agent's name") });
 const halted = z.object({ target: z.string() });
@@ -45,7 +45,10 @@ function trafficOf(
 }
 
 export function agentsRoutes({ mesh }: Backend) {
-  const [minute, lifetime] = [new Survey(mesh, "minute"), new Survey(mesh, "lifetime")];
+  const [minute, lifetime] = [
+    new AgentStatsCache(mesh, "minute"),
+    new AgentStatsCache(mesh, "lifetime"),
+  ];
   const figuresOf = (period?: string) => (period === "lifetime" ? lifetime : minute).latest();
   return {
     "agents/list": read(filter, async ({ q, sort, period, page }) => {
@@ -124,7 +127,7 @@ export function agentsRoutes({ mesh }: Backend) {
     "agents/try": stream(
       trial,
       ({ name, capability }) => `${name}.${capability}`,
-      (asked, { signal }) => tryOut(mesh, asked, signal),
+      (asked, { signal }) => runPlaygroundCall(mesh, asked, signal),
     ),
   };
 }

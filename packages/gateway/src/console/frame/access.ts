@@ -23,7 +23,7 @@ export class Access {
   }
 
   /** CSRF protection: refuses requests that another site has made a browser send, even a site that `cors` lists. */
-  demandOwnPage(c: Exchange): void {
+  assertOwnPage(c: Exchange): void {
     const {
       origin,
       host,

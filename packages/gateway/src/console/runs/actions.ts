@@ -18,10 +18,12 @@ const target = ({ graph, id }: z.output<typeof thread>) => `${graph}/${id}`;
 /** The routes that change a run. A run's questions are answered in the inbox. */
 export const runActions = (mesh: Mesh) => ({
   "runs/resume": write(thread, target, ({ graph, id }) =>
-    begun(hosted(mesh, graph).invoke(null, { thread: id, timeout })),
+    statusOrRunning(hosted(mesh, graph).invoke(null, { thread: id, timeout })),
   ),
   "runs/signal": write(thread.extend({ event: name, value: z.unknown() }), target, (input) =>
-    begun(hosted(mesh, input.graph).signal(input.id, input.event, input.value, { timeout })),
+    statusOrRunning(
+      hosted(mesh, input.graph).signal(input.id, input.event, input.value, { timeout }),
+    ),
   ),
   "runs/cancel": write(thread, target, async ({ graph, id }, { viewer }) => {
     if (await hosted(mesh, graph).cancel(id, `Canceled by ${viewer.name}.`)) return {};
@@ -40,7 +42,9 @@ function hosted(mesh: Mesh, graph: string): RemoteGraph {
   throw new MeshError("NO_AGENT", text);
 }
 
-async function begun(result: Promise<{ readonly status: string }>): Promise<{ status: string }> {
+async function statusOrRunning(
+  result: Promise<{ readonly status: string }>,
+): Promise<{ status: string }> {
   try {
     return { status: (await result).status };
   } catch (error) {

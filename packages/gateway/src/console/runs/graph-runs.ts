@@ -55,7 +55,7 @@ export class GraphRuns {
     const { thread, position } = run.summary;
     const range = { checkpoint: position, from: position - LAST_RECORDS };
     const report = await readRun(this.#store, thread, range).catch(() => undefined);
-    run.step = report && culprit(report.steps, report.state.run);
+    run.step = report && likelyFailedStep(report.steps, report.state.run);
     run.examined = position;
     run.lookedAt = Date.now();
   }
@@ -92,7 +92,7 @@ export class GraphRuns {
 }
 
 /** The unfinished step of a run that has failed most often, or the innermost step if none has failed. */
-export function culprit(steps: readonly RunStep[], run: string): RunStep | undefined {
+export function likelyFailedStep(steps: readonly RunStep[], run: string): RunStep | undefined {
   return steps
     .filter((step) => step.run === run && step.state !== "done" && step.state !== "tolerated")
     .toSorted(

@@ -6,7 +6,7 @@ import { read, type Backend } from "../frame/route.ts";
 import { runActions, thread, threadAt } from "./actions.ts";
 import { RunCosts, tracedCosts } from "./costs.ts";
 import { byNode, keyOf } from "./figures.ts";
-import { culprit } from "./graph-runs.ts";
+import { likelyFailedStep } from "./graph-runs.ts";
 import { RunList } from "./list.ts";
 import { RunReports, type RunAddress } from "./reports.ts";
 
@@ -43,7 +43,7 @@ export function runRoutes({ mesh }: Backend) {
         const steps = report.steps.filter(({ node }) => (input.node ?? node) === node);
         const step =
           steps.find((one) => keyOf(one) === input.step) ??
-          culprit(steps, state.run) ??
+          likelyFailedStep(steps, state.run) ??
           steps.at(-1);
         const page = input.page ?? Math.floor(steps.indexOf(step!) / STEPS) + 1;
         const shown = paged(steps, page, STEPS);

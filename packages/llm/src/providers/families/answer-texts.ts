@@ -72,7 +72,7 @@ export const REQUEST_FAULTS: readonly (readonly [FailureKind, RegExp])[] = [
 export const OVERLOADED = /overloaded|at capacity|high demand/i;
 
 /** Extracts the retry delay from a message such as "Please try again in 6m0s" or "Please retry after 26 seconds." */
-export function waitInWords(text: string): string | undefined {
+export function waitInMessage(text: string): string | undefined {
   const [, amount, unit = ""] =
     /(?:try again|retry) (?:in|after) ((?:\d+(?:\.\d+)?(?:ms|[smhd](?![a-z])))+|\d+(?:\.\d+)?)(?: ?(second|minute|hour))?/i.exec(
       text,

@@ -124,7 +124,7 @@ function withoutIntersection(schema: Node): Node {
   if (!Array.isArray(allOf) || !allOf.every(isObject)) return schema;
   const merged = Object.assign({}, ...allOf.toReversed(), rest) as Node;
   if (merged["type"] === undefined || merged["type"] === "object") return schema;
-  return told(merged, { allOf });
+  return withDescribedRules(merged, { allOf });
 }
 
 /** llama.cpp reads `prefixItems` only where there are no `items`, and needs one choice at least. */
@@ -148,10 +148,10 @@ function withRulesInWords(schema: Node): Node {
   }
   for (const key of BOUNDS) if (Number(schema[key]) > MAX_REPEATS) lost[key] = schema[key];
   for (const key of Object.keys(lost)) delete node[key];
-  return told(node, lost);
+  return withDescribedRules(node, lost);
 }
 
-function told(node: Node, rules: Node): Node {
+function withDescribedRules(node: Node, rules: Node): Node {
   const words = Object.entries(rules).map(([key, value]) => `${key}: ${JSON.stringify(value)}`);
   if (words.length === 0) return node;
   return {

@@ -346,7 +346,7 @@ export function familyOf({ provider, baseUrl }: DeploymentSpec): ProviderFamily 
 }
 
 /** Whether a deployment names its provider and uses that provider's own URL. */
-export function isAtHome(spec: DeploymentSpec): boolean {
+export function usesProviderUrl(spec: DeploymentSpec): boolean {
   const { name, hosts } = familyOf(spec);
   if (spec.provider !== name) return false;
   return (

@@ -1,5 +1,5 @@
 import type { DeploymentSpec } from "./deployment-spec.ts";
-import { familyOf, isAtHome, wireOf } from "./table.ts";
+import { familyOf, usesProviderUrl, wireOf } from "./table.ts";
 
 /** Environment variables. */
 export type Variables = Readonly<Record<string, string | undefined>>;
@@ -29,6 +29,6 @@ export function withUsualSettings(spec: DeploymentSpec, env: Variables): Deploym
 function keyVariablesOf(spec: DeploymentSpec): readonly string[] {
   const { name, wire, keyVariables = [] } = familyOf(spec);
   if (spec.provider !== name || (name === "vertex" && wireOf(spec) === "anthropic")) return [];
-  if (isAtHome(spec) || spec.isUsualAddress) return keyVariables;
+  if (usesProviderUrl(spec) || spec.isUsualAddress) return keyVariables;
   return wire === "openai" ? [] : keyVariables.slice(0, 1);
 }

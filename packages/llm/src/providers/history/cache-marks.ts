@@ -12,7 +12,7 @@ const MAX_MARKS = 4;
  * Whether a later request is likely to start with this one, so that a cache write pays off. That is so if the model may call a tool and get
  * its result, or if a user is talking to the model.
  */
-function goesOn({ messages, tools = [], toolChoice = "auto" }: ModelRequest): boolean {
+function isLikelyContinued({ messages, tools = [], toolChoice = "auto" }: ModelRequest): boolean {
   if (tools.length > 0 && toolChoice === "auto") return true;
   const answered = messages.some(({ role }) => role === "assistant");
   return answered && (tools.length > 0 || messages.at(-1)?.role !== "tool");
@@ -22,7 +22,7 @@ function goesOn({ messages, tools = [], toolChoice = "auto" }: ModelRequest): bo
 export function wantsCache(request: ModelRequest): boolean {
   const { promptCache, messages } = request;
   if (promptCache !== undefined) return promptCache !== false;
-  return goesOn(request) || messages.some(({ cacheMark }) => cacheMark);
+  return isLikelyContinued(request) || messages.some(({ cacheMark }) => cacheMark);
 }
 
 /** The most that a request's input can cost, as a multiple of the usual price: all of it may be written to the cache. */
@@ -51,7 +51,8 @@ export function marksOf(
   ttl: Ttl,
 ): ReadonlyMap<number, Ttl> {
   const own = messages.flatMap(({ cacheMark }, at) => (cacheMark ? [at] : []));
-  const chosen = own.length > 0 ? own.slice(-MAX_MARKS) : places(messages, goesOn(request));
+  const chosen =
+    own.length > 0 ? own.slice(-MAX_MARKS) : places(messages, isLikelyContinued(request));
   // Anthropic rejects a one-hour mark that follows a shorter mark.
   const lastLong = chosen.findLast((at) => (messages[at]!.cacheMark ?? ttl) === "1h") ?? -1;
   return new Map(chosen.map((at) => [at, at <= lastLong ? "1h" : "5m"]));

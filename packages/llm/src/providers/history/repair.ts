@@ -123,9 +123,9 @@ function isUnasked(turns: readonly Message[], rules: HistoryRules): boolean {
   return last.role === "assistant" && rules.userLast && !last.native?.paused;
 }
 
-type Spoken = Exclude<Message, { role: "assistant" | "tool" }>;
+type PlainMessage = Exclude<Message, { role: "assistant" | "tool" }>;
 
-function joined(first: Spoken, second: Spoken): Message {
+function joined(first: PlainMessage, second: PlainMessage): Message {
   const attachments = [...(first.attachments ?? []), ...(second.attachments ?? [])];
   const text = `${first.text}\n\n${second.text}`;
   return { ...first, ...second, text, ...(attachments.length > 0 && { attachments }) };

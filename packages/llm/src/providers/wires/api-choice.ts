@@ -2,7 +2,7 @@ import type { Failure } from "../../base/failure.ts";
 import type { ModelRequest } from "../../base/model.ts";
 import type { DeploymentSpec } from "../families/deployment-spec.ts";
 import type { RequestRules, Setting, Wire } from "../families/family.ts";
-import { familyOf, isAtHome, wireOf } from "../families/table.ts";
+import { familyOf, usesProviderUrl, wireOf } from "../families/table.ts";
 
 /** Matches the errors with which OpenAI and Azure reject a request that chat completions do not support. */
 export const OTHER_API =
@@ -34,7 +34,8 @@ export class ApiChoice {
   constructor(spec: DeploymentSpec, rules: RequestRules) {
     const wire = wireOf(spec);
     this.#fixed = wire !== "openai" || spec.api !== undefined || spec.sdkModel !== undefined;
-    const atOpenAi = familyOf(spec).name === "openai" && (isAtHome(spec) || spec.isUsualAddress);
+    const atOpenAi =
+      familyOf(spec).name === "openai" && (usesProviderUrl(spec) || spec.isUsualAddress);
     this.#usual = !this.#fixed && atOpenAi && rules.reasons ? "responses" : wire;
   }
 

@@ -15,7 +15,7 @@ import {
   SIGNER,
   TIE_RULES,
   VOTING_RULES,
-  demandKeys,
+  assertKnownKeys,
   isBareKey,
   takesLists,
   type Motion,
@@ -58,7 +58,7 @@ export function termsOf(runtime: Runtime, question: unknown, options: DecideOpti
     typeof voters === "object" && voters !== null && !Array.isArray(voters),
     "name the voters, as in { voters: { ada: …, bob: … } }",
   );
-  demandKeys("decide()", options, OPTIONS);
+  assertKnownKeys("decide()", options, OPTIONS);
   const { rule = "majority", tie = "undecided", floor = 1, schema, judge } = options;
   const topic = token("Topic", options.topic ?? DEFAULT_TOPIC);
   const seats = Object.entries(voters).map(([name, voter]) =>
@@ -159,7 +159,11 @@ function seatOf(
         : typeof voter.person === "string",
       kinds,
     );
-    demandKeys(`Voter ${name}`, voter, "model" in voter ? ["model", "route", "role"] : ["person"]);
+    assertKnownKeys(
+      `Voter ${name}`,
+      voter,
+      "model" in voter ? ["model", "route", "role"] : ["person"],
+    );
     if ("model" in voter) {
       const { route, role = route } = voter;
       demand(
@@ -170,7 +174,7 @@ function seatOf(
     return seat;
   }
   const { agent, capability, signer } = voter;
-  demandKeys(`Voter ${name}`, voter, ["agent", "capability", "signer"]);
+  assertKnownKeys(`Voter ${name}`, voter, ["agent", "capability", "signer"]);
   demand(
     typeof capability === "string" && (typeof agent === "string" || agent?.kind === "agent"),
     kinds,

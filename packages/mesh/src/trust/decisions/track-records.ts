@@ -1,5 +1,5 @@
 import { MeshError, canonicalJson, oneAtATime, quote, type DecisionRecord } from "@plexus/core";
-import { OutcomeReport, marksOf, standingAfter, type Standing } from "@plexus/core/decisions";
+import { OutcomeReport, marksOf, updateStanding, type Standing } from "@plexus/core/decisions";
 import { nowMs } from "../../base/clock.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { recordIn, type BallotBox } from "./ballot-box.ts";
@@ -53,7 +53,7 @@ export class TrackRecords {
     const told = isPersonal ? null : answer;
     for (;;) {
       const { standing: before, sequence } = await this.latest(topic);
-      const standing = standingAfter(before, marks);
+      const standing = updateStanding(before, marks);
       const report = this.#box.sign({ kind: "report", motion, id, answer: told, marks, standing });
       if (await this.#box.put(key, report, { after: { key: keys.report(topic), sequence } }))
         return;

@@ -6,7 +6,7 @@ type Row = Output<"tasks/list">["rows"][number];
 const keyOf = ({ id, state }: Row) => `${id} ${state}`;
 
 /** Loads a preview of each shown task's result or input. Previews load after the list, once for each state of a task. */
-export function useGists(rows: readonly Row[] = []): (row: Row) => string | undefined {
+export function usePreviews(rows: readonly Row[] = []): (row: Row) => string | undefined {
   const [known, setKnown] = useState(new Map<string, string | undefined>());
   const asking = useRef(false);
   useEffect(() => {

@@ -14,7 +14,7 @@ const CLOSED = new Set<unknown>(["UND_ERR_SOCKET", "ECONNRESET", "EPIPE"]);
  *
  * If the provider closed a keep-alive socket while this process stalled, that is not its failure, and the request is resent.
  */
-export const patientFetch: typeof fetch = async (input, init) => {
+export const fetchWithoutTimeouts: typeof fetch = async (input, init) => {
   for (let resends = 0; ; resends++) {
     const unreadMs = await readSockets();
     const sentMs = awakeMs();

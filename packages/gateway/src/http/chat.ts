@@ -19,7 +19,7 @@ const NO_TOOLS = "an agent calls no tools of its caller";
 const NO_JSON = "for JSON, post to /agents/{agent}/{capability}";
 
 /** A model API request that is addressed to an agent or an assistant. */
-interface Talk extends Pick<Chat, "model" | "stream" | "writer"> {
+interface ChatRequest extends Pick<Chat, "model" | "stream" | "writer"> {
   readonly messages: readonly { readonly role: string; readonly content: string }[];
 }
 
@@ -47,13 +47,20 @@ const Completion = z.object({
 });
 
 /** Reads a chat completions request for an agent, ignoring all unknown parameters. */
-export function completionTalk(c: Exchange): Talk {
+export function readCompletion(c: Exchange): ChatRequest {
   const { model, messages, stream } = bodyAs(c, Completion);
   return { model, messages, stream: stream === true, writer: new CompletionWriter(model, false) };
 }
 
 /** Converts a request of the Responses or Messages API for an agent. Throws a `BadParameter`. */
-export function talkOf({ model, stream, writer, history, format, toolChoice }: Chat): Talk {
+export function chatRequestOf({
+  model,
+  stream,
+  writer,
+  history,
+  format,
+  toolChoice,
+}: Chat): ChatRequest {
   if (format) throw new BadParameter(format.param, NO_JSON);
   if (toolChoice !== "auto" && toolChoice !== "none")
     throw new BadParameter("tool_choice", NO_TOOLS);
@@ -73,12 +80,12 @@ export function talkOf({ model, stream, writer, history, format, toolChoice }: C
 }
 
 /** Responds with the text of the `textCapability` capability, or without one, of the assistant that the request names. */
-export async function answerTalk(
+export async function answerChat(
   edge: Edge,
   c: Exchange,
   caller: Caller,
   textCapability: TextCapability | undefined,
-  talk: Talk,
+  talk: ChatRequest,
 ): Promise<Response> {
   const { writer } = talk;
   const texts = textCapability

@@ -21,7 +21,11 @@ const OLLAMA_PORT = "11434";
  * rest to the context or half of it (server/prompt.go, https://github.com/ollama/ollama/issues/17427). The reply then counts fewer tokens
  * than the prompt must have, and fails as `tooLong`. Models of other providers are returned unchanged.
  */
-export function noticingCuts(model: Model, spec: DeploymentSpec, family: ProviderFamily): Model {
+export function detectTruncation(
+  model: Model,
+  spec: DeploymentSpec,
+  family: ProviderFamily,
+): Model {
   const address = spec.baseUrl ?? family.baseUrl ?? "";
   if (family.name !== "ollama" && URL.parse(address)?.port !== OLLAMA_PORT) return model;
 

@@ -9,7 +9,7 @@ const PATIENCE_MS = 400;
 const STALE_MS = 10_000;
 
 /** Caches the agents' figures for all tabs. Instances are polled only while a tab is asking. */
-export class Survey {
+export class AgentStatsCache {
   readonly #mesh: Mesh;
   readonly #period: MeshFigures["period"];
   #last: Promise<MeshFigures> | undefined;

@@ -2,12 +2,12 @@ import { hash } from "node:crypto";
 import { isMeshError } from "@plexus/core";
 import type { Question } from "@plexus/mesh";
 import type { CallerInbox } from "../facade/inbox.ts";
-import type { Told, Webhook } from "./webhook.ts";
+import type { DeliveredState, Webhook } from "./webhook.ts";
 
-interface News {
+interface QuestionChange {
   readonly id: string;
   /** The state of the question that the webhook's receiver has after this notification. Undefined if it need not be tracked any more. */
-  readonly told?: Told;
+  readonly told?: DeliveredState;
   /** The notification to send. `what` identifies it, and is the same in every retry. */
   readonly message?: { readonly what: string; readonly body: unknown };
 }
@@ -17,10 +17,10 @@ const MAX_FOLLOWED = 500;
 const MAX_CHAT_TEXT = 1_900;
 
 /** Yields the differences between the inbox and the state that a webhook has already received. */
-export async function* questionNews(
+export async function* questionChanges(
   inbox: CallerInbox,
   { questions: filter, told: known = {}, format }: Webhook,
-): AsyncGenerator<News> {
+): AsyncGenerator<QuestionChange> {
   const { questions } = await inbox.list({ ...filter, limit: MAX_FOLLOWED });
   const message = (event: string, question: Question, count: number) => ({
     what: `${question.id} ${count} ${event}`,
@@ -39,7 +39,12 @@ export async function* questionNews(
   for (const question of questions.toReversed()) {
     const { id, reminders, to, claim } = question;
     const before = known[id];
-    const told: Told = [(before?.[0] ?? 0) + 1, reminders, mark(to.join("\n")), mark(claim?.by)];
+    const told: DeliveredState = [
+      (before?.[0] ?? 0) + 1,
+      reminders,
+      mark(to.join("\n")),
+      mark(claim?.by),
+    ];
     const event = before ? changeOf(before, told) : "asked";
     if (event) yield { id, told, message: message(event, question, told[0]) };
   }
@@ -47,7 +52,10 @@ export async function* questionNews(
 
 const mark = (text = ""): string => text && hash("sha256", text).slice(0, 6);
 
-function changeOf([, reminders, to, claim]: Told, now: Told): string | undefined {
+function changeOf(
+  [, reminders, to, claim]: DeliveredState,
+  now: DeliveredState,
+): string | undefined {
   if (now[2] !== to) return "delegated";
   if (now[3] !== claim) return now[3] ? "claimed" : "released";
   return now[1] === reminders ? undefined : "reminded";

@@ -10,11 +10,11 @@ const REASONS = {
 } as const;
 
 /** A question or an answer, on one line. */
-export function said(value: unknown): string {
+export function formatValue(value: unknown): string {
   return oneLine(typeof value === "string" ? value : toLine(value));
 }
 
 export function resultOf({ status, value, reason, rule }: DecisionRecord): string {
   if (reason === undefined) return status;
-  return `${status === "decided" ? said(value) : status} (${reason === "won" ? rule : REASONS[reason]})`;
+  return `${status === "decided" ? formatValue(value) : status} (${reason === "won" ? rule : REASONS[reason]})`;
 }

@@ -9,7 +9,7 @@ import { furtherTenants } from "../facade/inbox.ts";
  * The current rights of a webhook's owner. Keys and certificates are looked up again. Any other credential stays valid for events until it
  * expires, and for a task until the task ends. Throws `UNAUTHORIZED`.
  */
-export function standingOf({ identity, task }: Webhook, { callers }: Settings): Identity {
+export function ownerRightsOf({ identity, task }: Webhook, { callers }: Settings): Identity {
   const { principal, tenant, expiresAt = Infinity } = identity;
   const [, kind, name] = /^(key|certificate):(.*)$/s.exec(principal) ?? [];
   if (kind === undefined) {

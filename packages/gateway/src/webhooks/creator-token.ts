@@ -7,15 +7,15 @@ type Session = Pick<TokenSession, "id" | "endsAt">;
 const UNKNOWN_ID = "0".repeat(20);
 
 /** The session token that created a webhook. */
-export class Setter {
+export class CreatorToken {
   readonly #tokens: MeshTokens;
   readonly #identity: Identity;
   readonly #subject: string;
   #sessions: readonly Session[] | undefined;
 
   /** Returns undefined if the webhook was created with another kind of credential. */
-  static of(tokens: MeshTokens, identity: Identity): Setter | undefined {
-    return identity.principal.startsWith("token:") ? new Setter(tokens, identity) : undefined;
+  static of(tokens: MeshTokens, identity: Identity): CreatorToken | undefined {
+    return identity.principal.startsWith("token:") ? new CreatorToken(tokens, identity) : undefined;
   }
 
   constructor(tokens: MeshTokens, identity: Identity) {

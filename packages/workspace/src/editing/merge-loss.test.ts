@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { lostIn } from "./kept.ts";
+import { describeMergeLoss } from "./merge-loss.ts";
 
 test.each([
   ["two renamings", "a + b", "x + b", "a + y", "x + y"],
@@ -10,12 +10,12 @@ test.each([
   ["brackets", "a + b * 2", "(a + b) * 2", "a + b * 3", "(a + b) * 3"],
 ])("of %s, only the text with both is a merge", (_, base, ours, theirs, both) => {
   const answers = [both, base, ours, theirs, "", `<<<<<<<\n${both}`];
-  expect(answers.filter((one) => lostIn(one, { base, ours, theirs }) === undefined)).toEqual([
-    both,
-  ]);
+  expect(
+    answers.filter((one) => describeMergeLoss(one, { base, ours, theirs }) === undefined),
+  ).toEqual([both]);
 });
 
 test("what neither side has touched must stay", () => {
   const sides = { base: "a b rest", ours: "x b rest", theirs: "a y rest" };
-  expect(lostIn("x y // unchanged", sides)).toBe('it lacks "rest" of both');
+  expect(describeMergeLoss("x y // unchanged", sides)).toBe('it lacks "rest" of both');
 });

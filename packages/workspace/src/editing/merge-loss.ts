@@ -9,7 +9,10 @@ const MAX_NAMED = 8;
  * Describes what a merge has lost of either side, or returns undefined if counting words finds no loss. Words that a side added must appear
  * as often, words that it removed must not, and untouched words must stay. Only tests can show that the result works.
  */
-export function lostIn(merged: string, { base, ours, theirs }: Overlap): string | undefined {
+export function describeMergeLoss(
+  merged: string,
+  { base, ours, theirs }: Overlap,
+): string | undefined {
   if (MARKER.test(merged) && !MARKER.test(`${ours}\n${theirs}`))
     return "it has conflict markers or a code fence";
   const [now, before, mine, other] = [

@@ -6,7 +6,7 @@ import { SECRET_BUCKET } from "../base/secrets.ts";
 const PREFIX = "contract-";
 
 /** Stores the contract of an agent that takes tasks on the broker, for gateways that start while the agent has no instance. */
-export async function keepContract(mesh: Mesh, description: AgentDescription): Promise<void> {
+export async function storeContract(mesh: Mesh, description: AgentDescription): Promise<void> {
   const key = PREFIX + description.name;
   const takesTasks = Object.values(description.capabilities).some(({ durable }) => durable);
   if (!takesTasks && !(await frontOf(mesh).hasBucket(SECRET_BUCKET, {}))) return;
@@ -16,7 +16,7 @@ export async function keepContract(mesh: Mesh, description: AgentDescription): P
 }
 
 /** Reads the contracts that gateways have stored for the wanted agents. */
-export async function keptContracts(
+export async function storedContracts(
   mesh: Mesh,
   wanted: (agent: string) => boolean,
 ): Promise<AgentDescription[]> {

@@ -4,7 +4,7 @@ import { parseModelJson, type Answer, type JsonSchema } from "@plexus/llm";
 import type { Chat } from "./dialect.ts";
 import { BadParameter } from "./wire.ts";
 
-type Said = Pick<Answer, "text" | "toolCalls" | "finishReason">;
+type CheckedAnswer = Pick<Answer, "text" | "toolCalls" | "finishReason">;
 
 // Validation runs in a script with this timeout: a caller's pattern may never finish, and only a script can be interrupted.
 const LIMIT_MS = 500;
@@ -12,7 +12,7 @@ const context = createContext({});
 const script = new Script("work()");
 
 /** The constraints that a request puts on its answer. Not every provider enforces them, so the gateway checks them. */
-export class Demands {
+export class AnswerConstraints {
   readonly #format: Validator | undefined;
   readonly #strict = new Map<string, Validator>();
   readonly #needsCall: boolean;
@@ -32,11 +32,11 @@ export class Demands {
   }
 
   /** Checks an answer, and returns the problem or undefined. Truncated text passes, because its finish reason tells the caller. */
-  problem({ text, toolCalls, finishReason }: Said): string | undefined {
+  problem({ text, toolCalls, finishReason }: CheckedAnswer): string | undefined {
     try {
-      for (const { name, input } of toolCalls) demand(this.#strict.get(name), input);
+      for (const { name, input } of toolCalls) assertValid(this.#strict.get(name), input);
       if (toolCalls.length > 0 || finishReason === "length") return undefined;
-      if (this.#format) demand(this.#format, parseModelJson(text));
+      if (this.#format) assertValid(this.#format, parseModelJson(text));
       return this.#needsCall ? "it calls no tool" : undefined;
     } catch (error) {
       return (error as Error).message;
@@ -44,7 +44,7 @@ export class Demands {
   }
 
   /** The text of a valid answer, with any code fence removed from JSON. */
-  content({ text, toolCalls, finishReason }: Said): string {
+  content({ text, toolCalls, finishReason }: CheckedAnswer): string {
     const isJson = this.#format && toolCalls.length === 0 && finishReason !== "length";
     return isJson && !/^[{[].*[}\]]$/s.test(text.trim())
       ? JSON.stringify(parseModelJson(text))
@@ -65,7 +65,7 @@ function validatorOf(param: string, schema: JsonSchema): Validator {
   }
 }
 
-function demand(validator: Validator | undefined, value: unknown): void {
+function assertValid(validator: Validator | undefined, value: unknown): void {
   const errors = validator ? errorsOf(validator, value) : [];
   if (errors.length > 0) throw new Error(errors.slice(0, 4).join(" "));
 }

@@ -16,7 +16,7 @@ const ACKNOWLEDGING = new Set(["anthropic", "responses"]);
  * Decides how long a deployment may be silent, and how to fetch a non-streamed answer. A non-streamed request is silent until the answer is
  * complete, so a slow model looks like a dead provider. A deployment that has proved slow is therefore asked for a stream.
  */
-export class Pace {
+export class SilencePolicy {
   /** The deployment's timeout, or the default silence timeout. */
   readonly timeoutMs: number;
   readonly #bounded: boolean;
@@ -39,7 +39,7 @@ export class Pace {
     return this.#acknowledges || !this.#mayThink(request);
   }
 
-  patience(
+  timeouts(
     request: ModelRequest,
     streamed: boolean,
     { attemptMs }: CallTime,

@@ -13,7 +13,7 @@ const DECISIONS: Record<Conflict["decision"], string> = {
   overwritten: "overwritten",
 };
 
-export function decisionInWords({ decision, tests }: Conflict): string {
+export function describeDecision({ decision, tests }: Conflict): string {
   return `${DECISIONS[decision]}${tests ? ` (tests ${tests})` : ""}`;
 }
 
@@ -21,13 +21,13 @@ export function count(n: number, thing: string): string {
   return `${n.toLocaleString("en-US")} ${thing}${n === 1 ? "" : "s"}`;
 }
 
-export function costInWords({ usd, tokens }: Cost): string {
+export function describeCost({ usd, tokens }: Cost): string {
   return usd === null
     ? `${count(tokens, "token")} (price unknown)`
     : `${dollars(usd)} (${count(tokens, "token")})`;
 }
 
-export function limitInWords({ usd, tokens, ms }: Terms["limit"]): string {
+export function describeLimit({ usd, tokens, ms }: Terms["limit"]): string {
   return [usd && dollars(usd), tokens && count(tokens, "token"), uptime(ms / 1_000)]
     .filter(Boolean)
     .join(" and ");
