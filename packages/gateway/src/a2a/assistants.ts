@@ -22,7 +22,7 @@ import {
 import { AssistantTasks, type AssistantTask } from "../facade/assistant-tasks.ts";
 import { toA2aTask, assistantTaskUpdates } from "./assistant-events.ts";
 import { checked } from "./messages.ts";
-import { saidIn } from "./parts.ts";
+import { contentIn } from "./parts.ts";
 import { interruption } from "./tasks.ts";
 import { taskIdIn, type RequestContext } from "./request-context.ts";
 
@@ -169,7 +169,7 @@ async function begin(
   conversation: string | undefined,
 ): Promise<Taken> {
   try {
-    const task = await tasks.send({ ...saidIn(parts), conversation, key }, signal);
+    const task = await tasks.send({ ...contentIn(parts), conversation, key }, signal);
     const { id, since, conversation: named } = task.view;
     // Start from empty text, because many clients show only the text that arrives as updates.
     const known = { id, conversation: named, since, text: "", questions: [] };
@@ -191,7 +191,7 @@ function outputIn(
   const data = parts.flatMap(({ content }) => content ?? []).find(({ $case }) => $case === "data");
   if (data) return { output: data.value };
   if (!isNamed) return undefined;
-  const { text } = saidIn(parts);
+  const { text } = contentIn(parts);
   return { output: schema["type"] === "string" ? text : parseAnswer(text) };
 }
 
@@ -200,7 +200,7 @@ function approvalIn({ parts }: Message): ApprovalAnswer | undefined {
   const contents = parts.flatMap(({ content }) => content ?? []);
   const data = contents.find(({ $case }) => $case === "data");
   if (data) return approvalSchema.safeParse(data.value).data;
-  const { text, attachments } = saidIn(parts);
+  const { text, attachments } = contentIn(parts);
   const word = /^\s*(yes|no)[.!]?\s*$/i.exec(text)?.[1]?.toLowerCase();
   if (attachments.length > 0) return undefined;
   return approvalSchema.safeParse(word ?? parseAnswer(text)).data;

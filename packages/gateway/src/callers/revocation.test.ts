@@ -4,7 +4,7 @@ import { z } from "zod";
 import { useGateways } from "../../../../test/support/gateway.ts";
 import { Orders, jsonOf, serve } from "../../../../test/support/http.ts";
 import { fired, gate } from "../../../../test/support/mesh.ts";
-import { Setter } from "../webhooks/creator-token.ts";
+import { CreatorToken } from "../webhooks/creator-token.ts";
 
 const t = useGateways();
 const patient = { timeout: 20_000 };
@@ -120,7 +120,7 @@ test("a session that has ended can be revoked, and so can that of a webhook whic
   ];
   const rights = { agents: [], topics: [], states: [] };
   const stored = () =>
-    Setter.of(tokens, { ...rights, principal: "token:ada", expiresAt: session.expiresAt })!;
+    CreatorToken.of(tokens, { ...rights, principal: "token:ada", expiresAt: session.expiresAt })!;
   const setter = stored();
   await sleep(5);
   const revoked = () => Promise.all([setter.isRevoked(), tokens.isRevoked(ended)]);

@@ -247,11 +247,7 @@ export function providerModel(spec: DeploymentSpec): Model {
       yield* readStream(shortcut.around(stream), context, options.signal, end, reader);
     },
   };
-  return detectTruncation(
-    withRelay(whole, { ask, toReply, toldInside: embeddedError, context }),
-    spec,
-    family,
-  );
+  return detectTruncation(withRelay(whole, { ask, toReply, embeddedError, context }), spec, family);
 }
 
 /** Converts a reply's text to match the caller's schema. OpenAI's models may add commentary before they answer with an object. */

@@ -36,7 +36,7 @@ interface Provider {
     call: Call<T>,
   ) => Promise<T & { wire: Wire }>;
   readonly toReply: (request: ModelRequest, raw: RawReply, wire: Wire) => ModelReply;
-  readonly toldInside: (body: unknown, context: FailureContext) => Failure | undefined;
+  readonly embeddedError: (body: unknown, context: FailureContext) => Failure | undefined;
   readonly context: FailureContext;
 }
 
@@ -91,10 +91,7 @@ function isRich(part: LanguageModelV4StreamPart | LanguageModelV4Content): boole
 }
 
 /** Extends a model to accept relayed requests. */
-export function withRelay(
-  model: Model,
-  { ask, toReply, toldInside: embeddedError, context }: Provider,
-): Model {
+export function withRelay(model: Model, { ask, toReply, embeddedError, context }: Provider): Model {
   async function* relayed(request: ModelRequest, attempt: AttemptOptions) {
     const { streams, model: own } = request.relay!;
     const options = optionsOf(request.relay!);
