@@ -43,7 +43,7 @@ export function assertProtected(mesh: Mesh, { home }: Pick<Origin, "home">, part
 }
 
 /** Resolves with true if this process can encrypt a person's data for a partner. Rejects like {@link assertProtected} if it cannot. */
-export async function assertKeys(mesh: Mesh, partner: string): Promise<boolean> {
+export async function checkPersonalKeys(mesh: Mesh, partner: string): Promise<boolean> {
   if (await new PartnerRights(mesh).mayUseKeys(partner)) return true;
   refuseOrWarn(mesh, keysGap(partner));
   return false;
@@ -59,7 +59,7 @@ export async function submitFor(
   options: SubmitOptions,
 ): Promise<TaskHandle> {
   assertProtected(mesh, origin, contract.name);
-  if (origin.about === undefined || !(await assertKeys(mesh, contract.name)))
+  if (origin.about === undefined || !(await checkPersonalKeys(mesh, contract.name)))
     return mesh.submit(contract, capability, input, options);
   // Hosts decrypt a task whatever their contract says. An earlier attempt may have stored the input's fingerprint without a key.
   const keyed: Agent = { ...contract, forgettable: true };

@@ -14,11 +14,15 @@ import {
   toMeshError,
   type ApprovalAnswer,
 } from "@plexus/core";
-import { hasEnded, rests, type AssistantTaskView } from "../facade/assistant-task-view.ts";
+import {
+  hasEnded,
+  isEndedOrWaiting,
+  type AssistantTaskView,
+} from "../facade/assistant-task-view.ts";
 import { AssistantTasks, type AssistantTask } from "../facade/assistant-tasks.ts";
 import { toA2aTask, assistantTaskUpdates } from "./assistant-events.ts";
 import { checked } from "./messages.ts";
-import { saidIn } from "./parts.ts";
+import { contentIn } from "./parts.ts";
 import { interruption } from "./tasks.ts";
 import { taskIdIn, type RequestContext } from "./request-context.ts";
 
@@ -41,7 +45,7 @@ export function sendToAssistant(
     const { task } = await take(context, tasks, request);
     if (!request.configuration?.returnImmediately) {
       for await (const view of task.watch(endsOf(context), context.edge.settings.limits.call))
-        if (rests(view)) break;
+        if (isEndedOrWaiting(view)) break;
     }
     return toA2aTask(task.view);
   });
@@ -51,14 +55,14 @@ export function streamToAssistant(
   context: RequestContext,
   request: SendMessageRequest,
 ): AsyncGenerator<StreamResponse> {
-  return follow(context, rests, (tasks) => take(context, tasks, request));
+  return follow(context, isEndedOrWaiting, (tasks) => take(context, tasks, request));
 }
 
 export function subscribeToAssistantTask(
   context: RequestContext,
   id: string,
 ): AsyncGenerator<StreamResponse> {
-  return follow(context, context.legacy ? rests : hasEnded, async (tasks) => {
+  return follow(context, context.legacy ? isEndedOrWaiting : hasEnded, async (tasks) => {
     const task = await tasks.get(taskIdIn(id));
     if (hasEnded(task.view) && !context.legacy)
       throw new UnsupportedOperationError(`Task ${id} has ended. GetTask tells how.`);
@@ -165,7 +169,7 @@ async function begin(
   conversation: string | undefined,
 ): Promise<Taken> {
   try {
-    const task = await tasks.send({ ...saidIn(parts), conversation, key }, signal);
+    const task = await tasks.send({ ...contentIn(parts), conversation, key }, signal);
     const { id, since, conversation: named } = task.view;
     // Start from empty text, because many clients show only the text that arrives as updates.
     const known = { id, conversation: named, since, text: "", questions: [] };
@@ -187,7 +191,7 @@ function outputIn(
   const data = parts.flatMap(({ content }) => content ?? []).find(({ $case }) => $case === "data");
   if (data) return { output: data.value };
   if (!isNamed) return undefined;
-  const { text } = saidIn(parts);
+  const { text } = contentIn(parts);
   return { output: schema["type"] === "string" ? text : parseAnswer(text) };
 }
 
@@ -196,7 +200,7 @@ function approvalIn({ parts }: Message): ApprovalAnswer | undefined {
   const contents = parts.flatMap(({ content }) => content ?? []);
   const data = contents.find(({ $case }) => $case === "data");
   if (data) return approvalSchema.safeParse(data.value).data;
-  const { text, attachments } = saidIn(parts);
+  const { text, attachments } = contentIn(parts);
   const word = /^\s*(yes|no)[.!]?\s*$/i.exec(text)?.[1]?.toLowerCase();
   if (attachments.length > 0) return undefined;
   return approvalSchema.safeParse(word ?? parseAnswer(text)).data;
