@@ -8,7 +8,7 @@ import {
   type Subscription,
 } from "./messaging/topics/subscriber.ts";
 import { Publisher, type PublishOptions } from "./messaging/topics/publisher.ts";
-import { demandProtection } from "./runtime/trust.ts";
+import { assertProtection } from "./runtime/trust.ts";
 import type { Route } from "./messaging/calls/route.ts";
 import type { Session } from "./session.ts";
 import {
@@ -55,7 +55,7 @@ export class Access {
 
   /** Publishes on a topic that declares `protection`, after checking that this process can provide it. */
   async publishProtected(topic: Topic, value: unknown, options?: PublishOptions): Promise<void> {
-    demandProtection(this.#session, topic);
+    assertProtection(this.#session, topic);
     return this.publisher(topic).publish(value, options);
   }
 
@@ -79,7 +79,7 @@ export class Access {
     options: NamedSubscribeOptions | ReplayOptions | SubscribeOptions,
   ): Promise<Subscription> {
     const runtime = this.#session.requireNotClosing();
-    demandProtection(this.#session, topic);
+    assertProtection(this.#session, topic);
     const { subscriptions } = this.#session;
     if (readsStore(options)) {
       const stored = await this.#session.topics

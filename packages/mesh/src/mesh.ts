@@ -58,7 +58,7 @@ import type { Wanted } from "./durable/tasks/offers.ts";
 import type { Projection, ProjectionSpec } from "./data/journals/projection.ts";
 import { nowMs } from "./base/clock.ts";
 import { allowancesOf, type Allowance } from "./runtime/chains/budget.ts";
-import { demandProtection, onlySpends } from "./runtime/trust.ts";
+import { assertProtection, onlySpends } from "./runtime/trust.ts";
 import { sessions } from "./session-of.ts";
 import { Session } from "./session.ts";
 import { type ConnectOptions } from "./connect-options.ts";
@@ -246,7 +246,7 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
     handlers: object,
     options: HostOptions & EntityHostOptions = {},
   ): Promise<Hosted> {
-    demandProtection(this.#session, contract);
+    assertProtection(this.#session, contract);
     const { hosting } = this.#session;
     if (contract?.kind === "entity") {
       return hosting.entity(contract, handlers as Record<string, CommandHandler>, options);
@@ -258,7 +258,7 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
   get<A extends Agent>(contract: A, options?: ClientOptions): Client<A>;
   get<E extends Entity>(contract: E, key: string): EntityClient<E>;
   get(contract: Agent | Entity, option?: ClientOptions | string): unknown {
-    demandProtection(this.#session, contract);
+    assertProtection(this.#session, contract);
     if (contract?.kind === "entity") {
       return this.#session.entities.client(contract, option as string);
     }
@@ -288,7 +288,7 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
   ): Promise<TaskHandle> {
     const { tasks } = this.#session;
     if ("kind" in target) {
-      demandProtection(this.#session, target);
+      assertProtection(this.#session, target);
       return tasks.submit(target, capabilityOrInput as string, inputOrOptions, options);
     }
     return tasks.submitWanted(target, capabilityOrInput, inputOrOptions as SubmitOptions);
@@ -334,7 +334,7 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
 
   /** Opens a journal: typed events by key, appended with optimistic concurrency, and read or followed from any position. */
   journal<J extends Journal>(contract: J): JournalClient<J> {
-    demandProtection(this.#session, contract);
+    assertProtection(this.#session, contract);
     return this.#session.journals.client(contract) as unknown as JournalClient<J>;
   }
 
@@ -349,7 +349,7 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
     spec: ProjectionSpec<S, Folded>,
   ): Promise<Projection<Folded>> {
     this.#session.requireNotClosing();
-    demandProtection(this.#session, source);
+    assertProtection(this.#session, source);
     const projection = await this.#session.journals.project(source, spec as never);
     return projection as Projection<Folded>;
   }
@@ -399,7 +399,7 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
 
   /** Opens a shared state: small typed values by key, which any process can read and change with compare-and-swap. */
   state<S extends z.ZodType>(contract: State<S>): SharedState<S> {
-    demandProtection(this.#session, contract);
+    assertProtection(this.#session, contract);
     return this.#session.states.open(contract);
   }
 
@@ -423,7 +423,7 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
     keep: (store: Checkpointer) => ThreadKeeper,
     options: EntityHostOptions = {},
   ): Promise<Hosted> {
-    demandProtection(this.#session, contract);
+    assertProtection(this.#session, contract);
     return this.#session.hosting.threads(contract, keep, options);
   }
 
@@ -438,7 +438,7 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
    */
   async halt(subject: HaltSubject, options: HaltOptions = {}): Promise<Halt> {
     this.#session.requireNotClosing();
-    await this.#session.registry.demand();
+    await this.#session.registry.ensureExists();
     const halted = await halt(this.#session, subject, options);
     const { split } = this.#session.requireOpen().domains;
     if (split === undefined) return halted;

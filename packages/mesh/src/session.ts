@@ -8,21 +8,21 @@ import { AuditTrail } from "./trust/audit/trail.ts";
 import { nowMs } from "./base/clock.ts";
 import { MessageChains, hopsFrom } from "./runtime/chains/chain-rules.ts";
 import { Canaries } from "./runtime/canaries.ts";
-import { Places, placeFrom } from "./base/places.ts";
+import { LocalityStats, localityFrom } from "./base/locality.ts";
 import { Directory } from "./runtime/directory.ts";
 import { DroppedMessages } from "./dropped-messages.ts";
 import { httpFrom } from "./base/environment.ts";
 import type { Subscription } from "./messaging/topics/subscriber.ts";
 import { keepConnectionMoving } from "./moving-connection.ts";
-import { Halting } from "./runtime/halts/keeper.ts";
+import { HaltStore } from "./runtime/halts/store.ts";
 import { Halts } from "./runtime/halts.ts";
 import { refreshGauges } from "./hosting/gauges.ts";
 import { Health } from "./runtime/health.ts";
-import { Hosting, type HostingSite } from "./hosting/hosting.ts";
+import { Hosting, type HostingContext } from "./hosting/hosting.ts";
 import { Inbox } from "./runtime/inbox.ts";
 import { Leases } from "./data/leases/leases.ts";
 import { type Logger } from "./base/log.ts";
-import { OwnFigures } from "./base/own-figures.ts";
+import { LocalFigures } from "./base/local-figures.ts";
 import { Saturation } from "./base/saturation.ts";
 import { Stalls } from "./base/stalls.ts";
 import { Metrics } from "./base/metrics.ts";
@@ -34,13 +34,13 @@ import { LeaseStore } from "./transport/stores/lease-store.ts";
 import { Histories } from "./transport/jetstream/history.ts";
 import { JetStream } from "./transport/jetstream/jetstream.ts";
 import { Quorum } from "./transport/jetstream/quorum.ts";
-import { ReplicaKeeper } from "./transport/streams/replica-keeper.ts";
+import { ReplicaRepair } from "./transport/streams/replica-repair.ts";
 import { RegistryStore } from "./transport/stores/registry-store.ts";
 import { TransferQueue } from "./runtime/parts/incoming-transfers.ts";
 import { AnswerOffers } from "./runtime/parts/offered-answers.ts";
 import { takeLarge } from "./runtime/parts/pull-answer.ts";
 import { Outbox } from "./runtime/outbox.ts";
-import { spreadObstacles } from "./runtime/membership/obstacle-news.ts";
+import { reportObstacles } from "./runtime/membership/obstacle-reports.ts";
 import { Lifelines } from "./runtime/membership/lifelines.ts";
 import { NeighbourWatch } from "./runtime/membership/neighbour-watch.ts";
 import { Registry } from "./runtime/membership/registry.ts";
@@ -61,7 +61,7 @@ const CONFIRM_PAUSE_MS = 100;
 const READ_TIMEOUT_MS = 1_000; // short, because leases expire while their holders wait; the holders retry the read
 
 /** One connection to a mesh. Creates its subsystems on demand, notifies them of disconnects, and closes them in order. */
-export class Session extends Features implements HostingSite {
+export class Session extends Features implements HostingContext {
   readonly mesh: string;
   readonly name: string;
   readonly client: string;
@@ -75,7 +75,7 @@ export class Session extends Features implements HostingSite {
   readonly registry: Registry;
   readonly lifelines: Lifelines;
   readonly personalKeys: KeyCache;
-  readonly halting: Halting;
+  readonly halting: HaltStore;
   readonly audit: AuditTrail | undefined;
   readonly tracer: Tracer | undefined;
   readonly #runtime: Runtime;
@@ -83,7 +83,7 @@ export class Session extends Features implements HostingSite {
   readonly #js: JetStream;
   readonly #detector: FailureDetector;
   readonly #watchdog: Watchdog;
-  readonly #replicas: ReplicaKeeper;
+  readonly #replicas: ReplicaRepair;
   readonly #domains: DomainWatch;
   readonly #waitingForConnection = new Set<() => void>();
   readonly #dropped: DroppedMessages;
@@ -97,7 +97,7 @@ export class Session extends Features implements HostingSite {
     isolationFrom(options.isolated); // validate first, so that a bad option leaves no connection to close
     auditPolicy(options.audit, true); // called only to validate the option before connecting
     tracePolicy(options.traces);
-    placeFrom(options);
+    localityFrom(options);
     let made: Session | undefined;
     const opened = await openLink(options, {
       lost: (server) => made && made.#connectionLost(server),
@@ -155,7 +155,7 @@ export class Session extends Features implements HostingSite {
     });
     const halts = new Halts();
     const saturation = new Saturation();
-    const place = placeFrom(options);
+    const place = localityFrom(options);
     const runtime: { -readonly [K in keyof Runtime]: Runtime[K] } = {
       client,
       name,
@@ -177,8 +177,8 @@ export class Session extends Features implements HostingSite {
       directory: this.directory,
       halts,
       canaries: new Canaries(this.directory, halts),
-      places: place && new Places(place),
-      figures: new OwnFigures(),
+      places: place && new LocalityStats(place),
+      figures: new LocalFigures(),
       saturation,
       stalls: new Stalls({ link, saturation, log }),
       // These members need the runtime, so they are assigned below. Getters would make V8 look up every runtime property by name.
@@ -211,11 +211,11 @@ export class Session extends Features implements HostingSite {
     this.personalKeys = runtime.personalKeys = personalKeys;
     const tapListeners = new TapListeners(runtime);
     this.#runtime = runtime;
-    spreadObstacles(runtime);
+    reportObstacles(runtime);
     this.#dropped = new DroppedMessages(runtime);
     metrics.connected.value = 1;
     this.hosting = new Hosting(this, runtime, options.http ?? {});
-    this.#replicas = new ReplicaKeeper({
+    this.#replicas = new ReplicaRepair({
       link,
       subjects,
       client,
@@ -230,7 +230,12 @@ export class Session extends Features implements HostingSite {
     Histories.of(link).site = { broker: this.#js, log };
     this.leases = new Leases(runtime, new LeaseStore(link, this.#js, mesh));
     const records = new RegistryStore(runtime, this.#js);
-    this.halting = new Halting(records, new HaltArchive(link, this.#js, mesh), runtime.halts, log);
+    this.halting = new HaltStore(
+      records,
+      new HaltArchive(link, this.#js, mesh),
+      runtime.halts,
+      log,
+    );
     const neighbours = new NeighbourWatch({
       directory: this.directory,
       mayPing: (instance) => detector.mayPing(instance),

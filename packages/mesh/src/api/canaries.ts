@@ -2,7 +2,7 @@ import { MeshError, didYouMean, quote, token, type Agent, type Canary } from "@p
 import { keep, operatorName } from "../runtime/halts/requests.ts";
 import { isShare } from "../runtime/canaries.ts";
 import type { CanaryOrder } from "../runtime/halts.ts";
-import { demandLabel } from "../base/places.ts";
+import { validateLabel } from "../base/locality.ts";
 import type { Session } from "../session.ts";
 
 /** Options of {@link MeshCanaries.set}. */
@@ -48,14 +48,14 @@ export class MeshCanaries {
     const session = this.#session;
     const { directory, log } = session.requireNotClosing();
     const agent = agentName(contract);
-    const version = demandLabel("The version", options?.version);
+    const version = validateLabel("The version", options?.version);
     const { share } = options;
     if (!isShare(share)) {
       const text = `The share is a number from 0 to 1, such as 0.05, not ${quote(share)}.`;
       throw new MeshError("INVALID_INPUT", text);
     }
     const order = { agent, version, share, by: operatorName(session, options.by), at: Date.now() };
-    await session.registry.demand();
+    await session.registry.ensureExists();
     await session.halting.change("canaries", (now) => [
       ...now.filter((one) => one.agent !== agent),
       order,

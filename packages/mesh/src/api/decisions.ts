@@ -16,7 +16,7 @@ import { keys } from "../trust/decisions/keys.ts";
 import { Poll } from "../trust/decisions/poll.ts";
 import { rightAnswer } from "../trust/decisions/right-answer.ts";
 import { DEFAULT_TOPIC } from "../trust/decisions/terms.ts";
-import { demandKey } from "../base/key.ts";
+import { validateKey } from "../base/key.ts";
 import type { Session } from "../session.ts";
 
 interface Abortable {
@@ -149,7 +149,7 @@ export class MeshDecisions {
     const box = this.#session.decisions;
     const decision = await this.get(id, options);
     const { proof, topic } = decision;
-    box.demandDecider(topic);
+    box.assertCanDecide(topic);
     if (!proof) throw new MeshError("CONFLICT", `Decision ${quote(id)} is still open.`);
     const right = rightAnswer(decision, answer, options.allWrong);
     await raceSignal(box.standings.report(decision, proof.closing.motion, right), options.signal);
@@ -193,7 +193,7 @@ export class MeshDecisions {
 
   async #find(id: string, topic: string | undefined): Promise<Poll> {
     const box = this.#session.decisions;
-    demandKey(id);
+    validateKey(id);
     const topics =
       topic === undefined ? await box.topics(keys.motion("*", id)) : [token("Topic", topic)];
     if (topics.length > 1) {

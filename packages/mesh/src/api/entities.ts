@@ -18,7 +18,7 @@ import { readRecords, type Asking } from "../data/journals/record-reader.ts";
 import { clearCommand, readCommand } from "../data/partitions/record.ts";
 import { layoutKey } from "../data/partitions/shard-record.ts";
 import { askGuarded } from "../runtime/guarded-verbs.ts";
-import { demandKey } from "../base/key.ts";
+import { validateKey } from "../base/key.ts";
 import type { Session } from "../session.ts";
 import { isOfAssistant, partitionsIn } from "../data/partitions/layout.ts";
 
@@ -78,7 +78,7 @@ export class MeshEntities {
       signal,
     }: ReadOptions & { readonly at?: number | Date | undefined } = {},
   ): Promise<EntityState> {
-    demandKey(key);
+    validateKey(key);
     await this.#partitions(name, "events");
     const [newest] = [...this.#session.directory.peers()]
       .map(({ info }) => info)
@@ -103,7 +103,7 @@ export class MeshEntities {
     key: string,
     { timeout = "30s", signal }: ReadOptions = {},
   ): AsyncGenerator<RecordedEntityEvent> {
-    demandKey(key);
+    validateKey(key);
     const partition = partitionOf(key, await this.#partitions(name, "events"));
     const services = this.#session.entities.servicesOf(name);
     const { js, store, runtime } = services;

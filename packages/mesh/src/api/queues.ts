@@ -55,7 +55,7 @@ export class MeshQueues {
    */
   async pause(subject: HaltSubject, options: Omit<HaltOptions, "finish"> = {}): Promise<Halt> {
     const { directory, log } = this.#session.requireNotClosing();
-    await this.#session.registry.demand();
+    await this.#session.registry.ensureExists();
     const pause = await halt(this.#session, subject, options, "pauses");
     for (const {
       info: { agent, instance, obeysPauses },

@@ -10,7 +10,7 @@ import type { FoundTasks, TaskQuery } from "../durable/search/task-index.ts";
 import { reportOn, type TaskReport } from "../durable/search/task-report.ts";
 import type { Session } from "../session.ts";
 import type { DeadLetters } from "../durable/tasks/dead-letters.ts";
-import { demandTaskId, type TaskHandle } from "../durable/tasks/handle.ts";
+import { validateTaskId, type TaskHandle } from "../durable/tasks/handle.ts";
 import type { ListTasksOptions } from "../durable/search/list.ts";
 import type { TaskStatus } from "../durable/tasks/status.ts";
 import { LargeValues } from "../durable/values/stored-values.ts";
@@ -69,12 +69,12 @@ export class MeshTasks {
 
   /** Returns the trace and the cause of an agent's task, or undefined if they are no longer stored. */
   async origin(id: string, agent: string): Promise<TaskOrigin | undefined> {
-    return originOf(this.#session.tasks.services(agent), demandTaskId(id));
+    return originOf(this.#session.tasks.services(agent), validateTaskId(id));
   }
 
   /** Returns the first 200 effects that an agent's task has recorded. */
   async effects(id: string, agent: string): Promise<RecordedEffect[]> {
-    return effectsOf(this.#session.tasks.services(agent), agent, demandTaskId(id));
+    return effectsOf(this.#session.tasks.services(agent), agent, validateTaskId(id));
   }
 
   /** Executes a task in state `input_required` again now. Resolves with false if the task is in another state. */

@@ -104,7 +104,7 @@ export class MeshTokens {
     const { record } = await this.#table(options).find(shown.id);
     if (!record || !matches(shown.secret, record.tenant, record.hashes.access))
       throw this.#refusal(action, "invalid", record);
-    this.#demand(action, record, record.expiresAt, wanted);
+    this.#assertValid(action, record, record.expiresAt, wanted);
     return sessionOf(record);
   }
 
@@ -124,7 +124,7 @@ export class MeshTokens {
         throw this.#refusal(action, "reused", record);
       }
       const scopes = wanted ?? record.scopes;
-      this.#demand(action, record, record.endsAt, scopes);
+      this.#assertValid(action, record, record.endsAt, scopes);
       const { fields, issued } = nextTokens(shown.family, record);
       const next = { ...record, scopes, ...fields };
       if (!(await table.replace(record.id, next, revision))) continue;
@@ -188,7 +188,12 @@ export class MeshTokens {
     return new SessionTable(this.#session.buckets);
   }
 
-  #demand(action: string, record: SessionRecord, until: number, scopes: readonly string[]): void {
+  #assertValid(
+    action: string,
+    record: SessionRecord,
+    until: number,
+    scopes: readonly string[],
+  ): void {
     if (Date.now() >= record.endsAt) throw this.#refusal(action, "ended", record);
     if (Date.now() >= until) throw this.#refusal(action, "expired", record);
     const missing = missingScope(record.scopes, scopes);

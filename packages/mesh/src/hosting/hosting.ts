@@ -12,7 +12,7 @@ import { ThreadStore } from "../durable/threads/threads.ts";
 import { HostedAgent } from "../messaging/calls/hosted-agent.ts";
 import { canaryInfo, instanceInfo } from "../messaging/calls/instance-info.ts";
 import type { HostOptions } from "../messaging/calls/host-options.ts";
-import { demandHearing, demandPublishing } from "../transport/connection/permission-probe.ts";
+import { assertCanSubscribe, assertCanPublish } from "../transport/connection/permission-probe.ts";
 import type { Halts } from "../runtime/halts.ts";
 import { MicroFace } from "./micro.ts";
 import { serveObservability, type ObservabilityServer, type HttpOptions } from "./health-server.ts";
@@ -21,16 +21,16 @@ import type { Entities } from "../durable/entities/entities.ts";
 import type { Metrics } from "../base/metrics.ts";
 import type { Stalls } from "../base/stalls.ts";
 import type { Lifelines } from "../runtime/membership/lifelines.ts";
-import { demandFit } from "../runtime/membership/record.ts";
+import { assertRecordFits } from "../runtime/membership/record.ts";
 import type { Registry } from "../runtime/membership/registry.ts";
 import type { Runtime } from "../runtime/runtime.ts";
 import { TaskWorker } from "../durable/workers/worker.ts";
 import type { TaskRouter } from "../durable/isolation/task-router.ts";
-import { demandAgreement } from "../runtime/isolation.ts";
-import { watchStrays } from "../durable/isolation/stray-watch.ts";
+import { assertSameIsolation } from "../runtime/isolation.ts";
+import { watchUnmovedWork } from "../durable/isolation/unmoved-work.ts";
 
 /** The part of a session that `Hosting` uses. */
-export interface HostingSite {
+export interface HostingContext {
   readonly client: string;
   readonly connected: boolean;
   readonly closing: boolean;
@@ -60,14 +60,14 @@ const NO_PARTITION = -1;
 /** Manages the instances that one mesh connection hosts, and the HTTP server for their metrics and probes. */
 export class Hosting {
   readonly agents = new Set<HostedAgent>();
-  readonly #site: HostingSite;
+  readonly #site: HostingContext;
   readonly #http: HttpOptions | false;
   readonly #micro: MicroFace;
   readonly #stalls: Stalls;
   #server: Promise<ObservabilityServer> | undefined;
   #count = 0;
 
-  constructor(site: HostingSite, runtime: Runtime, http: HttpOptions | false) {
+  constructor(site: HostingContext, runtime: Runtime, http: HttpOptions | false) {
     this.#site = site;
     this.#http = http;
     this.#stalls = runtime.stalls;
@@ -93,13 +93,13 @@ export class Hosting {
     }
     const place = await this.#place(contract.name);
     const info = { ...instanceInfo(runtime, contract, options, place), ...canaryInfo(options) };
-    await demandHearing(
+    await assertCanSubscribe(
       runtime.link,
       info.capabilities.map((one) => runtime.subjects.rpcInstance(info.agent, one, info.instance)),
     );
     site.requireNotClosing();
-    demandFit(info, runtime.link.maxPayload);
-    if (TaskWorker.needed({ contract })) demandAgreement(runtime, contract.name);
+    assertRecordFits(info, runtime.link.maxPayload);
+    if (TaskWorker.needed({ contract })) assertSameIsolation(runtime, contract.name);
     const host = new HostedAgent(runtime, contract, handlers, options, info, {
       leave: async () => {
         options.onDrain?.();
@@ -130,7 +130,7 @@ export class Hosting {
     const work = { contract, info, served, faults, slots, limitsRuns, drainLimits, activity };
     const tasks = TaskWorker.needed(work) ? site.tasks.of(contract.name) : undefined;
     tasks?.listen();
-    if (tasks) void watchStrays(runtime, host, "tasks");
+    if (tasks) void watchUnmovedWork(runtime, host, "tasks");
     const begin = async (): Promise<void> => {
       host.entered = true;
       if (tasks === undefined) return;
@@ -184,18 +184,18 @@ export class Hosting {
       ...announced,
       collects: true,
     } as const;
-    await demandHearing(
+    await assertCanSubscribe(
       runtime.link,
       info.capabilities.map((one) => runtime.subjects.rpcPartition(name, one, NO_PARTITION)),
     );
     site.requireNotClosing();
-    demandFit(info, runtime.link.maxPayload);
+    assertRecordFits(info, runtime.link.maxPayload);
     const leave = async (host: HostedEntity): Promise<void> => {
       await site.registry.leave(info);
       this.#micro.remove(host);
     };
     const host = await site.entities.host(contract, maker, options, info, leave);
-    void watchStrays(runtime, host, "commands");
+    void watchUnmovedWork(runtime, host, "commands");
     this.#micro.add(host);
     onAbort(host.closed, () => site.lifelines.leave(info.instance));
     return this.#entered(
@@ -235,7 +235,7 @@ export class Hosting {
       // The broker must know the subscriptions before anyone learns that the instance exists.
       await this.#site.confirm();
       if (listener.refusal) throw listener.refusal;
-      await this.#demandAnswers(info.instance);
+      await this.#assertCanReply(info.instance);
       await this.#site.registry.register(info, listener instanceof HostedAgent);
       await begin();
       this.#site.requireNotClosing();
@@ -261,13 +261,13 @@ export class Hosting {
   }
 
   /** Throws `UNAUTHORIZED` unless this process may publish replies to callers. Skips the check if callers use custom inbox prefixes. */
-  async #demandAnswers(instance: string): Promise<void> {
+  async #assertCanReply(instance: string): Promise<void> {
     const runtime = this.#site.requireNotClosing();
     const { inbox, link, subjects } = runtime;
     const another = subjects.inbox("none");
     if (!another.startsWith(`_INBOX.${subjects.mesh}.`)) return;
     try {
-      await demandPublishing(link, [another]);
+      await assertCanPublish(link, [another]);
     } catch (error) {
       // A NATS user with `allow_responses` may still reply. Test that by sending a request to this process's own instance.
       const { promise: refused, reject } = Promise.withResolvers<never>();
@@ -291,7 +291,7 @@ export class Hosting {
     const { link, subjects } = this.#site.requireNotClosing();
     // Check the registry permission first. Any other refusal would not reveal that the role lacks the right to host.
     if (link.refusals.role)
-      await demandPublishing(link, [link.toBucket(`$KV.${subjects.mesh}-registry.${name}.none`)]);
+      await assertCanPublish(link, [link.toBucket(`$KV.${subjects.mesh}-registry.${name}.none`)]);
     const http = await this.observable();
     return { instance: `${this.#site.client}-${++this.#count}`, host: hostname(), http };
   }

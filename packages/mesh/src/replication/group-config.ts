@@ -22,18 +22,18 @@ export interface GroupConfig extends Group {
 }
 
 export function groupConfigOf(machine: StateMachine, options: ReplicateOptions): GroupConfig {
-  demand(machine?.kind === "machine", "pass a machine that stateMachine() has made");
+  ensure(machine?.kind === "machine", "pass a machine that stateMachine() has made");
   const members = keysIn("replicas", options?.replicas);
   for (const key of Object.keys(options))
-    demand(
+    ensure(
       OPTIONS.includes(key),
       `there is no option ${quote(key)}`,
       didYouMean(key, OPTIONS) || ` It takes ${OPTIONS.join(", ")}.`,
     );
   const { mode = "byzantine", clients = {}, checkpointEvery = 32, viewTimeout = 500 } = options;
   const size = members.length;
-  demand(size >= 1 && size <= MAX_REPLICAS, `name 1 to ${MAX_REPLICAS} replicas, not ${size}`);
-  demand(
+  ensure(size >= 1 && size <= MAX_REPLICAS, `name 1 to ${MAX_REPLICAS} replicas, not ${size}`);
+  ensure(
     mode === "byzantine" || mode === "crash",
     `mode is "byzantine" or "crash", not ${quote(mode)}`,
   );
@@ -41,35 +41,35 @@ export function groupConfigOf(machine: StateMachine, options: ReplicateOptions):
   const factor = mode === "crash" ? 2 : 3;
   // The default is at least 1, so that a group that tolerates no faults must set `faults: 0` explicitly.
   const { faults = Math.max(1, Math.floor((size - 1) / factor)) } = options;
-  demand(
+  ensure(
     Number.isInteger(faults) && faults >= 0,
     `faults is a whole number from 0, not ${quote(faults)}`,
   );
-  demand(
+  ensure(
     size > factor * faults,
     `faults: ${faults} takes ${factor * faults + 1} replicas (${factor}f + 1), not ${size}`,
     size > 2 * faults
       ? ' Add replicas, or use mode: "crash" if none of them can lie.'
       : " Add replicas, or lower faults.",
   );
-  demand(
+  ensure(
     Number.isInteger(checkpointEvery) &&
       checkpointEvery >= 1 &&
       checkpointEvery <= MAX_CHECKPOINT_EVERY,
     `checkpointEvery is 1 to ${MAX_CHECKPOINT_EVERY}, not ${quote(checkpointEvery)}`,
   );
   const viewTimeoutMs = toTimerMs(viewTimeout);
-  demand(viewTimeoutMs >= MIN_TIMEOUT_MS, `viewTimeout is at least ${MIN_TIMEOUT_MS} ms`);
+  ensure(viewTimeoutMs >= MIN_TIMEOUT_MS, `viewTimeout is at least ${MIN_TIMEOUT_MS} ms`);
 
   const keys = new Map(members);
   for (const [name, key] of keysIn("clients", clients)) {
-    demand(
+    ensure(
       (keys.get(name) ?? key) === key,
       `client ${name} has the name of a replica, and another key`,
     );
     keys.set(name, key);
   }
-  demand(
+  ensure(
     new Set(keys.values()).size === keys.size,
     "two members have the same key; make one for each",
   );
@@ -92,7 +92,7 @@ export function groupConfigOf(machine: StateMachine, options: ReplicateOptions):
 
 /** Validates a map of public keys, and sorts it by name so that all members get the same order. */
 function keysIn(option: string, keys: ReplicateOptions["replicas"]): [string, string][] {
-  demand(
+  ensure(
     typeof keys === "object" && keys !== null && !Array.isArray(keys),
     `${option} is an object of names and public keys`,
     " replicaKey() makes a key.",
@@ -101,7 +101,7 @@ function keysIn(option: string, keys: ReplicateOptions["replicas"]): [string, st
     .toSorted()
     .map((name) => {
       const key = keys[token(`In ${option},`, name)];
-      demand(
+      ensure(
         isKey(key),
         `${option}.${name} is no public key`,
         " Use publicKey of replicaKey(), or what `plexus auth keygen` prints.",
@@ -110,6 +110,6 @@ function keysIn(option: string, keys: ReplicateOptions["replicas"]): [string, st
     });
 }
 
-function demand(condition: boolean, text: string, advice = ""): asserts condition {
+function ensure(condition: boolean, text: string, advice = ""): asserts condition {
   if (!condition) throw new MeshError("INVALID_CONTRACT", `replicate(): ${text}.${advice}`);
 }

@@ -8,7 +8,7 @@ import {
 } from "@plexus/core";
 import type { Service } from "@plexus/core/pbft";
 import type { Logger } from "../base/log.ts";
-import { demandStorable } from "./storable.ts";
+import { assertStorable } from "./storable.ts";
 import { Undoable } from "./undoable.ts";
 
 /** The maximum number of commands in one request. */
@@ -69,7 +69,7 @@ export class MachineService implements Service {
     let next, outcome;
     try {
       next = step(this.#state.current);
-      demandStorable(next.state, this.#state.current);
+      assertStorable(next.state, this.#state.current);
       outcome = encoded({ result: next.result });
       if (outcome.length > MAX_RESULT_BYTES)
         throw new MeshError(

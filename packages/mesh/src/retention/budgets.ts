@@ -25,7 +25,7 @@ export async function pruneBudgets(pass: Pass, ageMs: number, tally: Tally): Pro
   // A budget has a key of its own, and `<budget>~<holder>` or `<budget>.<holder>` for each process that uses it.
   const budgets = new Map<string, Key[]>();
   for (let next = 1; ;) {
-    pass.demandWanted();
+    pass.throwIfCanceled();
     const from = next;
     const message = await pass.ask(() => pass.js.next(stream, `${prefix}>`, from));
     if (message === undefined) break;
@@ -50,7 +50,7 @@ export async function pruneBudgets(pass: Pass, ageMs: number, tally: Tally): Pro
   });
   if (due.length > 0 && !pass.dryRun) await allowExpiry(pass, stream);
   await mapConcurrently(due, CONCURRENCY, async ({ whole, going }) => {
-    pass.demandWanted();
+    pass.throwIfCanceled();
     for (const { subject, sequence } of going) {
       const options = { headers: REMOVAL, expect: { sequence } };
       let writes = 0;

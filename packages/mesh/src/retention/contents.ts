@@ -24,7 +24,7 @@ export async function pruneContents(pass: Pass, ageMs: number, tally: Tally): Pr
   const stream = `${mesh}-blobs`;
   const aged = await pass.aged(stream, ageMs);
   if (aged === undefined) return;
-  demandClaimingHosts(pass);
+  assertHostsClaim(pass);
   const stored = [...(await pass.subjects(stream, `${mesh}.blob.*.*`)).keys()];
   const named = await NamedContents.read(pass, aged);
   const eraser = new ContentEraser(pass, stream, named, tally);
@@ -32,7 +32,7 @@ export async function pruneContents(pass: Pass, ageMs: number, tally: Tally): Pr
   const parts = stored.filter((subject) => !originalOf(subject));
   const left = [...Map.groupBy(parts, hashIn)].filter(([hash]) => !named.has(hash));
   while (left.length > 0) {
-    pass.demandWanted();
+    pass.throwIfCanceled();
     const taken: Content[] = [];
     for (let bytes = 0; left.length > 0 && bytes < MAX_BYTES && taken.length < MAX_CONTENTS;) {
       const [hash, subjects] = left.pop()!;
@@ -69,7 +69,7 @@ class ContentEraser {
   async resume(spares: readonly string[]): Promise<void> {
     await this.#mark(undefined);
     for (const [hash, subjects] of Map.groupBy(spares, hashIn)) {
-      this.#pass.demandWanted();
+      this.#pass.throwIfCanceled();
       const copies = await this.read(subjects);
       const parts = copies.map(({ subject, data }) =>
         Object.assign(originalOf(subject)!, { data }),
@@ -82,7 +82,7 @@ class ContentEraser {
     if (this.#pass.dryRun) return contents.forEach((one) => this.#count(one));
     // Delete the largest contents first, so that a full store gains room for the spare copies of the others.
     for (let left = contents.toSorted((a, b) => sizeOf(b) - sizeOf(a)); left.length > 0;) {
-      this.#pass.demandWanted();
+      this.#pass.throwIfCanceled();
       const spared = new Set<Content>();
       await mapConcurrently(left, CONCURRENCY, async (content) => {
         for (const { subject, sequence, data } of content.parts)
@@ -106,14 +106,14 @@ class ContentEraser {
       } else this.#count(content);
       await this.#dropSpares(content);
     });
-    demandClaimingHosts(this.#pass);
+    assertHostsClaim(this.#pass);
   }
 
   /** Deletes without a spare copy, in a full store. A mark in the stream's metadata makes owners refuse to commit the content. */
   async #eraseWithoutRoom(content: Content): Promise<void> {
     await this.#mark(content.hash);
     await this.#named.catchUp();
-    demandClaimingHosts(this.#pass);
+    assertHostsClaim(this.#pass);
     if (!this.#named.has(content.hash)) {
       await this.#remove(content);
       await this.#dropSpares(content);
@@ -163,7 +163,7 @@ function allHostsClaim({ session }: Pass): boolean {
   return session.directory.instancesOf(Workspaces.name).every(({ info }) => info.collects);
 }
 
-function demandClaimingHosts(pass: Pass): void {
+function assertHostsClaim(pass: Pass): void {
   if (allHostsClaim(pass)) return;
   const text =
     "A host of workspaces is of a release that cannot protect its commits from a prune. Upgrade it first.";

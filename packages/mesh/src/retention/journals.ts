@@ -24,7 +24,7 @@ export async function pruneJournal(
   const purge = async (): Promise<void> => {
     tally.deleted += await pass.purge(stream, subject, upTo);
   };
-  await compactions.demandPassed(source, upTo + 1);
+  await compactions.assertReadersPassed(source, upTo + 1);
   if (pass.dryRun) {
     for await (const { sequence } of pass.messages(stream, subject)) {
       if (sequence > upTo) break;

@@ -25,7 +25,7 @@ export class NamedContents {
     const states = new Map<string, State>();
     const folds = Workspaces.fold as Readonly<Record<string, Fold>>;
     for await (const { key, type, data, storedAt } of named.#events()) {
-      pass.demandWanted();
+      pass.throwIfCanceled();
       // Keep the contents in each workspace's state at the cutoff, and the contents in every later event.
       if (storedAt > cutoff) named.#collect(data);
       else states.set(key, folds[type]!(states.get(key) ?? Workspaces.initial(key), data));
@@ -64,7 +64,7 @@ export class NamedContents {
   async *#events() {
     const { session, streams } = this.#pass;
     const { store, runtime } = session.entities.servicesOf(Workspaces.name);
-    await store.demandUnshared();
+    await store.assertUnshared();
     if ((await streams.info(store.journal)) === undefined) return;
     const all = runtime.subjects.logOf(Workspaces.name);
     for await (const message of this.#pass.messages(store.journal, all, this.#next)) {

@@ -8,7 +8,7 @@ const NOUNS = { threads: "graph", conversations: "assistant", journals: "journal
 const KINDS = Object.keys(NOUNS) as (keyof KnownNames)[];
 
 /** Throws `INVALID_INPUT` if a rule has an unknown name. After a typo, the intended data would fall under the rule for `"*"`. */
-export function demandKnownNames(policy: Retention, known: KnownNames): void {
+export function assertKnownNames(policy: Retention, known: KnownNames): void {
   const problems = KINDS.flatMap((kind) => {
     const rules = policy[kind];
     return Object.keys(typeof rules === "object" ? rules : {})

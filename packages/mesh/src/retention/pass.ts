@@ -1,6 +1,6 @@
 import { MeshError, isMeshError } from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
-import { retryUntilDecided, unlessCut } from "../runtime/retry-until-decided.ts";
+import { retryUntilDecided, unlessReconnected } from "../runtime/retry-until-decided.ts";
 import { newId, type Runtime } from "../runtime/runtime.ts";
 import type { Session } from "../session.ts";
 import { JetStream } from "../transport/jetstream/jetstream.ts";
@@ -58,7 +58,7 @@ export class Pass implements Disposable {
   }
 
   /** Throws `CANCELED` if the caller has aborted the prune or the session has closed. */
-  demandWanted(): void {
+  throwIfCanceled(): void {
     if (!this.signal.aborted) return;
     const text = "Deleting was interrupted. Repeat it.";
     throw new MeshError("CANCELED", text, { cause: this.signal.reason });
@@ -66,7 +66,7 @@ export class Pass implements Disposable {
 
   /** Retries a request until the broker answers. Ignores the abort signal, so that a multi-step deletion is not cut off halfway. */
   ask<T>(request: () => Promise<T>): Promise<T> {
-    return retryUntilDecided(this.runtime, () => unlessCut(this.runtime, request()), {
+    return retryUntilDecided(this.runtime, () => unlessReconnected(this.runtime, request()), {
       untilMs: nowMs() + PATIENCE_MS,
       closed: () => this.session.ended.aborted,
       reopen: () => Promise.resolve(),
@@ -90,7 +90,7 @@ export class Pass implements Disposable {
 
   /** Returns the number of messages on each matching subject. */
   async subjects(stream: string, matching: string): Promise<Map<string, number>> {
-    this.demandWanted();
+    this.throwIfCanceled();
     const info = await this.streams.info(stream, matching);
     return new Map(Object.entries(info?.state.subjects ?? {}));
   }

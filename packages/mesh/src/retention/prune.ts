@@ -1,12 +1,12 @@
 import { MeshError, toMeshError, toMs, type Entity } from "@plexus/core";
-import { demandKey } from "../base/key.ts";
+import { validateKey } from "../base/key.ts";
 import { Askers } from "../durable/questions/askers.ts";
 import type { Session } from "../session.ts";
 import { pruneAudit } from "./audit.ts";
 import { pruneBudgets } from "./budgets.ts";
 import { pruneContents } from "./contents.ts";
 import { pruneJournal } from "./journals.ts";
-import { demandKnownNames } from "./names.ts";
+import { assertKnownNames } from "./names.ts";
 import { Pass, type Tally } from "./pass.ts";
 import {
   ageOf,
@@ -36,14 +36,14 @@ export async function prune(
     );
   }
   using pass = new Pass(session, "prune", options);
-  await session.registry.demand();
+  await session.registry.ensureExists();
   const places: PrunedPlace[] = [];
   for await (const [kind, name, work] of jobsOf(pass, policy)) {
     const tally: Tally = { deleted: 0, bytes: 0 };
     try {
       await work(tally);
     } catch (error) {
-      pass.demandWanted();
+      pass.throwIfCanceled();
       tally.problem = toMeshError(error).message;
     } finally {
       const { deleted } = tally;
@@ -61,9 +61,9 @@ export async function deleteThread(
   contract: Entity,
   thread: string,
 ): Promise<boolean> {
-  demandKey(thread);
+  validateKey(thread);
   using pass = new Pass(session, "workflow.delete", {});
-  await session.registry.demand();
+  await session.registry.ensureExists();
   const deleted = await new ThreadEraser(pass, contract, { deleted: 0, bytes: 0 }).delete(thread);
   if (deleted) session.audit?.record({ action: "workflow.delete", target: contract.name });
   return deleted;
@@ -74,7 +74,7 @@ async function* jobsOf(pass: Pass, policy: Retention): AsyncGenerator<Job> {
   const { session } = pass;
   const askers = (policy.threads ?? policy.conversations) ? await new Askers(session).all() : [];
   const journals = policy.journals ? await session.journals.services.store.list() : [];
-  demandKnownNames(policy, {
+  assertKnownNames(policy, {
     threads: askers.filter(({ kind }) => kind === "graph").map(({ name }) => name),
     conversations: askers.filter(({ kind }) => kind === "assistant").map(({ name }) => name),
     journals: journals.map(({ journal }) => journal),

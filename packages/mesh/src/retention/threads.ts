@@ -7,8 +7,8 @@ import {
   TABLE,
   hasEnded,
   readThreadMessage,
-  recordsPlace,
-  threadOfPlace,
+  recordsSuffix,
+  threadOfSuffix,
 } from "../durable/threads/record.ts";
 import { newId } from "../runtime/runtime.ts";
 import type { StoredMessage } from "../transport/jetstream/stored-message.ts";
@@ -57,7 +57,7 @@ export class ThreadEraser {
   readonly #tally: Tally;
   readonly #stream: string;
   readonly #keys: KeyStore;
-  #hasRoom = false;
+  #hasCapacity = false;
 
   constructor(pass: Pass, contract: Entity, tally: Tally) {
     this.#pass = pass;
@@ -74,7 +74,7 @@ export class ThreadEraser {
     for (let partition = 0; partition < this.#contract.partitions; partition++) {
       const counts = await this.#pass.subjects(this.#stream, this.#subject(partition, ">"));
       for (const some of inPieces([...this.#byThread(partition, counts)], AT_ONCE)) {
-        this.#pass.demandWanted();
+        this.#pass.throwIfCanceled();
         await this.#erase(partition, await this.#ended(partition, some, counts, aged), aged);
       }
       if (!this.#pass.dryRun) await this.#tidy(partition, counts);
@@ -87,7 +87,7 @@ export class ThreadEraser {
     if (aged === undefined) return false;
     const [partition, token] = [
       partitionOf(thread, this.#contract.partitions),
-      recordsPlace(thread),
+      recordsSuffix(thread),
     ];
     const counts = new Map<string, number>();
     for (const place of [token, `${token}.s`, `=o.*.${token}`]) {
@@ -104,7 +104,7 @@ export class ThreadEraser {
 
   #byThread(partition: number, counts: ReadonlyMap<string, number>): Map<string, string[]> {
     const { length } = this.#subject(partition, "");
-    const groups = Map.groupBy(counts.keys(), (subject) => threadOfPlace(subject.slice(length)));
+    const groups = Map.groupBy(counts.keys(), (subject) => threadOfSuffix(subject.slice(length)));
     groups.delete(undefined);
     return groups as Map<string, string[]>;
   }
@@ -155,7 +155,7 @@ export class ThreadEraser {
     };
     if (pass.dryRun) return threads.forEach(count);
     for (let left = threads; left.length > 0;) {
-      pass.demandWanted();
+      pass.throwIfCanceled();
       await using hold = await this.#hold(partition, left);
       const untilMs = nowMs() + HOLD_USE_MS;
       const late: Stored[] = [];
@@ -214,7 +214,7 @@ export class ThreadEraser {
 
   /** Tests whether the store is full by writing a probe, because a client cannot query the server's storage limit. */
   async #isFull(partition: number): Promise<boolean> {
-    if (this.#hasRoom) return false;
+    if (this.#hasCapacity) return false;
     const pass = this.#pass;
     const subject = this.#subject(partition, PROBE);
     const probe = new Uint8Array(Math.min(PROBE_BYTES, pass.runtime.link.maxPayload / 2));
@@ -224,7 +224,7 @@ export class ThreadEraser {
         subject,
         await pass.ask(() => pass.js.publish(subject, probe)),
       );
-      this.#hasRoom = true;
+      this.#hasCapacity = true;
       return false;
     } catch (error) {
       if (isFull(error)) return true;

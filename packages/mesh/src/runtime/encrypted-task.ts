@@ -51,7 +51,7 @@ export async function keyOf(
 ): Promise<PersonalKey> {
   const { bucket, token } = labelOf(encrypted);
   if (bucket !== keyBucket("agent", agent)) throw keyMissing({ bucket, token });
-  return keys.demand(bucket, token);
+  return keys.getOrThrow(bucket, token);
 }
 
 /** Decrypts a task's result envelope. Returns undefined if it is not encrypted. Rejects like {@link clearBytes}. */

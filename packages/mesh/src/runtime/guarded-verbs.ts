@@ -1,6 +1,6 @@
 // Every caller may publish to an instance's control subject, so privileged verbs have their own subjects.
 import { KINDS, MeshError, isMeshError, isToken, type Envelope } from "@plexus/core";
-import { subscribeLastingly } from "../transport/connection/lasting-subscription.ts";
+import { subscribeWithRetry } from "../transport/connection/retrying-subscription.ts";
 import type { LinkSubscription, OnMessage } from "../transport/connection/link.ts";
 import { ask, askAt } from "./control-request.ts";
 import type { InstanceInfo } from "./directory.ts";
@@ -37,7 +37,7 @@ export class GuardedVerbs {
         });
       };
       return info.guarded
-        ? subscribeLastingly(runtime.link, subject, receive)
+        ? subscribeWithRetry(runtime.link, subject, receive)
         : runtime.link.subscribe(subject, receive);
     });
   }

@@ -1,4 +1,4 @@
-import { subscribeLastingly } from "../transport/connection/lasting-subscription.ts";
+import { subscribeWithRetry } from "../transport/connection/retrying-subscription.ts";
 import {
   ChurnMap,
   MAX_TIMER_MS,
@@ -101,7 +101,7 @@ export class Inbox {
     this.#onStray = onStray;
     this.prefix = prefix;
     this.#onBadMessage = onBadMessage;
-    this.#subscription = subscribeLastingly(
+    this.#subscription = subscribeWithRetry(
       link,
       `${this.prefix}.*`,
       (data, subject) => this.#receive(data, subject),

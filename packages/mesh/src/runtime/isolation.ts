@@ -48,7 +48,7 @@ export function isolationInfo(
 }
 
 /** Throws `INVALID_CONTRACT` if one of these instances of `name` keeps its work in other streams than this process would. */
-export function demandAgreement(
+export function assertSameIsolation(
   runtime: Runtime,
   name: string,
   peers: Iterable<{ readonly info: InstanceInfo }> = runtime.directory.peers(),

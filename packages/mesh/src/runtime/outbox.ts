@@ -47,7 +47,7 @@ export function doesNotFit(
  * Rethrows an outbox error, unless the message is merely too large and can be offered in parts instead.
  * @param takesParts whether the receiver can pull parts, which processes of earlier releases cannot
  */
-export function demandOffer(
+export function assertTransferable(
   refusal: unknown,
   { name, payload }: Pick<EnvelopeFields, "name" | "payload">,
   takesParts: boolean,

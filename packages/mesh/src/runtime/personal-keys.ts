@@ -2,7 +2,7 @@ import { MeshError, isMeshError } from "@plexus/core";
 import type { PersonalKey } from "../base/personal-key.ts";
 
 /** How long a key lookup is retried while the broker does not answer. */
-export interface KeyPatience {
+export interface KeyWaitOptions {
   /** The deadline in monotonic ms. Default: 30 s from now. */
   readonly untilMs?: number;
   /** Returns true when the caller no longer needs the key, which ends the retries. */
@@ -15,13 +15,17 @@ export interface KeyPatience {
  */
 export interface PersonalKeys {
   /** Looks up an id's key. Resolves with undefined if the id has none yet. */
-  find(bucket: string, token: string, patience?: KeyPatience): Promise<PersonalKey | undefined>;
+  find(bucket: string, token: string, patience?: KeyWaitOptions): Promise<PersonalKey | undefined>;
   /** Like {@link find}, but bypasses this process's cache, for an id that may have been deleted together with its key. */
-  reread(bucket: string, token: string, patience?: KeyPatience): Promise<PersonalKey | undefined>;
+  reread(
+    bucket: string,
+    token: string,
+    patience?: KeyWaitOptions,
+  ): Promise<PersonalKey | undefined>;
   /** The key for writing, which is created if it does not exist. */
-  ensure(bucket: string, token: string, patience?: KeyPatience): Promise<PersonalKey>;
+  ensure(bucket: string, token: string, patience?: KeyWaitOptions): Promise<PersonalKey>;
   /** The key for reading. Rejects with `KEY_MISSING` if it does not exist. */
-  demand(bucket: string, token: string, patience?: KeyPatience): Promise<PersonalKey>;
+  getOrThrow(bucket: string, token: string, patience?: KeyWaitOptions): Promise<PersonalKey>;
   /** Calls `listener` for each id that is forgotten, once this process has used the bucket. Returns a function that removes it. */
   onForgotten(bucket: string, listener: (token: string) => void): () => void;
 }

@@ -9,7 +9,7 @@ import {
 } from "@plexus/core";
 import { nowUs } from "../base/clock.ts";
 import type { Tally } from "../base/tally.ts";
-import { demandOffer } from "./outbox.ts";
+import { assertTransferable } from "./outbox.ts";
 import type { Runtime } from "./runtime.ts";
 
 /** An answer to a request. */
@@ -50,7 +50,7 @@ export function sendAnswer(
     try {
       runtime.outbox.add(reply, fields);
     } catch (refusal) {
-      demandOffer(refusal, fields, takesParts === true && kind !== KINDS.error);
+      assertTransferable(refusal, fields, takesParts === true && kind !== KINDS.error);
       runtime.offers.add(reply, { ...fields, payload: lasting(payload) });
     }
     if (tally) tally.bytesOut += payload.length;

@@ -12,7 +12,7 @@ const BACKOFF = { firstMs: 100, maxMs: 1_500 }; // short, so that a caller who s
 const REOPEN_MS = 1_000;
 
 /** The options of {@link retryUntilDecided}: when to stop retrying, and how to recover between attempts. */
-export interface Persistence {
+export interface WriteRetryOptions {
   /** The deadline in monotonic ms. Default: none. */
   readonly untilMs?: number;
   readonly closed: () => boolean;
@@ -32,7 +32,7 @@ export interface Persistence {
 export async function retryUntilDecided<T>(
   runtime: Runtime,
   write: () => Promise<T>,
-  { untilMs = Infinity, closed, refused, reopen }: Persistence,
+  { untilMs = Infinity, closed, refused, reopen }: WriteRetryOptions,
 ): Promise<T> {
   let logged = false;
   for (let attempt = 1; ; attempt++) {
@@ -57,13 +57,13 @@ export async function retryUntilDecided<T>(
       // If the connection is up but no stream accepted the write, the broker may have lost the stream. Without a connection, reopening
       // would only time out.
       if (!runtime.link.connected || !isMeshError(error, "NOT_CONNECTED")) continue;
-      await remade(reopen);
+      await tryReopen(reopen);
     }
   }
 }
 
 /** Calls `reopen`, waits at most `REOPEN_MS` for it, and ignores its failure. */
-export async function remade(reopen: () => Promise<unknown>): Promise<void> {
+export async function tryReopen(reopen: () => Promise<unknown>): Promise<void> {
   await settledWithin(reopen(), REOPEN_MS);
 }
 
@@ -78,7 +78,7 @@ export function isTransientWriteError(error: unknown): error is MeshError {
 }
 
 /** Settles like `request`, or rejects with `NOT_CONNECTED` after a reconnection, when the answer can no longer arrive. */
-export function unlessCut<T>(runtime: Runtime, request: Promise<T>): Promise<T> {
+export function unlessReconnected<T>(runtime: Runtime, request: Promise<T>): Promise<T> {
   return new Promise((resolve, reject) => {
     const forget = runtime.whenConnected(() =>
       reject(new MeshError("NOT_CONNECTED", "The connection broke before the broker answered.")),
@@ -118,7 +118,7 @@ const WARN_PERIOD_MS = 60_000;
 const warned = new WeakMap<Logger, Map<string, number>>();
 
 /** Logs a failure of background work at debug level. A failure that needs an operator is a warning, at most once a minute. */
-export function logSetback(
+export function logBackgroundFailure(
   log: Logger,
   about: Record<string, unknown> & { err: unknown },
   text: string,

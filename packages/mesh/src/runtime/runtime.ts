@@ -15,14 +15,14 @@ import type { Health } from "./health.ts";
 import type { Inbox } from "./inbox.ts";
 import type { Logger } from "../base/log.ts";
 import type { Chains } from "./message-chains.ts";
-import type { OwnFigures } from "../base/own-figures.ts";
+import type { LocalFigures } from "../base/local-figures.ts";
 import type { Metrics } from "../base/metrics.ts";
 import type { Link } from "../transport/connection/link.ts";
 import type { Quorum } from "../transport/jetstream/quorum.ts";
 import type { Trust } from "./trust.ts";
 import type { Outbox } from "./outbox.ts";
 import type { PersonalKeys } from "./personal-keys.ts";
-import type { Places } from "../base/places.ts";
+import type { LocalityStats } from "../base/locality.ts";
 import type { Saturation } from "../base/saturation.ts";
 import type { Stalls } from "../base/stalls.ts";
 import type { Spans } from "./spans.ts";
@@ -125,7 +125,7 @@ export interface Runtime {
   readonly halts: Halts;
   readonly canaries: Canaries;
   /** This process's zone and machine, for preferring nearby instances. Undefined if it was given neither. */
-  readonly places: Places | undefined;
+  readonly places: LocalityStats | undefined;
   readonly chains: Chains;
   readonly domains: Domains;
   /** Writes to the audit trail. Undefined if auditing is off in this process. */
@@ -134,7 +134,7 @@ export interface Runtime {
   spans: Spans | undefined;
   readonly personalKeys: PersonalKeys;
   readonly health: Health;
-  readonly figures: OwnFigures;
+  readonly figures: LocalFigures;
   readonly saturation: Saturation;
   readonly stalls: Stalls;
   readonly metrics: Metrics;

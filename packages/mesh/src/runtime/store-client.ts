@@ -3,9 +3,9 @@ import { nowMs } from "../base/clock.ts";
 import type { JetStream } from "../transport/jetstream/jetstream.ts";
 import {
   retryUntilDecided,
-  unlessCut,
+  unlessReconnected,
   untilConnected,
-  type Persistence,
+  type WriteRetryOptions,
 } from "./retry-until-decided.ts";
 import type { Runtime } from "./runtime.ts";
 
@@ -20,7 +20,7 @@ export interface StoreClientOptions {
 }
 
 /** The retry options of one request. */
-export interface RequestOptions extends Pick<Persistence, "untilMs" | "refused"> {
+export interface RequestOptions extends Pick<WriteRetryOptions, "untilMs" | "refused"> {
   /** Returns true when the caller no longer needs the result. The retries then end with the last failure. */
   readonly unneeded?: () => boolean;
 }
@@ -88,7 +88,7 @@ export class StoreClient<Store> {
 
   /** Fails at once without a connection, because the request would only time out. */
   async #ask<T>(request: () => Promise<T>): Promise<T> {
-    if (this.runtime.link.connected) return unlessCut(this.runtime, request());
+    if (this.runtime.link.connected) return unlessReconnected(this.runtime, request());
     throw new MeshError("NOT_CONNECTED", "There is no broker.");
   }
 }

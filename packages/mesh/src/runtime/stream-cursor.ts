@@ -1,10 +1,10 @@
 import { MeshError, toMeshError } from "@plexus/core";
-import { demandFetching } from "../transport/connection/permission-probe.ts";
+import { assertCanFetch } from "../transport/connection/permission-probe.ts";
 import { Backlog } from "../transport/jetstream/backlog.ts";
 import type { Delivery } from "../transport/jetstream/delivery.ts";
 import { HistoryEvidence, type Mark, type Place } from "../transport/jetstream/history-evidence.ts";
 import type { ConsumerAddress } from "../transport/jetstream/pull-requests.ts";
-import { StandingPull } from "../transport/jetstream/standing-pull.ts";
+import { ContinuousPull } from "../transport/jetstream/continuous-pull.ts";
 import type { CursorStore, From } from "../transport/stores/cursor-store.ts";
 import type { StoreClient } from "./store-client.ts";
 
@@ -46,7 +46,7 @@ export class StreamCursor {
   #last = 0;
   /** The last delivered message, or the stream's last message if the cursor started at its end. Used to detect lost writes. */
   #mark: Mark | undefined;
-  #pull: StandingPull | undefined;
+  #pull: ContinuousPull | undefined;
   #address: ConsumerAddress | undefined;
   /** When the stream was created. */
   #born: string | undefined;
@@ -101,7 +101,7 @@ export class StreamCursor {
     const { stream, subject } = this.#source;
     await this.#source.open();
     const { born, end, restored, ...extent } = await store.extent(stream);
-    if (restored && !this.#mark && !this.#born) demandReached(stream, this.#from, extent.last);
+    if (restored && !this.#mark && !this.#born) assertReached(stream, this.#from, extent.last);
     const rewound = this.#mark && (await js.history(stream).rewoundTo(this.#mark));
     const kept = this.#born !== undefined && born !== this.#born ? 0 : rewound;
     if (kept !== undefined && !this.#ended) {
@@ -113,7 +113,7 @@ export class StreamCursor {
     this.#born = born;
     const made = await store.cursor(stream, subject, this.#ahead());
     this.#address = made;
-    await demandFetching(runtime.link, [made]);
+    await assertCanFetch(runtime.link, [made]);
     if (this.#ended) return this.#drop();
     this.#from = made.from;
     if (made.pending === 0) this.#mark ??= end;
@@ -124,7 +124,7 @@ export class StreamCursor {
     // Restart after a reconnection, because messages that were in transit are lost.
     this.#forget?.();
     this.#forget = runtime.whenConnected(() => void this.#again("the connection broke"));
-    const pull: StandingPull = new StandingPull(
+    const pull: ContinuousPull = new ContinuousPull(
       runtime.link,
       this.#services.nextInbox("read"),
       made,
@@ -191,7 +191,7 @@ export class StreamCursor {
 }
 
 /** Throws `CONFLICT` for a reader that is ahead of a restored stream. It would miss all new messages up to its sequence. */
-function demandReached(stream: string, from: From, last: number): void {
+function assertReached(stream: string, from: From, last: number): void {
   if (typeof from !== "object" || !("sequence" in from) || from.sequence <= last + 1) return;
   const text = `Sequence ${from.sequence} is gone: stream ${stream} was restored from a backup, and ends at ${last}. Read from an earlier sequence, or from a time.`;
   throw new MeshError("CONFLICT", text, { retryable: false, details: { last } });

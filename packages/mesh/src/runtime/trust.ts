@@ -35,7 +35,7 @@ export function onlySpends(trust: Trust | undefined): boolean {
 }
 
 /** Throws `UNAUTHORIZED` unless a contract's messages get the protection that it declares. Also sets `usesForgettable`. */
-export function demandProtection(
+export function assertProtection(
   session: { readonly trust: Trust | undefined; usesForgettable?: boolean },
   contract: Protected & {
     readonly kind: string;

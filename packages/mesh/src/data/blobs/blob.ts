@@ -5,7 +5,7 @@ import type { ObjectBucket, StoredObject } from "../../transport/stores/object-b
 import { Reference } from "./reference.ts";
 
 /** Client of the store that holds both the blobs and the records that refer to them. */
-export type BlobSite = StoreClient<{ readonly objects: ObjectBucket }>;
+export type BlobContext = StoreClient<{ readonly objects: ObjectBucket }>;
 
 const PATIENCE_MS = 30_000;
 const LOOKS_IN_CLUSTER = 4; // lookups of a missing blob: a just-deposed stream leader does not know the newest objects
@@ -30,7 +30,7 @@ export class NewBlob {
    * @param encoded the encoded value, which is copied
    * @param what the start of error messages, such as `The input of risk.check`
    */
-  constructor({ store }: BlobSite, owner: string, encoded: Uint8Array, what: string) {
+  constructor({ store }: BlobContext, owner: string, encoded: Uint8Array, what: string) {
     demandValueSize(what, encoded.length);
     this.content = Buffer.from(encoded);
     this.reference = Reference.to(this.content).bytes;
@@ -69,7 +69,7 @@ export class NewBlob {
  * blob. Rejects with `NO_VALUE` if the blob is deleted, and with `BAD_MESSAGE` if it is corrupt.
  */
 export async function readBlob(
-  site: BlobSite,
+  site: BlobContext,
   owner: string,
   payload: Uint8Array,
   { untilMs = nowMs() + PATIENCE_MS, unneeded }: RequestOptions = {},
@@ -106,7 +106,11 @@ export async function readBlob(
 }
 
 /** Deletes a blob that no record needs any more. Never rejects: if the deletion fails, the sweep removes the blob later. */
-export async function dropBlob(site: BlobSite, owner: string, payload: Uint8Array): Promise<void> {
+export async function dropBlob(
+  site: BlobContext,
+  owner: string,
+  payload: Uint8Array,
+): Promise<void> {
   const { objects } = site.store;
   try {
     const object = await objects.find(nameOf(owner, new Reference(payload)));

@@ -9,7 +9,7 @@ import {
   type Journal,
 } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import { demandKey } from "../../base/key.ts";
+import { validateKey } from "../../base/key.ts";
 import type { EventId } from "./record.ts";
 import { DEDUPE_MS } from "../../transport/stores/journal-store.ts";
 import { newId } from "../../runtime/runtime.ts";
@@ -86,18 +86,18 @@ export function prepareAppend(
     id = newId(),
   }: AppendOf<{ type: string; data: unknown }>,
 ): Append {
-  demandKey(key);
+  validateKey(key);
   const list = Array.isArray(events) ? events : [events];
-  const demand = (condition: boolean, text: string): void => {
+  const ensure = (condition: boolean, text: string): void => {
     if (!condition) throw new MeshError("INVALID_INPUT", `Journal ${name}: ${text}.`);
   };
-  demand(list.length > 0, "an append has at least one event");
-  demand(
+  ensure(list.length > 0, "an append has at least one event");
+  ensure(
     typeof id === "string" && ID.test(id),
     "an id is 1 to 128 printable characters of ASCII, without spaces",
   );
   const known = expected === "none" || expected === "any";
-  demand(
+  ensure(
     known || (Number.isSafeInteger(expected) && expected >= 1),
     'expected is a sequence, "none" or "any"',
   );

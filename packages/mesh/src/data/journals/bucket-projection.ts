@@ -1,5 +1,5 @@
 import { MeshError, isMeshError, onAbort, toMeshError } from "@plexus/core";
-import { demandFollowing } from "./home.ts";
+import { assertCanFollow } from "./context.ts";
 import type { Entry } from "../state/bucket.ts";
 import { outlivesToken, type Election, type Leadership } from "../leases/election.ts";
 import type { ProjectionRecord } from "./compactions.ts";
@@ -50,7 +50,7 @@ export class BucketProjection extends RunningProjection implements Projection<un
   }
 
   async open(onProgress: Tell): Promise<void> {
-    await demandFollowing(this.spec.home, this.#key);
+    await assertCanFollow(this.spec.home, this.#key);
     const target = await lastSequence(this.#services, this.#source);
     const there = await this.#compactions.get<ProjectionRecord>(this.#key);
     if (there?.value?.version !== this.spec.version) await this.#reset();

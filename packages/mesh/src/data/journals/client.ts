@@ -16,11 +16,11 @@ import {
 import { currentScope, type Context } from "../../runtime/handler-context.ts";
 import { journalSource, type EventSource } from "./event-source.ts";
 import { compactJournal, type CompactOptions, type Compacted } from "./compact.ts";
-import { demandKey } from "../../base/key.ts";
+import { validateKey } from "../../base/key.ts";
 import type { JournalSubscription, FollowHandler, Position } from "./follower.ts";
 import { Follower } from "./follower.ts";
 import { type JournalEvent, type NewEvent } from "./record.ts";
-import type { JournalHome } from "./home.ts";
+import type { JournalContext } from "./context.ts";
 import { KeyAccess } from "./key-access.ts";
 import { MAX_BATCH, JournalWriter } from "./writer.ts";
 import { NamedFollower } from "./named-follower.ts";
@@ -94,11 +94,11 @@ const MAX_NAME = 48; // limited because the name becomes part of a bucket key
 
 /** {@link JournalClient}, with its types erased. */
 export class OpenJournal implements JournalClient {
-  readonly #home: JournalHome;
+  readonly #home: JournalContext;
   readonly #journal: Journal;
   readonly #writer: JournalWriter;
 
-  constructor(home: JournalHome, journal: Journal, writer: JournalWriter) {
+  constructor(home: JournalContext, journal: Journal, writer: JournalWriter) {
     this.#home = home;
     this.#journal = journal;
     this.#writer = writer;
@@ -191,7 +191,7 @@ export class OpenJournal implements JournalClient {
     if (name === undefined) return this.#home.keep(await follow(await begin(), () => undefined));
     const named = new NamedFollower({
       home: this.#home,
-      key: `f.j.${this.#journal.name}.${demandName(name)}`,
+      key: `f.j.${this.#journal.name}.${validateName(name)}`,
       beginning: begin,
       follow,
     });
@@ -226,13 +226,13 @@ export class OpenJournal implements JournalClient {
   }
 
   #source(key: string | undefined): EventSource {
-    const one = key === undefined ? undefined : escapeKey(demandKey(key));
+    const one = key === undefined ? undefined : escapeKey(validateKey(key));
     return journalSource(this.#home.services, this.#journal, one);
   }
 }
 
 /** Validates and returns the name of a subscription or projection. Throws `INVALID_CONTRACT`. */
-export function demandName(name: string): string {
+export function validateName(name: string): string {
   token("Name", name);
   if (name.length <= MAX_NAME) return name;
   throw new MeshError("INVALID_CONTRACT", `The name ${name} has more than ${MAX_NAME} characters.`);

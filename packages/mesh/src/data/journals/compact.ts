@@ -1,7 +1,7 @@
 import { MeshError, escapeKey, mapConcurrently } from "@plexus/core";
-import { demandKey } from "../../base/key.ts";
+import { validateKey } from "../../base/key.ts";
 import type { EventSource } from "./event-source.ts";
-import type { JournalHome } from "./home.ts";
+import type { JournalContext } from "./context.ts";
 import { checkPlace, sequenceAt, type Place } from "./record-reader.ts";
 
 /** Selects the appends that a compaction purges. */
@@ -24,7 +24,7 @@ const AT_A_TIME = 16; // concurrent purge requests, limited because each costs t
 
 /** See `JournalClient.compact()`. */
 export async function compactJournal(
-  { services, compactions }: JournalHome,
+  { services, compactions }: JournalContext,
   source: EventSource,
   journal: string,
   { key, before: place }: CompactOptions,
@@ -38,7 +38,7 @@ export async function compactJournal(
     await services.retryUntilDecided(() => js.purge(stream, nothing, 1));
   }
   const before = await sequenceAt(services, source, place);
-  if ((await compactions.demandPassed(source, before)).length === 0) {
+  if ((await compactions.assertReadersPassed(source, before)).length === 0) {
     const text = `${source.title} is not compacted: no projection with store "bucket" keeps a state from which to go on.`;
     throw new MeshError("CONFLICT", text, { retryable: false });
   }
@@ -52,7 +52,7 @@ export async function compactJournal(
     const tokens =
       key === undefined
         ? await services.retryUntilDecided(() => store.keysWithHistory(journal))
-        : [escapeKey(demandKey(key))];
+        : [escapeKey(validateKey(key))];
     const purged = await mapConcurrently(tokens, AT_A_TIME, purge);
     return purged.reduce((sum, count) => sum + count, 0);
   };

@@ -92,7 +92,7 @@ export class Compactions {
     await this.#note(id, ({ before: done }) => ({ before: done, intent: before, purging: false }));
     // A projection rebuild that starts from now on sees the announced compaction. Check again for a rebuild that started earlier.
     try {
-      await this.demandPassed({ id, title }, before);
+      await this.assertReadersPassed({ id, title }, before);
     } catch (error) {
       await this.#note(id, ({ before: done }) => ({ before: done, intent: done, purging: false }));
       throw error;
@@ -108,7 +108,7 @@ export class Compactions {
   }
 
   async #keepBases(id: string, title: string, before: number): Promise<void> {
-    const stored = await this.demandPassed({ id, title }, before);
+    const stored = await this.assertReadersPassed({ id, title }, before);
     await Promise.all(
       stored.map(async ({ key, value }) => {
         const { state, sequence, version } = value as ProjectionRecord;
@@ -129,7 +129,7 @@ export class Compactions {
    * Returns the stored projections of a journal or entity. Throws `CONFLICT` if a projection or named subscription has not read up to the
    * sequence `before`.
    */
-  async demandPassed(
+  async assertReadersPassed(
     { id, title }: Pick<EventSource, "id" | "title">,
     before: number,
   ): Promise<Entry[]> {

@@ -12,7 +12,7 @@ import {
 import type { JournalServices } from "./services.ts";
 import type { CursorSource } from "../../runtime/stream-cursor.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
-import type { KeyPatience, PersonalKeys } from "../../runtime/personal-keys.ts";
+import type { KeyWaitOptions, PersonalKeys } from "../../runtime/personal-keys.ts";
 
 /** An entity's event, typed by its contract. `key` is the entity key, and `id` is the id of the command that produced the event. */
 export type EntityEvent<E extends Entity = Entity> = {
@@ -47,7 +47,7 @@ export interface EventSource extends CursorSource {
    */
   events(
     record: StoredRecord,
-    patience?: KeyPatience,
+    patience?: KeyWaitOptions,
   ): readonly AnyEvent[] | Promise<readonly AnyEvent[]>;
 }
 
@@ -95,7 +95,7 @@ export function entitySource(
 }
 
 /** Throws `INVALID_CONTRACT` unless the contract is a journal or an entity. */
-export function demandSource(contract: SourceContract | undefined): void {
+export function assertSource(contract: SourceContract | undefined): void {
   if (contract?.kind === "journal" || contract?.kind === "entity") return;
   const text = "mesh.project() takes a contract made by journal() or entity().";
   throw new MeshError("INVALID_CONTRACT", text);

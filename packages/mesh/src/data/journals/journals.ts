@@ -1,16 +1,16 @@
 import { MeshError, type Journal, type Entity, needing } from "@plexus/core";
 import type { StoredBucket } from "../state/bucket.ts";
 import {
-  demandSource,
+  assertSource,
   entitySource,
   journalSource,
   type SourceContract,
   type EventSource,
 } from "./event-source.ts";
-import { OpenJournal, demandName } from "./client.ts";
+import { OpenJournal, validateName } from "./client.ts";
 import { Compactions } from "./compactions.ts";
 import type { JournalSubscription } from "./follower.ts";
-import type { JournalHome } from "./home.ts";
+import type { JournalContext } from "./context.ts";
 import type { JournalServices } from "./services.ts";
 import { StoreClient } from "../../runtime/store-client.ts";
 import { JournalTransfer, type JournalCatalog } from "./transfer.ts";
@@ -23,12 +23,12 @@ import { BucketProjection } from "./bucket-projection.ts";
 import { MemoryProjection } from "./memory-projection.ts";
 import type { Projection, ProjectionSpec } from "./projection.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
-import { demandAgreement, runtimeOf } from "../../runtime/isolation.ts";
+import { assertSameIsolation, runtimeOf } from "../../runtime/isolation.ts";
 
 const PATIENCE_MS = 30_000; // how long to retry while the broker is unreachable or the cluster has no leader
 
 /** The journals of one mesh connection. */
-export class Journals implements JournalHome {
+export class Journals implements JournalContext {
   readonly services: JournalServices;
   readonly leases: Leases;
   readonly compactions: Compactions;
@@ -83,8 +83,8 @@ export class Journals implements JournalHome {
       onProgress,
     }: ProjectionSpec<SourceContract, unknown>,
   ): Promise<Projection<unknown>> {
-    demandSource(contract);
-    demandName(name);
+    assertSource(contract);
+    validateName(name);
     const first = (): unknown =>
       typeof initial === "function" ? (initial as () => unknown)() : structuredClone(initial);
     const { services } = this;
@@ -107,7 +107,7 @@ export class Journals implements JournalHome {
   }
 
   #entitySource(entity: Entity): EventSource {
-    demandAgreement(this.services.runtime, entity.name);
+    assertSameIsolation(this.services.runtime, entity.name);
     const { link, subjects } = runtimeOf(this.services.runtime, entity.name);
     const store = this.#entities.get(subjects.root) ?? new EntityStore(link, subjects);
     this.#entities.set(subjects.root, store);

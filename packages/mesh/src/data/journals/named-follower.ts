@@ -3,12 +3,12 @@ import { isRefusal } from "../../runtime/retry-until-decided.ts";
 import { outlivesToken, type Election, type Leadership } from "../leases/election.ts";
 import type { Follower, JournalSubscription, Position } from "./follower.ts";
 import { StoredPosition } from "./position.ts";
-import { demandFollowing, type JournalHome } from "./home.ts";
+import { assertCanFollow, type JournalContext } from "./context.ts";
 import { milestone } from "./milestone.ts";
 
 /** The dependencies of a named subscription. */
-export interface NamedSite {
-  readonly home: JournalHome;
+export interface NamedFollowerContext {
+  readonly home: JournalContext;
   /** The bucket key of the subscription's position, which is also the name of its lease. */
   readonly key: string;
   /** Returns the start position to use if none is stored yet. */
@@ -22,7 +22,7 @@ const TTL = "5s"; // the subscription stalls for this long if its leader dies
 
 /** A durable subscription. The processes that use its name elect a leader, which resumes from the stored position. */
 export class NamedFollower implements JournalSubscription {
-  readonly #site: NamedSite;
+  readonly #site: NamedFollowerContext;
   readonly #begun = milestone();
   readonly #caughtUp = milestone();
   readonly #ended = milestone();
@@ -32,7 +32,7 @@ export class NamedFollower implements JournalSubscription {
   #election: Election | undefined;
   #stopped: Promise<void> | undefined;
 
-  constructor(site: NamedSite) {
+  constructor(site: NamedFollowerContext) {
     this.#site = site;
   }
 
@@ -43,9 +43,9 @@ export class NamedFollower implements JournalSubscription {
 
   async open(): Promise<void> {
     const { home, key } = this.#site;
-    await demandFollowing(home, key);
+    await assertCanFollow(home, key);
     await this.#begin();
-    await home.leases.demand(key);
+    await home.leases.assertPermitted(key);
     this.#election = home.leases.elect(key, {
       ttl: TTL,
       onElected: (leadership) => this.#lead(leadership),

@@ -16,7 +16,7 @@ import type { z } from "zod";
 import { nowUs } from "../../base/clock.ts";
 import { currentScope, outgoingTrace } from "../../runtime/handler-context.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
-import type { KeyPatience, PersonalKeys } from "../../runtime/personal-keys.ts";
+import type { KeyWaitOptions, PersonalKeys } from "../../runtime/personal-keys.ts";
 import { labelOf, type PersonalKey } from "../../base/personal-key.ts";
 import { ciphertextOf, encryptedEvent } from "../partitions/encrypted-event.ts";
 
@@ -120,7 +120,7 @@ export function clearEventsOf(
   keys: PersonalKeys,
   types: Pick<EventTypes, "read">,
   record: StoredRecord,
-  patience?: KeyPatience,
+  patience?: KeyWaitOptions,
 ): JournalEvent[] | Promise<JournalEvent[]> {
   const { envelope, events } = readRecord(record.data);
   const at = recordedAt(envelope, record.storedAt);
@@ -131,7 +131,7 @@ export function clearEventsOf(
   if (!bucket.startsWith(keyBucket("journal", ""))) {
     throw new MeshError("BAD_MESSAGE", "Not a record of a journal.");
   }
-  return keys.demand(bucket, escapeKey(envelope.recipient ?? ""), patience).then((key) => {
+  return keys.getOrThrow(bucket, escapeKey(envelope.recipient ?? ""), patience).then((key) => {
     const clear = events.map((event) => {
       const encrypted = ciphertextOf(event);
       return unpackEvent(encrypted && key.decryptValue(encrypted));

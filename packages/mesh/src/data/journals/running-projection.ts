@@ -1,6 +1,6 @@
 import { MeshError, onAbort, toTimerMs } from "@plexus/core";
 import type { DeadlineOptions } from "../../runtime/deadline.ts";
-import type { JournalHome } from "./home.ts";
+import type { JournalContext } from "./context.ts";
 import type { ProjectionProgress } from "./projection.ts";
 import { milestone } from "./milestone.ts";
 import type { AnyEvent, EventSource } from "./event-source.ts";
@@ -10,7 +10,7 @@ export type Tell = ((progress: ProjectionProgress) => void) | undefined;
 
 /** A `ProjectionSpec` with its types erased and its defaults applied, plus its source and services. */
 export interface ResolvedProjection {
-  readonly home: JournalHome;
+  readonly home: JournalContext;
   readonly source: EventSource;
   readonly name: string;
   readonly version: number;

@@ -17,7 +17,7 @@ import type { JournalServices } from "./services.ts";
 import { isRepeated } from "../../transport/jetstream/error.ts";
 import type { Outgoing } from "../../transport/jetstream/jetstream.ts";
 import { nowMs } from "../../base/clock.ts";
-import { BatchRoom } from "../../transport/stores/batch-room.ts";
+import { BatchCapacity } from "../../transport/stores/batch-capacity.ts";
 import { newId } from "../../runtime/runtime.ts";
 import { envelopeBytes } from "../../runtime/stored-envelope.ts";
 import {
@@ -69,7 +69,7 @@ export class JournalWriter {
   readonly #turns: (() => void)[] = [];
   readonly #sets: AppendSet[] = [];
   #storing = 0;
-  readonly #room = new BatchRoom();
+  readonly #room = new BatchCapacity();
   #batches = 0;
   #queuedBytes = 0;
 

@@ -1,6 +1,6 @@
 import { MeshError, isMeshError, onAbort, sleep } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import type { Acquisition, LeaseHome } from "./lease.ts";
+import type { Acquisition, LeaseContext } from "./lease.ts";
 import { encodeRecord, type LeaseRecord } from "./record.ts";
 import { heldUntilMs, writeTimeoutMs } from "./expiry.ts";
 import type { LeaseView } from "./view.ts";
@@ -9,14 +9,14 @@ const RETRY_MS = 100;
 
 /** Acquires one lease: waits until it is free, then claims it by compare-and-set. */
 export class LeaseAcquisition {
-  readonly #home: LeaseHome;
+  readonly #home: LeaseContext;
   readonly #view: LeaseView;
   readonly #name: string;
   readonly #record: LeaseRecord;
   /** The expected revision of a write that was not acknowledged in time, and that the broker may have applied or may still apply. */
   #doubtful: number | undefined;
 
-  constructor(home: LeaseHome, view: LeaseView, name: string, record: LeaseRecord) {
+  constructor(home: LeaseContext, view: LeaseView, name: string, record: LeaseRecord) {
     this.#home = home;
     this.#view = view;
     this.#name = name;

@@ -52,7 +52,7 @@ export async function outlivesToken(
 }
 
 /** The services that an election needs from the connection. */
-export interface ElectionHome {
+export interface ElectionContext {
   readonly log: Logger;
   obtain(name: string, ttlMs: number, ended: AbortController): Promise<HeldLease>;
 }
@@ -63,7 +63,7 @@ const PAUSE_MS = 1_000; // pause after a persistent failure, such as a missing p
 /** Repeatedly campaigns for a lease, and runs `onElected` while the lease is held. */
 export class ElectionCandidate implements Election {
   readonly name: string;
-  readonly #home: ElectionHome;
+  readonly #home: ElectionContext;
   readonly #view: LeaseView;
   readonly #ttlMs: number;
   readonly #onElected: (leadership: Leadership) => unknown;
@@ -74,7 +74,7 @@ export class ElectionCandidate implements Election {
   #told: Leader | undefined;
 
   constructor(
-    home: ElectionHome,
+    home: ElectionContext,
     view: LeaseView,
     name: string,
     { ttl, onElected, ...listeners }: ElectOptions,

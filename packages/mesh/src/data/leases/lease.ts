@@ -37,7 +37,7 @@ export interface Lease extends AsyncDisposable {
 export type LeaseEnd = "released" | "lost";
 
 /** The services that a lease needs from the connection that acquired it. */
-export interface LeaseHome {
+export interface LeaseContext {
   readonly store: LeaseStore;
   readonly staleLeases: StaleLeases;
   readonly log: Logger;
@@ -63,7 +63,7 @@ const RETRY_MS = 100;
 export class HeldLease implements Lease {
   readonly name: string;
   readonly token: number;
-  readonly #home: LeaseHome;
+  readonly #home: LeaseContext;
   readonly #key: string;
   readonly #record: LeaseRecord;
   readonly #ended = new AbortController();
@@ -75,7 +75,7 @@ export class HeldLease implements Lease {
   #renewal: NodeJS.Timeout | undefined;
   #expiry: NodeJS.Timeout | undefined;
 
-  constructor(home: LeaseHome, { name, key, record, revision, sentMs }: Acquisition) {
+  constructor(home: LeaseContext, { name, key, record, revision, sentMs }: Acquisition) {
     this.name = name;
     this.token = revision;
     this.#home = home;

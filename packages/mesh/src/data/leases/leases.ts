@@ -5,7 +5,7 @@ import {
   HeldLease,
   type Lease,
   type LeaseEnd,
-  type LeaseHome,
+  type LeaseContext,
   type LeaseOptions,
 } from "./lease.ts";
 import { parseTtl } from "./expiry.ts";
@@ -39,7 +39,7 @@ interface Waiting {
 }
 
 /** The leases and elections of one mesh connection. */
-export class Leases implements LeaseHome {
+export class Leases implements LeaseContext {
   readonly store: LeaseStore;
   readonly staleLeases: StaleLeases;
   readonly log: Logger;
@@ -87,7 +87,7 @@ export class Leases implements LeaseHome {
   ): Promise<Lease> {
     const ttlMs = parseTtl(options.ttl);
     const waitMs = options.wait === undefined ? DEFAULT_WAIT_MS : toMs(options.wait);
-    const right = this.store.demandRight(view.key);
+    const right = this.store.assertCanAcquire(view.key);
     if (right) await right;
     const { signal } = options;
     const ended = new AbortController();
@@ -104,8 +104,8 @@ export class Leases implements LeaseHome {
   }
 
   /** Throws `UNAUTHORIZED` if this user may not join the election. Check first, because no caller awaits the campaign itself. */
-  demand(name: string): Promise<void> {
-    return this.store.demand(this.view(name).key);
+  assertPermitted(name: string): Promise<void> {
+    return this.store.assertPermitted(this.view(name).key);
   }
 
   /** See `mesh.elect()`. */

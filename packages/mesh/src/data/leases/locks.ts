@@ -75,7 +75,7 @@ export class Locks {
     if (split) throw split;
     const waitMs = toMs(options.wait ?? DEFAULT_WAIT);
     const view = this.#leases.lockView(name);
-    const right = this.#leases.store.demandRight(view.key);
+    const right = this.#leases.store.assertCanAcquire(view.key);
     if (right) await right;
     const take = (wait: number): Promise<Lease> =>
       this.#leases.acquire(name, { ...options, wait }, view, { name, intent, since: Date.now() });

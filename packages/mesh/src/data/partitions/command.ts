@@ -80,7 +80,7 @@ export function readSentCommand(envelope: Pick<Envelope, "value">): SentCommand 
 }
 
 /** Validates and returns a command id: well-formed text of 1 to 256 characters. Throws `INVALID_INPUT`. */
-export function demandCommandId(id: string): string {
+export function validateCommandId(id: string): string {
   if (typeof id === "string" && id !== "" && id.length <= MAX_ID && id.isWellFormed()) return id;
   throw new MeshError(
     "INVALID_INPUT",
@@ -89,7 +89,7 @@ export function demandCommandId(id: string): string {
 }
 
 /** Returns the key of a received command. Throws `INVALID_CONTRACT` if the key belongs to another partition. */
-export function demandKeyIn(
+export function validateKeyIn(
   { name, partitions }: Entity,
   partition: number,
   { recipient: key = "" }: Envelope,

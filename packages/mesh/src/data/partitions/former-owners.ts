@@ -3,7 +3,7 @@ import { nowMs } from "../../base/clock.ts";
 import { sendControl } from "../../runtime/control-message.ts";
 import { ask } from "../../runtime/control-request.ts";
 import { newId, type Runtime } from "../../runtime/runtime.ts";
-import { ENDED, type Executor } from "./own-work.ts";
+import { ENDED, type Executor } from "./local-work.ts";
 
 /**
  * The status of work in another process. It is `running` or has `ended` there, or the process is `lost` (dead, hung or cut off). An

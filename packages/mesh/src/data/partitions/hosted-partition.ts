@@ -20,7 +20,7 @@ import type { DrainLimits } from "../../base/drain-limits.ts";
 import type { AdmissionQueue } from "./admission-queue.ts";
 import type { FormerOwners } from "./former-owners.ts";
 import { OpenRequests } from "./open-requests.ts";
-import type { OwnWork } from "./own-work.ts";
+import type { LocalWork } from "./local-work.ts";
 
 const OPEN_PAUSE_MS = 100;
 const REFUSED_PAUSE_MS = 500;
@@ -30,7 +30,7 @@ const REFUSED_PAUSE_MS = 500;
  * ownership: this process finishes it as a guest (a former owner), and the next owner records the result.
  */
 export abstract class HostedPartition implements LogOwner {
-  readonly home: PartitionHome;
+  readonly home: PartitionContext;
   readonly entity: string;
   readonly partition: number;
   readonly epoch: number;
@@ -52,7 +52,7 @@ export abstract class HostedPartition implements LogOwner {
   /** Set while something waits for a lapsed lease to be renewed. */
   #lapse: PromiseWithResolvers<void> | undefined;
 
-  constructor(home: PartitionHome, partition: number, epoch: number) {
+  constructor(home: PartitionContext, partition: number, epoch: number) {
     this.home = home;
     this.entity = home.contract.name;
     this.partition = partition;
@@ -64,7 +64,7 @@ export abstract class HostedPartition implements LogOwner {
   }
 
   /** Throws if this command cannot succeed, so that its caller stops waiting. Called each time the caller repeats its request. */
-  abstract demandProspect(arrived: Arrived): void;
+  abstract assertViable(arrived: Arrived): void;
   /** Executes a request's command. Rejects with an `isMoved` error if this process does not own the command's key. */
   abstract execute(arrived: Arrived, deadlineMs: number): Promise<Outcome>;
   /** False if another process should answer this key's commands, or if this process is a former owner with no work left for the key. */
@@ -82,7 +82,7 @@ export abstract class HostedPartition implements LogOwner {
   /** Called once this owner has fenced earlier owners out of the log. Starts accepting commands, if the partition is still opening. */
   protected abstract begin(): void | Promise<void>;
   /** Resolves when the running work has ended or, once there is a next owner (`heir`), can continue here after the handover. */
-  protected abstract quieten(heir: Promise<void>): Promise<void>;
+  protected abstract awaitIdle(successor: Promise<void>): Promise<void>;
   /** Stores state that saves the next owner work. */
   protected abstract snapshotForHandover(): Promise<unknown>;
 
@@ -153,10 +153,10 @@ export abstract class HostedPartition implements LogOwner {
    * Stops starting new work, and resolves when the partition can be handed over.
    * @param heir resolves when there is a next owner that accepts the results of former owners, so that slow work need not end first
    */
-  async quiesce(heir: Promise<void>): Promise<void> {
+  async quiesce(successor: Promise<void>): Promise<void> {
     if (this.phase === "open") {
       this.phase = "quiescing";
-      await this.quieten(heir);
+      await this.awaitIdle(successor);
       await settledWithin(this.snapshotForHandover(), this.home.contract.leaseMs / 2);
     }
     this.lose();
@@ -168,7 +168,7 @@ export abstract class HostedPartition implements LogOwner {
     onAbort(until, personalKeys.onForgotten(keyBucket("agent", this.entity), listener));
   }
 
-  protected demandOpen(): void {
+  protected assertOpen(): void {
     if (this.#refusal && this.phase === "opening") {
       const { code, message, details } = this.#refusal;
       const text = `The owner of ${this.entity} cannot begin. ${message} Then send the command again with the same id: an earlier owner may have recorded it.`;
@@ -179,11 +179,11 @@ export abstract class HostedPartition implements LogOwner {
 }
 
 /** The services that a partition needs from its host. */
-export interface PartitionHome {
+export interface PartitionContext {
   readonly services: EntityServices;
   readonly contract: Entity;
   readonly instance: string;
-  readonly work: OwnWork;
+  readonly work: LocalWork;
   readonly formers: FormerOwners;
   readonly admission: AdmissionQueue;
   /** Fires when the instance has drained and all its work must stop. */
@@ -208,9 +208,9 @@ export interface PartitionMaker {
   readonly lasting: boolean;
   /** False if a partition is to be dropped as soon as its lease has run out. */
   readonly outlivesLease: boolean;
-  make(home: PartitionHome, partition: number, epoch: number): HostedPartition;
+  make(home: PartitionContext, partition: number, epoch: number): HostedPartition;
   /** The state of a key as of a sequence or a time, for tools. */
-  stateAt?(home: PartitionHome, key: string, at: number | Date): Promise<unknown>;
+  stateAt?(home: PartitionContext, key: string, at: number | Date): Promise<unknown>;
 }
 
 /** The key and partition in which a command is executed. */

@@ -76,13 +76,13 @@ export class OpenRequests {
 
 /** The error to send if a waiting request can no longer succeed, for example because the broker's storage has filled up. */
 export function objection(
-  partition: { demandProspect(arrived: Arrived): void },
+  partition: { assertViable(arrived: Arrived): void },
   envelope: Envelope,
 ): OpenRequest["told"] {
   if (envelope.kind === KINDS.large) return undefined; // the announcement of a large request does not contain its command
   const { recipient: key = "", name } = envelope;
   try {
-    partition.demandProspect({ key, name, command: readSentCommand(envelope), envelope });
+    partition.assertViable({ key, name, command: readSentCommand(envelope), envelope });
     return undefined;
   } catch (error) {
     return { kind: KINDS.error, value: toMeshError(error).toJSON() };

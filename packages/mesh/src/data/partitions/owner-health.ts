@@ -7,7 +7,7 @@ import {
   type MeshError,
 } from "@plexus/core";
 import type { InstanceInfo, Peer } from "../../runtime/directory.ts";
-import { OwnFaults } from "../../runtime/membership/own-faults.ts";
+import { LocalFaults } from "../../runtime/membership/local-faults.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import type { KeyPlace } from "./hosted-partition.ts";
 
@@ -18,7 +18,7 @@ const REACH_MS = 30_000; // how long a subscription limit is assumed to hold bef
  * weight in its registry record.
  */
 export class OwnerHealth {
-  readonly faults: OwnFaults<KeyFaults>;
+  readonly faults: LocalFaults<KeyFaults>;
   readonly #runtime: Runtime;
   readonly #info: InstanceInfo;
   readonly #partitions: number;
@@ -37,7 +37,7 @@ export class OwnerHealth {
     { partitions }: Pick<Entity, "partitions">,
     owned: () => number,
   ) {
-    this.faults = new OwnFaults(runtime, info, () => new KeyFaults(owned));
+    this.faults = new LocalFaults(runtime, info, () => new KeyFaults(owned));
     this.#runtime = runtime;
     this.#info = info;
     this.#partitions = partitions;

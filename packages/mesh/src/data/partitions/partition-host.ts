@@ -17,21 +17,21 @@ import {
 import { renewalOf } from "../../runtime/chains/renewal.ts";
 import { sendAnswer, type Answer } from "../../runtime/reply.ts";
 import { Activity } from "../../base/activity.ts";
-import type { Busy } from "../../base/own-figures.ts";
+import type { Busy } from "../../base/local-figures.ts";
 import { drainLimits, watchForBroker, type DrainLimits } from "../../base/drain-limits.ts";
 import { AdmissionQueue } from "./admission-queue.ts";
 import { FormerOwners } from "./former-owners.ts";
-import { quiesceForHeir } from "./heirs.ts";
+import { quiesceForSuccessor } from "./successor.ts";
 import { objection } from "./open-requests.ts";
-import { OwnWork } from "./own-work.ts";
+import { LocalWork } from "./local-work.ts";
 import { nowMs, nowUs } from "../../base/clock.ts";
 import type { InstanceInfo } from "../../runtime/directory.ts";
-import { demandKeyIn, readSentCommand } from "./command.ts";
+import { validateKeyIn, readSentCommand } from "./command.ts";
 import type { Outcome } from "./record.ts";
 import type { EntityServices } from "./services.ts";
 import type {
   HostedPartition,
-  PartitionHome,
+  PartitionContext,
   PartitionMaker,
   KeyPlace,
 } from "./hosted-partition.ts";
@@ -45,7 +45,7 @@ import { noteBadMessage, type Runtime } from "../../runtime/runtime.ts";
 import { ShardDriver, type ShardWork } from "./shard-driver.ts";
 import { PartitionSet, reading } from "./partition-set.ts";
 import { answerState } from "./state-answer.ts";
-import { wholeRequest } from "./whole-request.ts";
+import { fetchRequest } from "./large-request.ts";
 import { GuardedVerbs, obeyDrain } from "../../runtime/guarded-verbs.ts";
 
 interface ServedCommand {
@@ -61,14 +61,14 @@ const RELEASE_MS = 3_000; // extra time after a drain, to tell the next owner ab
 const LEAVE_MS = 1_000; // longest wait for the registry; the leases also show that this instance is leaving
 
 /** One instance of an entity: owns some of its partitions and executes their commands. */
-export class HostedEntity implements PartitionHome {
+export class HostedEntity implements PartitionContext {
   readonly services: EntityServices;
   readonly contract: Entity;
   readonly info: InstanceInfo;
   readonly instance: string;
   readonly served = new Map<string, ServedCommand>();
   readonly activity = new Activity();
-  readonly work: OwnWork;
+  readonly work: LocalWork;
   readonly formers: FormerOwners;
   readonly admission: AdmissionQueue;
   readonly #closed = new AbortController();
@@ -108,7 +108,7 @@ export class HostedEntity implements PartitionHome {
     this.#maker = maker;
     const limits = drainLimits(options.drainTimeout);
     this.#drainLimits = maker.lasting ? limits : { ...limits, effectsMs: limits.workMs };
-    this.work = new OwnWork(info.instance);
+    this.work = new LocalWork(info.instance);
     this.formers = new FormerOwners(services.runtime, contract);
     this.admission = new AdmissionQueue(services.runtime.saturation);
     for (const [name, capability] of Object.entries(contract.commands)) {
@@ -313,7 +313,7 @@ export class HostedEntity implements PartitionHome {
 
   async #quiesce(number: number): Promise<void> {
     const partition = this.#partitions.get(number);
-    if (partition) await quiesceForHeir(partition, this.#runtime.directory, this.info);
+    if (partition) await quiesceForSuccessor(partition, this.#runtime.directory, this.info);
   }
 
   async #request(
@@ -340,9 +340,9 @@ export class HostedEntity implements PartitionHome {
     let counts = true;
     try {
       if (envelope.kind !== KINDS.request) {
-        envelope = await wholeRequest(this.#runtime, this.#partitions, partition, envelope, reply);
+        envelope = await fetchRequest(this.#runtime, this.#partitions, partition, envelope, reply);
       }
-      const key = demandKeyIn(this.contract, partition.partition, envelope);
+      const key = validateKeyIn(this.contract, partition.partition, envelope);
       const timeoutMs = deadline === undefined ? DEFAULT_TIMEOUT_MS : (deadline - sentAt) / 1_000;
       const command = readSentCommand(envelope);
       counts = command.input !== undefined; // a request without input only asks for an earlier command's outcome

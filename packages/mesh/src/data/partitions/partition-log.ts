@@ -14,7 +14,7 @@ import {
   type CommandRecord,
   type FenceRecord,
 } from "./record.ts";
-import { OwnerTries } from "./owner-tries.ts";
+import { OwnerAttempts } from "./owner-attempts.ts";
 import type { EntityServices } from "./services.ts";
 import { nowMs } from "../../base/clock.ts";
 import { isUndecided } from "../../transport/jetstream/error.ts";
@@ -25,7 +25,7 @@ import { newId } from "../../runtime/runtime.ts";
 import {
   isTransientWriteError,
   isRefusal,
-  remade,
+  tryReopen,
   untilConnected,
 } from "../../runtime/retry-until-decided.ts";
 import { envelopeBytes } from "../../runtime/stored-envelope.ts";
@@ -73,7 +73,7 @@ export class PartitionLog {
   /** The last record that this process wrote. */
   #newest = { subject: "", sequence: 0 };
   #cursor = 0;
-  readonly #tries = new OwnerTries();
+  readonly #tries = new OwnerAttempts();
   #sinceFence = 0;
   #writing: Promise<unknown> = Promise.resolve();
 
@@ -207,7 +207,7 @@ export class PartitionLog {
     const { js, store } = this.#services;
     const subjects = places.map((place) => this.subject(place));
     for (;;) {
-      this.demand();
+      this.assertOwned();
       const newest = this.#newest;
       const asked = [...new Set([...subjects, newest.subject])];
       // The loop repeats only if the answering replica does not have this owner's last write yet.
@@ -229,13 +229,13 @@ export class PartitionLog {
         unneeded: () => !this.#owner.owned(),
       });
     } catch (error) {
-      if (isTransientWriteError(error)) this.demand();
+      if (isTransientWriteError(error)) this.assertOwned();
       throw error;
     }
   }
 
   /** The key that encrypts an id's records. This needs no ownership, because work that outlives the ownership uses the key too. */
-  personalKey<How extends "find" | "reread" | "ensure" | "demand">(
+  personalKey<How extends "find" | "reread" | "ensure" | "getOrThrow">(
     how: How,
     token: string,
   ): ReturnType<PersonalKeys[How]> {
@@ -248,7 +248,7 @@ export class PartitionLog {
   }
 
   /** Throws {@link moved} if this process is not the owner any more. */
-  demand(): void {
+  assertOwned(): void {
     if (!this.#owner.owned()) throw moved(this.#owner);
   }
 
@@ -335,7 +335,7 @@ export class PartitionLog {
           throw error;
         await untilConnected(runtime, backoffMs(BACKOFF, attempt));
         if (error.code === "NOT_CONNECTED" && runtime.link.connected) {
-          await remade(() => store.reopen());
+          await tryReopen(() => store.reopen());
         }
       }
     }
@@ -360,7 +360,7 @@ export class PartitionLog {
     for (;;) {
       // Wait for a running check for lost writes: a power cut may have kept the fence but lost the records after it.
       if (this.#history.checking) await this.#history.checking;
-      this.demand();
+      this.assertOwned();
       try {
         const expect = { sequence: this.#fence, subject: this.#fenceSubject };
         // The loop repeats only while the broker reports the write as undecided.

@@ -1,6 +1,6 @@
 import { KINDS, type Envelope, type MeshError } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import { subscribeLastingly } from "../../transport/connection/lasting-subscription.ts";
+import { subscribeWithRetry } from "../../transport/connection/retrying-subscription.ts";
 import type { LinkSubscription, OnMessage } from "../../transport/connection/link.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { visitFrame } from "../../runtime/visit-frame.ts";
@@ -22,7 +22,7 @@ export class PartitionSet {
   readonly #entity: string;
   readonly #health: OwnerHealth;
   readonly #owned = new Map<number, Owned>();
-  readonly #guests = new Set<HostedPartition>();
+  readonly #formerlyOwned = new Set<HostedPartition>();
   /** Owned partitions for which the broker refuses the subscription. */
   readonly #silent = new Set<number>();
 
@@ -37,7 +37,7 @@ export class PartitionSet {
   }
 
   get all(): HostedPartition[] {
-    return [...this.owned, ...this.#guests];
+    return [...this.owned, ...this.#formerlyOwned];
   }
 
   /** The number of owned partitions. */
@@ -65,7 +65,7 @@ export class PartitionSet {
       onRestored: () => this.#heard(number),
     };
     const subscribe = (subject: string, visit: EnvelopeHandler): LinkSubscription =>
-      subscribeLastingly(link, subject, reading(this.#runtime, visit), options);
+      subscribeWithRetry(link, subject, reading(this.#runtime, visit), options);
     owned.subscriptions = [
       subscribe(subjects.rpcPartition(this.#entity, "*", number), (envelope, reply) =>
         envelope.kind === KINDS.part ? transfers.part(envelope) : request(envelope, reply),
@@ -88,13 +88,13 @@ export class PartitionSet {
     this.#silent.delete(number);
     partition.lose();
     const leave = (): void => {
-      this.#guests.delete(partition);
+      this.#formerlyOwned.delete(partition);
       // Drain, so that requests that have already arrived are told that the partition has moved.
       for (const subscription of subscriptions) void subscription.drain();
     };
     const finished = partition.finished();
     if (finished === undefined) return leave();
-    this.#guests.add(partition);
+    this.#formerlyOwned.add(partition);
     void finished.then(leave);
   }
 

@@ -16,7 +16,7 @@ import {
 import { nowUs } from "../../base/clock.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
-import type { KeyPatience, PersonalKeys } from "../../runtime/personal-keys.ts";
+import type { KeyWaitOptions, PersonalKeys } from "../../runtime/personal-keys.ts";
 import { ciphertextOf, encryptedEvent } from "./encrypted-event.ts";
 
 /** How a command ended. */
@@ -108,7 +108,7 @@ export function readCommand(data: Uint8Array): CommandRecord {
     readonly error?: WireError;
   };
   const { epoch, durable, print, previous, events, output, error } = body ?? {};
-  demand(isNumber(epoch) && Array.isArray(events));
+  assertReadable(isNumber(epoch) && Array.isArray(events));
   const outcome = error === undefined ? { output } : { error: fromWireError(error).toJSON() };
   const recorded = events.map(unpackEvent);
   return { epoch, id, key, command, durable, print, previous, events: recorded, outcome };
@@ -135,16 +135,18 @@ export function clearCommand(
   keys: PersonalKeys,
   entity: string,
   record: CommandRecord,
-  patience?: KeyPatience,
+  patience?: KeyWaitOptions,
 ): CommandRecord | Promise<CommandRecord> {
   const encrypted = ciphertextOf(record.events[0]);
   if (encrypted === undefined) return record;
-  return keys.demand(keyBucket("agent", entity), escapeKey(record.key), patience).then((key) => {
-    const { print, events, output, error } = (key.decryptValue(encrypted) ?? {}) as Hidden;
-    demand(Array.isArray(events));
-    const outcome = error === undefined ? { output } : { error: fromWireError(error).toJSON() };
-    return { ...record, print, events: events.map(unpackEvent), outcome };
-  });
+  return keys
+    .getOrThrow(keyBucket("agent", entity), escapeKey(record.key), patience)
+    .then((key) => {
+      const { print, events, output, error } = (key.decryptValue(encrypted) ?? {}) as Hidden;
+      assertReadable(Array.isArray(events));
+      const outcome = error === undefined ? { output } : { error: fromWireError(error).toJSON() };
+      return { ...record, print, events: events.map(unpackEvent), outcome };
+    });
 }
 
 /** The plaintext error that a forgettable entity records when a durable command cannot start. The real reason may quote its data. */
@@ -154,7 +156,7 @@ export const NOT_BEGUN = "The command could not begin; the log of its owner says
 export function readFence(data: Uint8Array): FenceRecord {
   const { epoch, cursor, next, tries, guest } = (readKind(data, KINDS.control).value ??
     {}) as Partial<FenceRecord>;
-  demand(isNumber(epoch) && isNumber(cursor) && isNumber(next) && isNumber(tries));
+  assertReadable(isNumber(epoch) && isNumber(cursor) && isNumber(next) && isNumber(tries));
   return { epoch, cursor, next, tries, ...(guest === true && { guest }) };
 }
 
@@ -178,10 +180,10 @@ function isNumber(value: number | undefined): value is number {
 
 function readKind(data: Uint8Array, kind: number): Envelope {
   const envelope = readEnvelope(data);
-  demand(envelope.kind === kind);
+  assertReadable(envelope.kind === kind);
   return envelope;
 }
 
-function demand(readable: boolean): asserts readable {
+function assertReadable(readable: boolean): asserts readable {
   if (!readable) throw new MeshError("BAD_MESSAGE", "No record that an entity's owner writes.");
 }

@@ -25,7 +25,7 @@ import {
   shardKey,
   type Ownership,
 } from "./shard-record.ts";
-import { isRefusal, logSetback } from "../../runtime/retry-until-decided.ts";
+import { isRefusal, logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import { OwnerlessPartitions } from "./ownerless-partitions.ts";
 
 /** The callbacks through which the driver starts and stops an entity's partitions in this process. */
@@ -225,7 +225,7 @@ export class ShardDriver {
       } catch (error) {
         this.#syncAgain = true;
         this.#runtime.stalls.failed(this.#operation("all"), error);
-        logSetback(
+        logBackgroundFailure(
           this.#runtime.log,
           { err: error, entity: this.#entity },
           "leases cannot be read yet",
@@ -375,7 +375,7 @@ export class ShardDriver {
         : { type: "unknown", refused: isRefusal(error) };
       this.#runtime.stalls.failed(this.#operation(partition), error);
       const about = { err: error, entity: this.#entity, partition };
-      logSetback(this.#runtime.log, about, "a lease cannot be written: commands need it");
+      logBackgroundFailure(this.#runtime.log, about, "a lease cannot be written: commands need it");
       const vacant = !this.#running.has(partition) && !this.#ended && this.#runtime.link.connected;
       if (vacant && isMeshError(error, "LIMIT_EXCEEDED")) this.#ownerless.refused(partition, error);
     }

@@ -1,11 +1,11 @@
 import { KINDS, MeshError, TAKES_PARTS, toMeshError, type Envelope } from "@plexus/core";
-import { demandKey } from "../../base/key.ts";
+import { validateKey } from "../../base/key.ts";
 import { sendAnswer } from "../../runtime/reply.ts";
-import type { PartitionHome, PartitionMaker } from "./hosted-partition.ts";
+import type { PartitionContext, PartitionMaker } from "./hosted-partition.ts";
 
 /** Answers the control verb `state`, whose payload is a key, and a sequence or a time. Never rejects. */
 export async function answerState(
-  home: PartitionHome,
+  home: PartitionContext,
   maker: PartitionMaker,
   envelope: Envelope,
   reply: string | undefined,
@@ -18,7 +18,7 @@ export async function answerState(
       throw new MeshError("NO_CAPABILITY", `${contract.name} keeps no state of an entity.`);
     }
     const [key, at] = envelope.value as [string, number | Date];
-    demandKey(key);
+    validateKey(key);
     const value = await maker.stateAt(home, key, at);
     sendAnswer(services.runtime, instance, 0, { ...answer, kind: KINDS.response, value });
   } catch (error) {

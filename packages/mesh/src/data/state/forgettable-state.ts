@@ -2,10 +2,10 @@ import { escapeKey, keyBucket, onAbort, type State } from "@plexus/core";
 import type { z } from "zod";
 import type { PersonalKey } from "../../base/personal-key.ts";
 import { Deadline, type DeadlineOptions } from "../../runtime/deadline.ts";
-import { demandKey } from "../../base/key.ts";
+import { validateKey } from "../../base/key.ts";
 import {
   unlessForgotten,
-  type KeyPatience,
+  type KeyWaitOptions,
   type PersonalKeys,
 } from "../../runtime/personal-keys.ts";
 import type { StateParts } from "./parts.ts";
@@ -140,10 +140,13 @@ export class ForgettableState implements SharedState<z.ZodType> {
   }
 
   /** Returns an accessor that can decrypt a record, or undefined if the record's key is forgotten. */
-  async #reader({ record }: StoredState, patience: KeyPatience): Promise<StateAccess | undefined> {
+  async #reader(
+    { record }: StoredState,
+    patience: KeyWaitOptions,
+  ): Promise<StateAccess | undefined> {
     if (ciphertextIn(record) === undefined) return this.#access(undefined);
     const token = escapeKey(record.key);
-    const personal = await unlessForgotten(this.#keys.demand(this.#bucket, token, patience));
+    const personal = await unlessForgotten(this.#keys.getOrThrow(this.#bucket, token, patience));
     return personal && this.#access(personal);
   }
 
@@ -156,7 +159,7 @@ export class ForgettableState implements SharedState<z.ZodType> {
     options: WriteStateOptions | undefined,
     write: (access: StateAccess) => Promise<T>,
   ): Promise<T> {
-    const token = escapeKey(demandKey(key));
+    const token = escapeKey(validateKey(key));
     const personal = await this.#within(options ?? {}, (patience) =>
       this.#parts.writer.inTurn(`\ud800${token}`, () =>
         this.#keys.ensure(this.#bucket, token, patience),
@@ -167,7 +170,7 @@ export class ForgettableState implements SharedState<z.ZodType> {
 
   async #within<T>(
     options: DeadlineOptions,
-    ask: (patience: KeyPatience) => Promise<T>,
+    ask: (patience: KeyWaitOptions) => Promise<T>,
   ): Promise<T> {
     using deadline = new Deadline(`State ${this.#contract.name}`, options, this.#parts.quorum);
     return await deadline.race(ask({ unneeded: () => deadline.signal.aborted }));

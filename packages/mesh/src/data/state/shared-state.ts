@@ -117,7 +117,7 @@ export class StateAccess implements SharedState<z.ZodType> {
     value: unknown,
     options: WriteStateOptions = {},
   ): Promise<StateEntry<unknown>> {
-    this.#demandValue(value);
+    this.#assertValidValue(value);
     return (await this.update(key, () => value, options))!;
   }
 
@@ -128,7 +128,7 @@ export class StateAccess implements SharedState<z.ZodType> {
     options: WriteStateOptions = {},
   ): Promise<StateEntry<unknown>> {
     const change = this.#change(value, options);
-    this.#demandValue(value);
+    this.#assertValidValue(value);
     if (!Number.isSafeInteger(revision) || revision < 0) {
       throw new MeshError("INVALID_INPUT", `${revision} is not a revision.`);
     }
@@ -275,7 +275,7 @@ export class StateAccess implements SharedState<z.ZodType> {
   }
 
   /** Rejects `undefined` as a value, because it more often comes from a misspelt field than from a wish to remove the key. */
-  #demandValue(value: unknown): void {
+  #assertValidValue(value: unknown): void {
     if (value !== undefined) return;
     const text = `State ${this.#contract.name}: there is no value to write, it is undefined. Use remove() to remove what is there.`;
     throw new MeshError("INVALID_INPUT", text);

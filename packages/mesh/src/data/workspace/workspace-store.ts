@@ -16,7 +16,7 @@ import { BlobStore } from "../../transport/stores/blob-store.ts";
 import { readCommand } from "../partitions/record.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { StoreClient } from "../../runtime/store-client.ts";
-import { demandAgreement, runtimeOf } from "../../runtime/isolation.ts";
+import { assertSameIsolation, runtimeOf } from "../../runtime/isolation.ts";
 import { EntityStore } from "../../transport/stores/entity-store.ts";
 import { Claims } from "./claims.ts";
 
@@ -149,12 +149,12 @@ export class WorkspaceStore extends StoreClient<BlobStore> implements WorkspaceM
   /** Queries the journal with retries. Returns undefined if the journal does not exist, because no entity was ever hosted. */
   #ask<T>(ask: () => Promise<T>): Promise<T | undefined> {
     return this.retryUntilDecided(async () => {
-      demandAgreement(this.runtime, Workspaces.name);
+      assertSameIsolation(this.runtime, Workspaces.name);
       try {
         return await ask();
       } catch (error) {
         if (!isNoStream(error)) throw error;
-        await new EntityStore(this.runtime.link, this.runtime.subjects).demandUnshared();
+        await new EntityStore(this.runtime.link, this.runtime.subjects).assertUnshared();
         return undefined;
       }
     });

@@ -27,10 +27,10 @@ import { dropOldest } from "../../base/drop-oldest.ts";
 import { isEncrypted, type PersonalKey } from "../../base/personal-key.ts";
 import { ciphertextOf } from "../../data/partitions/encrypted-event.ts";
 import { inherit, type HandoverOutcome } from "./slow-command.ts";
-import { logSetback } from "../../runtime/retry-until-decided.ts";
+import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 
 /** The partition that a key belongs to. */
-export interface KeySite extends HostedPartition {
+export interface KeyContext extends HostedPartition {
   /** Aborts when the partition is moving to another owner. Commands that have not started must not start after that. */
   readonly stopping: AbortSignal;
   /** Whether a former owner may still be executing a command on any key of the partition. */
@@ -90,9 +90,9 @@ export class ActiveKey {
   #turn: Promise<void> = Promise.resolve();
   #handoverOutcome: HandoverOutcome | undefined;
   /** The id of the request that was given the outcome of the command which the key's former owner had started. */
-  #heir: string | undefined;
+  #outcomeRecipient: string | undefined;
 
-  constructor(site: KeySite, key: string) {
+  constructor(site: KeyContext, key: string) {
     const { home, journal, partition } = site;
     this.#services = home.services;
     this.#contract = home.contract;
@@ -124,7 +124,8 @@ export class ActiveKey {
    */
   takeHandoverOutcome(id: string, request: string): HandoverOutcome | undefined {
     const handoverOutcome = this.#handoverOutcome;
-    if (handoverOutcome?.id !== id || (this.#heir ??= request) !== request) return undefined;
+    if (handoverOutcome?.id !== id || (this.#outcomeRecipient ??= request) !== request)
+      return undefined;
     if ("repeat" in handoverOutcome) this.#handoverOutcome = undefined;
     return handoverOutcome;
   }
@@ -225,7 +226,7 @@ export class ActiveKey {
     if (last === undefined) return;
     if (snapshot && isEncrypted(snapshot.data)) {
       this.#encrypts = true;
-      this.#personal = await this.log.personalKey("demand", this.token);
+      this.#personal = await this.log.personalKey("getOrThrow", this.token);
     }
     const found = snapshot && this.#readSnapshot(snapshot.data);
     if (found && (await this.#isRecorded(found, last))) this.#restore(found);
@@ -233,7 +234,7 @@ export class ActiveKey {
     const trail = await readTrail(source, last, this.version, ({ data }) => readCommand(data));
     await this.#replayAll(trail);
     while (this.version < last.sequence) {
-      this.log.demand();
+      this.log.assertOwned();
       const from = this.version + 1;
       // Read the batches one after another, because each starts where the previous one ended.
       const records = await source.ask(() => js.batch(source.stream, source.subject, from, BATCH));
@@ -245,7 +246,7 @@ export class ActiveKey {
   }
 
   /** Waits for a command that a former owner is still executing, and records its result before any other command runs. */
-  async #inherit(site: KeySite): Promise<void> {
+  async #inherit(site: KeyContext): Promise<void> {
     const found = await inherit(site, this, site.stopping);
     if (found === undefined || !("record" in found) || !found.recorded) {
       this.#handoverOutcome = found;
@@ -325,7 +326,7 @@ export class ActiveKey {
       const { least, most, bytesPerRecord } = SNAPSHOT_EVERY;
       this.#snapshotAt = spread(Math.min(most, Math.max(least, bytes.length / bytesPerRecord)));
       js.publish(this.#snapshotSubject, bytes).catch((error: unknown) =>
-        logSetback(runtime.log, { err: error, key: this.key }, "no snapshot taken"),
+        logBackgroundFailure(runtime.log, { err: error, key: this.key }, "no snapshot taken"),
       );
       return bytes.length;
     } catch (error) {

@@ -1,4 +1,4 @@
-import { ActiveKey, type KeySite } from "./active-key.ts";
+import { ActiveKey, type KeyContext } from "./active-key.ts";
 
 const MAX_KEYS = 10_000;
 const MAX_REMEMBERED = 500_000; // limit of remembered command ids, across all keys
@@ -7,12 +7,12 @@ const HANDOVER_LIMITS = { keys: 64, bytes: 1024 * 1024 };
 
 /** An LRU cache of one partition's loaded keys. The most recently used key is last. */
 export class ActiveKeys {
-  readonly #partition: KeySite;
+  readonly #partition: KeyContext;
   readonly #passivateMs: number;
   readonly #keys = new Map<string, ActiveKey>();
 
   /** @param passivateMs how long an idle key stays in memory */
-  constructor(partition: KeySite, passivateMs: number) {
+  constructor(partition: KeyContext, passivateMs: number) {
     this.#partition = partition;
     this.#passivateMs = passivateMs;
   }

@@ -22,17 +22,17 @@ import { EntityCall } from "./command-call.ts";
 import type { CommandOptions, EntityRoute } from "./command-route.ts";
 import {
   commandPayload,
-  demandCommandId,
+  validateCommandId,
   encodeInput,
   encryptSent,
   type SentCommand,
 } from "../../data/partitions/command.ts";
-import { demandKey } from "../../base/key.ts";
+import { validateKey } from "../../base/key.ts";
 import { pastOf, type EntityHistory } from "./history.ts";
 import type { EntityServices } from "../../data/partitions/services.ts";
 import { newId } from "../../runtime/runtime.ts";
 import { envelopeBytes } from "../../runtime/stored-envelope.ts";
-import { demandAgreement } from "../../runtime/isolation.ts";
+import { assertSameIsolation } from "../../runtime/isolation.ts";
 
 /** Options of one durable command. */
 export interface SendOptions {
@@ -109,7 +109,7 @@ export class EntityCaller {
 
   /** Returns the client of one key. */
   of(key: string): Record<string, unknown> {
-    demandKey(key);
+    validateKey(key);
     const client: Record<string, unknown> = { ...pastOf(this.#services, this.#entity, key) };
     for (const name of this.#routes.keys()) {
       const call = async (input: unknown, options?: CommandOptions): Promise<unknown> =>
@@ -151,7 +151,7 @@ export class EntityCaller {
   ): Promise<unknown> {
     const route = this.#routes.get(name)!;
     const { id = newId(), signal } = options;
-    const command = { id: demandCommandId(id), after, ...given };
+    const command = { id: validateCommandId(id), after, ...given };
     return new EntityCall(route, this.#partition(key), key, command, options).run(signal);
   }
 
@@ -175,7 +175,7 @@ export class EntityCaller {
     const { id = newId(), timeout = SEND_TIMEOUT_MS } = options;
     const untilMs = nowMs() + toMs(timeout);
     const print = this.#print(name, input, options);
-    const command = { id: demandCommandId(id), after: 0, input: encodeInput(input), print };
+    const command = { id: validateCommandId(id), after: 0, input: encodeInput(input), print };
     const lineage = this.#services.runtime.chains.inherit(currentScope(), this.#entity.name, name);
     if (this.#sending >= MAX_SENDING) {
       throw overloaded(`${MAX_SENDING} commands wait to be stored. Await them.`);
@@ -211,7 +211,11 @@ export class EntityCaller {
     const { js, store, runtime } = this.#services;
     const { name: entity } = this.#entity;
     const partition = this.#partition(key);
-    demandAgreement(runtime, entity, runtime.directory.candidates(entity, sent.name).slice(0, 1));
+    assertSameIsolation(
+      runtime,
+      entity,
+      runtime.directory.candidates(entity, sent.name).slice(0, 1),
+    );
     const personal = this.#entity.forgettable
       ? await runtime.personalKeys.ensure(keyBucket("agent", entity), escapeKey(key), { untilMs })
       : undefined;

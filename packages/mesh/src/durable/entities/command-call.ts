@@ -29,8 +29,8 @@ import { sendControl } from "../../runtime/control-message.ts";
 import { commandPayload, type SentCommand } from "../../data/partitions/command.ts";
 import { explain } from "../../base/schema-issues.ts";
 import type { Pending } from "../../runtime/inbox.ts";
-import { demandOffer, doesNotFit } from "../../runtime/outbox.ts";
-import { Offer } from "../../runtime/parts/offer.ts";
+import { assertTransferable, doesNotFit } from "../../runtime/outbox.ts";
+import { OutgoingTransfer } from "../../runtime/parts/outgoing-transfer.ts";
 import { isMoved } from "../../data/partitions/partition-log.ts";
 import { isRenewal, leewayField, renewedMs } from "../../runtime/chains/renewal.ts";
 import { newId } from "../../runtime/runtime.ts";
@@ -82,7 +82,7 @@ export class EntityCall implements Pending {
   #unownedMs: number | undefined;
   #lost = 0;
   /** The transfer in parts of a command that does not fit into one message. */
-  #offer: Offer | undefined;
+  #offer: OutgoingTransfer | undefined;
 
   constructor(
     route: EntityRoute,
@@ -313,13 +313,13 @@ export class EntityCall implements Pending {
         return runtime.outbox.add(this.#subject, fields, runtime.inbox.nextReply);
       } catch (refusal) {
         const hosts = runtime.directory.candidates(entity, name);
-        demandOffer(
+        assertTransferable(
           refusal,
           fields,
           hosts.every(({ info }) => info.takesParts),
         );
       }
-      this.#offer = new Offer(runtime, this.#subject, fields);
+      this.#offer = new OutgoingTransfer(runtime, this.#subject, fields);
     }
     return this.#offer.announce(fields, runtime.inbox.nextReply);
   }

@@ -14,7 +14,7 @@ import {
   validate,
 } from "@plexus/core";
 import { isRefusal } from "../../runtime/retry-until-decided.ts";
-import type { ActiveKey, KeySite } from "./active-key.ts";
+import type { ActiveKey, KeyContext } from "./active-key.ts";
 import { SlowCommand, type CommandResult } from "./slow-command.ts";
 import { noteRepeat } from "../../runtime/repeats.ts";
 import { nowMs } from "../../base/clock.ts";
@@ -31,7 +31,7 @@ import { outsideSchema } from "../../base/schema-issues.ts";
 export type CommandHandler = (input: unknown, context: EntityContext) => unknown;
 
 /** The partition state that executing a command needs. */
-export interface ExecutionSite extends KeySite {
+export interface ExecutionContext extends KeyContext {
   readonly handlers: ReadonlyMap<string, CommandHandler>;
   /** The long-running commands, which continue here even if the partition moves. */
   readonly slow: Map<Execution, SlowCommand>;
@@ -52,7 +52,7 @@ const DEADLINE_LAG_MS = 100; // a caller's cancel message arrives slightly befor
  * A direct command that fails, or emits no events, leaves no record.
  */
 export async function executeOnce(
-  site: ExecutionSite,
+  site: ExecutionContext,
   active: ActiveKey,
   arrived: Arrived,
   execution: Execution,
@@ -76,7 +76,7 @@ export async function executeOnce(
   try {
     const outcome = await attempts(site, active, arrived, execution, ending);
     // The new owner also has the caller's request, so answer only if this process still owns the partition.
-    if (site.slow.has(execution)) site.journal.demand();
+    if (site.slow.has(execution)) site.journal.assertOwned();
     return outcome;
   } catch (error) {
     const hasMoved = !site.owned() || isMoved(error);
@@ -94,7 +94,7 @@ interface Ending {
 }
 
 async function attempts(
-  site: ExecutionSite,
+  site: ExecutionContext,
   active: ActiveKey,
   arrived: Arrived,
   execution: Execution,
@@ -143,7 +143,7 @@ async function attempts(
 
 /** Runs the handler and returns its outcome. Rejects only if the handler was stopped by a loss of ownership or by a halt. */
 async function handle(
-  site: ExecutionSite,
+  site: ExecutionContext,
   scope: CommandScope,
   { key, name, command }: Arrived,
   execution: Execution,
@@ -192,7 +192,7 @@ async function handle(
 
 /** Retries recording a durable command until the broker has room and permits it. The handler does not run again. */
 async function untilTaken(
-  site: ExecutionSite,
+  site: ExecutionContext,
   key: string,
   write: () => Promise<Outcome>,
 ): Promise<Outcome> {

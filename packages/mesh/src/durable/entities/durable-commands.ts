@@ -1,7 +1,7 @@
 import { MeshError, escapeKey, isMeshError, sleep, toMeshError } from "@plexus/core";
 import type { ActiveKeys } from "./active-keys.ts";
 import { nowMs } from "../../base/clock.ts";
-import { executeOnce, recordFailure, type ExecutionSite } from "./command-execution.ts";
+import { executeOnce, recordFailure, type ExecutionContext } from "./command-execution.ts";
 import type { Arrived } from "../../data/partitions/command.ts";
 import { CommandFeed, type StoredCommand } from "./command-feed.ts";
 import { decryptSent, executionOf, readSentCommand } from "../../data/partitions/command.ts";
@@ -13,10 +13,10 @@ import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import type { Execution } from "../../data/partitions/in-flight.ts";
 import { isEncrypted } from "../../base/personal-key.ts";
 import { isRefusal } from "../../runtime/retry-until-decided.ts";
-import { logSetback } from "../../runtime/retry-until-decided.ts";
+import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 
 /** The partition whose durable commands are executed. */
-export interface LaneSite extends ExecutionSite {
+export interface LaneContext extends ExecutionContext {
   readonly keys: ActiveKeys;
 }
 
@@ -37,7 +37,7 @@ const CLUSTER_LOST_AFTER_MS = 15_000; // long enough for a deposed stream leader
 /** Executes one partition's durable commands one at a time, in stored order. */
 export class DurableCommands {
   readonly #services: EntityServices;
-  readonly #site: LaneSite;
+  readonly #site: LaneContext;
   readonly #feed: CommandFeed;
   /** Resolves when execution is stopped. Rejects with any error that keeps execution from continuing. */
   readonly ended: Promise<void>;
@@ -48,7 +48,7 @@ export class DurableCommands {
   #settling = false;
   #seeking = false;
 
-  constructor(site: LaneSite) {
+  constructor(site: LaneContext) {
     this.#services = site.home.services;
     this.#site = site;
     const { entity, partition, journal } = site;
@@ -100,7 +100,7 @@ export class DurableCommands {
     this.#seeking = true;
     try {
       const subject = runtime.subjects.command(entity, partition);
-      if (runtime.link.clustered) await new HistoryEvidence(js, store.commands).demandMajority();
+      if (runtime.link.clustered) await new HistoryEvidence(js, store.commands).assertMajority();
       const found = await js.next(store.commands, subject, after);
       if (found?.sequence !== after) this.#release((one) => one.after === after);
       else await sleep(LOST_AFTER_MS);
@@ -119,7 +119,7 @@ export class DurableCommands {
     this.#purge()
       .catch((error: unknown) => {
         this.#unsettled++;
-        logSetback(this.#site.log, { err: error }, "executed commands are purged later");
+        logBackgroundFailure(this.#site.log, { err: error }, "executed commands are purged later");
       })
       .finally(() => {
         this.#settling = false;
@@ -165,7 +165,7 @@ export class DurableCommands {
       const clear = isEncrypted(command.input)
         ? {
             ...arrived,
-            command: decryptSent(await journal.personalKey("demand", escapeKey(key)), command),
+            command: decryptSent(await journal.personalKey("getOrThrow", escapeKey(key)), command),
           }
         : arrived;
       outcome = await this.#executeUnhalted(clear, await this.#meet(sequence, lost));

@@ -11,7 +11,7 @@ import { EntityStore } from "../../transport/stores/entity-store.ts";
 import { isUndecided } from "../../transport/jetstream/error.ts";
 import { JetStream } from "../../transport/jetstream/jetstream.ts";
 import type { LeaseStore } from "../../transport/stores/lease-store.ts";
-import { demandPublishing } from "../../transport/connection/permission-probe.ts";
+import { assertCanPublish } from "../../transport/connection/permission-probe.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { layoutKey } from "../../data/partitions/shard-record.ts";
 import { listShards, type ShardInfo } from "../../data/partitions/shards.ts";
@@ -80,8 +80,8 @@ export class Entities {
     const { store } = services;
     await services.retryUntilDecided(() => store.open(), { untilMs });
     await services.retryUntilDecided(() => this.#agreeOnLayout(contract), { untilMs });
-    await this.#demandRecording(contract);
-    await this.#leases.demand(layoutKey(contract.name));
+    await this.#assertCanRecord(contract);
+    await this.#leases.assertPermitted(layoutKey(contract.name));
     this.#hosts.add(host);
     host.listen();
     return host;
@@ -117,11 +117,11 @@ export class Entities {
   }
 
   /** Checks permissions at startup. A host that cannot record commands would take partitions from others and fail in all of them. */
-  async #demandRecording({ name }: Entity): Promise<void> {
+  async #assertCanRecord({ name }: Entity): Promise<void> {
     const { runtime, store } = this.servicesOf(name);
     const { link, subjects } = runtime;
     const { journal, commands } = store;
-    await demandPublishing(link, [
+    await assertCanPublish(link, [
       subjects.log(name, 0, UNUSED),
       subjects.snapshot(name, 0, UNUSED),
       // These API requests have no effect without a reply subject, so they are safe as probes.

@@ -4,12 +4,12 @@ import { hasNotes, type SlowCommand } from "./slow-command.ts";
 import { ActiveKeys } from "./active-keys.ts";
 import { isRefusal } from "../../runtime/retry-until-decided.ts";
 import { nowMs } from "../../base/clock.ts";
-import { executeOnce, type ExecutionSite, type CommandHandler } from "./command-execution.ts";
+import { executeOnce, type ExecutionContext, type CommandHandler } from "./command-execution.ts";
 import type { Arrived } from "../../data/partitions/command.ts";
 import { HostedPartition } from "../../data/partitions/hosted-partition.ts";
-import { DurableCommands, type LaneSite } from "./durable-commands.ts";
+import { DurableCommands, type LaneContext } from "./durable-commands.ts";
 import { executionOf } from "../../data/partitions/command.ts";
-import type { PartitionHome } from "../../data/partitions/hosted-partition.ts";
+import type { PartitionContext } from "../../data/partitions/hosted-partition.ts";
 import type { Outcome } from "../../data/partitions/record.ts";
 import { isMoved, moved } from "../../data/partitions/partition-log.ts";
 import type { Execution } from "../../data/partitions/in-flight.ts";
@@ -19,9 +19,9 @@ const SWEEP_MS = 1_000;
 const SLOW_MS = 200;
 
 /** One partition of an entity while this process owns it: its log, its loaded keys, and its running and queued commands. */
-export class EntityPartition extends HostedPartition implements LaneSite {
+export class EntityPartition extends HostedPartition implements LaneContext {
   readonly handlers: ReadonlyMap<string, CommandHandler>;
-  unrecorded: ExecutionSite["unrecorded"];
+  unrecorded: ExecutionContext["unrecorded"];
   readonly keys: ActiveKeys;
   readonly slow = new Map<Execution, SlowCommand>();
   #hasNotes: Promise<boolean> | undefined;
@@ -31,7 +31,7 @@ export class EntityPartition extends HostedPartition implements LaneSite {
 
   /** @param passivateMs how long an idle key stays in memory */
   constructor(
-    home: PartitionHome,
+    home: PartitionContext,
     handlers: ReadonlyMap<string, CommandHandler>,
     passivateMs: number,
     partition: number,
@@ -63,7 +63,7 @@ export class EntityPartition extends HostedPartition implements LaneSite {
     return this.phase !== "ended" || this.slow.size === 0;
   }
 
-  demandProspect({ key, name, command }: Arrived): void {
+  assertViable({ key, name, command }: Arrived): void {
     const halted = command.input === undefined ? undefined : this.halts.refusal(this.entity, name);
     if (halted) throw halted;
     const { unrecorded } = this;
@@ -80,10 +80,10 @@ export class EntityPartition extends HostedPartition implements LaneSite {
    * not own the partition. In that case either nothing has run, or the next owner will find out what was recorded.
    */
   async execute(arrived: Arrived, deadlineMs: number): Promise<Outcome> {
-    this.demandOpen();
+    this.assertOpen();
     const { key, command, envelope } = arrived;
     const question = command.input === undefined;
-    this.demandProspect(arrived);
+    this.assertViable(arrived);
     return this.underway.request(
       key,
       executionOf(command),
@@ -153,7 +153,7 @@ export class EntityPartition extends HostedPartition implements LaneSite {
     try {
       return await this.keys.inTurn(arrived.key, (active) => {
         const execute = (): Promise<Outcome> => {
-          this.demandOpen();
+          this.assertOpen();
           return executeOnce(this, active, arrived, execution);
         };
         return this.lapsed ? this.confirmed().then(execute) : execute();
@@ -177,10 +177,10 @@ export class EntityPartition extends HostedPartition implements LaneSite {
     this.#lane?.stop();
   }
 
-  protected async quieten(heir: Promise<void>): Promise<void> {
+  protected async awaitIdle(successor: Promise<void>): Promise<void> {
     this.#stop();
     const ended = this.underway.idle().then(() => this.#laneEnded());
-    await Promise.race([ended, heir]);
+    await Promise.race([ended, successor]);
     if (await settledWithin(ended, SLOW_MS)) return;
     this.underway.noteSlow(Infinity);
     const noted = await Promise.all([...this.slow.values()].map((command) => command.noted));

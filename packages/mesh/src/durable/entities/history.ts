@@ -13,7 +13,7 @@ import {
   type Asking,
   type Range,
 } from "../../data/journals/record-reader.ts";
-import { demandAgreement } from "../../runtime/isolation.ts";
+import { assertSameIsolation } from "../../runtime/isolation.ts";
 
 /** The state of an entity key at one point in its history. */
 export interface EntityState<E extends Entity = Entity> {
@@ -49,7 +49,7 @@ export function pastOf(services: EntityServices, entity: Entity, key: string): E
   const asking: Asking = {
     js,
     retryUntilDecided: async (ask, options) => {
-      demandAgreement(runtime, entity.name);
+      assertSameIsolation(runtime, entity.name);
       return services.retryUntilDecided(ask, { ...options, untilMs: nowMs() + PATIENCE_MS });
     },
   };

@@ -7,7 +7,7 @@ import {
 } from "@plexus/core";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import type { HostedPartition } from "../../data/partitions/hosted-partition.ts";
-import { ENDED, type Executor, type SlowWork } from "../../data/partitions/own-work.ts";
+import { ENDED, type Executor, type SlowWork } from "../../data/partitions/local-work.ts";
 import {
   clearCommand,
   commandFields,

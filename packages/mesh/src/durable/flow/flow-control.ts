@@ -1,5 +1,5 @@
 import { MeshError, isMeshError, settledWithin, sharedForm, type Envelope } from "@plexus/core";
-import { logSetback } from "../../runtime/retry-until-decided.ts";
+import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import { brokerTime } from "../../transport/jetstream/broker-time.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import { parkedLane } from "../../transport/stores/task-lane.ts";
@@ -9,8 +9,8 @@ import type { NextAttempt } from "../tasks/retry.ts";
 import { nowMs } from "../../base/clock.ts";
 import { UNLIMITED, formatTicket, isOfTenant, keyOf, ticketOf, type Ticket } from "./key.ts";
 import { Keys, type FlowOwner } from "./keys.ts";
-import { Loans, type Parent } from "./loans.ts";
-import type { Verdict } from "./places.ts";
+import { SlotLending, type Parent } from "./slot-lending.ts";
+import type { Verdict } from "./slots.ts";
 import type { KeyAddress } from "./record.ts";
 import { Sweep } from "./sweep.ts";
 
@@ -38,7 +38,7 @@ export class FlowControl {
   readonly sweep: Sweep;
   readonly #owner: FlowOwner;
   readonly #keys: Keys;
-  readonly #loans: Loans;
+  readonly #lending: SlotLending;
   /**
    * The flow-control key of each execution that has asked to start. Null if the task went back to the broker, keeping any key slot it has.
    */
@@ -48,7 +48,7 @@ export class FlowControl {
   constructor(owner: FlowOwner, capabilities: Iterable<string>) {
     this.#owner = owner;
     this.#keys = new Keys(owner);
-    this.#loans = new Loans(this.#keys);
+    this.#lending = new SlotLending(this.#keys);
     this.#limited = new Set([...capabilities].filter((one) => this.#keys.rule(one) !== UNLIMITED));
     this.sweep = new Sweep(this.#keys, this.#limited.size > 0);
   }
@@ -72,7 +72,11 @@ export class FlowControl {
     return this.#admit(run, task, ticket).catch(async (err: unknown) => {
       if (isMeshError(err, "LIMIT_EXCEEDED")) await run.ownership.leaveQueued(NO_ROOM);
       else run.ownership.abandon();
-      logSetback(this.#owner.services.runtime.log, { err, task: run.id }, "a task cannot begin");
+      logBackgroundFailure(
+        this.#owner.services.runtime.log,
+        { err, task: run.id },
+        "a task cannot begin",
+      );
       return false;
     });
   }
@@ -101,7 +105,7 @@ export class FlowControl {
   /** Stops flow control. Resolves when the concurrency slots of finished tasks have been passed on to waiting tasks. */
   close(): Promise<void> {
     this.sweep.close();
-    this.#loans.close();
+    this.#lending.close();
     return this.#keys.settled();
   }
 
@@ -126,7 +130,7 @@ export class FlowControl {
     const verdict = await this.#keys.record(address).arrive(arrival);
     if (run.ownership.released) return false;
     if (verdict.is === "dropped") run.cancel(dropped(id, verdict));
-    else if (verdict.is === "run" && !perAttempt) this.#loans.add(run, address);
+    else if (verdict.is === "run" && !perAttempt) this.#lending.add(run, address);
     if (verdict.is === "dropped" || verdict.is === "run") return true;
 
     const now = await this.#owner.services.store.clock.now();
@@ -141,7 +145,7 @@ export class FlowControl {
         stage: "through",
       });
       // A slot of the flow key may have become free while the task was being put back to wait, so check again.
-      const calling = this.#keys.change(address, (places) => places.queueUp(priority));
+      const calling = this.#keys.change(address, (slots) => slots.queueUp(priority));
       void this.#keys.inBackground(calling);
     }
     return false;
@@ -175,7 +179,7 @@ export class FlowControl {
     const { perAttempt } = this.#keys.rule(address.capability);
     if (!perAttempt && !(await this.#owner.services.store.result(id))) return;
     const sequence = perAttempt ? delivered.sequence : Infinity;
-    await this.#keys.change(address, (places) => places.leave(id, sequence));
+    await this.#keys.change(address, (slots) => slots.leave(id, sequence));
   }
 }
 

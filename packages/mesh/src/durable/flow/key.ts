@@ -11,7 +11,7 @@ import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import { FLOW } from "../tasks/message.ts";
 import { OWN_LANE } from "../tasks/placement.ts";
 import { tenantOfTask } from "../tasks/tenant.ts";
-import type { Arrival, Rule } from "./places.ts";
+import type { Arrival, Rule } from "./slots.ts";
 
 /** The contents of the `Plexus-Flow` header of a task that flow control has held back: its key, arrival order and debounce stage. */
 export interface Ticket extends Pick<Arrival, "order" | "stage"> {

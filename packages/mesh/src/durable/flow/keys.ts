@@ -1,5 +1,5 @@
 import { isMeshError, sharedForm, type ResolvedDurability } from "@plexus/core";
-import { logSetback } from "../../runtime/retry-until-decided.ts";
+import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { parkedAt } from "../../transport/stores/task-lane.ts";
 import type { Cancellation } from "../tasks/cancellation.ts";
@@ -9,7 +9,7 @@ import { moveQueued } from "../tasks/requeue.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { isDueLater } from "../tasks/status.ts";
 import { UNLIMITED, ruleOf } from "./key.ts";
-import type { Places, Rule } from "./places.ts";
+import type { KeySlots, Rule } from "./slots.ts";
 import { KeyRecord, type KeyAddress } from "./record.ts";
 
 /** The parts of the worker that flow control uses. */
@@ -56,7 +56,7 @@ export class Keys {
     return record;
   }
 
-  change(address: KeyAddress, change: (places: Places) => void): Promise<void> {
+  change(address: KeyAddress, change: (slots: KeySlots) => void): Promise<void> {
     return this.record(address).change(change);
   }
 
@@ -64,7 +64,9 @@ export class Keys {
   inBackground(work: Promise<unknown>): Promise<unknown> {
     const { log } = this.owner.services.runtime;
     const over = work
-      .catch((err: unknown) => logSetback(log, { err }, "tasks wait for a place of their key"))
+      .catch((err: unknown) =>
+        logBackgroundFailure(log, { err }, "tasks wait for a place of their key"),
+      )
       .finally(() => this.#underway.delete(over));
     this.#underway.add(over);
     return over;
@@ -91,14 +93,14 @@ export class Keys {
     if (found && "queued" in found) {
       if (parkedAt(found.queued.subject)) await this.#move(found.queued);
       else if (this.rule(address.capability).perAttempt && isDueLater(found.queued)) {
-        await this.change(address, (places) => places.leave(id, sequence));
+        await this.change(address, (slots) => slots.leave(id, sequence));
       }
       return;
     }
     // A canceled task keeps its slot in the flow key's limit while its handler is still running.
     const canceled = found !== undefined && finalState(readResult(found.result)) === "canceled";
     if (canceled && (runs.has(id) || (await this.owner.runsElsewhere(id)))) return;
-    await this.change(address, (places) => places.leave(id));
+    await this.change(address, (slots) => slots.leave(id));
   }
 
   async #wake(address: KeyAddress, task: StoredMessage): Promise<void> {

@@ -3,7 +3,7 @@ import type { StoredMessage } from "../../transport/jetstream/stored-message.ts"
 import { parkedLane, priorityOf } from "../../transport/stores/task-lane.ts";
 import { taskId } from "../tasks/negative-ack.ts";
 import type { TaskServices } from "../tasks/services.ts";
-import { Places, readState, type Arrival, type Rule, type Verdict } from "./places.ts";
+import { KeySlots, readState, type Arrival, type Rule, type Verdict } from "./slots.ts";
 
 /** Identifies one flow key of one capability. */
 export interface KeyAddress {
@@ -20,7 +20,7 @@ export interface Consequences {
   readonly replaced: readonly string[];
 }
 
-type Request = { readonly task: Arrival } | { readonly change: (places: Places) => void };
+type Request = { readonly task: Arrival } | { readonly change: (slots: KeySlots) => void };
 type Pending = Request & PromiseWithResolvers<Verdict | undefined>;
 
 const MAX_CALLED = 32; // the most tasks woken per write; each wakes further tasks when it starts
@@ -61,7 +61,7 @@ export class KeyRecord {
   }
 
   /** Changes the flow key's stored state, and gives free concurrency slots to waiting tasks. `change` may be called several times. */
-  async change(change: (places: Places) => void): Promise<void> {
+  async change(change: (slots: KeySlots) => void): Promise<void> {
     await this.#ask({ change });
   }
 
@@ -89,13 +89,13 @@ export class KeyRecord {
 
   async #settle(batch: Pending[]): Promise<Map<Pending, Verdict>> {
     for (let attempt = 1; ; attempt++) {
-      const { stored, places } = await readRecord(this.#services, this.address, this.rule);
+      const { stored, places: slots } = await readRecord(this.#services, this.address, this.rule);
       batch.push(...this.#pending.splice(0, MAX_BATCH - batch.length));
-      const before = JSON.stringify(places.state);
-      const { verdicts, called } = await this.#decide(places, batch);
-      const after = JSON.stringify(places.state);
+      const before = JSON.stringify(slots.state);
+      const { verdicts, called } = await this.#decide(slots, batch);
+      const after = JSON.stringify(slots.state);
       if (after === before || (await this.#write(Buffer.from(after), stored))) {
-        this.#follow({ called, replaced: after === before ? [] : places.replaced });
+        this.#follow({ called, replaced: after === before ? [] : slots.replaced });
         return verdicts;
       }
       await sleep(backoffMs(BACKOFF, attempt, Math.random));
@@ -103,48 +103,48 @@ export class KeyRecord {
   }
 
   /** Decides which tasks may start, in this order: tasks that already hold a concurrency slot, then waiting tasks, then new arrivals. */
-  async #decide(places: Places, batch: readonly Pending[]) {
+  async #decide(slots: KeySlots, batch: readonly Pending[]) {
     const verdicts = new Map<Pending, Verdict>();
-    for (const one of batch) if ("change" in one) one.change(places);
+    for (const one of batch) if ("change" in one) one.change(slots);
     const arrivals = batch.filter((one) => "task" in one);
-    const newcomers = arrivals.filter(({ task }) => !places.holds(task.id));
+    const newcomers = arrivals.filter(({ task }) => !slots.holds(task.id));
     for (const one of arrivals) {
-      if (places.holds(one.task.id)) verdicts.set(one, places.arrive(one.task));
+      if (slots.holds(one.task.id)) verdicts.set(one, slots.arrive(one.task));
     }
-    const called = await this.#call(places);
-    const { only } = places.state;
+    const called = await this.#call(slots);
+    const { only } = slots.state;
     // The current `singleton` task may have ended: its submitter can get the result and submit again before the host has freed the key.
     if (only && this.rule.singleton === "skip" && newcomers.length > 0) {
       const found = await this.#services.store.find(only.id);
-      if (found === undefined || "result" in found) places.ended(only.id);
+      if (found === undefined || "result" in found) slots.ended(only.id);
     }
     for (const one of newcomers.toSorted((a, b) => a.task.order - b.task.order)) {
-      verdicts.set(one, places.arrive(one.task));
+      verdicts.set(one, slots.arrive(one.task));
     }
     return { verdicts, called };
   }
 
   /** Reserves the key's free concurrency slots for waiting tasks, weighted by priority, and oldest first within a priority. */
-  async #call(places: Places): Promise<StoredMessage[]> {
+  async #call(slots: KeySlots): Promise<StoredMessage[]> {
     const called: StoredMessage[] = [];
-    if (!places.hasRoom) return called;
+    if (!slots.hasCapacity) return called;
     const heads = new Map<string, StoredMessage>();
     const advance = async (line: string, from: number): Promise<void> => {
       let head = await firstParked(this.#services, this.address, line, from);
-      while (head && places.holds(taskId(head))) {
+      while (head && slots.holds(taskId(head))) {
         head = await firstParked(this.#services, this.address, line, head.sequence + 1);
       }
       if (head) heads.set(line, head);
       else heads.delete(line);
     };
-    await Promise.all(places.state.lines.map((line) => advance(line, 1)));
+    await Promise.all(slots.state.lines.map((line) => advance(line, 1)));
     while (heads.size > 0) {
-      const turn = places.nextTurn(new Set<Priority>([...heads.keys()].map(priorityOf)));
+      const turn = slots.nextTurn(new Set<Priority>([...heads.keys()].map(priorityOf)));
       const [line, head] = [...heads]
         .filter(([one]) => priorityOf(one) === turn)
         .reduce((a, b) => (a[1].sequence < b[1].sequence ? a : b));
-      places.reserve(taskId(head));
-      if (called.push(head) === MAX_CALLED || !places.hasRoom) break;
+      slots.reserve(taskId(head));
+      if (called.push(head) === MAX_CALLED || !slots.hasCapacity) break;
       await advance(line, head.sequence + 1);
     }
     return called;
@@ -176,9 +176,9 @@ export async function readRecord(
   { js, store, runtime }: TaskServices,
   { agent, capability, key }: KeyAddress,
   rule: Rule,
-): Promise<{ stored: StoredMessage | undefined; places: Places }> {
+): Promise<{ stored: StoredMessage | undefined; places: KeySlots }> {
   const stored = await js.last(store.tasks, runtime.subjects.flow(agent, capability, key));
-  return { stored, places: new Places(rule, readState(stored?.data), await store.clock.now()) };
+  return { stored, places: new KeySlots(rule, readState(stored?.data), await store.clock.now()) };
 }
 
 /** Returns the oldest task of a priority that is waiting for a flow key, starting at sequence `from`. */

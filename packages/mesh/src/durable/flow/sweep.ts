@@ -71,10 +71,14 @@ export class Sweep {
     const keys = this.#keys;
     const { services, runs } = keys.owner;
     const { js, store } = services;
-    const { stored, places } = await readRecord(services, address, keys.rule(address.capability));
+    const { stored, places: slots } = await readRecord(
+      services,
+      address,
+      keys.rule(address.capability),
+    );
     if (stored === undefined) return;
-    const { holders, lines, quiet } = places.state;
-    for (const id of places.replaced) await keys.cancel(address, id).catch(() => undefined);
+    const { holders, lines, quiet } = slots.state;
+    for (const id of slots.replaced) await keys.cancel(address, id).catch(() => undefined);
     for (const [id, sequence] of Object.entries(holders)) {
       if (this.#state === "closed") return;
       if (!runs.has(id)) await keys.verify(address, id, sequence);
@@ -84,10 +88,10 @@ export class Sweep {
       const found = await store.find(quiet.id);
       if (!found || "result" in found) await keys.change(address, (one) => one.ended(quiet.id));
     }
-    if (!places.hasRoom) return;
+    if (!slots.hasCapacity) return;
     const parked = await Promise.all(lines.map((line) => firstParked(services, address, line)));
     if (parked.some(Boolean)) await keys.change(address, () => undefined);
-    else if (places.idle && now - stored.storedAt > IDLE_MS) {
+    else if (slots.idle && now - stored.storedAt > IDLE_MS) {
       await js.purge(store.tasks, stored.subject, stored.sequence);
     }
   }

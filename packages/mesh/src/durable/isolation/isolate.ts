@@ -1,7 +1,7 @@
 import { token, MeshError } from "@plexus/core";
 import type { Entities } from "../entities/entities.ts";
 import { sharedHistory } from "../../transport/stores/entity-store.ts";
-import { demandAgreement } from "../../runtime/isolation.ts";
+import { assertSameIsolation } from "../../runtime/isolation.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { Move, type Moved } from "./move.ts";
@@ -40,7 +40,7 @@ export async function isolate(
     }
   }
   if (bound.length > 0) throw sharedHistory(bound, runtime.isolated);
-  for (const name of [...agents, ...entities]) demandAgreement(runtime, name);
+  for (const name of [...agents, ...entities]) assertSameIsolation(runtime, name);
 
   const move = new Move(shared, signal);
   const moving = new Map<string, TaskServices>();

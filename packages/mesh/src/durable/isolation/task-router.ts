@@ -9,15 +9,15 @@ import { TaskIndex, type FoundTasks, type TaskQuery } from "../search/task-index
 import { balanceOf, type Balance } from "../search/balance.ts";
 import { Cancellation, type Reach } from "../tasks/cancellation.ts";
 import {
-  demandTaskWithinLimits,
-  demandWithinLimits,
+  assertTaskWithinLimits,
+  assertWithinLimits,
   limitsOf,
   listWithinLimits,
   withinLimits,
 } from "../search/capability-limits.ts";
 import { stopCheck, type StopCheck } from "../workers/stop-check.ts";
 import { StoredLetters, noLetter, type DeadLetters } from "../tasks/dead-letters.ts";
-import { demandTaskId, type Handle, type TaskHandle } from "../tasks/handle.ts";
+import { validateTaskId, type Handle, type TaskHandle } from "../tasks/handle.ts";
 import { keyedId } from "../tasks/keyed-task.ts";
 import { checkListOptions, type ListOptions } from "../tasks/list-options.ts";
 import { listTasks, searchIds, type ListTasksOptions } from "../search/list.ts";
@@ -29,7 +29,7 @@ import { durableCapability } from "../tasks/submitter.ts";
 import { Tasks, type TaskOptions } from "../workers/tasks.ts";
 import { wake } from "../tasks/requeue.ts";
 import { noTask } from "../tasks/watch.ts";
-import { SoughtTask } from "./sought-task.ts";
+import { UnresolvedTask } from "./unresolved-task.ts";
 import { TaskSearch, type Owner } from "./task-search.ts";
 
 const OPEN_MS = 30_000;
@@ -62,7 +62,7 @@ export class TaskRouter {
     },
     get: async (id) => {
       const letter = await (await this.#lettersWith(id)).get(id);
-      demandWithinLimits(this.#runtime, letter);
+      assertWithinLimits(this.#runtime, letter);
       return letter;
     },
     retry: (id, edit) => this.#decide(id, (letters) => letters.retry(id, edit)),
@@ -157,10 +157,10 @@ export class TaskRouter {
     };
     const seek = async (): Promise<Handle> => {
       const tasks = await find();
-      if (isLimited && !(await demandTaskWithinLimits(tasks.services, id))) throw noTask(id);
+      if (isLimited && !(await assertTaskWithinLimits(tasks.services, id))) throw noTask(id);
       return tasks.open(id);
     };
-    return new SoughtTask(demandTaskId(id), (wanted) => this.#persist(seek, wanted), agent);
+    return new UnresolvedTask(validateTaskId(id), (wanted) => this.#persist(seek, wanted), agent);
   }
 
   async wake(id: string): Promise<boolean> {
@@ -247,7 +247,7 @@ export class TaskRouter {
 
   /** Returns the streams that would hold a task, or undefined if a search finds the task in none. */
   async #holding(id: string): Promise<TaskServices | undefined> {
-    demandTaskId(id);
+    validateTaskId(id);
     try {
       return this.of(await this.#search?.ownerOf(id)).services;
     } catch (error) {

@@ -12,7 +12,7 @@ import { noTask } from "../tasks/watch.ts";
 /** The name of an isolated agent, or undefined for all agents that share streams. */
 export type Owner = string | undefined;
 
-interface Places {
+interface Candidates {
   readonly owners: readonly Owner[];
   /** False if there may be further streams that this user cannot see. */
   readonly complete: boolean;
@@ -49,7 +49,7 @@ export class TaskSearch {
     read: (services: TaskServices) => Promise<T[]>,
     onPartial?: (agents: readonly string[]) => void,
   ): Promise<T[]> {
-    const { found, owners, complete } = await this.#read(await this.#places(), read);
+    const { found, owners, complete } = await this.#read(await this.#candidates(), read);
     if (complete) return found;
     if (owners.length === 0) throw this.#refusal("This user may read the tasks of no agent.");
     const { isolated } = this.#runtime;
@@ -65,10 +65,10 @@ export class TaskSearch {
 
   /** Finds the agent of a task or dead letter. Throws `NO_TASK`, `CONFLICT` if several have it, or `UNAUTHORIZED` if it may be hidden. */
   async ownerOf(id: string): Promise<Owner> {
-    const where = (places: Places, has: (services: TaskServices) => Promise<unknown>) =>
-      this.#read(places, async (one) => ((await has(one)) ? [one.runtime.subjects.owner] : []));
+    const where = (candidates: Candidates, has: (services: TaskServices) => Promise<unknown>) =>
+      this.#read(candidates, async (one) => ((await has(one)) ? [one.runtime.subjects.owner] : []));
     let seen = await where(
-      await this.#places(),
+      await this.#candidates(),
       async ({ store }) => (await store.queued(id)) ?? store.result(id),
     );
     if (seen.found.length === 0) {
@@ -101,9 +101,9 @@ export class TaskSearch {
 
   /** Runs `read` on each agent's streams. Returns the results, and the agents whose streams could be read. */
   async #read<T>(
-    places: Places,
+    candidates: Candidates,
     read: (services: TaskServices) => Promise<T[]>,
-  ): Promise<Places & { found: T[] }> {
+  ): Promise<Candidates & { found: T[] }> {
     const found = new Map<Owner, T[]>();
     const look = async (owner: Owner): Promise<void> => {
       const services = this.services(owner);
@@ -113,10 +113,10 @@ export class TaskSearch {
         if (!isMeshError(error, "UNAUTHORIZED")) throw error;
       }
     };
-    for (let from = 0; from < places.owners.length; from += AT_ONCE) {
-      await Promise.all(places.owners.slice(from, from + AT_ONCE).map(look));
+    for (let from = 0; from < candidates.owners.length; from += AT_ONCE) {
+      await Promise.all(candidates.owners.slice(from, from + AT_ONCE).map(look));
     }
-    const complete = places.complete && found.size === places.owners.length;
+    const complete = candidates.complete && found.size === candidates.owners.length;
     return { found: [...found.values()].flat(), owners: [...found.keys()], complete };
   }
 
@@ -134,9 +134,9 @@ export class TaskSearch {
     }
   }
 
-  async #places(): Promise<Places> {
+  async #candidates(): Promise<Candidates> {
     const { isolated, directory, trust } = this.#runtime;
-    const among = (names: Owner[], complete: boolean): Places => {
+    const among = (names: Owner[], complete: boolean): Candidates => {
       const owners = names.map((name) => name && ownerOf(this.#runtime, name));
       return { owners: [...new Set(owners)], complete };
     };

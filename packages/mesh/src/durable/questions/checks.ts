@@ -40,7 +40,7 @@ export function obstacle({ claim, to }: Question, person: string): string | unde
 }
 
 /** Throws `CONFLICT` unless the question is open and, if `person` is given, that person may answer it. */
-export function demandOpen(question: Question, person?: string): void {
+export function assertOpen(question: Question, person?: string): void {
   const { id, state, by } = question;
   const hindrance = person && obstacle(question, person);
   const why = {

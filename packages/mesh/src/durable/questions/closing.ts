@@ -2,7 +2,7 @@ import { randomUUID } from "node:crypto";
 import { isDeepStrictEqual } from "node:util";
 import { MeshError, fromJson, isMeshError, toJson } from "@plexus/core";
 import { problemOf } from "../../base/json-schema-problem.ts";
-import { checkSize, demandOpen, notTaken } from "./checks.ts";
+import { checkSize, assertOpen, notTaken } from "./checks.ts";
 import type { Note } from "./notes.ts";
 import type { Question } from "./question.ts";
 import type { QuestionReader } from "./reader.ts";
@@ -32,7 +32,7 @@ export async function close(
 ): Promise<Question> {
   const question = viewOf(sources);
   const { id, schema } = question;
-  demandOpen(question, conditions.person);
+  assertOpen(question, conditions.person);
   const ending = { ...given, answer: fromJson(schema, given.answer) };
   const problem = given.answer === undefined ? undefined : problemOf(schema, ending.answer);
   if (problem !== undefined) throw notTaken(problem);
@@ -43,7 +43,7 @@ export async function close(
   }
   checkSize("An answer", ending);
   const note = await reader.notes.update(id, (now) => {
-    demandOpen(viewOf({ ...sources, note: now }), conditions.person);
+    assertOpen(viewOf({ ...sources, note: now }), conditions.person);
     return { closed: { ...ending, at: Date.now() }, tenant: now.tenant ?? question.tenant };
   });
   return viewOf({ ...sources, note });
@@ -77,7 +77,7 @@ async function answerRun(
           ? await noteEnd(reader, sources.run!, isOwn ? { state } : { state, by, via, ticket })
           : sources.note;
       const question = viewOf({ ...sources, run, note });
-      if (!isOwn && note?.closed?.ticket !== ticket) demandOpen(question);
+      if (!isOwn && note?.closed?.ticket !== ticket) assertOpen(question);
       return question;
     }
     if (run.position !== position && refused === ticket) throw notTaken(run.problem ?? "");
@@ -105,7 +105,7 @@ async function cancelRun(
   const run = (await reader.runs.find(asked, asked.id)) ?? asked;
   if (canceled)
     return viewOf({ ...sources, run, note: await noteEnd(reader, asked, { state, by }) });
-  demandOpen(viewOf({ ...sources, run }));
+  assertOpen(viewOf({ ...sources, run }));
   throw new MeshError(
     "CONFLICT",
     `The run of question ${run.id} is being undone, and needs an answer for that.`,

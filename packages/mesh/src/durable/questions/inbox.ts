@@ -3,7 +3,7 @@ import type { GraphMesh } from "@plexus/workflow/questions";
 import { problemOf } from "../../base/json-schema-problem.ts";
 import type { Session } from "../../session.ts";
 import { Asking } from "./asking.ts";
-import { checkName, checkPeople, checkSize, demandOpen, invalid, notTaken } from "./checks.ts";
+import { checkName, checkPeople, checkSize, assertOpen, invalid, notTaken } from "./checks.ts";
 import { close, type Ending } from "./closing.ts";
 import { Expiry } from "./expiry.ts";
 import type { Note } from "./notes.ts";
@@ -148,7 +148,7 @@ export class QuestionInbox {
     const sources = await this.#current(id, options.signal);
     const note = await this.reader.notes.update(id, (now) => {
       const question = viewOf({ ...sources, note: now });
-      demandOpen(question, person);
+      assertOpen(question, person);
       return change(now, question);
     });
     this.#session.audit?.record({ action: `question.${action}`, target: id });

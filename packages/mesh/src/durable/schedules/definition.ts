@@ -82,14 +82,14 @@ export function define(name: string, spec: Spec): Definition {
     catchUp: oneOf("catchUp", spec.catchUp ?? "latest", CATCH_UPS),
     graceMs: secondOrMore("grace", spec.grace ?? "10s"),
   };
-  if (schema && timeField !== undefined) demandTimeField(definition, toJsonSchema(schema, "input"));
+  if (schema && timeField !== undefined) assertTimeField(definition, toJsonSchema(schema, "input"));
   const error = schema?.safeParse(inputAt(definition, Date.now())).error;
   if (error) throw outsideSchema(`schedule ${name}`, error);
   return definition;
 }
 
 /** Throws if `timeField` is not in the input's JSON Schema, because an object schema would silently drop the field. */
-export function demandTimeField({ timeField }: Definition, schema: unknown): void {
+export function assertTimeField({ timeField }: Definition, schema: unknown): void {
   const { properties, additionalProperties } = schema as Record<string, object | undefined>;
   if (timeField === undefined || !properties || additionalProperties) return;
   const fields = Object.keys(properties);

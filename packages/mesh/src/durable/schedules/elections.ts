@@ -57,7 +57,7 @@ export class ScheduleElections {
   async announce(agent: string): Promise<void> {
     const { halting, registry } = this.#session;
     if (this.#runtime.link.refusals.role) return;
-    await registry.demand();
+    await registry.ensureExists();
     await halting.change("scheduled", (now) => (now.includes(agent) ? now : [...now, agent]));
     await halting.keep();
   }

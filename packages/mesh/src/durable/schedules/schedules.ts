@@ -17,9 +17,9 @@ import { capabilitiesOf } from "../../runtime/membership/described.ts";
 import { problemOf } from "../../base/json-schema-problem.ts";
 import { retryUntilDecided } from "../../runtime/retry-until-decided.ts";
 import type { Session } from "../../session.ts";
-import { demandProtection } from "../../runtime/trust.ts";
+import { assertProtection } from "../../runtime/trust.ts";
 import { TERM_MS, type ScheduleElections } from "./elections.ts";
-import { agentOf, define, demandTimeField, inputAt } from "./definition.ts";
+import { agentOf, define, assertTimeField, inputAt } from "./definition.ts";
 import { blobOf, dropInputOf } from "./large-input.ts";
 import { ScheduleLeader } from "./leader.ts";
 import type {
@@ -84,8 +84,8 @@ export class Schedules {
     for (const text of "cron" in definition.when ? cronWarnings(definition.when) : [])
       this.#session.log.warn({ schedule: name }, `schedule ${name}: ${text}`);
     if ("agent" in spec && typeof spec.agent === "object")
-      demandProtection(this.#session, spec.agent);
-    else await this.#demandOffered(definition);
+      assertProtection(this.#session, spec.agent);
+    else await this.#assertHosted(definition);
     const [key, agent] = [keyOf(definition), agentOf(definition)];
     const blob = blobOf(this.#session, definition);
     const kept = { reference: blob?.reference, ...(blob && { input: undefined }) };
@@ -133,7 +133,7 @@ export class Schedules {
   }
 
   async get(name: string): Promise<Schedule> {
-    return this.#standing((await this.#demand(name)).record);
+    return this.#standing((await this.#getOrThrow(name)).record);
   }
 
   async pause(name: string, by: string | undefined): Promise<Schedule> {
@@ -177,7 +177,7 @@ export class Schedules {
   }
 
   /** Checks a schedule against the agent's live hosts, because tasks that no host accepts would pile up unnoticed. */
-  async #demandOffered(definition: Definition): Promise<void> {
+  async #assertHosted(definition: Definition): Promise<void> {
     const { target } = definition;
     const { directory } = this.#session;
     if ("graph" in target || !directory.has(target.agent)) return;
@@ -186,7 +186,7 @@ export class Schedules {
     if (host) {
       const described = (await capabilitiesOf(this.#session.requireOpen(), host.id))?.[capability];
       if (described?.durable !== false)
-        return this.#demandInput(definition, described?.input ?? {});
+        return this.#assertValidInput(definition, described?.input ?? {});
       const text = `${agent}.${capability} cannot be scheduled: declare it \`durable: true\` in the contract.`;
       throw new MeshError("INVALID_CONTRACT", text);
     }
@@ -197,8 +197,8 @@ export class Schedules {
     );
   }
 
-  #demandInput(definition: Definition, schema: unknown): void {
-    demandTimeField(definition, schema);
+  #assertValidInput(definition: Definition, schema: unknown): void {
+    assertTimeField(definition, schema);
     const { name } = definition;
     const input = inputAt(definition, Date.now()) ?? null;
     const problem = problemOf(schema, input);
@@ -219,7 +219,7 @@ export class Schedules {
     change: (old: ScheduleRecord, now: number) => ScheduleRecord,
   ): Promise<ScheduleRecord> {
     return persistently(async () => {
-      const stored = await this.#demand(name);
+      const stored = await this.#getOrThrow(name);
       const next = change(stored.record, (await this.#store.open()).now);
       await this.#store.replace(stored, next);
       return next;
@@ -231,7 +231,7 @@ export class Schedules {
     return (await this.#store.find(`*.${name}`)).find(({ record }) => record);
   }
 
-  async #demand(name: string): Promise<Stored & { record: ScheduleRecord }> {
+  async #getOrThrow(name: string): Promise<Stored & { record: ScheduleRecord }> {
     const stored = await this.#find(name);
     if (stored?.record) return { ...stored, record: stored.record };
     throw new MeshError(

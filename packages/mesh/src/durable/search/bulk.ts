@@ -36,7 +36,7 @@ export async function eligible(
   action: BulkAction,
   filter: TaskQuery,
 ): Promise<FoundTask[]> {
-  demandAction(action);
+  assertBulkAction(action);
   // Searching only dead letters is cheaper, but a text filter also needs the results, which hold more of an error's text.
   const state = filter.state ?? (action === "cancel" || filter.text ? undefined : "dead");
   const found = await tasks.search({ ...filter, state, limit: Infinity });
@@ -52,7 +52,7 @@ export async function actOn(
   targets: readonly BulkTarget[],
   signal: AbortSignal | undefined,
 ): Promise<BulkOutcome> {
-  demandAction(action);
+  assertBulkAction(action);
   const outcome: BulkOutcome = { done: [], failed: [] };
   const attempt = async (task: BulkTarget): Promise<void> => {
     const { id } = task;
@@ -69,7 +69,7 @@ export async function actOn(
   return outcome;
 }
 
-function demandAction(action: string): void {
+function assertBulkAction(action: string): void {
   if (Object.hasOwn(ACTIONS, action)) return;
   const text = `There is no action ${JSON.stringify(action)}; use retry, discard or cancel.`;
   throw new MeshError("INVALID_INPUT", text);

@@ -25,7 +25,7 @@ export function withinLimits(runtime: Runtime): (task: TaskKind) => boolean {
 }
 
 /** Throws `UNAUTHORIZED` for a capability that `only()` leaves out. */
-export function demandWithinLimits(runtime: Runtime, task: TaskKind): void {
+export function assertWithinLimits(runtime: Runtime, task: TaskKind): void {
   if (withinLimits(runtime)(task)) return;
   const { agent, capability } = task;
   const { role } = runtime.trust!.principal;
@@ -34,8 +34,8 @@ export function demandWithinLimits(runtime: Runtime, task: TaskKind): void {
   throw lackOfRight(text, { role, add });
 }
 
-/** Applies {@link demandWithinLimits} to a stored task. Returns false if the task is not queued and has no result. */
-export async function demandTaskWithinLimits(
+/** Applies {@link assertWithinLimits} to a stored task. Returns false if the task is not queued and has no result. */
+export async function assertTaskWithinLimits(
   { runtime, store }: TaskServices,
   id: string,
 ): Promise<boolean> {
@@ -45,7 +45,7 @@ export async function demandTaskWithinLimits(
     "result" in found
       ? readResult(found.result).name.split(".")
       : sharedForm(found.queued.subject).split(".").slice(2);
-  demandWithinLimits(runtime, { agent, capability });
+  assertWithinLimits(runtime, { agent, capability });
   return true;
 }
 
@@ -59,7 +59,7 @@ export async function listWithinLimits<T>(
   const limited = [...limits.keys()].filter((name) => name === (agent ?? name));
   if (limited.length === 0) return list(onPartial);
   if (agent !== undefined && capability !== undefined) {
-    demandWithinLimits(runtime, { agent, capability });
+    assertWithinLimits(runtime, { agent, capability });
     return list(onPartial);
   }
   let covered: readonly string[] = limited;

@@ -1,7 +1,7 @@
 import { decodeRecorded, isReservation, ulidToHex } from "@plexus/core";
 import { isTraceparent, traceIdOf } from "../../base/traceparent.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
-import { demandTaskWithinLimits, limitsOf } from "./capability-limits.ts";
+import { assertTaskWithinLimits, limitsOf } from "./capability-limits.ts";
 import { NOTE } from "../tasks/negative-ack.ts";
 import { readResult } from "../tasks/message.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
@@ -31,7 +31,7 @@ export async function originOf(
   services: TaskServices,
   id: string,
 ): Promise<TaskOrigin | undefined> {
-  if (limitsOf(services.runtime).size > 0) await demandTaskWithinLimits(services, id);
+  if (limitsOf(services.runtime).size > 0) await assertTaskWithinLimits(services, id);
   const found = await services.store.find(id);
   if (found === undefined) return undefined;
   const { trace, parents } =

@@ -1,11 +1,11 @@
 import { sharedForm, type ErrorCode, withRootCause } from "@plexus/core";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { summarize, type DeadLetter } from "../tasks/dead-letter.ts";
-import type { Survey } from "../tasks/survey.ts";
+import type { HostReport } from "../tasks/host-query.ts";
 import { HISTORY, ifReadable, parseHistory, stateAfter } from "../tasks/message.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { endedStatus, queuedStatus, type TaskStatus } from "../tasks/status.ts";
-import { survey } from "../tasks/survey.ts";
+import { queryHosts } from "../tasks/host-query.ts";
 import { StreamDigest } from "./stream-digest.ts";
 
 /** A task in a search result. Its error has no details, and a long error message is truncated. */
@@ -28,7 +28,7 @@ const MAX_MESSAGE = 1_000;
 export class TaskDigest {
   readonly streams: readonly StreamDigest<Entry>[];
   /** The running tasks by id, as last reported by their hosts. */
-  working: ReadonlyMap<string, Survey> = new Map();
+  working: ReadonlyMap<string, HostReport> = new Map();
   readonly #services: TaskServices;
   readonly #queued: StreamDigest<Entry>;
   readonly #ended: StreamDigest<Entry>;
@@ -78,10 +78,10 @@ export class TaskDigest {
 
   /** Asks the hosts which queued tasks are running, since the streams do not record that. */
   async askHosts(): Promise<void> {
-    const working = new Map<string, Survey>();
+    const working = new Map<string, HostReport>();
     if (this.#queued.extent.messages > 0) {
-      await survey(this.#services.runtime, null, (run) => {
-        working.set((run as Survey).task, run as Survey);
+      await queryHosts(this.#services.runtime, null, (run) => {
+        working.set((run as HostReport).task, run as HostReport);
       });
     }
     this.working = working;

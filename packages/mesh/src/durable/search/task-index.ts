@@ -5,7 +5,7 @@ import type { PersonalKeys } from "../../runtime/personal-keys.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { limitsOf, withinLimits } from "./capability-limits.ts";
 import { checkListOptions, type ListOptions } from "../tasks/list-options.ts";
-import type { Survey } from "../tasks/survey.ts";
+import type { HostReport } from "../tasks/host-query.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { clearStatus, workedOn } from "../tasks/status.ts";
 import { TaskDigest, type FoundTask } from "./task-digest.ts";
@@ -232,6 +232,6 @@ function newestFirst(a: FoundTask, b: FoundTask): number {
   return b.changedAt - a.changedAt || (a.id < b.id ? 1 : -1);
 }
 
-function withRun(task: FoundTask, run: Survey | undefined): FoundTask {
+function withRun(task: FoundTask, run: HostReport | undefined): FoundTask {
   return run === undefined || task.dueAt !== undefined ? task : { ...task, ...workedOn(run) };
 }

@@ -15,7 +15,7 @@ export const MAX_REPEAT_MS = 4_000;
  * If a workflow node inside a task waits for the task `child`, notifies the parent task's host, because the child may need the parent's
  * slot in a concurrency limit. Repeats the notice, since the parent may move to another host. Returns a function that stops this.
  */
-export function tellAwaitedByRun(runtime: Runtime, child: string): (() => void) | undefined {
+export function notifyAwaitedByRun(runtime: Runtime, child: string): (() => void) | undefined {
   const parent = /^task@([0-9A-Z]{26})$/.exec(tracing.step()?.thread ?? "")?.[1];
   if (parent === undefined) return undefined;
   let timer: NodeJS.Timeout;
@@ -36,7 +36,7 @@ export function tellAwaitedByRun(runtime: Runtime, child: string): (() => void) 
  * Tells the hosts of `child` which concurrency limits the waiting handler or node occupies, for deadlock detection (`deadlock-detector.ts`).
  * Sends nothing while the waiter occupies no limit. Returns a function that stops the messages.
  */
-export function tellHeldLimits(runtime: Runtime, child: string): (() => void) | undefined {
+export function notifyHeldLimits(runtime: Runtime, child: string): (() => void) | undefined {
   const [scope, run] = [currentScope(), runningHandler.run()];
   if (!scope?.executesTask && run === undefined) return undefined;
   let timer: NodeJS.Timeout;

@@ -19,7 +19,14 @@ import type { Runtime } from "../../runtime/runtime.ts";
 import { dropInput } from "./large-values.ts";
 import { INPUT, START, finalState, readResult, resultFields } from "./message.ts";
 import type { TaskServices } from "./services.ts";
-import { isSpared, parentId, parentsOf, readTie, tiesOf, type Tie } from "./ties.ts";
+import {
+  isDetached,
+  parentId,
+  parentsOf,
+  parseCancelLink,
+  cancelLinksOf,
+  type CancelLink,
+} from "./cancel-links.ts";
 import { noTask } from "./watch.ts";
 
 /** Gives access to the child tasks and workflow runs that are canceled with a task. */
@@ -69,7 +76,12 @@ export class Cancellation {
    * canceler may lack and can wait for a graph's hosts. Never rejects.
    * @param known child tasks and runs that the caller knows of, whose links to the task the broker may not have
    */
-  async insist(services: TaskServices, id: string, why: EarlyEnd, known: readonly Tie[] = []) {
+  async insist(
+    services: TaskServices,
+    id: string,
+    why: EarlyEnd,
+    known: readonly CancelLink[] = [],
+  ) {
     const { link, log } = services.runtime;
     const untilMs = nowMs() + INSIST_MS;
     for (let attempt = 1; !link.closed; attempt++) {
@@ -101,7 +113,7 @@ export class Cancellation {
       [agent = ""] = result.name.split(".");
     } else {
       const { queued } = found;
-      if (parent && (!parentsOf(queued).includes(parent) || (await isSpared(services, id))))
+      if (parent && (!parentsOf(queued).includes(parent) || (await isDetached(services, id))))
         return false;
       if (!(await recordCanceled(services, id, queued)))
         return this.#cancel(services, id, seen, parent);
@@ -122,20 +134,20 @@ export class Cancellation {
     id: string,
     why: EarlyEnd,
     seen: Set<string>,
-    known: readonly Tie[] = [],
+    known: readonly CancelLink[] = [],
   ): Promise<unknown[]> {
     const failures: unknown[] = [];
     const failed = (error: unknown): never[] => (failures.push(error), []);
-    const ties = new Set([...known, ...(await tiesOf(services, id).catch(failed))]);
-    const cut = async (tie: ReturnType<typeof readTie>): Promise<void> => {
-      if ("graph" in tie) {
+    const links = new Set([...known, ...(await cancelLinksOf(services, id).catch(failed))]);
+    const cut = async (link: ReturnType<typeof parseCancelLink>): Promise<void> => {
+      if ("graph" in link) {
         const { taskThread } = await import("@plexus/workflow/questions");
         const message = { reason: reasonOf(id, why) };
-        await this.#cancelRun(services.runtime, tie.graph, taskThread(id), message);
+        await this.#cancelRun(services.runtime, link.graph, taskThread(id), message);
       } else if (why === "canceled")
-        await this.#cancel(this.#reach.services(tie.owner), tie.id, seen, id);
+        await this.#cancel(this.#reach.services(link.owner), link.id, seen, id);
     };
-    await mapConcurrently([...ties], AT_ONCE, (tie) => cut(readTie(tie)).catch(failed));
+    await mapConcurrently([...links], AT_ONCE, (link) => cut(parseCancelLink(link)).catch(failed));
     return failures;
   }
 

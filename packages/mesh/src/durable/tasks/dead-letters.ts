@@ -118,7 +118,7 @@ export class StoredLetters {
         ? await successorOf(this.#services, letter, edit.input)
         : undefined;
     const home = next?.blob ? await this.#keep(next.blob, origin) : origin;
-    await store.demandRoom((next?.bytes ?? letter.data).length); // check for room before changing the dead letter
+    await store.assertCapacity((next?.bytes ?? letter.data).length); // check for room before changing the dead letter
 
     let copied = letter.sequence;
     if (letter.subject === own) {

@@ -1,7 +1,7 @@
 import { KINDS, fromWireError, isMeshError, type MeshError } from "@plexus/core";
 import type { Envelope, TaskState, WireError } from "@plexus/core";
 import { waitingFor } from "../../runtime/handler-context.ts";
-import { finalState, type TaskNews } from "./message.ts";
+import { finalState, type TaskNotification } from "./message.ts";
 
 /** An event in the life of a task. */
 export type TaskEvent =
@@ -94,7 +94,7 @@ export class TaskEvents implements AsyncGenerator<TaskEvent, void, void> {
 
   #news(envelope: Envelope): void {
     const about = { attempt: envelope.seq, instance: envelope.sender };
-    const type = envelope.name as TaskNews;
+    const type = envelope.name as TaskNotification;
     if (type === "reassigned") this.#started = Math.max(this.#started, envelope.seq);
     else this.#begun(envelope);
     if (type === "started") return;

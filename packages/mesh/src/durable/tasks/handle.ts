@@ -16,19 +16,19 @@ import {
 } from "@plexus/core";
 import { TaskEvents, type TaskEvent, type TaskListener } from "./events.ts";
 import { clearStatus, endedStatus, isDueLater, queuedStatus, type TaskStatus } from "./status.ts";
-import { tellAwaitedByRun, tellHeldLimits } from "./awaited-by.ts";
+import { notifyAwaitedByRun, notifyHeldLimits } from "./awaited-by.ts";
 import type { Cancellation } from "./cancellation.ts";
 import { readBlob } from "../../data/blobs/blob.ts";
 import { isReference } from "../../data/blobs/reference.ts";
 import { isLargeLane } from "../../transport/stores/task-lane.ts";
 import { resultOwner, tooOldForLarge } from "./large-values.ts";
-import { childTie, tieToRun } from "./ties.ts";
+import { childLink, linkToRun } from "./cancel-links.ts";
 import type { StalledHosts } from "./stalled.ts";
 import type { TaskServices } from "./services.ts";
 import { noTask, type TaskWatch } from "./watch.ts";
 import { outsideSchema } from "../../base/schema-issues.ts";
 import { currentScope, waitingFor, type Scope } from "../../runtime/handler-context.ts";
-import { renewWhileReceiving, survey, type RunReport } from "./survey.ts";
+import { renewWhileReceiving, queryHosts, type RunReport } from "./host-query.ts";
 import { clearResult } from "../../runtime/encrypted-task.ts";
 
 /** Options of waiting for a task. */
@@ -77,7 +77,7 @@ export function defaultWaitMs(): number {
 }
 
 /** Returns `id` if it is a well-formed task id, which rules out subject wildcards. Otherwise throws `NO_TASK`. */
-export function demandTaskId(id: string): string {
+export function validateTaskId(id: string): string {
   if (/^[0-9A-HJKMNP-TV-Z]{26}$/.test(id)) return id;
   throw new MeshError("NO_TASK", `${JSON.stringify(id)} is not the id of a task.`);
 }
@@ -155,7 +155,7 @@ export class Handle implements TaskHandle {
   /** Asks all hosts which of them is running the task. Returns undefined if none answers. */
   async #find(): Promise<RunReport | undefined> {
     let run: RunReport | undefined;
-    await survey(this.#owner.services.runtime, this.id, (answer, end) => {
+    await queryHosts(this.#owner.services.runtime, this.id, (answer, end) => {
       run = answer as RunReport;
       end();
     });
@@ -182,13 +182,13 @@ export class Handle implements TaskHandle {
     const waitMs = toTimerMs(timeout ?? defaultWaitMs());
     const { services } = this.#owner;
     const { quorum, personalKeys } = services.runtime;
-    void currentScope()?.tie(childTie(services, this.id));
-    const untie = tieToRun(services, this.id);
+    void currentScope()?.tie(childLink(services, this.id));
+    const untie = linkToRun(services, this.id);
     // Tell the hosts that this code waits for the task, but only as its submitter, which is sure to have the permission.
-    const stopTelling = this.#capability && tellAwaitedByRun(services.runtime, this.id);
+    const stopTelling = this.#capability && notifyAwaitedByRun(services.runtime, this.id);
     // With shared streams, every task host also has permission to tell the hosts about a wait.
     const mayTell = this.#capability ?? (!services.store.isolated && waitingParent());
-    const stopTracing = mayTell ? tellHeldLimits(services.runtime, this.id) : undefined;
+    const stopTracing = mayTell ? notifyHeldLimits(services.runtime, this.id) : undefined;
     const checking = quorum.watch(waitMs, this.#owner.services.store.tasks);
     const stopRenewing = renewWhileReceiving(services.runtime, this.id);
     const end = (): void => {

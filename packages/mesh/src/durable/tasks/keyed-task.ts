@@ -60,7 +60,7 @@ export function hasTaskKey(
 }
 
 /** Throws `CONFLICT` if the key's existing task or result has the fingerprint of a different input. */
-export function demandSameInput(
+export function assertSameInput(
   found: StoredMessage,
   task: { readonly id: string; readonly name: string; readonly key: string },
   input: string,

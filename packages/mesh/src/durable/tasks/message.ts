@@ -40,10 +40,10 @@ export function carriedHeaders(task: Pick<StoredMessage, "header">): Record<stri
 }
 
 /** The notifications that a host sends to a task's submitter before the result. */
-export type TaskNews = "started" | "reassigned" | "progress" | "retried";
+export type TaskNotification = "started" | "reassigned" | "progress" | "retried";
 
 /**
- * The name of the event that says why the broker refuses to record a task's outcome. It is not a `TaskNews`, because older releases would
+ * The name of the event that says why the broker refuses to record a task's outcome. It is not a `TaskNotification`, because older releases would
  * pass that on to the task's event listeners.
  */
 export const UNRECORDED = "unrecorded";

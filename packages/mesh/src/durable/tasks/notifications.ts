@@ -5,12 +5,12 @@ import { processOf } from "../../runtime/directory.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { visitFrame } from "../../runtime/visit-frame.ts";
 import { dropOldest } from "../../base/drop-oldest.ts";
-import { subscribeLastingly } from "../../transport/connection/lasting-subscription.ts";
+import { subscribeWithRetry } from "../../transport/connection/retrying-subscription.ts";
 
 const MAX_HALVES = 8_192; // the most task results that may wait for the broker's ack, or acks for their result
 
 /** Receives notifications about tasks. */
-export interface NewsListener {
+export interface NotificationListener {
   /** Called with a progress notification or a recorded result. */
   told(envelope: Envelope): void;
   /** Called when the broker has refused a result of this task, because the task already has another result. */
@@ -22,23 +22,23 @@ export interface NewsListener {
  * reaches both host and submitter, so the submitter learns that the result is stored without another message from the host. Several hosts
  * may execute one task, so results and acks (the two "halves") are matched by host, task and send time.
  */
-export class TaskNewsFeed {
-  readonly #listener: NewsListener;
+export class TaskNotificationFeed {
+  readonly #listener: NotificationListener;
   readonly #subscriptions: readonly LinkSubscription[];
   readonly #unconfirmed = new ChurnMap<string, Envelope>();
   readonly #confirmed = new ChurnMap<string, true>();
 
-  constructor(runtime: Runtime, client: string, listener: NewsListener) {
+  constructor(runtime: Runtime, client: string, listener: NotificationListener) {
     this.#listener = listener;
     const { link, subjects } = runtime;
     this.#subscriptions = [
-      subscribeLastingly(link, subjects.taskEvents(client), (data) =>
+      subscribeWithRetry(link, subjects.taskEvents(client), (data) =>
         visitFrame(runtime, data, (envelope) => listener.told(envelope)),
       ),
-      subscribeLastingly(link, subjects.taskResults(client), (data) =>
+      subscribeWithRetry(link, subjects.taskResults(client), (data) =>
         visitFrame(runtime, data, (envelope) => this.#result(envelope)),
       ),
-      subscribeLastingly(link, subjects.recorded(client, "*", "*", "*"), (answer, subject) => {
+      subscribeWithRetry(link, subjects.recorded(client, "*", "*", "*"), (answer, subject) => {
         const [host = "", task = "", sentAt = ""] = subject.split(".").slice(-3);
         this.#recorded(task, halfOf(host, task, sentAt), isStored(answer));
       }),

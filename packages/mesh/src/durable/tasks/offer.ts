@@ -29,7 +29,7 @@ const TRIED = 5; // an agent's measurements count once it has finished this many
 const RIGOUR = 3; // exponent of the score: an agent that does half as well gets an eighth as many tasks
 
 /** Throws `INVALID_INPUT` if `needs` has an unknown field or a value out of range. */
-export function demandNeeds(needs: Needs): void {
+export function assertValidNeeds(needs: Needs): void {
   const { success = 0, within = 1, price = 0 } = needs;
   const unknown = Object.keys(needs).find((name) => !KNOWN.includes(name));
   if (unknown !== undefined) refuse(`needs are ${KNOWN.join(", ")}, not ${quote(unknown)}.`);

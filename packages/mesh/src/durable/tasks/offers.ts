@@ -2,7 +2,7 @@ import { MeshError, didYouMean, token, type Agent } from "@plexus/core";
 import { ask } from "../../runtime/control-request.ts";
 import { nowMs } from "../../base/clock.ts";
 import type { InstanceReport } from "../../runtime/membership/instance-report.ts";
-import { demandNeeds, meets, pickOffer, type Needs, type Offer } from "./offer.ts";
+import { assertValidNeeds, meets, pickOffer, type Needs, type Offer } from "./offer.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 
 /** Describes a task by its capability alone, so that Plexus can choose the best agent. */
@@ -42,7 +42,7 @@ export class Offers {
     random = Math.random,
   ): Promise<string | undefined> {
     token("Capability", capability);
-    demandNeeds(needs);
+    assertValidNeeds(needs);
     const offers = await this.#of(capability);
     const fit = offers.filter((offer) => meets(offer, needs));
     const there = fit.filter(({ away }) => !away);

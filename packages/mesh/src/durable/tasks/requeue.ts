@@ -72,7 +72,7 @@ export async function wake(services: TaskServices, id: string): Promise<boolean>
   const patience = { untilMs: nowMs() + WAKE_MS };
   const queued = await services.retryUntilDecided(() => store.queued(id), patience);
   if (queued === undefined || !awaitsInput(queued)) return false;
-  demandServing(runtime, sharedForm(queued.subject).split(".")[2]!);
+  assertCanServe(runtime, sharedForm(queued.subject).split(".")[2]!);
   // Use the message's storage time, which is in the past for the broker regardless of this process's clock.
   const due = brokerTime(queued.storedAt);
   const headers: Record<string, string> = {
@@ -94,7 +94,7 @@ export async function wake(services: TaskServices, id: string): Promise<boolean>
 }
 
 /** Throws unless this role may serve the agent. Hosts would refuse a task re-signed by another role, and make it a dead letter. */
-function demandServing({ trust }: Runtime, agent: string): void {
+function assertCanServe({ trust }: Runtime, agent: string): void {
   const scope = `agent:${agent}`;
   if (trust === undefined || ruleOf(trust.directory, scope).protection === "none") return;
   const { role } = trust.principal;

@@ -3,7 +3,7 @@ import { nowMs } from "../../base/clock.ts";
 import { laneName, type TaskLane } from "../../transport/stores/task-lane.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { allStopped } from "../../runtime/stopped-hosts.ts";
-import { survey } from "./survey.ts";
+import { queryHosts } from "./host-query.ts";
 
 /** The payload of a `find` request that only stalled hosts answer. */
 export const STALLED = { stalled: true };
@@ -54,7 +54,7 @@ export class StalledHosts {
     const live = this.#runtime.directory.candidates(agent, capability).map(({ info }) => info);
     let why = allStopped(live, "tasks", lane);
     if (why === undefined) return undefined;
-    await survey(this.#runtime, id, (_run, end) => {
+    await queryHosts(this.#runtime, id, (_run, end) => {
       why = undefined;
       end();
     });
@@ -63,7 +63,7 @@ export class StalledHosts {
 
   async #ask(): Promise<ReadonlyMap<string, WireError>> {
     const hosts = new Map<string, WireError>();
-    await survey(this.#runtime, STALLED, (answer) => {
+    await queryHosts(this.#runtime, STALLED, (answer) => {
       const { instance, error } = answer as StalledHost;
       hosts.set(instance, error);
     });

@@ -3,7 +3,7 @@ import type { StoredMessage } from "../../transport/jetstream/stored-message.ts"
 import { parkedAt } from "../../transport/stores/task-lane.ts";
 import { HISTORY, finalState, parseHistory, readResult } from "./message.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
-import type { RunReport } from "./survey.ts";
+import type { RunReport } from "./host-query.ts";
 import { tenantOfTask } from "./tenant.ts";
 import { inWords } from "../../runtime/encrypted-task.ts";
 import type { PersonalKeys } from "../../runtime/personal-keys.ts";

@@ -20,7 +20,7 @@ import {
 import { nowMs, nowUs } from "../../base/clock.ts";
 import { currentScope, outgoingTrace } from "../../runtime/handler-context.ts";
 import type { Peer } from "../../runtime/directory.ts";
-import { currentOfKey, demandSameInput, keyedId } from "./keyed-task.ts";
+import { currentOfKey, assertSameInput, keyedId } from "./keyed-task.ts";
 import { brokerTime } from "../../transport/jetstream/broker-time.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { laneTenant, largeLane } from "../../transport/stores/task-lane.ts";
@@ -32,13 +32,13 @@ import type { TaskServices } from "./services.ts";
 import { StalledHosts } from "./stalled.ts";
 import type { Cancellation } from "./cancellation.ts";
 import { openLane } from "./open-lane.ts";
-import { typeWithStrays } from "./strays.ts";
-import { childTie, parentsOf, runningParents, spare, tieToRun } from "./ties.ts";
+import { typeWithUnknownFields } from "./unknown-fields.ts";
+import { childLink, parentsOf, runningParents, detach, linkToRun } from "./cancel-links.ts";
 import { TaskWatch } from "./watch.ts";
 import { Unhosted } from "./unhosted.ts";
 import { Handle, type HandleOwner } from "./handle.ts";
 import { outsideSchema } from "../../base/schema-issues.ts";
-import { demandAgreement } from "../../runtime/isolation.ts";
+import { assertSameIsolation } from "../../runtime/isolation.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
 import { dropInputUnless, taskWithInput, tooOldForLarge } from "./large-values.ts";
 import { aboutToken, dueAt, startOf, type SubmitOptions } from "./submit-options.ts";
@@ -124,7 +124,7 @@ export class TaskSubmitter implements HandleOwner {
     const whose = wanted ? ANY : contract.name;
     const id =
       successor ?? (key === undefined ? newId() : keyedId(whose, wanted?.capability ?? name, key));
-    const contentType = typeWithStrays(capability.input, input);
+    const contentType = typeWithUnknownFields(capability.input, input);
     let personal: PersonalKey | undefined;
     if (options.about !== undefined) {
       clear = Uint8Array.from(clear); // copy, because the encoder reuses its buffer on the next call
@@ -153,14 +153,14 @@ export class TaskSubmitter implements HandleOwner {
     const plain = key === undefined || anyInput ? undefined : fingerprint(...given);
     // HMAC the input's fingerprint, because a plain hash would let someone test guesses of the input after the person is forgotten.
     const print = personal ? plain?.replaceAll(/[^.]+/g, (part) => personal.digest(part)) : plain;
-    const demandSame = (found: StoredMessage, its = id): void => {
+    const assertSameTerms = (found: StoredMessage, its = id): void => {
       if (key === undefined || print === undefined) return;
-      demandSameInput(found, { id: its, name: `${contract.name}.${name}`, key }, print);
+      assertSameInput(found, { id: its, name: `${contract.name}.${name}`, key }, print);
     };
 
     if (runtime.domains.split) throw runtime.domains.split;
     // Check the isolation setting against one host only, because the hosts already agree with each other.
-    demandAgreement(
+    assertSameIsolation(
       runtime,
       contract.name,
       runtime.directory.candidates(contract.name, name).slice(0, 1),
@@ -177,17 +177,17 @@ export class TaskSubmitter implements HandleOwner {
       const follow = () => currentOfKey(services, first, options);
       const current = successor ? first : await services.retryUntilDecided(follow, { untilMs });
       if (!current.result) return this.submit(contract, name, input, options, wanted, current.id);
-      demandSame(current.result, current.id);
+      assertSameTerms(current.result, current.id);
       return submitted(current);
     }
     const parent = currentScope();
     const parents = runningParents();
     if (parents.length > 0 && options.cancelWithParent === false)
-      await spare(services, id, untilMs);
+      await detach(services, id, untilMs);
     if (options.cancelWithParent) {
       // Store the parent's links to this task before the task itself, so that a crash between the two leaves no orphan.
-      tieToRun(services, id);
-      await Promise.all([parent?.tie(childTie(services, id)), runningHandler.run()?.stored()]);
+      linkToRun(services, id);
+      await Promise.all([parent?.tie(childLink(services, id)), runningHandler.run()?.stored()]);
     }
     if (blob) await services.retryUntilDecided(() => blob.keep(), { untilMs });
     let peer = this.#place(contract, name, due, options);
@@ -252,17 +252,17 @@ export class TaskSubmitter implements HandleOwner {
       // The task is already stored.
       const found = await services.retryUntilDecided(() => store.find(id), { untilMs });
       if (blob && found && "queued" in found) await dropInputUnless(services, found.queued, bytes);
-      if (found) demandSame("result" in found ? found.result : found.queued);
+      if (found) assertSameTerms("result" in found ? found.result : found.queued);
       const first = found && "queued" in found ? parentsOf(found.queued) : [];
       const isShared = first.length > 0 && !first.some((one) => parents.includes(one));
-      if (isShared) await spare(services, id, untilMs);
-      else if (options.cancelWithParent) tieToRun(services, id);
+      if (isShared) await detach(services, id, untilMs);
+      else if (options.cancelWithParent) linkToRun(services, id);
       const result = found && "result" in found ? found.result : undefined;
       return submitted(key === undefined ? undefined : { id, result });
     }
     const isOffered = runtime.directory.candidates(contract.name, name).length > 0;
-    if (options.cancelWithParent) await parent?.tie(childTie(services, id)); // link again: the parent may be canceled by now
-    if (options.cancelWithParent) tieToRun(services, id);
+    if (options.cancelWithParent) await parent?.tie(childLink(services, id)); // link again: the parent may be canceled by now
+    if (options.cancelWithParent) linkToRun(services, id);
     if (!isOffered) await this.#unhosted.tell(contract.name, name);
     const waits = blob && tooOldForLarge(runtime, contract.name, name);
     if (waits) runtime.log.warn({ task: id }, waits.message);

@@ -13,7 +13,7 @@ import type { TaskListener } from "./events.ts";
 import { UNRECORDED, deadlineOf, ifReadable, readResult } from "./message.ts";
 import { readEnvelope, submitterOf } from "../../runtime/stored-envelope.ts";
 import { unwrapResult } from "./large-result.ts";
-import { TaskNewsFeed } from "./notifications.ts";
+import { TaskNotificationFeed } from "./notifications.ts";
 import type { TaskServices } from "./services.ts";
 import type { StalledHosts } from "./stalled.ts";
 import { isDueLater } from "./status.ts";
@@ -21,7 +21,7 @@ import { dropOldest } from "../../base/drop-oldest.ts";
 import type { InstanceInfo } from "../../runtime/directory.ts";
 import { obstaclesOf } from "../../runtime/stopped-hosts.ts";
 import { visitFrame } from "../../runtime/visit-frame.ts";
-import { subscribeLastingly } from "../../transport/connection/lasting-subscription.ts";
+import { subscribeWithRetry } from "../../transport/connection/retrying-subscription.ts";
 
 interface Watched {
   readonly listeners: Set<TaskListener>;
@@ -33,7 +33,7 @@ interface Watched {
 }
 
 interface Feed {
-  readonly news: TaskNewsFeed;
+  readonly news: TaskNotificationFeed;
   users: number;
 }
 
@@ -78,7 +78,7 @@ export class TaskWatch {
       else this.#changed(instance);
     });
     if (!store.isolated) return;
-    this.#cancels = subscribeLastingly(
+    this.#cancels = subscribeWithRetry(
       runtime.link,
       runtime.subjects.taskControl("cancel"),
       (data) => visitFrame(runtime, data, ({ id }) => this.#canceled(id)),
@@ -189,7 +189,7 @@ export class TaskWatch {
   #follow(client: string): Feed {
     let feed = this.#feeds.get(client);
     if (feed === undefined) {
-      const news = new TaskNewsFeed(this.#services.runtime, client, {
+      const news = new TaskNotificationFeed(this.#services.runtime, client, {
         told: (envelope) => this.#told(unwrapResult(envelope)),
         refused: (id) => this.#doubt(id),
       });

@@ -14,7 +14,7 @@ const MAX_STARTING = 64;
 const STARTING_MS = 1_000;
 
 /** The parts of a partition that `DueThreads` uses. */
-export interface DueHome extends HostedPartition {
+export interface DueThreadsContext extends HostedPartition {
   /** False once the partition starts no more work. */
   readonly isOpen: boolean;
   executes(thread: string): boolean;
@@ -27,7 +27,7 @@ export interface DueHome extends HostedPartition {
 
 /** Resumes a partition's threads without a caller: threads that a former owner left busy, and threads whose timer has expired. */
 export class DueThreads {
-  readonly #partition: DueHome;
+  readonly #partition: DueThreadsContext;
   readonly #table: ThreadTable;
   readonly #resuming = new Set<string>();
   /** The resuming threads that are still being loaded. */
@@ -37,7 +37,7 @@ export class DueThreads {
   /** How many times in a row each thread has failed to resume. */
   readonly #postponements = new Map<string, number>();
 
-  constructor(partition: DueHome, table: ThreadTable) {
+  constructor(partition: DueThreadsContext, table: ThreadTable) {
     this.#partition = partition;
     this.#table = table;
   }

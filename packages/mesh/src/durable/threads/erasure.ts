@@ -4,11 +4,11 @@ import type { StoredMessage } from "../../transport/jetstream/stored-message.ts"
 import { nextMessage } from "../../transport/jetstream/subject-source.ts";
 import type { SnapshotMeta } from "./reader.ts";
 import {
-  guestPlace,
-  offersPlace,
+  handoverSuffix,
+  offersSuffix,
   readThreadMessage,
-  recordsPlace,
-  snapshotsPlace,
+  recordsSuffix,
+  snapshotsSuffix,
 } from "./record.ts";
 
 /** Implements `OwnedThread.eraseBefore`. Concurrent writes are safe, because they come after everything that is purged. */
@@ -17,11 +17,13 @@ export async function eraseBefore(
   thread: string,
   position: number,
 ): Promise<void> {
-  const places = [snapshotsPlace, guestPlace, offersPlace, recordsPlace].map((of) => of(thread));
-  const [snapshot, guest, offer, record] = await log.lastOf(places);
+  const places = [snapshotsSuffix, handoverSuffix, offersSuffix, recordsSuffix].map((of) =>
+    of(thread),
+  );
+  const [snapshot, handover, offer, record] = await log.lastOf(places);
   const ends = [
     snapshot && lastOutdated(snapshot, position),
-    guest?.sequence,
+    handover?.sequence,
     offer?.sequence,
     record && (await lastBefore(log, record, position)),
   ];
@@ -45,7 +47,7 @@ async function lastBefore(
   for (let message = last; ;) {
     const { thread, base, index, previous = 0 } = readThreadMessage(message);
     if (base < position && index === 0) return previous;
-    const earlier = await nextMessage(log.source(recordsPlace(thread)), previous);
+    const earlier = await nextMessage(log.source(recordsSuffix(thread)), previous);
     if (earlier?.sequence !== previous) return 0; // erased already
     message = earlier;
   }

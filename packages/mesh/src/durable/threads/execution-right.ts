@@ -7,10 +7,10 @@ import {
 } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import type { HostedPartition } from "../../data/partitions/hosted-partition.ts";
-import { isSameExecutor, type Executor, type SlowWork } from "../../data/partitions/own-work.ts";
+import { isSameExecutor, type Executor, type SlowWork } from "../../data/partitions/local-work.ts";
 import { moved } from "../../data/partitions/partition-log.ts";
 import { noteRepeat } from "../../runtime/repeats.ts";
-import { positionOf, recordsPlace, type ThreadMessage } from "./record.ts";
+import { positionOf, recordsSuffix, type ThreadMessage } from "./record.ts";
 import { SideLog, closes, type SideMessage } from "./side-log.ts";
 
 /** The parts of a thread's writer that `ExecutionRight` uses to decide whether this process may still execute the thread. */
@@ -37,7 +37,7 @@ export class ExecutionRight implements ThreadHandover, SlowWork {
   offering: AbortSignal | undefined;
   progress = 0;
   /** True once the thread's partition has moved to another owner, so that this process only finishes its running step. */
-  guest = false;
+  isFormerOwner = false;
   readonly #partition: HostedPartition;
   readonly #holder: RightHolder;
   #sideLog: SideLog | undefined;
@@ -65,7 +65,7 @@ export class ExecutionRight implements ThreadHandover, SlowWork {
   }
 
   get doubtful(): boolean {
-    return this.guest || this.#partition.lapsed;
+    return this.isFormerOwner || this.#partition.lapsed;
   }
 
   get afterCrash(): boolean {
@@ -73,14 +73,14 @@ export class ExecutionRight implements ThreadHandover, SlowWork {
   }
 
   async confirm(): Promise<void> {
-    if (!this.guest) await this.#partition.confirmed();
+    if (!this.isFormerOwner) await this.#partition.confirmed();
     // After a former owner's last write, skip the check: nothing more starts, and the new owner's copy would look like a takeover.
-    if (this.guest && !this.#isAtRest) await this.#inTurn(() => this.#check());
+    if (this.isFormerOwner && !this.#isAtRest) await this.#inTurn(() => this.#check());
   }
 
   look(): void {
     // Ignore errors here, because the next write will fail in the same way.
-    if (this.guest) this.#inTurn(() => this.#check()).catch(() => undefined);
+    if (this.isFormerOwner) this.#inTurn(() => this.#check()).catch(() => undefined);
     this.#inTurn(() => this.#readOffers()).catch(() => undefined);
   }
 
@@ -141,7 +141,9 @@ export class ExecutionRight implements ThreadHandover, SlowWork {
   async #offer(result: Uint8Array): Promise<void> {
     const { journal, home } = this.#partition;
     const { thread, encrypts } = this.#holder;
-    const key = encrypts ? await journal.personalKey("demand", recordsPlace(thread)) : undefined;
+    const key = encrypts
+      ? await journal.personalKey("getOrThrow", recordsSuffix(thread))
+      : undefined;
     await this.#side.offer(key ? key.encrypt(result) : result, key !== undefined);
     const executor = (await this.#side.lastRecord())?.executor;
     if (executor) home.formers.nudge(executor);
@@ -149,7 +151,7 @@ export class ExecutionRight implements ThreadHandover, SlowWork {
 
   async #readOffers(): Promise<void> {
     if (this.#onOffer === undefined) return;
-    const place = recordsPlace(this.#holder.thread);
+    const place = recordsSuffix(this.#holder.thread);
     for await (const message of this.#side.offersAfter(this.#lastOffer)) {
       const { sequence, records, encrypted, base, index, end } = message;
       this.#lastOffer = sequence;
@@ -159,7 +161,7 @@ export class ExecutionRight implements ThreadHandover, SlowWork {
       if (parts.length < end) continue;
       this.#parts.delete(base);
       const result = Buffer.concat(parts);
-      const key = encrypted && (await this.#partition.journal.personalKey("demand", place));
+      const key = encrypted && (await this.#partition.journal.personalKey("getOrThrow", place));
       this.#onOffer(key ? key.decrypt(result) : result);
     }
   }

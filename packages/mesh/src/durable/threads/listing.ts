@@ -5,7 +5,7 @@ import { unlessForgotten } from "../../runtime/personal-keys.ts";
 import { newest } from "../../transport/jetstream/newest-messages.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { nextMessage, type SubjectSource } from "../../transport/jetstream/subject-source.ts";
-import { readThreadMessage, recordsPlace, type ThreadMessage } from "./record.ts";
+import { readThreadMessage, recordsSuffix, type ThreadMessage } from "./record.ts";
 
 /** A thread in a listing, as described by its last write. */
 export interface ListedThread {
@@ -90,7 +90,7 @@ function listed(message: ThreadMessage, at: number, order: number, keyOf: KeyOf)
   const secret = encrypted && message.records[1] && Uint8Array.from(message.records[1]);
   async function overview(): Promise<string | undefined | null> {
     if (!encrypted) return clear;
-    const key = await unlessForgotten(keyOf(recordsPlace(thread)));
+    const key = await unlessForgotten(keyOf(recordsSuffix(thread)));
     if (key === undefined) return null;
     return secret ? (key.decryptValue(secret) as string) : undefined;
   }

@@ -11,7 +11,7 @@ import {
 import { ENCRYPTION_BYTES } from "../../base/personal-key.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { FENCE } from "../../data/partitions/record.ts";
-import type { Executor } from "../../data/partitions/own-work.ts";
+import type { Executor } from "../../data/partitions/local-work.ts";
 
 /** One message of a thread's records. A large write spans several messages, and counts only once its last message is stored. */
 export interface ThreadMessage {
@@ -56,42 +56,42 @@ function roomIn(maxPayload: number): number {
 }
 
 /** Returns the subject suffix of a thread's records within its partition. */
-export function recordsPlace(thread: string): string {
+export function recordsSuffix(thread: string): string {
   return escapeKey(thread);
 }
 
 /** Returns the subject suffix of a thread's snapshots. */
-export function snapshotsPlace(thread: string): string {
+export function snapshotsSuffix(thread: string): string {
   return `${escapeKey(thread)}.s`;
 }
 
 /** Returns the subject suffix on which a former owner stores records while it finishes a step after the partition has moved. */
-export function guestPlace(thread: string): string {
+export function handoverSuffix(thread: string): string {
   return `=o.g.${escapeKey(thread)}`;
 }
 
-/** Derives the subject of a thread's {@link guestPlace} from the subject of its records. */
-export function guestsOf(records: string): string {
+/** Derives the subject of a thread's {@link handoverSuffix} from the subject of its records. */
+export function handoverOf(records: string): string {
   return records.replace(/[^.]+$/, "=o.g.$&");
 }
 
-/** Whether a subject is that of a {@link guestPlace}. */
-export function isOfGuests(subject: string): boolean {
+/** Whether a subject is that of a {@link handoverSuffix}. */
+export function isHandover(subject: string): boolean {
   return /\.=o\.g\.[^.]+$/.test(subject);
 }
 
 /** Returns the subject suffix on which a process that has lost a thread offers the results of effects that it had started. */
-export function offersPlace(thread: string): string {
+export function offersSuffix(thread: string): string {
   return `=o.e.${escapeKey(thread)}`;
 }
 
 /** Returns the subject suffix of the empty index message that lists a thread under a group name. Without `thread`, matches them all. */
-export function groupPlace(group: string, thread?: string): string {
+export function groupSuffix(group: string, thread?: string): string {
   return `=o.l.${escapeKey(group)}.${thread === undefined ? "*" : escapeKey(thread)}`;
 }
 
-/** Returns the {@link recordsPlace} of the thread that a subject suffix belongs to, or undefined for the partition's own subjects. */
-export function threadOfPlace(place: string): string | undefined {
+/** Returns the {@link recordsSuffix} of the thread that a subject suffix belongs to, or undefined for the partition's own subjects. */
+export function threadOfSuffix(place: string): string | undefined {
   const tokens = place.split(".");
   if (tokens[0] === "=o") return tokens.length > 2 ? tokens.at(-1) : undefined;
   return tokens[0] === FENCE ? undefined : tokens[0];

@@ -1,6 +1,6 @@
 import type { PartitionLog } from "../../data/partitions/partition-log.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
-import { recordsPlace } from "./record.ts";
+import { recordsSuffix } from "./record.ts";
 
 /** The last record and snapshot of a thread that has not changed since its last owner released it. */
 export interface Unchanged {
@@ -21,6 +21,6 @@ export async function unchangedSince(
   thread: string,
 ): Promise<Unchanged | undefined> {
   const [, sequence, snapshot] = revision.split("@").map(Number);
-  const [record] = await journal.lastOf([recordsPlace(thread)]);
+  const [record] = await journal.lastOf([recordsSuffix(thread)]);
   return record && record.sequence === sequence ? { record, snapshot: snapshot! } : undefined;
 }

@@ -1,16 +1,16 @@
 import { randomInt } from "node:crypto";
 import { isMeshError, type RepeatCause } from "@plexus/core";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
-import { isSameExecutor, type Executor } from "../../data/partitions/own-work.ts";
+import { isSameExecutor, type Executor } from "../../data/partitions/local-work.ts";
 import type { PartitionLog } from "../../data/partitions/partition-log.ts";
 import type { EntityServices } from "../../data/partitions/services.ts";
 import {
   encodeThreadMessage,
-  guestPlace,
+  handoverSuffix,
   maxPartBytes,
-  offersPlace,
+  offersSuffix,
   readThreadMessage,
-  recordsPlace,
+  recordsSuffix,
   type ThreadMessage,
 } from "./record.ts";
 
@@ -39,23 +39,23 @@ export class SideLog {
 
   /** Reads the last message of the thread's own records. */
   lastRecord(): Promise<SideMessage | undefined> {
-    return this.#last(recordsPlace(this.#thread));
+    return this.#last(recordsSuffix(this.#thread));
   }
 
   /** Reads the last message in the log where former owners write while they finish a step of the thread. */
   last(): Promise<SideMessage | undefined> {
-    return this.#last(guestPlace(this.#thread));
+    return this.#last(handoverSuffix(this.#thread));
   }
 
   /** Yields the messages after a sequence from the log where former owners write while they finish a step of the thread. */
   after(sequence: number): AsyncGenerator<SideMessage> {
-    return this.#after(guestPlace(this.#thread), sequence);
+    return this.#after(handoverSuffix(this.#thread), sequence);
   }
 
   /** Appends a message if `tail` is still the last sequence. Resolves with the new sequence, or undefined on a conflict. */
   async append(message: ThreadMessage, tail: number): Promise<number | undefined> {
     const { js, store } = this.#services;
-    const subject = this.#journal.subject(guestPlace(this.#thread));
+    const subject = this.#journal.subject(handoverSuffix(this.#thread));
     const bytes = encodeThreadMessage(message);
     try {
       return await this.#ask(() =>
@@ -76,7 +76,7 @@ export class SideLog {
 
   /** Stores a late effect result for the owner, in several messages if needed. They share a random `base`, and `end` is their count. */
   async offer(result: Uint8Array, encrypted: boolean): Promise<void> {
-    const subject = this.#journal.subject(offersPlace(this.#thread));
+    const subject = this.#journal.subject(offersSuffix(this.#thread));
     const most = maxPartBytes(this.#journal.maxPayload);
     const end = Math.ceil(result.length / most);
     const about = { ...this.#blank, base: randomInt(2 ** 47), end, encrypted };
@@ -88,7 +88,7 @@ export class SideLog {
   }
 
   offersAfter(sequence: number): AsyncGenerator<SideMessage> {
-    return this.#after(offersPlace(this.#thread), sequence);
+    return this.#after(offersSuffix(this.#thread), sequence);
   }
 
   get #blank(): ThreadMessage {

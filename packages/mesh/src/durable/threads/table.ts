@@ -6,7 +6,7 @@ import {
   TABLE,
   maxPartBytes,
   readThreadMessage,
-  recordsPlace,
+  recordsSuffix,
   type ThreadMessage,
 } from "./record.ts";
 import { nextBatch } from "../../transport/jetstream/subject-source.ts";
@@ -101,7 +101,7 @@ export class ThreadTable {
   /** Removes the thread whose records have this subject token. */
   drop(place: string): void {
     for (const thread of this.#open.keys()) {
-      if (recordsPlace(thread) !== place) continue;
+      if (recordsSuffix(thread) !== place) continue;
       this.#open.delete(thread);
       this.#told.delete(thread);
       this.#tail++;

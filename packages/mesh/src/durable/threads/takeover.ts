@@ -1,14 +1,14 @@
 import type { RepeatCause, ThreadState } from "@plexus/core";
 import type { WorkStatus } from "../../data/partitions/former-owners.ts";
-import type { PartitionHome } from "../../data/partitions/hosted-partition.ts";
-import { ENDED, isSameExecutor, type Executor } from "../../data/partitions/own-work.ts";
+import type { PartitionContext } from "../../data/partitions/hosted-partition.ts";
+import { ENDED, isSameExecutor, type Executor } from "../../data/partitions/local-work.ts";
 import type { PartitionLog } from "../../data/partitions/partition-log.ts";
 import {
   encodeThreadMessage,
   executorOf,
   positionOf,
   readThreadMessage,
-  recordsPlace,
+  recordsSuffix,
   type ThreadMessage,
 } from "./record.ts";
 import { SideLog, closes } from "./side-log.ts";
@@ -17,7 +17,7 @@ const none = (): boolean => false;
 
 /** The parts of the thread's new partition that a `ThreadTakeover` uses. */
 export interface TakeoverPartition {
-  readonly home: PartitionHome;
+  readonly home: PartitionContext;
   readonly journal: PartitionLog;
   /** Fires when this process stops owning the partition. */
   readonly gone: AbortSignal;
@@ -34,7 +34,7 @@ export class ThreadTakeover {
   /** Resolves with true as soon as a former owner is known to be executing the thread, or with false if none is. */
   readonly hosted: Promise<boolean>;
   /** True once {@link hosted} has resolved with true. */
-  hasGuest = false;
+  hasFormerOwner = false;
   readonly #partition: TakeoverPartition;
   readonly #thread: string;
   readonly #side: SideLog;
@@ -57,7 +57,7 @@ export class ThreadTakeover {
   }
 
   async #begin(): Promise<RepeatCause | undefined> {
-    const last = await this.#partition.journal.last(recordsPlace(this.#thread));
+    const last = await this.#partition.journal.last(recordsSuffix(this.#thread));
     if (last === undefined) return undefined;
     const message = readThreadMessage(last);
     this.#position = positionOf(message);
@@ -82,7 +82,7 @@ export class ThreadTakeover {
       status = await home.formers.next(executor, known, gone);
       if (status.is !== "running") continue;
       known = status.progress;
-      this.hasGuest = true;
+      this.hasFormerOwner = true;
       this.#found.resolve(true);
     }
   }
@@ -102,13 +102,13 @@ export class ThreadTakeover {
     return undefined;
   }
 
-  async #write(messages: readonly ThreadMessage[], guest: Executor): Promise<void> {
+  async #write(messages: readonly ThreadMessage[], former: Executor): Promise<void> {
     const partition = this.#partition;
     let bytes = 0;
     for (const message of messages) {
-      const executor = executorOf(message, guest);
+      const executor = executorOf(message, former);
       const copy = encodeThreadMessage({ ...message, executor, previous: this.#sequence });
-      this.#sequence = await partition.journal.write(recordsPlace(this.#thread), copy);
+      this.#sequence = await partition.journal.write(recordsSuffix(this.#thread), copy);
       bytes += copy.length;
     }
     const { end, state } = messages.at(-1)!;

@@ -15,17 +15,17 @@ import {
 } from "@plexus/core";
 import type { DrainLimits } from "../../base/drain-limits.ts";
 import type { Arrived } from "../../data/partitions/command.ts";
-import { HostedPartition, type PartitionHome } from "../../data/partitions/hosted-partition.ts";
+import { HostedPartition, type PartitionContext } from "../../data/partitions/hosted-partition.ts";
 import { Scope, runInScope } from "../../runtime/handler-context.ts";
 import type { Outcome } from "../../data/partitions/record.ts";
 import { isMoved, moved } from "../../data/partitions/partition-log.ts";
 import { ThreadTakeover, type TakeoverPartition } from "./takeover.ts";
-import { DueThreads, type DueHome } from "./due-threads.ts";
-import { recordsPlace, snapshotsPlace, wasExecuted } from "./record.ts";
+import { DueThreads, type DueThreadsContext } from "./due-threads.ts";
+import { recordsSuffix, snapshotsSuffix, wasExecuted } from "./record.ts";
 import { HOLD, Holds, readHold, type HoldRequest } from "./holds.ts";
 import { unchangedSince } from "./revision.ts";
 import { ThreadTable } from "./table.ts";
-import { ThreadWriter, type LastMessages, type WriterHome } from "./writer.ts";
+import { ThreadWriter, type LastMessages, type WriterContext } from "./writer.ts";
 import type { Execution } from "../../data/partitions/in-flight.ts";
 import { outsideSchema } from "../../base/schema-issues.ts";
 import { forgotten } from "../../runtime/personal-keys.ts";
@@ -43,7 +43,7 @@ export interface PartitionTable {
 /** One partition of threads, while this process owns it or finishes steps in it as a former owner (a guest). */
 export class ThreadPartition
   extends HostedPartition
-  implements WriterHome, TakeoverPartition, DueHome
+  implements WriterContext, TakeoverPartition, DueThreadsContext
 {
   readonly #keeper: ThreadKeeper;
   readonly #registry: PartitionTable;
@@ -61,7 +61,7 @@ export class ThreadPartition
   #draining = false;
 
   constructor(
-    home: PartitionHome,
+    home: PartitionContext,
     keeper: ThreadKeeper,
     registry: PartitionTable,
     partition: number,
@@ -99,7 +99,7 @@ export class ThreadPartition
   }
 
   /** Whether a former owner may have stored records of the thread that are not copied yet. */
-  awaitsGuest(thread: string): boolean {
+  awaitsFormerOwner(thread: string): boolean {
     return this.#table.dueAt(thread) === 0 && !this.#writers.has(thread);
   }
 
@@ -107,10 +107,10 @@ export class ThreadPartition
   serves(thread: string): boolean {
     if (this.#writers.has(thread)) return true;
     if (this.phase === "ended") return this.#writers.size === 0;
-    return this.#collections.get(thread)?.hasGuest !== true;
+    return this.#collections.get(thread)?.hasFormerOwner !== true;
   }
 
-  demandProspect({ name }: Arrived): void {
+  assertViable({ name }: Arrived): void {
     // Refuse only a halt of this command. Reading stays allowed under a wider halt, since `own` refuses all execution then.
     if (this.halts.of(this.entity, name)?.capability) throw this.halts.refusal(this.entity, name);
   }
@@ -119,12 +119,12 @@ export class ThreadPartition
     const { key, command, envelope } = arrived;
     if (arrived.name === HOLD) {
       const request = readHold(command.input && decodePayload(command.input));
-      if (request.threads.length > 0) this.demandOpen();
+      if (request.threads.length > 0) this.assertOpen();
       return { output: await this.#hold(request) };
     }
-    if (!this.#writers.has(key)) this.demandOpen();
-    this.#writers.get(key)?.demandCommands();
-    this.demandProspect(arrived);
+    if (!this.#writers.has(key)) this.assertOpen();
+    this.#writers.get(key)?.assertAcceptsCommands();
+    this.assertViable(arrived);
     return this.underway.request(key, command.id, envelope.id, deadlineMs, (execution) =>
       this.#carryOut(arrived, execution),
     );
@@ -134,9 +134,9 @@ export class ThreadPartition
   async own(thread: string, signal?: AbortSignal, revision?: string): Promise<OwnedThread> {
     signal?.throwIfAborted();
     await this.#writers.get(thread)?.returned;
-    const place = recordsPlace(thread);
+    const place = recordsSuffix(thread);
     while (this.lapsed || this.#holds.of(place)) await (this.#holds.of(place) ?? this.confirmed());
-    this.demandOpen();
+    this.assertOpen();
     if (this.#writers.has(thread) || this.#taking.has(thread)) {
       throw new MeshError("CONFLICT", `Thread ${thread} is being executed already.`);
     }
@@ -154,7 +154,7 @@ export class ThreadPartition
         this.home.contract.forgettable === true ||
         last.some((message, at) => message && threadCiphertext(message, at === 1));
       if (encrypts) await this.journal.personalKey(last.some(Boolean) ? "find" : "reread", place);
-      this.demandOpen();
+      this.assertOpen();
       signal?.throwIfAborted();
       const halted = this.halts.refusal(this.entity);
       if (halted) throw halted;
@@ -171,7 +171,9 @@ export class ThreadPartition
 
   async collect(thread: string): Promise<boolean> {
     const takeover = this.#leftBusy(thread);
-    return takeover !== undefined && ((await takeover.done) === undefined || takeover.hasGuest);
+    return (
+      takeover !== undefined && ((await takeover.done) === undefined || takeover.hasFormerOwner)
+    );
   }
 
   async resume(thread: string): Promise<void> {
@@ -182,13 +184,13 @@ export class ThreadPartition
       const isDue = (): boolean =>
         this.#table.dueAt(thread) <= Date.now() && !this.executes(thread);
       if (isDue() && !(await this.last(thread))[0] && isDue())
-        this.#table.drop(recordsPlace(thread));
+        this.#table.drop(recordsSuffix(thread));
     }
   }
 
   #hold(request: HoldRequest): Promise<string[]> {
     const inUse = [...this.#writers.keys(), ...this.#taking, ...this.#collections.keys()];
-    return this.#holds.take(request, new Set(inUse.map(recordsPlace)), async (places) => {
+    return this.#holds.take(request, new Set(inUse.map(recordsSuffix)), async (places) => {
       // Store the table first, because the next owner will not find the deleted records that show these threads as ended.
       await this.#table.write();
       return this.journal.lastOf(places);
@@ -197,7 +199,7 @@ export class ThreadPartition
 
   /** Returns the takeover of a thread that is busy but not executing here, and starts the takeover if needed. */
   #leftBusy(thread: string): ThreadTakeover | undefined {
-    if (!this.awaitsGuest(thread)) return undefined;
+    if (!this.awaitsFormerOwner(thread)) return undefined;
     return this.#taking.has(thread) ? this.#collections.get(thread) : this.#takeover(thread);
   }
 
@@ -219,7 +221,7 @@ export class ThreadPartition
   async last(thread: string): Promise<LastMessages> {
     const known = this.#writers.get(thread)?.last;
     if (known !== undefined) return known;
-    const places = [recordsPlace(thread), snapshotsPlace(thread)];
+    const places = [recordsSuffix(thread), snapshotsSuffix(thread)];
     const [record, snapshot] = await this.journal.lastOf(places);
     return [record, snapshot];
   }
@@ -267,7 +269,7 @@ export class ThreadPartition
     this.underway.cancelAll(moved(this));
     if (this.#keeper.handsOver !== true || this.#writers.size === 0) return this.#loseThreads();
     for (const { handover } of this.#writers.values()) {
-      handover.guest = true;
+      handover.isFormerOwner = true;
       handover.look();
     }
     void this.#leave();
@@ -305,14 +307,14 @@ export class ThreadPartition
   }
 
   forget(thread: string): void {
-    this.#forget(recordsPlace(thread));
+    this.#forget(recordsSuffix(thread));
   }
 
   /** Stops a forgotten thread's execution, and never wakes the thread again. */
   #forget(place: string): void {
     this.#table.drop(place);
     for (const [thread, writer] of this.#writers) {
-      if (recordsPlace(thread) === place) writer.lose(forgotten());
+      if (recordsSuffix(thread) === place) writer.lose(forgotten());
     }
   }
 
@@ -363,13 +365,13 @@ export class ThreadPartition
       const output = await runInScope(scope, traced ?? handler, parsed.data, call);
       // Wait for pending writes before answering, because the caller stops repeating a command once it has an answer.
       await this.#writers.get(key)?.written;
-      this.#demandAnswering(key);
+      this.#assertStillAnswering(key);
       return { output };
     } catch (thrown) {
       if (isMoved(execution.canceled)) throw execution.canceled;
       // The handler has lost or released the thread. Report a move, so that the caller repeats the command.
       if (isMeshError(thrown, "FENCED")) throw moved(this);
-      this.#demandAnswering(key);
+      this.#assertStillAnswering(key);
       return { error: toMeshError(thrown).toJSON() };
     } finally {
       execution.scope = undefined;
@@ -377,17 +379,17 @@ export class ThreadPartition
   }
 
   /** Throws if a former owner's step has ended. The new owner reports the outcome, once it is in the thread's records. */
-  #demandAnswering(thread: string): void {
+  #assertStillAnswering(thread: string): void {
     if (this.phase === "ended" && this.#writers.get(thread)?.busy !== true) throw moved(this);
   }
 
-  protected async quieten(heir: Promise<void>): Promise<void> {
+  protected async awaitIdle(successor: Promise<void>): Promise<void> {
     for (let held; (held = this.#holds.of());) await held;
     if (this.#keeper.handsOver !== true) {
       return this.#keeper.leave([...this.#writers.keys()], moved(this));
     }
     const movable = () => Promise.all([...this.#writers.values()].map((one) => one.movable()));
-    await Promise.race([this.#leave(), heir.then(movable)]);
+    await Promise.race([this.#leave(), successor.then(movable)]);
   }
 
   /** Stores the thread table before a handover, so that the next owner need not reread the records written here. */

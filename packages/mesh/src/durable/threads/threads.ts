@@ -20,23 +20,23 @@ import type { ThreadPartition } from "./thread-partition.ts";
 import { newest } from "../../transport/jetstream/newest-messages.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { readPart } from "../../data/partitions/parted-record.ts";
-import { uncopiedWrites } from "./guest-writes.ts";
+import { uncopiedWrites } from "./uncopied-writes.ts";
 import { readListing, readRecent, type RecentThreads, type ThreadListing } from "./listing.ts";
 import { readOnwards, readStored, type SnapshotMeta, type ThreadSource } from "./reader.ts";
 import {
-  groupPlace,
-  guestPlace,
-  guestsOf,
-  isOfGuests,
+  groupSuffix,
+  handoverSuffix,
+  handoverOf,
+  isHandover,
   maxPartBytes,
   readThreadMessage,
-  recordsPlace,
-  snapshotsPlace,
+  recordsSuffix,
+  snapshotsSuffix,
   wasExecuted,
 } from "./record.ts";
-import { readUnderWay } from "./under-way.ts";
+import { readUnfinished } from "./unfinished.ts";
 import type { SubjectSource } from "../../transport/jetstream/subject-source.ts";
-import { demandAgreement } from "../../runtime/isolation.ts";
+import { assertSameIsolation } from "../../runtime/isolation.ts";
 import { unlessForgotten } from "../../runtime/personal-keys.ts";
 
 /** A summary of a thread, taken from its last record. */
@@ -60,7 +60,7 @@ interface Reading {
 type Ends = readonly [
   record: StoredMessage | undefined,
   snapshot: StoredMessage | undefined,
-  guest?: StoredMessage | undefined,
+  handover?: StoredMessage | undefined,
 ];
 
 const readings = new WeakMap<EntityServices, Map<string, Promise<unknown>>>();
@@ -131,18 +131,18 @@ export class ThreadStore implements Checkpointer {
   }
 
   async #source(thread: string): Promise<ThreadSource> {
-    const [lastRecord, lastSnapshot, lastGuest] = await this.#last(thread);
-    const records = this.#at(this.#subject(thread, recordsPlace(thread)));
-    const snapshots = this.#at(this.#subject(thread, snapshotsPlace(thread)));
-    const uncopied = (await this.#uncopied(lastRecord, lastGuest)).map(readThreadMessage);
+    const [lastRecord, lastSnapshot, lastHandover] = await this.#last(thread);
+    const records = this.#at(this.#subject(thread, recordsSuffix(thread)));
+    const snapshots = this.#at(this.#subject(thread, snapshotsSuffix(thread)));
+    const uncopied = (await this.#uncopied(lastRecord, lastHandover)).map(readThreadMessage);
     const key = () =>
-      this.#services.runtime.personalKeys.demand(this.#bucket, recordsPlace(thread));
+      this.#services.runtime.personalKeys.getOrThrow(this.#bucket, recordsSuffix(thread));
     return { records, snapshots, lastRecord, lastSnapshot, uncopied, key };
   }
 
-  async #uncopied(record?: StoredMessage, guest?: StoredMessage): Promise<StoredMessage[]> {
-    if (record === undefined || guest === undefined) return [];
-    return uncopiedWrites(readThreadMessage(record), this.#at(guest.subject), guest);
+  async #uncopied(record?: StoredMessage, handover?: StoredMessage): Promise<StoredMessage[]> {
+    if (record === undefined || handover === undefined) return [];
+    return uncopiedWrites(readThreadMessage(record), this.#at(handover.subject), handover);
   }
 
   async *list(): AsyncIterable<string> {
@@ -155,7 +155,7 @@ export class ThreadStore implements Checkpointer {
     await this.#open();
     for (let partition = 0; partition < partitions && !until.aborted; partition++) {
       const source = (place: string) => this.#at(subjects.log(name, partition, place));
-      yield* await readUnderWay(source, until);
+      yield* await readUnfinished(source, until);
     }
   }
 
@@ -176,15 +176,15 @@ export class ThreadStore implements Checkpointer {
       if (token === "=e" || token === "=o") continue;
       if (kind === undefined || !tokens.has(token)) tokens.set(token, subject);
     }
-    const guests = new Set(subjects.filter(isOfGuests));
-    yield* this.#summariesAt([...tokens.values()], (subject) => guests.has(subject));
+    const handovers = new Set(subjects.filter(isHandover));
+    yield* this.#summariesAt([...tokens.values()], (subject) => handovers.has(subject));
   }
 
   /** @internal Returns the summaries of the threads that are filed under a group, in no particular order. */
   async ofGroup(group: string): Promise<ThreadSummary[]> {
     const { js, store, runtime } = this.#services;
     await this.#open();
-    const filter = `${runtime.subjects.logOf(this.#contract.name).slice(0, -1)}${groupPlace(group)}`;
+    const filter = `${runtime.subjects.logOf(this.#contract.name).slice(0, -1)}${groupSuffix(group)}`;
     const filed = await this.#ask(() => js.subjects(store.journal, filter));
     const records = filed.map((subject) => subject.replace(/=o\.l\.[^.]+\./, ""));
     return (await Array.fromAsync(this.#summariesAt(records))).flat();
@@ -195,7 +195,7 @@ export class ThreadStore implements Checkpointer {
     const { subjects, personalKeys } = this.#services.runtime;
     await this.#open();
     const records = this.#at(subjects.logOf(this.#contract.name));
-    return readListing(records, (place) => personalKeys.demand(this.#bucket, place), asOf);
+    return readListing(records, (place) => personalKeys.getOrThrow(this.#bucket, place), asOf);
   }
 
   /** @internal The threads of the newest `records` writes. Forgotten threads are among them. */
@@ -212,7 +212,7 @@ export class ThreadStore implements Checkpointer {
   ): AsyncGenerator<ThreadSummary[]> {
     const lastFrom = async (from: number): Promise<ThreadSummary[]> => {
       const own = all.slice(from, from + SUBJECTS);
-      const asked = [...own, ...own.map(guestsOf).filter(mayExist)];
+      const asked = [...own, ...own.map(handoverOf).filter(mayExist)];
       return own.length > 0 ? this.#ask(() => this.#summarizeLast(asked)) : [];
     };
     for (let from = 0, next = lastFrom(0); from < all.length; from += SUBJECTS) {
@@ -230,9 +230,11 @@ export class ThreadStore implements Checkpointer {
     const apart: string[] = []; // threads whose last record and former owner's last write arrived in different pages
     for await (const page of js.lastPages(store.journal, subjects)) {
       for (const one of await this.#summarize(page)) found.set(one.thread, one);
-      const paired = new Set(page.map(({ subject }) => !isOfGuests(subject) && guestsOf(subject)));
-      const lone = page.filter(({ subject }) => isOfGuests(subject) && !paired.has(subject));
-      apart.push(...lone.map((guest) => readThreadMessage(guest).thread));
+      const paired = new Set(
+        page.map(({ subject }) => !isHandover(subject) && handoverOf(subject)),
+      );
+      const lone = page.filter(({ subject }) => isHandover(subject) && !paired.has(subject));
+      apart.push(...lone.map((handover) => readThreadMessage(handover).thread));
     }
     for (const thread of apart) {
       const one = found.has(thread) && (await this.summary(thread));
@@ -243,8 +245,8 @@ export class ThreadStore implements Checkpointer {
 
   /** Returns a thread's summary, or undefined if the thread does not exist or is forgotten. */
   async summary(thread: string): Promise<ThreadSummary | undefined> {
-    const [record, snapshot, guest] = await this.#last(thread, false);
-    const messages = [record ?? snapshot, guest].filter((one) => one !== undefined);
+    const [record, snapshot, handover] = await this.#last(thread, false);
+    const messages = [record ?? snapshot, handover].filter((one) => one !== undefined);
     return (await this.#summarize(messages))[0];
   }
 
@@ -295,18 +297,18 @@ export class ThreadStore implements Checkpointer {
     const known = all ? await this.#readAll(sure) : { threads: [], sequence: after };
     const subject = `${runtime.subjects.logOf(this.#contract.name).slice(0, -1)}>`;
     const changed = new Map(known.threads.map((one) => [one.thread, one]));
-    const withGuests = new Set<string>();
+    const inHandover = new Set<string>();
     for (let from = known.sequence + 1; from <= sequence;) {
       const batch = await this.#ask(() => js.page(store.journal, subject, from, SUBJECTS));
-      const records = batch.filter((message) => !isOfGuests(message.subject));
+      const records = batch.filter((message) => !isHandover(message.subject));
       for (const one of await this.#summarize(records)) changed.set(one.thread, one);
       for (const message of batch) {
-        if (isOfGuests(message.subject)) withGuests.add(readThreadMessage(message).thread);
+        if (isHandover(message.subject)) inHandover.add(readThreadMessage(message).thread);
       }
       from = (batch.at(-1)?.sequence ?? sequence) + 1;
     }
     // A former owner's write counts only if it follows the thread's last record, which may be older, so read these threads again.
-    for (const one of await Promise.all([...withGuests].map((thread) => this.summary(thread)))) {
+    for (const one of await Promise.all([...inHandover].map((thread) => this.summary(thread)))) {
       if (one) changed.set(one.thread, one);
     }
     this.#era = era;
@@ -332,14 +334,15 @@ export class ThreadStore implements Checkpointer {
   /** Summarizes each thread from its last message. A snapshot counts only if it starts a fork. */
   async #summarize(messages: readonly StoredMessage[]): Promise<ThreadSummary[]> {
     const found = new Map<string, ThreadSummary>();
-    const guests = new Map(
-      messages.filter(({ subject }) => isOfGuests(subject)).map((one) => [one.subject, one]),
+    const handovers = new Map(
+      messages.filter(({ subject }) => isHandover(subject)).map((one) => [one.subject, one]),
     );
     for (const message of messages) {
       const [, , , , token = "", kind] = sharedForm(message.subject).split(".");
       if (token === "=e" || token === "=o") continue;
-      const guest = kind === undefined && guests.size > 0 && guests.get(guestsOf(message.subject));
-      const last = (guest && (await this.#uncopied(message, guest)).at(-1)) || message;
+      const handover =
+        kind === undefined && handovers.size > 0 && handovers.get(handoverOf(message.subject));
+      const last = (handover && (await this.#uncopied(message, handover)).at(-1)) || message;
       const at = last.storedAt;
       if (kind === undefined) {
         const { thread, state, end, base, encrypted } = readThreadMessage(last);
@@ -360,17 +363,17 @@ export class ThreadStore implements Checkpointer {
    */
   async #last(thread: string, withSnapshot = true): Promise<Ends> {
     const here = this.#partitions.get(partitionOf(thread, this.#contract.partitions));
-    if (here && !here.awaitsGuest(thread)) return here.last(thread);
+    if (here && !here.awaitsFormerOwner(thread)) return here.last(thread);
     const { js, store } = this.#services;
     await this.#open();
     const last = (place: string) =>
       this.#ask(() => js.last(store.journal, this.#subject(thread, place)));
-    const record = await last(recordsPlace(thread));
-    const [snapshot, guest] = await Promise.all([
-      withSnapshot || !record ? last(snapshotsPlace(thread)) : undefined,
-      wasExecuted(record) ? last(guestPlace(thread)) : undefined,
+    const record = await last(recordsSuffix(thread));
+    const [snapshot, handover] = await Promise.all([
+      withSnapshot || !record ? last(snapshotsSuffix(thread)) : undefined,
+      wasExecuted(record) ? last(handoverSuffix(thread)) : undefined,
     ]);
-    return [record, snapshot, guest];
+    return [record, snapshot, handover];
   }
 
   #at(subject: string): SubjectSource {
@@ -380,7 +383,7 @@ export class ThreadStore implements Checkpointer {
 
   #open(): Promise<void> {
     const { runtime, store } = this.#services;
-    demandAgreement(runtime, this.#contract.name);
+    assertSameIsolation(runtime, this.#contract.name);
     return this.#ask(() => store.open());
   }
 

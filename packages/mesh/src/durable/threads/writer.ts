@@ -14,13 +14,13 @@ import {
   encodeThreadMessage,
   executorOf,
   fitsBeside,
-  groupPlace,
+  groupSuffix,
   groupRecords,
   maxPartBytes,
   positionOf,
   readThreadMessage,
-  recordsPlace,
-  snapshotsPlace,
+  recordsSuffix,
+  snapshotsSuffix,
   type ThreadMessage,
 } from "./record.ts";
 import { eraseBefore } from "./erasure.ts";
@@ -32,7 +32,7 @@ import { ExecutionRight, type RightHolder } from "./execution-right.ts";
 export type LastMessages = readonly [StoredMessage | undefined, StoredMessage | undefined];
 
 /** The parts of a partition that a `ThreadWriter` uses. */
-export interface WriterHome extends HostedPartition {
+export interface WriterContext extends HostedPartition {
   /** The reason for lost work that the next owner is told if this process now releases a thread in the middle of a step. */
   readonly cause: RepeatCause;
   /** Called when a write of the thread has been stored, with the thread's new state. */
@@ -46,7 +46,7 @@ export interface WriterHome extends HostedPartition {
 export class ThreadWriter implements OwnedThread, RightHolder {
   readonly thread: string;
   readonly handover: ExecutionRight;
-  readonly #home: WriterHome;
+  readonly #home: WriterContext;
   readonly #lost = new AbortController();
   /** The thread's last record and snapshot messages, cached until this writer's first write. */
   last: LastMessages | undefined;
@@ -69,7 +69,7 @@ export class ThreadWriter implements OwnedThread, RightHolder {
   #group: string | undefined;
 
   constructor(
-    home: WriterHome,
+    home: WriterContext,
     thread: string,
     last: LastMessages,
     encrypts: boolean,
@@ -112,8 +112,8 @@ export class ThreadWriter implements OwnedThread, RightHolder {
   }
 
   /** Throws a "moved" error if this is a former owner whose thread is no longer busy. The new owner takes all further commands. */
-  demandCommands(): void {
-    if (this.busy || !this.handover.guest) return;
+  assertAcceptsCommands(): void {
+    if (this.busy || !this.handover.isFormerOwner) return;
     // The new owner is waiting for this process, which may itself be waiting for a handler that ignores its signal.
     if (this.#returned === undefined) this.handover.look();
     throw moved(this.#home);
@@ -136,7 +136,7 @@ export class ThreadWriter implements OwnedThread, RightHolder {
     // A former owner skips the snapshot, which is safe because the records are the source of truth.
     return this.#begin(() =>
       this.#snapshotAt(position, parts).catch((error: unknown) => {
-        if (!isMoved(error) || !this.handover.guest) throw error;
+        if (!isMoved(error) || !this.handover.isFormerOwner) throw error;
       }),
     );
   }
@@ -144,7 +144,7 @@ export class ThreadWriter implements OwnedThread, RightHolder {
   fileUnder(group: string): Promise<void> {
     return this.#begin(async () => {
       const { last } = this;
-      const place = groupPlace(group, this.thread);
+      const place = groupSuffix(group, this.thread);
       await this.#write(() => this.#home.journal.write(place, encodePayload(null)));
       this.last = last; // the records are unchanged, so the cache stays valid
     });
@@ -157,7 +157,7 @@ export class ThreadWriter implements OwnedThread, RightHolder {
 
   eraseBefore(position: number): Promise<void> {
     return this.#begin(async () => {
-      if (this.handover.guest) throw moved(this.#home);
+      if (this.handover.isFormerOwner) throw moved(this.#home);
       await this.#write(() => eraseBefore(this.#home.journal, this.thread, position));
     });
   }
@@ -178,7 +178,7 @@ export class ThreadWriter implements OwnedThread, RightHolder {
   }
 
   async #giveBack(): Promise<void> {
-    const isAwaited = (this.#named || this.handover.guest) && !this.signal.aborted;
+    const isAwaited = (this.#named || this.handover.isFormerOwner) && !this.signal.aborted;
     const told = this.handover.end(isAwaited ? this.#home.cause : undefined);
     if (told !== undefined) await told;
     this.#home.returned(this);
@@ -226,9 +226,9 @@ export class ThreadWriter implements OwnedThread, RightHolder {
       };
     });
     try {
-      if (!this.handover.guest) return await this.#store(messages);
+      if (!this.handover.isFormerOwner) return await this.#store(messages);
     } catch (error) {
-      if (!isMoved(error) || !this.handover.guest || this.signal.aborted) throw error;
+      if (!isMoved(error) || !this.handover.isFormerOwner || this.signal.aborted) throw error;
     }
     await this.handover.append(messages);
     this.#position += records.length;
@@ -238,7 +238,7 @@ export class ThreadWriter implements OwnedThread, RightHolder {
   async #store(messages: readonly ThreadMessage[]): Promise<void> {
     const { journal } = this.#home;
     if (this.#group !== undefined) {
-      const place = groupPlace(this.#group, this.thread);
+      const place = groupSuffix(this.#group, this.thread);
       await this.#write(() => journal.write(place, encodePayload(null)));
       this.#group = undefined;
     }
@@ -246,7 +246,7 @@ export class ThreadWriter implements OwnedThread, RightHolder {
     for (const message of messages) {
       const executor = executorOf(message, this.handover.executor);
       const encoded = encodeThreadMessage({ ...message, executor, previous: this.#sequence });
-      this.#sequence = await this.#write(() => journal.write(recordsPlace(this.thread), encoded));
+      this.#sequence = await this.#write(() => journal.write(recordsSuffix(this.thread), encoded));
       this.#named = executor !== undefined;
       bytes += encoded.length;
     }
@@ -262,13 +262,13 @@ export class ThreadWriter implements OwnedThread, RightHolder {
     if (parts.some(({ length }) => length > most)) {
       throw new MeshError("MESSAGE_TOO_LARGE", `A part of a snapshot has more than ${most} bytes.`);
     }
-    if (this.handover.guest) return;
+    if (this.handover.isFormerOwner) return;
     const key = this.encrypts ? await this.#key() : undefined;
     const mark = this.#marks.findLastIndex(({ end }) => end <= position);
     const after = this.#marks[mark]?.sequence ?? 0;
     const meta: SnapshotMeta = key ? [position, after, true] : [position, after];
     const stored = key ? parts.map((part) => key.encrypt(part)) : parts;
-    const place = snapshotsPlace(this.thread);
+    const place = snapshotsSuffix(this.thread);
     this.#snapshot = await this.#write(() =>
       writeParts(this.#home.journal, place, this.#snapshot, meta, stored),
     );
@@ -276,7 +276,7 @@ export class ThreadWriter implements OwnedThread, RightHolder {
   }
 
   #key(): Promise<PersonalKey> {
-    return this.#write(() => this.#home.journal.personalKey("ensure", recordsPlace(this.thread)));
+    return this.#write(() => this.#home.journal.personalKey("ensure", recordsSuffix(this.thread)));
   }
 
   async #write<T>(write: () => Promise<T>): Promise<T> {

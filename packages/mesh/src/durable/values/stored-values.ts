@@ -1,7 +1,7 @@
 import { MeshError } from "@plexus/core";
 import { readName } from "../../data/blobs/blob.ts";
 import type { StoredObject } from "../../transport/stores/object-bucket.ts";
-import { demandTaskId } from "../tasks/handle.ts";
+import { validateTaskId } from "../tasks/handle.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { sweepValues } from "./sweeper.ts";
 
@@ -27,7 +27,7 @@ export class LargeValues {
 
   /** Lists the large values of one task, or all that this process may read, oldest first. */
   async list(task?: string): Promise<LargeValue[]> {
-    if (task !== undefined) demandTaskId(task);
+    if (task !== undefined) validateTaskId(task);
     return described(await this.#everywhere((services) => objectsOf(services, task)));
   }
 
@@ -36,7 +36,7 @@ export class LargeValues {
    * Rejects with `CONFLICT` if the task has not ended.
    */
   async delete(task: string): Promise<LargeValue[]> {
-    demandTaskId(task);
+    validateTaskId(task);
     const deleted = await this.#everywhere(async (services) => {
       const { store } = services;
       const objects = await objectsOf(services, task);

@@ -91,7 +91,7 @@ async function isGone(services: TaskServices, blob: StoredObject): Promise<boole
 /** Reads a record without stale answers. A marker write would count as a dead letter, so that stream's leader must prove its majority. */
 async function certainly({ js, store, runtime }: TaskServices, [stream, subject]: Place) {
   if (stream !== store.dead) return store.certainly(stream, subject);
-  if (runtime.link.clustered) await new HistoryEvidence(js, stream).demandMajority();
+  if (runtime.link.clustered) await new HistoryEvidence(js, stream).assertMajority();
   return js.last(stream, subject);
 }
 

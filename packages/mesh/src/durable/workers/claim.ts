@@ -3,7 +3,7 @@ import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import type { WorkerPeers } from "./worker-peers.ts";
 import { taskId } from "../tasks/negative-ack.ts";
 import type { TaskServices } from "../tasks/services.ts";
-import type { ExecutionRank, Survey } from "../tasks/survey.ts";
+import type { ExecutionRank, HostReport } from "../tasks/host-query.ts";
 
 /** `own`: this execution continues. `rival`: another execution continues. `ended`: the task has a result or a later attempt. */
 export type Verdict = "own" | "rival" | "ended";
@@ -76,7 +76,7 @@ export class Claim {
   async #settle(): Promise<Verdict> {
     const peers = this.#peers;
     const patient = this.#inherited && !this.#owns;
-    const beats = (other: Survey): boolean => this.#yieldsTo(other.standing);
+    const beats = (other: HostReport): boolean => this.#yieldsTo(other.standing);
     for (let round = 1; ; round++) {
       const { lapses, unsettledMs } = peers;
       const others = await peers.executing(taskId(this.#delivered), patient, beats);

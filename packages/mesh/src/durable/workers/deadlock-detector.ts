@@ -2,8 +2,8 @@ import { z } from "zod";
 import { nowMs } from "../../base/clock.ts";
 import { parkedAt } from "../../transport/stores/task-lane.ts";
 import { MAX_REPEAT_MS } from "../tasks/awaited-by.ts";
-import { demandTaskId } from "../tasks/handle.ts";
-import type { RunReport } from "../tasks/survey.ts";
+import { validateTaskId } from "../tasks/handle.ts";
+import type { RunReport } from "../tasks/host-query.ts";
 import { laneAt, type Lender, type Lending } from "./lending.ts";
 import type { Slot } from "./slot.ts";
 
@@ -87,7 +87,7 @@ export class DeadlockDetector<Run extends Holder> {
   heard(task: string, told: unknown): void {
     const labels = Told.parse(told);
     const { runs, slots, services } = this.#worker;
-    const { slot } = runs.get(demandTaskId(task)) ?? {};
+    const { slot } = runs.get(validateTaskId(task)) ?? {};
     if (slot !== undefined) {
       this.#inherited.set(slot, renewed(this.#inherited.get(slot), labels));
       return;

@@ -2,7 +2,7 @@ import { DEFAULT_TENANT, sharedForm, type ResolvedDurability } from "@plexus/cor
 import { nowMs } from "../../base/clock.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { laneName, parkedAt, priorityOf, type TaskLane } from "../../transport/stores/task-lane.ts";
-import { logSetback } from "../../runtime/retry-until-decided.ts";
+import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import type { Lanes } from "./lanes.ts";
 import { moveQueued } from "../tasks/requeue.ts";
 import { taskId } from "../tasks/negative-ack.ts";
@@ -115,7 +115,11 @@ export class Lending {
     this.#state = "looking";
     const beganMs = nowMs();
     const blocks = await this.#lendAll().catch((err: unknown) => {
-      logSetback(this.#worker.services.runtime.log, { err }, "tasks wait for queued children");
+      logBackgroundFailure(
+        this.#worker.services.runtime.log,
+        { err },
+        "tasks wait for queued children",
+      );
       return true;
     });
     const state = this.#state as "looking" | "outdated" | "closed";

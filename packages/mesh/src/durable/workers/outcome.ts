@@ -29,7 +29,7 @@ import {
   taskFields,
   type Encodable,
   type FailedAttempt,
-  type TaskNews,
+  type TaskNotification,
 } from "../tasks/message.ts";
 import { envelopeBytes } from "../../runtime/stored-envelope.ts";
 import { isLargeLane, type TaskLane } from "../../transport/stores/task-lane.ts";
@@ -80,7 +80,7 @@ export interface EndingRun {
   /** When the execution started, in ms on the monotonic clock. */
   readonly startedMs: number;
   announce(): unknown;
-  tell(news: TaskNews, value: unknown): void;
+  tell(news: TaskNotification, value: unknown): void;
   /** Retries a write until it is stored. While the broker refuses the write, notifies the task's waiters. */
   record<T>(stream: string, write: () => Promise<T>): Promise<T>;
   /** Asks the broker to redeliver the same message later, because the queue has no room for a new one. Frees the slot. */

@@ -1,6 +1,6 @@
 import { nowMs } from "../../base/clock.ts";
 import type { TaskLane } from "../../transport/stores/task-lane.ts";
-import type { OwnFaults } from "../../runtime/membership/own-faults.ts";
+import type { LocalFaults } from "../../runtime/membership/local-faults.ts";
 import { OWN_LANE } from "../tasks/placement.ts";
 
 /** The operations with which `PullBreaker` pauses and resumes a worker's fetching from task queues. */
@@ -17,12 +17,12 @@ const LOOK_EVERY_MS = 100;
  * still pulls single tasks as probes, and pulls normally if no other instance does better.
  */
 export class PullBreaker {
-  readonly #faults: OwnFaults;
+  readonly #faults: LocalFaults;
   readonly #pulling: Pulling;
   #timer: NodeJS.Timeout | undefined;
   #closed = false;
 
-  constructor(faults: OwnFaults, pulling: Pulling) {
+  constructor(faults: LocalFaults, pulling: Pulling) {
     this.#faults = faults;
     this.#pulling = pulling;
   }

@@ -17,15 +17,15 @@ import type { Served } from "../../messaging/calls/served-call.ts";
 import { Attempt, onlyFollows } from "./attempt.ts";
 import { mayBeCopy } from "./copies.ts";
 import { EffectRecords } from "./effect-records.ts";
-import type { RunReport } from "../tasks/survey.ts";
+import type { RunReport } from "../tasks/host-query.ts";
 import { TaskOwnership, type OwningWorker, type HeldRun } from "./task-ownership.ts";
 import { TaskOutcome, type EndingOwner, type EndingRun, type Outcome } from "./outcome.ts";
-import { UNRECORDED, deadlineOf, resultFields, type TaskNews } from "../tasks/message.ts";
+import { UNRECORDED, deadlineOf, resultFields, type TaskNotification } from "../tasks/message.ts";
 import { readEnvelope, submitterOf } from "../../runtime/stored-envelope.ts";
 import type { NextAttempt } from "../tasks/retry.ts";
 import type { Execution, TaskScope } from "./scope.ts";
-import type { Tie } from "../tasks/ties.ts";
-import { HeldTies, type TiesOwner } from "./held-ties.ts";
+import type { CancelLink } from "../tasks/cancel-links.ts";
+import { LinkedWork, type LinkedWorkOwner } from "./linked-work.ts";
 import { readInput, type Reading, type SchemaMatcher } from "./schema-matcher.ts";
 import { isLate } from "./stop-check.ts";
 import { Slot, type Slots } from "./slot.ts";
@@ -38,7 +38,7 @@ import type { FlowControl } from "../flow/flow-control.ts";
 import { forgotten } from "../../runtime/personal-keys.ts";
 
 /** The parts of the worker that a `TaskRun` uses. */
-export interface RunOwner extends EndingOwner, OwningWorker, TiesOwner {
+export interface RunOwner extends EndingOwner, OwningWorker, LinkedWorkOwner {
   readonly schemaMatcher: SchemaMatcher;
   readonly slots: Slots;
   readonly flow: FlowControl;
@@ -77,7 +77,7 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
   #client = "";
   #scope: TaskScope | undefined;
   #canceled: MeshError | undefined;
-  #ties: HeldTies | undefined;
+  #ties: LinkedWork | undefined;
   #began = false;
   #announced = false;
   #fraction: number | undefined;
@@ -173,8 +173,8 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
   }
 
   /** Created on first use, because most tasks have no children or runs to cancel. */
-  get ties(): HeldTies {
-    return (this.#ties ??= new HeldTies(this.owner, this.id));
+  get ties(): LinkedWork {
+    return (this.#ties ??= new LinkedWork(this.owner, this.id));
   }
 
   /** Created on first use, because most tasks end in their first execution. */
@@ -182,7 +182,7 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
     return (this.#requeueTarget ??= new RequeueTarget(this));
   }
 
-  tie(tie: Tie): Promise<void> {
+  tie(tie: CancelLink): Promise<void> {
     if (tie.startsWith("run-")) this.owner.slots.followsRuns(this.address.capability);
     return this.ties.add(tie);
   }
@@ -330,7 +330,7 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
       if (gone === token) this.cancel(forgotten());
     });
     const patience = { untilMs: Infinity, unneeded: () => this.ownership.released };
-    this.key = await personalKeys.demand(bucket, token, patience);
+    this.key = await personalKeys.getOrThrow(bucket, token, patience);
   }
 
   /** Fetches a large input. The blob may be gone if the task was canceled or another execution has finished it. */
@@ -382,7 +382,7 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
     return stream === services.store.effects ? this.ownership.writing(written) : written;
   }
 
-  tell(news: TaskNews, value: unknown): void {
+  tell(news: TaskNotification, value: unknown): void {
     this.#tell(KINDS.control, news, { value });
   }
 

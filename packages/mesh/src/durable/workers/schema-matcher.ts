@@ -16,7 +16,7 @@ import { ask } from "../../runtime/control-request.ts";
 import type { InstanceInfo } from "../../runtime/directory.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import type { FailedAttempt } from "../tasks/message.ts";
-import { meantBy } from "../tasks/strays.ts";
+import { knownToSubmitter } from "../tasks/unknown-fields.ts";
 
 /** The result of parsing a task's input with the host's contract. */
 export type Reading =
@@ -45,7 +45,7 @@ export function readInput({ capability }: Served, value: unknown, contentType?: 
   }
   const input = parsed.data;
   const unknown = typeof value === "object" ? unknownFields(capability.input, value) : [];
-  const isMeant = unknown.length === 0 ? undefined : meantBy(contentType);
+  const isMeant = unknown.length === 0 ? undefined : knownToSubmitter(contentType);
   const lost = isMeant ? unknown.filter(isMeant) : unknown;
   if (lost.length === 0) return { is: "understood", input };
   const text = `The host's contract does not know the field ${fieldNames(lost)}.`;
@@ -137,6 +137,6 @@ async function doesBetter(
   const { problemOf } = await import("../../base/json-schema-problem.ts");
   if (problemOf(theirs.input, value ?? null) !== undefined) return false;
   const unknown = undeclaredFields(theirs.input, value);
-  if (refused) return !unknown.some(meantBy(contentType) ?? (() => false));
+  if (refused) return !unknown.some(knownToSubmitter(contentType) ?? (() => false));
   return unknown.length < undeclaredFields(own.capabilities[capability]!.input, value).length;
 }

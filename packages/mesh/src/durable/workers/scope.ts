@@ -1,7 +1,7 @@
 import { EffectReplay, type Envelope, type MeshError } from "@plexus/core";
 import { Scope } from "../../runtime/handler-context.ts";
 import type { Logger } from "../../base/log.ts";
-import type { Tie } from "../tasks/ties.ts";
+import type { CancelLink } from "../tasks/cancel-links.ts";
 import { EffectRecords, type Recording } from "./effect-records.ts";
 import type { Slot } from "./slot.ts";
 import type { TaskServices } from "../tasks/services.ts";
@@ -14,7 +14,7 @@ export interface Execution extends Recording {
   readonly owner: { readonly chains: { labelsOf(task: string): string[] } };
   /** The task's effect records. A first execution creates them when it runs its first effect. */
   records: EffectRecords | undefined;
-  tie(tie: Tie): Promise<void>;
+  tie(tie: CancelLink): Promise<void>;
   progress(fraction: number, note: string | undefined): void;
   /** Runs an effect, unless the execution must stop first. */
   effect<T>(work: () => Promise<T>): Promise<T>;
@@ -65,7 +65,7 @@ export class TaskScope extends Scope {
     return !this.#execution.slot.over;
   }
 
-  override tie(tie: Tie): Promise<void> {
+  override tie(tie: CancelLink): Promise<void> {
     return this.#execution.tie(tie);
   }
 

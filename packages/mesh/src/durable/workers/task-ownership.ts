@@ -19,7 +19,7 @@ import {
 import type { Address, RequeueTarget } from "./requeue-target.ts";
 import type { NextAttempt } from "../tasks/retry.ts";
 import type { TaskServices } from "../tasks/services.ts";
-import type { ExecutionRank } from "../tasks/survey.ts";
+import type { ExecutionRank } from "../tasks/host-query.ts";
 
 /** The parts of the worker that `TaskOwnership` uses. */
 export interface OwningWorker {

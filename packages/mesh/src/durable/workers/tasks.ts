@@ -18,9 +18,9 @@ import { laneTenant } from "../../transport/stores/task-lane.ts";
 import { taskRetention } from "../../transport/stores/task-retention.ts";
 import { TaskStore } from "../../transport/stores/task-store.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
-import { Handle, demandTaskId } from "../tasks/handle.ts";
+import { Handle, validateTaskId } from "../tasks/handle.ts";
 import type { Cancellation } from "../tasks/cancellation.ts";
-import type { Survey } from "../tasks/survey.ts";
+import type { HostReport } from "../tasks/host-query.ts";
 import { finalState, readResult } from "../tasks/message.ts";
 import { StoreClient } from "../../runtime/store-client.ts";
 import type { TaskServices } from "../tasks/services.ts";
@@ -30,7 +30,7 @@ import { TaskSubmitter, type Asked } from "../tasks/submitter.ts";
 import { Sweeper } from "../values/sweeper.ts";
 import { TaskWorker, type TaskHost } from "./worker.ts";
 import { visitFrame } from "../../runtime/visit-frame.ts";
-import { subscribeLastingly } from "../../transport/connection/lasting-subscription.ts";
+import { subscribeWithRetry } from "../../transport/connection/retrying-subscription.ts";
 
 /**
  * How long the records of tasks are kept. A process without a role can lengthen the age of existing streams, but can shorten it only while
@@ -119,12 +119,12 @@ export class Tasks {
 
   /** Returns the handle of any task, whoever submitted it. */
   open(id: string): Handle {
-    return new Handle(this.#submitter, demandTaskId(id), false);
+    return new Handle(this.#submitter, validateTaskId(id), false);
   }
 
   /** Subscribes to the control messages for all task hosts. Call it before the instance is registered. */
   listen(): void {
-    this.#control ??= subscribeLastingly(
+    this.#control ??= subscribeWithRetry(
       this.#runtime.link,
       this.#runtime.subjects.taskControl("*"),
       (data, _subject, reply) =>
@@ -215,13 +215,13 @@ export class Tasks {
     if (envelope.name === "untie") {
       // The canceler could not cancel all of the task's children and runs, so this host takes that over.
       if (![...this.#workers].some(({ agent }) => agent === envelope.value)) return;
-      const id = demandTaskId(envelope.id);
+      const id = validateTaskId(envelope.id);
       void this.#submitter.cancellation.insist(this.services, id, "canceled");
       return;
     }
     if (envelope.name === "awaits") {
       for (const { runs } of this.#workers) {
-        runs.get(envelope.id)?.slot.awaitsIndirectly(demandTaskId(envelope.value as string));
+        runs.get(envelope.id)?.slot.awaitsIndirectly(validateTaskId(envelope.value as string));
       }
       return;
     }
@@ -252,7 +252,7 @@ export class Tasks {
     const id = envelope.value as string | typeof STALLED | null; // null asks about all running tasks
     for (const worker of this.#workers) {
       const { instance, agent } = worker;
-      const tell = (report: Survey | StalledHost): void => {
+      const tell = (report: HostReport | StalledHost): void => {
         this.#runtime.outbox.add(reply, {
           kind: KINDS.response,
           id: envelope.id,

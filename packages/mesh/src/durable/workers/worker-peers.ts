@@ -2,7 +2,7 @@ import { isMeshError, settledWithin, sleep } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { ask } from "../../runtime/control-request.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
-import { survey, type Survey } from "../tasks/survey.ts";
+import { queryHosts, type HostReport } from "../tasks/host-query.ts";
 
 const LAPSE = 0.8; // the heartbeat gap, as a fraction of ackWait, after which tasks may be lost; the broker redelivers after 0.9
 const MAX_PATIENCE_MS = 10_000;
@@ -95,18 +95,18 @@ export class WorkerPeers {
   async executing(
     task: string,
     patient: boolean,
-    decisive: (other: Survey) => boolean,
-  ): Promise<Survey[]> {
-    const found: Survey[] = [];
+    decisive: (other: HostReport) => boolean,
+  ): Promise<HostReport[]> {
+    const found: HostReport[] = [];
     const called = (this.#nextCall ??= this.#callRoll());
     const enough = patient ? called : settledWithin(called, 4 * this.answerMs);
     const heard = (answer: unknown, end: () => void): void => {
-      const other = answer as Survey;
+      const other = answer as HostReport;
       if (other.instance === this.#instance) return;
       found.push(other);
       if (decisive(other)) end();
     };
-    await survey(this.#runtime, task, heard, enough);
+    await queryHosts(this.#runtime, task, heard, enough);
     return found;
   }
 

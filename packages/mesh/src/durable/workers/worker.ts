@@ -14,9 +14,9 @@ import { ACK, LateAck } from "./delayed-ack.ts";
 import { taskReport, type InstanceReport } from "../../runtime/membership/instance-report.ts";
 import type { TaskMetrics } from "../../base/metrics.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
-import { demandFetching, demandPublishing } from "../../transport/connection/permission-probe.ts";
+import { assertCanFetch, assertCanPublish } from "../../transport/connection/permission-probe.ts";
 import { Puller } from "../../transport/jetstream/puller.ts";
-import type { OwnFaults } from "../../runtime/membership/own-faults.ts";
+import type { LocalFaults } from "../../runtime/membership/local-faults.ts";
 import { laneName } from "../../transport/stores/task-lane.ts";
 import type { Served } from "../../messaging/calls/served-call.ts";
 import { FlowControl } from "../flow/flow-control.ts";
@@ -29,7 +29,7 @@ import type { Cancellation } from "../tasks/cancellation.ts";
 import { OWN_LANE } from "../tasks/placement.ts";
 import { SchemaMatcher } from "./schema-matcher.ts";
 import { DeadlockDetector } from "./deadlock-detector.ts";
-import { WaitingRoom } from "./waiting-room.ts";
+import { WaitingTasks } from "./waiting-tasks.ts";
 import type { Activity, Work } from "../../base/activity.ts";
 import type { InstanceInfo } from "../../runtime/directory.ts";
 import type { HeldTasks } from "../../runtime/runtime.ts";
@@ -40,7 +40,7 @@ export interface TaskHost {
   readonly contract: Agent;
   readonly info: InstanceInfo;
   readonly served: ReadonlyMap<string, Served>;
-  readonly faults: OwnFaults;
+  readonly faults: LocalFaults;
   readonly slots: number;
   /** True if the user has set the slot count, which then also limits the workflow runs of each `graphTask`. */
   readonly limitsRuns: boolean;
@@ -63,7 +63,7 @@ export class TaskWorker implements RunOwner {
   readonly runs = new ChurnMap<string, TaskRun>();
   readonly work: Work;
   readonly peers: WorkerPeers;
-  readonly slots: WaitingRoom;
+  readonly slots: WaitingTasks;
   readonly cancellation: Cancellation;
   readonly schemaMatcher: SchemaMatcher;
   readonly flow: FlowControl;
@@ -113,7 +113,7 @@ export class TaskWorker implements RunOwner {
     this.#puller = this.#makePuller();
     this.#lanes = new Lanes(services, host.info, this.#durable, this.#puller);
     this.#pullBreaker = new PullBreaker(host.faults, this.#lanes);
-    this.slots = new WaitingRoom(this, this.#puller, this.#lanes, host);
+    this.slots = new WaitingTasks(this, this.#puller, this.#lanes, host);
   }
 
   #makePuller(): Puller {
@@ -157,7 +157,7 @@ export class TaskWorker implements RunOwner {
     const { store, runtime } = this.services;
     this.#beats = setInterval(() => this.#beat(), this.#ackWaitMs / 3);
     await store.open();
-    await this.#demandPermissions();
+    await this.#assertPermissions();
     await this.#lanes.open();
     await this.refresh();
     this.#refreshing = setInterval(() => void this.refresh().catch(() => undefined), REFRESH_MS);
@@ -182,14 +182,14 @@ export class TaskWorker implements RunOwner {
   }
 
   /** Checks the worker's permissions at startup. A worker that cannot record outcomes would execute its tasks again and again. */
-  async #demandPermissions(): Promise<void> {
+  async #assertPermissions(): Promise<void> {
     const { runtime, store } = this.services;
     const { link, subjects } = runtime;
     const [capability = UNUSED] = this.#durable.keys();
     const tenant = DEFAULT_TENANT;
     const consumer = laneName({ agent: this.agent, capability, priority: "normal", tenant });
-    await demandFetching(link, [{ stream: store.tasks, consumer }], true);
-    await demandPublishing(link, [
+    await assertCanFetch(link, [{ stream: store.tasks, consumer }], true);
+    await assertCanPublish(link, [
       subjects.done(UNUSED),
       subjects.effect(UNUSED, UNUSED),
       subjects.dead(this.agent, capability, UNUSED),
@@ -211,7 +211,7 @@ export class TaskWorker implements RunOwner {
 
   /** The broker's error if every usable slot is blocked by a result that the broker refuses to store. Otherwise undefined. */
   get stalled(): MeshError | undefined {
-    if (this.#puller.hasRoom) return undefined;
+    if (this.#puller.hasCapacity) return undefined;
     let reason: MeshError | undefined;
     for (const { unrecorded, slot } of this.runs.values()) {
       if (slot.vacated) continue;

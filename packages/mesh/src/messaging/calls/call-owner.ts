@@ -1,6 +1,6 @@
 import type { Agent, ChurnMap, Kind, MeshError } from "@plexus/core";
 import type { Gate } from "../../base/gate.ts";
-import type { OwnFaults } from "../../runtime/membership/own-faults.ts";
+import type { LocalFaults } from "../../runtime/membership/local-faults.ts";
 import type { Answer } from "../../runtime/reply.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import type { WaitingCall } from "./caller-queue.ts";
@@ -13,7 +13,7 @@ export type Answered = Omit<Answer, "kind" | "value">;
 export interface CallOwner {
   readonly contract: Agent;
   readonly runtime: Runtime;
-  readonly faults: OwnFaults;
+  readonly faults: LocalFaults;
   readonly gate: Gate<WaitingCall>;
   readonly running: ChurnMap<string, { readonly id: string }>;
   readonly canceledHandlers: CanceledHandlers;

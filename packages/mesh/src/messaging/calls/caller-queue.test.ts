@@ -2,12 +2,12 @@ import { agent } from "@plexus/core";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { gate, useMeshes } from "../../../../../test/support/mesh.ts";
-import { CallLine } from "./caller-queue.ts";
+import { CallerQueue } from "./caller-queue.ts";
 import { Gate } from "../../base/gate.ts";
 
 /** One slot, and calls named after their callers: "a1" is the first of a. */
 function scene(queue: number) {
-  const line = new CallLine();
+  const line = new CallerQueue();
   const door = new Gate(1, queue, line);
   const began: string[] = [];
   const displaced: string[] = [];

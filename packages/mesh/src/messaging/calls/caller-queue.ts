@@ -13,7 +13,7 @@ export interface WaitingCall extends Waiting {
  * A fair queue of calls that wait for a slot. Callers are served round-robin, and each caller's calls stay in order. When the queue is
  * full, the caller with the most calls loses its newest call to make room for a caller with fewer.
  */
-export class CallLine implements WaitQueue<WaitingCall> {
+export class CallerQueue implements WaitQueue<WaitingCall> {
   /** Each caller's waiting calls, in round-robin order. */
   readonly #callers = new Map<string, Fifo<WaitingCall>>();
   #size = 0;

@@ -1,4 +1,4 @@
-import type { OwnFaults } from "../../runtime/membership/own-faults.ts";
+import type { LocalFaults } from "../../runtime/membership/local-faults.ts";
 
 const GRACE_MS = 1_000; // time allowed for handlers to react to their abort signal
 
@@ -8,11 +8,11 @@ const GRACE_MS = 1_000; // time allowed for handlers to react to their abort sig
  */
 export class CanceledHandlers {
   readonly #slots: number;
-  readonly #faults: OwnFaults;
+  readonly #faults: LocalFaults;
   #count = 0;
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(slots: number, faults: OwnFaults) {
+  constructor(slots: number, faults: LocalFaults) {
     this.#slots = slots;
     this.#faults = faults;
   }

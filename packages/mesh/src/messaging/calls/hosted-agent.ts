@@ -15,9 +15,9 @@ import {
   type Kind,
 } from "@plexus/core";
 import { sendAnswer } from "../../runtime/reply.ts";
-import { CallLine, type WaitingCall } from "./caller-queue.ts";
+import { CallerQueue, type WaitingCall } from "./caller-queue.ts";
 import { Activity } from "../../base/activity.ts";
-import type { Busy } from "../../base/own-figures.ts";
+import type { Busy } from "../../base/local-figures.ts";
 import { nowMs, nowUs } from "../../base/clock.ts";
 import type { HostOptions, Presence } from "./host-options.ts";
 import { finishCalls, shuttingDown } from "./finish-calls.ts";
@@ -28,9 +28,9 @@ import { drainLimits, type DrainLimits } from "../../base/drain-limits.ts";
 import { Gate } from "../../base/gate.ts";
 import type { Cell, HistogramCell } from "../../base/histogram.ts";
 import { requestReport, type InstanceReport } from "../../runtime/membership/instance-report.ts";
-import { subscribeLastingly } from "../../transport/connection/lasting-subscription.ts";
+import { subscribeWithRetry } from "../../transport/connection/retrying-subscription.ts";
 import type { LinkSubscription } from "../../transport/connection/link.ts";
-import { OwnFaults } from "../../runtime/membership/own-faults.ts";
+import { LocalFaults } from "../../runtime/membership/local-faults.ts";
 import { noteBadMessage, type Runtime } from "../../runtime/runtime.ts";
 import { ServedCall, type AnyHandler, type Served } from "./served-call.ts";
 import type { Answered, CallOwner } from "./call-owner.ts";
@@ -42,7 +42,7 @@ const CLUSTER_LINGER_MS = 300;
 export class HostedAgent implements AsyncDisposable, CallOwner {
   readonly contract: Agent;
   readonly info: InstanceInfo;
-  readonly faults: OwnFaults;
+  readonly faults: LocalFaults;
   readonly gate: Gate<WaitingCall>;
   readonly served = new Map<string, Served>();
   readonly running = new ChurnMap<string, ServedCall>();
@@ -85,12 +85,12 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
     this.runtime = runtime;
     this.contract = contract;
     this.info = info;
-    this.faults = new OwnFaults(runtime, info, () => new Circuit(Math.random));
+    this.faults = new LocalFaults(runtime, info, () => new Circuit(Math.random));
     this.canceledHandlers = new CanceledHandlers(info.concurrency, this.faults);
     this.#presence = presence;
     this.drainLimits = drainLimits(options.drainTimeout);
     const queue = options.queue ?? info.concurrency * 4;
-    this.gate = new Gate(info.concurrency, queue, new CallLine());
+    this.gate = new Gate(info.concurrency, queue, new CallerQueue());
     this.latency = runtime.metrics.requestLatency;
     this.#unknown = runtime.metrics.badMessages.with({ code: "NO_CAPABILITY" });
     for (const [name, capability] of Object.entries(contract.capabilities)) {
@@ -133,13 +133,13 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
     const receive = (data: Uint8Array, subject: string, reply: string | undefined): void =>
       this.#receive(data, subject, reply);
     this.#subscriptions = [
-      subscribeLastingly(
+      subscribeWithRetry(
         link,
         subjects.rpcInstance(name, "*", this.info.instance),
         receive,
         options,
       ),
-      subscribeLastingly(link, subjects.rpc(name, "*"), receive, { ...options, queue: RPC_QUEUE }),
+      subscribeWithRetry(link, subjects.rpc(name, "*"), receive, { ...options, queue: RPC_QUEUE }),
     ];
     const obey = this.#command.bind(this);
     const guarded = new GuardedVerbs(this.runtime, this.info, ["drain"], obey);

@@ -3,7 +3,7 @@ import { fromEnvironment, wrongVariable } from "../../base/environment.ts";
 import { isShare } from "../../runtime/canaries.ts";
 import type { InstanceInfo } from "../../runtime/directory.ts";
 import { isolationInfo } from "../../runtime/isolation.ts";
-import { labelFrom } from "../../base/places.ts";
+import { labelFrom } from "../../base/locality.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import type { HostOptions } from "./host-options.ts";
 

@@ -20,8 +20,8 @@ import {
   type Scope,
 } from "../../runtime/handler-context.ts";
 import type { Budget } from "../../runtime/message-chains.ts";
-import { demandOffer } from "../../runtime/outbox.ts";
-import { Offer } from "../../runtime/parts/offer.ts";
+import { assertTransferable } from "../../runtime/outbox.ts";
+import { OutgoingTransfer } from "../../runtime/parts/outgoing-transfer.ts";
 import { leewayField, renewedMs } from "../../runtime/chains/renewal.ts";
 import { newId } from "../../runtime/runtime.ts";
 import { isBounded, type CallOptions, type Route } from "./route.ts";
@@ -42,7 +42,7 @@ export class CallRequest {
   readonly attemptMs: number;
   lineage: Heritage | undefined;
   /** The last attempt's input as it waits for the instance to fetch it in chunks. Set only if the input is too large for one message. */
-  offer: Offer | undefined;
+  offer: OutgoingTransfer | undefined;
   /** True if the input or answer is sent in parts. The call's duration then says nothing about the instance. */
   large = false;
   readonly #tools = enclosingWaiter();
@@ -162,10 +162,10 @@ export class CallRequest {
     try {
       return runtime.outbox.add(subject, fields, runtime.inbox.nextReply);
     } catch (refusal) {
-      demandOffer(refusal, fields, peer.info.takesParts === true);
+      assertTransferable(refusal, fields, peer.info.takesParts === true);
     }
     this.large = true;
-    this.offer = new Offer(runtime, subject, fields);
+    this.offer = new OutgoingTransfer(runtime, subject, fields);
     return this.offer.announce(fields, runtime.inbox.nextReply);
   }
 

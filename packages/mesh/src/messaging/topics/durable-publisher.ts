@@ -40,7 +40,7 @@ export class DurablePublisher {
 
   publish(value: unknown, options: PublishOptions = {}): Promise<void> {
     try {
-      this.#store.demandPartitions(this.#topic);
+      this.#store.assertPartitions(this.#topic);
       const fields = eventFields(this.#runtime, this.#topic, value, options);
       const published = this.#publish(value, fields, options);
       return typeof fields.lineage === "object" ? unheard(published) : published;
@@ -70,7 +70,7 @@ export class DurablePublisher {
       const subject = this.#runtime.subjects.event(partitionSubject(topic, part, partition));
       const seq = this.#writer.nextNumber(subject);
       const data = envelopeBytes({ ...fields, payload, seq });
-      this.#writer.demandRoom(data);
+      this.#writer.assertCapacity(data);
       const timeoutMs = timeout === undefined ? DEFAULT_TIMEOUT_MS : toMs(timeout);
       // A write may be retried only within the broker's deduplication window.
       const deadlineMs = nowMs() + Math.min(timeoutMs, this.#store.dedupeMs(topic));

@@ -1,6 +1,6 @@
 import { toMeshError, type MeshError } from "@plexus/core";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
-import type { StandingPull } from "../../transport/jetstream/standing-pull.ts";
+import type { ContinuousPull } from "../../transport/jetstream/continuous-pull.ts";
 import type { StoredEvent } from "./stored-event.ts";
 
 /** The services that one partition of a named subscription (a `Lane`) needs from its subscriber. */
@@ -27,7 +27,7 @@ const NOTHING: Place = { sequence: 0, storedAt: 0 };
 export class Lane {
   readonly partition: number;
   readonly #owner: LaneOwner;
-  pull: StandingPull | undefined;
+  pull: ContinuousPull | undefined;
   /** The event being handled, followed by any that the broker delivered before it ended. */
   readonly #events: StoredEvent[] = [];
   #lastDone = NOTHING;

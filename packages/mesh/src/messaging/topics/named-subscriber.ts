@@ -13,10 +13,10 @@ import { EventFailures } from "./event-failures.ts";
 import { eventValue, type Subscription } from "./subscriber.ts";
 import { Gate } from "../../base/gate.ts";
 import type { Cell } from "../../base/histogram.ts";
-import { demandFetching } from "../../transport/connection/permission-probe.ts";
+import { assertCanFetch } from "../../transport/connection/permission-probe.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import type { ConsumerAddress } from "../../transport/jetstream/pull-requests.ts";
-import { StandingPull } from "../../transport/jetstream/standing-pull.ts";
+import { ContinuousPull } from "../../transport/jetstream/continuous-pull.ts";
 import type { From } from "../../transport/stores/cursor-store.ts";
 import { noteBadMessage, type Runtime } from "../../runtime/runtime.ts";
 import {
@@ -73,14 +73,14 @@ export class NamedSubscriber implements Subscription, LaneOwner {
   ) {
     const { name, from = "new", where, ackWait = "5s" } = options;
     const { concurrency = topic.durable?.partitions ?? 1 } = options;
-    const demand = (condition: boolean, text: string): void => {
+    const ensure = (condition: boolean, text: string): void => {
       if (!condition) throw new MeshError("INVALID_CONTRACT", `Subscription ${name}: ${text}.`);
     };
     checkFrom(from);
-    demand(!("group" in options), "members of a name are a group already");
-    demand(Number.isInteger(concurrency) && concurrency >= 1, "concurrency must be 1 or more");
+    ensure(!("group" in options), "members of a name are a group already");
+    ensure(Number.isInteger(concurrency) && concurrency >= 1, "concurrency must be 1 or more");
     this.#ackWaitMs = toTimerMs(ackWait);
-    demand(this.#ackWaitMs >= MIN_ACK_WAIT_MS, `ackWait must be at least ${MIN_ACK_WAIT_MS} ms`);
+    ensure(this.#ackWaitMs >= MIN_ACK_WAIT_MS, `ackWait must be at least ${MIN_ACK_WAIT_MS} ms`);
     this.#services = services;
     this.#runtime = services.runtime;
     this.#topic = topic;
@@ -114,7 +114,7 @@ export class NamedSubscriber implements Subscription, LaneOwner {
     const inbox = this.#services.nextInbox("evt");
     this.#lanes = addresses.map((address, partition) => {
       const lane = new Lane(this, partition);
-      lane.pull = new StandingPull(link, `${inbox}.p${partition}`, address, OPTIONS, {
+      lane.pull = new ContinuousPull(link, `${inbox}.p${partition}`, address, OPTIONS, {
         take: (delivery) => lane.take(delivery),
         failed: (why) => void this.#recover(why),
       });
@@ -247,7 +247,7 @@ export class NamedSubscriber implements Subscription, LaneOwner {
       this.#where ?? {},
       this.#ackWaitMs,
     );
-    await demandFetching(this.#runtime.link, addresses, true);
+    await assertCanFetch(this.#runtime.link, addresses, true);
     return addresses;
   }
 

@@ -20,7 +20,7 @@ import { explain } from "../../base/schema-issues.ts";
 import { Gate, type Waiting } from "../../base/gate.ts";
 import type { Cell, HistogramCell } from "../../base/histogram.ts";
 import { askWithheld } from "../../transport/connection/forbidden-subjects.ts";
-import { subscribeLastingly } from "../../transport/connection/lasting-subscription.ts";
+import { subscribeWithRetry } from "../../transport/connection/retrying-subscription.ts";
 import type { LinkSubscription } from "../../transport/connection/link.ts";
 
 import { noteBadMessage, type Runtime } from "../../runtime/runtime.ts";
@@ -159,7 +159,7 @@ export class Subscriber implements Subscription {
     });
     const subject = runtime.subjects.event(topicPattern(topic, options.where));
     const about = { topic: topic.name };
-    this.#subscription = subscribeLastingly(
+    this.#subscription = subscribeWithRetry(
       runtime.link,
       subject,
       (data, from) => {

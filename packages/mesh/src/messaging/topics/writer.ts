@@ -4,7 +4,7 @@ import type { Outgoing } from "../../transport/jetstream/jetstream.ts";
 import { newId } from "../../runtime/runtime.ts";
 import {
   isTransientWriteError,
-  unlessCut,
+  unlessReconnected,
   untilConnected,
   closedError,
 } from "../../runtime/retry-until-decided.ts";
@@ -55,7 +55,7 @@ export class TopicWriter {
   }
 
   /** Checks that an event can be queued. Throws `MESSAGE_TOO_LARGE`, `OVERLOADED`, or `NOT_CONNECTED` after closing. */
-  demandRoom(data: Uint8Array): void {
+  assertCapacity(data: Uint8Array): void {
     if (this.#services.closed) throw closedError();
     const { name } = this.topic;
     const { maxPayload } = this.#services.runtime.link;
@@ -161,7 +161,7 @@ export class TopicWriter {
   /** Opens the stream. Fails at once without a connection, because the request would only time out. */
   async #open(): Promise<void> {
     const { runtime, store } = this.#services;
-    if (runtime.link.connected) await unlessCut(runtime, store.open(this.topic));
+    if (runtime.link.connected) await unlessReconnected(runtime, store.open(this.topic));
     else throw new MeshError("NOT_CONNECTED", "there is no broker.");
   }
 

@@ -5,7 +5,7 @@ import {
   type Busy,
   type FiguresAnswer,
   type FiguresQuestion,
-} from "../../base/own-figures.ts";
+} from "../../base/local-figures.ts";
 import type { FigurePeriod } from "../../base/tally.ts";
 import type { InstanceReport } from "../../runtime/membership/instance-report.ts";
 import { ask } from "../../runtime/control-request.ts";

@@ -20,7 +20,7 @@ export class HostCounts {
 
   async read(): Promise<{ agent: string; hosts: number; halted: boolean }[]> {
     const mesh = this.#mesh;
-    await sessionOf(mesh).registry.demand();
+    await sessionOf(mesh).registry.ensureExists();
     if (!this.#hasReadLeases) await this.#readLeases();
     const live = Map.groupBy(mesh.agents(), ({ agent }) => agent);
     for (const agent of live.keys()) this.#hostedAt.set(agent, Date.now());

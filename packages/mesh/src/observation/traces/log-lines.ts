@@ -28,7 +28,7 @@ export type LogSource =
   | { readonly task: string }
   | { readonly graph: string; readonly thread: string };
 
-type Said = Pick<LogLine, "level" | "text" | "fields">;
+type LogEntry = Pick<LogLine, "level" | "text" | "fields">;
 
 const MAX_TEXT = 1_000;
 const MAX_FIELDS = 2_000;
@@ -39,12 +39,16 @@ const PLACE = new Set(["graph", "thread", "run", "node"]);
  * Wraps a logger so that it also offers lines of level `info` and above to `keep`, regardless of the logger's own level.
  * @param keep receives a function that builds the line, and calls it only if the line is to be stored
  */
-export function keeping(log: Logger, keep: (said: () => Said) => void, bound: object = {}): Logger {
+export function keeping(
+  log: Logger,
+  keep: (said: () => LogEntry) => void,
+  bound: object = {},
+): Logger {
   const at =
     (level: LogLine["level"]) =>
     (...args: [fields: object, message: string]): void => {
       log[level](...args);
-      keep(() => saidBy(level, bound, args));
+      keep(() => entryOf(level, bound, args));
     };
   const kept: Logger = {
     debug: (...args) => log.debug(...args),
@@ -57,7 +61,7 @@ export function keeping(log: Logger, keep: (said: () => Said) => void, bound: ob
 }
 
 /** Builds a line from a logger's arguments. JavaScript programs may pass only a text or an error, as pino allows. */
-function saidBy(level: LogLine["level"], bound: object, [first, second]: unknown[]): Said {
+function entryOf(level: LogLine["level"], bound: object, [first, second]: unknown[]): LogEntry {
   const given = types.isNativeError(first)
     ? { err: first }
     : typeof first === "object"

@@ -72,7 +72,7 @@ export function parseTarget(name: string): HaltTarget {
 }
 
 /** Checks the length of an operator's text, and returns the text. Throws `INVALID_INPUT`. */
-export function demandText(what: string, text: string): string {
+export function validateText(what: string, text: string): string {
   if (typeof text === "string" && text !== "" && text.length <= MAX_TEXT) return text;
   throw new MeshError("INVALID_INPUT", `${what} is a text of 1 to ${MAX_TEXT} characters.`);
 }

@@ -1,7 +1,7 @@
 import { hostname } from "node:os";
 import { MeshError, type Agent, type Entity } from "@plexus/core";
-import { demandText, parseTarget } from "./record.ts";
-import type { Halting } from "./keeper.ts";
+import { validateText, parseTarget } from "./record.ts";
+import type { HaltStore } from "./store.ts";
 import type { Auditor } from "../auditor.ts";
 import type { Halt, HaltTarget } from "../halts.ts";
 import type { Logger } from "../../base/log.ts";
@@ -24,7 +24,7 @@ interface Operator {
   readonly name: string;
   readonly log: Logger;
   readonly trust: { readonly principal: { readonly name: string } } | undefined;
-  readonly halting: Halting;
+  readonly halting: HaltStore;
   readonly audit: Auditor | undefined;
 }
 
@@ -35,7 +35,7 @@ const ACTIONS = {
 
 /** The operator's name: `by` if given, else the principal of this process, else its name and host. */
 export function operatorName({ name, trust }: Operator, by: string | undefined): string {
-  return demandText("Who", by ?? trust?.principal.name ?? `${name}@${hostname()}`);
+  return validateText("Who", by ?? trust?.principal.name ?? `${name}@${hostname()}`);
 }
 
 /** See `mesh.halt()` and `mesh.queues.pause()`. */
@@ -52,7 +52,7 @@ export async function halt(
     ...target,
     by: operatorName(operator, by),
     at: Date.now(),
-    ...(reason === undefined ? {} : { reason: demandText("The reason", reason) }),
+    ...(reason === undefined ? {} : { reason: validateText("The reason", reason) }),
     ...(finish ? { finish } : {}),
   };
   await halting.change(list, (now) => [...now.filter((one) => !isSame(one, target)), made]);
@@ -80,7 +80,7 @@ export async function resume(
 }
 
 /** Copies the orders to disk. A failure is only logged, because the order is already in effect. */
-export async function keep(halting: Halting, log: Logger, danger: string): Promise<void> {
+export async function keep(halting: HaltStore, log: Logger, danger: string): Promise<void> {
   await halting.keep().catch((error: unknown) => {
     log.error({ err: error }, danger);
   });

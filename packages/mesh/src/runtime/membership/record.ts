@@ -5,7 +5,7 @@ import type { LifelineAddress } from "./lifeline.ts";
 const HEADER_BYTES = 256; // an upper bound for the headers of a record, which the broker counts toward max_payload
 
 /** Throws `MESSAGE_TOO_LARGE` if an instance's registry record exceeds the broker's limit. */
-export function demandFit(info: InstanceInfo, maxPayload: number): void {
+export function assertRecordFits(info: InstanceInfo, maxPayload: number): void {
   const { length } = encodeInfo(info);
   if (length + HEADER_BYTES <= maxPayload) return;
   throw new MeshError(

@@ -2,7 +2,7 @@ import { isMeshError, sleep, settledWithin } from "@plexus/core";
 import type { FailureDetector } from "./failure-detector.ts";
 import { nowMs } from "../../base/clock.ts";
 import type { Directory, InstanceInfo, Peer } from "../directory.ts";
-import type { Halting } from "../halts/keeper.ts";
+import type { HaltStore } from "../halts/store.ts";
 import type { Logger } from "../../base/log.ts";
 import { LEADER_REMEDY } from "../../transport/jetstream/error.ts";
 import type { RegistryChange, RegistryStore } from "../../transport/stores/registry-store.ts";
@@ -10,7 +10,7 @@ import { USUAL_TTL_S, type NeighbourWatch } from "./neighbour-watch.ts";
 import type { Lifelines } from "./lifelines.ts";
 import { parseInfo, registryKey } from "./record.ts";
 import { singleFlight } from "../../base/single-flight.ts";
-import { logSetback } from "../retry-until-decided.ts";
+import { logBackgroundFailure } from "../retry-until-decided.ts";
 
 const RENEWALS = 3; // renewals per lifetime of a record
 const RENEW_AFTER_MS = (USUAL_TTL_S * 1_000) / RENEWALS;
@@ -50,7 +50,7 @@ export class Registry {
   readonly #detector: FailureDetector;
   readonly #neighbours: NeighbourWatch;
   readonly #lifelines: Lifelines;
-  readonly #halting: Halting;
+  readonly #halting: HaltStore;
   readonly #log: Logger;
   readonly #own = new Map<string, Registration>();
   /** Instances known before the watch restarted and not seen since, each with the time by which its record must have expired. */
@@ -74,7 +74,7 @@ export class Registry {
     detector: FailureDetector,
     neighbours: NeighbourWatch,
     lifelines: Lifelines,
-    halting: Halting,
+    halting: HaltStore,
     log: Logger,
   ) {
     this.#store = store;
@@ -131,7 +131,7 @@ export class Registry {
   }
 
   /** Makes the registry if there is none yet. */
-  async demand(): Promise<void> {
+  async ensureExists(): Promise<void> {
     if (this.#lookAt !== undefined) await this.restore();
   }
 
@@ -142,7 +142,7 @@ export class Registry {
   async register(info: InstanceInfo, answersPings: boolean): Promise<void> {
     const key = registryKey(info);
     const value = this.#lifelines.recordOf(info);
-    await this.demand();
+    await this.ensureExists();
     const revision = await this.#enter(key, value);
     // Spread over the interval, so that a thousand instances do not renew in one burst.
     const dueAt = nowMs() + RENEW_AFTER_MS * (0.5 + Math.random() * 0.5);
@@ -380,7 +380,8 @@ export class Registry {
         return;
       }
       own.dueAt = nowMs() + TICK_MS;
-      logSetback(this.#log, { err: error, key: own.key }, "registry renewal failed, trying again");
+      const fields = { err: error, key: own.key };
+      logBackgroundFailure(this.#log, fields, "registry renewal failed, trying again");
       // The bucket can vanish while the connection stays up, if its cluster node dies or a process deletes it.
       if (++this.#failures >= MAX_FAILURES && !this.#closed) {
         this.#failures = 0;

@@ -1,10 +1,10 @@
 import type { Envelope, EnvelopeFields } from "@plexus/core";
 import type { OfferedAnswers, Runtime } from "../runtime.ts";
 import { AGAIN_AFTER_TICKS, SILENT_TICKS, TICK_MS } from "./incoming-transfers.ts";
-import { Offer } from "./offer.ts";
+import { OutgoingTransfer } from "./outgoing-transfer.ts";
 
 interface Offered {
-  readonly offer: Offer;
+  readonly offer: OutgoingTransfer;
   readonly instance: string;
   readonly ended: PromiseWithResolvers<boolean>;
   readonly timer: NodeJS.Timeout;
@@ -23,7 +23,7 @@ export class AnswerOffers implements OfferedAnswers {
 
   add(reply: string, fields: EnvelopeFields): void {
     const { id, sender: instance } = fields;
-    const offer = new Offer(this.#runtime, reply, fields);
+    const offer = new OutgoingTransfer(this.#runtime, reply, fields);
     offer.announce();
     this.end(id);
     const tick = (): void => {

@@ -1,6 +1,6 @@
 import { StorageType, type StreamInfo } from "@nats-io/jetstream";
 import { MeshError } from "@plexus/core";
-import { demandRestored } from "../streams/restore-mark.ts";
+import { assertRestored } from "../streams/restore-mark.ts";
 import { NewFolder, type Manifest, type SavedStream, type Write } from "./folder.ts";
 import { LATE, inOrder, kindOf, needsTail, type Kind } from "./order.ts";
 import {
@@ -27,7 +27,7 @@ export async function backUpMesh(
   const began = new Date().toISOString();
   await using connection = await BackupConnection.open(mesh, access, options.signal);
   const found = await connection.own();
-  for (const one of found) demandRestored(one);
+  for (const one of found) assertRestored(one);
   if (!found.some((one) => isLasting(mesh, one))) {
     const text = `The broker keeps nothing of a mesh ${mesh} on disk, so there is nothing to back up.`;
     throw new MeshError("INVALID_INPUT", text);
@@ -82,7 +82,7 @@ class Taking {
       if (kindOf(connection.mesh, config.name) !== "keys")
         await this.#take(config.name, first.length);
     }
-    await this.#demandUncompacted();
+    await this.#assertUncompacted();
     for (const { saved } of this.#ofKind("commands"))
       saved.reach = (await connection.info(saved.config.name)).state.last_seq;
     for (const kind of LATE) for (const taken of this.#ofKind(kind)) await this.#tail(taken);
@@ -128,7 +128,7 @@ class Taking {
   }
 
   /** Throws if a journal was compacted during the backup: the saved projections and followers may need the purged events. */
-  async #demandUncompacted(): Promise<void> {
+  async #assertUncompacted(): Promise<void> {
     const bucket = `${this.#connection.mesh}-journals`;
     const taken = this.#taken.get(`KV_${bucket}`);
     const query = taken && { seq: taken.last + 1, next_by_subj: `$KV.${bucket}.c.>` };

@@ -4,7 +4,7 @@ import { MeshError, createSubjects, isMeshError, raceSignal } from "@plexus/core
 import { denialIn, unauthorized } from "../connection/denial.ts";
 import { Link, type LinkOptions } from "../connection/link.ts";
 import { apiAnswer, isNoMessage } from "../jetstream/error.ts";
-import { demandJetStream } from "../jetstream/require-jetstream.ts";
+import { assertJetStream } from "../jetstream/require-jetstream.ts";
 import type { ApiMessage } from "../jetstream/stored-message.ts";
 import { belongsTo } from "../streams/mesh-streams.ts";
 import { Streams } from "../streams/streams.ts";
@@ -54,7 +54,7 @@ export class BackupConnection implements AsyncDisposable {
       },
     );
     try {
-      await demandJetStream(link);
+      await assertJetStream(link);
     } catch (error) {
       await link.close();
       throw error;

@@ -5,7 +5,7 @@ import { RECHECK } from "../stores/task-lane.ts";
 import { readTailFile, type SavedStream, type TailMessage } from "./folder.ts";
 import { LATE, kindOf, type Kind } from "./order.ts";
 import type { BackupConnection } from "./backup-connection.ts";
-import type { Vouch } from "./vouch.ts";
+import type { TimestampSigner } from "./timestamp-signer.ts";
 
 /** A stream that was restored from its snapshot, with its last sequence at that point. */
 export interface Restored extends SavedStream {
@@ -21,12 +21,16 @@ const STORE_FAILED = 10_077; // also returned for a second message on a subject 
 export class Replay {
   readonly #connection: BackupConnection;
   readonly #path: string;
-  readonly #vouch: Vouch;
+  readonly #signTimestamp: TimestampSigner;
   /** The subject of each queued task, by the subject root of its streams and then by task id. */
   readonly #queues = new Map<string, Map<string, string>>();
 
-  constructor(connection: BackupConnection, path: string, vouch: Vouch = (message) => message) {
-    this.#vouch = vouch;
+  constructor(
+    connection: BackupConnection,
+    path: string,
+    signTimestamp: TimestampSigner = (message) => message,
+  ) {
+    this.#signTimestamp = signTimestamp;
     this.#connection = connection;
     this.#path = path;
   }
@@ -61,7 +65,7 @@ export class Replay {
           held.set(subject, last?.seq ?? 0);
         }
         if (sequence > stream.last || sequence > held.get(subject)!)
-          await this.#store(stream, kind, this.#vouch(message));
+          await this.#store(stream, kind, this.#signTimestamp(message));
       }
     }
   }
@@ -130,7 +134,7 @@ export class Replay {
       await this.#purge(name, found.subject);
       const { subject, data, time } = found;
       const marked = { subject, headers: [...headers], data, storedAt: Date.parse(time) };
-      await this.#publish(headers.has(FIRST_STORED) ? marked : this.#vouch(marked));
+      await this.#publish(headers.has(FIRST_STORED) ? marked : this.#signTimestamp(marked));
     }
   }
 

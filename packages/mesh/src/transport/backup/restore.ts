@@ -16,7 +16,7 @@ import {
 import { Replay, type Restored } from "./replay.ts";
 import { putSnapshot } from "./snapshot.ts";
 import { BackupConnection, type BrokerAccess } from "./backup-connection.ts";
-import { vouching } from "./vouch.ts";
+import { timestampSigner } from "./timestamp-signer.ts";
 
 const MOST_NAMED = 5;
 const LOOK_MS = 50;
@@ -64,7 +64,7 @@ export async function restoreMesh(
   }
   await verifyFiles(path, manifest, options);
   await using connection = await BackupConnection.open(mesh, access, options.signal);
-  demandVersion(connection.version, manifest.server);
+  assertVersion(connection.version, manifest.server);
   const target = new Target(connection);
   const leftovers = await target.leftovers(manifest);
   await target.close();
@@ -74,7 +74,7 @@ export async function restoreMesh(
     const restored: Restored[] = [];
     for (const saved of streams) {
       meter.next(saved.config.name, streams.length);
-      await target.demandOurs();
+      await target.assertStillOurs();
       const state = await putSnapshot(
         connection,
         saved,
@@ -85,9 +85,9 @@ export async function restoreMesh(
     }
     if (connection.link.clustered) await sleep(SECOND_REQUEST_MS, connection.signal);
     for (const { config } of streams) await target.settled(config.name);
-    const vouch =
-      options.admin && vouching(options.admin, manifest.began, connection.link.maxPayload);
-    await new Replay(connection, path, vouch).all(restored, meter.count);
+    const signTimestamp =
+      options.admin && timestampSigner(options.admin, manifest.began, connection.link.maxPayload);
+    await new Replay(connection, path, signTimestamp).all(restored, meter.count);
     await target.open();
   } catch (cause) {
     if (!isMeshError(cause)) throw cause;
@@ -98,7 +98,7 @@ export async function restoreMesh(
 }
 
 /** Rejects an older broker: the snapshot format changes between minor versions, and a server reads only its own and earlier ones. */
-function demandVersion(target: string, source: string): void {
+function assertVersion(target: string, source: string): void {
   const [have, need] = [target, source].map((version) => {
     const [major = 0, minor = 0] = version.split(".").map(Number);
     return major * 1_000 + minor;
@@ -153,10 +153,10 @@ class Target {
       if (found) await streams.remove(name);
       await streams.make({ name, subjects: [`$KV.${mesh}-registry.>`], metadata });
     }
-    await this.demandOurs();
+    await this.assertStillOurs();
   }
 
-  async demandOurs(): Promise<void> {
+  async assertStillOurs(): Promise<void> {
     const found = await this.#connection.streams.info(this.#registry);
     if (found && restoreOf(found) === this.#id) return;
     const text = "Another restore has begun, or a process has joined the mesh meanwhile.";
@@ -180,7 +180,7 @@ class Target {
 
   /** Deletes the placeholder, so that processes can join. The first one creates the registry. */
   async open(): Promise<void> {
-    await this.demandOurs();
+    await this.assertStillOurs();
     await this.#connection.api(`STREAM.DELETE.${this.#registry}`);
   }
 }

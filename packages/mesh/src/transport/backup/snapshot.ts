@@ -2,7 +2,7 @@ import { createReadStream } from "node:fs";
 import type { StreamConfig, StreamInfo, StreamState } from "@nats-io/jetstream";
 import { MeshError, isMeshError, withRestore } from "@plexus/core";
 import { apiAnswer } from "../jetstream/error.ts";
-import { UNCUT, isBeingCut } from "../streams/audit-cut.ts";
+import { UNCUT, isBeingPruned } from "../streams/audit-prune.ts";
 import { REPLICAS, replicated } from "../streams/replicas.ts";
 import { RESTORES, restoresIn } from "../streams/restore-mark.ts";
 import { TOO_FEW_NODES } from "../streams/streams.ts";
@@ -83,7 +83,7 @@ async function begin(
 ): Promise<string> {
   const { placement: _ofTheOldCluster, ...kept } = config;
   // Reset the audit trail's retention: in a snapshot taken during a prune, the consumer that protects newer records may be inconsistent.
-  if (isBeingCut(connection.mesh, config)) Object.assign(kept, UNCUT);
+  if (isBeingPruned(connection.mesh, config)) Object.assign(kept, UNCUT);
   const kind = kindOf(connection.mesh, config.name);
   // Clear the max age that earlier releases set, or the broker would delete the effects of waiting tasks at once.
   if (kind === "effects") kept.max_age = 0;

@@ -193,7 +193,7 @@ export class Link {
     const { onNoResponders, paced = false } = options;
     const mixed = options.queue === undefined ? undefined : () => this.renewing;
     onMessage = this.guard?.incoming(subject, onMessage, mixed) ?? onMessage;
-    this.#demandOpen();
+    this.#assertOpen();
     const { refusals } = this;
     const interest = refusals.expect(subject, options.onRefused);
     const subscription = this.#movable.subscribe(subject, {
@@ -216,7 +216,7 @@ export class Link {
     onMessage: (message: RawMessage) => void,
     onRefused?: (error: MeshError) => void,
   ): LinkSubscription {
-    this.#demandOpen();
+    this.#assertOpen();
     const { refusals } = this;
     const interest = refusals.expect(subject, onRefused);
     const subscription = this.#movable.subscribe(subject, {
@@ -288,7 +288,7 @@ export class Link {
     };
   }
 
-  #demandOpen(): void {
+  #assertOpen(): void {
     if (!this.#closing) return;
     throw new MeshError("NOT_CONNECTED", "This connection to the mesh is closed.");
   }

@@ -131,12 +131,12 @@ function credentials(
         creds: from("PLEXUS_CREDS"),
         nkey: from("PLEXUS_NKEY"),
       });
-  demandOneWay(chosen);
+  assertOneAuthMethod(chosen);
   const password = chosen.password ?? from("PLEXUS_PASSWORD");
   return chosen.user === undefined || password === undefined ? chosen : { ...chosen, password };
 }
 
-function demandOneWay(chosen: Credentials): void {
+function assertOneAuthMethod(chosen: Credentials): void {
   const ways = Object.keys(chosen).filter((way) => way !== "password");
   if (ways.length < 2 || !EXCLUSIVE.some((way) => chosen[way] !== undefined)) return;
   throw new MeshError(

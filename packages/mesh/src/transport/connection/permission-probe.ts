@@ -29,7 +29,7 @@ export async function refusedAmong(
 }
 
 /** Makes sure that this user may publish on these subjects, without storing anything. Throws `UNAUTHORIZED`. */
-export async function demandPublishing(link: Link, subjects: readonly string[]): Promise<void> {
+export async function assertCanPublish(link: Link, subjects: readonly string[]): Promise<void> {
   const [refusal] = (await refusedAmong(link, subjects)).values();
   if (refusal) throw refusal;
 }
@@ -39,7 +39,7 @@ export async function demandPublishing(link: Link, subjects: readonly string[]):
  * those messages. It refuses only a subscription to the denied part itself. Throws `UNAUTHORIZED`.
  * @param subjects subjects on which nothing is being sent right now
  */
-export async function demandHearing(link: Link, subjects: readonly string[]): Promise<void> {
+export async function assertCanSubscribe(link: Link, subjects: readonly string[]): Promise<void> {
   const { connection, connected, refusals } = link;
   if (!connected || !connection.info?.auth_required) return;
   for (const subject of subjects)
@@ -54,7 +54,7 @@ export async function demandHearing(link: Link, subjects: readonly string[]): Pr
 }
 
 /** Checks that this user may fetch from these consumers and, with `acknowledged`, acknowledge messages. Throws `UNAUTHORIZED`. */
-export function demandFetching(
+export function assertCanFetch(
   link: Link,
   consumers: readonly { readonly stream: string; readonly consumer: string }[],
   acknowledged = false,
@@ -63,7 +63,7 @@ export function demandFetching(
     `${link.api}.CONSUMER.MSG.NEXT.${stream}.${consumer}`, // has no effect without a reply subject
     ...(acknowledged ? [`$JS.ACK.${stream}.none`] : []),
   ]);
-  return demandPublishing(link, subjects);
+  return assertCanPublish(link, subjects);
 }
 
 /**

@@ -2,8 +2,8 @@ import type { StreamInfo } from "@nats-io/jetstream";
 import { createSubjects, sleep } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { look, ownStreams, readAccount, type Account } from "../streams/account.ts";
-import { isBeingCut } from "../streams/audit-cut.ts";
-import { roomReport, type FullStream } from "./full-streams.ts";
+import { isBeingPruned } from "../streams/audit-prune.ts";
+import { capacityReport, type FullStream } from "./full-streams.ts";
 import type { StoreUse } from "./store-use.ts";
 import { askDomains } from "../streams/domain-watch.ts";
 import {
@@ -22,7 +22,7 @@ import { Link, type LinkOptions } from "../connection/link.ts";
 import { tryPermissions } from "./permission-probe.ts";
 import type { Permission } from "../connection/permissions.ts";
 import { managerOf } from "../streams/streams.ts";
-import { withStrays } from "../streams/strays.ts";
+import { withUnmovedWork } from "../streams/unmoved-work.ts";
 
 /** The result of examining a broker with one user's credentials. */
 export interface BrokerReport {
@@ -182,8 +182,8 @@ async function probeJetStream(
         otherDomains: [...domains],
         account: readAccount(info, link.clustered),
         streams,
-        ...(await roomReport(link, streams)),
-        strays: await withStrays(link, streams).catch(() => []),
+        ...(await capacityReport(link, streams)),
+        strays: await withUnmovedWork(link, streams).catch(() => []),
         unfinishedPrune: await hasUnfinishedPrune(link),
       };
     } catch (error) {
@@ -200,7 +200,7 @@ async function probeJetStream(
 async function hasUnfinishedPrune(link: Link): Promise<boolean> {
   const name = `STREAM.INFO.${link.mesh}-audit`;
   const info = await look(link, name, (answer) => answer.json<Partial<StreamInfo>>());
-  return info?.config !== undefined && isBeingCut(link.mesh, info.config);
+  return info?.config !== undefined && isBeingPruned(link.mesh, info.config);
 }
 
 function noJetStream({ connection, domain }: Link): NoJetStream {

@@ -1,7 +1,7 @@
 import { DiscardPolicy, type StreamInfo } from "@nats-io/jetstream";
 import type { Link } from "../connection/link.ts";
 import { look, unusedStorage } from "../streams/account.ts";
-import { watermarksOf } from "../streams/queue-room.ts";
+import { watermarksOf } from "../streams/queue-capacity.ts";
 import { storeUse, type StoreUse } from "./store-use.ts";
 
 /** A stream that has no room for a message of the broker's maximum size. */
@@ -19,7 +19,7 @@ const OF_TASKS = ["tasks", "results", "dead", "effects"];
 const LITTLE = 0.1;
 
 /** The storage use of the mesh's streams, and the streams that are short of room, as far as this user may see them. */
-export async function roomReport(
+export async function capacityReport(
   link: Link,
   listed: readonly string[],
 ): Promise<{ fullStreams: FullStream[]; use: StoreUse[] }> {
@@ -30,12 +30,12 @@ export async function roomReport(
     look(link, `STREAM.INFO.${stream}`, (answer) => answer.json<Partial<StreamInfo>>()),
   );
   const infos = (await Promise.all(looks)).filter((info): info is StreamInfo => !!info?.config);
-  const rooms = infos.map((info) => roomOf(info, unused, largest));
+  const rooms = infos.map((info) => capacityOf(info, unused, largest));
   const fullStreams = rooms.filter(({ freeBytes }) => freeBytes < largest);
   return { fullStreams, use: await storeUse(link, infos) };
 }
 
-function roomOf({ config, state }: StreamInfo, unused: number, largest: number): FullStream {
+function capacityOf({ config, state }: StreamInfo, unused: number, largest: number): FullStream {
   const maxBytes = config.max_bytes > 0 ? config.max_bytes : Infinity;
   let free = Infinity; // stays unlimited for a stream that discards its oldest messages when full
   if (maxBytes === Infinity) free = config.storage === "file" ? unused : Infinity;

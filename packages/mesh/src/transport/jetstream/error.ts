@@ -2,7 +2,7 @@ import { JetStreamApiError } from "@nats-io/jetstream";
 import { MeshError, isMeshError, toMeshError } from "@plexus/core";
 import { denialIn, unauthorized } from "../connection/denial.ts";
 import { remedyFor } from "./limits.ts";
-import { verdictOn } from "./verdict.ts";
+import { classifyApiError } from "./verdict.ts";
 
 const NO_META_LEADER = 10_008;
 /** Advice for error messages, on when a cluster can elect a JetStream leader. */
@@ -99,7 +99,7 @@ export function refusalIn(error: unknown): JetStreamApiError | undefined {
 export function mayBeTransient(error: unknown): boolean {
   const refusal = refusalIn(error);
   if (refusal === undefined) return denialIn(error) === undefined;
-  return verdictOn(refusal.code, refusal.status, refusal.message) === "passing";
+  return classifyApiError(refusal.code, refusal.status, refusal.message) === "passing";
 }
 
 /** Converts the failure of a nats.js request to create or change something into a mesh error. */
@@ -110,7 +110,7 @@ export function requestError(what: string, cause: unknown, version = "unknown"):
   const { code, status } = refusalIn(cause) ?? { code: 0, status: 500 };
   const options = { cause, details: code };
   const refused = `The ${what} cannot be made: ${why}. ${remedyFor(code)}.`;
-  switch (verdictOn(code, status, why)) {
+  switch (classifyApiError(code, status, why)) {
     case "passing": {
       const remedy = code === NO_META_LEADER ? ` ${LEADER_REMEDY}` : "";
       const text = `The ${what} cannot be reached, as the broker does not answer or has no leader: ${why}.${remedy}`;
@@ -148,7 +148,7 @@ export function apiError(what: string, text: string): MeshError {
   if (code === MESSAGE_SIZE) {
     return new MeshError("MESSAGE_TOO_LARGE", `${said}. ${remedyFor(code)}.`, options);
   }
-  switch (verdictOn(code, status, description)) {
+  switch (classifyApiError(code, status, description)) {
     case "conflict":
       return new MeshError("CONFLICT", `${said}.`, options);
     case "limit":

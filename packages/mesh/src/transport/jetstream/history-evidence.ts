@@ -82,7 +82,7 @@ export class HistoryEvidence {
   }
 
   /** Throws `NOT_CONNECTED` if the answering broker may be a deposed leader, whose answers are stale. */
-  async demandMajority(): Promise<void> {
+  async assertMajority(): Promise<void> {
     const followers = (await this.#info()).cluster?.replicas ?? [];
     const heard = followers.filter(({ active }) => active > 0 && active < HEARD_NS);
     if (2 * (heard.length + 1) > followers.length + 1) return;

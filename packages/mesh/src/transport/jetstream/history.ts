@@ -183,7 +183,7 @@ export class StreamHistory {
     if (!(await look())) return false;
     if (!this.#all.link.clustered) return true;
     await sleep(SECOND_LOOK_MS, undefined, { ref: false });
-    await noneWithoutStream(evidence.demandMajority());
+    await noneWithoutStream(evidence.assertMajority());
     return look();
   }
 

@@ -141,7 +141,7 @@ export class Puller {
   }
 
   /** True if a slot is free, not counting the one that is kept for new work on idle consumers. */
-  get hasRoom(): boolean {
+  get hasCapacity(): boolean {
     return this.#used < this.#slots - (this.#slots >= SPARE_FROM ? 1 : 0);
   }
 

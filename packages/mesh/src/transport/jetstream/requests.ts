@@ -1,7 +1,7 @@
 import { ChurnMap, MeshError, toMeshError, settledWithin } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { LEADER_REMEDY, unknownOutcome } from "./error.ts";
-import { subscribeLastingly } from "../connection/lasting-subscription.ts";
+import { subscribeWithRetry } from "../connection/retrying-subscription.ts";
 import type { Headers, Link, LinkSubscription, OnMessage } from "../connection/link.ts";
 
 /** The callbacks of a request that waits for its answer. */
@@ -96,7 +96,7 @@ export class Requests {
         waiting.fail(toMeshError(error)); // the answer is unreadable, and no other will come
       }
     };
-    const own = [subscribeLastingly(link, `${prefix}.*`, receive, options)];
+    const own = [subscribeWithRetry(link, `${prefix}.*`, receive, options)];
     if (witnessed !== undefined) {
       const witness: OnMessage = (data, subject, _reply, headers) => {
         if (this.#underWay.get(subject)?.waiting.part?.(data, headers)) return;
@@ -104,7 +104,7 @@ export class Requests {
         if (waiting === undefined) late(data);
         else waiting.answer(data, headers);
       };
-      own.push(subscribeLastingly(link, witnessed, witness, options));
+      own.push(subscribeWithRetry(link, witnessed, witness, options));
     }
     this.#subscriptions = own;
   }

@@ -11,7 +11,7 @@ const PAUSE_MS = 100;
  * Checks that JetStream answers on this server, in its cluster, or in the chosen domain. A server's own info says nothing about other
  * servers, so this calls the API. Throws `INCOMPATIBLE_BROKER` if nothing responds.
  */
-export async function demandJetStream(link: Link): Promise<void> {
+export async function assertJetStream(link: Link): Promise<void> {
   const { connection, domain } = link;
   if (connection.info?.jetstream && domain === undefined) return;
   const giveUpAt = nowMs() + PATIENCE_MS;

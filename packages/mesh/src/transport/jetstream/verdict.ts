@@ -121,7 +121,7 @@ const LIMIT_IN_WORDS = /maximum|exceed|limit|larger then/i;
  * Classifies a JetStream API error.
  * @param status the HTTP-like status, which decides for codes of newer servers that are not in the table
  */
-export function verdictOn(code: number, status: number, description: string): Verdict {
+export function classifyApiError(code: number, status: number, description: string): Verdict {
   if ((code === 10_077 || code === 10_052) && LIMIT_IN_WORDS.test(description)) {
     return description.includes("per subject") ? "conflict" : "limit"; // an earlier message holds the subject
   }

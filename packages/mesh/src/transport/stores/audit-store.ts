@@ -39,7 +39,7 @@ export class AuditStore extends CursorStore {
 
   /** Makes sure that the stream exists. */
   async open(): Promise<void> {
-    this.streams.demandJetStream();
+    this.streams.assertJetStream();
     await this.streams.make({
       name: this.stream,
       description: "Plexus audit trail: who did what",

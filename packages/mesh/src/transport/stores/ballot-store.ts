@@ -16,7 +16,7 @@ export class BallotStore extends LazyStore {
   }
 
   protected async make(): Promise<void> {
-    this.streams.demandJetStream();
+    this.streams.assertJetStream();
     await this.streams.make({
       name: this.stream,
       description: "Plexus decisions: questions, ballots, results",

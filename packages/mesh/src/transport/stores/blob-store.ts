@@ -110,7 +110,7 @@ export class BlobStore extends LazyStore {
   }
 
   protected async make(): Promise<void> {
-    this.streams.demandJetStream();
+    this.streams.assertJetStream();
     await this.streams.make({
       name: this.stream,
       description: "Plexus workspaces: contents of files, by their hashes",

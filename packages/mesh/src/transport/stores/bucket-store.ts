@@ -2,7 +2,7 @@ import { MeshError, escapeKey, unescapeKey } from "@plexus/core";
 import type { JetStream } from "../jetstream/jetstream.ts";
 import type { KeyValueStream } from "./key-value-stream.ts";
 import { openValues } from "./leaderless-stream.ts";
-import type { StoreSite } from "./store-site.ts";
+import type { StoreContext } from "./store-context.ts";
 
 /** A bucket's storage settings. The first process that uses the bucket fixes them. */
 export interface BucketSettings {
@@ -17,7 +17,7 @@ const NS_PER_MS = 1_000_000;
 
 /** The stream of one bucket of the mesh. Its keys are any text, escaped by {@link checkedKey}. */
 export function openBucket(
-  site: StoreSite,
+  site: StoreContext,
   js: JetStream,
   name: string,
   { storage, ttlMs = 0, maxBytes = -1 }: BucketSettings,

@@ -135,7 +135,7 @@ export class EffectSweep {
     let isWhole = true;
     for (const { stream, filter, idAt } of [...places, ...places]) {
       const subjects = await this.#js.subjects(stream, filter);
-      if (this.#clustered) await new HistoryEvidence(this.#js, stream).demandMajority();
+      if (this.#clustered) await new HistoryEvidence(this.#js, stream).assertMajority();
       isWhole &&= subjects.length < PAGE;
       for (const subject of subjects) live.add(subject.slice(root.length).split(".")[idAt]!);
     }

@@ -5,7 +5,7 @@ import { LazyStore, unlessUnprovided } from "./lazy-store.ts";
 import { singleFlight } from "../../base/single-flight.ts";
 import type { JetStream } from "../jetstream/jetstream.ts";
 import { GroupCommit } from "../streams/group-commit.ts";
-import { demandMoved, markedIf, unmark } from "../streams/move-mark.ts";
+import { assertMoved, markedIf, unmark } from "../streams/move-mark.ts";
 
 const NS_PER_MS = 1_000_000;
 const DEDUPE_MS = 120_000;
@@ -48,11 +48,11 @@ export class EntityStore extends LazyStore {
   }
 
   /** Throws `INVALID_CONTRACT` if an isolated journal would hide the entity's data in the shared streams. */
-  async demandUnshared(): Promise<void> {
+  async assertUnshared(): Promise<void> {
     const { owner } = this.#subjects;
     if (owner === undefined) return;
     const own = await this.streams.info(this.journal);
-    if (own) return demandMoved(own);
+    if (own) return assertMoved(own);
     if (await unlessUnprovided(this.journal, this.hasShared("journal")))
       throw sharedHistory([owner]);
     if (!(await this.hasShared("commands"))) return;
@@ -61,8 +61,8 @@ export class EntityStore extends LazyStore {
   }
 
   protected async make(): Promise<void> {
-    this.streams.demandJetStream();
-    await this.demandUnshared();
+    this.streams.assertJetStream();
+    await this.assertUnshared();
     await this.create();
   }
 

@@ -80,7 +80,7 @@ export class JournalStore extends CursorStore {
   }
 
   async #open(journal: string): Promise<void> {
-    this.streams.demandJetStream();
+    this.streams.assertJetStream();
     await this.streams.make({
       name: this.stream(journal),
       description: "Plexus journal: what was recorded, by key and in order",

@@ -3,7 +3,7 @@ import type { LinkSubscription } from "../connection/link.ts";
 import { isUndecided, noneWithoutStream } from "../jetstream/error.ts";
 import type { JetStream } from "../jetstream/jetstream.ts";
 import { KeyValueStream } from "./key-value-stream.ts";
-import type { StoreSite } from "./store-site.ts";
+import type { StoreContext } from "./store-context.ts";
 import type { StoredMessage } from "../jetstream/stored-message.ts";
 
 const KEY = "key.";
@@ -18,7 +18,7 @@ export class KeyStore {
   readonly #js: JetStream;
   readonly #values: KeyValueStream;
 
-  constructor(site: Pick<StoreSite, "link" | "subjects">, js: JetStream, bucket: string) {
+  constructor(site: Pick<StoreContext, "link" | "subjects">, js: JetStream, bucket: string) {
     const name = `${site.subjects.mesh}-${bucket}`;
     const prefix = `$KV.${name}.`;
     const told = site.subjects.bucket(bucket, "");

@@ -13,7 +13,10 @@ import type { JetStream } from "../jetstream/jetstream.ts";
 import { direct, type StoredMessage } from "../jetstream/stored-message.ts";
 import type { Link, LinkSubscription, OnMessage } from "../connection/link.ts";
 import { Streams } from "../streams/streams.ts";
-import { subscribeLastingly, type LastingOptions } from "../connection/lasting-subscription.ts";
+import {
+  subscribeWithRetry,
+  type RetryingSubscribeOptions,
+} from "../connection/retrying-subscription.ts";
 
 /** The names and storage settings of a {@link KeyValueStream}. */
 export interface KeyValueSettings {
@@ -31,7 +34,7 @@ export interface KeyValueSettings {
   /** If false, only {@link KeyValueStream.make} creates the stream, and reads and writes do not. */
   readonly madeByUse?: boolean;
   /** Throws if a stream that exists already cannot be used. */
-  readonly demand?: (found: StreamConfig) => void;
+  readonly validate?: (found: StreamConfig) => void;
 }
 
 /** A key's stored value and metadata. */
@@ -157,7 +160,7 @@ export class KeyValueStream {
   follow(
     pattern: string,
     listener: (value: StoredValue) => void,
-    options?: LastingOptions,
+    options?: RetryingSubscribeOptions,
   ): LinkSubscription {
     let last = 0;
     const onMessage: OnMessage = (data, _subject, _reply, headers) => {
@@ -169,14 +172,14 @@ export class KeyValueStream {
     };
     const subject = `${this.#settings.told}${pattern}`;
     return options?.onRestored
-      ? subscribeLastingly(this.#link, subject, onMessage, options)
+      ? subscribeWithRetry(this.#link, subject, onMessage, options)
       : this.#link.subscribe(subject, onMessage, options);
   }
 
   /** Creates the stream unless it exists, and returns its info. An existing stream keeps its settings. */
   async make(storage = this.#settings.storage): Promise<StreamInfo> {
-    this.#streams.demandJetStream();
-    const { told, config, demand } = this.#settings;
+    this.#streams.assertJetStream();
+    const { told, config, validate } = this.#settings;
     const all = this.subject(">");
     const made = await this.#streams.make({
       name: this.name,
@@ -200,7 +203,7 @@ export class KeyValueStream {
       allow_direct: false, // a replica may be behind
       ...config,
     });
-    demand?.(made.config);
+    validate?.(made.config);
     const { deny_delete, discard } = made.config;
     this.#lasting = deny_delete && discard === DiscardPolicy.New;
     return made;

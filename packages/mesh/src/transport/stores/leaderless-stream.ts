@@ -5,7 +5,7 @@ import type { Logger } from "../../base/log.ts";
 import type { JetStream } from "../jetstream/jetstream.ts";
 import { KeyValueStream, type KeyValueSettings } from "./key-value-stream.ts";
 import { LeaseStore } from "./lease-store.ts";
-import type { StoreSite } from "./store-site.ts";
+import type { StoreContext } from "./store-context.ts";
 import type { Link } from "../connection/link.ts";
 import { Streams } from "../streams/streams.ts";
 
@@ -30,7 +30,7 @@ export class Leaderless {
 
   /** @param make recreates the stream */
   constructor(
-    { link, subjects, log }: StoreSite,
+    { link, subjects, log }: StoreContext,
     js: JetStream,
     stream: string,
     make: () => Promise<unknown>,
@@ -105,7 +105,7 @@ export class Leaderless {
 
 /** Opens a key-value stream. An in-memory stream is recreated if its cluster leaves it without a leader. */
 export function openValues(
-  site: StoreSite,
+  site: StoreContext,
   js: JetStream,
   settings: KeyValueSettings,
 ): KeyValueStream {

@@ -3,7 +3,7 @@ import { outageAsNotConnected } from "../jetstream/error.ts";
 import type { StreamHistory } from "../jetstream/history.ts";
 import type { JetStream } from "../jetstream/jetstream.ts";
 import type { Link } from "../connection/link.ts";
-import { demandPublishing, lackingRight } from "../connection/permission-probe.ts";
+import { assertCanPublish, lackingRight } from "../connection/permission-probe.ts";
 import { KeyValueStream, type StoredValue } from "./key-value-stream.ts";
 
 /** A lease's stored value, and the stream sequence of the write that stored it. */
@@ -41,7 +41,7 @@ export class LeaseStore {
   }
 
   /** Rejects with `UNAUTHORIZED` if the role may not take a key, before the process waits for it. Undefined if no check is needed. */
-  demandRight(key: string): Promise<void> | undefined {
+  assertCanAcquire(key: string): Promise<void> | undefined {
     const link = this.#link;
     if (!link.refusals.role || this.#granted.has(key)) return undefined;
     return lackingRight(link, link.toBucket(this.#values.subject(key))).then((refusal) => {
@@ -57,11 +57,11 @@ export class LeaseStore {
   }
 
   /** Makes sure that this user may take a lease, for callers that take it in the background. Throws `UNAUTHORIZED`. */
-  async demand(key: string): Promise<void> {
+  async assertPermitted(key: string): Promise<void> {
     await this.read(key).catch((error: unknown) => {
       if (!isMeshError(error, "NOT_CONNECTED")) throw error; // a transient failure says nothing about permissions
     });
-    await demandPublishing(this.#link, [this.#link.toBucket(this.#values.subject(key))]);
+    await assertCanPublish(this.#link, [this.#link.toBucket(this.#values.subject(key))]);
     const heard = this.#values.follow(key, () => undefined);
     await this.#link.refusals.settled();
     heard.unsubscribe();

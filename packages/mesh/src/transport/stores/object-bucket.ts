@@ -65,7 +65,7 @@ export class ObjectBucket {
 
   make(): Promise<StreamInfo> {
     const streams = new Streams(this.#link);
-    streams.demandJetStream();
+    streams.assertJetStream();
     return streams.make({
       name: this.stream,
       description: "Plexus tasks: encrypted values that are too large for a message",
@@ -87,7 +87,7 @@ export class ObjectBucket {
     size: number,
     pieces: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
   ): Promise<void> {
-    this.#demandRoom(await this.make().catch(noBucket), size);
+    this.#assertCapacity(await this.make().catch(noBucket), size);
     const { Objm, setSha256Backend } = await import("@nats-io/obj");
     setSha256Backend("native");
     const { connection, api } = this.#link;
@@ -151,7 +151,7 @@ export class ObjectBucket {
   }
 
   /** Fails early if the stream has no room, instead of uploading until the broker refuses. */
-  #demandRoom({ config: { max_bytes: limit }, state }: StreamInfo, size: number): void {
+  #assertCapacity({ config: { max_bytes: limit }, state }: StreamInfo, size: number): void {
     if (limit <= 0 || state.bytes + size <= limit) return;
     const text = `Stream ${this.stream} has room for ${Math.max(0, limit - state.bytes)} of its ${limit} bytes, and the value has ${size}. Raise its max_bytes.`;
     throw new MeshError(size > limit ? "MESSAGE_TOO_LARGE" : "LIMIT_EXCEEDED", text);

@@ -17,11 +17,11 @@ import {
   requestError,
 } from "../jetstream/error.ts";
 import type { JetStream } from "../jetstream/jetstream.ts";
-import { demandRestored } from "../streams/restore-mark.ts";
-import { demandJetStream } from "../jetstream/require-jetstream.ts";
+import { assertRestored } from "../streams/restore-mark.ts";
+import { assertJetStream } from "../jetstream/require-jetstream.ts";
 import { KeyValueStream } from "./key-value-stream.ts";
 import { Leaderless } from "./leaderless-stream.ts";
-import type { StoreSite } from "./store-site.ts";
+import type { StoreContext } from "./store-context.ts";
 
 /** A change in the registry bucket: a record was written, or removed, or it expired. `died` is a removal for a process that is certainly gone. */
 export type RegistryChange =
@@ -58,7 +58,7 @@ export class RegistryStore {
   /** The revision that a watch has to reach to have every record that the bucket held when it was last opened. */
   #end = 0;
 
-  constructor(site: StoreSite, js: JetStream) {
+  constructor(site: StoreContext, js: JetStream) {
     const { link, subjects } = site;
     const bucket = `${subjects.mesh}-registry`;
     this.#link = link;
@@ -112,12 +112,12 @@ export class RegistryStore {
    */
   async open(make = true): Promise<"absent" | "found" | "made"> {
     if (!this.#link.connected) throw new MeshError("NOT_CONNECTED", "There is no broker.");
-    await demandJetStream(this.#link);
+    await assertJetStream(this.#link);
     await this.#client.jetstreamManager().catch((cause: unknown) => {
       throw requestError("registry", cause, this.#link.connection.info?.version);
     });
     const found = await this.#values.info();
-    if (found !== undefined) demandRestored(found);
+    if (found !== undefined) assertRestored(found);
     this.#absence = undefined;
     this.#end = found !== undefined && this.#link.clustered ? newestRevision(found) : 0;
     if (found !== undefined) this.#storage = found.config.storage;

@@ -6,7 +6,7 @@ import { JetStream } from "../jetstream/jetstream.ts";
 import type { KeyValueStream, StoredValue } from "./key-value-stream.ts";
 import { openValues } from "./leaderless-stream.ts";
 import { encodeState, readState, type StateRecord, type StoredState } from "./state-record.ts";
-import type { StoreSite } from "./store-site.ts";
+import type { StoreContext } from "./store-context.ts";
 
 /** One page of a state's stream, in stream order. */
 export interface Page {
@@ -27,12 +27,12 @@ const REMOVED_TTL_MS = 600_000; // how long an in-memory state keeps a removal's
 
 /** The stream of one shared state: one message per key, plus one subject to which strong reads write their marker (a barrier). */
 export class StateStore {
-  readonly #site: StoreSite;
+  readonly #site: StoreContext;
   readonly #contract: State;
   readonly #js: JetStream;
   readonly #values: KeyValueStream;
 
-  constructor(site: StoreSite, contract: State) {
+  constructor(site: StoreContext, contract: State) {
     const { link, subjects, client } = site;
     const { name, storage } = contract;
     this.#site = site;
@@ -48,7 +48,7 @@ export class StateStore {
         description: `Plexus: shared state ${name}`,
         allow_direct: true, // replicas may answer, because a barrier shows how current they are
       },
-      demand: (found) => {
+      validate: (found) => {
         if ((found.storage === StorageType.Memory) === (storage === "memory")) return;
         const text = `State ${name} is declared with storage ${storage}, but exists in this mesh with another storage. Declare that one, or use another name.`;
         throw new MeshError("INVALID_CONTRACT", text);

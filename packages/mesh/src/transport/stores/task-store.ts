@@ -19,12 +19,12 @@ import type { Expectation, JetStream } from "../jetstream/jetstream.ts";
 import type { StoredMessage } from "../jetstream/stored-message.ts";
 import type { Link } from "../connection/link.ts";
 import { GroupCommit, allowBatches } from "../streams/group-commit.ts";
-import { QueueRoom, type Queued } from "../streams/queue-room.ts";
+import { QueueCapacity, type Queued } from "../streams/queue-capacity.ts";
 import { laneConfig, laneName, laneOf, type TaskLane } from "./task-lane.ts";
 import { ObjectBucket } from "./object-bucket.ts";
 import { LazyStore, unlessUnprovided } from "./lazy-store.ts";
 import { isUndecided, noneWithoutStream } from "../jetstream/error.ts";
-import { demandMoved, markedIf, unmark } from "../streams/move-mark.ts";
+import { assertMoved, markedIf, unmark } from "../streams/move-mark.ts";
 
 const NS_PER_MS = 1_000_000;
 const LAG_MS = 10; // pause before asking a lagging replica again
@@ -68,7 +68,7 @@ export class TaskStore extends LazyStore {
   readonly #subjects: Subjects;
   readonly #retention: Retention;
   /** Guards the queue's size limit. Undefined if the queue has none. */
-  #room: QueueRoom | undefined;
+  #room: QueueCapacity | undefined;
   readonly #consumers = new Map<string, Promise<void>>();
 
   constructor(link: Link, js: JetStream, subjects: Subjects, retention: Retention) {
@@ -291,8 +291,8 @@ export class TaskStore extends LazyStore {
   }
 
   /** Throws `LIMIT_EXCEEDED` if {@link enqueue} would currently refuse a task of this size. */
-  demandRoom(bytes: number): Promise<void> | undefined {
-    return this.#room?.demand(bytes);
+  assertCapacity(bytes: number): Promise<void> | undefined {
+    return this.#room?.assertCapacity(bytes);
   }
 
   /** Takes a task off the queue. */
@@ -318,10 +318,10 @@ export class TaskStore extends LazyStore {
   }
 
   protected async make(): Promise<void> {
-    this.streams.demandJetStream();
+    this.streams.assertJetStream();
     const { owner } = this.#subjects;
     const own = this.isolated && (await this.streams.info(this.tasks));
-    if (own) demandMoved(own);
+    if (own) assertMoved(own);
     const isNew = this.isolated && !own;
     if (isNew && (await unlessUnprovided(this.tasks, this.isShared()))) {
       const text = `The tasks of ${owner} are in the shared streams. Stop its hosts and move them with mesh.isolate({ agents: ["${owner}"] }), or connect with isolated: { except: ["${owner}"] }.`;
@@ -340,8 +340,7 @@ export class TaskStore extends LazyStore {
     const { root } = this.#subjects;
     const { resultsMs, deadLettersMs } = this.#retention;
     const limits = { retention: RetentionPolicy.Limits };
-    // Each subject keeps its first message and refuses further ones. That is cheaper for the broker than an expectation header on each
-    // message, and it applies to every writer.
+    // Each subject refuses all messages after its first. That costs the broker less than an expectation header, and binds every writer.
     const firstOnly = {
       max_msgs_per_subject: 1,
       discard: DiscardPolicy.New,
@@ -372,7 +371,8 @@ export class TaskStore extends LazyStore {
     this.resultsMs = await this.#retention.settle({ results, effects, deadLetters: dead });
     this.objects.followRetention(this.resultsMs);
     const { max_bytes: limit } = config;
-    this.#room = limit > 0 ? new QueueRoom(this.#js, this.tasks, this.#link.maxPayload) : undefined;
+    this.#room =
+      limit > 0 ? new QueueCapacity(this.#js, this.tasks, this.#link.maxPayload) : undefined;
   }
 
   /** Creates a stream, or updates an existing one to the required `settings`. */

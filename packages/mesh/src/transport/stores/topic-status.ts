@@ -59,7 +59,7 @@ export class TopicStatus {
 
   /** The durable topics of the mesh, by name. */
   async topics(): Promise<TopicInfo[]> {
-    this.#demandBroker();
+    this.#assertBroker();
     const found = await this.#streams.list(this.#subjects.event(">"));
     const own = found.filter(
       ({ config }) => config.name === this.#store.stream(topicOf(config) ?? ""),
@@ -96,7 +96,7 @@ export class TopicStatus {
   }
 
   async #info(topic: string): Promise<StreamInfo> {
-    this.#demandBroker();
+    this.#assertBroker();
     const info = await this.#streams.info(
       this.#store.stream(topic),
       this.#store.skipped(topic, "*"),
@@ -109,9 +109,9 @@ export class TopicStatus {
   }
 
   /** Fails at once without a connection, because a request would only time out. */
-  #demandBroker(): void {
+  #assertBroker(): void {
     if (!this.#link.connected) throw new MeshError("NOT_CONNECTED", "There is no broker to ask.");
-    this.#streams.demandJetStream();
+    this.#streams.assertJetStream();
   }
 }
 

@@ -61,10 +61,10 @@ export class TopicStore extends CursorStore {
   /** Makes sure that the topic's stream exists. Throws `INVALID_CONTRACT` if it is there with other partitions. */
   async open(topic: Topic): Promise<void> {
     const { name } = topic;
-    this.demandPartitions(topic);
+    this.assertPartitions(topic);
     let opened = this.#opened.get(name);
     if (opened === undefined) {
-      opened = this.#open(topic, demandDurable(topic));
+      opened = this.#open(topic, requireDurable(topic));
       this.#opened.set(name, opened);
       opened.catch(() => this.forget(name));
     }
@@ -72,9 +72,9 @@ export class TopicStore extends CursorStore {
   }
 
   /** Throws `INVALID_CONTRACT` if this process has used the topic with other partitions. */
-  demandPartitions(topic: Topic): void {
+  assertPartitions(topic: Topic): void {
     const { name } = topic;
-    const { partitions } = demandDurable(topic);
+    const { partitions } = requireDurable(topic);
     const known = this.#partitions.get(name);
     if (known === undefined) this.#partitions.set(name, partitions);
     else if (known !== partitions) throw otherPartitions(name, known, partitions);
@@ -108,7 +108,7 @@ export class TopicStore extends CursorStore {
     ackWaitMs: number,
   ): Promise<ConsumerAddress[]> {
     const stream = this.stream(topic.name);
-    const { partitions } = demandDurable(topic);
+    const { partitions } = requireDurable(topic);
     const pattern = parameterPattern(topic, where);
     const make = async (i: number, start: Partial<ConsumerConfig>): Promise<ConsumerInfo> => {
       const config = {
@@ -150,7 +150,7 @@ export class TopicStore extends CursorStore {
   }
 
   async #open(topic: Topic, durable: ResolvedDurableTopic): Promise<void> {
-    this.streams.demandJetStream();
+    this.streams.assertJetStream();
     const { name } = topic;
     const stream = this.stream(name);
     const limits = {
@@ -252,7 +252,7 @@ function oneToken(topic: string): string {
   return topic.replaceAll(".", "+");
 }
 
-function demandDurable({ name, durable }: Topic): ResolvedDurableTopic {
+function requireDurable({ name, durable }: Topic): ResolvedDurableTopic {
   if (durable) return durable;
   throw new MeshError(
     "INVALID_CONTRACT",

@@ -1,13 +1,13 @@
 import { DiscardPolicy } from "@nats-io/jetstream";
 import type { JetStream } from "../jetstream/jetstream.ts";
 import { KeyValueStream } from "./key-value-stream.ts";
-import type { StoreSite } from "./store-site.ts";
+import type { StoreContext } from "./store-context.ts";
 
 const BUCKET = "+traces";
 const KEPT_NS = 24 * 3_600 * 1e9;
 
 /** The trace bucket, with one key per batch of spans. It is small enough to search without an index, and drops its oldest batches. */
-export function openTraceStore({ link, subjects }: StoreSite, js: JetStream): KeyValueStream {
+export function openTraceStore({ link, subjects }: StoreContext, js: JetStream): KeyValueStream {
   const bucket = `${subjects.mesh}-${BUCKET}`;
   return new KeyValueStream(link, js, {
     name: `KV_${bucket}`,

@@ -8,7 +8,7 @@ import { apiError, isNoStream } from "../jetstream/error.ts";
 import type { Link } from "../connection/link.ts";
 
 /** An account's capacity for one storage type. Infinity means no limit. */
-export interface Room {
+export interface StorageQuota {
   /** Bytes that are neither used nor reserved. */
   readonly free: number;
   /** The total bytes that the account may store. */
@@ -20,7 +20,7 @@ export interface Room {
 }
 
 /** The limits of an account, as far as they concern streams. */
-export interface Account extends Readonly<Record<StorageType, Room>> {
+export interface Account extends Readonly<Record<StorageType, StorageQuota>> {
   /** How many times a stream's size counts against the account. Without tiers each replica counts, and three are assumed. */
   readonly copies: number;
   readonly streams: number;
@@ -79,7 +79,7 @@ function describe(info: JetStreamUsageAccountLimits, copies: number): Account | 
     used: number,
     reservedOnce: number | undefined,
     ofOne: number,
-  ): Room => {
+  ): StorageQuota => {
     const reserved = (reservedOnce ?? 0) * copies;
     const free = Math.max(0, limited(limit) - Math.max(used, reserved));
     return { limit: limited(limit), free, reserved, ofOneStream: limited(ofOne || -1) };

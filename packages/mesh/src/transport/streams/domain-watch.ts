@@ -9,7 +9,7 @@ const PERIOD_MS = 5_000; // poll, because no server announces that a leaf node's
 const SELDOM_MS = 60_000; // interval for repeated log lines, and for checks whose answer rarely changes
 
 /** The services that a {@link DomainWatch} needs from its process. */
-export interface DomainWatchSite {
+export interface DomainWatchContext {
   readonly link: Link;
   readonly subjects: Subjects;
   readonly log: Logger;
@@ -20,7 +20,7 @@ export interface DomainWatchSite {
  * store and execute each task, and grant each lease. The processes of one domain form a queue group, of which one answers.
  */
 export class DomainWatch {
-  readonly #site: DomainWatchSite;
+  readonly #site: DomainWatchContext;
   readonly #ignoreRefusals: () => void;
   #others: LinkSubscription | undefined;
   #timer: NodeJS.Timeout | undefined;
@@ -32,7 +32,7 @@ export class DomainWatch {
   #loggedMs = -Infinity;
   #knownMs = -Infinity;
 
-  constructor(site: DomainWatchSite) {
+  constructor(site: DomainWatchContext) {
     this.#site = site;
     // Ignore these refusals: a process without the permission is not warned, but does no harm to the others.
     this.#ignoreRefusals = site.link.refusals.listen((to) => {

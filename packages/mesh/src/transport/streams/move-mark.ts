@@ -10,7 +10,7 @@ export function markedIf(moving: boolean): Partial<StreamConfig> {
 }
 
 /** Throws `INVALID_CONTRACT` if an isolated stream is flagged as still waiting for its work to be moved from the shared streams. */
-export function demandMoved({ config }: StreamInfo): void {
+export function assertMoved({ config }: StreamInfo): void {
   if (!config.metadata?.[MARK]) return;
   const text = `The move of ${config.name.split("~")[1]} out of the shared streams is not finished, and work may still wait there. As an admin, repeat plexus auth push, provision() or mesh.isolate().`;
   throw new MeshError("INVALID_CONTRACT", text);

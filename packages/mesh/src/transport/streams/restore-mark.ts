@@ -16,7 +16,7 @@ export function restoreOf({ config }: StreamInfo): string | undefined {
 }
 
 /** Throws `INCOMPATIBLE_BROKER`, with the details `"restoring"`, if the stream is the placeholder of an unfinished restore. */
-export function demandRestored(info: StreamInfo): void {
+export function assertRestored(info: StreamInfo): void {
   if (restoreOf(info) === undefined) return;
   const text =
     "The mesh is being restored, or its restore was broken off. Wait for plexus restore to end, or repeat it.";

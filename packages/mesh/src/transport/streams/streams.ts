@@ -13,7 +13,7 @@ import { streamCount } from "./account.ts";
 import { mayBeTransient, refusalIn, requestError } from "../jetstream/error.ts";
 import { denialIn } from "../connection/denial.ts";
 import type { Link } from "../connection/link.ts";
-import { fittingConsumer, fittingStream, refusing } from "./fitting.ts";
+import { adjustConsumerConfig, adjustStreamConfig, refusing } from "./adjust-config.ts";
 import { REPLICAS, replicated } from "./replicas.ts";
 
 const API_TIMEOUT_MS = 10_000; // a cluster places a stream in a second or two, and takes longer after losing a node
@@ -53,7 +53,7 @@ export class Streams {
    * Throws `NOT_CONNECTED` if the broker currently has no JetStream. The error is retryable, like an outage, because JetStream was
    * available when this process connected, or joining the registry would have failed.
    */
-  demandJetStream(): void {
+  assertJetStream(): void {
     if (!this.#link.connected) throw new MeshError("NOT_CONNECTED", "There is no broker.");
     if (this.#link.mayHaveJetStream) return;
     throw new MeshError(
@@ -149,7 +149,7 @@ export class Streams {
     config: Partial<ConsumerConfig>,
   ): Promise<ConsumerInfo | undefined> {
     try {
-      const made = await this.#fittingly(config, (manager, fit) =>
+      const made = await this.#withinBrokerLimits(config, (manager, fit) =>
         manager.consumers.add(stream, fit),
       );
       // The server writes its own limit into each consumer.
@@ -170,7 +170,7 @@ export class Streams {
     config: Partial<ConsumerConfig>,
   ): Promise<ConsumerInfo> {
     try {
-      return await this.#fittingly(config, (manager, fit) =>
+      return await this.#withinBrokerLimits(config, (manager, fit) =>
         manager.consumers.update(stream, name, fit),
       );
     } catch (cause) {
@@ -246,7 +246,7 @@ export class Streams {
       } catch (cause) {
         if (num_replicas > 1 && tooFewNodes(cause)) num_replicas = 1;
         else {
-          const fit = await fittingStream(this.#link, whole, cause);
+          const fit = await adjustStreamConfig(this.#link, whole, cause);
           if (fit === undefined || (exactSize && fit.max_bytes !== whole.max_bytes))
             throw await this.#explained(config.name, cause);
           whole = fit;
@@ -264,14 +264,14 @@ export class Streams {
   }
 
   /** Runs a consumer request, and retries it with lower settings if the broker names a limit. */
-  async #fittingly<T>(
+  async #withinBrokerLimits<T>(
     config: Partial<ConsumerConfig>,
     ask: (manager: JetStreamManager, fit: Partial<ConsumerConfig>) => Promise<T>,
   ): Promise<T> {
     try {
       return await this.#ask((manager) => ask(manager, config));
     } catch (cause) {
-      const fit = fittingConsumer(config, cause);
+      const fit = adjustConsumerConfig(config, cause);
       if (fit === undefined) throw cause;
       return this.#ask((manager) => ask(manager, fit));
     }

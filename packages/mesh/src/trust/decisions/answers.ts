@@ -1,7 +1,7 @@
 import { MeshError, canonicalJson, fromJson, quote, toJson, toJsonSchema } from "@plexus/core";
 import { fitsTerms, takesLists, type Motion } from "@plexus/core/decisions";
 import { z } from "zod";
-import type { Said } from "./poll.ts";
+import type { VoterReply } from "./poll.ts";
 
 /** The rule, choices and schema that an answer must satisfy. */
 export interface Form extends Pick<Motion, "rule" | "choices"> {
@@ -40,7 +40,7 @@ export function revived(schema: z.ZodType | undefined, value: unknown): unknown 
 }
 
 /** Reads a reply: an answer, or `{ answer, why }`. Throws if it is neither. */
-export function readReply(form: Form, reply: unknown): Said {
+export function readReply(form: Form, reply: unknown): VoterReply {
   if (typeof reply !== "object" || reply === null || !("answer" in reply))
     return { answer: normalised(form, reply) };
   if (isAnswer(form, reply)) return { answer: normalised(form, reply) };
@@ -61,7 +61,10 @@ function isAnswer(form: Form, value: object): boolean {
 }
 
 /** Normalises an answer, and attaches its reason, cut to `MAX_WHY` characters. */
-export function explained(form: Form, { answer, why }: { answer?: unknown; why?: unknown }): Said {
+export function explained(
+  form: Form,
+  { answer, why }: { answer?: unknown; why?: unknown },
+): VoterReply {
   return {
     answer: normalised(form, answer),
     ...(typeof why === "string" && { why: why.slice(0, MAX_WHY) }),

@@ -52,7 +52,7 @@ export class BallotBox extends StoreClient<BallotStore> {
     );
   }
 
-  demandDecider(topic: string): void {
+  assertCanDecide(topic: string): void {
     if (this.mayDecide(topic)) return;
     const text = `Role ${this.runtime.trust?.principal.role} may not decide in topic ${topic}. Add to the role: decides: ["${topic}"]`;
     throw new MeshError("UNAUTHORIZED", text);

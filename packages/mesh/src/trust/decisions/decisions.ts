@@ -12,16 +12,16 @@ import {
 import { termsFor, weightOf, type Motion, type SignedBallot } from "@plexus/core/decisions";
 import { nowMs } from "../../base/clock.ts";
 import { currentScope } from "../../runtime/handler-context.ts";
-import { aboutWhom, demandKey } from "../../base/key.ts";
+import { aboutWhom, validateKey } from "../../base/key.ts";
 import { closedError } from "../../runtime/retry-until-decided.ts";
 import { newId, type Runtime } from "../../runtime/runtime.ts";
 import { normalised, revived } from "./answers.ts";
 import { BallotBox } from "./ballot-box.ts";
-import { conduct, type Asking } from "./conduct.ts";
+import { runVote, type Asking } from "./run-vote.ts";
 import { keys } from "./keys.ts";
 import { Poll } from "./poll.ts";
 import { TrackRecords } from "./track-records.ts";
-import { demandSame, durationOf, termsOf, type Terms } from "./terms.ts";
+import { assertSameTerms, durationOf, termsOf, type Terms } from "./terms.ts";
 import type { Reach } from "./voters.ts";
 
 /** A call or model request times out slightly before its handler's deadline, so allow this margin. */
@@ -41,7 +41,7 @@ export class Decisions extends BallotBox {
   /** Implements `mesh.decide`. @param reach gives access to agents and people; not needed if all voters are functions */
   async decide(question: unknown, options: DecideOptions, reach?: Reach): Promise<ClosedDecision> {
     const terms = termsOf(this.runtime, question, options);
-    this.demandDecider(terms.topic);
+    this.assertCanDecide(terms.topic);
     const stop = new AbortController();
     const { signal } = stop;
     const scope = currentScope()?.ended ? undefined : currentScope();
@@ -88,20 +88,20 @@ export class Decisions extends BallotBox {
     const poll = earlier ? Poll.of(this, earlier) : new Poll(this, motion);
     poll.accepts = (ballot) => isNormal(motion, ballot, asking.options);
     if (earlier) {
-      demandSame(poll.motion, terms);
+      assertSameTerms(poll.motion, terms);
       const found = await poll.read();
       if (found.proof) return found as ClosedDecision;
       await poll.takeOver();
     }
-    return conduct(poll, asking);
+    return runVote(poll, asking);
   }
 
   async #motion(terms: Terms, options: DecideOptions): Promise<Motion> {
-    const id = demandKey(options.id ?? newId());
+    const id = validateKey(options.id ?? newId());
     const ms = durationOf(options);
     const from = {
       ...tracing.origin(),
-      ...(options.thread !== undefined && { thread: demandKey(options.thread) }),
+      ...(options.thread !== undefined && { thread: validateKey(options.thread) }),
       ...(options.about !== undefined && { about: aboutWhom(options.about) }),
     };
     const origin = Object.fromEntries(

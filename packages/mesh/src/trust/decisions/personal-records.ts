@@ -30,7 +30,7 @@ export async function decrypted(keys: PersonalKeys, stored: StoredMessage): Prom
   const [, , topic = "", kind] = subject.split(".");
   try {
     const bytes = Buffer.from(text.slice(ENCRYPTED.length).split('"')[0]!, "base64");
-    const key = await keys.demand(keyBucket("decision", topic), labelOf(bytes).token);
+    const key = await keys.getOrThrow(keyBucket("decision", topic), labelOf(bytes).token);
     const header: StoredMessage["header"] = (name) => stored.header(name);
     return { subject, sequence, storedAt, time, header, data: key.decrypt(bytes) };
   } catch (error) {

@@ -29,7 +29,7 @@ import { recordIn, type BallotBox } from "./ballot-box.ts";
 import { keys } from "./keys.ts";
 
 /** A voter's response. If there is no `answer`, `why` explains its absence. */
-export type Said = Pick<SignedBallot, "answer" | "why" | "by">;
+export type VoterReply = Pick<SignedBallot, "answer" | "why" | "by">;
 
 type Unsigned = Omit<SignedBallot, "signer" | "signature">;
 
@@ -101,7 +101,7 @@ export class Poll {
   }
 
   /** Signs and stores a voter's ballot. If that voter already has a stored ballot, the stored one counts instead. */
-  async fill(seat: Seat, said: Said, at = Date.now()): Promise<void> {
+  async fill(seat: Seat, said: VoterReply, at = Date.now()): Promise<void> {
     const { voter } = seat;
     const ballot = await this.#sign({ kind: "ballot", motion: this.digest, voter, ...said, at });
     const earlier = await this.#box.putOrRead(keys.seat(this, seat), ballot, this.motion);

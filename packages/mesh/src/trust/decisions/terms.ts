@@ -22,7 +22,7 @@ import {
   type Seat,
 } from "@plexus/core/decisions";
 import type { Runtime } from "../../runtime/runtime.ts";
-import { demandProtection } from "../../runtime/trust.ts";
+import { assertProtection } from "../../runtime/trust.ts";
 import { asJson } from "./answers.ts";
 
 /** The fields of a decision that must be the same when its id is used again. */
@@ -54,7 +54,7 @@ const LONGEST = "21d"; // stays below the longest delay that a timer supports
 /** Checks the options, before anything is stored. Throws `INVALID_CONTRACT`, `INVALID_INPUT`. */
 export function termsOf(runtime: Runtime, question: unknown, options: DecideOptions): Terms {
   const voters = options?.voters;
-  demand(
+  ensure(
     typeof voters === "object" && voters !== null && !Array.isArray(voters),
     "name the voters, as in { voters: { ada: …, bob: … } }",
   );
@@ -66,24 +66,24 @@ export function termsOf(runtime: Runtime, question: unknown, options: DecideOpti
   );
   const all = seats.length;
   const { quorum = rule === "unanimity" ? all : Math.floor(all / 2) + 1 } = options;
-  demand(all >= 1 && all <= MAX_VOTERS, `it takes 1 to ${MAX_VOTERS} voters, not ${all}`);
-  demand(VOTING_RULES.includes(rule), `rule is one of ${VOTING_RULES.join(", ")}`);
-  demand(TIE_RULES.includes(tie), `tie is one of ${TIE_RULES.join(", ")}`);
-  demand(
+  ensure(all >= 1 && all <= MAX_VOTERS, `it takes 1 to ${MAX_VOTERS} voters, not ${all}`);
+  ensure(VOTING_RULES.includes(rule), `rule is one of ${VOTING_RULES.join(", ")}`);
+  ensure(TIE_RULES.includes(tie), `tie is one of ${TIE_RULES.join(", ")}`);
+  ensure(
     Number.isInteger(quorum) && quorum >= 0 && quorum <= all,
     `quorum is a whole number of voters, ${all} at most`,
   );
-  demand(typeof floor === "number" && floor >= 0.01 && floor <= 1, "floor lies between 0.01 and 1");
-  demand(
+  ensure(typeof floor === "number" && floor >= 0.01 && floor <= 1, "floor lies between 0.01 and 1");
+  ensure(
     schema === undefined || typeof schema?.safeParse === "function",
     "schema is a schema of zod",
   );
-  demand(
+  ensure(
     !judge || !Object.hasOwn(voters, JUDGE),
     `beside a judge, no voter can be called ${JUDGE}`,
   );
-  demand(options.choices !== undefined || !takesLists(rule), `rule ${rule} needs choices`);
-  demand(options.id !== "", "an id is not empty");
+  ensure(options.choices !== undefined || !takesLists(rule), `rule ${rule} needs choices`);
+  ensure(options.id !== "", "an id is not empty");
   return {
     topic,
     question: asJson("A question", question),
@@ -99,12 +99,12 @@ export function termsOf(runtime: Runtime, question: unknown, options: DecideOpti
 export function durationOf({ deadline, voters, judge }: DecideOptions): number {
   const people = [...Object.values(voters), judge].some((voter) => voter && "person" in voter);
   const ms = Math.ceil(toMs(deadline ?? (people ? "1d" : "5m")));
-  demand(ms > 0 && ms <= toMs(LONGEST), `deadline is a duration of up to ${LONGEST}`);
+  ensure(ms > 0 && ms <= toMs(LONGEST), `deadline is a duration of up to ${LONGEST}`);
   return ms;
 }
 
 /** Throws `DUPLICATE` if the id belongs to a decision with other terms. Weights and the deadline are not compared. */
-export function demandSame(motion: Motion, terms: Terms): void {
+export function assertSameTerms(motion: Motion, terms: Terms): void {
   const [before, now] = [comparable(motion), comparable(terms)];
   const other = Object.keys(now).find(
     (part) => canonicalJson(before[part]) !== canonicalJson(now[part]),
@@ -130,13 +130,13 @@ function comparable({
 }
 
 function choicesOf(given: readonly unknown[]): unknown[] {
-  demand(
+  ensure(
     Array.isArray(given) && given.length > 0 && given.length <= MAX_CHOICES,
     `choices is a list of 1 to ${MAX_CHOICES} answers`,
   );
   const choices = asJson("A choice", given) as unknown[];
-  demand(!choices.includes(null), "null abstains, so it is no choice");
-  demand(new Set(choices.map(canonicalJson)).size === choices.length, "two choices are equal");
+  ensure(!choices.includes(null), "null abstains, so it is no choice");
+  ensure(new Set(choices.map(canonicalJson)).size === choices.length, "two choices are equal");
   return choices;
 }
 
@@ -147,13 +147,13 @@ function seatOf(
   name: string,
   voter: Voter,
 ): Seat {
-  demand(name.length > 0 && name.length <= 256, "a voter's name has 1 to 256 characters");
+  ensure(name.length > 0 && name.length <= 256, "a voter's name has 1 to 256 characters");
   const seat = { voter: name, weight: 1 };
   if (typeof voter === "function") return seat;
   const kinds = `voter ${name} is a function, { agent, capability }, { model: await openModels() } or { person: "name" }`;
-  demand(typeof voter === "object" && voter !== null, kinds);
+  ensure(typeof voter === "object" && voter !== null, kinds);
   if (!("agent" in voter)) {
-    demand(
+    ensure(
       "model" in voter
         ? typeof voter.model?.object === "function"
         : typeof voter.person === "string",
@@ -162,7 +162,7 @@ function seatOf(
     demandKeys(`Voter ${name}`, voter, "model" in voter ? ["model", "route", "role"] : ["person"]);
     if ("model" in voter) {
       const { route, role = route } = voter;
-      demand(
+      ensure(
         route === undefined || route === role,
         `route and role of voter ${name} differ. role is the deprecated name of route: give only route`,
       );
@@ -171,40 +171,40 @@ function seatOf(
   }
   const { agent, capability, signer } = voter;
   demandKeys(`Voter ${name}`, voter, ["agent", "capability", "signer"]);
-  demand(
+  ensure(
     typeof capability === "string" && (typeof agent === "string" || agent?.kind === "agent"),
     kinds,
   );
   const agentName = typeof agent === "string" ? agent : agent.name;
   if (typeof agent !== "string") {
-    demand(
+    ensure(
       Object.hasOwn(agent.capabilities, capability),
       `${agentName} has no capability ${capability}`,
     );
-    demand(
+    ensure(
       !agent.forgettable || about !== undefined,
       `${agentName} is forgettable, and ballots are not. Say whom the decision is about, or call it from a function, and keep personal data out of the question and the answer`,
     );
-    demandProtection({ trust }, agent);
+    assertProtection({ trust }, agent);
   }
   const hidden = (scope: string): boolean =>
     trust !== undefined && ruleOf(trust.directory, scope).protection === "confidential";
-  demand(
+  ensure(
     !hidden(`agent:${agentName}`) || hidden(`decision:${topic}`),
     `${agentName} is confidential, so the role needs decides: [{ topic: "${topic}", protection: "confidential" }]`,
   );
   if (signer === undefined) return seat;
-  demand(
+  ensure(
     typeof signer === "string" && SIGNER.test(signer),
     `the signer of ${name} is what its mesh.decisions.signer says`,
   );
-  demand(
+  ensure(
     trust !== undefined || isBareKey(signer),
     `only a process with an identity can check signer ${signer}`,
   );
   return { ...seat, signer };
 }
 
-function demand(holds: boolean, otherwise: string): void {
+function ensure(holds: boolean, otherwise: string): void {
   if (!holds) throw new MeshError("INVALID_CONTRACT", `decide(): ${otherwise}.`);
 }

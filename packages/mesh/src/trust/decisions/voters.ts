@@ -10,7 +10,7 @@ import {
   type Form,
 } from "./answers.ts";
 import type { Tabled } from "./keys.ts";
-import type { Said } from "./poll.ts";
+import type { VoterReply } from "./poll.ts";
 
 type Call = (input: unknown, options: { signal: AbortSignal }) => Promise<unknown>;
 
@@ -63,7 +63,7 @@ export async function askVoter(
   reach: Reach | undefined,
   voter: Voter,
   turn: Turn,
-): Promise<(Said & { at?: number }) | undefined> {
+): Promise<(VoterReply & { at?: number }) | undefined> {
   const { poll, question, form, context } = turn;
   const { signal } = context;
   if (typeof voter === "function") return readReply(form, await voter(question, context));

@@ -1,7 +1,7 @@
 import { MeshError, escapeKey, isToken, keyBucket, toMeshError } from "@plexus/core";
 import { keyIdOf } from "../../base/personal-key.ts";
 import { KeyStore, bytesOf } from "../../transport/stores/key-store.ts";
-import { demandKey } from "../../base/key.ts";
+import { validateKey } from "../../base/key.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import type { KeyCache } from "./key-cache.ts";
 import type { Mentions } from "./mentions.ts";
@@ -201,18 +201,18 @@ function removed(kind: Place["kind"], name: string, chosen: boolean, records: nu
 
 /** Validates the options strictly, so that a misspelt option cannot destroy more than intended. */
 function check(id: string, { only, dryRun = false, ...others }: ForgetOptions): void {
-  demand(demandKey(id) !== "", "the id is empty");
-  demand(
+  ensure(validateKey(id) !== "", "the id is empty");
+  ensure(
     Object.keys(others).every((name) => name === "signal"),
     "its options are only, dryRun and signal",
   );
-  demand(typeof dryRun === "boolean", "dryRun is true or false");
-  demand(
+  ensure(typeof dryRun === "boolean", "dryRun is true or false");
+  ensure(
     only === undefined || (Array.isArray(only) && only.length > 0 && only.every(isToken)),
     "only is a list of names of contracts",
   );
 }
 
-function demand(condition: boolean, text: string): void {
+function ensure(condition: boolean, text: string): void {
   if (!condition) throw new MeshError("INVALID_INPUT", `forget: ${text}.`);
 }

@@ -4,7 +4,7 @@ import { dropOldest } from "../../base/drop-oldest.ts";
 import { PersonalKey, keyMissing, newKeyBytes } from "../../base/personal-key.ts";
 import { JetStream } from "../../transport/jetstream/jetstream.ts";
 import { KeyStore, bytesOf } from "../../transport/stores/key-store.ts";
-import { forgotten, type KeyPatience, type PersonalKeys } from "../../runtime/personal-keys.ts";
+import { forgotten, type KeyWaitOptions, type PersonalKeys } from "../../runtime/personal-keys.ts";
 import { retryUntilDecided } from "../../runtime/retry-until-decided.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 
@@ -40,16 +40,20 @@ export class KeyCache implements PersonalKeys {
     return (this.#js ??= new JetStream(link, `${subjects.inbox(client)}.keys`));
   }
 
-  find(bucket: string, token: string, patience?: KeyPatience): Promise<PersonalKey | undefined> {
+  find(bucket: string, token: string, patience?: KeyWaitOptions): Promise<PersonalKey | undefined> {
     return this.ask(() => this.#find(bucket, token), patience);
   }
 
-  reread(bucket: string, token: string, patience?: KeyPatience): Promise<PersonalKey | undefined> {
+  reread(
+    bucket: string,
+    token: string,
+    patience?: KeyWaitOptions,
+  ): Promise<PersonalKey | undefined> {
     this.#known.delete(`${bucket} ${token}`);
     return this.find(bucket, token, patience);
   }
 
-  ensure(bucket: string, token: string, patience?: KeyPatience): Promise<PersonalKey> {
+  ensure(bucket: string, token: string, patience?: KeyWaitOptions): Promise<PersonalKey> {
     const ensure = async (): Promise<PersonalKey> => {
       const found = await this.#find(bucket, token);
       if (found) return found;
@@ -63,7 +67,7 @@ export class KeyCache implements PersonalKeys {
     return this.ask(ensure, patience);
   }
 
-  async demand(bucket: string, token: string, patience?: KeyPatience): Promise<PersonalKey> {
+  async getOrThrow(bucket: string, token: string, patience?: KeyWaitOptions): Promise<PersonalKey> {
     let untilMs: number | undefined;
     for (;;) {
       const key = await this.find(bucket, token, patience);
@@ -88,7 +92,7 @@ export class KeyCache implements PersonalKeys {
   }
 
   /** Retries a request until the broker answers. */
-  ask<T>(request: () => Promise<T>, { untilMs, unneeded }: KeyPatience = {}): Promise<T> {
+  ask<T>(request: () => Promise<T>, { untilMs, unneeded }: KeyWaitOptions = {}): Promise<T> {
     return retryUntilDecided(this.#runtime, request, {
       untilMs: untilMs ?? nowMs() + PATIENCE_MS,
       closed: () => this.#closed || unneeded?.() === true,

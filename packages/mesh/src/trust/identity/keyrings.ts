@@ -8,7 +8,7 @@ import { openKeyrings } from "../../transport/stores/keyring-store.ts";
 import type { IdentityFile } from "./identity-file.ts";
 
 /** The connection services that a process's identity needs. */
-export interface TrustSite {
+export interface TrustContext {
   readonly link: Link;
   readonly subjects: Subjects;
   readonly client: string;
@@ -33,7 +33,7 @@ export class Keyrings {
   #following: LinkSubscription;
   #ticksLeft = TICKS_BETWEEN_READS;
 
-  constructor({ link, subjects, client, log }: TrustSite, file: IdentityFile, sealer: Sealer) {
+  constructor({ link, subjects, client, log }: TrustContext, file: IdentityFile, sealer: Sealer) {
     this.#sealer = sealer;
     this.#file = file;
     this.#log = log;

@@ -10,7 +10,7 @@ import {
 import { nowMs } from "../../base/clock.ts";
 import type { Rejected, Trust } from "../../runtime/trust.ts";
 import type { IdentityFile } from "./identity-file.ts";
-import { Keyrings, type TrustSite } from "./keyrings.ts";
+import { Keyrings, type TrustContext } from "./keyrings.ts";
 import { MessageGuard } from "./message-guard.ts";
 
 const LOG_PERIOD_MS = 60_000; // each rejection reason is logged once per period; a metric counts the rest
@@ -18,13 +18,13 @@ const PAUSE_MS = 200;
 
 /** A process's identity in its mesh. Creating it makes the link seal outgoing messages and open incoming ones. */
 export class Member implements Trust {
-  readonly #site: TrustSite;
+  readonly #site: TrustContext;
   readonly #sealer: Sealer;
   readonly #keyrings: Keyrings;
   readonly #listeners = new Set<(rejected: Rejected) => void>();
   readonly #loggedMs = new Map<string, number>();
 
-  constructor(site: TrustSite, file: IdentityFile) {
+  constructor(site: TrustContext, file: IdentityFile) {
     this.#site = site;
     this.#sealer = new Sealer(file.first);
     this.#keyrings = new Keyrings(site, file, this.#sealer);

@@ -26,7 +26,7 @@ import type { OnMessage } from "../../transport/connection/link.ts";
 import { direct } from "../../transport/jetstream/stored-message.ts";
 import { RECHECK } from "../../durable/tasks/message.ts";
 import { joinHeaders, splitHeaders } from "./headers.ts";
-import type { TrustSite } from "./keyrings.ts";
+import type { TrustContext } from "./keyrings.ts";
 
 /** The callbacks of a message guard. */
 export interface GuardEvents {
@@ -43,11 +43,11 @@ const MAX_ANSWERS = 64; // the most error answers sent for one refused frame
 /** Applies a sealer's decisions to the messages of one link. Empty messages are probes, barriers and removals, and have no seal. */
 export class MessageGuard implements Guard {
   readonly overhead = SEAL_BYTES + 576; // the seal, plus room for the protection scope's name and the headers as JSON
-  readonly #site: TrustSite;
+  readonly #site: TrustContext;
   readonly #sealer: Sealer;
   readonly #on: GuardEvents;
 
-  constructor(site: TrustSite, sealer: Sealer, on: GuardEvents) {
+  constructor(site: TrustContext, sealer: Sealer, on: GuardEvents) {
     this.#site = site;
     this.#sealer = sealer;
     this.#on = on;

@@ -1,0 +1,101 @@
+// A tie links a task to a child or workflow run that is canceled with the task. It is an empty note among the task's effects, with all its
+// data in the subject, because a submitter may list those subjects but may not read the messages.
+import { isMeshError, runningHandler } from "@plexus/core";
+import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
+import { currentScope } from "../../runtime/handler-context.ts";
+import { readEnvelope } from "../../runtime/stored-envelope.ts";
+import { keyedId } from "./keyed-task.ts";
+import { ifReadable } from "./message.ts";
+import { NOTE } from "./negative-ack.ts";
+import type { TaskServices } from "./services.ts";
+
+/** Names the graph of a task's workflow run, or the id of a child task, followed by the child's agent if that agent is isolated. */
+export type CancelLink = `run-${string}` | `child-${string}`;
+
+const NOTHING = new Uint8Array(0);
+const CHILD = /^child-(?<id>[0-9A-Z]{26})(?:-(?<owner>.+))?$/;
+
+export function childLink({ runtime }: TaskServices, id: string): CancelLink {
+  const { owner } = runtime.subjects;
+  return owner === undefined ? `child-${id}` : `child-${id}-${owner}`;
+}
+
+export function parseCancelLink(
+  link: CancelLink,
+): { graph: string } | { id: string; owner?: string } {
+  const child = CHILD.exec(link)?.groups as { id: string; owner?: string } | undefined;
+  return child ?? { graph: link.slice("run-".length) };
+}
+
+export function storeCancelLink(
+  services: TaskServices,
+  task: string,
+  link: CancelLink,
+): Promise<void> {
+  return storeOnce(services, services.runtime.subjects.effect(task, NOTE + link));
+}
+
+export async function cancelLinksOf(
+  { js, store, runtime }: TaskServices,
+  task: string,
+): Promise<CancelLink[]> {
+  const { length } = runtime.subjects.effect(task, NOTE);
+  const subjects = await js.subjects(store.effects, runtime.subjects.effect(task, "*"));
+  return subjects
+    .filter((subject) => subject.startsWith(runtime.subjects.effect(task, NOTE)))
+    .map((subject) => subject.slice(length))
+    .filter((name): name is CancelLink => name.startsWith("run-") || CHILD.test(name));
+}
+
+/** Returns a queued task's parents: the task or call whose handler submitted it, and the workflow run whose node did. */
+export function parentsOf({ data }: StoredMessage): readonly string[] {
+  return ifReadable(() => readEnvelope(data).parents) ?? [];
+}
+
+/** Returns the parent ids for a task that the running handler or node submits now. */
+export function runningParents(): string[] {
+  const [scope, run] = [currentScope(), runningHandler.run()];
+  return [...(scope ? [scope.id] : []), ...(run ? [parentId(run.name)] : [])];
+}
+
+/** Derives the id that represents the named workflow run in a task's list of parents. */
+export function parentId(name: string): string {
+  return keyedId("", "run", name);
+}
+
+/** Inside a workflow node, ties a task to the run so that both are canceled together. Returns a function to call when the task ends. */
+export function linkToRun({ runtime }: TaskServices, task: string): (() => void) | undefined {
+  const run = runningHandler.run();
+  if (run === undefined) return undefined;
+  const { mesh, owner } = runtime.subjects;
+  const child = { mesh, task, ...(owner !== undefined && { agent: owner }) };
+  run.tie(child);
+  return () => run.untie(child);
+}
+
+/** Marks a task so that it is not canceled with its parent. */
+export function detach(services: TaskServices, task: string, untilMs: number): Promise<void> {
+  return storeOnce(services, detachedSubject(services, task), untilMs);
+}
+
+export async function isDetached(services: TaskServices, task: string): Promise<boolean> {
+  return (
+    (await services.js.last(services.store.results, detachedSubject(services, task))) !== undefined
+  );
+}
+
+/**
+ * Returns the subject of the marker that exempts a task from its parent's cancellation. The subject is under the result stream's barrier
+ * prefix, where all submitters may write and messages expire.
+ */
+function detachedSubject({ runtime }: TaskServices, task: string): string {
+  return runtime.subjects.done(`barrier.spared-${task}`);
+}
+
+async function storeOnce(services: TaskServices, subject: string, untilMs = Infinity) {
+  try {
+    await services.retryUntilDecided(() => services.js.publish(subject, NOTHING), { untilMs });
+  } catch (error) {
+    if (!isMeshError(error, "CONFLICT")) throw error; // CONFLICT means that this marker is already stored
+  }
+}

@@ -1,0 +1,106 @@
+import {
+  encodePayload,
+  inAwaitedTool,
+  runningWaiters,
+  silence,
+  type WireError,
+} from "@plexus/core";
+import type { Pending } from "../../runtime/inbox.ts";
+import { newId, type Runtime } from "../../runtime/runtime.ts";
+import { controlFields } from "../../runtime/control-message.ts";
+import { currentScope } from "../../runtime/handler-context.ts";
+import { nowMs } from "../../base/clock.ts";
+
+/** The data that two executions of the same task compare to decide which one continues. */
+export interface ExecutionRank {
+  readonly sequence: number;
+  readonly delivery: number;
+  /** True if the execution has claimed the task, and is not waiting for another execution. */
+  readonly owns: boolean;
+}
+
+/** A host's report about one running task. */
+export interface RunReport {
+  readonly instance: string;
+  readonly attempt: number;
+  /** When the execution started, in milliseconds since the epoch. */
+  readonly startedAt: number;
+  readonly fraction: number | undefined;
+  readonly note: string | undefined;
+  /** The reason why the broker refuses to record the task's outcome. */
+  readonly waitsFor?: Pick<WireError, "code" | "message">;
+  /** The data by which duplicate executions of the task decide which one continues. Absent in the reports of earlier releases. */
+  readonly standing?: ExecutionRank;
+  /** True while the handler is waiting for a model. */
+  readonly receiving?: true;
+}
+
+/** A host's report about a running task, with the task's id and agent. */
+export interface HostReport extends RunReport {
+  readonly task: string;
+  readonly agent: string;
+}
+
+const ANSWERS_MS = 250; // hosts answer at once, so silence after this time means that they have nothing to report
+
+/**
+ * Asks all task hosts what they are running. Resolves when the time for answers is over, or when `heard` calls `end`.
+ * @param about selects the tasks to report. It is sent in the payload, because answers need the envelope's id to match the request.
+ * @param until ends the time for answers, which is otherwise 250 ms
+ */
+export function queryHosts(
+  runtime: Runtime,
+  about: unknown,
+  heard: (answer: unknown, end: () => void) => void,
+  until?: Promise<unknown>,
+): Promise<void> {
+  const { inbox, outbox, subjects } = runtime;
+  return new Promise((resolve) => {
+    const end = (): void => {
+      inbox.delete(pending.id);
+      resolve();
+    };
+    const pending: Pending = {
+      id: newId(),
+      frame: undefined,
+      target: undefined,
+      deadlineMs: until ? Infinity : nowMs() + ANSWERS_MS,
+      answer: (envelope) => heard(envelope.value, end),
+      notDelivered: end,
+      lost: end,
+      timeout: end,
+    };
+    inbox.add(pending);
+    void until?.then(end, end);
+    const question = {
+      ...controlFields(runtime, "find", pending.id),
+      payload: encodePayload(about),
+    };
+    pending.frame = outbox.add(subjects.taskControl("find"), question, inbox.nextReply);
+  });
+}
+
+/**
+ * Keeps extending the default timeouts of the running handler and its tools while the awaited task waits for a model. Returns a function
+ * that stops this, or undefined if there is no such timeout.
+ */
+export function renewWhileReceiving(runtime: Runtime, task: string): (() => void) | undefined {
+  const scope = currentScope();
+  if (!inAwaitedTool() && !(scope && scope.limitMs > scope.deadlineMs)) return undefined;
+  const waiters = runningWaiters();
+  let round: PromiseWithResolvers<void> | undefined;
+  const heard = (answer: unknown, end: () => void): void => {
+    if ((answer as RunReport).receiving) waiters.renew();
+    end();
+  };
+  const timer = setInterval(() => {
+    round?.resolve();
+    round = Promise.withResolvers();
+    // Ignore errors: without a broker, the default timeouts simply expire.
+    queryHosts(runtime, task, heard, round.promise).catch(() => undefined);
+  }, silence.ms / 6).unref();
+  return () => {
+    clearInterval(timer);
+    round?.resolve();
+  };
+}

@@ -1,0 +1,115 @@
+import type { Puller } from "../../transport/jetstream/puller.ts";
+import type { Lanes } from "./lanes.ts";
+import { Lending, type Lender } from "./lending.ts";
+import type { Slot, Slots } from "./slot.ts";
+
+/** The most handlers per capability that may wait on an instance, unless it has more slots. Each costs memory and heartbeats. */
+const MAX_WAITING = 1_000;
+const ROOM_AGAIN = 0.9;
+
+/** Tracks a worker's waiting executions, which hold no slot. When a capability has too many, the worker stops pulling its tasks. */
+export class WaitingTasks implements Slots {
+  readonly lending: Lending;
+  readonly #puller: Puller;
+  readonly #lanes: Lanes;
+  readonly #most: number;
+  readonly #waiting = new Set<Slot>();
+  readonly #counts = new Map<string, number>();
+  readonly #crowded = new Set<string>();
+  /** The most workflow runs that each capability may have open here. Equals the slot count if the user has set that. */
+  readonly #mostRuns: number;
+  readonly #following = new Set<string>();
+  /** The number of executions per capability, waiting or not. */
+  readonly #open = new Map<string, number>();
+  /** The capabilities that have reached their limit of workflow runs. */
+  readonly #full = new Set<string>();
+
+  constructor(
+    worker: Lender,
+    puller: Puller,
+    lanes: Lanes,
+    { slots, limitsRuns }: { readonly slots: number; readonly limitsRuns: boolean },
+  ) {
+    this.#mostRuns = limitsRuns ? slots : Infinity;
+    this.#puller = puller;
+    this.#lanes = lanes;
+    this.#most = Math.max(MAX_WAITING, slots);
+    this.lending = new Lending(worker, lanes, this.#waiting, this.#crowded, this.#full);
+  }
+
+  get waiting(): number {
+    return this.#waiting.size;
+  }
+
+  /** True if the capability has reached its limit of workflow runs, so that further tasks must stay in the broker. */
+  isFull(capability: string): boolean {
+    return this.#full.has(capability);
+  }
+
+  /** Counts an execution that is starting. */
+  enter({ capability }: Slot): void {
+    this.#countOpen(capability, 1);
+  }
+
+  followsRuns(capability: string): void {
+    this.#following.add(capability);
+    this.#countOpen(capability, 0);
+  }
+
+  vacate(slot: Slot): void {
+    this.#waiting.add(slot);
+    this.#count(slot, 1);
+    this.#puller.release();
+  }
+
+  awaits(slot: Slot): void {
+    this.lending.consider(slot);
+  }
+
+  retake(slot: Slot): void {
+    this.#puller.retake(() => {
+      if (!slot.take()) return false;
+      this.#remove(slot);
+      return true;
+    });
+  }
+
+  leave(slot: Slot, held: boolean): void {
+    this.#countOpen(slot.capability, -1);
+    if (held) this.#puller.release();
+    else this.#remove(slot);
+    this.lending.ended(slot);
+  }
+
+  #countOpen(capability: string, change: number): void {
+    if (this.#mostRuns === Infinity) return;
+    const count = (this.#open.get(capability) ?? 0) + change;
+    this.#open.set(capability, count);
+    const full = count >= this.#mostRuns && this.#following.has(capability);
+    if (full === this.#full.has(capability)) return;
+    if (full) this.#full.add(capability);
+    else this.#full.delete(capability);
+    this.#rest(capability);
+  }
+
+  #rest(capability: string): void {
+    this.#lanes.crowd(capability, this.#crowded.has(capability) || this.#full.has(capability));
+  }
+
+  #remove(slot: Slot): void {
+    this.#waiting.delete(slot);
+    this.#count(slot, -1);
+  }
+
+  #count(slot: Slot, change: number): void {
+    const { capability } = slot;
+    const count = (this.#counts.get(capability) ?? 0) + change;
+    this.#counts.set(capability, count);
+    const was = this.#crowded.has(capability);
+    if (was ? count > this.#most * ROOM_AGAIN : count < this.#most) return;
+    if (was) this.#crowded.delete(capability);
+    else this.#crowded.add(capability);
+    this.#rest(capability);
+    this.lending.consider(slot);
+  }
+}
