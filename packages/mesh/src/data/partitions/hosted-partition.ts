@@ -27,7 +27,7 @@ const REFUSED_PAUSE_MS = 500;
 
 /**
  * A partition that this process hosts: its log, its commands in flight, and its lifecycle from opening to handover. Slow work outlives the
- * ownership: this process finishes it as a guest (a former owner), and the next owner records the result.
+ * ownership: this process finishes it as a former owner, and the next owner records the result.
  */
 export abstract class HostedPartition implements LogOwner {
   readonly home: PartitionContext;
@@ -81,7 +81,7 @@ export abstract class HostedPartition implements LogOwner {
   abstract obeyHalts(): void;
   /** Called once this owner has fenced earlier owners out of the log. Starts accepting commands, if the partition is still opening. */
   protected abstract begin(): void | Promise<void>;
-  /** Resolves when the running work has ended or, once there is a next owner (`heir`), can continue here after the handover. */
+  /** Resolves when the running work has ended or, once there is a next owner (`successor`), can continue here after the handover. */
   protected abstract awaitIdle(successor: Promise<void>): Promise<void>;
   /** Stores state that saves the next owner work. */
   protected abstract snapshotForHandover(): Promise<unknown>;
@@ -151,7 +151,7 @@ export abstract class HostedPartition implements LogOwner {
 
   /**
    * Stops starting new work, and resolves when the partition can be handed over.
-   * @param heir resolves when there is a next owner that accepts the results of former owners, so that slow work need not end first
+   * @param successor resolves when there is a next owner that accepts the results of former owners, so that slow work need not end first
    */
   async quiesce(successor: Promise<void>): Promise<void> {
     if (this.phase === "open") {

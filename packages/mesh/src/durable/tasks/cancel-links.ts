@@ -1,5 +1,5 @@
-// A tie links a task to a child or workflow run that is canceled with the task. It is an empty note among the task's effects, with all its
-// data in the subject, because a submitter may list those subjects but may not read the messages.
+// A cancel link names a child task or workflow run that is canceled with the task. It is an empty note among the task's effects, with
+// all its data in the subject, because a submitter may list those subjects but may not read the messages.
 import { isMeshError, runningHandler } from "@plexus/core";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { currentScope } from "../../runtime/handler-context.ts";
@@ -63,7 +63,7 @@ export function parentId(name: string): string {
   return keyedId("", "run", name);
 }
 
-/** Inside a workflow node, ties a task to the run so that both are canceled together. Returns a function to call when the task ends. */
+/** Inside a workflow node, links a task to the run so that both are canceled together. Returns a function to call when the task ends. */
 export function linkToRun({ runtime }: TaskServices, task: string): (() => void) | undefined {
   const run = runningHandler.run();
   if (run === undefined) return undefined;

@@ -1,5 +1,5 @@
-// A "stray" is an input field that the submitter's own contract does not know. A host may drop strays, but no other field.
-// The strays are listed in a parameter of the envelope's content type, which needs no header and which earlier releases ignore.
+// A host may drop the input fields that the submitter's own contract does not know, but no other field.
+// The submitter lists those fields in a parameter of the envelope's content type, which needs no header and which earlier releases ignore.
 import { hash } from "node:crypto";
 import { unknownFields, type FieldPath } from "@plexus/core";
 import type { z } from "zod";

@@ -29,7 +29,7 @@ const AFTER_CRASH_MS = 120_000;
 
 /**
  * This process's right to execute a thread, which starts with owning the thread's partition. If the partition moves, the process continues
- * as a guest: it writes to a side log until its step ends, or until the new owner declares it lost.
+ * as a former owner: it writes to a side log until its step ends, or until the new owner declares it lost.
  */
 export class ExecutionRight implements ThreadHandover, SlowWork {
   readonly executor: Executor;

@@ -20,8 +20,8 @@ export interface SideMessage extends ThreadMessage {
 }
 
 /**
- * The subjects of a thread that a former owner (a guest) may still write, which no fence guards. The owner copies a guest's writes into the
- * thread's records. Until then, readers find the writes here (`guest-writes.ts`).
+ * The subjects of a thread that a former owner may still write, which no fence guards. The owner copies those writes into the
+ * thread's records. Until then, readers find the writes here (`uncopied-writes.ts`).
  */
 export class SideLog {
   readonly #services: EntityServices;

@@ -25,8 +25,8 @@ export interface TakeoverPartition {
 }
 
 /**
- * Takes a thread over from the process that executed it last. While that former owner (the guest) finishes its step, this class copies the
- * guest's writes into the thread's records. The new owner may execute the thread only afterwards.
+ * Takes a thread over from the process that executed it last. While that former owner finishes its step, this class copies the
+ * former owner's writes into the thread's records. The new owner may execute the thread only afterwards.
  */
 export class ThreadTakeover {
   /** Resolves when no other process executes the thread. The value is the reason why started work was lost, if any was. */

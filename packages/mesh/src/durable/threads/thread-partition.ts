@@ -40,7 +40,7 @@ export interface PartitionTable {
   remove(partition: ThreadPartition): void;
 }
 
-/** One partition of threads, while this process owns it or finishes steps in it as a former owner (a guest). */
+/** One partition of threads, while this process owns it or finishes steps in it as a former owner. */
 export class ThreadPartition
   extends HostedPartition
   implements WriterContext, TakeoverPartition, DueThreadsContext

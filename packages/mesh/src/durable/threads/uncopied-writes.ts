@@ -7,9 +7,9 @@ import { positionOf, readThreadMessage, type ThreadMessage } from "./record.ts";
 const BATCH = 256;
 
 /**
- * Returns the complete writes that a former owner (a guest) has stored after a thread's last record, and that no owner has copied yet.
- * They already belong to the thread: the guest has announced them, and the next owner copies them before it writes.
- * @param guests the subject on which the thread's guests write
+ * Returns the complete writes that a former owner has stored after a thread's last record, and that no owner has copied yet.
+ * They already belong to the thread: the former owner has announced them, and the next owner copies them before it writes.
+ * @param handovers the subject on which the thread's former owners write
  * @param last the last message on that subject
  */
 export async function uncopiedWrites(

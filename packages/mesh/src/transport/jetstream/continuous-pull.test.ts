@@ -56,7 +56,7 @@ async function reading(options: ContinuousPullOptions, servers = meshes.broker.u
   };
 }
 
-test("a standing pull has no more in hand than its window", async () => {
+test("a continuous pull has no more in hand than its window", async () => {
   await using at = await reading({ window: 4 });
   await at.store(6);
   await expect.poll(at.sequences).toEqual([1, 2, 3, 4]);
@@ -64,7 +64,7 @@ test("a standing pull has no more in hand than its window", async () => {
   await expect.poll(at.sequences).toEqual([5, 6]);
 });
 
-test("a standing pull tells once that its consumer is gone", async () => {
+test("a continuous pull tells once that its consumer is gone", async () => {
   await using at = await reading({ window: 4 });
   await at.forget();
   await expect.poll(() => at.failures).toHaveLength(1);
@@ -73,7 +73,7 @@ test("a standing pull tells once that its consumer is gone", async () => {
 });
 
 test.each([{ exclusive: true }, { exclusive: false }])(
-  "a standing pull (%o) tells once that the broker is silent, and continues when it is told to",
+  "a continuous pull (%o) tells once that the broker is silent, and continues when it is told to",
   async ({ exclusive }) => {
     await using proxy = await startProxy({ target: meshes.broker.url });
     vi.useFakeTimers({ toFake: ["setInterval", "clearInterval"] });

@@ -28,7 +28,7 @@ export interface FeedEvents {
 
 /**
  * One consumer of a work queue, and the open pull requests to it. A message fetched without a free slot would wait while other processes
- * are idle. So unlike a `StandingPull`, a feed never requests more than it is told to, and soon gives up unanswered requests.
+ * are idle. So unlike a `ContinuousPull`, a feed never requests more than it is told to, and soon gives up unanswered requests.
  */
 export class Feed {
   readonly consumer: string;
