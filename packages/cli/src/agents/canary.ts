@@ -2,13 +2,7 @@ import { MeshError, parseShare } from "@plexus/core";
 import { localUser } from "@plexus/local";
 import type { CanaryStatus, Mesh } from "@plexus/mesh";
 import { Command, InvalidArgumentError } from "commander";
-import {
-  inspectMesh,
-  meshCommand,
-  nameArgument,
-  withMesh,
-  type MeshOptions,
-} from "../arguments/mesh-options.ts";
+import { meshCommand, nameArgument, type MeshOptions } from "../arguments/mesh-options.ts";
 import { note, oneLine, print, printJson } from "../terminal/output.ts";
 
 /** `plexus agents canary ls|set|end` */
@@ -16,11 +10,7 @@ export function canaryCommand(): Command {
   return new Command("canary")
     .description("give a version of an agent a share of the work")
     .addCommand(
-      meshCommand("ls", "list the versions that have a share")
-        .alias("list")
-        .action((options: MeshOptions) =>
-          inspectMesh(options, async (mesh) => list(mesh, options)),
-        ),
+      meshCommand("ls", "list the versions that have a share").alias("list").inspectAction(list),
     )
     .addCommand(
       meshCommand("set", "set the share, in all processes; 0% takes the work back")
@@ -28,21 +18,19 @@ export function canaryCommand(): Command {
         .argument("<version>", "as `plexus agents ls` shows it")
         .argument("<share>", "such as 5% or 0.05", shareArgument)
         .addHelpText("after", "\n`plexus agents stats <agent>` compares the versions.")
-        .action((agent: string, version: string, share: number, options: MeshOptions) =>
-          withMesh(options, async (mesh) => {
+        .meshAction(
+          async (mesh, agent: string, version: string, share: number, options: MeshOptions) => {
             const by = mesh.principal?.name ?? localUser();
             const canary = await mesh.canaries.set(agent, { version, share, by });
             if (options.json) printJson({ canary });
             else print(canaryLine(canary));
-          }),
+          },
         ),
     )
     .addCommand(
       meshCommand("end", "remove the share that was set; the version keeps working")
         .argument("<agent>", "its name", nameArgument)
-        .action((agent: string, options: MeshOptions) =>
-          withMesh(options, (mesh) => end(mesh, agent, options)),
-        ),
+        .meshAction(end),
     );
 }
 

@@ -4,7 +4,7 @@ import type { InstanceReport, Mesh } from "@plexus/mesh";
 import type { Command } from "commander";
 import { findInstance } from "./find-instance.ts";
 import { fired } from "../terminal/interrupt.ts";
-import { meshCommand, inspectMesh, type MeshOptions } from "../arguments/mesh-options.ts";
+import { meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
 import { note, print, printJson } from "../terminal/output.ts";
 
 /** How long the command waits for a drain. By default, the drain itself waits up to 5 min for recorded effects. */
@@ -21,17 +21,15 @@ export function drainCommand(): Command {
       "after",
       "\nReturns when it has left and nothing of it runs any more, neither calls nor tasks. Its process continues; stop that as you started it.\nWaits for 6 minutes, or for --timeout. Ctrl-C ends the waiting, not the drain.",
     )
-    .action((name: string, options: MeshOptions) =>
-      inspectMesh(options, async (mesh, signal) => {
-        const instance = await find(mesh, name);
-        const startedMs = performance.now();
-        const say = options.json ? () => undefined : note;
-        await drain(mesh, instance, options.timeout ?? DEFAULT_TIMEOUT, signal, say);
-        const ms = Math.round(performance.now() - startedMs);
-        if (options.json) printJson({ drained: instance, ms });
-        else print(`${instance} has left mesh ${mesh.mesh} (${ms} ms)`);
-      }),
-    );
+    .inspectAction(async (mesh, name: string, options: MeshOptions, signal: AbortSignal) => {
+      const instance = await find(mesh, name);
+      const startedMs = performance.now();
+      const say = options.json ? () => undefined : note;
+      await drain(mesh, instance, options.timeout ?? DEFAULT_TIMEOUT, signal, say);
+      const ms = Math.round(performance.now() - startedMs);
+      if (options.json) printJson({ drained: instance, ms });
+      else print(`${instance} has left mesh ${mesh.mesh} (${ms} ms)`);
+    });
 }
 
 /** Resolves a name to an instance id. The instance is in the registry, or has left the registry and is still draining. */

@@ -3,7 +3,7 @@ import type { Command } from "commander";
 import { failingLines } from "./failing.ts";
 import { findInstances } from "./find-instance.ts";
 import { haltLine, haltsOf } from "./halted.ts";
-import { meshCommand, inspectMesh, type MeshOptions } from "../arguments/mesh-options.ts";
+import { meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
 import { oneLine, paint, print, printJson, uptime } from "../terminal/output.ts";
 import { schemaText } from "../terminal/schema-text.ts";
 import { printTable } from "../terminal/table.ts";
@@ -16,17 +16,15 @@ const SHARD_LOAD = ["RUNNING", "PARTITIONS", "KEYS"];
 export function inspectCommand(): Command {
   return meshCommand("inspect", "show an agent's contract, load and requests")
     .argument("<instance-or-agent>", "an agent, or an instance (the start of its id is enough)")
-    .action((name: string, options: MeshOptions) =>
-      inspectMesh(options, async (mesh) => {
-        const reports = await inspect(mesh, name, options);
-        const halted = haltsOf(mesh, reports[0]!);
-        if (options.json) printJson({ ...toDocument(reports), ...halted });
-        else {
-          show(reports);
-          for (const halt of halted.halts ?? []) print(haltLine(halt));
-        }
-      }),
-    );
+    .inspectAction(async (mesh, name: string, options: MeshOptions) => {
+      const reports = await inspect(mesh, name, options);
+      const halted = haltsOf(mesh, reports[0]!);
+      if (options.json) printJson({ ...toDocument(reports), ...halted });
+      else {
+        show(reports);
+        for (const halt of halted.halts ?? []) print(haltLine(halt));
+      }
+    });
 }
 
 async function inspect(mesh: Mesh, name: string, options: MeshOptions): Promise<InstanceReport[]> {

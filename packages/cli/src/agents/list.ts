@@ -5,12 +5,7 @@ import { canaryLine } from "./canary.ts";
 import { failingLines } from "./failing.ts";
 import { haltLine, pauseLine, haltsOf } from "./halted.ts";
 import { fired } from "../terminal/interrupt.ts";
-import {
-  meshCommand,
-  nameArgument,
-  inspectMesh,
-  type MeshOptions,
-} from "../arguments/mesh-options.ts";
+import { meshCommand, nameArgument, type MeshOptions } from "../arguments/mesh-options.ts";
 import { note, oneLine, paint, print, printJson, uptime } from "../terminal/output.ts";
 import { printTable } from "../terminal/table.ts";
 import { isGraphHost, printGraphHosts } from "../terminal/graph-hosts.ts";
@@ -41,10 +36,8 @@ export function listCommand(): Command {
     .option("--all", "also a row for each instance that hosts a graph")
     .option("-w, --watch", "then show instances that join, change and leave, until Ctrl-C")
     .addHelpText("after", "\nWith --json: one array; with --watch: one line per change.")
-    .action((agent: string | undefined, options: ListOptions) =>
-      inspectMesh(options, (mesh, signal) =>
-        list(mesh, agent, { all: agent !== undefined, ...options }, signal),
-      ),
+    .inspectAction((mesh, agent: string | undefined, options: ListOptions, signal: AbortSignal) =>
+      list(mesh, agent, { all: agent !== undefined, ...options }, signal),
     );
 }
 

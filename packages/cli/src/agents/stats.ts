@@ -11,12 +11,7 @@ import {
   type WorkFigures,
 } from "@plexus/mesh";
 import { Option, type Command } from "commander";
-import {
-  inspectMesh,
-  meshCommand,
-  nameArgument,
-  type MeshOptions,
-} from "../arguments/mesh-options.ts";
+import { meshCommand, nameArgument, type MeshOptions } from "../arguments/mesh-options.ts";
 import { note, oneLine, paint, print, printJson } from "../terminal/output.ts";
 import { printTable } from "../terminal/table.ts";
 
@@ -45,9 +40,7 @@ export function statsCommand(): Command {
       "after",
       "\nCalls, attempts of tasks and commands count alike. With --json: {period, agents, pairs};\nwhat is unknown is null.",
     )
-    .action((agent: string | undefined, options: StatsOptions) =>
-      inspectMesh(options, (mesh, signal) => stats(mesh, agent, options, signal)),
-    );
+    .inspectAction(stats);
 }
 
 async function stats(

@@ -56,9 +56,34 @@ export function meshOptions(): Option[] {
   ];
 }
 
+/** An action that needs a mesh. After the mesh, it gets the command's arguments, its options, and a signal that Ctrl-C aborts. */
+type MeshAction = (mesh: Mesh, ...args: never[]) => unknown;
+
+/** A command whose action can run connected to the mesh that its options name. */
+export class MeshCommand extends Command {
+  /** Sets an action that runs inside {@link withMesh}. */
+  meshAction(action: MeshAction): this {
+    return this.#connected(withMesh, action);
+  }
+
+  /** Sets an action that runs inside {@link inspectMesh}. */
+  inspectAction(action: MeshAction): this {
+    return this.#connected(inspectMesh, action);
+  }
+
+  #connected(join: typeof inspectMesh, action: MeshAction): this {
+    return this.action(() =>
+      join(this.opts(), async (mesh, signal) => {
+        const args: unknown[] = [...this.processedArgs, this.opts(), signal];
+        await action(mesh, ...(args as never[]));
+      }),
+    );
+  }
+}
+
 /** A command that has the options of {@link MeshOptions}. */
-export function meshCommand(name: string, description: string): Command {
-  const command = new Command(name).description(description);
+export function meshCommand(name: string, description: string): MeshCommand {
+  const command = new MeshCommand(name).description(description);
   for (const option of meshOptions()) command.addOption(option);
   return command;
 }

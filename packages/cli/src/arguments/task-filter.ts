@@ -1,6 +1,6 @@
 import type { TaskFilter } from "@plexus/mesh";
-import { Option, type Command } from "commander";
-import { nameArgument, type MeshOptions } from "./mesh-options.ts";
+import { Option } from "commander";
+import { nameArgument, type MeshCommand, type MeshOptions } from "./mesh-options.ts";
 
 /** The options that choose tasks. */
 export interface FilterOptions extends MeshOptions {
@@ -13,7 +13,7 @@ export interface FilterOptions extends MeshOptions {
 const STATES = "submitted working completed failed canceled rejected input_required dead";
 
 /** Adds the options of {@link FilterOptions}. */
-export function chooseTasks(command: Command): Command {
+export function chooseTasks(command: MeshCommand): MeshCommand {
   return command
     .option("--agent <name>", "only those of this agent", nameArgument)
     .option("--capability <name>", "only those of this capability", nameArgument)

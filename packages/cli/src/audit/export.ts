@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import { inspectMesh, meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
+import { meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
 import { printLines, saveLines } from "../terminal/lines.ts";
 import { note } from "../terminal/output.ts";
 
@@ -11,12 +11,12 @@ export function auditExportCommand(): Command {
       "the file to write, which appears once it is complete (default: standard output)",
     )
     .addHelpText("after", "\nplexus audit verify --file checks it without a broker.")
-    .action((options: MeshOptions & { readonly out?: string }) =>
-      inspectMesh(options, async (mesh, signal) => {
+    .inspectAction(
+      async (mesh, options: MeshOptions & { readonly out?: string }, signal: AbortSignal) => {
         const lines = mesh.audit.export({ signal });
         if (options.out === undefined) return printLines(lines);
         await saveLines(lines, options.out);
         if (!options.json) note(`The audit trail of mesh ${mesh.mesh} is in ${options.out}.`);
-      }),
+      },
     );
 }

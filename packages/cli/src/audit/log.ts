@@ -2,7 +2,7 @@ import { once } from "node:events";
 import type { AuditEntry } from "@plexus/core";
 import type { ReadAuditOptions } from "@plexus/mesh";
 import type { Command } from "commander";
-import { inspectMesh, meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
+import { meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
 import { sinceArgument } from "../arguments/time-argument.ts";
 import { note, oneLine, paint, print, printJson } from "../terminal/output.ts";
 
@@ -25,18 +25,16 @@ export function auditLogCommand(): Command {
       "after",
       "\nA line has time, actor, action, target, outcome and details. With --json: one object a line. Only plexus audit verify finds what is missing.",
     )
-    .action((options: MeshOptions & ReadAuditOptions) =>
-      inspectMesh(options, async (mesh, signal) => {
-        let any = false;
-        for await (const entry of mesh.audit.read({ ...options, signal })) {
-          any = true;
-          if (options.json) printJson(entry);
-          else print(lineOf(entry));
-          if (process.stdout.writableNeedDrain) await once(process.stdout, "drain", { signal });
-        }
-        if (!any && !options.json) note(`No such entries in mesh ${mesh.mesh}.`);
-      }),
-    );
+    .inspectAction(async (mesh, options: MeshOptions & ReadAuditOptions, signal: AbortSignal) => {
+      let any = false;
+      for await (const entry of mesh.audit.read({ ...options, signal })) {
+        any = true;
+        if (options.json) printJson(entry);
+        else print(lineOf(entry));
+        if (process.stdout.writableNeedDrain) await once(process.stdout, "drain", { signal });
+      }
+      if (!any && !options.json) note(`No such entries in mesh ${mesh.mesh}.`);
+    });
 }
 
 function lineOf(entry: AuditEntry): string {

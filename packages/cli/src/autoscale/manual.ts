@@ -5,10 +5,8 @@ import { Records, describePin, describeDecision } from "@plexus/ops";
 import { InvalidArgumentError, type Command } from "commander";
 import {
   durationArgument,
-  inspectMesh,
   meshCommand,
   nameArgument,
-  withMesh,
   type MeshOptions,
 } from "../arguments/mesh-options.ts";
 import { UsageError } from "../terminal/exit-codes.ts";
@@ -23,16 +21,16 @@ const SILENT_MS = 45_000;
 const SILENT = "plexus: no autoscaler seems to run. `plexus autoscale` starts one.";
 
 export function statusCommand(): Command {
-  return meshCommand("status", "show the leader's last decisions, with their reasons").action(
-    (options: MeshOptions) =>
-      inspectMesh(options, async (mesh) => {
-        const status = await new Records(mesh).status();
-        if (options.json) return printJson(status ?? { decisions: [] });
-        if (!status || Date.now() - status.atMs > SILENT_MS) note(SILENT);
-        if (status) print(oneLine(`Decided ${ago(status.atMs)} by ${status.leader}:`));
-        for (const decision of status?.decisions ?? []) print(oneLine(describeDecision(decision)));
-      }),
-  );
+  return meshCommand(
+    "status",
+    "show the leader's last decisions, with their reasons",
+  ).inspectAction(async (mesh, options: MeshOptions) => {
+    const status = await new Records(mesh).status();
+    if (options.json) return printJson(status ?? { decisions: [] });
+    if (!status || Date.now() - status.atMs > SILENT_MS) note(SILENT);
+    if (status) print(oneLine(`Decided ${ago(status.atMs)} by ${status.leader}:`));
+    for (const decision of status?.decisions ?? []) print(oneLine(describeDecision(decision)));
+  });
 }
 
 export function pinCommand(): Command {
@@ -44,9 +42,7 @@ export function pinCommand(): Command {
     })
     .option("--for <duration>", "default: until it is released", durationArgument)
     .option("--reason <text>", "shown with the pin")
-    .action((name: string, replicas: number, options: PinOptions) =>
-      withMesh(options, (mesh) => pin(mesh, name, replicas, options)),
-    );
+    .meshAction(pin);
 }
 
 /** Throws if the leading autoscaler does not scale an agent of this name. If no autoscaler is reporting, any name is accepted. */
@@ -81,14 +77,12 @@ async function pin(mesh: Mesh, name: string, replicas: number, options: PinOptio
 export function releaseCommand(): Command {
   return meshCommand("release", "end a pin: the policy decides again")
     .argument("<agent>", "an entry of the mesh file", nameArgument)
-    .action((name: string, options: MeshOptions) =>
-      withMesh(options, async (mesh) => {
-        const records = new Records(mesh);
-        const released = await records.pinOf(name);
-        if (released) await records.pin(name, undefined);
-        else await assertScaled(records, name);
-        if (options.json) printJson({ name, released: released ?? null });
-        else print(released ? `The policy of ${name} decides again.` : `${name} is not pinned.`);
-      }),
-    );
+    .meshAction(async (mesh, name: string, options: MeshOptions) => {
+      const records = new Records(mesh);
+      const released = await records.pinOf(name);
+      if (released) await records.pin(name, undefined);
+      else await assertScaled(records, name);
+      if (options.json) printJson({ name, released: released ?? null });
+      else print(released ? `The policy of ${name} decides again.` : `${name} is not pinned.`);
+    });
 }

@@ -4,7 +4,6 @@ import {
   countArgument,
   meshCommand,
   nameArgument,
-  inspectMesh,
   type MeshOptions,
 } from "../arguments/mesh-options.ts";
 import { ago, oneLine, paint, print, printJson } from "../terminal/output.ts";
@@ -12,13 +11,9 @@ import { printTable } from "../terminal/table.ts";
 import { shortIds } from "../arguments/short-id.ts";
 import { notePartial } from "../terminal/partial-list.ts";
 
-/** The options that choose dead letters. */
-interface LetterOptions extends MeshOptions {
+interface DlqListOptions extends MeshOptions {
   readonly agent?: string;
   readonly capability?: string;
-}
-
-interface DlqListOptions extends LetterOptions {
   readonly limit?: number;
 }
 
@@ -26,31 +21,24 @@ const HEADER = ["TASK", "AGENT", "CAPABILITY", "ATTEMPTS", "WHEN", "REASON", "ME
 
 /** `plexus dlq ls` */
 export function dlqListCommand(): Command {
-  return chooseLetters(meshCommand("ls", "list the dead letters, the newest last"))
+  return meshCommand("ls", "list the dead letters, the newest last")
+    .option("--agent <name>", "only those of this agent", nameArgument)
+    .option("--capability <name>", "only those of this capability", nameArgument)
     .option("-n, --limit <n>", "show only this many, the newest (default: 100)", countArgument)
     .addHelpText("after", "\nWith --json: one array.")
-    .action((options: DlqListOptions) =>
-      inspectMesh(options, async (mesh, signal) => {
-        const { agent, capability, limit } = options;
-        const letters = await mesh.tasks.deadLetters.list({
-          signal,
-          onPartial: notePartial,
-          ...(agent === undefined ? {} : { agent }),
-          ...(capability === undefined ? {} : { capability }),
-          ...(limit === undefined ? {} : { limit }),
-        });
-        if (options.json) printJson(letters);
-        else if (letters.length === 0) print(`No dead letters in mesh ${mesh.mesh}.`);
-        else printTable(HEADER, rows(letters), { spare: ["ATTEMPTS"], cut: ["MESSAGE"] });
-      }),
-    );
-}
-
-/** Adds the options of {@link LetterOptions}. */
-function chooseLetters(command: Command): Command {
-  return command
-    .option("--agent <name>", "only those of this agent", nameArgument)
-    .option("--capability <name>", "only those of this capability", nameArgument);
+    .inspectAction(async (mesh, options: DlqListOptions, signal: AbortSignal) => {
+      const { agent, capability, limit } = options;
+      const letters = await mesh.tasks.deadLetters.list({
+        signal,
+        onPartial: notePartial,
+        ...(agent === undefined ? {} : { agent }),
+        ...(capability === undefined ? {} : { capability }),
+        ...(limit === undefined ? {} : { limit }),
+      });
+      if (options.json) printJson(letters);
+      else if (letters.length === 0) print(`No dead letters in mesh ${mesh.mesh}.`);
+      else printTable(HEADER, rows(letters), { spare: ["ATTEMPTS"], cut: ["MESSAGE"] });
+    });
 }
 
 function rows(letters: readonly DeadLetter[]): string[][] {

@@ -1,6 +1,6 @@
 import type { DeadLetterReport } from "@plexus/mesh";
 import type { Command } from "commander";
-import { meshCommand, inspectMesh, type MeshOptions } from "../arguments/mesh-options.ts";
+import { meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
 import { escapeControls, oneLine, paint, print, printJson, toText } from "../terminal/output.ts";
 import { printStack } from "../terminal/debugging.ts";
 import { printTable } from "../terminal/table.ts";
@@ -11,13 +11,11 @@ export function dlqShowCommand(): Command {
   return meshCommand("show", "show a dead letter with its history, its stack and its input")
     .argument("<task>", "its id, whole or as lists show it")
     .addHelpText("after", "\nWith --json: one object; data is the queued message in base64.")
-    .action((id: string, options: MeshOptions) =>
-      inspectMesh(options, async (mesh) => {
-        const letter = await mesh.tasks.deadLetters.get(await wholeTaskId(mesh, id));
-        if (options.json) printJson(letter);
-        else show(letter);
-      }),
-    );
+    .inspectAction(async (mesh, id: string, options: MeshOptions) => {
+      const letter = await mesh.tasks.deadLetters.get(await wholeTaskId(mesh, id));
+      if (options.json) printJson(letter);
+      else show(letter);
+    });
 }
 
 function show(letter: DeadLetterReport): void {

@@ -1,7 +1,7 @@
 import { MeshError, type DecisionRecord } from "@plexus/core";
 import type { Command } from "commander";
 import { wholeAmountArgument } from "../arguments/amount-argument.ts";
-import { inspectMesh, meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
+import { meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
 import { saveLines } from "../terminal/lines.ts";
 import { ago, note, oneLine, paint, print, printJson, shellWord } from "../terminal/output.ts";
 import { printTable } from "../terminal/table.ts";
@@ -22,34 +22,32 @@ export function decideListCommand(): Command {
     .option("--topic <topic>", "only of this topic")
     .option("--thread <id>", "only the closed ones of this thread")
     .option("--limit <n>", "how many", wholeAmountArgument, 20)
-    .action((options: ShowOptions) =>
-      inspectMesh(options, async (mesh, signal) => {
-        const { limit = 20 } = options;
-        const beyond = Number.isInteger(limit) && limit >= 1 && limit < MAX_LISTED ? 1 : 0;
-        const read = await mesh.decisions.list({ ...options, limit: limit + beyond, signal });
-        const found = read.slice(0, limit);
-        if (read.length > limit)
-          note(`These are the newest ${limit}; there are more. Raise --limit, or name a --topic.`);
-        else if (found.length === MAX_LISTED)
-          note(`These are the newest ${limit}; there may be more. Name a --topic or a --thread.`);
-        if (options.json) return printJson(found);
-        if (found.length === 0)
-          return print(
-            `No such decisions in mesh ${mesh.mesh}. A program makes one with mesh.decide().`,
-          );
-        printTable(
-          ["ID", "TOPIC", "ASKED", "RESULT", "QUESTION"],
-          found.map((one) => [
-            oneLine(one.id),
-            one.topic,
-            ago(one.openedAt),
-            resultOf(one),
-            formatValue(one.question),
-          ]),
-          { cut: ["QUESTION", "RESULT"], spare: ["ASKED"] },
+    .inspectAction(async (mesh, options: ShowOptions, signal: AbortSignal) => {
+      const { limit = 20 } = options;
+      const beyond = Number.isInteger(limit) && limit >= 1 && limit < MAX_LISTED ? 1 : 0;
+      const read = await mesh.decisions.list({ ...options, limit: limit + beyond, signal });
+      const found = read.slice(0, limit);
+      if (read.length > limit)
+        note(`These are the newest ${limit}; there are more. Raise --limit, or name a --topic.`);
+      else if (found.length === MAX_LISTED)
+        note(`These are the newest ${limit}; there may be more. Name a --topic or a --thread.`);
+      if (options.json) return printJson(found);
+      if (found.length === 0)
+        return print(
+          `No such decisions in mesh ${mesh.mesh}. A program makes one with mesh.decide().`,
         );
-      }),
-    );
+      printTable(
+        ["ID", "TOPIC", "ASKED", "RESULT", "QUESTION"],
+        found.map((one) => [
+          oneLine(one.id),
+          one.topic,
+          ago(one.openedAt),
+          resultOf(one),
+          formatValue(one.question),
+        ]),
+        { cut: ["QUESTION", "RESULT"], spare: ["ASKED"] },
+      );
+    });
 }
 
 /** `plexus decide show` */
@@ -58,22 +56,20 @@ export function decideShowCommand(): Command {
     .argument("<id>", "of the decision")
     .option("--topic <topic>", "if several topics have this id")
     .option("--proof <file>", "write its proof there")
-    .action((id: string, options: ShowOptions) =>
-      inspectMesh(options, async (mesh, signal) => {
-        const decision = await mesh.decisions.get(id, { topic: options.topic, signal });
-        if (options.proof !== undefined) {
-          await saveLines(
-            [JSON.stringify(proofOf(decision), undefined, 2)],
-            options.proof,
-            "--proof",
-          );
-        }
-        if (options.json) return printJson(decision);
-        printDecision(decision);
-        if (options.proof !== undefined)
-          note(`Check it anywhere: plexus decide verify --file ${shellWord(options.proof)}`);
-      }),
-    );
+    .inspectAction(async (mesh, id: string, options: ShowOptions, signal: AbortSignal) => {
+      const decision = await mesh.decisions.get(id, { topic: options.topic, signal });
+      if (options.proof !== undefined) {
+        await saveLines(
+          [JSON.stringify(proofOf(decision), undefined, 2)],
+          options.proof,
+          "--proof",
+        );
+      }
+      if (options.json) return printJson(decision);
+      printDecision(decision);
+      if (options.proof !== undefined)
+        note(`Check it anywhere: plexus decide verify --file ${shellWord(options.proof)}`);
+    });
 }
 
 export function proofOf({ id, proof }: DecisionRecord): unknown {

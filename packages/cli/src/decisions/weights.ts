@@ -1,6 +1,6 @@
 import type { Mesh } from "@plexus/mesh";
 import type { Command } from "commander";
-import { inspectMesh, meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
+import { meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
 import { ago, oneLine, print, printJson } from "../terminal/output.ts";
 import { printTable } from "../terminal/table.ts";
 import { formatValue } from "./format.ts";
@@ -21,8 +21,8 @@ export function decideReportCommand(): Command {
     .argument("<answer>", "a text, or JSON")
     .option("--topic <topic>", "if several topics have this id")
     .option("--all-wrong", "confirm an answer that matches no choice or ballot")
-    .action((id: string, text: string, options: WeightOptions) =>
-      inspectMesh(options, async (mesh, signal) => {
+    .inspectAction(
+      async (mesh, id: string, text: string, options: WeightOptions, signal: AbortSignal) => {
         const { topic, scores } = await mesh.decisions.get(id, { topic: options.topic, signal });
         const known = scores.some(({ answer }) => answer === text);
         await mesh.decisions.report(id, known ? text : jsonOrText(text), {
@@ -31,7 +31,7 @@ export function decideReportCommand(): Command {
           signal,
         });
         await showWeights(mesh, topic, options);
-      }),
+      },
     );
 }
 
@@ -40,17 +40,15 @@ export function decideWeightsCommand(): Command {
   return meshCommand("weights", "show how much each voter counts in a topic")
     .argument("[topic]", "of decisions", "general")
     .option("--history", "show the last 100 outcomes instead")
-    .action((topic: string, options: WeightOptions) =>
-      inspectMesh(options, async (mesh, signal) => {
-        await (options.history ? showHistory : showWeights)(mesh, topic, options);
-        if (options.json) return;
-        const others = (await mesh.decisions.topics({ signal })).filter((one) => one !== topic);
-        if (others.length > 0)
-          print(
-            `\nOther topics: ${oneLine(others.join(", "))}. See one: plexus decide weights <topic>`,
-          );
-      }),
-    );
+    .inspectAction(async (mesh, topic: string, options: WeightOptions, signal: AbortSignal) => {
+      await (options.history ? showHistory : showWeights)(mesh, topic, options);
+      if (options.json) return;
+      const others = (await mesh.decisions.topics({ signal })).filter((one) => one !== topic);
+      if (others.length > 0)
+        print(
+          `\nOther topics: ${oneLine(others.join(", "))}. See one: plexus decide weights <topic>`,
+        );
+    });
 }
 
 async function showWeights(mesh: Mesh, topic: string, { json }: WeightOptions): Promise<void> {

@@ -1,12 +1,7 @@
 import { MeshError } from "@plexus/core";
 import type { Question, QuestionFilter } from "@plexus/mesh";
 import { Option, type Command } from "commander";
-import {
-  countArgument,
-  inspectMesh,
-  meshCommand,
-  type MeshOptions,
-} from "../arguments/mesh-options.ts";
+import { countArgument, meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
 import { PLEXUS } from "../terminal/command-name.ts";
 import {
   ago,
@@ -34,74 +29,67 @@ export function listCommand(): Command {
     .option("--for <person>", "only those that this person may answer")
     .option("-n, --limit <n>", "so many (default: 100)", countArgument)
     .addHelpText("after", "\nWith --json: one array.")
-    .action((options: MeshOptions & QuestionFilter) =>
-      inspectMesh(options, async (mesh) => {
-        const { questions, next, unread = [], denied } = await mesh.questions.list(options);
-        if (denied)
-          throw new MeshError(
-            "UNAUTHORIZED",
-            `This user may read no questions. ${unread.join(" ")}`,
-          );
-        if (options.json) printJson(questions);
-        else if (questions.length === 0)
-          print(
-            `No ${options.state === "all" ? "" : `${options.state ?? "open"} `}questions found in mesh ${mesh.mesh}.`,
-          );
-        else {
-          printTable(["ID", "FROM", "ASKED", "STATE", "QUESTION"], questions.map(cells), {
-            wrap: ["QUESTION", "STATE"],
-          });
-          note(`Next: ${PLEXUS} inbox show <id>, ${PLEXUS} inbox answer <id> <answer>`);
-        }
-        if (next) note("There are more: use --limit.");
-        for (const line of unread) note(oneLine(line));
-      }),
-    );
+    .inspectAction(async (mesh, options: MeshOptions & QuestionFilter) => {
+      const { questions, next, unread = [], denied } = await mesh.questions.list(options);
+      if (denied)
+        throw new MeshError("UNAUTHORIZED", `This user may read no questions. ${unread.join(" ")}`);
+      if (options.json) printJson(questions);
+      else if (questions.length === 0)
+        print(
+          `No ${options.state === "all" ? "" : `${options.state ?? "open"} `}questions found in mesh ${mesh.mesh}.`,
+        );
+      else {
+        printTable(["ID", "FROM", "ASKED", "STATE", "QUESTION"], questions.map(cells), {
+          wrap: ["QUESTION", "STATE"],
+        });
+        note(`Next: ${PLEXUS} inbox show <id>, ${PLEXUS} inbox answer <id> <answer>`);
+      }
+      if (next) note("There are more: use --limit.");
+      for (const line of unread) note(oneLine(line));
+    });
 }
 
 /** `plexus inbox show` */
 export function showCommand(): Command {
   return meshCommand("show", "show a question, and which answers it takes")
     .argument("<id>", "of the question")
-    .action((id: string, options: MeshOptions) =>
-      inspectMesh(options, async (mesh) => {
-        const question = await mesh.questions.get(id);
-        if (options.json) return printJson(question);
-        const {
-          value,
-          from,
-          thread,
-          task,
-          askedAt,
-          expiresAt,
-          reminders,
-          problem,
-          schema,
-          answer,
-          via,
-        } = question;
-        const facts = {
-          from,
-          conversation: question.conversation,
-          user: question.user,
-          thread,
-          task,
-          asked: ago(askedAt),
-          state: describeState(question),
-          via,
-          expires: expiresAt && `in ${uptime(Math.max(0, expiresAt - Date.now()) / 1_000)}`,
-          reminders,
-          problem,
-          rule: question.ruleProblem,
-          takes: answersOf(schema),
-          answer: toLine(answer),
-        };
-        print(`${escapeControls(toText(value))}\n`);
-        const width = question.conversation === undefined ? 10 : 12;
-        for (const [name, fact] of Object.entries(facts))
-          if (fact) print(`${paint("dim", name.padEnd(width))} ${oneLine(String(fact))}`);
-      }),
-    );
+    .inspectAction(async (mesh, id: string, options: MeshOptions) => {
+      const question = await mesh.questions.get(id);
+      if (options.json) return printJson(question);
+      const {
+        value,
+        from,
+        thread,
+        task,
+        askedAt,
+        expiresAt,
+        reminders,
+        problem,
+        schema,
+        answer,
+        via,
+      } = question;
+      const facts = {
+        from,
+        conversation: question.conversation,
+        user: question.user,
+        thread,
+        task,
+        asked: ago(askedAt),
+        state: describeState(question),
+        via,
+        expires: expiresAt && `in ${uptime(Math.max(0, expiresAt - Date.now()) / 1_000)}`,
+        reminders,
+        problem,
+        rule: question.ruleProblem,
+        takes: answersOf(schema),
+        answer: toLine(answer),
+      };
+      print(`${escapeControls(toText(value))}\n`);
+      const width = question.conversation === undefined ? 10 : 12;
+      for (const [name, fact] of Object.entries(facts))
+        if (fact) print(`${paint("dim", name.padEnd(width))} ${oneLine(String(fact))}`);
+    });
 }
 
 /** Describes a question's state, with the people involved. */

@@ -1,13 +1,7 @@
 import { MeshError, parseAnswer, quote } from "@plexus/core";
 import type { Mesh, QuestionRule } from "@plexus/mesh";
 import { Command } from "commander";
-import {
-  durationArgument,
-  inspectMesh,
-  meshCommand,
-  withMesh,
-  type MeshOptions,
-} from "../arguments/mesh-options.ts";
+import { durationArgument, meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
 import { UsageError } from "../terminal/exit-codes.ts";
 import { note, oneLine, print, printJson, toLine } from "../terminal/output.ts";
 import { printTable } from "../terminal/table.ts";
@@ -17,9 +11,7 @@ const FROM = "a graph or program; '*': all without a rule of their own";
 
 /** `plexus inbox rule ls|set|rm` */
 export function ruleCommand(): Command {
-  const list = meshCommand("ls", "list the rules").action((options: MeshOptions) =>
-    inspectMesh(options, (mesh) => printRules(mesh, options)),
-  );
+  const list = meshCommand("ls", "list the rules").inspectAction(printRules);
   const set = meshCommand("set", "set a rule, also for open questions; what you do not name stays")
     .argument("<from>", FROM)
     .option("--remind <duration>", "remind so often", durationArgument)
@@ -28,8 +20,8 @@ export function ruleCommand(): Command {
       "--otherwise <answer>",
       "the answer to use when a question expires: yes, no, or JSON that the questions take; without one, runs are canceled",
     )
-    .action((from: string, options: MeshOptions & QuestionRule & { otherwise?: string }) =>
-      withMesh(options, async (mesh) => {
+    .meshAction(
+      async (mesh, from: string, options: MeshOptions & QuestionRule & { otherwise?: string }) => {
         const { remind, expires, otherwise: text } = options;
         const old = (await mesh.questions.rules()).find((one) => one.from === from.trim());
         await mesh.questions.setRule({
@@ -44,17 +36,15 @@ export function ruleCommand(): Command {
           note(
             "A gateway applies the rules, as does plexus dev. Without one, run: plexus inbox sweep",
           );
-      }),
+      },
     );
   const remove = meshCommand("rm", "remove a rule")
     .argument("<from>", FROM)
-    .action((from: string, options: MeshOptions) =>
-      withMesh(options, async (mesh) => {
-        if (!(await mesh.questions.removeRule(from)))
-          throw new MeshError("INVALID_INPUT", `There is no rule for ${quote(from)}.`);
-        await printRules(mesh, options);
-      }),
-    );
+    .meshAction(async (mesh, from: string, options: MeshOptions) => {
+      if (!(await mesh.questions.removeRule(from)))
+        throw new MeshError("INVALID_INPUT", `There is no rule for ${quote(from)}.`);
+      await printRules(mesh, options);
+    });
   return new Command("rule")
     .description("remind of questions, and expire them")
     .addCommand(list)
@@ -64,14 +54,13 @@ export function ruleCommand(): Command {
 
 /** `plexus inbox sweep` */
 export function sweepCommand(): Command {
-  return meshCommand("sweep", "expire what is overdue, in a mesh without a gateway").action(
-    (options: MeshOptions) =>
-      withMesh(options, async (mesh, signal) => {
-        const expired = await mesh.questions.sweep({ signal });
-        if (options.json) printJson({ expired });
-        else print(`Questions that have expired: ${expired}.`);
-        await noteUnfit(mesh);
-      }),
+  return meshCommand("sweep", "expire what is overdue, in a mesh without a gateway").meshAction(
+    async (mesh, options: MeshOptions, signal: AbortSignal) => {
+      const expired = await mesh.questions.sweep({ signal });
+      if (options.json) printJson({ expired });
+      else print(`Questions that have expired: ${expired}.`);
+      await noteUnfit(mesh);
+    },
   );
 }
 

@@ -1,12 +1,7 @@
 import type { Command } from "commander";
 import { printLines, saveLines } from "../terminal/lines.ts";
 import { progressNote } from "./progress.ts";
-import {
-  meshCommand,
-  nameArgument,
-  inspectMesh,
-  type MeshOptions,
-} from "../arguments/mesh-options.ts";
+import { meshCommand, nameArgument, type MeshOptions } from "../arguments/mesh-options.ts";
 import { note } from "../terminal/output.ts";
 
 interface ExportOptions extends MeshOptions {
@@ -27,17 +22,15 @@ export function journalExportCommand(): Command {
       "after",
       "\nOne line per event, as it was recorded; the last line has first and last sequence, counts and a hash chain. Progress goes to stderr.",
     )
-    .action((journal: string, options: ExportOptions) =>
-      inspectMesh(options, async (mesh, signal) => {
-        const onProgress = progressNote("export", options.json);
-        const lines = warned(
-          mesh.journals.export(journal, { signal, onProgress, decrypt: options.decrypt }),
-        );
-        if (options.out === undefined) return printLines(lines);
-        await saveLines(lines, options.out);
-        if (!options.json) note(`Journal ${journal} is in ${options.out}.`);
-      }),
-    );
+    .inspectAction(async (mesh, journal: string, options: ExportOptions, signal: AbortSignal) => {
+      const onProgress = progressNote("export", options.json);
+      const lines = warned(
+        mesh.journals.export(journal, { signal, onProgress, decrypt: options.decrypt }),
+      );
+      if (options.out === undefined) return printLines(lines);
+      await saveLines(lines, options.out);
+      if (!options.json) note(`Journal ${journal} is in ${options.out}.`);
+    });
 }
 
 /** Passes the lines through, and warns if they hold encrypted events, whose keys the export lacks. */

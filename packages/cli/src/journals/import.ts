@@ -1,11 +1,6 @@
 import type { Command } from "commander";
 import { progressNote } from "./progress.ts";
-import {
-  meshCommand,
-  nameArgument,
-  withMesh,
-  type MeshOptions,
-} from "../arguments/mesh-options.ts";
+import { meshCommand, nameArgument, type MeshOptions } from "../arguments/mesh-options.ts";
 import { print, printJson } from "../terminal/output.ts";
 import { assertFile, linesOf } from "../arguments/read-text.ts";
 
@@ -22,8 +17,8 @@ export function journalImportCommand(): Command {
       "after",
       "\nThe file is checked first. If you repeat the command, it continues where it stopped. With --json: one object. Progress goes to stderr.",
     )
-    .action((journal: string, file: string, options: MeshOptions) =>
-      withMesh(options, async (mesh, signal) => {
+    .meshAction(
+      async (mesh, journal: string, file: string, options: MeshOptions, signal: AbortSignal) => {
         await assertFile(file);
         const onProgress = progressNote("import", options.json);
         const result = await mesh.journals.import(journal, () => linesOf(file), {
@@ -32,6 +27,6 @@ export function journalImportCommand(): Command {
         });
         if (options.json) printJson({ journal, ...result });
         else print(`Journal ${journal}: ${result.imported} of ${result.events} events were new.`);
-      }),
+      },
     );
 }

@@ -1,6 +1,6 @@
 import type { JournalInfo } from "@plexus/mesh";
 import type { Command } from "commander";
-import { meshCommand, inspectMesh, type MeshOptions } from "../arguments/mesh-options.ts";
+import { meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
 import { ago, paint, print, printJson } from "../terminal/output.ts";
 import { printTable } from "../terminal/table.ts";
 
@@ -13,14 +13,12 @@ export function journalListCommand(): Command {
       "after",
       "\nA record is one append, of one event or several. With --json: one array.",
     )
-    .action((options: MeshOptions) =>
-      inspectMesh(options, async (mesh) => {
-        const journals = await mesh.journals.list();
-        if (options.json) printJson(journals);
-        else if (journals.length === 0) print(`No journals in mesh ${mesh.mesh}.`);
-        else printTable(HEADER, journals.map(row), { spare: ["SEQUENCES", "BYTES"] });
-      }),
-    );
+    .inspectAction(async (mesh, options: MeshOptions) => {
+      const journals = await mesh.journals.list();
+      if (options.json) printJson(journals);
+      else if (journals.length === 0) print(`No journals in mesh ${mesh.mesh}.`);
+      else printTable(HEADER, journals.map(row), { spare: ["SEQUENCES", "BYTES"] });
+    });
 }
 
 function row(info: JournalInfo): string[] {

@@ -1,7 +1,7 @@
 import { closeBreaker, readHealth, type HealthReport } from "@plexus/llm";
 import { MeshError, quote } from "@plexus/core";
 import type { Command } from "commander";
-import { meshCommand, inspectMesh, type MeshOptions } from "../arguments/mesh-options.ts";
+import { meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
 import { paint, print, printJson } from "../terminal/output.ts";
 import { printTable } from "../terminal/table.ts";
 
@@ -15,20 +15,18 @@ export function llmBreakersCommand(): Command {
       "after",
       "\nLists only models whose breaker has ever opened, or whose provider has asked for a pause. KEY tells API keys apart. With --json: one array.",
     )
-    .action(({ close, ...options }: MeshOptions & { close?: string }) =>
-      inspectMesh(options, async (mesh) => {
-        if (close !== undefined) {
-          const tripped = (await readHealth(mesh)).filter(({ model }) => model === close);
-          if (tripped.length === 0)
-            throw new MeshError("INVALID_INPUT", `No breaker of ${quote(close)} has tripped.`);
-          for (const one of tripped) await closeBreaker(mesh, one);
-        }
-        const reports = await readHealth(mesh);
-        if (options.json) printJson(reports);
-        else if (reports.length === 0) print(`Nothing has tripped in mesh ${mesh.mesh}.`);
-        else printTable(HEADER, reports.map(cells), { wrap: ["MODEL"] });
-      }),
-    );
+    .inspectAction(async (mesh, { close, ...options }: MeshOptions & { close?: string }) => {
+      if (close !== undefined) {
+        const tripped = (await readHealth(mesh)).filter(({ model }) => model === close);
+        if (tripped.length === 0)
+          throw new MeshError("INVALID_INPUT", `No breaker of ${quote(close)} has tripped.`);
+        for (const one of tripped) await closeBreaker(mesh, one);
+      }
+      const reports = await readHealth(mesh);
+      if (options.json) printJson(reports);
+      else if (reports.length === 0) print(`Nothing has tripped in mesh ${mesh.mesh}.`);
+      else printTable(HEADER, reports.map(cells), { wrap: ["MODEL"] });
+    });
 }
 
 function cells({ model, key, breaker, by, coolingMs }: HealthReport): string[] {

@@ -11,7 +11,7 @@ import { MeshError } from "@plexus/core";
 import { Command, InvalidArgumentError } from "commander";
 import { UsageError } from "../terminal/exit-codes.ts";
 import { amountArgument, wholeAmountArgument } from "../arguments/amount-argument.ts";
-import { inspectMesh, meshCommand, withMesh, type MeshOptions } from "../arguments/mesh-options.ts";
+import { meshCommand, withMesh, type MeshOptions } from "../arguments/mesh-options.ts";
 import { note, paint, print, printJson } from "../terminal/output.ts";
 import { printTable } from "../terminal/table.ts";
 
@@ -34,14 +34,12 @@ function listCommand(): Command {
       "after",
       "\nSET ASIDE is for calls under way. That of a dead process is returned by the next process that uses the budget, less what it may have spent. With --json: one array.",
     )
-    .action((options: MeshOptions) =>
-      inspectMesh(options, async (mesh) => {
-        const reports = await listBudgets(budgetBucket(mesh));
-        if (options.json) printJson(reports.map(asJson));
-        else if (reports.length === 0) print(`No budgets in mesh ${mesh.mesh}.`);
-        else printReports(reports);
-      }),
-    );
+    .inspectAction(async (mesh, options: MeshOptions) => {
+      const reports = await listBudgets(budgetBucket(mesh));
+      if (options.json) printJson(reports.map(asJson));
+      else if (reports.length === 0) print(`No budgets in mesh ${mesh.mesh}.`);
+      else printReports(reports);
+    });
 }
 
 function setCommand(): Command {
@@ -80,16 +78,13 @@ function releaseCommand(): Command {
       "after",
       "\nThis also gives back what counts as spent only because they may have spent it: look at the provider's bill first. Running processes continue, but their calls under way do not count against the limit.",
     )
-    .action((name: string, options: MeshOptions) =>
-      withMesh(options, async (mesh) => {
-        const bucket = budgetBucket(mesh);
-        await releaseBudget(bucket, name);
-        const report = await readBudget(bucket, name);
-        if (report === undefined)
-          throw new MeshError("INVALID_INPUT", `There is no budget ${name}.`);
-        show(report, options);
-      }),
-    );
+    .meshAction(async (mesh, name: string, options: MeshOptions) => {
+      const bucket = budgetBucket(mesh);
+      await releaseBudget(bucket, name);
+      const report = await readBudget(bucket, name);
+      if (report === undefined) throw new MeshError("INVALID_INPUT", `There is no budget ${name}.`);
+      show(report, options);
+    });
 }
 
 function show(report: BudgetReport, { json }: MeshOptions): void {

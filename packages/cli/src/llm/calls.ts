@@ -1,12 +1,7 @@
 import { MeshError, quote } from "@plexus/core";
 import { readModelCalls, type ModelCall, type ModelCallFilter } from "@plexus/llm";
 import type { Command } from "commander";
-import {
-  countArgument,
-  inspectMesh,
-  meshCommand,
-  type MeshOptions,
-} from "../arguments/mesh-options.ts";
+import { countArgument, meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
 import { dollars } from "../terminal/dollars.ts";
 import {
   ago,
@@ -32,33 +27,31 @@ export function llmCallsCommand(): Command {
     .option("--failed", "only those that have failed")
     .option("-n, --limit <n>", "the newest, so many (default: 100)", countArgument)
     .addHelpText("after", `\n${HOW} With --json: one array, or the call.`)
-    .action((id: string | undefined, options: MeshOptions & ModelCallFilter) =>
-      inspectMesh(options, async (mesh) => {
-        const calls = await readModelCalls(mesh, {
-          ...options,
-          id,
-          content: Boolean(id ?? options.json),
-        });
-        if (id && calls.length === 0)
-          throw new MeshError(
-            "INVALID_INPUT",
-            `The log has no call ${quote(id)}, or keeps it no longer.`,
-          );
-        if (options.json) return printJson(id ? calls[0] : calls);
-        if (calls.length === 0) {
-          const [any] = await readModelCalls(mesh, { limit: 1, content: false });
-          return print(
-            any
-              ? `Mesh ${mesh.mesh} has logged calls, but none matches these options.`
-              : `No calls are logged in mesh ${mesh.mesh}. ${HOW}`,
-          );
-        }
-        printTable(HEADER, calls.toReversed().map(cells), {
-          spare: ["CACHE", "TIME", "IN", "OUT"],
-        });
-        if (id) printContent(calls[0]!);
-      }),
-    );
+    .inspectAction(async (mesh, id: string | undefined, options: MeshOptions & ModelCallFilter) => {
+      const calls = await readModelCalls(mesh, {
+        ...options,
+        id,
+        content: Boolean(id ?? options.json),
+      });
+      if (id && calls.length === 0)
+        throw new MeshError(
+          "INVALID_INPUT",
+          `The log has no call ${quote(id)}, or keeps it no longer.`,
+        );
+      if (options.json) return printJson(id ? calls[0] : calls);
+      if (calls.length === 0) {
+        const [any] = await readModelCalls(mesh, { limit: 1, content: false });
+        return print(
+          any
+            ? `Mesh ${mesh.mesh} has logged calls, but none matches these options.`
+            : `No calls are logged in mesh ${mesh.mesh}. ${HOW}`,
+        );
+      }
+      printTable(HEADER, calls.toReversed().map(cells), {
+        spare: ["CACHE", "TIME", "IN", "OUT"],
+      });
+      if (id) printContent(calls[0]!);
+    });
 }
 
 function cells({

@@ -1,6 +1,6 @@
 import { readSavings, usageBucket, type SavingsRow } from "@plexus/llm";
 import type { Command } from "commander";
-import { inspectMesh, meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
+import { meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
 import { dollars } from "../terminal/dollars.ts";
 import { oneLine, paint, print, printJson } from "../terminal/output.ts";
 import { printTable } from "../terminal/table.ts";
@@ -15,16 +15,14 @@ export function llmSavingsCommand(): Command {
   return meshCommand("savings", "show what the policy cheapFirst has saved")
     .option("--day <date>", "only of this day, such as 2026-11-26 (UTC)", dayArgument)
     .addHelpText("after", `\n${HOW} With --json: one array.`)
-    .action((options: MeshOptions & { day?: string }) =>
-      inspectMesh(options, async (mesh) => {
-        const rows = (await readSavings(usageBucket(mesh), options.day)).map(inDollars);
-        if (options.json) return printJson(rows);
-        if (rows.length === 0)
-          return print(`No calls under the policy cheapFirst in mesh ${mesh.mesh}.`);
-        printTable(HEADER, rows.map(cells));
-        print(paint("dim", HOW));
-      }),
-    );
+    .inspectAction(async (mesh, options: MeshOptions & { day?: string }) => {
+      const rows = (await readSavings(usageBucket(mesh), options.day)).map(inDollars);
+      if (options.json) return printJson(rows);
+      if (rows.length === 0)
+        return print(`No calls under the policy cheapFirst in mesh ${mesh.mesh}.`);
+      printTable(HEADER, rows.map(cells));
+      print(paint("dim", HOW));
+    });
 }
 
 function inDollars({ nanoUsd, strongNanoUsd, ...row }: SavingsRow) {

@@ -1,6 +1,6 @@
 import { readUsage, usageBucket, type UsageRow } from "@plexus/llm";
 import { InvalidArgumentError, type Command } from "commander";
-import { meshCommand, inspectMesh, type MeshOptions } from "../arguments/mesh-options.ts";
+import { meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
 import { dollars } from "../terminal/dollars.ts";
 import { paint, print, printJson } from "../terminal/output.ts";
 import { printTable } from "../terminal/table.ts";
@@ -14,18 +14,16 @@ export function llmUsageCommand(): Command {
   return meshCommand("usage", "show what agents have used of which models")
     .option("--day <date>", "only of this day, such as 2026-11-26 (UTC)", dayArgument)
     .addHelpText("after", "\nProcesses write their sums every two seconds. With --json: one array.")
-    .action((options: MeshOptions & { day?: string }) =>
-      inspectMesh(options, async (mesh) => {
-        const rows = await readUsage(usageBucket(mesh), options.day);
-        if (options.json) printJson(rows.map(inDollars));
-        else if (rows.length === 0) print(`No calls of models in mesh ${mesh.mesh}.`);
-        else {
-          const cached = rows.some(({ cachedTokens }) => cachedTokens !== undefined);
-          const lines = rows.map((row) => cells(row).concat(cached ? cacheCells(row) : []));
-          printTable([...HEADER, ...(cached ? CACHE_HEADER : [])], lines, { wrap: ["MODEL"] });
-        }
-      }),
-    );
+    .inspectAction(async (mesh, options: MeshOptions & { day?: string }) => {
+      const rows = await readUsage(usageBucket(mesh), options.day);
+      if (options.json) printJson(rows.map(inDollars));
+      else if (rows.length === 0) print(`No calls of models in mesh ${mesh.mesh}.`);
+      else {
+        const cached = rows.some(({ cachedTokens }) => cachedTokens !== undefined);
+        const lines = rows.map((row) => cells(row).concat(cached ? cacheCells(row) : []));
+        printTable([...HEADER, ...(cached ? CACHE_HEADER : [])], lines, { wrap: ["MODEL"] });
+      }
+    });
 }
 
 function cells({

@@ -1,12 +1,7 @@
 import { isMeshError } from "@plexus/core";
 import type { ForgetPlace, ForgetReport } from "@plexus/mesh";
 import type { Command } from "commander";
-import {
-  inspectMesh,
-  meshCommand,
-  nameArgument,
-  type MeshOptions,
-} from "../arguments/mesh-options.ts";
+import { meshCommand, nameArgument, type MeshOptions } from "../arguments/mesh-options.ts";
 import { EXIT, UsageError } from "../terminal/exit-codes.ts";
 import { note, oneLine, print, printJson, shellWord } from "../terminal/output.ts";
 import { askLine } from "../terminal/question.ts";
@@ -44,33 +39,31 @@ export function forgetCommand(): Command {
       "after",
       '\nDestroys the keys that the id has in contracts with `forgettable: true`. Repeat it if it was interrupted. Exits with 1 if records stay readable, with 3 if nothing is found. With --json: {"outcome", "dryRun", "clustered", "places"}.',
     )
-    .action((id: string, options: Options) =>
-      inspectMesh(options, async (mesh, signal) => {
-        const { only, dryRun, yes, json } = options;
-        if (dryRun || !yes) {
-          const plan = await mesh.forget(id, { only, signal, dryRun: true });
-          const keys = plan.places.filter(({ chosen, key }) => chosen && key === "present").length;
-          const removals = plan.places.filter(({ chosen, kind }) => chosen && REMOVED.has(kind));
-          if (dryRun || keys + removals.length === 0) return conclude(id, plan, options);
-          if (!json) show(plan);
-          const more = removals.length > 0 ? ", and the schedules and questions," : "";
-          const what = `${count(keys, "key")}${more} of ${shellWord(id)} in mesh ${mesh.mesh}`;
-          if (json || !process.stdin.isTTY || !process.stderr.isTTY) {
-            throw new UsageError(`This would destroy ${what} for good. Add --yes to confirm.`);
-          }
-          const question = `Destroy ${what}? This cannot be undone. Type yes: `;
-          if ((await askLine(question, { signal, out: process.stderr })) !== "yes") {
-            process.exitCode = EXIT.failed;
-            return note("Nothing was changed.");
-          }
+    .inspectAction(async (mesh, id: string, options: Options, signal: AbortSignal) => {
+      const { only, dryRun, yes, json } = options;
+      if (dryRun || !yes) {
+        const plan = await mesh.forget(id, { only, signal, dryRun: true });
+        const keys = plan.places.filter(({ chosen, key }) => chosen && key === "present").length;
+        const removals = plan.places.filter(({ chosen, kind }) => chosen && REMOVED.has(kind));
+        if (dryRun || keys + removals.length === 0) return conclude(id, plan, options);
+        if (!json) show(plan);
+        const more = removals.length > 0 ? ", and the schedules and questions," : "";
+        const what = `${count(keys, "key")}${more} of ${shellWord(id)} in mesh ${mesh.mesh}`;
+        if (json || !process.stdin.isTTY || !process.stderr.isTTY) {
+          throw new UsageError(`This would destroy ${what} for good. Add --yes to confirm.`);
         }
-        const report = await mesh.forget(id, { only, signal }).catch((error: unknown) => {
-          if (isMeshError(error, "STILL_READABLE")) return error.details as ForgetReport;
-          throw error;
-        });
-        conclude(id, report, options);
-      }),
-    );
+        const question = `Destroy ${what}? This cannot be undone. Type yes: `;
+        if ((await askLine(question, { signal, out: process.stderr })) !== "yes") {
+          process.exitCode = EXIT.failed;
+          return note("Nothing was changed.");
+        }
+      }
+      const report = await mesh.forget(id, { only, signal }).catch((error: unknown) => {
+        if (isMeshError(error, "STILL_READABLE")) return error.details as ForgetReport;
+        throw error;
+      });
+      conclude(id, report, options);
+    });
 }
 
 function conclude(id: string, report: ForgetReport, { json, dryRun }: Options): void {

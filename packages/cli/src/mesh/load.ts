@@ -2,12 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { MeshError } from "@plexus/core";
 import type { Balance, InstanceLoad, LaneLoad, Mesh } from "@plexus/mesh";
 import type { Command } from "commander";
-import {
-  meshCommand,
-  nameArgument,
-  inspectMesh,
-  type MeshOptions,
-} from "../arguments/mesh-options.ts";
+import { meshCommand, nameArgument, type MeshOptions } from "../arguments/mesh-options.ts";
 import { note, paint, print, printJson } from "../terminal/output.ts";
 import { printTable } from "../terminal/table.ts";
 import { isGraphHost, printGraphHosts } from "../terminal/graph-hosts.ts";
@@ -32,10 +27,8 @@ export function loadCommand(): Command {
       "after",
       "\nCALLS and TASKS are running/slots; PLACED wait on the instance's own lane. With --json: one object; with --watch: one a line.",
     )
-    .action((agent: string | undefined, options: LoadOptions) =>
-      inspectMesh(options, (mesh, signal) =>
-        show(mesh, agent, { all: agent !== undefined, ...options }, signal),
-      ),
+    .inspectAction((mesh, agent: string | undefined, options: LoadOptions, signal: AbortSignal) =>
+      show(mesh, agent, { all: agent !== undefined, ...options }, signal),
     );
 }
 

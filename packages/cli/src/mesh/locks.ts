@@ -1,6 +1,6 @@
 import type { LockInfo, LockWaiter, Mesh } from "@plexus/mesh";
 import type { Command } from "commander";
-import { meshCommand, inspectMesh, type MeshOptions } from "../arguments/mesh-options.ts";
+import { meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
 import { oneLine, paint, print, printJson, uptime } from "../terminal/output.ts";
 import { printTable } from "../terminal/table.ts";
 
@@ -13,7 +13,7 @@ export function locksCommand(): Command {
       "after",
       "\nThose who wait are shown in the order in which they get the lock. TOKEN is the holder's fencing token.",
     )
-    .action((options: MeshOptions) => inspectMesh(options, (mesh) => show(mesh, options)));
+    .inspectAction(show);
 }
 
 async function show(mesh: Mesh, { json }: MeshOptions): Promise<void> {

@@ -2,12 +2,7 @@ import { MeshError } from "@plexus/core";
 import type { Mesh, ShardInfo } from "@plexus/mesh";
 import type { Command } from "commander";
 import { lastRebalance } from "./last-rebalance.ts";
-import {
-  meshCommand,
-  nameArgument,
-  inspectMesh,
-  type MeshOptions,
-} from "../arguments/mesh-options.ts";
+import { meshCommand, nameArgument, type MeshOptions } from "../arguments/mesh-options.ts";
 import { paint, print, printJson, uptime } from "../terminal/output.ts";
 import { printTable } from "../terminal/table.ts";
 
@@ -29,9 +24,7 @@ export function shardsCommand(): Command {
       "after",
       "\nSTATE is held, free (handed back), or lost: its owner is not there, and its lease has not run out. EPOCH is the owner's fencing token.",
     )
-    .action((entity: string | undefined, options: ShardsOptions) =>
-      inspectMesh(options, (mesh) => show(mesh, entity, options)),
-    );
+    .inspectAction(show);
 }
 
 async function show(mesh: Mesh, entity: string | undefined, options: ShardsOptions): Promise<void> {

@@ -2,7 +2,6 @@ import { storedDataOf } from "@plexus/mesh";
 import type { Command } from "commander";
 import {
   countArgument,
-  inspectMesh,
   meshCommand,
   nameArgument,
   type MeshOptions,
@@ -16,8 +15,12 @@ export function stateCommand(): Command {
     .argument("[state]", "which one", nameArgument)
     .option("--key <text>", "only keys that contain this")
     .option("-n, --limit <n>", "so many keys", countArgument, 100)
-    .action((name: string | undefined, options: MeshOptions & { key?: string; limit: number }) =>
-      inspectMesh(options, async (mesh) => {
+    .inspectAction(
+      async (
+        mesh,
+        name: string | undefined,
+        options: MeshOptions & { key?: string; limit: number },
+      ) => {
         const stored = storedDataOf(mesh);
         if (name === undefined) {
           const states = await stored.states();
@@ -40,6 +43,6 @@ export function stateCommand(): Command {
           absent ? `(${absent})` : toLine(value),
         ]);
         return printTable(["KEY", "REVISION", "WRITTEN", "VALUE"], rows, { cut: ["VALUE"] });
-      }),
+      },
     );
 }

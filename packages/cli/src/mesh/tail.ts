@@ -1,12 +1,7 @@
 import { KINDS, MeshError, toMs } from "@plexus/core";
 import type { Mesh, TappedMessage } from "@plexus/mesh";
 import { InvalidArgumentError, Option, type Command } from "commander";
-import {
-  countArgument,
-  meshCommand,
-  inspectMesh,
-  type MeshOptions,
-} from "../arguments/mesh-options.ts";
+import { countArgument, meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
 import { note, oneLine, paint, print, printJson, shorten } from "../terminal/output.ts";
 import {
   contentOf,
@@ -50,9 +45,7 @@ export function tailCommand(): Command {
       "after",
       "\nExample: plexus tail 'evt.bars.*' --match SPX --count 10\n\nWith --timeout and --count, exits 5 when fewer messages came in time. --json: one line each.",
     )
-    .action((pattern: string | undefined, options: TailOptions) =>
-      inspectMesh(options, (mesh, signal) => tail(mesh, pattern, options, signal)),
-    );
+    .inspectAction(tail);
 }
 
 function kindsArgument(text: string): string[] {

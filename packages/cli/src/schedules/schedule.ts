@@ -2,7 +2,6 @@ import { localUser } from "@plexus/local";
 import { frontOf, type Mesh, type Schedule } from "@plexus/mesh";
 import { Command } from "commander";
 import {
-  inspectMesh,
   joinAsService,
   meshCommand,
   nameArgument,
@@ -23,15 +22,13 @@ export function scheduleCommand(): Command {
     .addCommand(
       meshCommand("ls", "list the schedules, and what is wrong with them")
         .alias("list")
-        .action((options: MeshOptions) =>
-          inspectMesh(options, async (mesh, signal) => {
-            const all = await mesh.schedules.list({ signal });
-            const told = all.map(async (one, at) =>
-              at < MAX_LOOKED_UP ? withFailure(mesh, one) : one,
-            );
-            (options.json ? printJson : printSchedules)(await Promise.all(told));
-          }),
-        ),
+        .inspectAction(async (mesh, options: MeshOptions, signal: AbortSignal) => {
+          const all = await mesh.schedules.list({ signal });
+          const told = all.map(async (one, at) =>
+            at < MAX_LOOKED_UP ? withFailure(mesh, one) : one,
+          );
+          (options.json ? printJson : printSchedules)(await Promise.all(told));
+        }),
     )
     .addCommand(
       about(
@@ -86,10 +83,8 @@ function about<T>(
 ): Command {
   return meshCommand(verb, description)
     .argument("<name>", "name of the schedule", nameArgument)
-    .action((name: string, options: MeshOptions) =>
-      inspectMesh(options, async (mesh) =>
-        (options.json ? printJson : show)(await act(mesh, name)),
-      ),
+    .inspectAction(async (mesh, name: string, options: MeshOptions) =>
+      (options.json ? printJson : show)(await act(mesh, name)),
     );
 }
 

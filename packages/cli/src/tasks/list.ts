@@ -1,7 +1,7 @@
 import { withRootCause, type TaskState } from "@plexus/core";
 import type { Mesh, TaskStatus } from "@plexus/mesh";
 import type { Command } from "commander";
-import { countArgument, meshCommand, inspectMesh } from "../arguments/mesh-options.ts";
+import { countArgument, meshCommand } from "../arguments/mesh-options.ts";
 import {
   escapeControls,
   note as tell,
@@ -44,19 +44,17 @@ export function taskListCommand(): Command {
       countArgument,
     )
     .addHelpText("after", "\nThe last to change come last. With --json: one array.")
-    .action((options: TaskListOptions) =>
-      inspectMesh(options, async (mesh, signal) => {
-        const tasks = await find(mesh, options, signal);
-        if (options.json) printJson(tasks);
-        else if (tasks.length === 0)
-          print(`No ${options.search ? "such " : ""}tasks in mesh ${mesh.mesh}.`);
-        else printTable(HEADER, rows(tasks), { spare: ["INSTANCE", "ATTEMPT"], cut: ["NOTE"] });
-        if (options.json) return;
-        for (const { state: now, waitsFor } of tasks) {
-          if (now === "input_required") print(`\n${question(waitsFor!)}`);
-        }
-      }),
-    );
+    .inspectAction(async (mesh, options: TaskListOptions, signal: AbortSignal) => {
+      const tasks = await find(mesh, options, signal);
+      if (options.json) printJson(tasks);
+      else if (tasks.length === 0)
+        print(`No ${options.search ? "such " : ""}tasks in mesh ${mesh.mesh}.`);
+      else printTable(HEADER, rows(tasks), { spare: ["INSTANCE", "ATTEMPT"], cut: ["NOTE"] });
+      if (options.json) return;
+      for (const { state: now, waitsFor } of tasks) {
+        if (now === "input_required") print(`\n${question(waitsFor!)}`);
+      }
+    });
 }
 
 /** Finds the matching tasks. A plain list stops reading at the limit, but a search reads all tasks. */

@@ -4,7 +4,7 @@ import type { Mesh } from "@plexus/mesh";
 import { Command } from "commander";
 import { subjectOf, targetArgument } from "../agents/halt.ts";
 import { pauseLine, targetOf } from "../agents/halted.ts";
-import { inspectMesh, meshCommand, withMesh, type MeshOptions } from "../arguments/mesh-options.ts";
+import { meshCommand, withMesh, type MeshOptions } from "../arguments/mesh-options.ts";
 import { UsageError } from "../terminal/exit-codes.ts";
 import { note, paint, print, printJson, uptime } from "../terminal/output.ts";
 import { printTable } from "../terminal/table.ts";
@@ -21,7 +21,7 @@ export function queueCommand(): Command {
     .addCommand(
       meshCommand("ls", "show each agent's backlog, and the age of its oldest task")
         .alias("list")
-        .action((options: MeshOptions) => inspectMesh(options, (mesh) => list(mesh, options))),
+        .inspectAction(list),
     )
     .addCommand(
       about("pause", "start no more tasks; running tasks and calls continue", pause).option(

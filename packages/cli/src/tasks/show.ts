@@ -3,7 +3,7 @@ import type { DeadLetterReport, Mesh, TaskStatus } from "@plexus/mesh";
 import type { Command } from "commander";
 import { printHistory } from "../dead-letters/show.ts";
 import { haltLine, haltOf } from "../agents/halted.ts";
-import { meshCommand, inspectMesh, type MeshOptions } from "../arguments/mesh-options.ts";
+import { meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
 import { PLEXUS } from "../terminal/command-name.ts";
 import { NO_LINES, printLines, printStack } from "../terminal/debugging.ts";
 import { escapeControls, paint, print, printJson, toText } from "../terminal/output.ts";
@@ -21,29 +21,26 @@ export function taskShowCommand(): Command {
       "after",
       "\nWith --json: one object, with result, deadLetter, stack and logs if there are any.",
     )
-    .action((typed: string, options: MeshOptions & { logs?: true }) =>
-      inspectMesh(options, async (mesh) => {
-        const id = await wholeTaskId(mesh, typed);
-        const task = mesh.tasks.get(id);
-        const status = await task.status();
-        const completed = status.state === "completed";
-        const result = completed ? await task.result({ timeout: RESULT_TIMEOUT }) : undefined;
-        const deadLetter = status.error === undefined ? undefined : await letterOf(mesh, id);
-        const halt = status.endedAt === undefined ? haltOf(mesh, status) : undefined;
-        const mayHaveFailed =
-          status.endedAt === undefined && (status.attempt > 1 || status.waitsFor);
-        const { stack } = deadLetter ?? (mayHaveFailed ? await mesh.tasks.report(id) : {});
-        const logs = options.logs && (await mesh.traces.logs({ task: id }));
-        if (options.json) {
-          printJson({ ...status, ...(completed ? { result } : {}), deadLetter, halt, stack, logs });
-          return;
-        }
-        show(status, result, deadLetter, stack);
-        if (halt) print(`It waits: ${haltLine(halt)}`);
-        if (logs) print(`\n${logs.length > 0 ? "log" : NO_LINES}`);
-        if (logs) printLines(logs);
-      }),
-    );
+    .inspectAction(async (mesh, typed: string, options: MeshOptions & { logs?: true }) => {
+      const id = await wholeTaskId(mesh, typed);
+      const task = mesh.tasks.get(id);
+      const status = await task.status();
+      const completed = status.state === "completed";
+      const result = completed ? await task.result({ timeout: RESULT_TIMEOUT }) : undefined;
+      const deadLetter = status.error === undefined ? undefined : await letterOf(mesh, id);
+      const halt = status.endedAt === undefined ? haltOf(mesh, status) : undefined;
+      const mayHaveFailed = status.endedAt === undefined && (status.attempt > 1 || status.waitsFor);
+      const { stack } = deadLetter ?? (mayHaveFailed ? await mesh.tasks.report(id) : {});
+      const logs = options.logs && (await mesh.traces.logs({ task: id }));
+      if (options.json) {
+        printJson({ ...status, ...(completed ? { result } : {}), deadLetter, halt, stack, logs });
+        return;
+      }
+      show(status, result, deadLetter, stack);
+      if (halt) print(`It waits: ${haltLine(halt)}`);
+      if (logs) print(`\n${logs.length > 0 ? "log" : NO_LINES}`);
+      if (logs) printLines(logs);
+    });
 }
 
 async function letterOf(mesh: Mesh, id: string): Promise<DeadLetterReport | undefined> {

@@ -2,7 +2,7 @@ import { fromWireError } from "@plexus/core";
 import type { TaskEvent } from "@plexus/mesh";
 import type { Command } from "commander";
 import { exitCodeOf } from "../terminal/exit-codes.ts";
-import { meshCommand, inspectMesh, type MeshOptions } from "../arguments/mesh-options.ts";
+import { meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
 import { oneLine, paint, print, printJson, write } from "../terminal/output.ts";
 import { paintState, question, timing } from "./list.ts";
 import { wholeTaskId } from "../arguments/short-id.ts";
@@ -21,31 +21,29 @@ export function taskWatchCommand(): Command {
 Exits 0 when it has completed, otherwise with the code of its error. With --json: one line per event, after a line
 {"type":"status", …} that tells where it stands.`,
     )
-    .action((typed: string, options: MeshOptions) =>
-      inspectMesh(options, async (mesh, signal) => {
-        const id = await wholeTaskId(mesh, typed);
-        const task = mesh.tasks.get(id);
-        const status = await task.status();
-        if (options.json) printJson({ type: "status", ...status });
-        else {
-          const { agent, capability, state } = status;
-          print(
-            `${paint("bold", id)}  ${agent}.${capability}  ${paintState(state)}  ${timing(status)}`,
-          );
-          if (state === "input_required") print(question(status.waitsFor!));
+    .inspectAction(async (mesh, typed: string, options: MeshOptions, signal: AbortSignal) => {
+      const id = await wholeTaskId(mesh, typed);
+      const task = mesh.tasks.get(id);
+      const status = await task.status();
+      if (options.json) printJson({ type: "status", ...status });
+      else {
+        const { agent, capability, state } = status;
+        print(
+          `${paint("bold", id)}  ${agent}.${capability}  ${paintState(state)}  ${timing(status)}`,
+        );
+        if (state === "input_required") print(question(status.waitsFor!));
+      }
+      const view = options.json ? { show: printJson, close: () => undefined } : eventView();
+      try {
+        for await (const event of task.events({ signal, timeout: options.timeout ?? FOREVER })) {
+          view.show(event);
+          if (event.type !== "finished" || event.error === undefined) continue;
+          process.exitCode = exitCodeOf(fromWireError(event.error));
         }
-        const view = options.json ? { show: printJson, close: () => undefined } : eventView();
-        try {
-          for await (const event of task.events({ signal, timeout: options.timeout ?? FOREVER })) {
-            view.show(event);
-            if (event.type !== "finished" || event.error === undefined) continue;
-            process.exitCode = exitCodeOf(fromWireError(event.error));
-          }
-        } finally {
-          view.close();
-        }
-      }),
-    );
+      } finally {
+        view.close();
+      }
+    });
 }
 
 interface EventView {

@@ -5,7 +5,6 @@ import {
   durationArgument,
   inspectMesh,
   meshCommand,
-  withMesh,
   type MeshOptions,
 } from "../arguments/mesh-options.ts";
 import { readStandardInput } from "../arguments/read-text.ts";
@@ -42,15 +41,13 @@ function issueCommand(): Command {
       "how long it can be refreshed (default: 24h)",
       durationArgument,
     )
-    .action((subject: string, options: TokenOptions) =>
-      withMesh(options, async (mesh, signal) => {
-        const { scope: scopes = [], tenant, ttl, lifetime } = options;
-        printIssued(
-          await mesh.tokens.issue({ subject, tenant, scopes, ttl, lifetime, signal }),
-          options,
-        );
-      }),
-    );
+    .meshAction(async (mesh, subject: string, options: TokenOptions, signal: AbortSignal) => {
+      const { scope: scopes = [], tenant, ttl, lifetime } = options;
+      printIssued(
+        await mesh.tokens.issue({ subject, tenant, scopes, ttl, lifetime, signal }),
+        options,
+      );
+    });
 }
 
 function verifyCommand(): Command {
@@ -99,14 +96,12 @@ function revokeCommand(): Command {
 function listCommand(): Command {
   return meshCommand("ls", "list the sessions that have not ended")
     .option("--subject <subject>", "only those of this subject")
-    .action((options: TokenOptions) =>
-      inspectMesh(options, async (mesh, signal) => {
-        const sessions = await mesh.tokens.list({ subject: options.subject, signal });
-        if (options.json) printJson(sessions);
-        else if (sessions.length === 0) print(`No sessions in mesh ${mesh.mesh}.`);
-        else printSessions(sessions);
-      }),
-    );
+    .inspectAction(async (mesh, options: TokenOptions, signal: AbortSignal) => {
+      const sessions = await mesh.tokens.list({ subject: options.subject, signal });
+      if (options.json) printJson(sessions);
+      else if (sessions.length === 0) print(`No sessions in mesh ${mesh.mesh}.`);
+      else printSessions(sessions);
+    });
 }
 
 function scopeOption(meaning: string): Option {

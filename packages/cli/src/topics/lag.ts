@@ -1,6 +1,6 @@
 import type { Mesh, TopicLag } from "@plexus/mesh";
 import type { Command } from "commander";
-import { meshCommand, inspectMesh, type MeshOptions } from "../arguments/mesh-options.ts";
+import { meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
 import { ago, paint, print, printJson } from "../terminal/output.ts";
 import { topicArgument } from "./argument.ts";
 import { printTable } from "../terminal/table.ts";
@@ -21,14 +21,12 @@ export function topicLagCommand(): Command {
 PENDING has not been delivered, IN HAND is being handled or waits to be delivered again (REDELIVERED), GIVEN UP
 failed too often and was moved past. With --json: one array.`,
     )
-    .action((topic: string | undefined, options: MeshOptions) =>
-      inspectMesh(options, async (mesh) => {
-        const lags = topic === undefined ? await everyLag(mesh) : await mesh.topics.lag(topic);
-        if (options.json) printJson(lags);
-        else if (lags.length === 0) print("No named subscriptions.");
-        else printTable(HEADER, lags.map(row), { spare: ["REDELIVERED", "IN HAND"] });
-      }),
-    );
+    .inspectAction(async (mesh, topic: string | undefined, options: MeshOptions) => {
+      const lags = topic === undefined ? await everyLag(mesh) : await mesh.topics.lag(topic);
+      if (options.json) printJson(lags);
+      else if (lags.length === 0) print("No named subscriptions.");
+      else printTable(HEADER, lags.map(row), { spare: ["REDELIVERED", "IN HAND"] });
+    });
 }
 
 async function everyLag(mesh: Mesh): Promise<TopicLag[]> {

@@ -1,6 +1,6 @@
 import type { TopicInfo } from "@plexus/mesh";
 import type { Command } from "commander";
-import { meshCommand, inspectMesh, type MeshOptions } from "../arguments/mesh-options.ts";
+import { meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
 import { ago, paint, print, printJson, uptime } from "../terminal/output.ts";
 import { printTable } from "../terminal/table.ts";
 
@@ -19,14 +19,12 @@ const HEADER = [
 export function topicListCommand(): Command {
   return meshCommand("ls", "list the durable topics")
     .addHelpText("after", "\nWith --json: one array.")
-    .action((options: MeshOptions) =>
-      inspectMesh(options, async (mesh) => {
-        const topics = await mesh.topics();
-        if (options.json) printJson(topics);
-        else if (topics.length === 0) print(`No durable topics in mesh ${mesh.mesh}.`);
-        else printTable(HEADER, topics.map(row), { spare: ["SEQUENCES", "PARTITIONS", "BYTES"] });
-      }),
-    );
+    .inspectAction(async (mesh, options: MeshOptions) => {
+      const topics = await mesh.topics();
+      if (options.json) printJson(topics);
+      else if (topics.length === 0) print(`No durable topics in mesh ${mesh.mesh}.`);
+      else printTable(HEADER, topics.map(row), { spare: ["SEQUENCES", "PARTITIONS", "BYTES"] });
+    });
 }
 
 function row(info: TopicInfo): string[] {

@@ -3,12 +3,7 @@ import type { From, Mesh, StoredEventContext } from "@plexus/mesh";
 import { InvalidArgumentError, type Command } from "commander";
 import { UsageError } from "../terminal/exit-codes.ts";
 import { fired } from "../terminal/interrupt.ts";
-import {
-  countArgument,
-  meshCommand,
-  inspectMesh,
-  type MeshOptions,
-} from "../arguments/mesh-options.ts";
+import { countArgument, meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
 import { note, paint, print, printJson, toLine } from "../terminal/output.ts";
 import { sinceArgument, type TypedTime } from "../arguments/time-argument.ts";
 import { topicArgument } from "./argument.ts";
@@ -38,9 +33,7 @@ export function topicReplayCommand(): Command {
       "after",
       "\nReads without taking events from any subscriber. With --json: one line per event.",
     )
-    .action((topic: string, options: ReplayCommandOptions) =>
-      inspectMesh(options, (mesh, signal) => replay(mesh, topic, options, signal)),
-    );
+    .inspectAction(replay);
 }
 
 async function replay(

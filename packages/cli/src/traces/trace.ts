@@ -4,7 +4,6 @@ import type { Command } from "commander";
 import {
   countArgument,
   durationArgument,
-  inspectMesh,
   meshCommand,
   type MeshOptions,
 } from "../arguments/mesh-options.ts";
@@ -34,19 +33,14 @@ export function traceCommand(): Command {
     .option("--slower <duration>", "list those that took at least this long", durationArgument)
     .option("--limit <n>", "list at most this many", countArgument, 20)
     .addHelpText("after", `\n${HOW}\nWith --json, spans have all their attributes.`)
-    .action((id: string | undefined, options: Options) =>
-      inspectMesh(options, async (mesh, signal) => {
-        if (id === undefined || id === "list") return list(mesh, options, signal);
-        const trace = await mesh.traces.get(await wholeTaskId(mesh, id), { signal });
-        if (trace === undefined) {
-          throw new MeshError(
-            "NO_TRACE",
-            `Mesh ${mesh.mesh} keeps no trace of ${quote(id)}. ${HOW}`,
-          );
-        }
-        return options.json ? printJson(trace) : show(trace);
-      }),
-    );
+    .inspectAction(async (mesh, id: string | undefined, options: Options, signal: AbortSignal) => {
+      if (id === undefined || id === "list") return list(mesh, options, signal);
+      const trace = await mesh.traces.get(await wholeTaskId(mesh, id), { signal });
+      if (trace === undefined) {
+        throw new MeshError("NO_TRACE", `Mesh ${mesh.mesh} keeps no trace of ${quote(id)}. ${HOW}`);
+      }
+      return options.json ? printJson(trace) : show(trace);
+    });
 }
 
 async function list(mesh: Mesh, options: Options, signal: AbortSignal): Promise<void> {

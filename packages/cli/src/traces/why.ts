@@ -1,11 +1,6 @@
 import { explain, type Explanation } from "@plexus/gateway/why";
 import type { Command } from "commander";
-import {
-  inspectMesh,
-  meshCommand,
-  nameArgument,
-  type MeshOptions,
-} from "../arguments/mesh-options.ts";
+import { meshCommand, nameArgument, type MeshOptions } from "../arguments/mesh-options.ts";
 import { PLEXUS } from "../terminal/command-name.ts";
 import {
   ago,
@@ -32,11 +27,11 @@ export function whyCommand(): Command {
       "after",
       "\nIt needs no trace, and says what was not recorded. Values are shortened without --wide or --json.",
     )
-    .action((id: string, options: MeshOptions & { graph?: string }) =>
-      inspectMesh(options, async (mesh, signal) => {
+    .inspectAction(
+      async (mesh, id: string, options: MeshOptions & { graph?: string }, signal: AbortSignal) => {
         const explanation = await explain(mesh, id, { graph: options.graph, signal });
         return options.json ? printJson(explanation) : show(explanation);
-      }),
+      },
     );
 }
 

@@ -1,12 +1,7 @@
 import { MeshError } from "@plexus/core";
 import { remoteGraph } from "@plexus/workflow";
 import type { Command } from "commander";
-import {
-  meshCommand,
-  inspectMesh,
-  nameArgument,
-  type MeshOptions,
-} from "../arguments/mesh-options.ts";
+import { meshCommand, nameArgument, type MeshOptions } from "../arguments/mesh-options.ts";
 import { oneLine, print, printJson } from "../terminal/output.ts";
 
 /** `plexus workflow delete` */
@@ -18,13 +13,11 @@ export function workflowDeleteCommand(): Command {
       "after",
       "\n`plexus prune` deletes threads by their age. Exit code 3 if there is no such thread.",
     )
-    .action((graph: string, thread: string, options: MeshOptions) =>
-      inspectMesh(options, async (mesh) => {
-        if (!(await remoteGraph(mesh, graph).delete(thread))) {
-          throw new MeshError("NO_RUN", `Graph ${graph} has no thread ${thread}.`);
-        }
-        if (options.json) printJson({ thread, deleted: true });
-        else print(`Thread ${oneLine(thread)} is deleted.`);
-      }),
-    );
+    .inspectAction(async (mesh, graph: string, thread: string, options: MeshOptions) => {
+      if (!(await remoteGraph(mesh, graph).delete(thread))) {
+        throw new MeshError("NO_RUN", `Graph ${graph} has no thread ${thread}.`);
+      }
+      if (options.json) printJson({ thread, deleted: true });
+      else print(`Thread ${oneLine(thread)} is deleted.`);
+    });
 }

@@ -5,7 +5,7 @@ import { MeshError, STRATEGIES, toMs, type Duration, type StrategyName } from "@
 import { Option, type Command } from "commander";
 import { UsageError } from "../terminal/exit-codes.ts";
 import { fired } from "../terminal/interrupt.ts";
-import { meshCommand, withMesh, type MeshOptions } from "../arguments/mesh-options.ts";
+import { meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
 import { note, print, printJson } from "../terminal/output.ts";
 import {
   listedBy,
@@ -148,12 +148,10 @@ export function serveCommand(): Command {
   return meshCommand(
     "serve",
     "host the workspaces of a mesh until Ctrl-C; several share them, and stand in for each other",
-  ).action((options: MeshOptions) =>
-    withMesh(options, async (mesh, signal) => {
-      await using hosted = await mesh.hostWorkspaces();
-      if (options.json) printJson({ instance: hosted.info.instance });
-      else print(`${hosted.info.instance} hosts workspaces of mesh ${mesh.mesh}. Ctrl-C ends it.`);
-      await fired(signal);
-    }),
-  );
+  ).meshAction(async (mesh, options: MeshOptions, signal: AbortSignal) => {
+    await using hosted = await mesh.hostWorkspaces();
+    if (options.json) printJson({ instance: hosted.info.instance });
+    else print(`${hosted.info.instance} hosts workspaces of mesh ${mesh.mesh}. Ctrl-C ends it.`);
+    await fired(signal);
+  });
 }
