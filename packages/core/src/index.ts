@@ -29,6 +29,7 @@ export {
   ERROR_CODES,
   MeshError,
   fromWireError,
+  ignoring,
   isMeshError,
   overloaded,
   quote,

@@ -3,7 +3,7 @@ import {
   MeshError,
   PRIORITIES,
   fromJson,
-  isMeshError,
+  ignoring,
   zoneMisreading,
 } from "@plexus/core";
 import type { Mesh, TaskSchedule } from "@plexus/mesh";
@@ -149,10 +149,7 @@ async function assertUnambiguousZone(
 ): Promise<void> {
   const ambiguity = zoneMisreading(timeZone);
   if (ambiguity === undefined) return;
-  const stored = await mesh.schedules.get(name).catch((error: unknown) => {
-    if (isMeshError(error, "NO_SCHEDULE")) return undefined;
-    throw error;
-  });
+  const stored = await mesh.schedules.get(name).catch(ignoring("NO_SCHEDULE"));
   if (stored && "cron" in stored.when && stored.when.timeZone === timeZone) return;
   throw new MeshError("INVALID_INPUT", ambiguity);
 }

@@ -1,4 +1,4 @@
-import { causeLines, isMeshError } from "@plexus/core";
+import { causeLines, ignoring } from "@plexus/core";
 import type { DeadLetterReport, Mesh, TaskStatus } from "@plexus/mesh";
 import type { Command } from "commander";
 import { printHistory } from "../dead-letters/show.ts";
@@ -43,13 +43,9 @@ export function taskShowCommand(): Command {
     });
 }
 
-async function letterOf(mesh: Mesh, id: string): Promise<DeadLetterReport | undefined> {
-  try {
-    return await mesh.tasks.deadLetters.get(id);
-  } catch (error) {
-    if (isMeshError(error, "NO_TASK")) return undefined; // canceled, or discarded meanwhile
-    throw error;
-  }
+/** A failed task has no dead letter if it was canceled, or discarded meanwhile. */
+function letterOf(mesh: Mesh, id: string): Promise<DeadLetterReport | undefined> {
+  return mesh.tasks.deadLetters.get(id).catch(ignoring("NO_TASK"));
 }
 
 function show(

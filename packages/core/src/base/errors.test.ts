@@ -7,6 +7,7 @@ import {
   ERROR_CODES,
   MeshError,
   fromWireError,
+  ignoring,
   isMeshError,
   toMeshError,
   type ErrorCode,
@@ -205,4 +206,11 @@ describe("fromWireError", () => {
       message: "no code: no message",
     });
   });
+});
+
+test("ignoring() swallows the errors of its codes, and no others", () => {
+  const handler = ignoring("NO_TASK", "CONFLICT");
+  expect(handler(new MeshError("CONFLICT", "taken"))).toBeUndefined();
+  expect(() => handler(new MeshError("TIMEOUT", "late"))).toThrow("late");
+  expect(() => handler(Object.assign(new Error("plain"), { code: "CONFLICT" }))).toThrow("plain");
 });

@@ -193,6 +193,13 @@ export function isMeshError(error: unknown, code?: ErrorCode): error is MeshErro
   }
 }
 
+/** Returns a handler for `catch` that turns a {@link MeshError} with one of these codes into undefined, and throws any other error again. */
+export function ignoring(...codes: ErrorCode[]): (error: unknown) => undefined {
+  return (error) => {
+    if (!codes.some((code) => isMeshError(error, code))) throw error;
+  };
+}
+
 /**
  * Turns any thrown value into a {@link MeshError}. An error of another class becomes `AGENT_FAILED`, with that error as its
  * cause.

@@ -1,5 +1,5 @@
 import { hkdfSync, type KeyObject } from "node:crypto";
-import { isMeshError } from "@plexus/core";
+import { ignoring } from "@plexus/core";
 import { newSecret, signingKey } from "@plexus/core/keys";
 import type { Mesh } from "@plexus/mesh";
 
@@ -35,9 +35,7 @@ export class Secrets {
     for (;;) {
       const found = await bucket.get("secret");
       if (found) return found.value as string;
-      await bucket.put("secret", newSecret(), { revision: 0 }).catch((error: unknown) => {
-        if (!isMeshError(error, "CONFLICT")) throw error;
-      });
+      await bucket.put("secret", newSecret(), { revision: 0 }).catch(ignoring("CONFLICT"));
     }
   }
 }

@@ -1,4 +1,4 @@
-import { MeshError, causeLines, fromJson, isMeshError } from "@plexus/core";
+import { MeshError, causeLines, fromJson, ignoring } from "@plexus/core";
 import type { Mesh, TaskFilter } from "@plexus/mesh";
 import { graphContract, hostedGraphs, taskThread } from "@plexus/workflow";
 import { z } from "zod";
@@ -59,7 +59,8 @@ export const taskRoutes = ({ mesh }: Backend) => ({
   "tasks/run": read(one, async ({ id }) => {
     const thread = taskThread(id);
     for (const graph of hostedGraphs(mesh)) {
-      const found = await mesh.threads(graphContract(graph)).summary(thread).catch(unlessRefused);
+      const store = mesh.threads(graphContract(graph));
+      const found = await store.summary(thread).catch(ignoring("UNAUTHORIZED"));
       if (found) return { run: [graph, thread] };
     }
     return {};
@@ -113,9 +114,4 @@ async function schemaOf(mesh: Mesh, id: string): Promise<unknown> {
   const { agent, capability } = await mesh.tasks.deadLetters.get(id);
   const learnt = await learn(mesh, agent).catch(() => undefined);
   return learnt?.contract.capabilities[capability]?.input;
-}
-
-function unlessRefused(error: unknown): undefined {
-  if (isMeshError(error, "UNAUTHORIZED")) return undefined;
-  throw error;
 }

@@ -10,7 +10,7 @@ import {
 } from "@plexus/assistant";
 import {
   MeshError,
-  isMeshError,
+  ignoring,
   quote,
   type ApprovalAnswer,
   type Attachment,
@@ -232,10 +232,8 @@ export class AssistantTask {
       if (state === "submitted" && isNew("")) await this.#chat.withdrawMessage(this.#message);
       if (turn !== undefined && isNew(turn)) await this.#chat.stop(turn);
       for (const { id } of questions.filter((one) => isNew(one.id))) {
-        await this.#chat.withdrawQuestion(id).catch((error: unknown) => {
-          // Ignore a question that was answered, or whose conversation was deleted, before it could be withdrawn.
-          if (!isMeshError(error, "CONFLICT") && !isMeshError(error, "NO_QUESTION")) throw error;
-        });
+        // Ignore a question that was answered, or whose conversation was deleted, before it could be withdrawn.
+        await this.#chat.withdrawQuestion(id).catch(ignoring("CONFLICT", "NO_QUESTION"));
       }
     }
   }

@@ -1,4 +1,4 @@
-import { DEFAULT_TENANT, MeshError, isMeshError, quote } from "@plexus/core";
+import { DEFAULT_TENANT, MeshError, ignoring, quote } from "@plexus/core";
 import {
   localPerson,
   missingScope,
@@ -61,9 +61,7 @@ export class CallerInbox {
     this.#authorizer.count();
     const question = await this.#authorizer.shared.mesh.questions
       .get(id)
-      .catch((error: unknown) => {
-        if (!isMeshError(error, "NO_QUESTION")) throw error;
-      });
+      .catch(ignoring("NO_QUESTION"));
     const isOurs = this.#tenants()?.includes(question?.tenant ?? DEFAULT_TENANT) ?? true;
     if (question && isOurs && this.#sees(question.from)) return question;
     throw new MeshError("NO_QUESTION", `There is no question ${quote(id)} for you.`);

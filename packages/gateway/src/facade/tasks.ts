@@ -1,4 +1,4 @@
-import { MeshError, isMeshError, quote, toJson, type Duration } from "@plexus/core";
+import { MeshError, ignoring, quote, toJson, type Duration } from "@plexus/core";
 import { revocation, type Authorizer } from "./authorizer.ts";
 import { answerQuestion } from "./questions.ts";
 import { TaskRecords, newestRecords, type TaskRecord } from "./task-records.ts";
@@ -150,14 +150,11 @@ export class CallerTasks {
       const wanted = (one: TaskRecord) =>
         authorizer.mayCall(one.agent, one.capability) && (matches?.(one) ?? true);
       const records = await newestRecords(mesh, authorizer.owner, limit + 1, before, wanted);
-      const views = records.slice(0, limit).map((record) =>
-        viewOf(mesh, record).catch((error: unknown) => {
-          if (isMeshError(error, "NO_TASK") || isMeshError(error, "FORGOTTEN")) return [];
-          throw error;
-        }),
-      );
+      const views = records
+        .slice(0, limit)
+        .map((record) => viewOf(mesh, record).catch(ignoring("NO_TASK", "FORGOTTEN")));
       return {
-        tasks: (await Promise.all(views)).flat(),
+        tasks: (await Promise.all(views)).filter((view) => view !== undefined),
         next: records[limit] && records[limit - 1]!.id,
       };
     } finally {

@@ -3,7 +3,7 @@ import {
   specTypeSchemas,
   type ElicitRequestFormParams,
 } from "@modelcontextprotocol/server";
-import { MeshError, isMeshError, parseAnswer } from "@plexus/core";
+import { MeshError, ignoring, parseAnswer } from "@plexus/core";
 import type { Caller } from "../facade/caller.ts";
 import type { Question } from "../facade/questions.ts";
 import type { TaskView } from "../facade/task-view.ts";
@@ -97,9 +97,7 @@ export async function answerForms(
     if (response.action !== "accept") return (await tasks.cancel(id)) ? question : undefined;
     await tasks
       .answer(id, formOf(question).read((response.content ?? {}) as Json), question.id)
-      .catch((error: unknown) => {
-        if (!isMeshError(error, "CONFLICT")) throw error; // another answer came first
-      });
+      .catch(ignoring("CONFLICT")); // another answer came first
   }
   return undefined;
 }

@@ -1,5 +1,5 @@
 import { randomBytes, randomInt } from "node:crypto";
-import { MeshError, isMeshError } from "@plexus/core";
+import { MeshError, ignoring, isMeshError } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import { Refusal } from "../base/errors.ts";
 import type { McpSettings } from "./options.ts";
@@ -74,9 +74,7 @@ export class SessionStore {
 
   /** Updates the session's time of last use, unless another write has already done so. */
   async touch(session: Session, revision: number): Promise<void> {
-    await this.#write(session, revision).catch((error: unknown) => {
-      if (!isMeshError(error, "CONFLICT")) throw error;
-    });
+    await this.#write(session, revision).catch(ignoring("CONFLICT"));
   }
 
   update({ owner, id }: Session, change: (now: Session) => Partial<Session>): Promise<Session> {

@@ -9,7 +9,7 @@ import {
   type ServerContext,
 } from "@modelcontextprotocol/server";
 import { declaresTasksExtension } from "@modelcontextprotocol/server/ext/tasks";
-import { MeshError, isMeshError, quote } from "@plexus/core";
+import { MeshError, ignoring, isMeshError, quote } from "@plexus/core";
 import type { TaskView } from "../facade/task-view.ts";
 import { callAssistant } from "./assistant-call.ts";
 import { answerForms, elicitationsOf } from "./forms.ts";
@@ -166,9 +166,7 @@ export class ToolCall {
   /** Finds the task whose id ends a `requestState`. The state needs no signature, because a caller finds only its own tasks. */
   async #resumed(state: unknown): Promise<TaskView> {
     const id = textOf(state).split(".").at(-1)!;
-    const task = await this.#peer.caller.tasks.get(id).catch((error: unknown) => {
-      if (!isMeshError(error, "NO_TASK")) throw error;
-    });
+    const task = await this.#peer.caller.tasks.get(id).catch(ignoring("NO_TASK"));
     if (task?.agent === this.#tool.agent && task.capability === this.#tool.capability) return task;
     throw new ProtocolError(
       INVALID_PARAMS,

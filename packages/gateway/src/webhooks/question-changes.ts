@@ -1,5 +1,5 @@
 import { hash } from "node:crypto";
-import { isMeshError } from "@plexus/core";
+import { ignoring } from "@plexus/core";
 import type { Question } from "@plexus/mesh";
 import type { CallerInbox } from "../facade/inbox.ts";
 import type { DeliveredState, Webhook } from "./webhook.ts";
@@ -29,9 +29,7 @@ export async function* questionChanges(
   const open = new Set(questions.map(({ id }) => id));
   for (const [id, [count]] of Object.entries(known)) {
     if (open.has(id)) continue;
-    const question = await inbox.get(id).catch((error: unknown) => {
-      if (!isMeshError(error, "NO_QUESTION")) throw error;
-    });
+    const question = await inbox.get(id).catch(ignoring("NO_QUESTION"));
     yield question && question.state !== "open"
       ? { id, message: message(question.state, question, count + 1) }
       : { id };

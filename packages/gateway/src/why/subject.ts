@@ -1,4 +1,4 @@
-import { MeshError, isMeshError, quote, ulidToHex } from "@plexus/core";
+import { MeshError, ignoring, quote, ulidToHex } from "@plexus/core";
 import { hasTaskKey, type Mesh, type SpanRecord, type TaskReport } from "@plexus/mesh";
 import { graphContract, knownGraphs, readCourse, taskOf, taskThread } from "@plexus/workflow";
 import type { Findings } from "./findings.ts";
@@ -75,13 +75,8 @@ export async function findSubject(
   throw new MeshError("NO_TASK", [text, ...found.missing].join(" "));
 }
 
-export async function reportOrNone(mesh: Mesh, id: string): Promise<TaskReport | undefined> {
-  try {
-    return await mesh.tasks.report(id);
-  } catch (error) {
-    if (isMeshError(error, "NO_TASK")) return undefined;
-    throw error;
-  }
+export function reportOrNone(mesh: Mesh, id: string): Promise<TaskReport | undefined> {
+  return mesh.tasks.report(id).catch(ignoring("NO_TASK"));
 }
 
 /** Finds the ids of tasks by key, or by a part of the id. */

@@ -1,4 +1,4 @@
-import { assistantOf, hash32, isMeshError } from "@plexus/core";
+import { assistantOf, hash32, ignoring, isMeshError } from "@plexus/core";
 import type { InstanceInfo, InstanceReport, Mesh } from "@plexus/mesh";
 import type { Load } from "./load.ts";
 import { agentsNamed } from "./names.ts";
@@ -83,11 +83,8 @@ export class Observer {
 
   async #withSchedules(): Promise<ReadonlySet<string | undefined>> {
     if (performance.now() - this.#scheduled.atMs > SCHEDULES_MS) {
-      const all = await this.#mesh.schedules.list().catch((error: unknown) => {
-        if (!isMeshError(error, "UNAUTHORIZED")) throw error;
-        return [];
-      });
-      const due = all.filter(({ state }) => state !== "paused" && state !== "done");
+      const all = await this.#mesh.schedules.list().catch(ignoring("UNAUTHORIZED"));
+      const due = (all ?? []).filter(({ state }) => state !== "paused" && state !== "done");
       this.#scheduled = {
         atMs: performance.now(),
         agents: new Set(due.map(({ target }) => ("agent" in target ? target.agent : undefined))),

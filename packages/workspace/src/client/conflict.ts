@@ -1,7 +1,8 @@
 import {
   MeshError,
-  deciderOf,
   assertStrategy,
+  deciderOf,
+  ignoring,
   isMeshError,
   sleep,
   toMs,
@@ -175,7 +176,7 @@ async function mergeSemantically(
         if (!isMeshError(error, "INVALID_INPUT")) throw error;
         return decide(mine.map(({ path }) => ({ path, winner: "theirs" }))); // the owner rejects the decisions as invalid by now
       })
-      .catch(unlessDecided);
+      .catch(ignoring("NO_FILE")); // another process has decided the conflict, and the journal has the outcome
     if (answer === undefined || answer.resolved) return answer?.resolved;
     conflict = answer.conflict!;
   }
@@ -185,11 +186,6 @@ async function mergeSemantically(
 function instead({ path, merged, strategy: { otherwise: how } }: Clash): Decision {
   if (how === "lastWriterWins") return { path, winner: "ours" };
   return { path, winner: how === "merge" && merged ? "merged" : "theirs" };
-}
-
-/** Ignores `NO_FILE`, which means that another process has decided the conflict. The journal has the outcome. */
-function unlessDecided(error: unknown): undefined {
-  if (!isMeshError(error, "NO_FILE")) throw error;
 }
 
 async function mergeOne(

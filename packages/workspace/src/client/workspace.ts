@@ -1,8 +1,8 @@
 import {
   MeshError,
+  ignoring,
   mapConcurrently,
   normalizePath,
-  isMeshError,
   sleep,
   type Ballot,
   type CommitAnswer,
@@ -310,9 +310,7 @@ export class Workspace {
       if (!conflict.clashes.some(({ strategy }) => strategy.strategy === "vote")) return;
       const ranking = await rank(conflict);
       if (ranking === undefined) return;
-      await this.vote(conflict, ranking).catch((error: unknown) => {
-        if (!isMeshError(error, "NO_FILE")) throw error; // other voters have already decided the conflict
-      });
+      await this.vote(conflict, ranking).catch(ignoring("NO_FILE")); // other voters have already decided the conflict
     };
     await Promise.all((await this.conflicts()).map(consider));
     return this.#follow(sequence + 1, async ({ events }) => {

@@ -1,4 +1,4 @@
-import { isMeshError } from "@plexus/core";
+import { ignoring } from "@plexus/core";
 import { readLastHour, usageBucket } from "@plexus/llm";
 import type { Mesh } from "@plexus/mesh";
 
@@ -9,10 +9,7 @@ const HOUR = 60;
 export async function lastHour(mesh: Mesh) {
   const [{ agents }, spent] = await Promise.all([
     mesh.agents.figures(undefined, { minutes: true }),
-    readLastHour(usageBucket(mesh)).catch((error: unknown) => {
-      if (isMeshError(error, "UNAUTHORIZED")) return undefined;
-      throw error;
-    }),
+    readLastHour(usageBucket(mesh)).catch(ignoring("UNAUTHORIZED")),
   ]);
   const work = Map.groupBy(
     agents.flatMap(({ minutes = [] }) => minutes),

@@ -1,5 +1,5 @@
 import { randomBytes } from "node:crypto";
-import { MeshError, fromJson, isMeshError, quote } from "@plexus/core";
+import { MeshError, fromJson, ignoring, quote } from "@plexus/core";
 import type { Mesh, TaskEvent } from "@plexus/mesh";
 import { remoteGraph } from "@plexus/workflow";
 import { z } from "zod";
@@ -83,9 +83,7 @@ async function* perform(
     return;
   }
   // `offerOf` throws if the role may use none of the agent's capabilities.
-  const offer = await offerOf(mesh, report).catch((error: unknown) =>
-    isMeshError(error, "INVALID_CONTRACT") ? undefined : Promise.reject(error),
-  );
+  const offer = await offerOf(mesh, report).catch(ignoring("INVALID_CONTRACT"));
   const usable = offer?.described.capabilities[capability];
   if (!offer || !usable)
     throw new MeshError(
