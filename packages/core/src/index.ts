@@ -46,6 +46,7 @@ export { onAbort, raceSignal, settledWithin, sleep } from "./base/abort.ts";
 export { ChurnMap, ChurnSet } from "./base/churn.ts";
 export { mapConcurrently } from "./resilience/concurrently.ts";
 export { KeyedLock } from "./resilience/keyed-lock.ts";
+export { defined } from "./base/defined.ts";
 export { isObject } from "./base/is-object.ts";
 export { oneAtATime, type InTurn } from "./base/one-at-a-time.ts";
 export type { Clock, Random } from "./base/clock.ts";

@@ -1,4 +1,4 @@
-import { isMeshError, toMs } from "@plexus/core";
+import { defined, isMeshError, toMs } from "@plexus/core";
 import { identityInUse } from "@plexus/mesh";
 import type { BrokerAccess } from "@plexus/mesh/backup";
 import { UsageError } from "../terminal/exit-codes.ts";
@@ -16,8 +16,7 @@ export function brokerAccess(
   const access = {
     ...serverOptions(server),
     timeoutMs: timeout === undefined ? defaultTimeoutMs : toMs(timeout),
-    ...(inboxPrefix === undefined ? {} : { inboxPrefix }),
-    ...(domain === undefined ? {} : { domain }),
+    ...defined({ inboxPrefix, domain }),
   };
   return { mesh: mesh ?? identity?.mesh, identity, access };
 }

@@ -1,4 +1,4 @@
-import { closest, isMeshError, toMs, token, type Duration } from "@plexus/core";
+import { closest, defined, isMeshError, toMs, token, type Duration } from "@plexus/core";
 import {
   DEFAULT_SERVER,
   connect,
@@ -211,8 +211,7 @@ export async function joinMesh(
   try {
     return await connect({
       ...serverOptions(server),
-      ...(mesh === undefined ? {} : { mesh }),
-      ...(jsDomain === undefined ? {} : { domain: jsDomain }),
+      ...defined({ mesh, domain: jsDomain }),
       ...(timeout === undefined ? {} : { timeout: Math.min(toMs(timeout), 5_000) }),
       name: "cli",
       http: httpPort === undefined ? false : { port: httpPort, host: "0.0.0.0" },

@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
-import { toMs, type Duration } from "@plexus/core";
+import { defined, toMs, type Duration } from "@plexus/core";
 import type { AuthorityPolicy, State } from "@plexus/ops";
 import { InvalidArgumentError, Option, type Command } from "commander";
 import { durationArgument, nameArgument } from "../arguments/mesh-options.ts";
@@ -88,8 +88,7 @@ export function policyFrom({
   unsignedUntil,
 }: PolicyOptions): AuthorityPolicy {
   const skewMs = clockSkew === undefined ? undefined : toMs(clockSkew);
-  const all = Object.entries({ protection, isolated, skewMs, unsignedUntil });
-  return Object.fromEntries(all.filter(([, value]) => value !== undefined));
+  return defined({ protection, isolated, skewMs, unsignedUntil });
 }
 
 export function policyFacts({ trust }: State) {

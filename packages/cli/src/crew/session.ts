@@ -1,7 +1,7 @@
 import { existsSync } from "node:fs";
 import { mkdir } from "node:fs/promises";
 import { join } from "node:path";
-import { MeshError } from "@plexus/core";
+import { MeshError, defined } from "@plexus/core";
 import {
   RunFolder,
   crewHome,
@@ -165,8 +165,7 @@ async function onOwnBroker(job: Job, flags: CrewFlags, signal: AbortSignal): Pro
     signal,
     settings: {
       ...Object.fromEntries(Object.entries(flags).filter(([name]) => SETTINGS.has(name))),
-      ...(flags.time !== undefined && { timeMs: flags.time }),
-      ...(flags.testTimeout !== undefined && { testTimeoutMs: flags.testTimeout }),
+      ...defined({ timeMs: flags.time, testTimeoutMs: flags.testTimeout }),
     },
     onEvent: (event) => view.show(event),
     async approve(proposal) {

@@ -1,3 +1,4 @@
+import { defined } from "@plexus/core";
 import type { DeadLetter } from "@plexus/mesh";
 import type { Command } from "commander";
 import {
@@ -31,9 +32,7 @@ export function dlqListCommand(): Command {
       const letters = await mesh.tasks.deadLetters.list({
         signal,
         onPartial: notePartial,
-        ...(agent === undefined ? {} : { agent }),
-        ...(capability === undefined ? {} : { capability }),
-        ...(limit === undefined ? {} : { limit }),
+        ...defined({ agent, capability, limit }),
       });
       if (options.json) printJson(letters);
       else if (letters.length === 0) print(`No dead letters in mesh ${mesh.mesh}.`);

@@ -1,3 +1,4 @@
+import { defined } from "@plexus/core";
 import { Command, Option } from "commander";
 import { amountArgument } from "../arguments/amount-argument.ts";
 import { countArgument, nameArgument } from "../arguments/mesh-options.ts";
@@ -58,11 +59,7 @@ async function makeKey(name: string, options: KeyOptions): Promise<void> {
     throw new UsageError("--models takes names of groups, with commas between them.");
   const { checkGatewayOptions, createApiKey } = await import("@plexus/gateway");
   const { key, hash } = createApiKey();
-  const modelBudget = {
-    ...(usd !== undefined && { usd }),
-    ...(tokens && { tokens }),
-    ...(per && { per }),
-  };
+  const modelBudget = defined({ usd, tokens, per });
   const entry = {
     name,
     agents: agents ?? [],

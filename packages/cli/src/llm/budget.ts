@@ -7,7 +7,7 @@ import {
   type Amount,
   type BudgetReport,
 } from "@plexus/llm";
-import { MeshError } from "@plexus/core";
+import { MeshError, defined } from "@plexus/core";
 import { Command, InvalidArgumentError } from "commander";
 import { UsageError } from "../terminal/exit-codes.ts";
 import { amountArgument, wholeAmountArgument } from "../arguments/amount-argument.ts";
@@ -58,10 +58,7 @@ function setCommand(): Command {
       return withMesh(options, async (mesh) => {
         const bucket = budgetBucket(mesh);
         const known = await readBudget(bucket, name);
-        await setBudget(bucket, name, {
-          ...(usd === undefined ? {} : { usd }),
-          ...(tokens === undefined ? {} : { tokens }),
-        });
+        await setBudget(bucket, name, defined({ usd, tokens }));
         show((await readBudget(bucket, name))!, options);
         if (known === undefined)
           note(

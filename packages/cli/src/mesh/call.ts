@@ -1,3 +1,4 @@
+import { defined } from "@plexus/core";
 import type { CallOptions, Mesh } from "@plexus/mesh";
 import type { Command } from "commander";
 import { prepareCall } from "../arguments/contract-input.ts";
@@ -44,11 +45,7 @@ export function callCommand(): Command {
           }
           if (isEntity && options.stream)
             throw new UsageError("Commands of entities do not stream: leave out --stream.");
-          const call: CallOptions = {
-            signal,
-            ...(key === undefined ? {} : { key }),
-            ...(timeout === undefined ? {} : { timeout }),
-          };
+          const call: CallOptions = { signal, ...defined({ key, timeout }) };
           if (options.stream) await stream(mesh, agent, capability, input, call, options);
           else {
             const result = isEntity

@@ -1,4 +1,4 @@
-import { withRootCause, type TaskState } from "@plexus/core";
+import { defined, withRootCause, type TaskState } from "@plexus/core";
 import type { Mesh, TaskStatus } from "@plexus/mesh";
 import type { Command } from "commander";
 import { countArgument, meshCommand } from "../arguments/mesh-options.ts";
@@ -66,12 +66,7 @@ async function find(
   const { agent, capability, state, search, limit } = options;
   const how = { signal, onPartial: notePartial, ...(limit === undefined ? {} : { limit }) };
   if (search === undefined && state !== "dead") {
-    return mesh.tasks.list({
-      ...how,
-      ...(agent && { agent }),
-      ...(capability && { capability }),
-      ...(state && { state }),
-    });
+    return mesh.tasks.list({ ...how, ...defined({ agent, capability, state }) });
   }
   const { tasks, total, truncated } = await mesh.tasks.search({ ...how, ...filterOf(options) });
   if (total > tasks.length) tell(`${total - tasks.length} more: use --limit.`);

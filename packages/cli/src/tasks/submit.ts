@@ -1,6 +1,7 @@
 import {
   MeshError,
   PRIORITIES,
+  defined,
   didYouMean,
   fromJson,
   isToken,
@@ -183,14 +184,8 @@ function sayWhen({ time, text, isLocal }: TypedTime): void {
 function submission(options: TaskSubmitOptions): SubmitOptions {
   const { priority, key, delay, at, deadline, tenant, about, timeout, wait } = options;
   return {
-    ...(priority === undefined ? {} : { priority }),
-    ...(key === undefined ? {} : { key }),
+    ...defined({ priority, key, delay, at: at?.time, deadline, about, tenant }),
     ...(options.anew && { ifCanceled: "anew" }),
-    ...(delay === undefined ? {} : { delay }),
-    ...(at === undefined ? {} : { at: at.time }),
-    ...(deadline === undefined ? {} : { deadline }),
-    ...(about === undefined ? {} : { about }),
-    ...(tenant === undefined ? {} : { tenant }),
     ...(timeout === undefined || wait ? {} : { timeout }),
   };
 }

@@ -1,3 +1,4 @@
+import { defined } from "@plexus/core";
 import type { Command } from "commander";
 import { meshCommand, withMesh, type MeshOptions } from "../arguments/mesh-options.ts";
 import { note, print, printJson } from "../terminal/output.ts";
@@ -29,10 +30,7 @@ export function workflowForkCommand(): Command {
         const { checkpoint, to, json } = options;
         await using executed = await openExecuted(mesh, target);
         const fork = await aboutGraph(mesh, executed.graph.name, () =>
-          executed.graph.fork(thread, {
-            ...(checkpoint !== undefined && { checkpoint }),
-            ...(to !== undefined && { to }),
-          }),
+          executed.graph.fork(thread, defined({ checkpoint, to })),
         );
         if (json) printJson({ thread: fork });
         else {

@@ -1,4 +1,4 @@
-import { MeshError, createUlid, fromJson, isMeshError } from "@plexus/core";
+import { MeshError, createUlid, defined, fromJson, isMeshError } from "@plexus/core";
 import type { BusyPolicy, DurabilityMode, StateSnapshot } from "@plexus/workflow";
 import { Option, type Command } from "commander";
 import { UsageError } from "../terminal/exit-codes.ts";
@@ -86,12 +86,8 @@ async function run(
       thread,
       mode: SHOWN,
       detach: signal,
-      ...(busy && { busy }),
-      ...(durability && { durability }),
-      ...(interruptBefore && { interruptBefore }),
-      ...(interruptAfter && { interruptAfter }),
       id,
-      ...(timeout !== undefined && { timeout }),
+      ...defined({ busy, durability, interruptBefore, interruptAfter, timeout }),
     });
     const next = nextCommands(command, argument, thread);
     const running = { progress, result: progress.result };
@@ -99,7 +95,7 @@ async function run(
       mesh,
       executed,
       thread,
-      begun: { run: id, ...(busy && { busy }), ...(durability && { durability }) },
+      begun: { run: id, ...defined({ busy, durability }) },
       json: json === true,
       signal,
       next,

@@ -1,4 +1,4 @@
-import { MeshError, conversationAt, quote } from "@plexus/core";
+import { MeshError, conversationAt, defined, quote } from "@plexus/core";
 import {
   budgetBucket,
   closeBreaker,
@@ -110,10 +110,7 @@ export function modelRoutes({ mesh }: Backend) {
       ),
       ({ name }) => name,
       async ({ name, usd, tokens }) => {
-        await setBudget(budgets, name, {
-          ...(usd !== undefined && { usd }),
-          ...(tokens !== undefined && { tokens }),
-        });
+        await setBudget(budgets, name, defined({ usd, tokens }));
         kept = undefined;
       },
     ),

@@ -1,5 +1,5 @@
 import type { CallToolResult, Tool } from "@modelcontextprotocol/client";
-import { MeshError, didYouMean, quote, toJson } from "@plexus/core";
+import { MeshError, defined, didYouMean, quote, toJson } from "@plexus/core";
 import { z } from "zod";
 import { tidy } from "../imports/guard.ts";
 import {
@@ -44,11 +44,11 @@ export function missingTools(tools: readonly Tool[], wanted: readonly string[] =
 }
 
 function hintsOf({ annotations: { readOnlyHint, destructiveHint, openWorldHint } = {} }: Tool) {
-  return {
-    ...(readOnlyHint !== undefined && { readOnly: readOnlyHint }),
-    ...(destructiveHint !== undefined && { destructive: destructiveHint }),
-    ...(openWorldHint !== undefined && { openWorld: openWorldHint }),
-  };
+  return defined({
+    readOnly: readOnlyHint,
+    destructive: destructiveHint,
+    openWorld: openWorldHint,
+  });
 }
 
 /** An input schema that fills in defaults and checks only the required fields. The server validates the rest. */

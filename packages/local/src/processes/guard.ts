@@ -1,5 +1,6 @@
 import { type ChildProcess, spawn, type StdioOptions } from "node:child_process";
 import type { Writable } from "node:stream";
+import { defined } from "@plexus/core";
 import { assertPosix } from "./platform.ts";
 
 /*
@@ -63,12 +64,7 @@ export function spawnGuarded(command: string, args: string[], options: GuardOpti
   const child = spawn(
     "/bin/sh",
     ["-c", script, "guard", options.directory ?? "", command, ...args],
-    {
-      stdio,
-      detached: true,
-      ...(options.cwd === undefined ? {} : { cwd: options.cwd }),
-      ...(options.env === undefined ? {} : { env: options.env }),
-    },
+    { stdio, detached: true, ...defined({ cwd: options.cwd, env: options.env }) },
   );
   const pipe = child.stdio[3] as (Writable & { unref(): void }) | undefined;
   pipe?.on("error", () => {}); // the guard has already exited, so there is nothing to tell it

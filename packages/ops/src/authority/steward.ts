@@ -1,5 +1,5 @@
 import { isDeepStrictEqual } from "node:util";
-import { MeshError, sleep } from "@plexus/core";
+import { MeshError, defined, sleep } from "@plexus/core";
 import {
   connect,
   parseServers,
@@ -170,8 +170,7 @@ export class Steward implements AsyncDisposable {
       http: false,
       isolated,
       ...(operator && { creds: identity }),
-      ...(tls && { tls }),
-      ...(log && { log }),
+      ...defined({ tls, log }),
       ...(timeoutMs && { timeout: timeoutMs }),
     });
     this.#joined = { mesh, isolated };

@@ -2,6 +2,7 @@ import {
   MAX_PATHS,
   MeshError,
   conflictAt,
+  defined,
   onAbort,
   type Clash,
   type CommitAnswer,
@@ -128,8 +129,7 @@ export class WorkspaceCommitter implements DecisionSite {
         {
           id,
           anyInput: true, // a repeat is the same commit, even if it has since seen other commits
-          ...(timeout === undefined ? {} : { timeout }),
-          ...(signal ? { signal } : {}),
+          ...defined({ timeout, signal }),
         },
       );
     const answer = await withContents(this.services, send);

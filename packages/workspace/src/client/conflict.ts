@@ -2,6 +2,7 @@ import {
   MeshError,
   assertStrategy,
   deciderOf,
+  defined,
   ignoring,
   isMeshError,
   sleep,
@@ -78,12 +79,7 @@ export function strategyOf(option: StrategyOption): Strategy {
   const { strategy } = option;
   const { otherwise } = option as { otherwise?: StrategyName };
   const { voters, method } = option as { voters?: number; method?: "borda" | "rankedChoice" };
-  return assertStrategy({
-    strategy,
-    ...(otherwise === undefined ? {} : { otherwise }),
-    ...(voters === undefined ? {} : { voters }),
-    ...(method === undefined ? {} : { method }),
-  });
+  return assertStrategy({ strategy, ...defined({ otherwise, voters, method }) });
 }
 
 /** The operations on a workspace that resolving a conflict needs. */

@@ -1,3 +1,4 @@
+import { defined } from "@plexus/core";
 import { openModels } from "@plexus/llm";
 import { Command } from "commander";
 import { amountArgument, wholeAmountArgument } from "../../arguments/amount-argument.ts";
@@ -120,11 +121,7 @@ async function compare(
     else for (const one of prompts) print(asRead(one));
     return EXIT.ok;
   }
-  const settings = {
-    ...(system && { system }),
-    ...(temperature !== undefined && { temperature }),
-    ...(seed !== undefined && { seed }),
-  };
+  const settings = { ...(system && { system }), ...defined({ temperature, seed }) };
   const judged = { usd: 0, unpriced: unpriced.some((name) => judges.includes(name)) };
   const judge = options.judge
     ? modelJudge(llm, options.judge, options.criterion, {

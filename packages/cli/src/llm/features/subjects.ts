@@ -1,4 +1,4 @@
-import { didYouMean, quote } from "@plexus/core";
+import { defined, didYouMean, quote } from "@plexus/core";
 import { environmentGroups, resolveGroups, type DeploymentSpec, type GroupSpec } from "@plexus/llm";
 import { findMeshFile, readMeshFile } from "../../dev/mesh-file.ts";
 import { UsageError } from "../../terminal/exit-codes.ts";
@@ -29,10 +29,12 @@ export async function subjectsOf(choice: Choice): Promise<Subjects> {
     if (meshFile !== undefined) throw new UsageError("--mesh-file needs --group.");
     const env = {
       ...process.env,
-      ...(baseUrl !== undefined && { PLEXUS_LLM_BASE_URL: baseUrl }),
-      ...(model !== undefined && { PLEXUS_LLM_MODEL: model }),
-      ...(provider !== undefined && { PLEXUS_LLM_PROVIDER: provider }),
-      ...(embeddingModel !== undefined && { PLEXUS_LLM_EMBEDDING_MODEL: embeddingModel }),
+      ...defined({
+        PLEXUS_LLM_BASE_URL: baseUrl,
+        PLEXUS_LLM_MODEL: model,
+        PLEXUS_LLM_PROVIDER: provider,
+        PLEXUS_LLM_EMBEDDING_MODEL: embeddingModel,
+      }),
     };
     const groups = asUsage(() => environmentGroups(env));
     return { name: env.PLEXUS_LLM_MODEL!, ...deploymentsOf(groups, "default") };

@@ -1,4 +1,4 @@
-import { MeshError } from "@plexus/core";
+import { MeshError, defined } from "@plexus/core";
 import { wrongVariable } from "../../base/environment.ts";
 
 /** An authenticator's answer to the broker's challenge: the credential fields of NATS' `CONNECT`. */
@@ -149,13 +149,4 @@ function flag(variable: string, text: string | undefined): true | undefined {
   if (text === undefined || /^(?:0|false|no|off)$/i.test(text)) return undefined;
   if (/^(?:1|true|yes|on)$/i.test(text)) return true;
   throw wrongVariable(variable, text, "1 or 0");
-}
-
-type Defined<T> = { [K in keyof T]?: Exclude<T[K], undefined> };
-
-/** Returns a copy without the undefined fields. */
-export function defined<T extends object>(fields: T): Defined<T> {
-  return Object.fromEntries(
-    Object.entries(fields).filter(([, value]) => value !== undefined),
-  ) as Defined<T>;
 }

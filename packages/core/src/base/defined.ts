@@ -1,0 +1,8 @@
+type Defined<T> = { [K in keyof T]?: Exclude<T[K], undefined> };
+
+/** Returns a copy without the undefined fields. */
+export function defined<T extends object>(fields: T): Defined<T> {
+  return Object.fromEntries(
+    Object.entries(fields).filter(([, value]) => value !== undefined),
+  ) as Defined<T>;
+}
