@@ -1,4 +1,4 @@
-import { closest, defined, isMeshError, toMs, token, type Duration } from "@plexus/core";
+import { closest, defined, toMs, token, type Duration } from "@plexus/core";
 import {
   DEFAULT_SERVER,
   connect,
@@ -11,7 +11,7 @@ import {
 } from "@plexus/mesh";
 import { Command, InvalidArgumentError, Option } from "commander";
 import { accessOptions, defaultCredentials } from "./access-options.ts";
-import { UsageError } from "../terminal/exit-codes.ts";
+import { asUsage, rethrowInvalid } from "../terminal/exit-codes.ts";
 import { fired, interruptible } from "../terminal/interrupt.ts";
 import { note, oneLine } from "../terminal/output.ts";
 
@@ -141,12 +141,10 @@ export function portArgument(text: string): number {
 
 /** Parses the server URLs and any credentials in them. Throws a `UsageError` for an invalid address. */
 export function serverOptions(server: string = DEFAULT_SERVER): ServerOptions {
-  try {
-    const variable = "PLEXUS_SERVERS";
-    return parseServers(server, server === process.env[variable] ? variable : undefined);
-  } catch (error) {
-    throw new UsageError((error as Error).message);
-  }
+  const variable = "PLEXUS_SERVERS";
+  return asUsage(() =>
+    parseServers(server, server === process.env[variable] ? variable : undefined),
+  );
 }
 
 /**
@@ -208,21 +206,15 @@ export async function joinMesh(
   say: (line: string) => void = note,
   absent?: (meshes: readonly string[]) => void,
 ): Promise<Mesh> {
-  try {
-    return await connect({
-      ...serverOptions(server),
-      ...defined({ mesh, domain: jsDomain }),
-      ...(timeout === undefined ? {} : { timeout: Math.min(toMs(timeout), 5_000) }),
-      name: "cli",
-      http: httpPort === undefined ? false : { port: httpPort, host: "0.0.0.0" },
-      log: readableLog(say),
-      ...(absent === undefined ? {} : { absent }),
-    });
-  } catch (error) {
-    if (!isMeshError(error, "INVALID_INPUT") && !isMeshError(error, "INVALID_CONTRACT"))
-      throw error;
-    throw new UsageError(error.message, { cause: error }); // the options name a bad file or an invalid name
-  }
+  return connect({
+    ...serverOptions(server),
+    ...defined({ mesh, domain: jsDomain }),
+    ...(timeout === undefined ? {} : { timeout: Math.min(toMs(timeout), 5_000) }),
+    name: "cli",
+    http: httpPort === undefined ? false : { port: httpPort, host: "0.0.0.0" },
+    log: readableLog(say),
+    ...(absent === undefined ? {} : { absent }),
+  }).catch(rethrowInvalid);
 }
 
 /** Connects a long-running service to the mesh, with a service's logging and metrics. */

@@ -9,7 +9,7 @@ import {
   nameArgument,
   type MeshOptions,
 } from "../arguments/mesh-options.ts";
-import { EXIT, UsageError } from "../terminal/exit-codes.ts";
+import { EXIT, UsageError, asUsage } from "../terminal/exit-codes.ts";
 import { withFacts, withHints, withRemedy } from "../terminal/failure.ts";
 import { oneLine, paint, printJson } from "../terminal/output.ts";
 import { answererIn } from "../workflow/answers.ts";
@@ -54,11 +54,7 @@ async function chat(
 ): Promise<void> {
   const { conversation: id = randomBytes(6).toString("hex"), as: user, tenant } = options;
   if (message?.trim() === "") throw new UsageError("The message is empty.");
-  try {
-    conversationThread({ id, user, tenant });
-  } catch (error) {
-    throw new UsageError((error as Error).message, { cause: error });
-  }
+  asUsage(() => conversationThread({ id, user, tenant }));
   using screen = new Screen();
   await using mesh = await joinMesh(options, (line) => screen.note(line));
   const assistant = chosen(mesh, named);

@@ -18,7 +18,7 @@ import { forgetAccess } from "../arguments/access-options.ts";
 import { joinMesh } from "../arguments/mesh-options.ts";
 import { lockStore } from "../dev/store-lock.ts";
 import { startOnStore } from "../dev/store.ts";
-import { EXIT, UsageError, type ExitCode } from "../terminal/exit-codes.ts";
+import { EXIT, UsageError, rethrowInvalid, type ExitCode } from "../terminal/exit-codes.ts";
 import { saveLines } from "../terminal/lines.ts";
 import { note, paint, print, printJson } from "../terminal/output.ts";
 import { askLine } from "../terminal/question.ts";
@@ -76,7 +76,7 @@ export async function crewSession(
   if (path === undefined && !continues) return playRecording(flags, signal);
   if (!given && !continues)
     throw new UsageError('Say where and what: plexus crew <folder> "request".');
-  const repository = await openRepository(path ?? ".").catch(asUsage);
+  const repository = await openRepository(path ?? ".").catch(rethrowInvalid);
   const home = crewHome();
   const runs = given ? [RunFolder.of(home, repository, given)] : RunFolder.all(home, repository);
   const folder = continues ? continued(runs, path ?? "This folder", flags) : runs[0]!;
@@ -134,7 +134,7 @@ async function see(job: Job, flags: CrewFlags, signal: AbortSignal): Promise<Exi
   const resume = scripted ? "plexus crew" : resumeCommand(repository, flags);
   const report = await onOwnBroker({ ...job, followUps }, flags, signal).catch((error: unknown) => {
     if (signal.aborted && !scripted) note(`Interrupted. Continue with: ${resume}`);
-    return asUsage(error);
+    return rethrowInvalid(error);
   });
   const lines = [
     ...reportLines(report, resume, !scripted),
@@ -202,15 +202,8 @@ function modelOf({ model, provider, baseUrl }: CrewFlags): DeploymentSpec | unde
   try {
     return environmentGroups({ ...env, ...named })["default"]!.deployments[0];
   } catch (error) {
-    return asUsage(error);
+    return rethrowInvalid(error);
   }
-}
-
-function asUsage(error: unknown): never {
-  const isUsage =
-    error instanceof MeshError &&
-    (error.code === "INVALID_INPUT" || error.code === "INVALID_CONTRACT");
-  throw isUsage ? new UsageError(error.message, { cause: error }) : error;
 }
 
 function exitOf({ outcome, stopped }: Report): ExitCode {

@@ -1,5 +1,4 @@
-import { isMeshError } from "@plexus/core";
-import { UsageError } from "../terminal/exit-codes.ts";
+import { UsageError, asUsage } from "../terminal/exit-codes.ts";
 import type { Draft } from "./draft.ts";
 
 /** The chart's `gateway`. @throws UsageError if the gateway would not start in a pod */
@@ -11,11 +10,9 @@ export async function gatewayValues({ definition, notes }: Draft): Promise<objec
       "The gateway has no callers, so it may not listen in a cluster. Add a key of `plexus gateway key`, or pass --no-gateway.",
     );
   const { checkGatewayOptions } = await import("@plexus/gateway");
-  try {
-    checkGatewayOptions({ ...options, host: "0.0.0.0", url: options.url ?? "http://gateway" });
-  } catch (error) {
-    throw isMeshError(error) ? new UsageError(error.message) : error;
-  }
+  asUsage(() =>
+    checkGatewayOptions({ ...options, host: "0.0.0.0", url: options.url ?? "http://gateway" }),
+  );
   if (options.tls)
     notes.push("Mount the gateway's certificate with gateway.pod.volumes and volumeMounts.");
   return { enabled: true, url: options.url ?? "", tls: options.tls !== undefined };

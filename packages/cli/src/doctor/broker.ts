@@ -8,7 +8,7 @@ import { hostChecks } from "./hosts.ts";
 import { inboxChecks, permissionChecks } from "./permissions.ts";
 import { storeChecks } from "./store.ts";
 import { versionCheck } from "./version.ts";
-import { UsageError } from "../terminal/exit-codes.ts";
+import { rethrowInvalid } from "../terminal/exit-codes.ts";
 import { isAboutCertificate } from "../terminal/failure.ts";
 import { brokerAccess } from "../arguments/broker-access.ts";
 
@@ -30,10 +30,8 @@ export async function brokerChecks(options: DoctorOptions): Promise<BrokerChecks
     const looking = look(mesh, access);
     [report, short] = await Promise.race([looking, silence(2 * timeoutMs + ANSWERS_MS)]);
   } catch (error) {
-    if (!isMeshError(error)) throw error;
-    if (error.code === "INVALID_INPUT" || error.code === "INVALID_CONTRACT") {
-      throw new UsageError(error.message, { cause: error });
-    }
+    if (!isMeshError(error) || error.code === "INVALID_INPUT" || error.code === "INVALID_CONTRACT")
+      rethrowInvalid(error);
     return { reachable: false, checks: [unreachable(error), await embeddedCheck()] };
   }
   return {

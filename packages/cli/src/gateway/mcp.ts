@@ -7,7 +7,7 @@ import {
 } from "../arguments/mesh-options.ts";
 import { UsageError } from "../terminal/exit-codes.ts";
 import { note } from "../terminal/output.ts";
-import { gatewayOptions } from "./options.ts";
+import { declaredGateway } from "./options.ts";
 
 /** `plexus mcp` */
 export function mcpCommand(): Command {
@@ -27,7 +27,7 @@ async function serve(
   const { view } = flags;
   // Standard output is reserved for the protocol, so send anything that the mesh file logs to stderr.
   globalThis.console = new console.Console(process.stderr);
-  const options = await gatewayOptions(file);
+  const { options } = await declaredGateway(file);
   const views = Object.keys(options.views ?? {});
   if (view !== undefined && !views.includes(view))
     throw new UsageError(

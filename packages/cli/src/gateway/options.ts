@@ -1,7 +1,6 @@
-import { isMeshError } from "@plexus/core";
 import type { GatewayOptions } from "@plexus/gateway";
 import { findMeshFile, readMeshFile } from "../dev/mesh-file.ts";
-import { UsageError } from "../terminal/exit-codes.ts";
+import { asUsage } from "../terminal/exit-codes.ts";
 
 /**
  * Reads the gateway's options from a mesh file, by default from this project's, if it has one.
@@ -16,15 +15,6 @@ export async function declaredGateway(
   const { role: _, ...declared } = file?.gateway || {};
   const options = { ...declared, ...flags };
   const { checkGatewayOptions } = await import("@plexus/gateway");
-  try {
-    checkGatewayOptions(options);
-  } catch (error) {
-    throw isMeshError(error) ? new UsageError(error.message) : error;
-  }
+  asUsage(() => checkGatewayOptions(options));
   return { options, mesh: file?.mesh };
-}
-
-/** The options of {@link declaredGateway}. */
-export async function gatewayOptions(path?: string): Promise<GatewayOptions> {
-  return (await declaredGateway(path)).options;
 }

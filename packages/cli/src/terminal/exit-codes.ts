@@ -70,6 +70,21 @@ export class UsageError extends Error {
   readonly code = "USAGE";
 }
 
+/** Runs `read`, which parses or validates the user's input, and reports its failure as a usage error. */
+export function asUsage<T>(read: () => T): T {
+  try {
+    return read();
+  } catch (error) {
+    throw new UsageError((error as Error).message, { cause: error });
+  }
+}
+
+/** Throws an error again, as a usage error if the mesh has refused a name, a file or an option. */
+export function rethrowInvalid(error: unknown): never {
+  const isUsage = isMeshError(error, "INVALID_INPUT") || isMeshError(error, "INVALID_CONTRACT");
+  throw isUsage ? new UsageError(error.message, { cause: error }) : error;
+}
+
 /** A command needs a package that is not there. */
 export class NotInstalled extends Error {
   readonly code = "NOT_INSTALLED";

@@ -7,7 +7,7 @@ import {
   type GroupSpec,
 } from "@plexus/llm";
 import { findMeshFile, readMeshFile } from "../../dev/mesh-file.ts";
-import { UsageError } from "../../terminal/exit-codes.ts";
+import { UsageError, asUsage } from "../../terminal/exit-codes.ts";
 
 export interface Choice {
   readonly models?: readonly string[];
@@ -105,16 +105,13 @@ function named(model: string, asWritten: string): DeploymentSpec {
   const { PLEXUS_LLM_PROVIDER, PLEXUS_LLM_MODEL = "", PLEXUS_LLM_API_KEY } = process.env;
   const isOwn = providerIn(model) === (PLEXUS_LLM_PROVIDER || providerIn(PLEXUS_LLM_MODEL));
   const others = Object.entries(process.env).filter(([name]) => !name.startsWith("PLEXUS_LLM_"));
-  try {
-    return first({
-      ...Object.fromEntries(others),
-      PLEXUS_LLM_MODEL: model,
-      PLEXUS_LLM_PRICE: priceOf(asWritten),
-      PLEXUS_LLM_API_KEY: isOwn ? PLEXUS_LLM_API_KEY : undefined,
-    });
-  } catch (error) {
-    throw new UsageError((error as Error).message);
-  }
+  const env = {
+    ...Object.fromEntries(others),
+    PLEXUS_LLM_MODEL: model,
+    PLEXUS_LLM_PRICE: priceOf(asWritten),
+    PLEXUS_LLM_API_KEY: isOwn ? PLEXUS_LLM_API_KEY : undefined,
+  };
+  return asUsage(() => first(env));
 }
 
 function providerIn(model: string): string | undefined {

@@ -1,7 +1,7 @@
 import { defined, didYouMean, quote } from "@plexus/core";
 import { environmentGroups, resolveGroups, type DeploymentSpec, type GroupSpec } from "@plexus/llm";
 import { findMeshFile, readMeshFile } from "../../dev/mesh-file.ts";
-import { UsageError } from "../../terminal/exit-codes.ts";
+import { UsageError, asUsage } from "../../terminal/exit-codes.ts";
 
 /** Which models the user has named. */
 export interface Choice {
@@ -61,12 +61,4 @@ function deploymentsOf(groups: Record<string, GroupSpec>, name: string): Omit<Su
     language: name === EMBEDDING ? [] : groups[name]!.deployments,
     embedding: groups[EMBEDDING]?.deployments ?? [],
   };
-}
-
-function asUsage<T>(read: () => T): T {
-  try {
-    return read();
-  } catch (error) {
-    throw new UsageError((error as Error).message);
-  }
 }
