@@ -1,6 +1,6 @@
 import type { JetStreamReport } from "@plexus/mesh";
 import { formatBytes } from "../terminal/bytes.ts";
-import type { Check } from "./check.ts";
+import { okOrWarn, type Check } from "./check.ts";
 
 /** The streams of a mesh, by the feature that needs them. Each bucket, shared state, journal and durable topic adds one more. */
 const STREAMS = {
@@ -93,17 +93,11 @@ function roomCheck(check: string, room: Account["file"], setting: string): Check
   const each = ofOneStream === Infinity ? "" : `, ${formatBytes(ofOneStream)} for one stream`;
   const held = reserved === 0 ? "" : `; streams have reserved ${formatBytes(reserved)}`;
   const detail = `${formatBytes(free)} are free${each}${held}`;
-  const most = Math.min(free, ofOneStream);
-  if (most >= LITTLE) return { check, status: "ok", detail };
-  return {
-    check,
-    status: "warn",
-    detail,
-    remedy:
-      reserved === 0
-        ? `Raise ${setting} of the account. What is full refuses writes with LIMIT_EXCEEDED.`
-        : `Raise ${setting} of the account before further streams are made. Those that exist have the room that they have reserved.`,
-  };
+  const remedy =
+    reserved === 0
+      ? `Raise ${setting} of the account. What is full refuses writes with LIMIT_EXCEEDED.`
+      : `Raise ${setting} of the account before further streams are made. Those that exist have the room that they havereserved.`;
+  return okOrWarn(check, Math.min(free, ofOneStream) >= LITTLE, detail, remedy);
 }
 
 /** Warns about stores that are filling up, while there is still time to set a retention. */
@@ -152,7 +146,5 @@ function consumerCheck(most: number): Check {
   const check = "consumers";
   if (most === Infinity) return { check, status: "ok", detail: "no limit" };
   const detail = `at most ${most} of each stream, and so as many processes in a mesh`;
-  return most >= FEW_CONSUMERS
-    ? { check, status: "ok", detail }
-    : { check, status: "warn", detail, remedy: "Raise max_consumers of the account." };
+  return okOrWarn(check, most >= FEW_CONSUMERS, detail, "Raise max_consumers of the account.");
 }

@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { MeshError, createSubjects, isMeshError } from "@plexus/core";
 import { probeBroker, shortStreams, type BrokerReport, type ShortStream } from "@plexus/mesh";
 import { findBroker } from "@plexus/local";
-import type { BrokerChecks, Check, DoctorOptions } from "./check.ts";
+import { okOrWarn, type BrokerChecks, type Check, type DoctorOptions } from "./check.ts";
 import { feature, jetstreamChecks } from "./jetstream.ts";
 import { hostChecks } from "./hosts.ts";
 import { inboxChecks, permissionChecks } from "./permissions.ts";
@@ -126,9 +126,8 @@ function tlsCheck({ address, tls }: BrokerReport): Check {
   }
   const until = Date.parse(tls.validTo);
   const detail = `${tls.protocol}, certificate valid until ${new Date(until).toISOString().slice(0, 10)}`;
-  return until - Date.now() > SOON_DAYS * DAY_MS
-    ? { check, status: "ok", detail }
-    : { check, status: "warn", detail, remedy: "Renew the server's certificate." };
+  const remedy = "Renew the server's certificate.";
+  return okOrWarn(check, until - Date.now() > SOON_DAYS * DAY_MS, detail, remedy);
 }
 
 function userCheck({ user }: BrokerReport): Check {
@@ -145,38 +144,20 @@ function userCheck({ user }: BrokerReport): Check {
   const { expiresInMs = Infinity } = user;
   if (expiresInMs === Infinity) return { check, status: "ok", detail };
   const until = `${detail}, until ${new Date(Date.now() + expiresInMs).toISOString()}`;
-  return expiresInMs > SOON_DAYS * DAY_MS
-    ? { check, status: "ok", detail: until }
-    : {
-        check,
-        status: "warn",
-        detail: until,
-        remedy: "Renew the credentials file in time: processes read it again when they reconnect.",
-      };
+  const remedy = "Renew the credentials file in time: processes read it again when they reconnect.";
+  return okOrWarn(check, expiresInMs > SOON_DAYS * DAY_MS, until, remedy);
 }
 
 function roundTripCheck(ms: number): Check {
   const detail = `${ms.toFixed(2)} ms to the broker and back`;
-  return ms <= SLOW_ROUND_TRIP_MS
-    ? { check: "round trip", status: "ok", detail }
-    : {
-        check: "round trip",
-        status: "warn",
-        detail,
-        remedy: "Every call takes two such round trips. Run agents closer to the broker.",
-      };
+  const remedy = "Every call takes two such round trips. Run agents closer to the broker.";
+  return okOrWarn("round trip", ms <= SLOW_ROUND_TRIP_MS, detail, remedy);
 }
 
 function payloadCheck(bytes: number): Check {
   const detail = `messages of up to ${bytes} bytes`;
-  return bytes >= SMALL_PAYLOAD
-    ? { check: "max_payload", status: "ok", detail }
-    : {
-        check: "max_payload",
-        status: "warn",
-        detail,
-        remedy: "Larger events and records are refused with MESSAGE_TOO_LARGE: raise max_payload.",
-      };
+  const remedy = "Larger events and records are refused with MESSAGE_TOO_LARGE: raise max_payload.";
+  return okOrWarn("max_payload", bytes >= SMALL_PAYLOAD, detail, remedy);
 }
 
 function subscriptionCheck(most: number | undefined): Check {

@@ -18,3 +18,8 @@ export interface BrokerChecks {
   readonly reachable: boolean;
   readonly checks: readonly Check[];
 }
+
+/** The result of a check that passes if `isOk`, and otherwise warns and names its remedy. */
+export function okOrWarn(check: string, isOk: boolean, detail: string, remedy: string): Check {
+  return isOk ? { check, status: "ok", detail } : { check, status: "warn", detail, remedy };
+}

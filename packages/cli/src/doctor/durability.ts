@@ -1,5 +1,5 @@
 import type { BrokerReport, JetStreamReport } from "@plexus/mesh";
-import type { Check } from "./check.ts";
+import { okOrWarn, type Check } from "./check.ts";
 
 const MONITOR_PORT = 8222;
 /** Timeouts in ms for the monitoring endpoint. A guessed port is often filtered, but a port that the user names is worth waiting for. */
@@ -34,9 +34,7 @@ export async function durabilityCheck(
         ? "a power failure loses nothing"
         : "a power failure may lose confirmed writes";
     const detail = `tier dev (${why}; ${setting}): what is stored survives a restart, not the loss of ${cluster === undefined ? "the" : "another"} server; ${power}`;
-    return typeof sync === "number" && sync > DEV_INTERVAL_S
-      ? { check, status: "warn", detail, remedy: FLUSH }
-      : { check, status: "ok", detail };
+    return okOrWarn(check, typeof sync !== "number" || sync <= DEV_INTERVAL_S, detail, FLUSH);
   }
   const replicated = `cluster ${cluster} places three replicas; ${setting}`;
   if (sync === "unknown") {

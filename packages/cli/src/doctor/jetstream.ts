@@ -1,5 +1,5 @@
 import type { BrokerReport, JetStreamReport, ShortStream } from "@plexus/mesh";
-import type { Check } from "./check.ts";
+import { okOrWarn, type Check } from "./check.ts";
 import { accountChecks } from "./account.ts";
 import { durabilityCheck } from "./durability.ts";
 
@@ -112,12 +112,6 @@ function skewCheck({ clockSkewMs, clockUncertaintyMs }: JetStreamReport): Check 
     };
   }
   const detail = `the broker's clock is ${Math.abs(clockSkewMs).toFixed(1)} ms ${clockSkewMs < 0 ? "behind" : "ahead"} (± ${clockUncertaintyMs.toFixed(1)} ms)`;
-  return Math.abs(clockSkewMs) - clockUncertaintyMs <= SKEW_MS
-    ? { check, status: "ok", detail }
-    : {
-        check,
-        status: "warn",
-        detail,
-        remedy: "Latencies between hosts will be wrong: run an NTP client on both.",
-      };
+  const remedy = "Latencies between hosts will be wrong: run an NTP client on both.";
+  return okOrWarn(check, Math.abs(clockSkewMs) - clockUncertaintyMs <= SKEW_MS, detail, remedy);
 }

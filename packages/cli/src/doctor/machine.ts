@@ -3,7 +3,7 @@ import { existsSync, readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
-import type { Check } from "./check.ts";
+import { okOrWarn, type Check } from "./check.ts";
 
 const FEW_FILES = 4_096;
 const FEW_PROCESSES = 1_024;
@@ -91,5 +91,5 @@ function judge(check: string, limit: number, few: number, remedy: string): Check
   if (Number.isNaN(limit))
     return { check, status: "unknown", detail: "the shell does not tell the limit" };
   const detail = limit === Infinity ? "no limit" : `at most ${limit} per process or user`;
-  return limit < few ? { check, status: "warn", detail, remedy } : { check, status: "ok", detail };
+  return okOrWarn(check, limit >= few, detail, remedy);
 }
