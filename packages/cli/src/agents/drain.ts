@@ -5,7 +5,7 @@ import type { Command } from "commander";
 import { findInstance } from "./find-instance.ts";
 import { fired } from "../terminal/interrupt.ts";
 import { meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
-import { note, print, printJson } from "../terminal/output.ts";
+import { note, plural, print, printJson } from "../terminal/output.ts";
 
 /** How long the command waits for a drain. By default, the drain itself waits up to 5 min for recorded effects. */
 const DEFAULT_TIMEOUT = "6m";
@@ -92,8 +92,6 @@ function unfinished({ running, queued, tasks }: InstanceReport): string | undefi
     [running + queued, "call"],
     [tasks?.running ?? 0, "task"],
   ] as const;
-  const words = parts
-    .filter(([count]) => count > 0)
-    .map(([count, what]) => `${count} ${what}${count === 1 ? "" : "s"}`);
+  const words = parts.filter(([count]) => count > 0).map(([count, what]) => plural(count, what));
   return words.length === 0 ? undefined : words.join(" and ");
 }

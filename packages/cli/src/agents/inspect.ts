@@ -4,7 +4,7 @@ import { failingLines } from "./failing.ts";
 import { findInstances } from "./find-instance.ts";
 import { haltLine, haltsOf } from "./halted.ts";
 import { meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
-import { oneLine, paint, print, printJson, uptime } from "../terminal/output.ts";
+import { elapsed, oneLine, paint, print, printJson } from "../terminal/output.ts";
 import { schemaText } from "../terminal/schema-text.ts";
 import { printTable } from "../terminal/table.ts";
 
@@ -91,7 +91,7 @@ function instanceRow(report: InstanceReport): string[] {
     report.instance,
     report.host,
     String(report.pid),
-    uptime((Date.now() - report.startedAt) / 1_000),
+    elapsed(report.startedAt),
     stateOf(report),
     ...loadCells(report),
     doneText(report.requests),

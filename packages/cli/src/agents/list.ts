@@ -6,9 +6,9 @@ import { failingLines } from "./failing.ts";
 import { haltLine, pauseLine, haltsOf } from "./halted.ts";
 import { fired } from "../terminal/interrupt.ts";
 import { meshCommand, nameArgument, type MeshOptions } from "../arguments/mesh-options.ts";
-import { note, oneLine, paint, print, printJson, uptime } from "../terminal/output.ts";
+import { elapsed, note, oneLine, paint, print, printJson } from "../terminal/output.ts";
 import { printTable } from "../terminal/table.ts";
-import { isGraphHost, printGraphHosts } from "../terminal/graph-hosts.ts";
+import { printInstances } from "../terminal/graph-hosts.ts";
 
 interface ListOptions extends MeshOptions {
   readonly all?: boolean;
@@ -74,21 +74,15 @@ function showAll(mesh: Mesh, instances: readonly InstanceInfo[], options: ListOp
     print(`No agents in mesh ${mesh.mesh}.${others}`);
     return;
   }
-  const folded = options.all ? [] : instances.filter(isGraphHost);
-  const listed = instances.filter((one) => !folded.includes(one));
-  const zoned = listed.some(({ place }) => place?.zone !== undefined);
-  const header = zoned ? HEADER.toSpliced(ZONE_AT, 0, "ZONE") : HEADER;
-  if (listed.length > 0)
-    printTable(
-      header,
-      listed.map((one) => row(one, zoned)),
-      {
-        spare: ["HTTP", "WEIGHT", "HOST", "VERSION", "PID", "ZONE"],
-        cut: ["CAPABILITIES"],
-      },
-    );
-  if (listed.length > 0 && folded.length > 0) print("");
-  if (folded.length > 0) printGraphHosts(folded);
+  printInstances(instances, options.all, (listed) => {
+    const zoned = listed.some(({ place }) => place?.zone !== undefined);
+    const header = zoned ? HEADER.toSpliced(ZONE_AT, 0, "ZONE") : HEADER;
+    const rows = listed.map((one) => row(one, zoned));
+    printTable(header, rows, {
+      spare: ["HTTP", "WEIGHT", "HOST", "VERSION", "PID", "ZONE"],
+      cut: ["CAPABILITIES"],
+    });
+  });
   for (const line of instances.flatMap(failingLines)) note(line);
   for (const canary of mesh.canaries.list()) note(canaryLine(canary));
   for (const halt of mesh.halts()) note(haltLine(halt));
@@ -119,7 +113,7 @@ function row(info: InstanceInfo, zoned: boolean): string[] {
     ...(zoned ? [oneLine(info.place?.zone ?? "-")] : []),
     oneLine(info.place?.host ?? info.host),
     String(info.pid),
-    uptime((Date.now() - info.startedAt) / 1_000),
+    elapsed(info.startedAt),
     String(info.weight),
     info.capabilities.join(","),
     info.http ?? "-",

@@ -133,6 +133,11 @@ export function countArgument(text: string): number {
   return Number(text);
 }
 
+/** Makes the parser of an option that may be repeated, and whose value is then the list of all that were given. */
+export function repeatable<T>(parse: (text: string) => T): (text: string, before?: T[]) => T[] {
+  return (text, before = []) => [...before, parse(text)];
+}
+
 export function portArgument(text: string): number {
   const port = Number(text);
   if (!/^\d{1,5}$/.test(text) || port > 65_535) throw new InvalidArgumentError("Use 0 to 65535.");

@@ -1,12 +1,12 @@
 import type { Mesh } from "@plexus/mesh";
 import { UsageError } from "../terminal/exit-codes.ts";
+import { some } from "../terminal/output.ts";
 import { isWide } from "../terminal/table.ts";
 import { ADMIN, lackOfRight } from "@plexus/core";
 
 /** Matches a generated id: a ULID, or a task's thread id. A ULID begins with its time, so its end distinguishes it from its neighbors. */
 const MADE = /^(?:task@)?[0-9A-HJKMNP-TV-Z]{26}$/;
 const PART = /^[0-9A-HJKMNP-TV-Z]{4,25}$/;
-const MOST_NAMED = 5;
 
 /** How many characters of an id a list shows at least. */
 export const SHORT_ID = 8;
@@ -36,9 +36,7 @@ export async function wholeId(
   );
   if (found.length === 0 || found.includes(typed)) return typed;
   if (found.length === 1) return found[0]!;
-  const named = found.toSorted().slice(0, MOST_NAMED).join(", ");
-  const more = found.length > MOST_NAMED ? ` and ${found.length - MOST_NAMED} more` : "";
-  throw new UsageError(`${typed} may be any of ${named}${more}: write more of the id.`);
+  throw new UsageError(`${typed} may be any of ${some(found.toSorted())}: write more of the id.`);
 }
 
 /** {@link wholeId} of a task or a dead letter. */

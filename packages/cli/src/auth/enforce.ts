@@ -1,7 +1,7 @@
 import { isMeshError } from "@plexus/core";
 import { FILES, type Authority, type Pushed } from "@plexus/ops";
 import { withFacts, withHints, withRemedy } from "../terminal/failure.ts";
-import { oneLine, print, printJson } from "../terminal/output.ts";
+import { oneLine, plural, print, printJson } from "../terminal/output.ts";
 import { knownServers, stewardOf, type AuthOptions } from "./options.ts";
 
 /** The change that a command has made in the authority's folder. */
@@ -49,10 +49,9 @@ export function report(
   if (json) return printJson({ ...outcome.facts, inForce, ...pushed, next });
   print(outcome.said);
   if (pushed) {
-    const count = pushed.servers.length;
     print(
       operator
-        ? `In force on ${count} ${count === 1 ? "server" : "servers"} at ${servers}.`
+        ? `In force on ${plural(pushed.servers.length, "server")} at ${servers}.`
         : `The key directory is published at ${servers}.`,
     );
     for (const file of pushed.files) print(`New credentials: ${oneLine(file)}`);

@@ -1,6 +1,6 @@
 import type { BackupProgress, BackupSummary } from "@plexus/mesh/backup";
 import { formatBytes } from "../terminal/bytes.ts";
-import { note, oneLine } from "../terminal/output.ts";
+import { note, oneLine, plural } from "../terminal/output.ts";
 
 const EVERY_MS = 1_000;
 
@@ -24,8 +24,7 @@ export function progressNote(json: boolean | undefined): (progress: BackupProgre
 }
 
 export function sizeOf({ streams, bytes }: BackupSummary): string {
-  const count = streams.length === 1 ? "1 stream" : `${streams.length} streams`;
-  return `${count}, ${formatBytes(Math.max(bytes, 1_024))}`;
+  return `${plural(streams.length, "stream")}, ${formatBytes(Math.max(bytes, 1_024))}`;
 }
 
 /** Whether a backup has a key-value bucket with this name prefix. Both prefixes name buckets that hold cryptographic keys. */

@@ -12,7 +12,7 @@ import {
   type MeshOptions,
 } from "../arguments/mesh-options.ts";
 import { UsageError } from "../terminal/exit-codes.ts";
-import { note, print, printJson, shellWord } from "../terminal/output.ts";
+import { note, plural, print, printJson, shellWord } from "../terminal/output.ts";
 
 interface EvalOptions extends MeshOptions {
   readonly as?: string;
@@ -64,7 +64,7 @@ async function write(assistant: string, id: string, options: EvalOptions): Promi
     throw new UsageError(`${file} exists already. Delete it, or name another file with --out.`);
   });
   if (options.json) return printJson({ file, tests, omitted });
-  print(`Wrote ${tests} ${tests === 1 ? "test" : "tests"}. Run: node --test ${shellWord(file)}`);
+  print(`Wrote ${plural(tests, "test")}. Run: node --test ${shellWord(file)}`);
   if (omitted > 0) note(`The first ${omitted} answers have no test: raise --turns.`);
   note("The file holds the customer's words. Remove personal data before you commit it.");
 }

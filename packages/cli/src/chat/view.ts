@@ -1,7 +1,15 @@
 import type { ConversationEvent, EventOf, Job } from "@plexus/assistant";
 import { toJson, withoutFiles, type QuestionEntry } from "@plexus/core";
 import { dollars } from "../terminal/dollars.ts";
-import { escapeControls, oneLine, paint, printJson, shorten, toLine } from "../terminal/output.ts";
+import {
+  escapeControls,
+  oneLine,
+  paint,
+  printJson,
+  shorten,
+  some,
+  toLine,
+} from "../terminal/output.ts";
 import { answersOf } from "../workflow/answers.ts";
 import { JobBoard, jobLine } from "./jobs.ts";
 import type { Screen } from "./screen.ts";
@@ -44,7 +52,7 @@ export class View {
         return ended && this.#aside(jobLine(ended));
       case "report":
         if (event.relays) this.#relays.add(event.id);
-        return event.jobs && this.#aside(wakingLine(event.jobs));
+        return event.jobs && this.#aside(oneLine(`The assistant is woken by ${some(event.jobs)}.`));
       case "text":
         return this.#streams ? this.#say(event.text) : undefined;
       case "retract":
@@ -139,11 +147,6 @@ export class View {
     }
     this.#screen.note(`${paint("yellow", `? ${what} waits for approval.`)} ${how}`);
   }
-}
-
-function wakingLine(jobs: readonly string[]): string {
-  const more = jobs.length > 5 ? ` and ${jobs.length - 5} more` : "";
-  return oneLine(`The assistant is woken by ${jobs.slice(0, 5).join(", ")}${more}.`);
 }
 
 function leftOutLine(items: NonNullable<EventOf<"turn-end">["leftOut"]>): string {

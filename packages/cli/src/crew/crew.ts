@@ -1,7 +1,7 @@
 import { toTimerMs } from "@plexus/core";
 import type { Price } from "@plexus/llm";
 import { Command, InvalidArgumentError, Option } from "commander";
-import { countArgument, durationArgument } from "../arguments/mesh-options.ts";
+import { countArgument, durationArgument, repeatable } from "../arguments/mesh-options.ts";
 import { positiveNumber, wholeNumber } from "../demo/numbers.ts";
 import { interruptible } from "../terminal/interrupt.ts";
 import type { CrewFlags } from "./session.ts";
@@ -16,6 +16,8 @@ Exit code 0: ready to merge, or nothing to change; 1: it needs work, or the budg
 
 Example:
   plexus crew . "Add a --dry-run flag" --provider ollama --model qwen3-coder --test "npm test"`;
+
+const more = repeatable(String);
 
 /** `plexus crew` */
 export function crewCommand(): Command {
@@ -62,7 +64,7 @@ export function crewCommand(): Command {
     )
     .option("--allow <command>", "without bubblewrap, agents may run this too; repeatable", more)
     .option("--with <path>", "an ignored or outside path that they need; repeatable", more)
-    .option("--env <name>", "a variable that they need; repeatable", variable)
+    .option("--env <name>", "a variable that they need; repeatable", repeatable(variable))
     .option("--network", "let them reach the network")
     .option("--test-timeout <duration>", "for each command (default: 5m)", ms)
     .addHelpText("after", HELP)
@@ -74,19 +76,15 @@ export function crewCommand(): Command {
     });
 }
 
-function more(text: string, before: readonly string[] = []): string[] {
-  return [...before, text];
-}
-
 function words(text: string): string {
   if (text.trim() === "") throw new InvalidArgumentError("Say what is to be done or changed.");
   return text.trim();
 }
 
-function variable(text: string, before?: readonly string[]): string[] {
+function variable(text: string): string {
   if (!/^\w+$/.test(text))
     throw new InvalidArgumentError("Give only the name: the value is that of your environment.");
-  return more(text, before);
+  return text;
 }
 
 function ms(text: string): number {

@@ -1,5 +1,5 @@
 import type { Conflict, Cost, Terms } from "@plexus/crew";
-import { oneLine, paint, shorten, uptime } from "../terminal/output.ts";
+import { oneLine, paint, shorten, some, uptime } from "../terminal/output.ts";
 
 const DECISIONS: Record<Conflict["decision"], string> = {
   open: "the same lines, not decided yet",
@@ -31,10 +31,6 @@ export function describeLimit({ usd, tokens, ms }: Terms["limit"]): string {
   return [usd && dollars(usd), tokens && count(tokens, "token"), uptime(ms / 1_000)]
     .filter(Boolean)
     .join(" and ");
-}
-
-export function some(names: readonly string[]): string {
-  return `${names.slice(0, 5).join(", ")}${names.length > 5 ? ` and ${names.length - 5} more` : ""}`;
 }
 
 export function withheldLines({ withheldFiles }: Terms): string[] {

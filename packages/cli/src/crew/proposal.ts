@@ -1,6 +1,6 @@
 import { join } from "node:path";
 import type { Proposal, Terms } from "@plexus/crew";
-import { paint } from "../terminal/output.ts";
+import { paint, some } from "../terminal/output.ts";
 import {
   describeCost,
   count,
@@ -8,7 +8,6 @@ import {
   outputLines,
   prose,
   row,
-  some,
   withheldLines,
 } from "./format.ts";
 

@@ -1,6 +1,6 @@
 import { resolve } from "node:path";
 import type { Report, Repository } from "@plexus/crew";
-import { oneLine, paint, shellWord, shorten, uptime } from "../terminal/output.ts";
+import { oneLine, paint, shellWord, shorten, some, uptime } from "../terminal/output.ts";
 import {
   describeCost,
   count,
@@ -9,7 +9,6 @@ import {
   outputLines,
   prose,
   row,
-  some,
   withheldLines,
 } from "./format.ts";
 

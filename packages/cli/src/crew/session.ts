@@ -21,7 +21,7 @@ import { startOnStore } from "../dev/store.ts";
 import { EXIT, UsageError, rethrowInvalid, type ExitCode } from "../terminal/exit-codes.ts";
 import { saveLines } from "../terminal/lines.ts";
 import { note, paint, print, printJson } from "../terminal/output.ts";
-import { askLine } from "../terminal/question.ts";
+import { askLine, canAsk } from "../terminal/question.ts";
 import { visible } from "../terminal/terminal.ts";
 import { proposalLines } from "./proposal.ts";
 import { reportLines, resumeCommand } from "./report.ts";
@@ -185,10 +185,6 @@ async function askAboutPlan(signal: AbortSignal): Promise<boolean | string> {
     const change = await askLine("What should be different? ", options);
     if (change !== undefined) return change;
   }
-}
-
-function canAsk({ json }: CrewFlags): boolean {
-  return !json && process.stdin.isTTY && process.stderr.isTTY;
 }
 
 function modelOf({ model, provider, baseUrl }: CrewFlags): DeploymentSpec | undefined {

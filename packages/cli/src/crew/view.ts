@@ -1,7 +1,7 @@
 import type { CrewEvent } from "@plexus/crew";
-import { paint, shorten, uptime, write } from "../terminal/output.ts";
+import { paint, shorten, some, uptime, write } from "../terminal/output.ts";
 import { termsLines } from "./proposal.ts";
-import { describeCost, describeDecision, describeLimit, prose, some } from "./format.ts";
+import { describeCost, describeDecision, describeLimit, prose } from "./format.ts";
 
 /** Shows a crew's progress: a line for each event and, on a terminal, a live row below them for each working agent. */
 export class CrewView implements Disposable {

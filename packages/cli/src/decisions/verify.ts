@@ -1,7 +1,12 @@
 import { isDeeperJson, isMeshError, tooDeep, type DecisionCheck } from "@plexus/core";
 import { verifyDecision } from "@plexus/mesh";
 import type { Command } from "commander";
-import { inspectMesh, meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
+import {
+  inspectMesh,
+  meshCommand,
+  repeatable,
+  type MeshOptions,
+} from "../arguments/mesh-options.ts";
 import { readTextFile } from "../arguments/read-text.ts";
 import { EXIT, UsageError } from "../terminal/exit-codes.ts";
 import { oneLine, paint, print, printJson } from "../terminal/output.ts";
@@ -32,7 +37,7 @@ export function decideVerifyCommand(): Command {
     .option(
       "--trust <key>",
       "the public key of the authority or of an asker; repeatable",
-      (key: string, others?: string[]) => [...(others ?? []), key],
+      repeatable(String),
     )
     .addHelpText("after", "\nExit code 0: valid; 1: not valid, or still open; others: not checked.")
     .action(async (id: string | undefined, options: VerifyOptions) => {

@@ -4,7 +4,7 @@ import { delimiter, join, resolve } from "node:path";
 import { assertPosix } from "@plexus/local";
 import { Command, Option } from "commander";
 import { NotInstalled } from "../terminal/exit-codes.ts";
-import { note, print, printJson } from "../terminal/output.ts";
+import { note, print, printJson, shellWord } from "../terminal/output.ts";
 import { adaptToManager, managerFor, type Manager } from "./manager.ts";
 import { projectManifest, readManifest } from "./manifest.ts";
 import { ownPackage, vendor } from "./own-package.ts";
@@ -102,8 +102,4 @@ function hasCurrentNode(): boolean {
     encoding: "utf8",
   });
   return Number(/\d+/.exec(stdout)?.[0]) >= 24;
-}
-
-function shellWord(text: string): string {
-  return /^[\w./-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
 }

@@ -1,10 +1,15 @@
 import { isMeshError } from "@plexus/core";
 import type { ForgetPlace, ForgetReport } from "@plexus/mesh";
 import type { Command } from "commander";
-import { meshCommand, nameArgument, type MeshOptions } from "../arguments/mesh-options.ts";
+import {
+  meshCommand,
+  nameArgument,
+  repeatable,
+  type MeshOptions,
+} from "../arguments/mesh-options.ts";
 import { EXIT, UsageError } from "../terminal/exit-codes.ts";
-import { note, oneLine, print, printJson, shellWord } from "../terminal/output.ts";
-import { askLine } from "../terminal/question.ts";
+import { oneLine, plural, print, printJson, shellWord } from "../terminal/output.ts";
+import { canAsk, confirmDeletion } from "../terminal/question.ts";
 import { printTable } from "../terminal/table.ts";
 
 interface Options extends MeshOptions {
@@ -31,7 +36,7 @@ export function forgetCommand(): Command {
     .option(
       "--only <name>",
       "only in this contract or graph; may be repeated",
-      (name: string, names?: string[]) => [...(names ?? []), nameArgument(name)],
+      repeatable(nameArgument),
     )
     .option("--dry-run", "show what would happen, and change nothing")
     .option("--yes", "do not ask")
@@ -48,15 +53,11 @@ export function forgetCommand(): Command {
         if (dryRun || keys + removals.length === 0) return conclude(id, plan, options);
         if (!json) show(plan);
         const more = removals.length > 0 ? ", and the schedules and questions," : "";
-        const what = `${count(keys, "key")}${more} of ${shellWord(id)} in mesh ${mesh.mesh}`;
-        if (json || !process.stdin.isTTY || !process.stderr.isTTY) {
+        const what = `${plural(keys, "key")}${more} of ${shellWord(id)} in mesh ${mesh.mesh}`;
+        if (!canAsk(options)) {
           throw new UsageError(`This would destroy ${what} for good. Add --yes to confirm.`);
         }
-        const question = `Destroy ${what}? This cannot be undone. Type yes: `;
-        if ((await askLine(question, { signal, out: process.stderr })) !== "yes") {
-          process.exitCode = EXIT.failed;
-          return note("Nothing was changed.");
-        }
+        if (!(await confirmDeletion(`Destroy ${what}?`, signal))) return;
       }
       const report = await mesh.forget(id, { only, signal }).catch((error: unknown) => {
         if (isMeshError(error, "STILL_READABLE")) return error.details as ForgetReport;
@@ -86,7 +87,7 @@ function show({ places, clustered }: ForgetReport): void {
     const place = oneLine(`${kind} ${name}`);
     if (readable > 0) {
       print(
-        `Still readable: ${count(readable, "record")} of ${place}, written without \`forgettable: true\`,\n  or with a key that is kept elsewhere.`,
+        `Still readable: ${plural(readable, "record")} of ${place}, written without \`forgettable: true\`,\n  or with a key that is kept elsewhere.`,
       );
     }
     for (const projection of projections) {
@@ -110,8 +111,4 @@ function rowOf({ kind, name, chosen, key, unreadable, readable }: ForgetPlace): 
   const records =
     kind === "agent" || kind === "decision" ? whole : [String(unreadable), String(readable)];
   return [kind, oneLine(name), chosen ? fate : "left out", ...records];
-}
-
-function count(amount: number, noun: string): string {
-  return `${amount} ${noun}${amount === 1 ? "" : "s"}`;
 }

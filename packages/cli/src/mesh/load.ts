@@ -5,7 +5,7 @@ import type { Command } from "commander";
 import { meshCommand, nameArgument, type MeshOptions } from "../arguments/mesh-options.ts";
 import { note, paint, print, printJson } from "../terminal/output.ts";
 import { printTable } from "../terminal/table.ts";
-import { isGraphHost, printGraphHosts } from "../terminal/graph-hosts.ts";
+import { printInstances } from "../terminal/graph-hosts.ts";
 import { EXIT } from "../terminal/exit-codes.ts";
 
 interface LoadOptions extends MeshOptions {
@@ -57,18 +57,12 @@ async function show(
 }
 
 function showTables({ instances, lanes, hidden }: Balance, { watch, all }: LoadOptions): void {
-  const folded = all ? [] : instances.filter(isGraphHost);
-  const listed = instances.filter((one) => !folded.includes(one));
   if (watch) print(paint("dim", new Date().toISOString().slice(11, 19)));
   if (instances.length === 0) print("No agents.");
-  if (listed.length > 0)
-    printTable(
-      INSTANCES,
-      listed.map((one) => instanceRow(one, hidden)),
-      { spare: ["WEIGHT", "PLACED"] },
-    );
-  if (listed.length > 0 && folded.length > 0) print("");
-  if (folded.length > 0) printGraphHosts(folded);
+  printInstances(instances, all, (listed) => {
+    const rows = listed.map((one) => instanceRow(one, hidden));
+    printTable(INSTANCES, rows, { spare: ["WEIGHT", "PLACED"] });
+  });
   if (lanes.length === 0) return;
   print("");
   printTable(LANES, lanes.map(laneRow));

@@ -1,7 +1,7 @@
 import type { LockInfo, LockWaiter, Mesh } from "@plexus/mesh";
 import type { Command } from "commander";
 import { meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
-import { oneLine, paint, print, printJson, uptime } from "../terminal/output.ts";
+import { elapsed, oneLine, paint, print, printJson } from "../terminal/output.ts";
 import { printTable } from "../terminal/table.ts";
 
 const HEADER = ["LOCK", "WHO", "STATE", "FOR", "TOKEN", "INTENT"];
@@ -38,5 +38,5 @@ function rows({ name, holder, waiters }: LockInfo): string[][] {
 const FREE = ["-", "free", "-", "-", ""];
 
 function row({ client, since, intent }: LockWaiter, state: string, token: string): string[] {
-  return [oneLine(client), state, uptime((Date.now() - since) / 1_000), token, oneLine(intent)];
+  return [oneLine(client), state, elapsed(since), token, oneLine(intent)];
 }

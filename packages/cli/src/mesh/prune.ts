@@ -7,7 +7,7 @@ import { findMeshFile, readMeshFile } from "../dev/mesh-file.ts";
 import { formatBytes } from "../terminal/bytes.ts";
 import { EXIT, UsageError } from "../terminal/exit-codes.ts";
 import { note, oneLine, print } from "../terminal/output.ts";
-import { askLine } from "../terminal/question.ts";
+import { canAsk, confirmDeletion } from "../terminal/question.ts";
 import { printTable } from "../terminal/table.ts";
 
 interface Options extends MeshOptions, Retention {
@@ -96,20 +96,16 @@ async function policyOf(
 async function isConfirmed(
   mesh: Mesh,
   policy: Retention,
-  { json }: Options,
+  options: Options,
   signal: AbortSignal,
 ): Promise<boolean> {
-  if (json || !process.stdin.isTTY || !process.stderr.isTTY) {
+  if (!canAsk(options)) {
     throw new UsageError(
       "This deletes for good. Preview it with --dry-run, or confirm with --yes.",
     );
   }
   table(await mesh.prune(policy, { dryRun: true, signal }));
-  const question = `Prune mesh ${mesh.mesh}? This cannot be undone. Type yes: `;
-  if ((await askLine(question, { signal, out: process.stderr })) === "yes") return true;
-  process.exitCode = EXIT.failed;
-  note("Nothing was changed.");
-  return false;
+  return confirmDeletion(`Prune mesh ${mesh.mesh}?`, signal);
 }
 
 function show(report: PruneReport, json: boolean | undefined): void {

@@ -3,7 +3,7 @@ import type { Mesh, ShardInfo } from "@plexus/mesh";
 import type { Command } from "commander";
 import { lastRebalance } from "./last-rebalance.ts";
 import { meshCommand, nameArgument, type MeshOptions } from "../arguments/mesh-options.ts";
-import { paint, print, printJson, uptime } from "../terminal/output.ts";
+import { ago, elapsed, paint, print, printJson } from "../terminal/output.ts";
 import { printTable } from "../terminal/table.ts";
 
 interface ShardsOptions extends MeshOptions {
@@ -49,9 +49,7 @@ async function show(mesh: Mesh, entity: string | undefined, options: ShardsOptio
   if (rebalance === undefined) return;
   print("");
   const moved = rebalance.moves.reduce((sum, { partitions }) => sum + partitions.length, 0);
-  print(
-    `The last change, ${ago(rebalance.at)} ago, moved ${moved} of ${shards.length} partitions:`,
-  );
+  print(`The last change, ${ago(rebalance.at)}, moved ${moved} of ${shards.length} partitions:`);
   const rows = rebalance.moves.map(({ entity: of, from, to, partitions }) => [
     paint("bold", of),
     from,
@@ -76,10 +74,6 @@ function shardRow({ entity, partition, owner, state, epoch, since }: ShardInfo):
     owner ?? "?",
     paint(COLORS[state], state),
     epoch === undefined ? "-" : String(epoch),
-    since === undefined ? "-" : ago(since),
+    since === undefined ? "-" : elapsed(since),
   ];
-}
-
-function ago(since: number): string {
-  return uptime((Date.now() - since) / 1_000);
 }

@@ -1,6 +1,6 @@
 import { dollars } from "../terminal/dollars.ts";
 import { printLines } from "../terminal/lines.ts";
-import { jsonOf, note, oneLine, paint, print, shorten } from "../terminal/output.ts";
+import { jsonOf, note, oneLine, paint, plural, print, shorten } from "../terminal/output.ts";
 import { printTable } from "../terminal/table.ts";
 import { RISKS, isChange, type Decision } from "./difference.ts";
 import type { Finding, Findings } from "./findings.ts";
@@ -93,8 +93,7 @@ export function reasonLines({ failed, skipped, caveats }: Report["reasons"]): st
   const groups = { Failed: failed, Skipped: skipped, "Not the exact prompt": caveats };
   return Object.entries(groups).flatMap(([label, counts]) =>
     Object.entries(counts).map(
-      ([why, count]) =>
-        `${label} (${count} ${count === 1 ? "step" : "steps"}): ${shorten(oneLine(why), 300)}`,
+      ([why, count]) => `${label} (${plural(count, "step")}): ${shorten(oneLine(why), 300)}`,
     ),
   );
 }

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { escapeControls, oneLine, shorten, toLine, toText, uptime } from "./output.ts";
+import { escapeControls, oneLine, shellWord, shorten, toLine, toText, uptime } from "./output.ts";
 
 test("a person sees text as it is, and binary as an input has it", () => {
   expect(toText("two\nlines")).toBe("two\nlines");
@@ -55,4 +55,8 @@ test("a conversation shows tools, and no speaker can pass for another or steer t
 
 test("what only resembles a conversation keeps all its fields", () => {
   expect(toText([{ role: "user", text: "a", age: 3 }])).toContain("age: 3");
+});
+
+test("a word that a shell would read as a comment is quoted", () => {
+  expect(["#1", "review.ts#first"].map(shellWord)).toEqual(["'#1'", "review.ts#first"]);
 });

@@ -124,13 +124,28 @@ export function uptime(seconds: number): string {
   return parts.join(" ");
 }
 
+/** The time that has passed since a moment. */
+export function elapsed(sinceMs: number): string {
+  return uptime((Date.now() - sinceMs) / 1_000);
+}
+
 /** How long ago a moment was. */
 export function ago(atMs: number | undefined): string {
-  return atMs === undefined ? "-" : `${uptime((Date.now() - atMs) / 1_000)} ago`;
+  return atMs === undefined ? "-" : `${elapsed(atMs)} ago`;
+}
+
+/** A count with its noun: `1 key`, `2 keys`. */
+export function plural(count: number, noun: string): string {
+  return `${count} ${noun}${count === 1 ? "" : "s"}`;
+}
+
+/** The first five names, and the number of the others. */
+export function some(names: readonly string[]): string {
+  return `${names.slice(0, 5).join(", ")}${names.length > 5 ? ` and ${names.length - 5} more` : ""}`;
 }
 
 /** Quotes a word for a shell, if needed. */
 export function shellWord(word: string): string {
   const plain = oneLine(word);
-  return /^[\w.,:@%+=/#-]+$/.test(plain) ? plain : `'${plain.replaceAll("'", `'\\''`)}'`;
+  return /^(?!#)[\w.,:@%+=/#-]+$/.test(plain) ? plain : `'${plain.replaceAll("'", `'\\''`)}'`;
 }

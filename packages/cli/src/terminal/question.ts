@@ -1,4 +1,6 @@
 import { createInterface } from "node:readline/promises";
+import { EXIT } from "./exit-codes.ts";
+import { note } from "./output.ts";
 import { shownAt } from "./terminal.ts";
 
 /** Asks a question on the terminal. Returns the typed line, or undefined for an empty line or Ctrl-D. */
@@ -20,4 +22,18 @@ export async function askLine(
   } finally {
     terminal.close();
   }
+}
+
+/** Whether a person can be asked: the command runs at a terminal, and no program reads its output as JSON. */
+export function canAsk({ json }: { readonly json?: boolean }): boolean {
+  return !json && process.stdin.isTTY && process.stderr.isTTY;
+}
+
+/** Asks before something is deleted for good. Any answer but `yes` fails the command. */
+export async function confirmDeletion(question: string, signal: AbortSignal): Promise<boolean> {
+  const text = `${question} This cannot be undone. Type yes: `;
+  if ((await askLine(text, { signal, out: process.stderr })) === "yes") return true;
+  process.exitCode = EXIT.failed;
+  note("Nothing was changed.");
+  return false;
 }

@@ -5,6 +5,7 @@ import {
   durationArgument,
   inspectMesh,
   meshCommand,
+  repeatable,
   type MeshOptions,
 } from "../arguments/mesh-options.ts";
 import { readStandardInput } from "../arguments/read-text.ts";
@@ -105,9 +106,7 @@ function listCommand(): Command {
 }
 
 function scopeOption(meaning: string): Option {
-  return new Option("--scope <scope>", `${meaning}; may be repeated`).argParser(
-    (scope, before: string[] | undefined) => [...(before ?? []), scope],
-  );
+  return new Option("--scope <scope>", `${meaning}; may be repeated`).argParser(repeatable(String));
 }
 
 /** Reads a token from standard input. An argument would be visible to other users of the machine, and in the shell's history. */

@@ -1,19 +1,18 @@
 import { Command } from "@plexus/workflow";
 import { oneLine, toText } from "../terminal/output.ts";
 import { answerTo, answererIn, answersOf, schemaOf } from "./answers.ts";
-import { askLine } from "../terminal/question.ts";
+import { askLine, canAsk } from "../terminal/question.ts";
 import { follow, showResult, type Running } from "./outcome.ts";
 import type { OutcomeOptions } from "./outcome-options.ts";
 import { SHOWN } from "./progress.ts";
 
 /** Shows a run's progress until it ends or waits, then its result. On a terminal, asks the user the run's open questions. */
 export async function settle(running: Running, options: OutcomeOptions): Promise<void> {
-  const { executed, json, signal: detach } = options;
+  const { executed, signal: detach } = options;
   let { answered = false } = options;
   let result = await follow(running, options);
-  const atTerminal = process.stdin.isTTY && process.stderr.isTTY && !json;
   for (;;) {
-    const question = atTerminal ? result.interrupts[0] : undefined;
+    const question = canAsk(options) ? result.interrupts[0] : undefined;
     if (question === undefined) break;
     const { id, node, value, problem } = question;
     const why =

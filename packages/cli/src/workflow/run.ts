@@ -3,7 +3,7 @@ import type { BusyPolicy, DurabilityMode, StateSnapshot } from "@plexus/workflow
 import { Option, type Command } from "commander";
 import { UsageError } from "../terminal/exit-codes.ts";
 import { withHints } from "../terminal/failure.ts";
-import { meshCommand, withMesh, type MeshOptions } from "../arguments/mesh-options.ts";
+import { meshCommand, repeatable, withMesh, type MeshOptions } from "../arguments/mesh-options.ts";
 import { note, printJson } from "../terminal/output.ts";
 import { readInput } from "../arguments/read-input.ts";
 import { settle } from "./ask.ts";
@@ -25,6 +25,7 @@ interface RunOptions extends MeshOptions {
   readonly interruptAfter?: string[];
 }
 
+const several = repeatable(String);
 const newId = createUlid(Date.now, Math.random);
 
 /** `plexus workflow run` */
@@ -136,10 +137,6 @@ function whatFor({ interrupts, waits, paused = [] }: StateSnapshot): string | un
   const [wait] = waits;
   if (wait?.event !== undefined) return `for event ${wait.event}`;
   return wait?.until === undefined ? undefined : `until ${new Date(wait.until).toISOString()}`;
-}
-
-function several(text: string, before: readonly string[] = []): string[] {
-  return [...before, text];
 }
 
 async function inputOf(text: string | undefined, file: string | undefined): Promise<object> {

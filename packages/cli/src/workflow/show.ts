@@ -8,7 +8,12 @@ import {
 } from "@plexus/workflow";
 import { InvalidArgumentError, type Command } from "commander";
 import { UsageError } from "../terminal/exit-codes.ts";
-import { meshCommand, inspectMesh, type MeshOptions } from "../arguments/mesh-options.ts";
+import {
+  inspectMesh,
+  meshCommand,
+  repeatable,
+  type MeshOptions,
+} from "../arguments/mesh-options.ts";
 import {
   ago,
   oneLine,
@@ -55,7 +60,11 @@ export function workflowShowCommand(): Command {
     .argument("<graph>", "its name, or its file")
     .argument("<thread>", "which one")
     .option("--checkpoint <n>", "show the thread as it was at this checkpoint", checkpointArgument)
-    .option("--diff <checkpoints...>", "what has changed between two checkpoints", collect)
+    .option(
+      "--diff <checkpoints...>",
+      "what has changed between two checkpoints",
+      repeatable(checkpointArgument),
+    )
     .option("--compare <thread>", "how the state of another thread differs")
     .option("--steps", "each execution of a node, with its time and failures")
     .option("--logs", "each execution of a node, with what it has logged")
@@ -112,10 +121,6 @@ they are whole: one object, with --history, --steps, --logs, --diff and --compar
 export function checkpointArgument(text: string): number {
   if (!/^\d{1,15}$/.test(text)) throw new InvalidArgumentError("Use a checkpoint's number.");
   return Number(text);
-}
-
-function collect(text: string, before: readonly number[] = []): number[] {
-  return [...before, checkpointArgument(text)];
 }
 
 async function differences(

@@ -1,7 +1,7 @@
 import type { StoredCommit } from "@plexus/mesh";
 import type { Command } from "commander";
 import { countArgument } from "../arguments/mesh-options.ts";
-import { oneLine, paint, print, printJson, uptime } from "../terminal/output.ts";
+import { ago, oneLine, paint, print, printJson } from "../terminal/output.ts";
 import {
   listedBy,
   onWorkspace,
@@ -123,10 +123,9 @@ function printCommit({
   conflict,
   intent,
 }: StoredCommit): void {
-  const age = uptime((Date.now() - storedAt) / 1_000);
   const through = conflict === undefined ? "" : paint("yellow", `  through conflict ${conflict}`);
   print(
-    `${paint("yellow", String(version))}  ${paint("bold", oneLine(by))}  ${age} ago  ${oneLine(message)}${through}`,
+    `${paint("yellow", String(version))}  ${paint("bold", oneLine(by))}  ${ago(storedAt)}  ${oneLine(message)}${through}`,
   );
   if (intent !== undefined) print(`   ${paint("dim", oneLine(intent))}`);
   const sorted = changes.toSorted((a, b) => (a.path < b.path ? -1 : 1));
