@@ -31,7 +31,7 @@ export function loadEnvFile(folder = process.cwd(), env = process.env): string |
 }
 
 /** The folder and its parents, up to the root of its package. */
-function foldersOfProject(folder: string): string[] {
+export function foldersOfProject(folder: string): string[] {
   const folders = [folder];
   for (let at = folder; !existsSync(join(at, "package.json")); folders.push(at)) {
     if (at === dirname(at)) return [folder];

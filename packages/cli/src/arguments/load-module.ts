@@ -1,4 +1,3 @@
-import { access } from "node:fs/promises";
 import { resolve } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { UsageError } from "../terminal/exit-codes.ts";
@@ -13,15 +12,6 @@ export async function loadModule(
     return (await import(pathToFileURL(resolve(path)).href + query)) as Record<string, unknown>;
   } catch (error) {
     throw new UsageError(`${path} cannot be loaded: ${why(error)}`, { cause: error });
-  }
-}
-
-export async function fileExists(path: string): Promise<boolean> {
-  try {
-    await access(path);
-    return true;
-  } catch {
-    return false;
   }
 }
 

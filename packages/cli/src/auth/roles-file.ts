@@ -1,13 +1,14 @@
+import { existsSync } from "node:fs";
 import { isRole, type Role } from "@plexus/core";
 import type { Retention } from "@plexus/mesh";
-import { fileExists, loadModule } from "../arguments/load-module.ts";
+import { loadModule } from "../arguments/load-module.ts";
 import { UsageError } from "../terminal/exit-codes.ts";
 
 /** Loads the roles that a module exports, alone or in a list or object. A mesh file also gives its agents' roles, name and retention. */
 export async function loadRoles(
   path: string,
 ): Promise<{ roles: Role[]; mesh: string | undefined; retention: Retention | undefined }> {
-  if (!(await fileExists(path))) throw new UsageError(`There is no file ${path}.`);
+  if (!existsSync(path)) throw new UsageError(`There is no file ${path}.`);
   const exported = await loadModule(path);
   const { agents, gateway, mesh, retention } = (exported["default"] ?? {}) as Record<
     string,

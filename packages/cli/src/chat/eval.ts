@@ -1,9 +1,9 @@
+import { existsSync } from "node:fs";
 import { mkdir, writeFile } from "node:fs/promises";
 import { dirname, isAbsolute, join, relative, resolve, sep } from "node:path";
 import { pathToFileURL } from "node:url";
 import { testFileOf } from "@plexus/assistant";
 import type { Command } from "commander";
-import { fileExists } from "../arguments/load-module.ts";
 import {
   countArgument,
   inspectMesh,
@@ -49,7 +49,7 @@ export function evalCommand(): Command {
 
 async function write(assistant: string, id: string, options: EvalOptions): Promise<void> {
   const { as: user, tenant, out, turns, judge } = options;
-  if (!(await fileExists(options.definition))) {
+  if (!existsSync(options.definition)) {
     const text = `There is no file ${options.definition}. Name the module that exports assistant ${assistant} with --definition.`;
     throw new UsageError(text);
   }

@@ -5,9 +5,9 @@ import type { GatewayOptions } from "@plexus/gateway";
 import { checkRetention, type Retention } from "@plexus/mesh";
 import { shortfall, planOf, policySchema, type ScalePolicy } from "@plexus/ops";
 import { z } from "zod";
+import { foldersOfProject } from "../arguments/env-file.ts";
 import { UsageError } from "../terminal/exit-codes.ts";
 import { note, oneLine } from "../terminal/output.ts";
-import { fileExists } from "../arguments/load-module.ts";
 import { loadAfresh } from "./load-afresh.ts";
 
 /** One agent of a mesh file. */
@@ -125,18 +125,12 @@ const FILE_NAMES = ["mesh.ts", "mesh.mts", "mesh.js", "mesh.mjs"];
 
 /** Finds the mesh file in a folder or its parents, up to the package root. Skips, without running it, a program with the same name. */
 export function findMeshFile(folder = process.cwd()): string | undefined {
-  const found = FILE_NAMES.map((one) => join(folder, one)).find(
+  const files = foldersOfProject(folder).flatMap((at) => FILE_NAMES.map((one) => join(at, one)));
+  return files.find(
     (file) =>
       existsSync(file) &&
       /\bdefineMesh\b|\bexport default\s*\{[^]*\bagents\b/.test(readFileSync(file, "utf8")),
   );
-  return found ?? (isBelowPackage(folder) ? findMeshFile(dirname(folder)) : undefined);
-}
-
-function isBelowPackage(folder: string): boolean {
-  const above = dirname(folder);
-  if (above === folder || existsSync(join(folder, "package.json"))) return false;
-  return existsSync(join(above, "package.json")) || isBelowPackage(above);
 }
 
 /**
@@ -152,7 +146,7 @@ export async function loadMeshFile(
   for (const [agent, entry] of Object.entries(definition.agents)) {
     entry.module = resolve(dirname(path), entry.module);
     // Only the first missing module is reported.
-    if (!(await fileExists(entry.module))) {
+    if (!existsSync(entry.module)) {
       throw new UsageError(`${path}: agents.${agent}.module: there is no file ${entry.module}`);
     }
   }
@@ -162,7 +156,7 @@ export async function loadMeshFile(
 /** Like {@link loadMeshFile}, but the agents' modules need not exist on this machine. */
 export async function readMeshFile(path: string, stamps: Map<string, string>): Promise<LoadedMesh> {
   const file = resolve(path);
-  if (!(await fileExists(file))) throw new UsageError(`There is no mesh file ${file}.`);
+  if (!existsSync(file)) throw new UsageError(`There is no mesh file ${file}.`);
   const loaded = await loadAfresh(path, stamps);
   if (loaded["default"] === undefined) {
     throw new UsageError(`${path} has no default export. Write: export default defineMesh({ … })`);

@@ -1,3 +1,4 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import { toMs } from "@plexus/core";
 import type { From, Mesh, StoredEventContext } from "@plexus/mesh";
 import { InvalidArgumentError, type Command } from "commander";
@@ -63,7 +64,8 @@ async function replay(
   };
   await using subscription = await mesh.subscribe(topic, show, { from, where });
   const ends = [fired(signal), enough.promise];
-  if (options.timeout !== undefined && options.follow) ends.push(after(toMs(options.timeout)));
+  if (options.timeout !== undefined && options.follow)
+    ends.push(sleep(toMs(options.timeout), undefined, { ref: false }));
   if (!options.follow) ends.push(subscription.caughtUp);
   await Promise.race(ends);
 }
@@ -74,10 +76,6 @@ function beginning({ from, sequence }: ReplayCommandOptions): From {
   }
   if (sequence !== undefined) return { sequence };
   return from === undefined ? "all" : { time: from.time };
-}
-
-function after(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms).unref());
 }
 
 function asJson(value: unknown, context: StoredEventContext): object {

@@ -1,8 +1,9 @@
+import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { CompiledGraph, StateGraph } from "@plexus/workflow";
 import { shareOwnCopy } from "../arguments/one-copy.ts";
 import { UsageError } from "../terminal/exit-codes.ts";
-import { fileExists, loadModule } from "../arguments/load-module.ts";
+import { loadModule } from "../arguments/load-module.ts";
 
 /** Whether an argument names a file and no graph: names of graphs have no dots and slashes. */
 export function isGraphFile(argument: string): boolean {
@@ -11,7 +12,7 @@ export function isGraphFile(argument: string): boolean {
 
 /** The graphs that a file exports, compiled or not, by their names. @throws UsageError if there are none, or two of one name */
 export async function loadGraphs(path: string): Promise<Map<string, CompiledGraph>> {
-  if (!(await fileExists(resolve(path)))) throw new UsageError(`There is no file ${path}.`);
+  if (!existsSync(resolve(path))) throw new UsageError(`There is no file ${path}.`);
   shareOwnCopy();
   const exported = await loadModule(path);
   const graphs = new Map<string, CompiledGraph>();

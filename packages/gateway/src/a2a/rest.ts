@@ -6,7 +6,7 @@ import {
   toJsonRpcError,
   toRestErrorBody,
 } from "@a2a-js/sdk/errors";
-import { quote } from "@plexus/core";
+import { isObject, quote } from "@plexus/core";
 import { Refusal, headersOf, statusOf } from "../base/errors.ts";
 import type { Exchange } from "../server/edge.ts";
 import { stopsReader } from "../server/event-stream.ts";
@@ -89,7 +89,7 @@ function queryOf({ req }: Exchange): object {
 
 function objectOf(c: Exchange): object {
   const body = readJson(c) ?? {};
-  if (typeof body === "object" && !Array.isArray(body)) return body;
+  if (isObject(body)) return body;
   throw new RequestMalformedError("The body must be a JSON object.");
 }
 

@@ -3,11 +3,11 @@ import {
   specTypeSchemas,
   type ElicitRequestFormParams,
 } from "@modelcontextprotocol/server";
-import { MeshError, ignoring, parseAnswer } from "@plexus/core";
+import { MeshError, ignoring, isObject, parseAnswer } from "@plexus/core";
 import type { Caller } from "../facade/caller.ts";
 import type { Question } from "../facade/questions.ts";
 import type { TaskView } from "../facade/task-view.ts";
-import { isObject, isTyped, type Json } from "./schemas.ts";
+import { isTyped, type Json } from "./schemas.ts";
 
 type Requested = ElicitRequestFormParams["requestedSchema"];
 type Field = Requested["properties"][string];

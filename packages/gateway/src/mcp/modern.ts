@@ -1,9 +1,8 @@
 import { createMcpHandler } from "@modelcontextprotocol/server";
-import { onAbort } from "@plexus/core";
+import { isObject, onAbort } from "@plexus/core";
 import type { Edge, Exchange } from "../server/edge.ts";
 import { Notices, urisIn } from "./notices.ts";
 import { Reply, whenOver } from "./reply.ts";
-import { isObject } from "./schemas.ts";
 import { serverFor } from "./server.ts";
 import type { Peer, Service } from "./service.ts";
 

@@ -6,7 +6,7 @@ import {
   classifyInboundRequest,
   type JSONRPCMessage,
 } from "@modelcontextprotocol/server";
-import { MeshError } from "@plexus/core";
+import { MeshError, isObject } from "@plexus/core";
 import { headersOf, statusOf } from "../base/errors.ts";
 import type { Caller } from "../facade/caller.ts";
 import type { Edge, Exchange } from "../server/edge.ts";
@@ -18,7 +18,6 @@ import { PlainCalls, isId } from "./plain-call.ts";
 import { whenOver } from "./reply.ts";
 import { isMeshUri } from "./resources.ts";
 import { disclosed } from "./results.ts";
-import { isObject } from "./schemas.ts";
 import { openService, type Service } from "./service.ts";
 import { Sessions } from "./sessions.ts";
 

@@ -1,8 +1,7 @@
-import { MeshError } from "@plexus/core";
+import { MeshError, isObject } from "@plexus/core";
 import type { Caller } from "../facade/caller.ts";
 import type { McpChange } from "./options.ts";
 import { addressOf, isMeshUri } from "./resources.ts";
-import { isObject } from "./schemas.ts";
 import type { Service } from "./service.ts";
 
 const MAX_URIS = 100;

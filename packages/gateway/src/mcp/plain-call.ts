@@ -8,13 +8,13 @@ import {
   classifyInboundRequest,
   type RequestId,
 } from "@modelcontextprotocol/server";
-import { onAbort } from "@plexus/core";
+import { isObject, onAbort } from "@plexus/core";
 import type { Caller } from "../facade/caller.ts";
 import type { Exchange } from "../server/edge.ts";
 import { signalOf } from "../server/exchange.ts";
 import { Reply } from "./reply.ts";
 import { disclosed, failureOf, resultOf, type Era } from "./results.ts";
-import { isObject, type Json } from "./schemas.ts";
+import { type Json } from "./schemas.ts";
 import type { Peer, Service } from "./service.ts";
 import type { Sessions } from "./sessions.ts";
 import { IDEMPOTENCY_KEY } from "./tool-call.ts";

@@ -6,10 +6,9 @@ import {
   type CallToolResult,
   type Tool,
 } from "@modelcontextprotocol/server";
-import { isMeshError } from "@plexus/core";
+import { isMeshError, isObject } from "@plexus/core";
 import type { Logger } from "@plexus/mesh";
 import { publicError, statusOf, type PublicError } from "../base/errors.ts";
-import { isObject } from "./schemas.ts";
 
 /** The generation of the MCP protocol. `legacy` is version 2025-11-25 and earlier. */
 export type Era = "modern" | "legacy";

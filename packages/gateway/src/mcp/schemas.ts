@@ -1,4 +1,4 @@
-import { JSON_FORM } from "@plexus/core";
+import { JSON_FORM, isObject } from "@plexus/core";
 
 export type Json = Record<string, unknown>;
 
@@ -18,10 +18,6 @@ const RESTS = new Set([
   "unevaluatedProperties",
   "unevaluatedItems",
 ]);
-
-export function isObject(value: unknown): value is Json {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
-}
 
 /** False for the schemas of `z.void()` and `z.unknown()`, which look alike. */
 export function isTyped(schema: Json): boolean {

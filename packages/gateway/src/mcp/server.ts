@@ -6,10 +6,11 @@ import {
   type Server,
 } from "@modelcontextprotocol/server";
 import { declaresTasksExtension } from "@modelcontextprotocol/server/ext/tasks";
+import { isObject } from "@plexus/core";
 import type { McpContext } from "./options.ts";
 import { isMeshUri } from "./resources.ts";
 import { inProtocol } from "./results.ts";
-import { isObject, type Json } from "./schemas.ts";
+import { type Json } from "./schemas.ts";
 import type { Peer, Service } from "./service.ts";
 import { Changes } from "./shared.ts";
 import { handleOf, tasksExtension, tasksMissing } from "./tasks.ts";

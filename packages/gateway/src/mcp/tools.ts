@@ -1,11 +1,11 @@
 import { hash } from "node:crypto";
 import type { Tool } from "@modelcontextprotocol/server";
-import { settledWithin } from "@plexus/core";
+import { isObject, settledWithin } from "@plexus/core";
 import type { Caller } from "../facade/caller.ts";
 import type { Facade } from "../facade/facade.ts";
 import type { OfferedAgent } from "../facade/offer.ts";
 import type { McpSettings } from "./options.ts";
-import { isObject, isTyped, portable, wrapped, type Json } from "./schemas.ts";
+import { isTyped, portable, wrapped, type Json } from "./schemas.ts";
 
 const SETTLE_MS = 3_000;
 

@@ -1,4 +1,5 @@
 import { randomBytes } from "node:crypto";
+import { isObject } from "@plexus/core";
 import type { FinishReason, Usage } from "@plexus/llm";
 import { publicError, statusOf } from "../base/errors.ts";
 import { frame } from "../server/event-stream.ts";
@@ -105,7 +106,7 @@ function blocksOf(calls: readonly Call[]): Block[] {
     id,
     name,
     // This API cannot carry non-object arguments. With empty input, the tool's error tells the model what is missing.
-    input: typeof input === "object" && input !== null && !Array.isArray(input) ? input : {},
+    input: isObject(input) ? input : {},
   }));
   return data === "" ? uses : [{ type: "redacted_thinking", data }, ...uses];
 }

@@ -1,3 +1,5 @@
+import { isObject } from "@plexus/core";
+
 /** A nats-server configuration as data. Its file format takes JSON values. */
 export type BrokerConfig = { [key: string]: unknown };
 
@@ -17,8 +19,4 @@ export function renderConfig(config: BrokerConfig): string {
     .filter(([, value]) => value !== undefined)
     .map(([key, value]) => `${key}: ${JSON.stringify(value)}\n`)
     .join("");
-}
-
-function isObject(value: unknown): value is BrokerConfig {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
 }

@@ -42,7 +42,7 @@ export class BrokerProcess {
    */
   async start(): Promise<void> {
     if (this.#pid !== undefined) return;
-    const logStart = this.#logSize();
+    const logStart = this.#readLog().length;
     // The log is a file, not a pipe: a server must never wait for this process to read its log.
     const log = openSync(this.#logFile, "a");
     const previous = this.#guarded;
@@ -118,10 +118,6 @@ export class BrokerProcess {
     const kind = /address already in use/.test(log) ? PortTaken : Error;
     const tail = log.split("\n").slice(-20).join("\n");
     return new kind(`${this.#binary} ${what}. The end of its log:\n${tail}`);
-  }
-
-  #logSize(): number {
-    return existsSync(this.#logFile) ? this.#readLog().length : 0;
   }
 
   #readLog(): string {

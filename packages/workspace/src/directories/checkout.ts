@@ -1,4 +1,4 @@
-import { createHash, randomBytes } from "node:crypto";
+import { randomBytes } from "node:crypto";
 import {
   lstat,
   mkdir,
@@ -12,6 +12,7 @@ import {
 import { dirname, join, relative, sep } from "node:path";
 import { CHECKOUT_FOLDER, MeshError, mapConcurrently } from "@plexus/core";
 import { z } from "zod";
+import { nameOf } from "../base/content-name.ts";
 import type { WorkspaceTree } from "../base/files.ts";
 import { CONCURRENCY } from "../base/concurrency.ts";
 
@@ -137,9 +138,7 @@ async function hashOf(directory: string, path: string): Promise<string | undefin
     const there = await lstat(file);
     if (there.isDirectory()) return DIRECTORY;
     if (!there.isFile()) return "something else";
-    return createHash("sha256")
-      .update(await readFile(file))
-      .digest("base64url");
+    return nameOf(await readFile(file)).hash;
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException;
     if (code === "ENOENT" || code === "ENOTDIR") return undefined;

@@ -1,4 +1,4 @@
-import { toMeshError, toTimerMs, type Duration } from "@plexus/core";
+import { mapConcurrently, toMeshError, toTimerMs, type Duration } from "@plexus/core";
 import type { Answer, Ask, GroupSpec, Models, NamedBudget } from "@plexus/llm";
 import type { Judge, Verdict } from "./judge.ts";
 import type { Prompt } from "./prompt.ts";
@@ -49,31 +49,26 @@ export async function runTrials(
   prompts: readonly Prompt[],
   onRound: () => void,
 ): Promise<Outcome> {
-  const rounds: Trial[][] = [];
-  const waiting = prompts.entries();
   let spentUsd = 0;
   let unpriced = false;
   let capped = false;
-  const work = async (): Promise<void> => {
-    for (const [at, prompt] of waiting) {
-      if (capped) return;
-      const round: Trial[] = [];
-      for (const name of comparison.names) {
-        const one = await trial(comparison, name, prompt);
-        spentUsd += one.costUsd ?? 0;
-        unpriced ||= one.costUsd === null;
-        capped ||= one.error === "BUDGET_EXCEEDED";
-        if (one.error === "BUDGET_EXCEEDED" || comparison.signal.aborted) return;
-        round.push(one);
-      }
-      rounds[at] = round;
-      onRound();
+  const rounds = await mapConcurrently(prompts, comparison.concurrency, async (prompt) => {
+    if (capped || comparison.signal.aborted) return undefined;
+    const round: Trial[] = [];
+    for (const name of comparison.names) {
+      const one = await trial(comparison, name, prompt);
+      spentUsd += one.costUsd ?? 0;
+      unpriced ||= one.costUsd === null;
+      capped ||= one.error === "BUDGET_EXCEEDED";
+      if (one.error === "BUDGET_EXCEEDED" || comparison.signal.aborted) return undefined;
+      round.push(one);
     }
-  };
-  await Promise.all(Array.from({ length: Math.min(comparison.concurrency, prompts.length) }, work));
+    onRound();
+    return round;
+  });
   const stopped = comparison.signal.aborted ? "interrupted" : capped ? "cap" : undefined;
   return {
-    rounds: rounds.filter(Boolean),
+    rounds: rounds.filter((round) => round !== undefined),
     spentUsd: Number((spentUsd + comparison.judged.usd).toFixed(9)),
     unpriced: unpriced || comparison.judged.unpriced,
     stopped,

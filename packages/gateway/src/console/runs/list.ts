@@ -1,4 +1,4 @@
-import { MeshError, quote, settledWithin } from "@plexus/core";
+import { MeshError, mapConcurrently, quote, settledWithin } from "@plexus/core";
 import type { Mesh, ThreadStore, ThreadSummary } from "@plexus/mesh";
 import { graphContract, hostedGraphs, knownGraphs } from "@plexus/workflow";
 import { paged } from "../frame/paging.ts";
@@ -117,14 +117,11 @@ export class RunList {
       .filter((run) => run.examined !== run.summary.position && !this.#examining.has(run))
       .slice(0, EXAMINED_AT_A_TIME - this.#examining.size);
     for (const run of due) this.#examining.add(run);
-    const next = due.values();
-    const work = async (): Promise<void> => {
-      for (const run of next) {
-        await this.#graphs.get(run.graph)?.examine(run);
-        this.#examining.delete(run);
-      }
-    };
-    await settledWithin(Promise.all(Array.from({ length: AT_ONCE }, work)), EXAMINE_MS);
+    const examined = mapConcurrently(due, AT_ONCE, async (run) => {
+      await this.#graphs.get(run.graph)?.examine(run);
+      this.#examining.delete(run);
+    });
+    await settledWithin(examined, EXAMINE_MS);
   }
 }
 
