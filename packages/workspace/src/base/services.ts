@@ -1,5 +1,7 @@
+import type { Side } from "@plexus/core";
 import type { ContentName } from "./content-name.ts";
 import type { PutContentOptions, WorkspaceMesh } from "./mesh-port.ts";
+import { unifiedDiff } from "./text-merge.ts";
 
 const MAX_CACHED = 32 * 1024 * 1024; // the size limit of the content cache, in bytes
 const OVERHEAD = 256; // bytes per cache entry
@@ -33,6 +35,20 @@ export class WorkspaceServices {
     const content = await this.mesh.contents.get(name);
     this.#remember(name.hash, content);
     return content;
+  }
+
+  /** Loads one version of a file through the cache. Undefined if the file does not exist in that version. */
+  async #find({ hash, size }: Omit<Side, "version">): Promise<Uint8Array | undefined> {
+    return hash === undefined ? undefined : this.get({ hash, size });
+  }
+
+  /** The change between two versions of a file, as a unified diff. */
+  async diff(
+    path: string,
+    before: Omit<Side, "version">,
+    after: Omit<Side, "version">,
+  ): Promise<string> {
+    return unifiedDiff(path, ...(await Promise.all([this.#find(before), this.#find(after)])));
   }
 
   #remember(hash: string, content: Uint8Array): void {

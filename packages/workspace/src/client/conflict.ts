@@ -17,7 +17,7 @@ import {
   type Strategy,
   type StrategyName,
 } from "@plexus/core";
-import { textOf, unifiedDiff } from "../base/text-merge.ts";
+import { textOf } from "../base/text-merge.ts";
 import type { WorkspaceTree } from "../base/files.ts";
 import type { WorkspaceServices } from "../base/services.ts";
 
@@ -238,11 +238,6 @@ export async function conflictError(
 }
 
 async function diffOf(services: WorkspaceServices, { path, base, theirs }: Clash): Promise<string> {
-  const [before, after] = await Promise.all(
-    [base, theirs].map(async ({ hash, size }) =>
-      hash === undefined ? undefined : services.get({ hash, size }),
-    ),
-  );
-  const diff = unifiedDiff(path, before, after);
+  const diff = await services.diff(path, base, theirs);
   return diff.length <= MAX_DIFF ? diff : `${diff.slice(0, MAX_DIFF)}…\n`;
 }

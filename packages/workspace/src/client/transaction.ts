@@ -12,7 +12,6 @@ import {
   contentBytes,
   contentOf,
   NOTHING,
-  treeOf,
   type WorkspaceContent,
   type WorkspaceFile,
 } from "../base/files.ts";
@@ -20,7 +19,6 @@ import { WorkspaceFollower } from "../journal/follower.ts";
 import { committedIn, type StoredCommit, type WorkspaceRecord } from "../journal/journal.ts";
 import type { PutContentOptions } from "../base/mesh-port.ts";
 import type { WorkspaceReader } from "../journal/reader.ts";
-import { unifiedDiff } from "../base/text-merge.ts";
 
 /** A commit by another handle that changes files which a transaction has read or written. */
 export interface WorkspaceUpdate {
@@ -123,12 +121,7 @@ export class TransactionRun implements WorkspaceTransaction {
 
   async list(prefix?: string): Promise<WorkspaceFile[]> {
     this.#assertActive();
-    const reader = this.#reader;
-    const tree = treeOf(reader.services, this.head, {
-      side: (path) => reader.sideAt(path, this.head),
-      sides: () => reader.sidesAt(this.head),
-    });
-    return tree.list(prefix);
+    return this.#reader.tree(this.head).list(prefix);
   }
 
   write(path: string, content: string | Uint8Array): void {
@@ -278,13 +271,7 @@ export class TransactionRun implements WorkspaceTransaction {
         path,
         role: this.#writes.has(path) ? ("write" as const) : ("read" as const),
         removed: hash === undefined,
-        diff: unifiedDiff(
-          path,
-          before.hash === undefined
-            ? undefined
-            : await services.get({ hash: before.hash, size: before.size }),
-          hash === undefined ? undefined : await services.get({ hash, size }),
-        ),
+        diff: await services.diff(path, before, { hash, size }),
       })),
     );
     if (this.#ending.signal.aborted) return;

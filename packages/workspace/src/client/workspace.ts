@@ -205,8 +205,7 @@ export class Workspace {
 
   /** The latest commits, newest first, optionally only those that changed `path`. Default limit: 100. */
   log(options: { readonly path?: string; readonly limit?: number } = {}): Promise<StoredCommit[]> {
-    const reader = this.#reader;
-    return readLog({ journal: reader.journal, stat: (paths) => reader.stat(paths) }, options);
+    return readLog(this.#reader, options);
   }
 
   /** Yields all commits from `version` to the current head, oldest first. */

@@ -1,6 +1,6 @@
 import { diffArrays } from "diff";
 import { MeshError, normalizePath, type Side } from "@plexus/core";
-import { linesOf, textOf, unifiedDiff } from "../base/text-merge.ts";
+import { linesOf, textOf } from "../base/text-merge.ts";
 import type { StoredCommit } from "./journal.ts";
 import type { WorkspaceReader } from "./reader.ts";
 
@@ -46,7 +46,7 @@ export async function readLog(
 
 /** Finds the commit that last changed each line of a file. Rejects with `NO_FILE`, or with `INVALID_INPUT` for a binary file. */
 export async function readBlame(reader: WorkspaceReader, path: string): Promise<BlameLine[]> {
-  const commits = (await readLog(pick(reader), { path, limit: MAX_BLAME })).toReversed();
+  const commits = (await readLog(reader, { path, limit: MAX_BLAME })).toReversed();
   let lines: Omit<BlameLine, "line">[] = [];
   for (const { version, by, message, changes } of commits) {
     const { hash, size } = changes.find((change) => change.path === normalizePath(path))!;
@@ -100,17 +100,8 @@ export async function readDiff(
   const found = await Promise.all(
     wanted.map(async (one): Promise<FileDiff> => {
       const [before, after] = await Promise.all([reader.sideAt(one, from), reader.sideAt(one, to)]);
-      const [old, now] = await Promise.all(
-        [before, after].map(async ({ hash, size }) =>
-          hash === undefined ? undefined : reader.services.get({ hash, size }),
-        ),
-      );
-      return { path: one, before, after, diff: unifiedDiff(one, old, now) };
+      return { path: one, before, after, diff: await reader.services.diff(one, before, after) };
     }),
   );
   return found.filter(({ before, after }) => before.hash !== after.hash);
-}
-
-function pick(reader: WorkspaceReader): Pick<WorkspaceReader, "journal" | "stat"> {
-  return { journal: reader.journal, stat: (paths) => reader.stat(paths) };
 }
