@@ -1,8 +1,8 @@
 import { randomUUID } from "node:crypto";
-import { quote, runningHandler, toMeshError } from "@plexus/core";
+import { quote, runningHandler } from "@plexus/core";
 import { Refusal } from "../base/errors.ts";
 import { CHAT, type OfferedAgent, type OfferedAssistant } from "./offer.ts";
-import type { Authorizer } from "./authorizer.ts";
+import { endingWith, type Authorizer } from "./authorizer.ts";
 
 /** Maximum length of a conversation's user name. */
 const MAX_USER = 200;
@@ -18,7 +18,7 @@ export interface AssistantRequest {
   within<T>(work: () => T): T;
   /** True if the caller's session token was revoked. */
   isRevoked(): Promise<boolean>;
-  end(outcome: string): void;
+  readonly end: (outcome: string) => void;
 }
 
 /** The assistants that one caller may talk to. */
@@ -62,31 +62,19 @@ export class CallerAssistants {
     const { usd, tokens } = budget;
     const limits = { ...(usd !== undefined && { usd }), ...(tokens !== undefined && { tokens }) };
     const budgets = (usd ?? tokens) === undefined ? [] : [{ id: randomUUID(), ...limits }];
-    const release = authorizer.hold();
     return {
       assistant: name,
       owner: { user: principal.length <= MAX_USER ? principal : authorizer.owner, tenant },
       within: (work) => runningHandler.within(budgets, work),
       isRevoked: () => authorizer.isRevoked(),
-      end(outcome) {
-        release();
-        authorizer.sample("call", `${name}.${CHAT}`, outcome);
-      },
+      end: authorizer.begin("call", `${name}.${CHAT}`),
     };
   }
 
   /** Admits a request that lasts as long as `work`. */
   async during<T>(name: string, work: (admitted: AssistantRequest) => Promise<T>): Promise<T> {
     const admitted = await this.admit(name);
-    let outcome = "ok";
-    try {
-      return await work(admitted);
-    } catch (error) {
-      outcome = toMeshError(error).code;
-      throw error;
-    } finally {
-      admitted.end(outcome);
-    }
+    return endingWith(admitted.end, () => work(admitted));
   }
 }
 

@@ -5,6 +5,7 @@ import {
   didYouMean,
   isMeshError,
   quote,
+  toMeshError,
   type AuditEvent,
   type Quotas,
 } from "@plexus/core";
@@ -154,6 +155,15 @@ export class Authorizer {
     return this.shared.quotas.hold(this.owner);
   }
 
+  /** {@link hold} for a request that is audited: the returned function ends it, and {@link sample}s its outcome. */
+  begin(action: string, target: string): (outcome: string) => void {
+    const release = this.hold();
+    return (outcome) => {
+      release();
+      this.sample(action, target, outcome);
+    };
+  }
+
   /** Scopes an idempotency key to this caller, so that it cannot collide with another caller's key. */
   ownKey(key: string): string {
     return hash("sha256", `${this.owner}${JSON.stringify(key)}`).slice(0, 40);
@@ -212,5 +222,21 @@ export class Authorizer {
   #inScope(wanted: string): boolean {
     const { scopes } = this.identity;
     return scopes === undefined || missingScope(scopes, [wanted]) === undefined;
+  }
+}
+
+/** Runs the work of a request, and then ends the request with "ok" or with the code of the work's error. */
+export async function endingWith<T>(
+  end: (outcome: string) => void,
+  work: () => Promise<T>,
+): Promise<T> {
+  let outcome = "ok";
+  try {
+    return await work();
+  } catch (error) {
+    outcome = toMeshError(error).code;
+    throw error;
+  } finally {
+    end(outcome);
   }
 }

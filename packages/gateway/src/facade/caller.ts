@@ -146,7 +146,7 @@ export class Caller {
         throw new MeshError("INVALID_INPUT", text);
       }
     }
-    const release = authorizer.hold();
+    const end = authorizer.begin("call", target);
     let outcome = "ok";
     try {
       const id = key === undefined ? undefined : authorizer.ownKey(key);
@@ -156,8 +156,7 @@ export class Caller {
       outcome = toMeshError(error).code;
       throw authorizer.inTermsOf(key, error);
     } finally {
-      release();
-      authorizer.sample("call", target, outcome);
+      end(outcome);
     }
   }
 
@@ -175,11 +174,7 @@ export class Caller {
       offer.described.capabilities[capability]!;
     if (!offer.agent || !streaming)
       throw new MeshError("INVALID_INPUT", `${target} does not stream. Call it.`);
-    const release = authorizer.hold();
-    const ended = (outcome: string): void => {
-      release();
-      authorizer.sample("call", target, outcome);
-    };
+    const ended = authorizer.begin("call", target);
     try {
       const stream = runningHandler.forTenant(this.identity.tenant, () =>
         offer.agent!.stream(capability, input, { timeout: timeoutMs, ...this.#bounded(options) }),
