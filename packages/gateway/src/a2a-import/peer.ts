@@ -14,6 +14,7 @@ import {
 } from "@a2a-js/sdk/client";
 import { unlimitedFetch, MeshError, quote } from "@plexus/core";
 import { base64url, flattenedVerify, type FlattenedJWSInput } from "jose";
+import { limitBody } from "../imports/remote.ts";
 import { refusalFor } from "./errors.ts";
 import type { A2aRemote } from "./options.ts";
 
@@ -148,15 +149,8 @@ export class Peer {
       await answer.body?.cancel();
       throw refusal;
     }
-    let room = streamed ? MAX_STREAMED_BYTES : MAX_BYTES;
-    const bounded = new TransformStream<Uint8Array, Uint8Array>({
-      transform: (chunk, out) => {
-        if ((room -= chunk.length) < 0)
-          throw new MeshError("MESSAGE_TOO_LARGE", `The answer of ${this.#name} is too long.`);
-        out.enqueue(chunk);
-      },
-    });
-    return new Response(answer.body?.pipeThrough(bounded), answer);
+    const maxBytes = streamed ? MAX_STREAMED_BYTES : MAX_BYTES;
+    return limitBody(answer, maxBytes, `The answer of ${this.#name} is too long.`);
   };
 }
 

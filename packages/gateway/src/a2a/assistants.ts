@@ -6,14 +6,7 @@ import {
   UnsupportedOperationError,
 } from "@a2a-js/sdk/errors";
 import type { OutputAnswer } from "@plexus/assistant";
-import {
-  approvalSchema,
-  isMeshError,
-  parseAnswer,
-  quote,
-  toMeshError,
-  type ApprovalAnswer,
-} from "@plexus/core";
+import { approvalSchema, parseAnswer, toMeshError, type ApprovalAnswer } from "@plexus/core";
 import {
   hasEnded,
   isEndedOrWaiting,
@@ -21,7 +14,7 @@ import {
 } from "../facade/assistant-task-view.ts";
 import { AssistantTasks, type AssistantTask } from "../facade/assistant-tasks.ts";
 import { toA2aTask, assistantTaskUpdates } from "./assistant-events.ts";
-import { checked } from "./messages.ts";
+import { checked, reusedId } from "./messages.ts";
 import { contentIn } from "./parts.ts";
 import { interruption } from "./tasks.ts";
 import { taskIdIn, type RequestContext } from "./request-context.ts";
@@ -168,18 +161,13 @@ async function begin(
   { messageId: key, parts }: Message,
   conversation: string | undefined,
 ): Promise<Taken> {
-  try {
-    const task = await tasks.send({ ...contentIn(parts), conversation, key }, signal);
-    const { id, since, conversation: named } = task.view;
-    // Start from empty text, because many clients show only the text that arrives as updates.
-    const known = { id, conversation: named, since, text: "", questions: [] };
-    return { task, known: { ...known, state: "submitted" } };
-  } catch (error) {
-    if (!isMeshError(error, "CONFLICT")) throw error;
-    throw new RequestMalformedError(
-      `Another message had the messageId ${quote(key)}. Give each its own.`,
-    );
-  }
+  const task = await tasks
+    .send({ ...contentIn(parts), conversation, key }, signal)
+    .catch(reusedId(key));
+  const { id, since, conversation: named } = task.view;
+  // Start from empty text, because many clients show only the text that arrives as updates.
+  const known = { id, conversation: named, since, text: "", questions: [] };
+  return { task, known: { ...known, state: "submitted" } };
 }
 
 /** Reads an answer from a data part. Text counts as the answer only if the message names the question; otherwise it is a new message. */

@@ -1,11 +1,11 @@
 import { once } from "node:events";
-import { readFileSync } from "node:fs";
 import { createServer, type AddressInfo, type Server as NetServer, type Socket } from "node:net";
 import { createServer as createTlsServer } from "node:tls";
 import { Server, ServerCredentials } from "@grpc/grpc-js";
 import { MeshError, onAbort, settledWithin } from "@plexus/core";
 import { bodyLimits, type Settings } from "../base/settings.ts";
 import type { Edge } from "../server/edge.ts";
+import { tlsOptions } from "../server/listener.ts";
 
 export function grpcServer({ limits }: Settings): Server {
   return new Server({
@@ -64,11 +64,7 @@ function listenerFor(
   const options = {
     ALPNProtocols: ["h2"],
     handshakeTimeout: Math.ceil(limits.receive),
-    cert: readFileSync(tls.cert),
-    key: readFileSync(tls.key),
-    ...(tls.ca !== undefined && { ca: readFileSync(tls.ca) }),
-    requestCert: Boolean(callers?.certificates.length),
-    rejectUnauthorized: false,
+    ...tlsOptions(tls, callers),
   };
   return createTlsServer(options, take).on("tlsClientError", (_, socket) => socket.destroy());
 }

@@ -114,17 +114,17 @@ async function begin(
       key: offered.kind === "agent" ? undefined : key,
     };
   }
-  try {
-    return await caller.tasks.submit(agent, capability, input, {
-      key,
-      meta: contextId ? { contextId } : {},
-    });
-  } catch (error) {
+  const meta = contextId ? { contextId } : {};
+  return caller.tasks.submit(agent, capability, input, { key, meta }).catch(reusedId(messageId));
+}
+
+/** Returns a handler for `catch` that explains the conflict of two messages with the same id. */
+export function reusedId(messageId: string): (error: unknown) => never {
+  return (error) => {
     if (!isMeshError(error, "CONFLICT")) throw error;
-    throw new RequestMalformedError(
-      `Another message had the messageId ${quote(messageId)}. Give each its own.`,
-    );
-  }
+    const text = `Another message had the messageId ${quote(messageId)}. Give each its own.`;
+    throw new RequestMalformedError(text);
+  };
 }
 
 function skillOf(

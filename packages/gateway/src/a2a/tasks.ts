@@ -12,28 +12,18 @@ import {
 } from "@a2a-js/sdk/errors";
 import { Refusal } from "../base/errors.ts";
 import type { TaskView } from "../facade/task-view.ts";
-import { watchUntil } from "../facade/watch-until.ts";
+import { waitForTask, watchUntil } from "../facade/watch-until.ts";
 import { contextOf, taskEvent, taskOf, updatesOf } from "./events.ts";
 import { ownTask, type RequestContext } from "./request-context.ts";
 
 const MAX_PAGE = 100;
 
-/** Yields a task's state after each change, until the task ends, the caller leaves, the gateway closes or `ms` has passed. */
-function watch(
-  { caller, edge, signal }: RequestContext,
-  id: string,
-  ms?: number,
-): AsyncGenerator<TaskView> {
-  return watchUntil(caller, id, [signal, edge.closing], ms);
-}
-
 /** Waits until a task ends or asks a question. If the gateway can wait no longer, returns the task's current state. */
 export async function awaitTask(context: RequestContext, known: TaskView): Promise<Task> {
-  let view = known;
-  for await (view of watch(context, known.id, context.edge.settings.limits.call)) {
-    if (view.state === "input_required") break;
-  }
-  return taskOf(view);
+  const { caller, edge, signal } = context;
+  return taskOf(
+    await waitForTask(caller, known, [signal, edge.closing], edge.settings.limits.call),
+  );
 }
 
 /** Yields the task, then its changes. */
@@ -45,7 +35,10 @@ export async function* followTask(
   yield taskEvent(known);
   // End the stream for a finished task, except in A2A 0.3, where only a status update can mark the last event.
   if (known.endedAt !== undefined && !context.legacy) return;
-  for await (const view of watch(context, known.id)) {
+  for await (const view of watchUntil(context.caller, known.id, [
+    context.signal,
+    context.edge.closing,
+  ])) {
     yield* updatesOf(view);
     if (view.endedAt !== undefined || (upTo === "question" && view.state === "input_required"))
       return;

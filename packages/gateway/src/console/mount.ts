@@ -4,6 +4,7 @@ import type { Edge } from "../server/edge.ts";
 import { sendJson } from "../server/exchange.ts";
 import { Access } from "./frame/access.ts";
 import { Dispatch } from "./frame/dispatch.ts";
+import type { Viewer } from "./frame/route.ts";
 import { FILES, sendFile } from "./frame/site.ts";
 import type { ConsoleOptions } from "./options.ts";
 import { routes } from "./routes.ts";
@@ -34,6 +35,12 @@ export function mountConsole(edge: Edge, { local, server, notice }: ConsoleOptio
         .join(","),
     hasNotice: notice && true,
   };
+  const sessionOf = (viewer: Viewer, signedIn: boolean) => ({
+    ...viewer,
+    person: personOf(viewer.name),
+    ...about,
+    signedIn,
+  });
   let dispatch: Dispatch | undefined;
   for (const path of ["/", "/console"]) app.get(path, (c) => c.redirect("console/"));
   for (const [name, type] of Object.entries(FILES)) {
@@ -47,23 +54,10 @@ export function mountConsole(edge: Edge, { local, server, notice }: ConsoleOptio
     c.env.outgoing.setHeaders(HEADERS);
     access.assertOwnPage(c);
     if (name === "sign-out") return sendJson(c, 200, access.signOut(c));
-    if (name === "sign-in") {
-      const one = await access.signIn(c);
-      return sendJson(c, 200, {
-        ...one,
-        person: personOf(one.name),
-        ...about,
-        signedIn: true,
-      });
-    }
+    if (name === "sign-in") return sendJson(c, 200, sessionOf(await access.signIn(c), true));
     const viewer = await access.viewerOf(c);
     if (name === "session")
-      return sendJson(c, 200, {
-        ...viewer,
-        person: personOf(viewer.name),
-        ...about,
-        signedIn: Boolean(access.keptSecret(c)),
-      });
+      return sendJson(c, 200, sessionOf(viewer, Boolean(access.keptSecret(c))));
     dispatch ??= new Dispatch(edge, routes(edge, notice));
     return dispatch.answer(c, name, viewer);
   });

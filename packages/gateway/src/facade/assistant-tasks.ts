@@ -20,7 +20,7 @@ import type { Mesh } from "@plexus/mesh";
 import type { AssistantRequest } from "./assistants.ts";
 import { AssistantTaskFold, hasEnded, type AssistantTaskView } from "./assistant-task-view.ts";
 import { revocation } from "./authorizer.ts";
-import { readUntil } from "./watch-until.ts";
+import { readUntil, type Signals } from "./watch-until.ts";
 
 /** A task id holds the message's position, a digest of its id, and the conversation: all that any gateway needs to find it. */
 const TASK_ID = /^chat-([1-9]\d{0,14})-[\da-f]{8}-([\w-]{2,800})$/;
@@ -44,8 +44,6 @@ interface TaskQuery {
   readonly cursor: string | undefined;
   readonly conversation: string | undefined;
 }
-
-type Signals = readonly (AbortSignal | undefined)[];
 
 export function isAssistantTaskId(id: unknown): id is string {
   return typeof id === "string" && TASK_ID.test(id);

@@ -2,7 +2,7 @@ import { onAbort } from "@plexus/core";
 import type { Caller } from "./caller.ts";
 import type { TaskView } from "./task-view.ts";
 
-type Signals = readonly (AbortSignal | undefined)[];
+export type Signals = readonly (AbortSignal | undefined)[];
 
 /** Watches a task. Returns without an error when one of the signals fires or after `ms`. */
 export function watchUntil(
@@ -12,6 +12,20 @@ export function watchUntil(
   ms?: number,
 ): AsyncGenerator<TaskView> {
   return readUntil((signal) => caller.tasks.watch(id, { signal }), signals, ms);
+}
+
+/** Waits until a task ends or asks a question. If a signal fires or `ms` passes first, returns the task as it is then. */
+export async function waitForTask(
+  caller: Caller,
+  known: TaskView,
+  signals: Signals,
+  ms: number,
+): Promise<TaskView> {
+  let view = known;
+  for await (view of watchUntil(caller, known.id, signals, ms)) {
+    if (view.state === "input_required") break;
+  }
+  return view;
 }
 
 /** Reads a source. Returns without an error when one of the signals fires or after `ms`. */

@@ -2,7 +2,7 @@ import { MeshError } from "@plexus/core";
 import { z } from "zod";
 import type { Caller } from "../facade/caller.ts";
 import { shownTask, type TaskView } from "../facade/task-view.ts";
-import { watchUntil } from "../facade/watch-until.ts";
+import { waitForTask, watchUntil } from "../facade/watch-until.ts";
 import type { Edge, Exchange } from "../server/edge.ts";
 import {
   EventStream,
@@ -58,10 +58,11 @@ export async function sendTask(
   known: TaskView,
   status: number,
 ): Promise<Response> {
+  const ends = [signalOf(c), edge.closing];
   if (wantsEvents(c)) {
     if (stopsReader(c)) return SENT;
     const frames = async function* () {
-      for await (const task of changes(edge, c, caller, known.id)) {
+      for await (const task of watchUntil(caller, known.id, ends)) {
         const id = task.endedAt === undefined ? undefined : LAST_EVENT;
         yield frame(JSON.stringify(shownTask(task)), "task", id);
       }
@@ -72,20 +73,7 @@ export async function sendTask(
   const { waitMs } = preferences(c);
   let task = known;
   if (waitMs !== undefined && task.endedAt === undefined) {
-    for await (task of changes(
-      edge,
-      c,
-      caller,
-      known.id,
-      Math.min(waitMs, edge.settings.limits.call),
-    )) {
-      if (task.state === "input_required") break;
-    }
+    task = await waitForTask(caller, known, ends, Math.min(waitMs, edge.settings.limits.call));
   }
   return sendJson(c, status, shownTask(task));
-}
-
-/** Yields a task's changes. Returns without an error when the caller leaves, the gateway closes or `forMs` has passed. */
-function changes(edge: Edge, c: Exchange, caller: Caller, id: string, forMs?: number) {
-  return watchUntil(caller, id, [signalOf(c), edge.closing], forMs);
 }

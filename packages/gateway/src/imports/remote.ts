@@ -1,5 +1,5 @@
 import { hash } from "node:crypto";
-import { isToken, type Capability } from "@plexus/core";
+import { MeshError, isToken, type Capability } from "@plexus/core";
 import type { TaskContext } from "@plexus/mesh";
 import { z } from "zod";
 
@@ -51,4 +51,17 @@ export function capabilityName(foreign: string): string {
 export function describedBy(jsonSchema: object, check: z.ZodType = z.unknown()): z.ZodType {
   const { id: _, ...shown } = jsonSchema as Record<string, unknown>;
   return z.unknown().pipe(check).meta(shown);
+}
+
+/** Limits the body of a remote side's response. Reading more than `maxBytes` fails with `MESSAGE_TOO_LARGE` and this text. */
+export function limitBody(response: Response, maxBytes: number, text: string): Response {
+  if (response.body === null) return response;
+  let size = 0;
+  const counter = new TransformStream<Uint8Array, Uint8Array>({
+    transform(chunk, next) {
+      if ((size += chunk.length) > maxBytes) throw new MeshError("MESSAGE_TOO_LARGE", text);
+      next.enqueue(chunk);
+    },
+  });
+  return new Response(response.body.pipeThrough(counter), response);
 }

@@ -4,10 +4,12 @@ import {
   type FetchLike,
 } from "@modelcontextprotocol/client";
 import { MeshError, unlimitedFetch } from "@plexus/core";
+import { limitBody } from "../imports/remote.ts";
 import type { OAuth } from "./oauth.ts";
 import type { McpServer } from "./options.ts";
 
 const MAX_ANSWER_BYTES = 16 * 1_024 * 1_024;
+const TOO_LONG = `The MCP server's answer has more than ${MAX_ANSWER_BYTES} bytes.`;
 const MAX_RENEWALS = 3; // enough to try another gateway's token, a fresh token, and a token with a wider scope
 
 /** The transport to an MCP server at a URL. Headers and tokens are sent only to that URL's origin. */
@@ -22,7 +24,7 @@ export function httpTransport({ url, headers = {} }: McpServer, oauth: OAuth | u
         ? oauth.send(address, request, carry)
         : carry(address, request));
       const { status } = response;
-      if (status !== 401 && status !== 403) return bounded(response);
+      if (status !== 401 && status !== 403) return limitBody(response, MAX_ANSWER_BYTES, TOO_LONG);
       await response.body?.cancel();
       const challenge = extractWWWAuthenticateParams(response);
       const curable = status === 401 || challenge.error === "insufficient_scope";
@@ -38,17 +40,4 @@ export function httpTransport({ url, headers = {} }: McpServer, oauth: OAuth | u
     requestInit: { headers },
     redirectPolicy: "same-origin",
   });
-}
-
-function bounded(response: Response): Response {
-  if (response.body === null) return response;
-  let size = 0;
-  const counter = new TransformStream<Uint8Array, Uint8Array>({
-    transform(chunk, next) {
-      if ((size += chunk.length) <= MAX_ANSWER_BYTES) return next.enqueue(chunk);
-      const text = `The MCP server's answer has more than ${MAX_ANSWER_BYTES} bytes.`;
-      throw new MeshError("MESSAGE_TOO_LARGE", text);
-    },
-  });
-  return new Response(response.body.pipeThrough(counter), response);
 }

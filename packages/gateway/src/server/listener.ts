@@ -191,12 +191,7 @@ function serverFor({ tls, limits, callers }: Settings): Server {
     return createTlsServer({
       ...options,
       handshakeTimeout: receiveMs,
-      cert: readFileSync(tls.cert),
-      key: readFileSync(tls.key),
-      ...(tls.ca !== undefined && { ca: readFileSync(tls.ca) }),
-      // A caller without a good certificate may still have a key.
-      requestCert: Boolean(callers?.certificates.length),
-      rejectUnauthorized: false,
+      ...tlsOptions(tls, callers),
     });
   } catch (error) {
     // Report only the code, because the message would reveal a private key that was passed in place of its path.
@@ -206,4 +201,16 @@ function serverFor({ tls, limits, callers }: Settings): Server {
       `The gateway's tls needs paths of PEM files that belong together: ${code}.`,
     );
   }
+}
+
+/** The TLS options of all the gateway's listeners. Throws if a PEM file cannot be read. */
+export function tlsOptions(tls: NonNullable<Settings["tls"]>, callers: Settings["callers"]) {
+  return {
+    cert: readFileSync(tls.cert),
+    key: readFileSync(tls.key),
+    ...(tls.ca !== undefined && { ca: readFileSync(tls.ca) }),
+    // A caller without a good certificate may still have a key.
+    requestCert: Boolean(callers?.certificates.length),
+    rejectUnauthorized: false,
+  };
 }

@@ -16,25 +16,9 @@ const one = z.object({ name: z.string(), key: z.string().optional(), page: pageN
 export function recordRoutes({ mesh }: Backend) {
   const stored = storedDataOf(mesh);
   return {
-    "data/topics": read(listing, async ({ q, page }) =>
-      paged(
-        (await mesh.topics()).filter(({ topic }) => topic.includes(q)),
-        page,
-      ),
-    ),
-    "data/journals": read(listing, async ({ q, page }) =>
-      paged(
-        (await mesh.journals.list()).filter(({ journal }) => journal.includes(q)),
-        page,
-      ),
-    ),
-    "data/states": read(listing, async ({ q, page }) =>
-      paged(
-        (await stored.states()).filter(({ state }) => state.includes(q)),
-        page,
-      ),
-    ),
-
+    "data/topics": listOf("topic", () => mesh.topics()),
+    "data/journals": listOf("journal", () => mesh.journals.list()),
+    "data/states": listOf("state", () => stored.states()),
     "data/topic": read(one, async ({ name, page }, { signal }) => {
       const info = (await mesh.topics()).find(({ topic }) => topic === name);
       if (!info) throw new MeshError("NO_TOPIC", `There is no durable topic ${quote(name)}.`);
@@ -85,6 +69,17 @@ export function recordRoutes({ mesh }: Backend) {
       };
     }),
   };
+}
+
+/** A route that lists the rows whose field `name` contains the search text. */
+function listOf<Name extends string, Row extends Record<Name, string>>(
+  name: Name,
+  load: () => Promise<readonly Row[]>,
+) {
+  return read(listing, async ({ q, page }) => {
+    const found = (await load()).filter((row) => row[name].includes(q));
+    return paged(found, page);
+  });
 }
 
 /** The part of a stream that a page shows, counted from its end. */
