@@ -96,7 +96,7 @@ function roomCheck(check: string, room: Account["file"], setting: string): Check
   const remedy =
     reserved === 0
       ? `Raise ${setting} of the account. What is full refuses writes with LIMIT_EXCEEDED.`
-      : `Raise ${setting} of the account before further streams are made. Those that exist have the room that they havereserved.`;
+      : `Raise ${setting} of the account before further streams are made. Those that exist have the room that they have reserved.`;
   return okOrWarn(check, Math.min(free, ofOneStream) >= LITTLE, detail, remedy);
 }
 
