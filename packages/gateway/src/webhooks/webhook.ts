@@ -46,7 +46,7 @@ export interface Webhook extends WebhookRequest {
 /** Builds the JSON body of a notification about a task. */
 export type Format = (task: TaskView, webhook: Webhook) => unknown;
 
-/** What a webhook has delivered about an open question: the numbers of notifications and reminders, and digests of assignees and claim. */
+/** The state of an open question as a webhook last delivered it: the counts of notifications and reminders, and digests of the assignees and the claim. */
 export type DeliveredState = readonly [
   messages: number,
   reminders: number,
