@@ -7,8 +7,8 @@ import {
   type NatsConnection,
   type Server,
 } from "@nats-io/transport-node";
-import { MeshError, backoffMs, isMeshError, settledWithin, sleep } from "@plexus/core";
-import { defined, withEnvironment, type AccessOptions } from "./options.ts";
+import { MeshError, backoffMs, defined, isMeshError, settledWithin, sleep } from "@plexus/core";
+import { withEnvironment, type AccessOptions } from "./options.ts";
 import { prepareLogin, readClaims, type Login } from "./credentials.ts";
 import { DEFAULT_PORT, firstContact, notAdmitted, type Contact } from "./first-contact.ts";
 import { isSeed } from "./nkey.ts";
