@@ -2,9 +2,9 @@ import type { RecordedEntityEvent } from "@plexus/mesh";
 import { Command } from "commander";
 import {
   countArgument,
+  inspectMesh,
   meshCommand,
   nameArgument,
-  type MeshCommand,
   type MeshOptions,
 } from "../arguments/mesh-options.ts";
 import { sinceArgument } from "../arguments/time-argument.ts";
@@ -24,7 +24,7 @@ export function entityCommand(): Command {
     .addCommand(historyCommand());
 }
 
-function onKey(name: string, description: string): MeshCommand {
+function onKey(name: string, description: string): Command {
   return meshCommand(name, description)
     .argument("<entity>", "its name", entityArgument)
     .argument("<key>", "which one");
@@ -46,14 +46,8 @@ function showCommand(): Command {
       "after",
       "\nNeeds a process that hosts the entity. With --json: {entity, key, state, sequence}.",
     )
-    .inspectAction(
-      async (
-        mesh,
-        entity: string,
-        key: string,
-        options: MeshOptions & { at?: number | Date },
-        signal: AbortSignal,
-      ) => {
+    .action((entity: string, key: string, options: MeshOptions & { at?: number | Date }) =>
+      inspectMesh(options, async (mesh, signal) => {
         const { at, timeout, json } = options;
         const { state, sequence } = await mesh.entities.state(entity, key, { at, timeout, signal });
         if (json) return printJson({ entity, key, state, sequence });
@@ -62,7 +56,7 @@ function showCommand(): Command {
             `Nothing is recorded of ${entity} ${oneLine(key)}${at === undefined ? "" : " until then"}: this is the initial state.`,
           );
         print(toText(state));
-      },
+      }),
     );
 }
 
@@ -73,14 +67,8 @@ function historyCommand(): Command {
       "after",
       "\nShows them as they were recorded, and needs no host. With --json: one array.",
     )
-    .inspectAction(
-      async (
-        mesh,
-        entity: string,
-        key: string,
-        options: MeshOptions & { limit: number },
-        signal: AbortSignal,
-      ) => {
+    .action((entity: string, key: string, options: MeshOptions & { limit: number }) =>
+      inspectMesh(options, async (mesh, signal) => {
         const { limit, timeout, json } = options;
         const events: RecordedEntityEvent[] = [];
         let count = 0;
@@ -92,7 +80,7 @@ function historyCommand(): Command {
         else if (count === 0) print(`Nothing has happened to ${entity} ${oneLine(key)}.`);
         else printTable(HEADER, events.map(row), { cut: ["DATA"] });
         if (count > limit) note(`${count - limit} more: use --limit.`);
-      },
+      }),
     );
 }
 

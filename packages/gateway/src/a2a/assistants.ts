@@ -17,7 +17,7 @@ import { toA2aTask, assistantTaskUpdates } from "./assistant-events.ts";
 import { checked, reusedId } from "./messages.ts";
 import { contentIn } from "./parts.ts";
 import { interruption } from "./tasks.ts";
-import { taskIdIn, type RequestContext } from "./request-context.ts";
+import { endsOf, taskIdIn, type RequestContext } from "./request-context.ts";
 
 /** An assistant's task, with the state of it that the A2A client already has: empty, unless the client's message answered a question. */
 interface Taken {
@@ -93,10 +93,6 @@ function during<T>(
   work: (tasks: AssistantTasks) => Promise<T>,
 ) {
   return caller.assistants.during(agent, (context) => work(new AssistantTasks(edge.mesh, context)));
-}
-
-function endsOf({ signal, edge }: RequestContext): AbortSignal[] {
-  return [signal, edge.closing];
 }
 
 /** Yields an assistant's task in the state that the A2A client already knows, and then each change. */

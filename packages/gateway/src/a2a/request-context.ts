@@ -53,3 +53,8 @@ export async function ownTask(
   if (view.agent === agent) return view;
   throw new MeshError("NO_TASK", `Task ${id} belongs to the agent ${view.agent}.`);
 }
+
+/** The signals that end a request's wait: the caller has left, or the gateway closes. */
+export function endsOf({ signal, edge }: RequestContext): AbortSignal[] {
+  return [signal, edge.closing];
+}

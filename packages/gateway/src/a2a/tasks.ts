@@ -14,16 +14,14 @@ import { Refusal } from "../base/errors.ts";
 import type { TaskView } from "../facade/task-view.ts";
 import { waitForTask, watchUntil } from "../facade/watch-until.ts";
 import { contextOf, taskEvent, taskOf, updatesOf } from "./events.ts";
-import { ownTask, type RequestContext } from "./request-context.ts";
+import { endsOf, ownTask, type RequestContext } from "./request-context.ts";
 
 const MAX_PAGE = 100;
 
 /** Waits until a task ends or asks a question. If the gateway can wait no longer, returns the task's current state. */
 export async function awaitTask(context: RequestContext, known: TaskView): Promise<Task> {
-  const { caller, edge, signal } = context;
-  return taskOf(
-    await waitForTask(caller, known, [signal, edge.closing], edge.settings.limits.call),
-  );
+  const { caller, edge } = context;
+  return taskOf(await waitForTask(caller, known, endsOf(context), edge.settings.limits.call));
 }
 
 /** Yields the task, then its changes. */
@@ -35,10 +33,7 @@ export async function* followTask(
   yield taskEvent(known);
   // End the stream for a finished task, except in A2A 0.3, where only a status update can mark the last event.
   if (known.endedAt !== undefined && !context.legacy) return;
-  for await (const view of watchUntil(context.caller, known.id, [
-    context.signal,
-    context.edge.closing,
-  ])) {
+  for await (const view of watchUntil(context.caller, known.id, endsOf(context))) {
     yield* updatesOf(view);
     if (view.endedAt !== undefined || (upTo === "question" && view.state === "input_required"))
       return;
