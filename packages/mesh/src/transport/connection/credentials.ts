@@ -1,6 +1,6 @@
+import { defined } from "@plexus/core";
 import {
   OPTION_NAMES,
-  defined,
   type Authenticator,
   type BrokerCredentials,
   type Credentials,
