@@ -28,11 +28,12 @@ const MAX_BLAME = 1_000; // the number of a file's commits that blame considers
 
 /** The latest commits, newest first, optionally only those that changed `path`. */
 export async function readLog(
-  { journal, stat }: Pick<WorkspaceReader, "journal" | "stat">,
+  reader: WorkspaceReader,
   { path, limit = MAX_LOG }: { readonly path?: string; readonly limit?: number },
 ): Promise<StoredCommit[]> {
   const name = path === undefined ? undefined : normalizePath(path);
-  const { head, at, files } = await stat(name === undefined ? [] : [name]);
+  const { journal } = reader;
+  const { head, at, files } = await reader.stat(name === undefined ? [] : [name]);
   const found: StoredCommit[] = [];
   if (name !== undefined && files.length === 0) return found;
   const commits = name === undefined ? journal.commits(at, head) : journal.chain(name, files[0]!);
