@@ -44,6 +44,8 @@ export type { Duration } from "./base/duration.ts";
 export { onAbort, raceSignal, settledWithin, sleep } from "./base/abort.ts";
 export { ChurnMap, ChurnSet } from "./base/churn.ts";
 export { mapConcurrently } from "./resilience/concurrently.ts";
+export { Fifo } from "./base/fifo.ts";
+export { Semaphore, type WaitQueue, type Waiting } from "./resilience/semaphore.ts";
 export { KeyedLock } from "./resilience/keyed-lock.ts";
 export { isObject } from "./base/is-object.ts";
 export { oneAtATime, type InTurn } from "./base/one-at-a-time.ts";

@@ -1,8 +1,7 @@
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { quote } from "@plexus/core";
+import { Semaphore, onAbort, quote } from "@plexus/core";
 import { Refusal } from "../base/errors.ts";
 import { bodyLimits, type Settings } from "../base/settings.ts";
-import { BodyMemory, type Share } from "./body-memory.ts";
 import { writeError, type Received } from "./exchange.ts";
 
 /** Ordinary bodies that are still arriving may total this many times the ordinary size limit. */
@@ -16,6 +15,9 @@ const NOTHING = Buffer.alloc(0);
 /** Throws or rejects with a `Refusal` unless a request's headers authenticate its sender. */
 export type Identify = (request: IncomingMessage) => unknown;
 
+/** Releases all but `bytes` of the memory that is reserved for a body. */
+type Keep = (bytes: number) => void;
+
 /**
  * Receives request bodies in bounded memory. A large body is read only once its sender is authenticated and memory is reserved for it. The
  * reservation lasts until the response ends, because the parsed value stays in memory that long.
@@ -24,14 +26,15 @@ export class Bodies {
   readonly #most: number;
   readonly #ordinary: number;
   readonly #memoryWaitMs: number;
-  readonly #memory: BodyMemory;
+  /** One slot for each byte that large bodies may take. */
+  readonly #memory: Semaphore;
   /** Total bytes of the ordinary bodies that are still arriving. */
   #arriving = 0;
 
   constructor({ limits }: Settings) {
     ({ most: this.#most, ordinary: this.#ordinary } = bodyLimits(limits));
     this.#memoryWaitMs = limits.receive / 2; // the other half of the timeout is for reading the body
-    this.#memory = new BodyMemory(limits.largeBodiesBytes);
+    this.#memory = new Semaphore(limits.largeBodiesBytes);
   }
 
   /** Calls `then` once the body has arrived. A refused body is read and discarded, so that its sender receives the error. */
@@ -52,7 +55,7 @@ export class Bodies {
     let size = 0;
     /** This body's contribution to `#arriving`. */
     let counted = 0;
-    let share: Share | undefined;
+    let keep: Keep | undefined;
     const uncount = (): void => {
       this.#arriving -= counted;
       counted = 0;
@@ -68,7 +71,7 @@ export class Bodies {
     };
     const enlarge = async (): Promise<void> => {
       request.pause();
-      share = await this.#admit(request, response, identify, declared ?? this.#most);
+      keep = await this.#admit(request, response, identify, declared ?? this.#most);
       uncount();
       if (declared === undefined) return;
       const whole = Buffer.allocUnsafeSlow(declared);
@@ -79,7 +82,7 @@ export class Bodies {
       body = body === undefined ? chunk : appended(body, size, chunk, this.#most);
       size += chunk.length;
       if (size > this.#most) return refuse(this.#tooLarge());
-      if (share !== undefined) return;
+      if (keep !== undefined) return;
       counted += chunk.length;
       this.#arriving += chunk.length;
       if (size <= SMALL_BYTES && size <= this.#ordinary) return;
@@ -94,7 +97,7 @@ export class Bodies {
     };
     const end = (): void => {
       request.rawBody = body?.length === size ? body : (body?.subarray(0, size) ?? NOTHING);
-      share?.keep(size);
+      keep?.(size);
       release();
       then();
     };
@@ -117,7 +120,7 @@ export class Bodies {
     response: ServerResponse,
     identify: Identify,
     bytes: number,
-  ): Promise<Share> {
+  ): Promise<Keep> {
     try {
       await identify(request);
     } catch (error) {
@@ -127,19 +130,29 @@ export class Bodies {
     }
     const { socket } = request;
     if (socket.destroyed) throw crowded();
-    const { promise, resolve, reject } = Promise.withResolvers<void>();
-    const share = this.#memory.ask(bytes, resolve);
+    const ended = new AbortController();
     const over = (): void => {
       socket.off("close", over);
-      share.keep(0);
-      reject(crowded());
+      ended.abort(crowded());
     };
     // Also watch the socket, because a pipelined request that waits behind another gets no close event.
     socket.on("close", over);
     response.on("close", over);
     const timer = setTimeout(over, this.#memoryWaitMs);
-    await promise.finally(() => clearTimeout(timer));
-    return share;
+    try {
+      await this.#memory.acquire(ended.signal, bytes);
+    } finally {
+      clearTimeout(timer);
+    }
+    let held = bytes;
+    const keep: Keep = (kept) => {
+      const freed = Math.max(0, held - kept);
+      held -= freed;
+      this.#memory.release(freed);
+    };
+    onAbort(ended.signal, () => keep(0));
+    ended.signal.throwIfAborted();
+    return keep;
   }
 
   #tooLarge(): Refusal {

@@ -1,8 +1,7 @@
 import { createHash } from "node:crypto";
-import { toTimerMs } from "@plexus/core";
-import { attempt } from "../resilience/attempt.ts";
+import { Semaphore, overloaded, toTimerMs } from "@plexus/core";
+import { abortFailure, attempt } from "../resilience/attempt.ts";
 import { Breaker } from "../resilience/breaker.ts";
-import { Bulkhead } from "../resilience/bulkhead.ts";
 import type { DeploymentSpec } from "../providers/families/deployment-spec.ts";
 import type { CallTime } from "../base/call-time.ts";
 import { echoes } from "../base/echo.ts";
@@ -47,6 +46,7 @@ interface LastFailure {
  * out.
  */
 const CONCURRENCY = { provider: 1_024, own: 64 };
+const QUEUE = 256; // default limit on the number of calls that wait for a slot
 const SMOOTHING = 0.2; // weight of the newest latency in the moving average
 const TYPICAL = { inputTokens: 1_000, outputTokens: 300, cachedTokens: 0 }; // token usage of a typical call, for comparing prices
 
@@ -65,7 +65,7 @@ export class Deployment implements Candidate {
   readonly output: OutputLimit;
   readonly #silencePolicy: SilencePolicy;
   readonly #model: Model;
-  readonly #bulkhead: Bulkhead;
+  readonly #bulkhead: Semaphore;
   /** The last failure that was the deployment's fault or that asked for a pause. */
   #lastFailure: LastFailure | undefined;
   #latencyMs: number | undefined;
@@ -85,8 +85,8 @@ export class Deployment implements Candidate {
     this.timeoutMs = this.#silencePolicy.timeoutMs;
     this.#model = model;
     const { concurrency = familyOf(spec).free ? CONCURRENCY.own : CONCURRENCY.provider } = spec;
-    this.#bulkhead = new Bulkhead(concurrency, spec.queue);
-    this.gate = new PushbackGate(() => this.#bulkhead.room);
+    this.#bulkhead = new Semaphore(Math.ceil(concurrency));
+    this.gate = new PushbackGate(() => this.#bulkhead.capacity - this.busy);
     const { errorPercent, minimumCalls, reset } = spec.breaker ?? {};
     this.breaker = new Breaker(this.id, {
       attemptMs: this.timeoutMs,
@@ -112,7 +112,7 @@ export class Deployment implements Candidate {
 
   /** Whether a call would have to wait for a concurrency slot. */
   get full(): boolean {
-    return this.#bulkhead.full;
+    return this.#bulkhead.isFull();
   }
 
   get latencyMs(): number | undefined {
@@ -178,13 +178,27 @@ export class Deployment implements Candidate {
     await this.#model.load();
   }
 
-  /** Waits for a concurrency slot, which {@link leave} releases. Rejects with `OVERLOADED`, or with a `Failure` on abort. */
-  enter(signal: AbortSignal, insists: boolean): Promise<void> {
-    return this.#bulkhead.enter(signal, insists);
+  /**
+   * Waits for a concurrency slot, which {@link leave} releases. Rejects with `OVERLOADED`, or with a `Failure` on abort.
+   * @param insists wait however long the queue is, unless a queue limit is configured
+   */
+  async enter(signal: AbortSignal, insists: boolean): Promise<void> {
+    const { capacity, queued } = this.#bulkhead;
+    if (this.full && queued >= (this.spec.queue ?? (insists ? Infinity : QUEUE))) {
+      throw overloaded(
+        `${capacity} calls are under way and ${queued} wait: raise concurrency, or make fewer calls at once.`,
+      );
+    }
+    try {
+      const waiting = this.#bulkhead.acquire(signal);
+      if (waiting) await waiting;
+    } catch {
+      throw abortFailure(signal);
+    }
   }
 
   leave(): void {
-    this.#bulkhead.leave();
+    this.#bulkhead.release();
   }
 
   /** One attempt, under the breaker. Rejects with a `Failure`, or with `EOPENBREAKER`. */

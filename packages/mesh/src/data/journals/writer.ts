@@ -1,5 +1,6 @@
 import {
   MeshError,
+  Semaphore,
   backoffMs,
   isMeshError,
   keyBucket,
@@ -66,11 +67,10 @@ export class JournalWriter {
   readonly #history: StreamHistory;
   readonly #conflicts: JournalConflict;
   readonly #lanes: KeyedQueue<Entry>;
-  readonly #turns: (() => void)[] = [];
   readonly #sets: AppendSet[] = [];
   #storing = 0;
   readonly #room = new BatchCapacity();
-  #batches = 0;
+  readonly #batches = new Semaphore(MAX_BATCHES);
   #queuedBytes = 0;
 
   constructor(services: JournalServices, journal: Journal) {
@@ -273,7 +273,7 @@ export class JournalWriter {
       const [{ subject, data, headers }] = messages as [Outgoing];
       return js.publish(subject, data, { headers });
     }
-    await this.#turn();
+    await this.#batches.acquire();
     try {
       return (
         (await this.#room.admit(runtime.link, messages, () => js.publishBatch(newId(), messages))) -
@@ -281,8 +281,7 @@ export class JournalWriter {
         1
       );
     } finally {
-      this.#batches--;
-      this.#turns.shift()?.();
+      this.#batches.release();
     }
   }
 
@@ -323,13 +322,6 @@ export class JournalWriter {
     this.seen.note(token, sequence, ids.at(-1)!);
     this.#history.saw({ sequence });
     return { key, sequence, ids };
-  }
-
-  async #turn(): Promise<void> {
-    if (this.#batches >= MAX_BATCHES) {
-      await new Promise<void>((resolve) => this.#turns.push(resolve));
-    }
-    this.#batches++;
   }
 }
 

@@ -1,5 +1,4 @@
-import type { Agent, ChurnMap, Kind, MeshError } from "@plexus/core";
-import type { Gate } from "../../base/gate.ts";
+import type { Agent, ChurnMap, Kind, MeshError, Semaphore } from "@plexus/core";
 import type { LocalFaults } from "../../runtime/membership/local-faults.ts";
 import type { Answer } from "../../runtime/reply.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
@@ -14,7 +13,7 @@ export interface CallOwner {
   readonly contract: Agent;
   readonly runtime: Runtime;
   readonly faults: LocalFaults;
-  readonly gate: Gate<WaitingCall>;
+  readonly gate: Semaphore<WaitingCall>;
   readonly running: ChurnMap<string, { readonly id: string }>;
   readonly canceledHandlers: CanceledHandlers;
   /** Sends an answer. If the answer cannot be sent, sends an error instead and returns that error. */

@@ -1,14 +1,13 @@
-import { agent } from "@plexus/core";
+import { Semaphore, agent } from "@plexus/core";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { gate, useMeshes } from "../../../../../test/support/mesh.ts";
 import { CallerQueue } from "./caller-queue.ts";
-import { Gate } from "../../base/gate.ts";
 
 /** One slot, and calls named after their callers: "a1" is the first of a. */
 function scene(queue: number) {
   const line = new CallerQueue();
-  const door = new Gate(1, queue, line);
+  const door = new Semaphore(1, queue, line);
   const began: string[] = [];
   const displaced: string[] = [];
   const admit = (id: string): boolean =>

@@ -1,5 +1,4 @@
-import { Fifo } from "../../base/fifo.ts";
-import type { WaitQueue, Waiting } from "../../base/gate.ts";
+import { Fifo, type WaitQueue, type Waiting } from "@plexus/core";
 
 /** A call that waits for a slot. */
 export interface WaitingCall extends Waiting {
@@ -28,6 +27,10 @@ export class CallerQueue implements WaitQueue<WaitingCall> {
     if (calls === undefined) this.#callers.set(sender, (calls = new Fifo()));
     calls.push(call);
     this.#size++;
+  }
+
+  peek(): WaitingCall | undefined {
+    return this.#callers.values().next().value?.peek();
   }
 
   shift(): WaitingCall | undefined {

@@ -4,6 +4,7 @@ import {
   KINDS,
   MeshError,
   RPC_QUEUE,
+  Semaphore,
   describeAgent,
   overloaded,
   readFrame,
@@ -25,7 +26,6 @@ import { CanceledHandlers } from "./canceled-handlers.ts";
 import type { InstanceInfo } from "../../runtime/directory.ts";
 import { routeTimeoutMs } from "./route.ts";
 import { drainLimits, type DrainLimits } from "../../base/drain-limits.ts";
-import { Gate } from "../../base/gate.ts";
 import type { Cell, HistogramCell } from "../../base/histogram.ts";
 import { requestReport, type InstanceReport } from "../../runtime/membership/instance-report.ts";
 import { subscribeWithRetry } from "../../transport/connection/retrying-subscription.ts";
@@ -43,7 +43,7 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
   readonly contract: Agent;
   readonly info: InstanceInfo;
   readonly faults: LocalFaults;
-  readonly gate: Gate<WaitingCall>;
+  readonly gate: Semaphore<WaitingCall>;
   readonly served = new Map<string, Served>();
   readonly running = new ChurnMap<string, ServedCall>();
   readonly canceledHandlers: CanceledHandlers;
@@ -90,7 +90,7 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
     this.#presence = presence;
     this.drainLimits = drainLimits(options.drainTimeout);
     const queue = options.queue ?? info.concurrency * 4;
-    this.gate = new Gate(info.concurrency, queue, new CallerQueue());
+    this.gate = new Semaphore(info.concurrency, queue, new CallerQueue());
     this.latency = runtime.metrics.requestLatency;
     this.#unknown = runtime.metrics.badMessages.with({ code: "NO_CAPABILITY" });
     for (const [name, capability] of Object.entries(contract.capabilities)) {
@@ -286,12 +286,12 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
     }
     served.metrics.failed("OVERLOADED").value++;
     served.tally.add(undefined, true, envelope.payloadBytes);
-    const { concurrency, queueLimit } = this.gate;
+    const { capacity, queueLimit } = this.gate;
     this.#refuse(
       envelope,
       reply,
       overloaded(
-        `Instance ${this.info.instance} has ${concurrency} requests running and ${queueLimit} waiting.`,
+        `Instance ${this.info.instance} has ${capacity} requests running and ${queueLimit} waiting.`,
       ),
     );
   }

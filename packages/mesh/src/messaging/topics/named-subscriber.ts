@@ -1,6 +1,7 @@
 import {
   ChurnSet,
   MeshError,
+  Semaphore,
   isMeshError,
   settledWithin,
   toMeshError,
@@ -11,7 +12,6 @@ import {
 import { isThenable, runInScope } from "../../runtime/handler-context.ts";
 import { EventFailures } from "./event-failures.ts";
 import { eventValue, type Subscription } from "./subscriber.ts";
-import { Gate } from "../../base/gate.ts";
 import type { Cell } from "../../base/histogram.ts";
 import { assertCanFetch } from "../../transport/connection/permission-probe.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
@@ -48,7 +48,7 @@ export class NamedSubscriber implements Subscription, LaneOwner {
   readonly #failures: EventFailures;
   readonly #ackWaitMs: number;
   readonly #drainTimeoutMs: number;
-  readonly #gate: Gate;
+  readonly #gate: Semaphore;
   readonly #prefix: number;
   readonly #onEnd: () => void;
   readonly #receivedCell: Cell;
@@ -90,7 +90,7 @@ export class NamedSubscriber implements Subscription, LaneOwner {
     this.#where = where;
     this.#failures = new EventFailures(services, topic, options);
     this.#drainTimeoutMs = toTimerMs(options.drainTimeout ?? "30s");
-    this.#gate = new Gate(concurrency, Infinity);
+    this.#gate = new Semaphore(concurrency);
     this.#prefix = this.#runtime.subjects.event("").length;
     this.#onEnd = onEnd;
     const { received, redelivered } = this.#runtime.metrics;

@@ -1,6 +1,7 @@
 import {
   ChurnSet,
   MeshError,
+  Semaphore,
   settledWithin,
   toMeshError,
   toTimerMs,
@@ -9,7 +10,6 @@ import {
 } from "@plexus/core";
 import { isThenable, runInScope } from "../../runtime/handler-context.ts";
 import { eventValue, type Subscription } from "./subscriber.ts";
-import { Gate } from "../../base/gate.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import { noteBadMessage, type Runtime } from "../../runtime/runtime.ts";
 import { StreamCursor } from "../../runtime/stream-cursor.ts";
@@ -35,7 +35,7 @@ export class Replay implements Subscription {
   readonly #topic: Topic;
   readonly #handler: (value: unknown, context: StoredEventContext) => unknown;
   readonly #drainTimeoutMs: number;
-  readonly #gate = new Gate(1, Infinity);
+  readonly #gate = new Semaphore(1);
   readonly #onEnd: () => void;
   readonly #running = new ChurnSet<StoredEvent>();
   readonly #prefix: number;

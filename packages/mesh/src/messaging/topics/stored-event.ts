@@ -5,11 +5,11 @@ import {
   type Duration,
   type Envelope,
   type Topic,
+  type Waiting,
 } from "@plexus/core";
 import type { z } from "zod";
 import { Scope } from "../../runtime/handler-context.ts";
 import type { EventContext, SubscribeOptions } from "./subscriber.ts";
-import type { Waiting } from "../../base/gate.ts";
 import type { Logger } from "../../base/log.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import type { From } from "../../transport/stores/cursor-store.ts";

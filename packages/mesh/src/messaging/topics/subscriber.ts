@@ -4,6 +4,7 @@ import {
   ChurnSet,
   KINDS,
   MeshError,
+  Semaphore,
   settledWithin,
   toTimerMs,
   token,
@@ -12,12 +13,12 @@ import {
   type Envelope,
   type Topic,
   validate,
+  type Waiting,
 } from "@plexus/core";
 import type { z } from "zod";
 import { nowUs } from "../../base/clock.ts";
 import { Scope, isThenable, runInScope, type Context } from "../../runtime/handler-context.ts";
 import { explain } from "../../base/schema-issues.ts";
-import { Gate, type Waiting } from "../../base/gate.ts";
 import type { Cell, HistogramCell } from "../../base/histogram.ts";
 import { askWithheld } from "../../transport/connection/forbidden-subjects.ts";
 import { subscribeWithRetry } from "../../transport/connection/retrying-subscription.ts";
@@ -106,7 +107,7 @@ export class Subscriber implements Subscription {
   readonly #runtime: Runtime;
   readonly #topic: Topic;
   readonly #handler: (value: unknown, context: EventContext) => unknown;
-  readonly #gate: Gate;
+  readonly #gate: Semaphore;
   readonly #subscription: LinkSubscription;
   /** True once the broker has accepted the subscription. */
   confirmed = false;
@@ -148,7 +149,7 @@ export class Subscriber implements Subscription {
     this.#handler = handler;
     this.#drainTimeoutMs = toTimerMs(options.drainTimeout ?? "30s");
     this.#onEnd = onEnd;
-    this.#gate = new Gate(concurrency, queue);
+    this.#gate = new Semaphore(concurrency, queue);
     this.#grouped = group !== undefined;
     this.#prefix = runtime.subjects.event("").length;
     this.#receivedCell = runtime.metrics.received.with({ topic: topic.name });

@@ -1,6 +1,5 @@
-import type { MeshError } from "@plexus/core";
+import { Fifo, type MeshError } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import { Fifo } from "../../base/fifo.ts";
 import type { Saturation } from "../../base/saturation.ts";
 import { atTurnEnd } from "../../base/turn-end.ts";
 import type { Link } from "../connection/link.ts";

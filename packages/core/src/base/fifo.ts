@@ -11,6 +11,10 @@ export class Fifo<T> {
     this.#items.push(item);
   }
 
+  peek(): T | undefined {
+    return this.#items[this.#head];
+  }
+
   shift(): T | undefined {
     if (this.size === 0) return undefined;
     const item = this.#items[this.#head++];
@@ -23,5 +27,12 @@ export class Fifo<T> {
 
   pop(): T | undefined {
     return this.size === 0 ? undefined : this.#items.pop();
+  }
+
+  /** Removes an item. Takes constant time for the oldest item, and linear time for the others. */
+  delete(item: T): void {
+    const at = this.#items.indexOf(item, this.#head);
+    if (at === this.#head) this.shift();
+    else if (at >= 0) this.#items.splice(at, 1);
   }
 }
