@@ -1,3 +1,4 @@
+import { Fifo } from "@plexus/core";
 import { nowMs } from "./clock.ts";
 
 const SHARE_MS = 5;
@@ -8,8 +9,7 @@ const AHEAD_MS = 50; // fetch only as many jobs as need this much CPU time, beca
  * sockets and timers, including heartbeats, until the last handler had run.
  */
 export class TimeSlicer {
-  #queue: (() => void)[] = [];
-  #head = 0;
+  readonly #queue = new Fifo<() => void>();
   #untilMs = 0;
   #scheduled = false;
   readonly #turn = (): void => this.#begin();
@@ -27,7 +27,7 @@ export class TimeSlicer {
   /** How many more jobs could start within the next `AHEAD_MS`, judging by the average CPU time of a job. */
   get room(): number {
     this.#measure();
-    return Math.ceil(AHEAD_MS / this.#costMs) - (this.#queue.length - this.#head);
+    return Math.ceil(AHEAD_MS / this.#costMs) - this.#queue.size;
   }
 
   /** Starts `work` now if this turn has time left and the queue is empty, or else in a later turn. `work` must not throw. */
@@ -37,7 +37,7 @@ export class TimeSlicer {
       this.#untilMs = nowMs() + SHARE_MS;
       setImmediate(this.#turn);
     }
-    if (this.#head === this.#queue.length && nowMs() < this.#untilMs) this.#run(work);
+    if (this.#queue.size === 0 && nowMs() < this.#untilMs) this.#run(work);
     else this.#queue.push(work);
   }
 
@@ -53,17 +53,13 @@ export class TimeSlicer {
   #begin(): void {
     this.#measure();
     this.#started = 0;
-    if (this.#head === this.#queue.length) {
+    if (this.#queue.size === 0) {
       this.#scheduled = false;
       return;
     }
     setImmediate(this.#turn);
     this.#untilMs = nowMs() + SHARE_MS;
-    while (this.#head < this.#queue.length && nowMs() < this.#untilMs)
-      this.#run(this.#queue[this.#head++]!);
-    if (this.#head < this.#queue.length) return;
-    this.#queue = [];
-    this.#head = 0;
-    this.#drained();
+    while (this.#queue.size > 0 && nowMs() < this.#untilMs) this.#run(this.#queue.shift()!);
+    if (this.#queue.size === 0) this.#drained();
   }
 }

@@ -1,3 +1,4 @@
+import { Fifo } from "@plexus/core";
 import type { Plan } from "../model/plan.ts";
 import type { Task } from "../model/run.ts";
 
@@ -31,14 +32,9 @@ export class ConcurrencyLimiter {
   next(): Task | undefined {
     if (this.#taken >= this.#plan.maxConcurrency) return undefined;
     for (const lane of this.#lanes.values()) {
-      if (lane.taken >= lane.limit || lane.head === lane.waiting.length) continue;
-      const task = lane.waiting[lane.head++]!;
-      if (lane.head === lane.waiting.length) {
-        lane.head = 0;
-        lane.waiting.length = 0;
-      }
-      lane.taken++;
-      this.#taken++;
+      if (lane.taken >= lane.limit || lane.waiting.size === 0) continue;
+      const task = lane.waiting.shift()!;
+      this.enter(task);
       return task;
     }
     return undefined;
@@ -48,7 +44,7 @@ export class ConcurrencyLimiter {
     let lane = this.#lanes.get(node);
     if (lane === undefined) {
       const limit = undoes ? 1 : (this.#plan.nodes.get(node)?.concurrency ?? 1);
-      this.#lanes.set(node, (lane = { limit, taken: 0, waiting: [], head: 0 }));
+      this.#lanes.set(node, (lane = { limit, taken: 0, waiting: new Fifo() }));
     }
     return lane;
   }
@@ -56,7 +52,6 @@ export class ConcurrencyLimiter {
 
 interface Lane {
   readonly limit: number;
-  readonly waiting: Task[];
+  readonly waiting: Fifo<Task>;
   taken: number;
-  head: number;
 }

@@ -1,3 +1,4 @@
+import { oneAtATime } from "@plexus/core";
 import { JetStream } from "../../transport/jetstream/jetstream.ts";
 import { openTraceStore } from "../../transport/stores/trace-store.ts";
 import { newId, type Runtime } from "../../runtime/runtime.ts";
@@ -19,17 +20,12 @@ const KEEP_MS = 60_000;
 export class Batches {
   #known: readonly Batch[] = [];
   #era = 0;
-  #turn: Promise<unknown> = Promise.resolve();
+  readonly #inTurn = oneAtATime();
   #forget: NodeJS.Timeout | undefined;
 
   /** The stored batches, oldest first. Reading does not create the stream. */
   read(runtime: Runtime): Promise<readonly Batch[]> {
-    const read = this.#turn.then(() => this.#catchUp(runtime));
-    this.#turn = read.then(
-      () => undefined,
-      () => undefined,
-    );
-    return read;
+    return this.#inTurn(() => this.#catchUp(runtime));
   }
 
   async #catchUp(runtime: Runtime): Promise<readonly Batch[]> {

@@ -1,3 +1,5 @@
+import { Fifo } from "@plexus/core";
+
 const BATCH_BYTES = 8 * 1024;
 const FREE_BYTES = 1024; // a single small message is no burst, and need not schedule another turn
 const MAX_HELD_BYTES = 256 * 1024;
@@ -15,8 +17,7 @@ interface Arrival {
  * pacing only slows them down.
  */
 export class Pacer {
-  #queue: Arrival[] = [];
-  #head = 0;
+  readonly #queue = new Fifo<Arrival>();
   #held = 0;
   #spent = 0;
   #scheduled = false;
@@ -30,7 +31,7 @@ export class Pacer {
       this.#scheduled = true;
       setImmediate(this.#turn);
     }
-    if (this.#head === this.#queue.length && this.#spent < BATCH_BYTES) {
+    if (this.#queue.size === 0 && this.#spent < BATCH_BYTES) {
       this.#spent += arrival.size;
       arrival.handle();
       return;
@@ -41,28 +42,26 @@ export class Pacer {
 
   /** Resolves once everything that has arrived is handled. */
   async settled(): Promise<void> {
-    if (this.#head === this.#queue.length) return;
+    if (this.#queue.size === 0) return;
     await new Promise<void>((resolve) => this.#idle.push(resolve));
   }
 
   /** Delays the next batch by one more turn, so that this batch's output is sent first. */
   #endTurn(): void {
     this.#spent = 0;
-    if (this.#head < this.#queue.length) setImmediate(this.#batch);
+    if (this.#queue.size > 0) setImmediate(this.#batch);
     else this.#scheduled = false;
   }
 
   #handleBatch(): void {
     setImmediate(this.#turn);
-    while (this.#head < this.#queue.length) {
+    while (this.#queue.size > 0) {
       if (this.#spent >= BATCH_BYTES && this.#held < MAX_HELD_BYTES) return;
-      const arrival = this.#queue[this.#head++]!;
+      const arrival = this.#queue.shift()!;
       this.#held -= arrival.size;
       this.#spent += arrival.size;
       arrival.handle();
     }
-    this.#queue = [];
-    this.#head = 0;
     for (const resolve of this.#idle.splice(0)) resolve();
   }
 }
