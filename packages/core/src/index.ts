@@ -42,6 +42,7 @@ export type { WireCause } from "./base/error-cause.ts";
 export { MAX_TIMER_MS, toMs, toTimerMs } from "./base/duration.ts";
 export type { Duration } from "./base/duration.ts";
 export { onAbort, raceSignal, settledWithin, sleep } from "./base/abort.ts";
+export { BoundedMap, BoundedSet, dropOldest } from "./base/bounded.ts";
 export { ChurnMap, ChurnSet } from "./base/churn.ts";
 export { mapConcurrently } from "./resilience/concurrently.ts";
 export { Fifo } from "./base/fifo.ts";

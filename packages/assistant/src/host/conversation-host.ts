@@ -1,5 +1,6 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import {
+  BoundedSet,
   ChurnMap,
   isMeshError,
   isHandoffLock,
@@ -102,7 +103,7 @@ export class ConversationHost implements ThreadKeeper {
   readonly #sessions = new ChurnMap<string, Session>();
   readonly #opening = new ChurnMap<string, Promise<unknown>>();
   readonly #recent = new RecentStates();
-  readonly #deletions = new Set<string>();
+  readonly #deletions = new BoundedSet<string>(RECENT_DELETIONS);
   /** Runs a function outside the command's async context, because a session outlives that command and runs turns for other callers. */
   readonly #outsideCommands = AsyncLocalStorage.snapshot();
 
@@ -196,9 +197,8 @@ export class ConversationHost implements ThreadKeeper {
 
   /** Deduplicates the audit entries of deletions, because a command that is retried while it runs finishes twice. */
   #isNewDeletion(command: string): boolean {
-    const known = this.#deletions;
-    if (known.has(command)) return false;
-    if (known.add(command).size > RECENT_DELETIONS) known.delete(known.values().next().value!);
+    if (this.#deletions.has(command)) return false;
+    this.#deletions.add(command);
     return true;
   }
 

@@ -1,5 +1,6 @@
 import {
   attachmentsOf,
+  dropOldest,
   fingerprint,
   type Attachment,
   type AskingAssistant,
@@ -251,7 +252,7 @@ function addColleagues(state: ConversationState, names: readonly string[]): void
 
 function receive({ receipts }: ConversationState, id: string, receipt: Receipt): void {
   receipts.set(id, receipt);
-  if (receipts.size > MAX_RECEIPTS) receipts.delete(receipts.keys().next().value!);
+  if (receipts.size > MAX_RECEIPTS) dropOldest(receipts);
 }
 
 function begin(state: ConversationState, entry: TurnStartEntry, startedAt: number): void {

@@ -1,4 +1,11 @@
-import { MeshError, checkTools, didYouMean, quote, type MessageContext } from "@plexus/core";
+import {
+  BoundedMap,
+  MeshError,
+  checkTools,
+  didYouMean,
+  quote,
+  type MessageContext,
+} from "@plexus/core";
 import type { Tool } from "@plexus/llm";
 import type { Mesh } from "@plexus/mesh";
 import { sdkTool } from "../ai-sdk/tool.ts";
@@ -31,7 +38,11 @@ export class Team {
   readonly #known: Map<string, LiveAgent>;
 
   /** Builds the team without contacting any agent. Throws `INVALID_CONTRACT`. */
-  constructor(mesh: Mesh, assistant: Assistant, known = new Map<string, LiveAgent>()) {
+  constructor(
+    mesh: Mesh,
+    assistant: Assistant,
+    known = new BoundedMap<string, LiveAgent>(MAX_LIVE_AGENTS),
+  ) {
     const { own, sdk, agents, assistants } = readToolList(assistant.name, assistant.tools);
     this.#mesh = mesh;
     this.#assistant = assistant;
@@ -117,7 +128,6 @@ export class Team {
   #liveAgent(agent: string, options: Omit<AgentAsTools, "agent">): LiveAgent {
     const key = JSON.stringify([agent, options]);
     if (!this.#known.has(key)) this.#known.set(key, new LiveAgent(this.#mesh, agent, options));
-    if (this.#known.size > MAX_LIVE_AGENTS) this.#known.delete(this.#known.keys().next().value!);
     return this.#known.get(key)!;
   }
 

@@ -1,3 +1,4 @@
+import { BoundedMap } from "../base/bounded.ts";
 import type { AuditBatch, ProofCheck } from "./batch.ts";
 import {
   CUT_PURPOSE,
@@ -52,7 +53,7 @@ export class AuditVerification {
   readonly #maxChains: number;
   readonly #checkpointBy: string | undefined;
   /** The last entry number and hash of each writer's hash chain, by subject, ordered from least to most recently written. */
-  readonly #ends = new Map<string, Pick<AuditBatch, "last" | "head">>();
+  readonly #ends: BoundedMap<string, Pick<AuditBatch, "last" | "head">>;
   readonly #counts = { entries: 0, chains: 0, lost: 0, unlinked: 0, problemCount: 0, accepted: 0 };
   #problems: AuditProblem[] = [];
   /** The checkpoint to compare with. It is cleared when the verification reaches it. */
@@ -65,6 +66,7 @@ export class AuditVerification {
   constructor(check: ProofCheck | undefined, checkpoint?: AuditCheckpoint, maxChains = MAX_CHAINS) {
     this.#check = check;
     this.#maxChains = maxChains;
+    this.#ends = new BoundedMap(maxChains);
     if (checkpoint === undefined) return;
     const read = readAuditCheckpoint(checkpoint);
     this.#checkpointBy = check && signerOf(read, check);
@@ -159,9 +161,8 @@ export class AuditVerification {
     } else if (previous !== (known?.head ?? "")) {
       this.#found(problemIn(chain, sequence, ["edited", first, "follows one that was changed"]));
     }
-    if (!this.#ends.delete(subject)) this.#counts.chains++;
+    if (known === undefined) this.#counts.chains++;
     this.#ends.set(subject, { last, head });
-    if (this.#ends.size > this.#maxChains) this.#ends.delete(this.#ends.keys().next().value!);
     return true;
   }
 

@@ -1,3 +1,4 @@
+import { BoundedMap } from "../base/bounded.ts";
 import { Refusal } from "./refusal.ts";
 
 const MAX_REMEMBERED = 100_000;
@@ -7,7 +8,7 @@ export class Quotas {
   readonly #maxOpen: number;
   readonly #open = new Map<string, number>();
   /** For each caller, the time at which its rate limit is fully replenished, by `performance.now()`. */
-  readonly #rested = new Map<string, number>();
+  readonly #rested = new BoundedMap<string, number>(MAX_REMEMBERED);
 
   constructor(maxOpen: number) {
     this.#maxOpen = maxOpen;
@@ -19,14 +20,15 @@ export class Quotas {
     { requests, per }: { readonly requests: number; readonly per: number },
   ): void {
     const now = performance.now();
-    const owedMs = Math.max(0, (this.#rested.get(caller) ?? 0) - now) + per / requests;
+    const rested = this.#rested.get(caller) ?? 0;
+    const owedMs = Math.max(0, rested - now) + per / requests;
     if (owedMs > per) {
+      this.#rested.set(caller, rested); // a refused caller is active too, and eviction would reset its limit
       const seconds = String(Math.ceil((owedMs - per) / 1_000));
       const text = `You may send ${requests} requests in ${per / 1_000} s. Try again in ${seconds} s.`;
       throw new Refusal(429, "RATE_LIMITED", text, { "retry-after": seconds });
     }
     this.#rested.set(caller, now + owedMs);
-    if (this.#rested.size > MAX_REMEMBERED) this.#rested.delete(this.#rested.keys().next().value!);
   }
 
   /** Counts an open call or stream until the returned function is called. Throws `RATE_LIMITED` if the caller has too many. */

@@ -1,4 +1,5 @@
 import { sign, type KeyObject } from "node:crypto";
+import { BoundedMap } from "../base/bounded.ts";
 import { MeshError } from "../base/errors.ts";
 import { readCertificate, type Certificate } from "./certificate.ts";
 import type { KeyDirectory } from "./directory.ts";
@@ -35,7 +36,7 @@ export class Identity {
   readonly #fields: IdentityFields;
   readonly #keyring: Keyring;
   readonly #signingKey: KeyObject;
-  readonly #keys = new Map<string, Buffer | undefined>();
+  readonly #keys = new BoundedMap<string, Buffer | undefined>(MAX_KEYS);
 
   /** Reads the identity from a text such as a credentials file. Undefined if there is none. Throws `INVALID_INPUT` if it is damaged. */
   static read(text: string): Identity | undefined {
@@ -90,10 +91,7 @@ export class Identity {
   /** Returns the encryption key of a scope in an epoch, or undefined if this role has no key for it. */
   key(scope: string, epoch: number): Buffer | undefined {
     const name = `${epoch} ${scope}`;
-    if (!this.#keys.has(name)) {
-      if (this.#keys.size >= MAX_KEYS) this.#keys.clear();
-      this.#keys.set(name, scopeKey(this.#keyring.grant, scope, epoch));
-    }
+    if (!this.#keys.has(name)) this.#keys.set(name, scopeKey(this.#keyring.grant, scope, epoch));
     return this.#keys.get(name);
   }
 

@@ -1,16 +1,17 @@
 import { verify, type KeyObject } from "node:crypto";
+import { BoundedMap } from "../base/bounded.ts";
 import { readCertificate, type Certificate, type Principal } from "./certificate.ts";
 import type { KeyDirectory } from "./directory.ts";
 import { SIGNATURE_BYTES, asBuffer, label, verifyingKey } from "./keys.ts";
 import { Rejection } from "./rejection.ts";
 
 export const TIME_BYTES = 6;
-const MAX_CERTIFICATES = 16_384;
+const MAX_KNOWN = 16_384;
 
 /** Checks signatures against one version of a key directory. It needs no secret and no broker. */
 export class Verifier {
   readonly directory: KeyDirectory;
-  readonly #known = new Map<string, Certificate & { readonly key: KeyObject }>();
+  readonly #known = new BoundedMap<string, Certificate & { readonly key: KeyObject }>(MAX_KNOWN);
 
   constructor(directory: KeyDirectory) {
     this.directory = directory;
@@ -45,7 +46,6 @@ export class Verifier {
     if (known === undefined) {
       const read = readCertificate(this.directory, certificate);
       if (read === undefined) return new Rejection("forged");
-      if (this.#known.size >= MAX_CERTIFICATES) this.#known.clear();
       this.#known.set(text, (known = { ...read, key: verifyingKey(read.publicKey) }));
     }
     return verify(null, signed, known.key, signature) ? known : new Rejection("tampered");

@@ -1,5 +1,5 @@
 import { hash, verify, type KeyObject } from "node:crypto";
-import { isMeshError, quote } from "@plexus/core";
+import { BoundedMap, isMeshError, quote } from "@plexus/core";
 import { SignJWT, jwtVerify } from "jose";
 import { Refusal } from "../base/errors.ts";
 import type { Identity } from "../facade/authorizer.ts";
@@ -19,10 +19,10 @@ const MAX_FETCHING = 16;
 export class Signers {
   readonly #edge: Edge;
   readonly #listed: AnpOptions["callers"];
-  readonly #documents = new Map<
+  readonly #documents = new BoundedMap<
     string,
     { readonly keys: Promise<Map<string, KeyObject>>; until: number }
-  >();
+  >(MAX_DOCUMENTS);
   /** Caches each request's identity, because a route may authenticate twice and a signature is valid only once. */
   readonly #known = new WeakMap<Exchange, Promise<Identity>>();
   #fetching = 0;
@@ -146,8 +146,7 @@ export class Signers {
       })
       .finally(() => this.#fetching--);
     const entry = { keys, until: Date.now() + FOUND_MS };
-    if (this.#documents.set(did, entry).size > MAX_DOCUMENTS)
-      this.#documents.delete(this.#documents.keys().next().value!);
+    this.#documents.set(did, entry);
     return keys;
   }
 }

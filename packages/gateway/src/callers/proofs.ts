@@ -1,4 +1,4 @@
-import { isMeshError, quote } from "@plexus/core";
+import { BoundedMap, isMeshError, quote } from "@plexus/core";
 import type { TokenSession } from "@plexus/mesh";
 import { Refusal } from "../base/errors.ts";
 import type { Rights } from "../base/settings.ts";
@@ -24,8 +24,8 @@ export class Proofs {
   readonly #keys = new Map<string, Caller>();
   readonly #certificates = new Map<string, Caller>();
   readonly #issuers: readonly Issuer[];
-  readonly #verified = new Map<string, Verified & { readonly until: number }>();
-  readonly #callers = new Map<string, Caller>();
+  readonly #verified = new BoundedMap<string, Verified & { readonly until: number }>(MAX_KEPT);
+  readonly #callers = new BoundedMap<string, Caller>(MAX_KEPT);
 
   constructor(facade: Facade, url: string) {
     const { callers } = facade.settings;
@@ -79,7 +79,8 @@ export class Proofs {
   /** Returns the caller for an identity. Equal identities share one caller, and so share the data that protocols cache for it. */
   callerFor(identity: Identity): Caller {
     const key = JSON.stringify(identity);
-    return this.#callers.get(key) ?? keep(this.#callers, key, this.#facade.callerFor(identity));
+    if (!this.#callers.has(key)) this.#callers.set(key, this.#facade.callerFor(identity));
+    return this.#callers.get(key)!;
   }
 
   async #bySession(proof: Proof, token: string, rights: Rights): Promise<Caller> {
@@ -114,10 +115,8 @@ export class Proofs {
     if (known === undefined || Date.now() >= known.until) {
       const found = await issuer.verify(token);
       if (typeof found === "string") throw this.#refusal(proof, "invalid_token", found);
-      known = keep(this.#verified, hash, {
-        ...found,
-        until: Math.min(found.identity.expiresAt!, Date.now() + VERIFIED_MS),
-      });
+      known = { ...found, until: Math.min(found.identity.expiresAt!, Date.now() + VERIFIED_MS) };
+      this.#verified.set(hash, known);
     }
     const { audience, scopes } = issuer.options;
     const asked = `${this.#url}${proof.path ?? ""}/`;
@@ -167,10 +166,4 @@ export class Proofs {
       "www-authenticate": `Bearer ${parts.join(", ")}`,
     });
   }
-}
-
-function keep<T>(kept: Map<string, T>, key: string, value: T): T {
-  if (kept.size >= MAX_KEPT) kept.delete(kept.keys().next().value!);
-  kept.set(key, value);
-  return value;
 }

@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 import { learnShown } from "@plexus/assistant";
 import {
   ASSISTANT_PREFIX,
+  BoundedMap,
   assistantOf,
   isMeshError,
   isTransient,
@@ -26,9 +27,9 @@ export class Catalog {
   readonly #offered: readonly string[];
   readonly #live = new Map<string, Offer>();
   /** Agents without a live instance, which still accept tasks. */
-  readonly #absent = new Map<string, Offer>();
+  readonly #absent = new BoundedMap<string, Offer>(MAX_ABSENT);
   /** Assistants by entity name. They stay listed when their hosts leave, because conversations can be read without a host. */
-  readonly #assistants = new Map<string, OfferedAssistant>();
+  readonly #assistants = new BoundedMap<string, OfferedAssistant>(MAX_ASSISTANTS);
   /** For each agent, the instance whose contract was fetched last or is being fetched. */
   readonly #sources = new Map<string, string>();
   readonly #learning = new Map<string, Promise<void>>();
@@ -179,8 +180,6 @@ export class Catalog {
     learnShown(this.#mesh, assistant.name); // the host may be gone by the first request
     if (isDeepStrictEqual(this.#assistants.get(entity), assistant)) return;
     this.#assistants.set(entity, assistant);
-    if (this.#assistants.size > MAX_ASSISTANTS)
-      this.#assistants.delete(this.#assistants.keys().next().value!);
     // Remove any agent listed earlier under the assistant's entity name, which would now expose the assistant's internal commands.
     this.#absent.delete(entity);
     this.#live.delete(entity);
@@ -193,7 +192,6 @@ export class Catalog {
     if (offer === undefined) return;
     this.#live.delete(agent);
     this.#absent.set(agent, offer);
-    if (this.#absent.size > MAX_ABSENT) this.#absent.delete(this.#absent.keys().next().value!);
     this.#changed();
   }
 

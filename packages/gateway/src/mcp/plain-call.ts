@@ -8,7 +8,7 @@ import {
   classifyInboundRequest,
   type RequestId,
 } from "@modelcontextprotocol/server";
-import { onAbort } from "@plexus/core";
+import { BoundedSet, onAbort } from "@plexus/core";
 import type { Caller } from "../facade/caller.ts";
 import type { Exchange } from "../server/edge.ts";
 import { signalOf } from "../server/exchange.ts";
@@ -47,7 +47,7 @@ export class PlainCalls {
   readonly #service: Service;
   readonly #sessions: Sessions;
   /** The client info and capabilities that the SDK has already accepted, as JSON. */
-  readonly #clients = new Set<string>();
+  readonly #clients = new BoundedSet<string>(MAX_CLIENTS);
 
   constructor(service: Service, sessions: Sessions) {
     this.#service = service;
@@ -142,7 +142,6 @@ export class PlainCalls {
       "modern"
     )
       return false;
-    if (this.#clients.size >= MAX_CLIENTS) this.#clients.clear();
     if (client.length <= MAX_CLIENT_LENGTH) this.#clients.add(client);
     return true;
   }

@@ -1,3 +1,4 @@
+import { BoundedMap } from "@plexus/core";
 import type { Mesh, Subscription } from "@plexus/mesh";
 import type { z } from "zod";
 import type { McpSettings } from "./options.ts";
@@ -22,7 +23,9 @@ export class Sessions {
   readonly #mesh: Mesh;
   readonly #store: SessionStore;
   readonly #idleMs: number;
-  readonly #copies = new Map<string, { readonly session: Session; readonly until: number }>();
+  readonly #copies = new BoundedMap<string, { readonly session: Session; readonly until: number }>(
+    MAX_COPIES,
+  );
   readonly #listeners = new Map<string, Set<Listener>>();
   readonly #self = crypto.randomUUID();
   #subscription: Promise<Subscription> | undefined;
@@ -88,7 +91,6 @@ export class Sessions {
       await this.#store.touch(session, revision);
     if (changes !== this.#changes) return session; // do not cache a session that may have changed during the read
     this.#copies.set(id, { session, until: Date.now() + Math.min(FRESH_MS, this.#idleMs / 4) });
-    if (this.#copies.size > MAX_COPIES) this.#copies.delete(this.#copies.keys().next().value!);
     return session;
   }
 

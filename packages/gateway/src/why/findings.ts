@@ -1,4 +1,4 @@
-import { approvalIn, isMeshError, toJson } from "@plexus/core";
+import { approvalIn, dropOldest, isMeshError, toJson } from "@plexus/core";
 import { TITLES, type Explanation, type Fact, type Part } from "./explanation.ts";
 
 const MAX_FACTS = 100;
@@ -19,7 +19,7 @@ export class Findings {
     const facts = this.#parts.get(part) ?? new Map<unknown, Fact>();
     this.#parts.set(part, facts.set(key, fact));
     if (facts.size <= MAX_FACTS) return;
-    facts.delete(facts.keys().next().value);
+    dropOldest(facts);
     this.missing.add(`"${TITLES[part]}" shows only the last ${MAX_FACTS} entries.`);
   }
 

@@ -1,4 +1,4 @@
-import { jsonDigest } from "@plexus/core";
+import { dropOldest, jsonDigest } from "@plexus/core";
 import type { CallOptions } from "../answers/answer.ts";
 import type { Log } from "../base/log.ts";
 import { Embedder, MAX_SOUGHT, type EmbeddingModels, type TextEmbedding } from "./embedder.ts";
@@ -29,10 +29,8 @@ export class Ranker {
     const made = await this.#embedder.meanings(missing, options);
     for (const [i, meaning] of made.entries()) this.#kept.set(jsonDigest(missing[i]), meaning);
     const near = byMeaning(sought.vector, texts.map(vectorOf), MIN_SIMILARITY);
-    for (const oldest of this.#kept.keys()) {
-      if (this.#kept.size <= MAX_KEPT) break;
-      this.#kept.delete(oldest);
-    }
+    // Evict only after ranking, because one search may have more texts than the cache holds.
+    while (this.#kept.size > MAX_KEPT) dropOldest(this.#kept);
     return fuse(words, near);
   }
 }

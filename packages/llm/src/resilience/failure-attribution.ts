@@ -1,3 +1,5 @@
+import { BoundedMap, BoundedSet } from "@plexus/core";
+
 const MAX_KEPT = 1_000;
 /** The key that stands for all unidentified requests. */
 const OTHERS = "";
@@ -11,14 +13,14 @@ export class FailureAttribution {
   /** The requests that have failed since the last answer, and when. */
   readonly #failing = new Map<string, number>();
   /** The keys of the requests that failed while the deployment was healthy, as a later success of another request has shown. */
-  readonly #bad = new Set<string>();
+  readonly #bad = new BoundedSet<string>(MAX_KEPT);
   #answer: { readonly key: string; readonly atMs: number } | undefined;
   /** The key of the request that failed as this process's last trial call through the half-open breaker. */
   #trial: string | undefined;
   /** Failures of one conversation that the breaker has not counted, because nothing else has failed since the last answer. */
   #held: { readonly key: string; readonly count: number } | undefined;
   /** How often each conversation has failed since it was last answered or probed. */
-  readonly #streaks = new Map<string, number>();
+  readonly #streaks = new BoundedMap<string, number>(MAX_KEPT);
 
   constructor(windowMs: number) {
     this.#windowMs = windowMs;
@@ -59,7 +61,7 @@ export class FailureAttribution {
   needsProbe(key: string, most: number, nowMs: number): boolean {
     const streak = (this.#streaks.get(key) ?? 0) + 1;
     const due = streak >= most && !this.#othersFail(key, nowMs);
-    this.#setStreak(key, due ? 0 : streak);
+    this.#streaks.set(key, due ? 0 : streak);
     return due;
   }
 
@@ -67,7 +69,7 @@ export class FailureAttribution {
   convicted(key: string, nowMs: number): void {
     this.failed(key, nowMs);
     this.answered(undefined, nowMs);
-    this.#setStreak(key, Infinity);
+    this.#streaks.set(key, Infinity);
   }
 
   /** Records a failure of the deployment that no request can have caused. */
@@ -83,10 +85,6 @@ export class FailureAttribution {
     this.closed();
     this.#bad.delete(key);
     this.#streaks.delete(key);
-    for (const oldest of this.#bad) {
-      if (this.#bad.size <= MAX_KEPT) break;
-      this.#bad.delete(oldest);
-    }
     this.#answer = { key, atMs: nowMs };
   }
 
@@ -106,12 +104,6 @@ export class FailureAttribution {
   closed(): void {
     this.#failing.clear();
     this.#trial = this.#held = undefined;
-  }
-
-  #setStreak(key: string, streak: number): void {
-    this.#streaks.delete(key);
-    if (this.#streaks.size >= MAX_KEPT) this.#streaks.delete(this.#streaks.keys().next().value!);
-    this.#streaks.set(key, streak);
   }
 
   /** Whether this request has failed since the last answer, and no other one has. */

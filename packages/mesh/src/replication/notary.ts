@@ -1,5 +1,5 @@
 import { createHash, hash, sign, verify, type KeyObject } from "node:crypto";
-import { MeshError, encodePayload } from "@plexus/core";
+import { BoundedSet, MeshError, encodePayload } from "@plexus/core";
 import { bytesOf, label, publicKeyOf, signingKey, verifyingKey } from "@plexus/core/keys";
 import type { Notary, Signed } from "@plexus/core/pbft";
 import type { GroupConfig } from "./group-config.ts";
@@ -15,7 +15,7 @@ export class KeyNotary implements Notary {
   readonly #keys: ReadonlyMap<string, KeyObject>;
   readonly #onForged: () => void;
   /** A cache of verified signatures, because the same signature recurs in batches and proofs, and over each broker. */
-  readonly #verified = new Set<string>();
+  readonly #verified = new BoundedSet<string>(REMEMBERED);
 
   constructor({ id, keys, machine }: GroupConfig, key: string, onForged: () => void) {
     const secret = readSecret(key);
@@ -37,7 +37,7 @@ export class KeyNotary implements Notary {
     const message = { ...body, from: this.name, signature: "" };
     const text = this.#signedText(message);
     message.signature = sign(null, Buffer.from(text), this.#secret).toString("base64url");
-    this.#remember(text + message.signature);
+    this.#verified.add(text + message.signature);
     return message;
   }
 
@@ -47,7 +47,7 @@ export class KeyNotary implements Notary {
     if (this.#verified.has(text + signature)) return true;
     const key = this.#keys.get(from);
     const sound = key !== undefined && verify(null, Buffer.from(text), key, bytesOf(signature));
-    if (sound) this.#remember(text + signature);
+    if (sound) this.#verified.add(text + signature);
     else this.#onForged();
     return sound;
   }
@@ -59,12 +59,6 @@ export class KeyNotary implements Notary {
   #signedText(message: Signed): string {
     const bytes = encodePayload(inOrder({ ...message, signature: "" }));
     return createHash("sha256").update(this.#label).update(bytes).digest("base64url");
-  }
-
-  #remember(entry: string): void {
-    this.#verified.add(entry);
-    if (this.#verified.size > REMEMBERED)
-      this.#verified.delete(this.#verified.values().next().value!);
   }
 }
 

@@ -1,3 +1,5 @@
+import { BoundedMap } from "@plexus/core";
+
 /** Stores the results of nodes that have a `cache` policy. If a method rejects, the run continues without the cache. */
 export interface Cache {
   get(key: string): Promise<{ readonly value: unknown } | undefined>;
@@ -7,13 +9,12 @@ export interface Cache {
 
 /** Caches the results of nodes in the memory of this process. Beyond `limit` entries (default 10,000), it drops the oldest. */
 export class MemoryCache implements Cache {
-  readonly #limit: number;
   readonly #now: () => number;
-  readonly #entries = new Map<string, { value: unknown; until: number }>();
+  readonly #entries: BoundedMap<string, { value: unknown; until: number }>;
 
   constructor(options: { readonly limit?: number; readonly now?: () => number } = {}) {
     const { limit = 10_000, now = Date.now } = options;
-    this.#limit = limit;
+    this.#entries = new BoundedMap(limit);
     this.#now = now;
   }
 
@@ -25,10 +26,7 @@ export class MemoryCache implements Cache {
   }
 
   set(key: string, value: unknown, ttlMs: number): Promise<void> {
-    this.#entries.delete(key);
     this.#entries.set(key, { value, until: this.#now() + ttlMs });
-    const [oldest] = this.#entries.keys();
-    if (this.#entries.size > this.#limit && oldest !== undefined) this.#entries.delete(oldest);
     return Promise.resolve();
   }
 }

@@ -1,4 +1,5 @@
 import {
+  BoundedSet,
   MAX_PATHS,
   MeshError,
   conflictAt,
@@ -80,7 +81,7 @@ export class WorkspaceCommitter implements DecisionSite {
   readonly #reader: WorkspaceReader;
   readonly #resolve: StrategyOption | undefined;
   readonly #semantic: SemanticMerge | undefined;
-  readonly #sent = new Set<string>();
+  readonly #sent = new BoundedSet<string>(MAX_SENT);
 
   constructor(
     reader: WorkspaceReader,
@@ -111,7 +112,6 @@ export class WorkspaceCommitter implements DecisionSite {
     }
     const { id = newId(), intent, parents = [], timeout, signal } = options;
     this.#sent.add(id);
-    if (this.#sent.size > MAX_SENT) this.#sent.delete(this.#sent.values().next().value!);
     const option = options.resolve ?? this.#resolve;
     const send = () =>
       this.#reader.owner.commit(

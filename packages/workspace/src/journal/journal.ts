@@ -1,4 +1,5 @@
 import {
+  BoundedMap,
   MeshError,
   Workspaces,
   conflictAt,
@@ -32,7 +33,7 @@ const MAX_LAGS = 300;
 export class WorkspaceJournal {
   readonly workspace: string;
   readonly #records: WorkspaceRecords;
-  readonly #known = new Map<number, StoredCommit>();
+  readonly #known = new BoundedMap<number, StoredCommit>(MAX_KNOWN);
   #era = 0;
 
   constructor(services: WorkspaceServices, workspace: string) {
@@ -62,12 +63,6 @@ export class WorkspaceJournal {
       throw new MeshError("NO_FILE", text);
     }
     this.#known.set(version, commit);
-    if (this.#known.size > MAX_KNOWN) {
-      for (const oldest of this.#known.keys()) {
-        this.#known.delete(oldest);
-        break;
-      }
-    }
     return commit;
   }
 

@@ -1,5 +1,5 @@
+import { BoundedMap } from "@plexus/core";
 import type { EventId } from "./record.ts";
-import { dropOldest } from "../../base/drop-oldest.ts";
 
 /** The last event of a key that this process knows. */
 interface Last {
@@ -11,7 +11,7 @@ const MAX_KEYS = 65_536;
 
 /** A bounded cache of the last event that this process appended or read per key. That event is the default parent of the next. */
 export class LastSeen {
-  readonly #last = new Map<string, Last>();
+  readonly #last = new BoundedMap<string, Last>(MAX_KEYS);
 
   of(token: string): Last | undefined {
     return this.#last.get(token);
@@ -24,8 +24,6 @@ export class LastSeen {
   note(token: string, sequence: number, id: EventId): void {
     const known = this.#last.get(token);
     if (known !== undefined && known.sequence > sequence) return;
-    this.#last.delete(token);
     this.#last.set(token, { sequence, id });
-    if (this.#last.size > MAX_KEYS) dropOldest(this.#last);
   }
 }

@@ -2,6 +2,7 @@ import {
   BUDGET_SUBKEY,
   MeshError,
   decodePayload,
+  dropOldest,
   encodePayload,
   isMeshError,
   toMs,
@@ -140,11 +141,7 @@ class Watcher {
 
   /** Remembers a removed key in a bounded set, so that short-lived keys do not leak memory. */
   #remember(key: string): void {
-    this.#gone.add(key);
-    if (this.#gone.size <= MAX_GONE) return;
-    const [oldest] = this.#gone;
-    this.#gone.delete(oldest!);
-    this.#heard.delete(oldest!);
+    if (this.#gone.add(key).size > MAX_GONE) this.#heard.delete(dropOldest(this.#gone));
   }
 
   /** Resets the known revisions after the store has lost writes, so that every entry is delivered again. */

@@ -1,4 +1,5 @@
 import {
+  BoundedMap,
   MeshError,
   asRecorded,
   decodePayload,
@@ -23,7 +24,6 @@ import { readTrail } from "../../data/partitions/record-chain.ts";
 import type { HostedPartition } from "../../data/partitions/hosted-partition.ts";
 import { nextMessage } from "../../transport/jetstream/subject-source.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
-import { dropOldest } from "../../base/drop-oldest.ts";
 import { isEncrypted, type PersonalKey } from "../../base/personal-key.ts";
 import { ciphertextOf } from "../../data/partitions/encrypted-event.ts";
 import { inherit, type HandoverOutcome } from "./slow-command.ts";
@@ -75,7 +75,7 @@ export class ActiveKey {
   /** Resolves when the state is loaded. If it rejects, no command of this key can run until the key is loaded again. */
   readonly loaded: Promise<void>;
   /** Maps the id of each recent command to the sequence of its record. */
-  readonly #remembered = new Map<string, number>();
+  readonly #remembered = new BoundedMap<string, number>(REMEMBERED);
   readonly #services: EntityServices;
   readonly #contract: Entity;
   readonly #partition: number;
@@ -183,7 +183,7 @@ export class ActiveKey {
     const sequence = await this.log.append(this.token, kept, trace);
     this.state = state;
     this.version = sequence;
-    this.#remember(record.id, sequence);
+    this.#remembered.set(record.id, sequence);
     this.#appended = true;
     if (++this.#records >= this.#snapshotAt) this.#takeSnapshot();
   }
@@ -276,13 +276,7 @@ export class ActiveKey {
     this.state = foldRecorded(this.#contract, this.state, events);
     this.version = sequence;
     this.#records++;
-    this.#remember(id, sequence);
-  }
-
-  #remember(id: string, sequence: number): void {
-    this.#remembered.delete(id);
     this.#remembered.set(id, sequence);
-    if (this.#remembered.size > REMEMBERED) dropOldest(this.#remembered);
   }
 
   #readSnapshot(data: Uint8Array): Snapshot | undefined {

@@ -1,6 +1,5 @@
-import { MeshError, isMeshError, isToken, lackOfRight } from "@plexus/core";
+import { BoundedMap, MeshError, isMeshError, isToken, lackOfRight } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import { dropOldest } from "../../base/drop-oldest.ts";
 import { noneWithoutStream } from "../../transport/jetstream/error.ts";
 import { JetStream } from "../../transport/jetstream/jetstream.ts";
 import { ownerOf, runtimeOf } from "../../runtime/isolation.ts";
@@ -29,7 +28,7 @@ export class TaskSearch {
   readonly #runtime: Runtime;
   readonly #options: TaskOptions;
   readonly #used: () => Iterable<Owner>;
-  readonly #refusedUntil = new Map<string, number>();
+  readonly #refusedUntil = new BoundedMap<string, number>(MAX_REFUSED);
 
   /** @param used returns the agents that this process hosts or has submitted tasks to */
   constructor(runtime: Runtime, options: TaskOptions, used: () => Iterable<Owner>) {
@@ -128,7 +127,6 @@ export class TaskSearch {
       return true;
     } catch (error) {
       if (!isMeshError(error, "UNAUTHORIZED")) throw error;
-      if (this.#refusedUntil.size >= MAX_REFUSED) dropOldest(this.#refusedUntil);
       this.#refusedUntil.set(root, nowMs() + REFUSED_MS);
       return false;
     }

@@ -1,5 +1,4 @@
-import { isMeshError, toMs } from "@plexus/core";
-import { dropOldest } from "../../base/drop-oldest.ts";
+import { BoundedMap, isMeshError, toMs } from "@plexus/core";
 import type { Session } from "../../session.ts";
 import type { Asker } from "./askers.ts";
 import { close } from "./closing.ts";
@@ -16,7 +15,7 @@ export class Expiry {
   /** When the oldest open question of a thread was asked. */
   readonly #oldest = new WeakMap<Thread, number>();
   /** For each question whose schema refused its expiry answer, the time of that expiry, so that it is not retried. */
-  readonly #refused = new Map<string, number>();
+  readonly #refused = new BoundedMap<string, number>(MAX_REFUSED);
 
   constructor(session: Session, reader: QuestionReader) {
     this.#session = session;
@@ -35,7 +34,7 @@ export class Expiry {
     } catch (err) {
       if (isMeshError(err, "CONFLICT")) return true;
       if (!isMeshError(err, "INVALID_INPUT")) throw err;
-      if (this.#refused.set(id, expiry.at).size > MAX_REFUSED) dropOldest(this.#refused);
+      this.#refused.set(id, expiry.at);
       this.#session.log.warn(
         { err, question: id },
         "a question does not take the answer with which it was to expire",

@@ -1,5 +1,4 @@
-import { isMeshError } from "@plexus/core";
-import { dropOldest } from "../../base/drop-oldest.ts";
+import { BoundedMap, isMeshError } from "@plexus/core";
 import type { Session } from "../../session.ts";
 
 const MAX_KEPT = 10_000;
@@ -7,7 +6,7 @@ const MAX_KEPT = 10_000;
 /** Looks up a question's tenant from its waiting task, because earlier releases store no tenant with the question. */
 export class TaskTenants {
   readonly #session: Session;
-  readonly #known = new Map<string, string | undefined>();
+  readonly #known = new BoundedMap<string, string | undefined>(MAX_KEPT);
 
   constructor(session: Session) {
     this.#session = session;
@@ -24,7 +23,7 @@ export class TaskTenants {
       const unknowable = ["NO_TASK", "INVALID_INPUT", "UNAUTHORIZED", "FORGOTTEN"] as const;
       if (!unknowable.some((code) => isMeshError(error, code))) throw error;
     }
-    if (this.#known.set(task, tenant).size > MAX_KEPT) dropOldest(this.#known);
+    this.#known.set(task, tenant);
     return tenant;
   }
 }

@@ -1,4 +1,5 @@
 import {
+  BoundedMap,
   MeshError,
   awsCronAdvice,
   didYouMean,
@@ -8,13 +9,12 @@ import {
   type Duration,
 } from "@plexus/core";
 import { Cron } from "croner";
-import { dropOldest } from "../../base/drop-oldest.ts";
 import type { ScheduleTimes, Timing } from "./schedule.ts";
 
 const SECOND_MS = 1_000;
 const MAX_PARSED = 2_048;
 const UNITS = { d: 86_400_000, h: 3_600_000, m: 60_000, s: SECOND_MS, ms: 1 };
-const parsed = new Map<string, Cron>();
+const parsed = new BoundedMap<string, Cron>(MAX_PARSED);
 
 export function invalid(text: string): MeshError {
   return new MeshError("INVALID_INPUT", text);
@@ -78,7 +78,6 @@ function cronOf(cron: string, timezone: string): Cron {
   let found = parsed.get(key);
   if (found === undefined) {
     found = new Cron(cron, timezone === "UTC" ? { utcOffset: 0 } : { timezone });
-    if (parsed.size >= MAX_PARSED) dropOldest(parsed);
     parsed.set(key, found);
   }
   return found;

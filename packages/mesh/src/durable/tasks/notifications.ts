@@ -1,10 +1,9 @@
-import { ChurnMap, type Envelope } from "@plexus/core";
+import { ChurnMap, dropOldest, type Envelope } from "@plexus/core";
 import { isStored } from "../../transport/jetstream/jetstream.ts";
 import type { LinkSubscription } from "../../transport/connection/link.ts";
 import { processOf } from "../../runtime/directory.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { visitFrame } from "../../runtime/visit-frame.ts";
-import { dropOldest } from "../../base/drop-oldest.ts";
 import { subscribeWithRetry } from "../../transport/connection/retrying-subscription.ts";
 
 const MAX_HALVES = 8_192; // the most task results that may wait for the broker's ack, or acks for their result

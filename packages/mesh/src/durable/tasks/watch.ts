@@ -2,6 +2,7 @@ import {
   ChurnMap,
   KINDS,
   MeshError,
+  dropOldest,
   fromWireError,
   type Envelope,
   sharedForm,
@@ -17,7 +18,6 @@ import { TaskNotificationFeed } from "./notifications.ts";
 import type { TaskServices } from "./services.ts";
 import type { StalledHosts } from "./stalled.ts";
 import { isDueLater } from "./status.ts";
-import { dropOldest } from "../../base/drop-oldest.ts";
 import type { InstanceInfo } from "../../runtime/directory.ts";
 import { obstaclesOf } from "../../runtime/stopped-hosts.ts";
 import { visitFrame } from "../../runtime/visit-frame.ts";

@@ -1,4 +1,5 @@
 import {
+  BoundedSet,
   MeshError,
   describeAgent,
   isTransient,
@@ -66,7 +67,7 @@ export class SchemaMatcher {
   readonly #contract: Agent;
   #own: AgentDescription | undefined;
   readonly #described = new Map<string, Promise<AgentDescription | "silent" | undefined>>();
-  readonly #warned = new Set<string>();
+  readonly #warned = new BoundedSet<string>(MAX_WARNINGS);
 
   constructor(runtime: Runtime, info: InstanceInfo, contract: Agent) {
     this.#runtime = runtime;
@@ -106,7 +107,6 @@ export class SchemaMatcher {
     const { agent } = this.#info;
     const text = `${agent}.${capability} executes a task without a part of its input. ${message}`;
     if (this.#warned.has(text)) return;
-    if (this.#warned.size >= MAX_WARNINGS) this.#warned.clear();
     this.#warned.add(text);
     this.#runtime.log.warn({ agent, capability, task }, text);
   }

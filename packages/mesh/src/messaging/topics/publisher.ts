@@ -1,5 +1,5 @@
 import { setImmediate as turn } from "node:timers/promises";
-import { KINDS, settledWithin, withRight, validate } from "@plexus/core";
+import { BoundedMap, KINDS, settledWithin, withRight, validate } from "@plexus/core";
 import { MeshError } from "@plexus/core";
 import { encodeChecked } from "@plexus/core";
 import { topicSubject } from "@plexus/core";
@@ -51,7 +51,7 @@ export class Publisher {
   /** Subjects on which the broker has accepted an event. */
   readonly #proven = new Set<string>();
   /** Subjects on which the broker has refused an event. Each publish there is confirmed until one succeeds. */
-  readonly #refused = new Map<string, MeshError>();
+  readonly #refused = new BoundedMap<string, MeshError>(MAX_REFUSED);
   /** Tests whether this user's permissions forbid publishing on a subject. Used once there are too many subjects to confirm one by one. */
   #isForbidden: ((subject: string) => boolean) | undefined;
   readonly #forbidden = new Set<string>();
@@ -148,7 +148,6 @@ export class Publisher {
     const cell = metrics.lost.with({ topic, reason: "unauthorized" });
     if (cell.value === 0) log.warn({ err: error, topic }, "events are refused by the broker");
     cell.value++;
-    if (this.#refused.size >= MAX_REFUSED) this.#refused.clear();
     this.#refused.set(subject, error);
   }
 

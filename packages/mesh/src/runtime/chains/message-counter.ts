@@ -1,4 +1,5 @@
 import {
+  BoundedMap,
   KINDS,
   MeshError,
   encodePayload,
@@ -20,7 +21,7 @@ export class MessageCounter {
   readonly subject: string;
   readonly #runtime: Runtime;
   /** The number of messages charged to each call budget, by budget id, least recently used first. */
-  readonly #counts = new Map<string, number>();
+  readonly #counts = new BoundedMap<string, number>(MAX_COUNTS);
 
   constructor(runtime: Runtime) {
     this.#runtime = runtime;
@@ -62,12 +63,7 @@ export class MessageCounter {
 
   #add(account: string): number {
     const count = (this.#counts.get(account) ?? 0) + 1;
-    this.#counts.delete(account);
     this.#counts.set(account, count);
-    if (this.#counts.size > MAX_COUNTS) {
-      const [oldest] = this.#counts.keys();
-      this.#counts.delete(oldest!);
-    }
     return count;
   }
 }

@@ -1,6 +1,5 @@
-import { SCHEDULES_OF, unescapeKey, type MeshError } from "@plexus/core";
+import { SCHEDULES_OF, dropOldest, unescapeKey, type MeshError } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import { dropOldest } from "../../base/drop-oldest.ts";
 import type { Denial } from "./denial.ts";
 
 /** An operation that the broker refuses a host, and that other processes depend on. */

@@ -1,7 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { backoffMs, isTransient } from "@plexus/core";
+import { BoundedMap, backoffMs, isTransient } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import { dropOldest } from "../../base/drop-oldest.ts";
 import type { Logger } from "../../base/log.ts";
 import type { Link } from "../connection/link.ts";
 import { isNoStream, noneWithoutStream } from "./error.ts";
@@ -71,7 +70,7 @@ export class StreamHistory {
   readonly #all: Histories;
   readonly #stream: string;
   readonly #listeners = new Set<() => void>();
-  readonly #keys = new Map<string, Mark>();
+  readonly #keys = new BoundedMap<string, Mark>(MAX_KEYS);
   #newest: Mark | undefined;
   /** For each outage not yet checked for lost writes, the messages seen before it. Checking later messages instead would hide a loss. */
   #doubted: { readonly newest: Mark | undefined; readonly keys: readonly Mark[] }[] = [];
@@ -101,9 +100,7 @@ export class StreamHistory {
   sawKey(subject: string, sequence: number, storedAt?: number): void {
     const known = this.revisionOf(subject);
     if (sequence < known || (sequence === known && storedAt === undefined)) return;
-    this.#keys.delete(subject);
     this.#keys.set(subject, { subject, sequence, storedAt });
-    if (this.#keys.size > MAX_KEYS) dropOldest(this.#keys);
     this.#changed = true;
   }
 

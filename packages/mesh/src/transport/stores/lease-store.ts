@@ -1,4 +1,4 @@
-import { isMeshError, type MeshError } from "@plexus/core";
+import { BoundedSet, isMeshError, type MeshError } from "@plexus/core";
 import { outageAsNotConnected } from "../jetstream/error.ts";
 import type { StreamHistory } from "../jetstream/history.ts";
 import type { JetStream } from "../jetstream/jetstream.ts";
@@ -16,7 +16,7 @@ const LOOKS = 5; // five short attempts take as long as other broker requests ma
 export class LeaseStore {
   readonly #link: Link;
   readonly #values: KeyValueStream;
-  readonly #granted = new Set<string>();
+  readonly #granted = new BoundedSet<string>(MAX_GRANTED);
 
   /** @param js a client with a short timeout, because callers have deadlines and retry */
   constructor(link: Link, js: JetStream, mesh: string) {
@@ -46,7 +46,6 @@ export class LeaseStore {
     if (!link.refusals.role || this.#granted.has(key)) return undefined;
     return lackingRight(link, link.toBucket(this.#values.subject(key))).then((refusal) => {
       if (refusal) throw refusal;
-      if (this.#granted.size >= MAX_GRANTED) this.#granted.clear();
       return void this.#granted.add(key);
     });
   }

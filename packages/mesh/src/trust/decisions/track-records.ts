@@ -1,4 +1,11 @@
-import { MeshError, canonicalJson, oneAtATime, quote, type DecisionRecord } from "@plexus/core";
+import {
+  BoundedMap,
+  MeshError,
+  canonicalJson,
+  oneAtATime,
+  quote,
+  type DecisionRecord,
+} from "@plexus/core";
 import { OutcomeReport, marksOf, updateStanding, type Standing } from "@plexus/core/decisions";
 import { nowMs } from "../../base/clock.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
@@ -11,7 +18,9 @@ const MAX_TOPICS = 1_024;
 /** The reported right answers of each topic. Each report holds the voters' updated scores, and is stored by compare-and-set on the last. */
 export class TrackRecords {
   readonly #box: BallotBox;
-  readonly #recent = new Map<string, { untilMs: number; standing: Promise<Standing> }>();
+  readonly #recent = new BoundedMap<string, { untilMs: number; standing: Promise<Standing> }>(
+    MAX_TOPICS,
+  );
   /** Serializes this process's reports, which would otherwise conflict with each other. */
   readonly #inTurn = oneAtATime();
 
@@ -23,7 +32,6 @@ export class TrackRecords {
   recent(topic: string): Promise<Standing> {
     const known = this.#recent.get(topic);
     if (known && known.untilMs > nowMs()) return known.standing;
-    if (this.#recent.size >= MAX_TOPICS) this.#recent.clear();
     const standing = this.latest(topic).then((last) => last.standing);
     this.#recent.set(topic, { untilMs: nowMs() + FRESH_MS, standing });
     return standing;

@@ -1,6 +1,5 @@
-import { MeshError, sleep } from "@plexus/core";
+import { BoundedMap, MeshError, sleep } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import { dropOldest } from "../../base/drop-oldest.ts";
 import { PersonalKey, keyMissing, newKeyBytes } from "../../base/personal-key.ts";
 import { JetStream } from "../../transport/jetstream/jetstream.ts";
 import { KeyStore, bytesOf } from "../../transport/stores/key-store.ts";
@@ -24,7 +23,7 @@ export class KeyCache implements PersonalKeys {
   readonly #runtime: Runtime;
   readonly #stores = new Map<string, KeyStore>();
   readonly #made = new Set<string>();
-  readonly #known = new Map<string, Promise<Known>>();
+  readonly #known = new BoundedMap<string, Promise<Known>>(MAX_KEYS);
   readonly #making = new Map<string, Promise<PersonalKey>>();
   readonly #listeners = new Map<string, Set<(token: string) => void>>();
   #js: JetStream | undefined;
@@ -122,7 +121,6 @@ export class KeyCache implements PersonalKeys {
     if (reading === undefined) {
       reading = this.#read(bucket, token);
       this.#known.set(name, reading);
-      if (this.#known.size > MAX_KEYS) dropOldest(this.#known);
     }
     let known: Known;
     try {

@@ -1,4 +1,4 @@
-import { isMeshError, type Sealer, type Subjects } from "@plexus/core";
+import { BoundedMap, isMeshError, type Sealer, type Subjects } from "@plexus/core";
 import type { Logger } from "../../base/log.ts";
 import type { Link, LinkSubscription } from "../../transport/connection/link.ts";
 import { noneWithoutStream } from "../../transport/jetstream/error.ts";
@@ -29,7 +29,7 @@ export class Keyrings {
   readonly #store: KeyValueStream;
   readonly #timer: NodeJS.Timeout;
   /** The key directory versions that received messages have referred to. The value is true once the broker has been read since. */
-  readonly #named = new Map<number, boolean>();
+  readonly #named = new BoundedMap<number, boolean>(MAX_VERSIONS);
   #following: LinkSubscription;
   #ticksLeft = TICKS_BETWEEN_READS;
 
@@ -68,7 +68,6 @@ export class Keyrings {
   /** Schedules a read because a message names a newer directory. Returns true if the broker was already asked and did not have it. */
   askedFor(version: number): boolean {
     if (this.#named.get(version)) return true;
-    if (this.#named.size >= MAX_VERSIONS) this.#named.clear();
     this.#named.set(version, false);
     this.#ticksLeft = 0;
     return false;
