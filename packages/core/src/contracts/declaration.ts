@@ -18,3 +18,10 @@ export function assertParts(of: string, spec: unknown, parts: readonly string[] 
     throw new MeshError("INVALID_CONTRACT", `${of}: ${part} is an object, not ${quote(value)}.`);
   }
 }
+
+/** Creates a check that throws `INVALID_CONTRACT` unless its condition holds. The error's message is `prefix`, followed by `text`. */
+export function asserterFor(prefix: string): (condition: boolean, text: string) => void {
+  return (condition, text) => {
+    if (!condition) throw new MeshError("INVALID_CONTRACT", `${prefix} ${text}.`);
+  };
+}

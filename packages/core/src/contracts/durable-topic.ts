@@ -1,5 +1,5 @@
 import { toMs, type Duration } from "../base/duration.ts";
-import { MeshError } from "../base/errors.ts";
+import { asserterFor } from "./declaration.ts";
 
 /** How a durable topic's events are stored. */
 export interface DurableTopic {
@@ -33,9 +33,7 @@ export function resolveDurableTopic(
   name: string,
   durable: true | DurableTopic,
 ): ResolvedDurableTopic {
-  const assert = (condition: boolean, text: string): void => {
-    if (!condition) throw new MeshError("INVALID_CONTRACT", `Topic ${name}: durable: ${text}.`);
-  };
+  const assert = asserterFor(`Topic ${name}: durable:`);
   assert(
     durable === true || (typeof durable === "object" && durable !== null),
     "use true or options",

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { describeAgent, agent, type AgentDescription } from "./agent.ts";
 import { toMs, type Duration } from "../base/duration.ts";
-import { assertParts } from "./declaration.ts";
+import { assertParts, asserterFor } from "./declaration.ts";
 import { protectionIn, type Protected } from "./protection.ts";
 import { MeshError, quote } from "../base/errors.ts";
 import { DEFAULT_PARTITIONS } from "../placement/partition.ts";
@@ -107,9 +107,7 @@ export function entity<
 ): Entity<State, EventSchemas<Events>, Commands> {
   assertParts(`Entity ${quote(name)}`, spec, ["events", "fold", "commands"]);
   const { state, events, commands, fold, initial } = spec;
-  const assert = (condition: boolean, text: string): void => {
-    if (!condition) throw new MeshError("INVALID_CONTRACT", `Entity ${name}: ${text}.`);
-  };
+  const assert = asserterFor(`Entity ${name}:`);
   const { description, version } = asAgent(name, spec.description, spec.version, commands);
   const partitions = spec.partitions ?? DEFAULT_PARTITIONS;
   assert(

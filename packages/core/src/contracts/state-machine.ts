@@ -1,8 +1,8 @@
 import type { z } from "zod";
-import { MeshError, quote } from "../base/errors.ts";
+import { quote } from "../base/errors.ts";
 import { token } from "../base/token.ts";
 import { encodePayload } from "../wire/codec.ts";
-import { assertParts } from "./declaration.ts";
+import { assertParts, asserterFor } from "./declaration.ts";
 import { isSchema, notSchema } from "./schema.ts";
 
 /** A deterministic machine, for `replicate()`. */
@@ -49,9 +49,7 @@ export function stateMachine<State, Command extends z.ZodType, Result = undefine
   const of = `Machine ${token("Machine name", name)}`;
   assertParts(of, spec);
   const { initial, command, apply } = spec;
-  const assert = (condition: boolean, text: string): void => {
-    if (!condition) throw new MeshError("INVALID_CONTRACT", `${of}: ${text}.`);
-  };
+  const assert = asserterFor(`${of}:`);
   assert(initial !== undefined, "initial, its first state, is missing");
   assert(isSchema(command), `command ${notSchema(command)}`);
   assert(typeof apply === "function", `apply is a function, not ${quote(apply)}`);

@@ -1,8 +1,8 @@
 import type { z } from "zod";
 import { toMs, type Duration } from "../base/duration.ts";
-import { assertParts } from "./declaration.ts";
+import { assertParts, asserterFor } from "./declaration.ts";
 import { protectionIn, type Protected } from "./protection.ts";
-import { MeshError, quote } from "../base/errors.ts";
+import { quote } from "../base/errors.ts";
 import { isSchema, notSchema } from "./schema.ts";
 import { token } from "../base/token.ts";
 import { forgettableOf, type Forgettable } from "./forgettable.ts";
@@ -48,9 +48,7 @@ export function state<Schema extends z.ZodType>(
   name: string,
   spec: StateSpec<Schema>,
 ): State<Schema> {
-  const assert = (condition: boolean, text: string): void => {
-    if (!condition) throw new MeshError("INVALID_CONTRACT", `State ${name}: ${text}.`);
-  };
+  const assert = asserterFor(`State ${name}:`);
   assertParts(`State ${quote(name)}`, spec);
   const { schema, description = "", storage = "file", ttl } = spec;
   token("State", name);

@@ -1,6 +1,6 @@
 import { toMs, type Duration } from "../base/duration.ts";
-import { MeshError } from "../base/errors.ts";
 import type { Backoff } from "../resilience/retry.ts";
+import { asserterFor } from "./declaration.ts";
 import { resolveFlow, type Flow, type ResolvedFlow } from "./flow.ts";
 
 /** The state of a task, named as in A2A 1.0. The last four states are final. */
@@ -63,6 +63,7 @@ export interface ResolvedDurability {
 export const DEFAULT_TENANT = "default";
 
 const MIN_ACK_WAIT_MS = 300;
+const assert = asserterFor("durable:");
 
 /** Fills in the defaults. Throws `INVALID_CONTRACT` if an option is out of range. */
 export function resolveRetry(policy: RetryPolicy = {}): ResolvedRetry {
@@ -89,8 +90,4 @@ export function resolveDurability(durable: true | Durability): ResolvedDurabilit
   if (options.flow === undefined) return resolved;
   assert(tenantConcurrency === Infinity, "give flow or tenantConcurrency, not both");
   return { ...resolved, flow: resolveFlow(options.flow) };
-}
-
-function assert(condition: boolean, text: string): void {
-  if (!condition) throw new MeshError("INVALID_CONTRACT", `durable: ${text}.`);
 }

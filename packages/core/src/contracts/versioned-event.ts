@@ -1,6 +1,7 @@
 import type { z } from "zod";
 import { MeshError } from "../base/errors.ts";
 import { asArriving } from "../wire/recorded.ts";
+import { asserterFor } from "./declaration.ts";
 import { isSchema, notSchema } from "./schema.ts";
 import { token } from "../base/token.ts";
 import { validate } from "./validate.ts";
@@ -134,9 +135,7 @@ export function unpackEvent(packed: unknown): RecordedEvent {
 }
 
 function resolve(what: string, spec: EventSpec): VersionedEvent {
-  const assert = (condition: boolean, text: string): void => {
-    if (!condition) throw new MeshError("INVALID_CONTRACT", `${what} ${text}.`);
-  };
+  const assert = asserterFor(what);
   if (isSchema(spec)) return { version: 1, schema: spec, upcast: {} };
   const { version, schema, upcast = {} } = (spec ?? {}) as Partial<VersionedEvent>;
   assert(isSchema(schema), `${notSchema(schema ?? spec)}, nor { version, schema, upcast }`);
