@@ -123,7 +123,7 @@ function describe(cause: unknown, budget: Budget, depth: number): WireCause | un
   if (budget.links === 0 || budget.text <= 0) return undefined;
   budget.links--;
   if (typeof cause !== "object" && typeof cause !== "function") {
-    return { message: take(budget, textOf(cause), MAX_TEXT) };
+    return { message: take(budget, String(cause), MAX_TEXT) };
   }
   if (budget.seen.has(cause)) return undefined;
   budget.seen.add(cause);
@@ -207,10 +207,6 @@ export function property(from: object, name: string): unknown {
   } catch {
     return undefined;
   }
-}
-
-function textOf(value: unknown): string {
-  return typeof value === "string" ? value : String(value); // only primitives get here, including symbols
 }
 
 /** Describes a non-error object by its keys alone, because its values may be secret or unbounded. */

@@ -1,15 +1,10 @@
+import { UNIT_MS } from "../base/duration.ts";
+
 /** Response headers, their names in lower case. */
 export type ResponseHeaders = Readonly<Record<string, string>>;
 
 /** The longest pause that a provider can request, so that a wrong clock cannot disable a deployment for good. */
 const MAX_WAIT_MS = 3_600_000;
-const UNIT_MS: Readonly<Record<string, number>> = {
-  ms: 1,
-  s: 1_000,
-  m: 60_000,
-  h: 3_600_000,
-  d: 86_400_000,
-};
 /** Go's duration format, as in OpenAI's and Groq's headers (`6m0s`, `2m59.56s`, `12ms`), and Google's `34.07s`. */
 const DURATION = /^(?:\d+(?:\.\d+)?(?:ms|s|m|h|d))+$/;
 const DATE_NAMES = /^[A-Za-z]{3,9}, \d|^\d{4}-\d\d-\d\dT/;
@@ -53,7 +48,7 @@ function readWait(told: string | number | undefined, nowMs: number): number | un
   if (DURATION.test(text)) {
     let sum = 0;
     for (const [, amount, unit] of text.matchAll(/(\d+(?:\.\d+)?)(ms|s|m|h|d)/g)) {
-      sum += Number(amount) * UNIT_MS[unit!]!;
+      sum += Number(amount) * UNIT_MS[unit as keyof typeof UNIT_MS];
     }
     return sum;
   }

@@ -1,17 +1,16 @@
-import { randomBytes, sign, verify } from "node:crypto";
+import { sign, verify } from "node:crypto";
 import { MeshError } from "../base/errors.ts";
 import { entryOf, type KeyDirectory } from "./directory.ts";
 import {
-  NONCE_BYTES,
   asBuffer,
+  box,
   bytesOf,
-  decrypt,
   derive,
-  encrypt,
   keyIdOf,
   label,
   publicKeyOf,
   signingKey,
+  unbox,
   verifyingKey,
 } from "./keys.ts";
 import { ancestry } from "./scope.ts";
@@ -49,12 +48,8 @@ export function writeKeyring(
   wrappingKey: string,
   roots: readonly string[],
 ): Buffer {
-  const nonce = randomBytes(NONCE_BYTES);
-  const secret = encrypt(bytesOf(wrappingKey), nonce, KEYRING, Buffer.from(JSON.stringify(grant)));
-  const body = JSON.stringify({
-    directory,
-    grant: Buffer.concat([nonce, secret]).toString("base64url"),
-  });
+  const secret = box(bytesOf(wrappingKey), KEYRING, Buffer.from(JSON.stringify(grant)));
+  const body = JSON.stringify({ directory, grant: secret.toString("base64url") });
   const signed = Buffer.concat([KEYRING, Buffer.from(body)]);
   const signatures = Object.fromEntries(
     roots.map((root) => [
@@ -85,9 +80,7 @@ export function readKeyring(
         verify(null, signed, verifyingKey(key), bytesOf(signatures[id] ?? "")),
     );
     if (!vouched) throw new Error("no root key has signed it");
-    const wrapped = bytesOf(grant);
-    const nonce = wrapped.subarray(0, NONCE_BYTES);
-    const plain = decrypt(bytesOf(wrappingKey), nonce, KEYRING, wrapped.subarray(NONCE_BYTES));
+    const plain = unbox(bytesOf(wrappingKey), KEYRING, bytesOf(grant));
     return { directory, grant: JSON.parse(plain.toString()) as Grant };
   } catch (cause) {
     const text =
