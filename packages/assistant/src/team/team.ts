@@ -35,7 +35,7 @@ export class Team {
   readonly #live: LiveAgent[] = [];
   readonly #colleagues: Colleague[];
   /** The live agents of all turns by their options, so that a turn need not read their tools again. */
-  readonly #known: Map<string, LiveAgent>;
+  readonly #known: BoundedMap<string, LiveAgent>;
 
   /** Builds the team without contacting any agent. Throws `INVALID_CONTRACT`. */
   constructor(
