@@ -45,7 +45,7 @@ export { onAbort, raceSignal, settledWithin, sleep } from "./base/abort.ts";
 export { BoundedMap, BoundedSet, dropOldest } from "./base/bounded.ts";
 export { ChurnMap, ChurnSet } from "./base/churn.ts";
 export { mapConcurrently } from "./resilience/concurrently.ts";
-export { Fifo } from "./base/fifo.ts";
+export { Fifo } from "./resilience/fifo.ts";
 export { Semaphore, type WaitQueue, type Waiting } from "./resilience/semaphore.ts";
 export { KeyedLock } from "./resilience/keyed-lock.ts";
 export { isObject } from "./base/is-object.ts";

@@ -1,5 +1,5 @@
 import { onAbort } from "../base/abort.ts";
-import { Fifo } from "../base/fifo.ts";
+import { Fifo } from "./fifo.ts";
 
 /** One unit of work that waits for slots. */
 export interface Waiting {
