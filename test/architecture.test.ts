@@ -22,7 +22,7 @@ const LAYERS: Record<string, { internal: string[]; external: RegExp }> = {
   llm: {
     internal: ["core"],
     external:
-      /^(zod|opossum|minisearch|@ai-sdk\/[\w-]+|@ai-sdk\/google-vertex\/anthropic|@aws-sdk\/credential-provider-node|google-auth-library|@pydantic\/genai-prices)$/,
+      /^(zod|opossum|minisearch|eventsource-parser|@ai-sdk\/[\w-]+|@ai-sdk\/google-vertex\/anthropic|@aws-sdk\/credential-provider-node|google-auth-library|@pydantic\/genai-prices)$/,
   },
   workflow: { internal: ["core"], external: /^zod$/ },
   assistant: {
@@ -638,7 +638,6 @@ it("the package plexus depends on each library of its packages, with a range tha
     .filter((manifest) => !manifest.includes("console")) // its libraries run in the browser
     .flatMap(dependenciesOf)
     .filter(([name]) => !name.startsWith("@plexus/") && name !== "zod") // which is a peer
-    .filter(([name]) => name !== "eventsource-parser") // bundled, because the entry for browsers imports nothing
     .filter(([name]) => !/^@(?:a2a-js|bufbuild|grpc)\//.test(name)); // docs/internals/decisions/codec.md says why
   const listed = dependenciesOf("package.json");
   expect(new Set(listed.map(String))).toEqual(new Set(libraries.map(String)));

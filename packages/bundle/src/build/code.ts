@@ -10,6 +10,8 @@ const STACK = join(import.meta.dirname, "..", "disposable-stack.js");
 const REQUIRE = "bundled-require.js";
 /** The entry point for browsers. It omits the `require` shim, because browser bundlers reject the Node.js module that the shim names. */
 const FOR_BROWSERS = "assistant-browser";
+/** The modules of that entry. Their libraries are bundled, so that the entry is one file that imports nothing. */
+const IN_BROWSERS = /assistant\/dist\/web\/page\//;
 
 /** Rewrites `import.meta.resolve` calls for other packages, so that they resolve within the bundle. */
 const relocate: Plugin = {
@@ -83,7 +85,7 @@ export async function bundleCode(dir: string): Promise<string[]> {
     },
     platform: "node",
     tsconfig: false,
-    external: isExternal,
+    external: (specifier, importer = "") => isExternal(specifier) && !IN_BROWSERS.test(importer),
     transform: { inject: { AsyncDisposableStack: [STACK, "Stack"] } },
     plugins: [prebuilt(pages.files), relocate, lazyBuiltins, requiredBuiltins],
     // A dependency is loaded only by the chunks that use it.

@@ -3,7 +3,7 @@ import type { StubBehaviour } from "@plexus/testing";
 import { describe, expect, test } from "vitest";
 import { deployment, useModels } from "../../../../test/support/models.ts";
 import type { Ask } from "../answers/answer.ts";
-import { CallArguments } from "./events/call-arguments.ts";
+import { eventBody } from "./events/event-body.ts";
 import type { DeploymentSpec } from "./families/deployment-spec.ts";
 
 const models = useModels();
@@ -80,12 +80,14 @@ describe("a call without arguments", () => {
     expect(toolCalls).toMatchObject([{ input: { id: 7 } }]);
   });
 
-  test("is mended wherever the network divides its event, and other text passes unchanged", () => {
-    const text = event(item);
-    for (let at = 0; at <= text.length; at++) {
-      const calls = new CallArguments();
-      const passed = calls.pass(text.slice(0, at)) + calls.pass(text.slice(at)) + calls.end();
-      expect(passed).toBe(event({ ...item, arguments: "" }));
+  test("is mended wherever the network divides its event, and other events pass unchanged", async () => {
+    const bytes = Buffer.from(event(item));
+    for (let at = 0; at <= bytes.length; at++) {
+      const body = ReadableStream.from([bytes.subarray(0, at), bytes.subarray(at)]);
+      const passed = await new Response(eventBody(body, undefined, undefined)).text();
+      expect(passed).toBe(
+        `data: ${JSON.stringify({ item: { ...item, arguments: "" } })}\n\n${DONE}`,
+      );
     }
   });
 });

@@ -2,6 +2,7 @@ import { listenerOf, type Listener } from "../base/silence-watch.ts";
 import { holdsError, parse } from "../base/error-body.ts";
 import { CallArguments } from "./events/call-arguments.ts";
 import { eventBody } from "./events/event-body.ts";
+import { eventText } from "./events/event-parser.ts";
 import { fetchWithoutTimeouts } from "./wires/fetch-without-timeouts.ts";
 
 /** The `Accept` header of a streaming request. */
@@ -27,7 +28,7 @@ export const streamFetch: typeof fetch = async (input, init) => {
   }
   const text = await response.text();
   const body = isPage ? text : parse(text);
-  const event = isPage || holdsError(body) ? `data: ${JSON.stringify(body)}\n\n` : text;
+  const event = isPage || holdsError(body) ? eventText({ data: JSON.stringify(body) }) : text;
   return new Response(event, { status, headers });
 };
 

@@ -11,7 +11,7 @@ import {
   type SharedV4Warning,
 } from "@ai-sdk/provider";
 import { ResponseExtras } from "./response-extras.ts";
-import { hasEndMarker } from "./events/end-marker.ts";
+import { hasEndMarker } from "./events/event-body.ts";
 import { holdsError, parse } from "../base/error-body.ts";
 import { Failure } from "../base/failure.ts";
 import type { ModelPart, ModelReply, SectionLabel } from "../base/model.ts";

@@ -11,7 +11,6 @@ const IN_BODY = /"tool_calls"\s*:\s*\[|"type"\s*:\s*"(?:function_call|tool_use)"
  * without arguments, and Mistral may send an object in place of JSON text (`FunctionCall` in its API reference).
  */
 export class CallArguments {
-  #line = "";
   /** The arguments that the Responses API has streamed, by `output_index`. Its library reads only those of the finished item. */
   readonly #streamed = new Map<unknown, string>();
 
@@ -20,24 +19,9 @@ export class CallArguments {
     return IN_BODY.test(json) ? this.#mended(json) : json;
   }
 
-  /** Repairs the next text of an event stream. An unfinished line is held back until it ends, or until {@link end}. */
-  pass(text: string): string {
-    const end = Math.max(text.lastIndexOf("\n"), text.lastIndexOf("\r")) + 1;
-    const lines = end > 0 ? this.#line + text.slice(0, end) : "";
-    this.#line = end > 0 ? text.slice(end) : this.#line + text;
-    return this.#inLines(lines);
-  }
-
-  /** Returns the line that was held back. */
-  end(): string {
-    return this.#inLines(this.#line);
-  }
-
-  #inLines(lines: string): string {
-    if (!IN_EVENT.test(lines)) return lines;
-    return lines.replaceAll(/(?<=^data:)[^\r\n]*/gm, (json) =>
-      IN_EVENT.test(json) ? this.#mended(json) : json,
-    );
+  /** Repairs the data of a stream's next event. */
+  inEvent(json: string): string {
+    return IN_EVENT.test(json) ? this.#mended(json) : json;
   }
 
   #mended(json: string): string {

@@ -1,7 +1,11 @@
 import { expect, test } from "vitest";
-import { joinDeltas, textOf } from "./deltas.ts";
+import { joinDeltas } from "./deltas.ts";
+import { EventParser, eventText } from "./event-parser.ts";
 
-const joined = (events: string): string => textOf(joinDeltas(events));
+const joined = (text: string, parser = new EventParser()): string =>
+  joinDeltas(parser.read(Buffer.from(text)))
+    .joined.map(eventText)
+    .join("");
 const data = (body: object, name?: string): string =>
   `${name ? `event: ${name}\n` : ""}data: ${JSON.stringify(body)}\n\n`;
 const chat = (delta: object, choice: object = {}, rest: object = {}): string =>
@@ -41,7 +45,7 @@ test.each([
   ["calls beside the text", chat({ content: "a", ...call }), chat({ content: "a", ...call })],
   ["a refusal", chat({ content: "a", refusal: "no" }), chat({ content: "a", refusal: "no" })],
   ["what is no JSON", "data: {a\n\n", "data: [DONE]\n\n"],
-  ["a comment between them", `${chat({ content: "a" })}: ping\n\n`, chat({ content: "b" })],
+  ["an event between them", `${chat({ content: "a" })}data: {}\n\n`, chat({ content: "b" })],
 ])("events stay as they are with %s", (_, first, second) => {
   expect(joined(first + second)).toBe(first + second);
 });
@@ -49,7 +53,8 @@ test.each([
 test("a stream that is cut anywhere keeps its text", () => {
   const stream = ["a", "b", "c", "d"].map((piece) => anthropic(piece)).join("");
   for (let at = 0; at <= stream.length; at++) {
-    const both = joined(stream.slice(0, at)) + joined(stream.slice(at));
+    const parser = new EventParser();
+    const both = joined(stream.slice(0, at), parser) + joined(stream.slice(at), parser);
     const events = [...both.matchAll(/^event: content_block_delta\ndata: (.*)\n\n/gm)];
     expect(events.map(([event]) => event).join("")).toBe(both);
     const pieces = events.map(([, json]) => JSON.parse(json!) as { delta: { text: string } });

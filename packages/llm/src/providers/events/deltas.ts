@@ -1,11 +1,12 @@
+import { isObject } from "@plexus/core";
+import type { EventSourceMessage } from "eventsource-parser";
 import { parse } from "../../base/error-body.ts";
 
 type Fields = Record<string, unknown>;
 
 /** An event that only adds a piece to a model's text or thought. */
-export interface Delta {
-  /** The event's text before its JSON. */
-  readonly head: string;
+interface Delta {
+  readonly event: string | undefined;
   readonly body: Fields;
   /** The object within `body` whose `field` holds the piece of text. */
   readonly holder: Fields;
@@ -14,18 +15,6 @@ export interface Delta {
   readonly rest: string;
   piece: string;
 }
-
-/** A sequence of events after adjacent deltas have been merged. */
-export interface Joined {
-  readonly before: string;
-  /** The last complete event, if it is a delta. More deltas are then likely to follow. */
-  readonly last: Delta | undefined;
-  /** The beginning of the next event. */
-  readonly after: string;
-}
-
-const EVENT_END = /\n\r?\n/g;
-const ONE_LINE = /^((?:event:.*\r?\n)?data: ?)(\{[^\r\n]*)\r?\n\r?\n$/;
 
 const CHAT_FIELDS = new Set(["content", "reasoning_content", "reasoning"]);
 const ANTHROPIC_FIELDS = new Map<unknown, string>([
@@ -39,44 +28,42 @@ const RESPONSES_TYPES = new Set<unknown>([
 
 /**
  * Merges each run of server-sent events that differ only in the text that they add. Supports the deltas of OpenAI's two formats and of
- * Anthropic's. All other events, and partial events at either end, pass unchanged.
+ * Anthropic's. All other events pass unchanged. If the events end in a delta, more deltas are likely to follow.
  */
-export function joinDeltas(events: string): Joined {
-  let text = "";
+export function joinDeltas(events: readonly EventSourceMessage[]): {
+  readonly joined: EventSourceMessage[];
+  readonly endsInDelta: boolean;
+} {
+  const joined: EventSourceMessage[] = [];
   let run: Delta | undefined;
-  let from = 0;
-  for (const end of events.matchAll(EVENT_END)) {
-    const event = events.slice(from, (from = end.index + end[0].length));
+  for (const event of events) {
     const delta = deltaOf(event);
     if (delta && delta.rest === run?.rest) run.piece += delta.piece;
     else {
-      text += (run ? eventOf(run) : "") + (delta ? "" : event);
+      if (run) joined.push(eventOf(run));
+      if (!delta) joined.push(event);
       run = delta;
     }
   }
-  return { before: text, last: run, after: events.slice(from) };
+  if (run) joined.push(eventOf(run));
+  return { joined, endsInDelta: run !== undefined };
 }
 
-/** Serializes the merged events back into stream text. */
-export function textOf({ before, last, after }: Joined): string {
-  return before + (last ? eventOf(last) : "") + after;
-}
-
-function eventOf({ head, body, holder, field, piece }: Delta): string {
+function eventOf({ event, body, holder, field, piece }: Delta): EventSourceMessage {
   holder[field] = piece;
-  return `${head}${JSON.stringify(body)}\n\n`;
+  return { event, data: JSON.stringify(body) };
 }
 
-function deltaOf(event: string): Delta | undefined {
-  const [, head, json] = ONE_LINE.exec(event) ?? [];
-  const body = json === undefined ? undefined : (parse(json) as Fields | undefined);
-  const [holder, field] = (body && placeOf(body)) ?? [];
-  const piece = holder?.[field!];
+function deltaOf({ event, data }: EventSourceMessage): Delta | undefined {
+  const body = parse(data);
+  if (!isObject(body)) return undefined;
+  const [holder, field] = placeOf(body) ?? [{}, ""];
+  const piece = holder[field];
   if (typeof piece !== "string" || piece === "") return undefined;
-  holder![field!] = "";
+  holder[field] = "";
   const passing = { created: undefined, obfuscation: undefined, sequence_number: undefined };
-  const rest = head! + field! + JSON.stringify({ ...body, ...passing });
-  return { head: head!, body: body!, holder: holder!, field: field!, rest, piece };
+  const rest = `${event} ${field} ${JSON.stringify({ ...body, ...passing })}`;
+  return { event, body, holder, field, rest, piece };
 }
 
 function placeOf(body: Fields): readonly [holder: Fields, field: string] | undefined {
@@ -94,10 +81,6 @@ function placeOf(body: Fields): readonly [holder: Fields, field: string] | undef
     (name) => name !== "role" && !isEmpty(said[name]),
   );
   return CHAT_FIELDS.has(field) && other === undefined ? [said, field] : undefined;
-}
-
-function isObject(value: unknown): value is Fields {
-  return typeof value === "object" && value !== null;
 }
 
 function isEmpty(value: unknown): boolean {

@@ -1,14 +1,22 @@
+import type { EventSourceMessage } from "eventsource-parser";
 import type { Listener } from "../../base/silence-watch.ts";
-import { BareErrors } from "./bare-errors.ts";
 import { CallArguments } from "./call-arguments.ts";
-import { joinDeltas, textOf } from "./deltas.ts";
-import { watchEndMarker } from "./end-marker.ts";
+import { joinDeltas } from "./deltas.ts";
+import { EventParser, eventText, isEndMarker } from "./event-parser.ts";
 import { countUntil, pauseMs, restUntil } from "./pace.ts";
 
 /** A socket read of this size may have left more data waiting, so the next read follows without the usual batching pause. */
 const FULL_BYTES = 16 * 1024;
 /** The largest share of an attempt's timeout that the batching pause between two stream reads may take. */
 const OF_PATIENCE = 0.1;
+
+/** Whether each attempt, keyed by its signal, has seen `[DONE]`. Providers' libraries drop the marker, so it is noted before them. */
+const marked = new WeakMap<AbortSignal, boolean>();
+
+/** Whether an attempt's stream contained `[DONE]`. Undefined if Plexus did not see the bytes, as with a user's model object. */
+export function hasEndMarker(signal: AbortSignal): boolean | undefined {
+  return marked.get(signal);
+}
 
 /**
  * Preprocesses a provider's server-sent events for its library. A bare JSON error becomes an event. While this process receives many
@@ -20,25 +28,25 @@ export function eventBody(
   signal: AbortSignal | null | undefined,
 ): ReadableStream<Uint8Array> {
   const reader = body.getReader();
-  const decoder = new TextDecoder();
-  const errors = new BareErrors();
+  const parser = new EventParser();
   const calls = new CallArguments();
-  const noteEnd = watchEndMarker(signal);
   const longestPauseMs = (listener?.patienceMs ?? Infinity) * OF_PATIENCE;
   let isCounted = false;
   let nextReadMs = 0;
+  if (signal) marked.set(signal, false);
 
   /** Returns the events to pass to the provider's library. */
-  const gathered = (events: string, bytes: number): string => {
+  const gathered = (events: EventSourceMessage[], bytes: number): EventSourceMessage[] => {
     const restMs = Math.min(pauseMs(), longestPauseMs);
-    const joined = isCounted && restMs === 0 ? undefined : joinDeltas(events);
-    if (joined?.last && !isCounted) {
+    if (isCounted && restMs === 0) return events;
+    const { joined, endsInDelta } = joinDeltas(events);
+    if (endsInDelta && !isCounted) {
       isCounted = true;
       countUntil(reader.closed);
     }
-    if (joined === undefined || restMs === 0) return events;
-    if (joined.last && bytes < FULL_BYTES) nextReadMs = performance.now() + restMs;
-    return textOf(joined);
+    if (restMs === 0) return events;
+    if (endsInDelta && bytes < FULL_BYTES) nextReadMs = performance.now() + restMs;
+    return joined;
   };
 
   return new ReadableStream(
@@ -46,16 +54,14 @@ export function eventBody(
       async pull(controller) {
         await restUntil(nextReadMs);
         const { done, value } = await reader.read();
-        if (done) {
-          const rest = calls.pass(errors.pass(decoder.decode()) + errors.end()) + calls.end();
-          noteEnd(rest);
-          controller.enqueue(Buffer.from(rest));
-          return controller.close();
-        }
-        listener?.heard();
-        const events = calls.pass(errors.pass(decoder.decode(value, { stream: true })));
-        noteEnd(events);
-        controller.enqueue(Buffer.from(gathered(events, value.length)));
+        if (!done) listener?.heard();
+        const events = done ? parser.end() : gathered(parser.read(value), value.length);
+        if (signal && events.some(isEndMarker)) marked.set(signal, true);
+        const texts = events.map(({ event, data }) =>
+          eventText({ event, data: calls.inEvent(data) }),
+        );
+        controller.enqueue(Buffer.from(texts.join("")));
+        if (done) controller.close();
       },
       cancel: (reason) => reader.cancel(reason),
     },

@@ -1,0 +1,62 @@
+import { createParser, type EventSourceMessage } from "eventsource-parser";
+import { holdsError, parse } from "../../base/error-body.ts";
+
+/** The largest event that a provider's library accepts, in characters. The last event of the Responses API repeats all generated images. */
+const MAX_EVENT = 512 * 1024 * 1024;
+const MAX_BARE = 64 * 1024;
+
+/**
+ * Parses a provider's server-sent events. An error that appears between them as bare JSON, on one or more lines, becomes an event too.
+ * Google sends such errors when a quota runs out mid-answer, and the providers' libraries skip them.
+ */
+export class EventParser {
+  readonly #decoder = new TextDecoder();
+  readonly #events: EventSourceMessage[] = [];
+  /** The lines of bare JSON since the last event or comment. */
+  #bare = "";
+  #hasEnded = false;
+  readonly #parser = createParser({
+    maxBufferSize: MAX_EVENT,
+    onEvent: (event) => {
+      this.#bare = "";
+      if (!this.#hasEnded || isEndMarker(event)) this.#events.push(event);
+    },
+    onComment: () => (this.#bare = ""),
+    onError: (error) => {
+      if (error.type === "max-buffer-size-exceeded") throw error;
+      if (error.type === "unknown-field") this.#addBare(error.line!);
+    },
+  });
+
+  /** Returns the events that these bytes complete. */
+  read(bytes: Uint8Array): EventSourceMessage[] {
+    this.#parser.feed(this.#decoder.decode(bytes, { stream: true }));
+    return this.#events.splice(0);
+  }
+
+  /** Ends the stream. A last event without its blank line may be cut off, so it is dropped. `[DONE]` and a bare error still count. */
+  end(): EventSourceMessage[] {
+    this.#hasEnded = true;
+    this.#parser.feed(`${this.#decoder.decode()}\n\n`);
+    return this.#events;
+  }
+
+  #addBare(line: string): void {
+    const isBare = this.#bare === "" ? /^\s*[[{]/.test(line) : this.#bare.length < MAX_BARE;
+    this.#bare = isBare ? `${this.#bare}${line}\n` : "";
+    const body = isBare && /[\]}]$/.test(line.trimEnd()) ? parse(this.#bare) : undefined;
+    if (body === undefined) return;
+    this.#bare = "";
+    const error: unknown = [body].flat().find(holdsError);
+    if (error !== undefined) this.#events.push({ data: JSON.stringify(error) });
+  }
+}
+
+export function isEndMarker({ data }: EventSourceMessage): boolean {
+  return data.startsWith("[DONE]");
+}
+
+/** Serializes an event for a provider's library. */
+export function eventText({ event, data }: EventSourceMessage): string {
+  return `${event ? `event: ${event}\n` : ""}data: ${data.replaceAll("\n", "\ndata: ")}\n\n`;
+}
