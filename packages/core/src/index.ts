@@ -96,6 +96,7 @@ export { MAX_TEXT_BYTES, longerThanLimit, splitLines } from "./wire/lines.ts";
 export { parseJsonBody } from "./http/json-body.ts";
 export { Quotas } from "./http/quotas.ts";
 export { Refusal, headersOf, statusOf } from "./http/refusal.ts";
+export { webhookSignature } from "./http/standard-webhooks.ts";
 export { isDeeper, isDeeperJson, tooDeep } from "./json/nesting.ts";
 export { isConversation, type Utterance } from "./json/conversation.ts";
 export { toJson } from "./json/to-json.ts";

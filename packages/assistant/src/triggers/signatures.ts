@@ -1,11 +1,11 @@
 import { createHmac, hash, timingSafeEqual } from "node:crypto";
-import { MeshError, quote } from "@plexus/core";
+import { MeshError, quote, webhookSignature } from "@plexus/core";
 
 /** The signature data in the headers of a request, not yet verified. */
 interface Claim {
-  /** The text that precedes the body in the signed payload. */
-  readonly prefix: string;
   readonly signatures: readonly string[];
+  /** Computes the signature that an authentic request has. */
+  readonly sign: (secret: string, raw: Buffer) => string;
   /** Seconds since the epoch, if the scheme signs a time. */
   readonly time?: string;
   /** The id of the delivery, if the scheme has a signed id header. */
@@ -14,48 +14,41 @@ interface Claim {
 
 /** One way to sign a webhook with HMAC-SHA256. */
 interface Scheme {
-  readonly encoding: "base64" | "hex";
-  key(secret: string): Buffer;
   /** Reads the signature headers. Returns undefined if a header is missing. */
   claim(headers: Headers): Claim | undefined;
   /** The id of the event, if its body has one. */
   idIn?(body: unknown): string | undefined;
 }
 
+const STANDARD_SECRET = /^(?:whsec_)?[A-Za-z0-9+/]{2,}={0,2}$/;
+
 const SCHEMES = {
   standard: {
-    encoding: "base64",
-    key(secret) {
-      const encoded = secret.trim().replace(/^whsec_/, "");
-      if (/^[A-Za-z0-9+/]{2,}={0,2}$/.test(encoded)) return Buffer.from(encoded, "base64");
-      const problem = "A secret of Standard Webhooks is whsec_ and a key in base64.";
-      throw new MeshError("INVALID_CONTRACT", problem);
-    },
     claim(headers) {
       const [id, time, signature] = ["id", "timestamp", "signature"].map(
         (name) => headers.get(`webhook-${name}`) ?? headers.get(`svix-${name}`),
       );
       if (!id || !time || !signature) return undefined;
-      const signatures = behind("v1,", signature.split(" "));
-      return { prefix: `${id}.${time}.`, signatures, time, id };
+      const sign = (secret: string, raw: Buffer) => webhookSignature(secret, { id, time }, raw);
+      return { signatures: signature.split(" "), sign, time, id };
     },
   },
   // X-GitHub-Delivery is not signed, so it cannot tell a new event from a copy of an old one.
   github: {
-    encoding: "hex",
-    key: (secret) => Buffer.from(secret),
     claim(headers) {
       const signature = headers.get("x-hub-signature-256");
-      return signature ? { prefix: "", signatures: behind("sha256=", [signature]) } : undefined;
+      return signature
+        ? { sign: hexHmac(""), signatures: behind("sha256=", [signature]) }
+        : undefined;
     },
   },
   stripe: {
-    encoding: "hex",
-    key: (secret) => Buffer.from(secret),
     claim(headers) {
       const parts = headers.get("stripe-signature")?.split(/\s*,\s*/) ?? [];
       const [time] = behind("t=", parts);
-      return time ? { prefix: `${time}.`, signatures: behind("v1=", parts), time } : undefined;
+      return time
+        ? { sign: hexHmac(`${time}.`), signatures: behind("v1=", parts), time }
+        : undefined;
     },
     idIn(body) {
       const id = (body as { id?: unknown } | null)?.id;
@@ -64,13 +57,11 @@ const SCHEMES = {
   },
   // https://api.slack.com/docs/verifying-requests-from-slack
   slack: {
-    encoding: "hex",
-    key: (secret) => Buffer.from(secret),
     claim(headers) {
       const time = headers.get("x-slack-request-timestamp");
       const signature = headers.get("x-slack-signature");
       if (!time || !signature) return undefined;
-      return { prefix: `v0:${time}:`, signatures: behind("v0=", [signature]), time };
+      return { sign: hexHmac(`v0:${time}:`), signatures: behind("v0=", [signature]), time };
     },
     idIn(body) {
       const id = (body as { event_id?: unknown } | null)?.event_id;
@@ -82,7 +73,7 @@ const SCHEMES = {
 /** Checks the requests of one sender. */
 export class Verifier {
   readonly #scheme: Scheme;
-  readonly #keys: readonly Buffer[];
+  readonly #secrets: readonly string[];
   readonly #toleranceMs: number;
 
   /** Throws `INVALID_CONTRACT` for an unknown scheme or a bad secret. The message never quotes a secret. */
@@ -96,8 +87,12 @@ export class Verifier {
       const problem = "A secret of the webhook is missing or empty. Is its variable set?";
       throw new MeshError("INVALID_CONTRACT", problem);
     }
+    if (scheme === "standard" && !secrets.every((one) => STANDARD_SECRET.test(one.trim()))) {
+      const problem = "A secret of Standard Webhooks is whsec_ and a key in base64.";
+      throw new MeshError("INVALID_CONTRACT", problem);
+    }
     this.#scheme = SCHEMES[scheme];
-    this.#keys = secrets.map((one) => this.#scheme.key(one));
+    this.#secrets = secrets;
     this.#toleranceMs = toleranceMs;
   }
 
@@ -106,9 +101,8 @@ export class Verifier {
     const claim = this.#scheme.claim(headers);
     if (claim === undefined) return "A header of the signature is missing.";
     const given = claim.signatures.map((one) => Buffer.from(one));
-    const isSigned = this.#keys.some((key) => {
-      const hmac = createHmac("sha256", key).update(claim.prefix).update(raw);
-      const due = Buffer.from(hmac.digest(this.#scheme.encoding));
+    const isSigned = this.#secrets.some((secret) => {
+      const due = Buffer.from(claim.sign(secret, raw));
       return given.some((one) => one.length === due.length && timingSafeEqual(one, due));
     });
     if (!isSigned) return "The signature does not match.";
@@ -122,6 +116,11 @@ export class Verifier {
   idOf(headers: Headers, raw: Buffer, body: unknown): string {
     return this.#scheme.claim(headers)?.id ?? this.#scheme.idIn?.(body) ?? hash("sha256", raw);
   }
+}
+
+/** Signs the body with `prefix` before it. */
+function hexHmac(prefix: string): Claim["sign"] {
+  return (secret, raw) => createHmac("sha256", secret).update(prefix).update(raw).digest("hex");
 }
 
 function isFilled(secret: unknown): secret is string {

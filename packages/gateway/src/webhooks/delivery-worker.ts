@@ -1,5 +1,13 @@
-import { createHmac, hash } from "node:crypto";
-import { MeshError, backoffMs, raceSignal, retryAfterMs, sleep, toJson } from "@plexus/core";
+import { hash } from "node:crypto";
+import {
+  MeshError,
+  backoffMs,
+  raceSignal,
+  retryAfterMs,
+  sleep,
+  toJson,
+  webhookSignature,
+} from "@plexus/core";
 import { Refusal, publicError } from "../base/errors.ts";
 import type { Caller } from "../facade/caller.ts";
 import { TopicPositions } from "../facade/topic-positions.ts";
@@ -174,11 +182,8 @@ export class DeliveryWorker {
     const caller = this.#caller(); // look the caller up again, because its key may have expired
     if (topic !== undefined) caller.topics.contract(topic);
     const id = `msg_${digest([this.#owner, name, task, topic, what])}`;
-    const timestamp = String(Math.floor(Date.now() / 1_000));
+    const time = String(Math.floor(Date.now() / 1_000));
     const body = JSON.stringify(value);
-    const signature = createHmac("sha256", Buffer.from(secret.slice("whsec_".length), "base64"))
-      .update(`${id}.${timestamp}.${body}`)
-      .digest("base64");
     const answer = await this.#services.facade.outgoing.request(url, {
       method: "POST",
       headers: {
@@ -186,8 +191,8 @@ export class DeliveryWorker {
         "user-agent": "plexus-gateway",
         ...headers,
         "webhook-id": id,
-        "webhook-timestamp": timestamp,
-        "webhook-signature": `v1,${signature}`,
+        "webhook-timestamp": time,
+        "webhook-signature": webhookSignature(secret, { id, time }, body),
       },
       body,
       signal: this.#delivering,
