@@ -74,7 +74,7 @@ interface Stop {
   readonly state?: string;
   readonly output?: unknown;
   readonly tripwire?: Tripwire;
-  /** The changes to the run's context object. Old records (commit c612fa50) have the whole context within `state` instead. */
+  /** The changes to the run's context object. Records of 0.3.0 have the whole context within `state` instead. */
   readonly changes?: readonly Change[];
 }
 
@@ -167,7 +167,7 @@ function contextIn(state: string): { context: unknown; usage: never } {
   return (JSON.parse(state) as { context: ReturnType<typeof contextIn> }).context;
 }
 
-/** Derives context changes from an old record (commit c612fa50) that holds the whole context. Keeps fields added by a later deploy. */
+/** Derives context changes from a record of 0.3.0, which holds the whole context. Keeps fields added by a later deploy. */
 function changesInState({ state }: Stop, { context }: RunContext): Change[] {
   const fresh = toStoredIfPossible(context);
   if (state === undefined || fresh === undefined) return [];
