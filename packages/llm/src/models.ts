@@ -112,7 +112,7 @@ class OpenModels implements Models {
       log,
       priced: ownPrices(options.prices),
     });
-    const { byName: groups, prices, limits } = this.#groups;
+    const { byName: groups } = this.#groups;
     this.#budgets = new Budgets(
       fleet,
       options.budgets ?? {},
@@ -127,32 +127,18 @@ class OpenModels implements Models {
     this.#usage = UsageLedger.of(fleet, log);
     this.#cache = new Cache(fleet, options.cache ?? {});
     const onOutage = outageWarner(fleet, log);
-    const meter = new UsageMeter({
-      budgets: this.#budgets,
-      prices,
-      limits,
-      metrics,
-      usage: this.#usage,
-      maxTokens,
-      onOutage,
-    });
+    const usage = this.#usage;
+    const meter = new UsageMeter({ budgets: this.#budgets, metrics, usage, maxTokens, onOutage });
     const route = new Route({
       groups,
       health: this.#health,
-      limits,
       meter,
       random: Math.random,
       onFailedAttempt: options.onFailedAttempt,
       log,
       onOutage,
     });
-    this.#route = new CheckedRoute({
-      route,
-      groups,
-      prices,
-      metrics,
-      usage: this.#usage,
-    });
+    this.#route = new CheckedRoute({ route, groups, metrics, usage });
   }
 
   async open(): Promise<void> {
@@ -249,7 +235,7 @@ class OpenModels implements Models {
   }
 
   quote(...[route, tokens]: Parameters<Models["quote"]>): Quote {
-    return quoteOf(this.#groups.byName, this.#groups.prices, this.#groups.of(route), tokens);
+    return quoteOf(this.#groups.byName, this.#groups.of(route), tokens);
   }
 
   run(route: string, asked: LoopAsk, more: LoopOptions = {}): Promise<LoopAnswer> {

@@ -23,7 +23,7 @@ interface Found {
   readonly model: string;
 }
 
-interface Parts extends Pick<MeterParts, "prices" | "metrics" | "usage"> {
+interface Parts extends Pick<MeterParts, "metrics" | "usage"> {
   readonly groups: ReadonlyMap<string, Group>;
   readonly route: Route;
 }
@@ -52,9 +52,7 @@ export class CheckedRoute {
     let reason: string;
     try {
       const found = await this.#ask(group, question);
-      const costs = strong.deployments.map(
-        (one) => this.#parts.prices.get(one)!(found.reply.usage) ?? NaN,
-      );
+      const costs = strong.deployments.map((one) => one.pricing(found.reply.usage) ?? NaN);
       this.#record(question, Math.min(...costs));
       return found;
     } catch (error) {

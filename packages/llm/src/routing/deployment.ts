@@ -9,13 +9,14 @@ import { echoes } from "../base/echo.ts";
 import { Failure, STOPPED_READING } from "../base/failure.ts";
 import { guardedStream } from "../resilience/guarded-stream.ts";
 import type { AttemptOptions, Model, ModelPart, ModelReply, ModelRequest } from "../base/model.ts";
-import type { Pricing } from "../providers/price.ts";
+import { pricing, type Pricing } from "../providers/price.ts";
 import { bindsThinking } from "../providers/history/signed-thinking.ts";
 import { cacheRuleOf, type PromptCache } from "../providers/history/cache-rules.ts";
 import { familyOf } from "../providers/families/table.ts";
 import { providerModel } from "../providers/provider.ts";
 import { PushbackGate } from "../resilience/pushback-gate.ts";
 import { canProbe, contentKey, originOf, type Origin } from "../resilience/origin.ts";
+import type { RateLimit } from "../spending/rate-limit.ts";
 import { OutputLimit } from "./output-limit.ts";
 import { SilencePolicy } from "./silence-policy.ts";
 import { isUnproven, mayBeProvoked, probed } from "./probe.ts";
@@ -63,17 +64,20 @@ export class Deployment implements Candidate {
   readonly promptCache: PromptCache;
   readonly timeoutMs: number;
   readonly output: OutputLimit;
+  /** Knows no price until {@link open} has resolved. */
+  pricing: Pricing = () => undefined;
+  cost = 0;
+  latencyMs: number | undefined;
+  /** Set if the deployment has `rpm` or `tpm`. */
+  rateLimit: RateLimit | undefined;
   readonly #silencePolicy: SilencePolicy;
   readonly #model: Model;
   readonly #bulkhead: Bulkhead;
   /** The last failure that was the deployment's fault or that asked for a pause. */
   #lastFailure: LastFailure | undefined;
-  #latencyMs: number | undefined;
   #lock: (LastFailure & { readonly untilMs: number }) | undefined;
-  #headroom: () => number = () => 1;
-  #cost = 0;
 
-  constructor(spec: DeploymentSpec, model: Model = providerModel(spec)) {
+  constructor(spec: DeploymentSpec) {
     this.spec = spec;
     this.id = spec.id ?? spec.model;
     this.sharedKey = sharedKey(this.id, spec);
@@ -83,7 +87,7 @@ export class Deployment implements Candidate {
     this.output = new OutputLimit(spec);
     this.#silencePolicy = new SilencePolicy(spec);
     this.timeoutMs = this.#silencePolicy.timeoutMs;
-    this.#model = model;
+    this.#model = providerModel(spec);
     const { concurrency = familyOf(spec).free ? CONCURRENCY.own : CONCURRENCY.provider } = spec;
     this.#bulkhead = new Bulkhead(concurrency, spec.queue);
     this.gate = new PushbackGate(() => this.#bulkhead.room);
@@ -115,22 +119,8 @@ export class Deployment implements Candidate {
     return this.#bulkhead.full;
   }
 
-  get latencyMs(): number | undefined {
-    return this.#latencyMs;
-  }
-
   get headroom(): number {
-    return this.#headroom();
-  }
-
-  get cost(): number {
-    return this.#cost;
-  }
-
-  /** Sets the price and the rate limit headroom by which the router ranks this deployment. */
-  know({ cost, headroom }: { cost: Pricing; headroom?: () => number }): void {
-    this.#cost = cost(TYPICAL) ?? Number.MAX_SAFE_INTEGER; // an unknown price is not the lowest
-    if (headroom) this.#headroom = headroom;
+    return this.rateLimit?.headroom ?? 1;
   }
 
   /** Why the deployment takes no calls, or undefined if it is available. A half-open breaker admits one call. */
@@ -173,9 +163,11 @@ export class Deployment implements Candidate {
     return failure?.general || content === contentKey(request) ? failure : failure?.withoutWords();
   }
 
-  /** Preloads the model's dependencies, so that the first call need not wait for them. */
-  async load(): Promise<void> {
-    await this.#model.load();
+  /** Loads the price, the rate limit and the model's dependencies, so that the first call need not wait for them. */
+  async open(): Promise<void> {
+    [this.pricing] = await Promise.all([pricing(this.spec), this.#model.load()]);
+    await this.rateLimit?.open();
+    this.cost = this.pricing(TYPICAL) ?? Number.MAX_SAFE_INTEGER; // an unknown price is not the lowest
   }
 
   /** Waits for a concurrency slot, which {@link leave} releases. Rejects with `OVERLOADED`, or with a `Failure` on abort. */
@@ -245,6 +237,7 @@ export class Deployment implements Candidate {
   dispose(): void {
     this.breaker.dispose();
     this.gate.dispose();
+    this.rateLimit?.close();
   }
 
   /** Returns the attempt's failure. If it is unclear whether the request or the deployment is at fault, a probe decides first. */
@@ -326,8 +319,8 @@ export class Deployment implements Candidate {
   }
 
   #noteLatency(ms: number): void {
-    const before = this.#latencyMs;
-    this.#latencyMs = before === undefined ? ms : before + SMOOTHING * (ms - before);
+    const before = this.latencyMs;
+    this.latencyMs = before === undefined ? ms : before + SMOOTHING * (ms - before);
   }
 }
 

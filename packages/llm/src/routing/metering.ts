@@ -17,8 +17,7 @@ import { NO_USAGE, addUsage } from "../base/usage.ts";
 import { unpricedError } from "../providers/own-prices.ts";
 import { fileTokens } from "../providers/files/file-tokens.ts";
 import { writeFactor } from "../providers/history/cache-marks.ts";
-import { upperBound, type Pricing } from "../providers/price.ts";
-import type { RateLimit } from "../spending/rate-limit.ts";
+import { upperBound } from "../providers/price.ts";
 import type { UsageLedger } from "../spending/usage-ledger.ts";
 
 /** The accumulated cost of one call over all its attempts. */
@@ -83,8 +82,6 @@ export interface MeteredCall {
 
 export interface MeterParts {
   readonly budgets: Budgets;
-  readonly prices: ReadonlyMap<Deployment, Pricing>;
-  readonly limits: ReadonlyMap<Deployment, RateLimit>;
   readonly metrics: LlmMetrics;
   readonly usage: UsageLedger;
   /** Output limit in tokens for requests that set none. Undefined: the model's own limit. */
@@ -194,14 +191,13 @@ export class UsageMeter {
     asked: ModelRequest,
     call: MeteredCall,
   ): Promise<MeteredAttempt> {
-    const { budgets, prices } = this.#parts;
-    const { output } = deployment;
+    const { budgets } = this.#parts;
+    const { output, pricing } = deployment;
     const named = this.maxTokens(asked);
     const most = named ?? output.tokens(deployment.busy);
     const least = named ?? Math.min(most, LEAST_OUTPUT);
-    const pricing = prices.get(deployment)!;
     const text = upperBound(asked, least);
-    const files = this.#fileTokensOf(deployment, pricing)(asked);
+    const files = this.#fileTokensOf(deployment)(asked);
     const bound = { ...text, inputTokens: text.inputTokens + files };
     if (pricing(bound) === undefined && budgets.countsMoney(call.scope)) {
       throw unpricedError(deployment.id, deployment.spec);
@@ -226,11 +222,11 @@ export class UsageMeter {
     return new MeteredAttempt(this.#parts, deployment, request, call, terms);
   }
 
-  #fileTokensOf(deployment: Deployment, pricing: Pricing): (request: ModelRequest) => number {
+  #fileTokensOf(deployment: Deployment): (request: ModelRequest) => number {
     let count = this.#fileTokens.get(deployment);
     if (count === undefined) {
       // Price a thousand tokens, because a million would get the long-context rate.
-      const thousand = pricing({ ...NO_USAGE, inputTokens: 1_000 });
+      const thousand = deployment.pricing({ ...NO_USAGE, inputTokens: 1_000 });
       count = fileTokens(deployment.spec.model, thousand && usd(thousand) * 1_000);
       this.#fileTokens.set(deployment, count);
     }
@@ -319,16 +315,16 @@ class MeteredAttempt {
   ): Promise<void> | undefined {
     if (this.#closed) return undefined;
     this.#closed = true;
-    const { metrics, prices, limits, usage: ledger } = this.#parts;
-    const { id } = this.#deployment;
+    const { metrics, usage: ledger } = this.#parts;
+    const { id, pricing, rateLimit } = this.#deployment;
     metrics.attempt(id, outcome, performance.now() - this.#startedMs);
     this.#call.cost.attempts++;
     this.#call.cost.tried.push(id);
     const told = toldUsd === undefined ? undefined : nanoUsd(toldUsd);
-    const known = usage === undefined ? 0 : (told ?? prices.get(this.#deployment)!(usage));
+    const known = usage === undefined ? 0 : (told ?? pricing(usage));
     const [cost, unpriced] = [known ?? 0, known === undefined || unsure === true];
     const tokens = usage === undefined ? 0 : usage.inputTokens + usage.outputTokens;
-    limits.get(this.#deployment)?.correct(this.#estimate, tokens);
+    rateLimit?.correct(this.#estimate, tokens);
     ledger.add(
       { agent: this.#call.scope.agent ?? "-", model: id, ok: outcome === "ok", unpriced },
       usage,

@@ -5,7 +5,7 @@ import type { Log } from "../base/log.ts";
 import { tidy } from "../providers/check-deployment.ts";
 import type { DeploymentSpec } from "../providers/families/deployment-spec.ts";
 import { contextWindow } from "../providers/price-list.ts";
-import { pricing, withCachePrices, type Pricing } from "../providers/price.ts";
+import { withCachePrices } from "../providers/price.ts";
 import { RateLimit } from "../spending/rate-limit.ts";
 import { Deployment } from "./deployment.ts";
 import { chain, checkGroups, toGroup, type Group, type GroupSpec } from "./group.ts";
@@ -28,12 +28,10 @@ export type OwnLimits = Pick<
   "rpm" | "tpm" | "concurrency" | "queue" | "timeout" | "breaker" | "price"
 >;
 
-/** The groups of a model layer, with their deployments' prices and limits. A model's name becomes a group when it is first used. */
+/** The groups of a model layer, with their deployments. A model's name becomes a group when it is first used. */
 export class OpenGroups {
   readonly byName = new Map<string, Group>();
   readonly deployments: Deployment[] = [];
-  readonly prices = new Map<Deployment, Pricing>();
-  readonly limits = new Map<Deployment, RateLimit>();
   readonly #parts: Parts;
   readonly #routes: Readonly<Record<string, string>>;
   /** Deployments that are not ready yet, each with the promise of its opening once that has begun. */
@@ -119,7 +117,6 @@ export class OpenGroups {
   }
 
   close(): void {
-    for (const limit of this.limits.values()) limit.close();
     for (const deployment of this.deployments) deployment.dispose();
   }
 
@@ -166,30 +163,20 @@ export class OpenGroups {
     const deployment = new Deployment(withCachePrices(priced(tidy(spec))));
     const { id, breaker, sharedKey } = deployment;
     this.deployments.push(deployment);
-    this.prices.set(deployment, () => undefined);
     this.#unready.set(deployment, undefined);
     metrics.breaker(id, "closed");
     breaker.onChange((state) => metrics.breaker(id, state));
     health.add(deployment);
     if (spec.rpm || spec.tpm) {
       const bucket = fleet.bucket("rates", { storage: "memory" });
-      this.limits.set(deployment, new RateLimit(bucket, sharedKey, deployment.spec));
+      deployment.rateLimit = new RateLimit(bucket, sharedKey, deployment.spec);
     }
     return deployment;
   }
 
   #begin(deployment: Deployment): Promise<void> {
-    const opening = this.#open(deployment);
+    const opening = deployment.open().then(() => void this.#unready.delete(deployment));
     this.#unready.set(deployment, opening);
     return opening;
-  }
-
-  async #open(deployment: Deployment): Promise<void> {
-    const [cost] = await Promise.all([pricing(deployment.spec), deployment.load()]);
-    this.prices.set(deployment, cost);
-    const limit = this.limits.get(deployment);
-    await limit?.open();
-    deployment.know({ cost, ...(limit ? { headroom: () => limit.headroom } : {}) });
-    this.#unready.delete(deployment);
   }
 }

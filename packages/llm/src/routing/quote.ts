@@ -1,7 +1,6 @@
 import { usd } from "../base/amount.ts";
 import { checkNumber } from "../base/check-number.ts";
 import type { Usage } from "../base/model.ts";
-import type { Pricing } from "../providers/price.ts";
 import type { Deployment } from "./deployment.ts";
 import { chain, type Group } from "./group.ts";
 
@@ -14,13 +13,12 @@ export interface Quote {
 
 export function quoteOf(
   groups: ReadonlyMap<string, Group>,
-  prices: ReadonlyMap<Deployment, Pricing>,
   { name, cheapFirst }: Group,
   tokens: Pick<Usage, "inputTokens" | "outputTokens">,
 ): Quote {
   for (const key of ["inputTokens", "outputTokens"] as const)
     checkNumber("INVALID_INPUT", key, tokens[key], "a finite number, 0 or more");
-  const costAt = (one: Deployment) => prices.get(one)!({ ...tokens, cachedTokens: 0 }) ?? NaN;
+  const costAt = (one: Deployment) => one.pricing({ ...tokens, cachedTokens: 0 }) ?? NaN;
   const stages = (cheapFirst ? [name, cheapFirst.strong] : [name]).map((one) =>
     chain(groups, one).flatMap(({ deployments }) => deployments),
   );

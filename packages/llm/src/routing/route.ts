@@ -21,7 +21,6 @@ import {
   type UsageMeter,
 } from "./metering.ts";
 import type { AnswerPart, ModelReply, ModelRequest } from "../base/model.ts";
-import type { RateLimit } from "../spending/rate-limit.ts";
 import { contextFull, cutOff } from "../providers/reply-failure.ts";
 
 /** A model call in progress. */
@@ -33,7 +32,6 @@ export type Check = (reply: ModelReply) => { problem: string; repair: ModelReque
 export interface RouteParts {
   readonly groups: ReadonlyMap<string, Group>;
   readonly health: Health;
-  readonly limits: ReadonlyMap<Deployment, RateLimit>;
   readonly meter: UsageMeter;
   readonly random: Random;
   readonly log: Log;
@@ -142,7 +140,7 @@ export class Route {
         }
         putOff = false;
       }
-      const limit = this.#parts.limits.get(deployment);
+      const limit = deployment.rateLimit;
       if (limit !== undefined) {
         const { time, signal } = call;
         const patienceMs = alternatives ? 0 : time.durable ? Infinity : time.leftMs;
@@ -226,7 +224,7 @@ export class Route {
         one.unavailable === undefined &&
         !one.full &&
         one.breaker.state === "closed" &&
-        !this.#parts.limits.has(one),
+        one.rateLimit === undefined,
     );
   }
 
