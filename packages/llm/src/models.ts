@@ -133,7 +133,6 @@ class OpenModels implements Models {
       groups,
       health: this.#health,
       meter,
-      random: Math.random,
       onFailedAttempt: options.onFailedAttempt,
       log,
       onOutage,
@@ -184,11 +183,10 @@ class OpenModels implements Models {
       const { call, end } = this.#call(route, group, request, { ...options, signal });
       const running = Promise.withResolvers<void>();
       this.#running.add(running.promise);
-      const ended = (outcome: string, answer: Answer | undefined, error: unknown): void => {
+      const ended = (answer: Answer | undefined, error: unknown): void => {
         this.#running.delete(running.promise);
         running.resolve();
         end(answer, error);
-        this.#metrics.call(group.name, outcome);
       };
       const parts = this.#route.stream({ group, request, call, check: options.check });
       const opening = this.#groups.ready(group);
@@ -305,7 +303,6 @@ class OpenModels implements Models {
           [found, cache] = [await ask(), "miss"];
         this.#metrics.cache(cache);
       } else found = await ask();
-      this.#metrics.call(group.name, "ok");
       const answer = { ...call.cost.answer(found.reply, found.model), ...(cache && { cache }) };
       end(answer);
       request.relay?.hear(found.reply.relayed ?? []);
@@ -313,7 +310,6 @@ class OpenModels implements Models {
     } catch (error) {
       const gone = call.signal.aborted && !isMeshError(error) ? abortFailure(call.signal) : error;
       const told = gone instanceof Failure ? gone.toMeshError(group.name) : gone;
-      this.#metrics.call(group.name, isMeshError(told) ? told.code : "AGENT_FAILED");
       end(undefined, told);
       throw told;
     }
@@ -368,6 +364,8 @@ class OpenModels implements Models {
       call,
       end: (answer, error) => {
         time.end();
+        const code = isMeshError(error) ? error.code : "AGENT_FAILED";
+        this.#metrics.call(group.name, answer ? "ok" : code);
         endSpan?.(answer, error);
         logEnd?.(answer, error);
         if (error) void this.#refusals.note(error);

@@ -1,4 +1,4 @@
-import { isMeshError, onAbort, type PartPiece } from "@plexus/core";
+import { onAbort, type PartPiece } from "@plexus/core";
 import type { Answer } from "../answers/answer.ts";
 import type { Deployment } from "./deployment.ts";
 import { Failure } from "../base/failure.ts";
@@ -11,7 +11,7 @@ interface StreamedCall {
   readonly call: Pick<Call, "cost" | "signal">;
   readonly parts: AsyncGenerator<{ part: AnswerPart; deployment: Pick<Deployment, "id"> }>;
   readonly relay?: Relay | undefined;
-  ended(outcome: string, answer: Answer | undefined, error: unknown): void;
+  ended(answer: Answer | undefined, error: unknown): void;
 }
 
 /** A streamed answer. Iterate over it once to get the text in chunks. Leaving the loop early cancels the call. */
@@ -72,7 +72,6 @@ export class AnswerStream implements AsyncIterable<string> {
 
   async *#read(streamed: StreamedCall): AsyncGenerator<string, void> {
     const { call, parts } = streamed;
-    let outcome = "CANCELED";
     let answer: Answer | undefined;
     let failure: unknown;
     try {
@@ -88,23 +87,20 @@ export class AnswerStream implements AsyncIterable<string> {
           yield part.text;
           if (this.#left.signal.aborted) return;
         } else {
-          outcome = "ok";
           answer = call.cost.answer(part.reply, deployment.id);
           this.#answer.resolve(answer);
         }
       }
     } catch (error) {
-      const told = error instanceof Failure ? error.toMeshError("stream") : error;
-      outcome = isMeshError(told) ? told.code : "AGENT_FAILED";
-      failure = told;
-      throw told;
+      failure = error instanceof Failure ? error.toMeshError("stream") : error;
+      throw failure;
     } finally {
       this.#unwatch?.();
       if (answer === undefined) {
         failure ??= stoppedReading().toMeshError("stream");
         this.#answer.reject(failure);
       }
-      streamed.ended(outcome, answer, failure);
+      streamed.ended(answer, failure);
     }
   }
 }

@@ -42,7 +42,6 @@ export class Candidates {
   readonly #skipped = new Map<Deployment, SkipReason>();
   /** Attempts by group, not counting attempts that a busy provider turned away. */
   readonly #asked = new Map<Group, number>();
-  #attempts = 0;
   #at = 0;
   /** The group of the deployment that {@link next} returned last. */
   #group: Group | undefined;
@@ -58,10 +57,6 @@ export class Candidates {
     this.#random = random;
     this.#time = time;
     this.#halfMs = time.leftMs / 2;
-  }
-
-  get attempts(): number {
-    return this.#attempts;
   }
 
   next(): NextDeployment | undefined {
@@ -84,7 +79,6 @@ export class Candidates {
 
   /** Counts an attempt at the chosen deployment. */
   count(): void {
-    this.#attempts++;
     this.#leftMs = this.#time.leftMs;
     this.#countInGroup(1);
   }
@@ -102,7 +96,6 @@ export class Candidates {
 
   /** Reverts {@link count} for an attempt that was never sent. */
   uncount(): void {
-    this.#attempts--;
     this.#countInGroup(-1);
   }
 

@@ -1,4 +1,4 @@
-import { isMeshError } from "@plexus/core";
+import { isMeshError, oneAtATime, type InTurn } from "@plexus/core";
 import { isBrokerTransient } from "../base/call-time.ts";
 import type { Deployment } from "./deployment.ts";
 import type { Bucket, Entry, Fleet } from "../base/fleet.ts";
@@ -29,7 +29,7 @@ interface Shared {
   breaker: ReturnType<typeof sharedBreaker>;
   /** True while the fleet's state is applied to the local breaker, so that the change is not published again. */
   applying: boolean;
-  turn: Promise<unknown>;
+  readonly inTurn: InTurn;
 }
 
 type Replays = Map<Bucket, (shared: Shared) => void>;
@@ -61,7 +61,7 @@ export class Health {
       deployment,
       breaker: sharedBreaker(this.#client),
       applying: false,
-      turn: Promise.resolve(),
+      inTurn: oneAtATime(),
     };
     this.#shared.set(deployment.sharedKey, shared);
     deployment.breaker.onChange((state) => {
@@ -129,13 +129,11 @@ export class Health {
   /** Stops watching, and resolves when all pending breaker updates are written. */
   async close(): Promise<void> {
     for (const stop of this.#stops) stop();
-    await Promise.all([...this.#shared.values()].map(({ turn }) => turn));
+    await Promise.all([...this.#shared.values()].map(({ inTurn }) => inTurn(async () => {})));
   }
 
   #enqueueWrite(shared: Shared, input: BreakerInput): Promise<boolean> {
-    const told = shared.turn.then(() => this.#write(shared, input));
-    shared.turn = told.catch(() => undefined);
-    return told;
+    return shared.inTurn(() => this.#write(shared, input));
   }
 
   /** Writes the breaker's next state by compare-and-set. Returns false if no write was needed or another process won. */

@@ -1,11 +1,4 @@
-import {
-  DEFAULT_BACKOFF,
-  MeshError,
-  backoffMs,
-  isMeshError,
-  sleep,
-  type Random,
-} from "@plexus/core";
+import { DEFAULT_BACKOFF, type MeshError, backoffMs, isMeshError, sleep } from "@plexus/core";
 import { affinity } from "./affinity.ts";
 import { Countdown, awakeMs } from "../base/countdown.ts";
 import type { Deployment } from "./deployment.ts";
@@ -22,6 +15,7 @@ import {
 } from "./metering.ts";
 import type { AnswerPart, ModelReply, ModelRequest } from "../base/model.ts";
 import { contextFull, cutOff } from "../providers/reply-failure.ts";
+import { abortFailure } from "../resilience/attempt.ts";
 
 /** A model call in progress. */
 export type Call = MeteredCall;
@@ -33,7 +27,6 @@ export interface RouteParts {
   readonly groups: ReadonlyMap<string, Group>;
   readonly health: Health;
   readonly meter: UsageMeter;
-  readonly random: Random;
   readonly log: Log;
   readonly onOutage: MeterParts["onOutage"];
   readonly onFailedAttempt?: ((error: MeshError) => void) | undefined;
@@ -112,7 +105,7 @@ export class Route {
 
   #candidates(group: string, request: ModelRequest, { time }: Call): Candidates {
     const groups = chain(this.#parts.groups, group);
-    return new Candidates(groups, affinity(groups, request) ?? this.#parts.random, time, request);
+    return new Candidates(groups, affinity(groups, request) ?? Math.random, time, request);
   }
 
   /** Waits for the backoff, the pushback gate, the rate limit and the breaker. Returns false if the deployment is skipped. */
@@ -130,7 +123,7 @@ export class Route {
     let putOff = false;
     try {
       if (failures > 0) {
-        await sleep(backoffMs(DEFAULT_BACKOFF, failures, this.#parts.random), call.signal);
+        await sleep(backoffMs(DEFAULT_BACKOFF, failures, Math.random), call.signal);
       }
       if (!deployment.gate.open) {
         putOff = true;
@@ -157,7 +150,7 @@ export class Route {
         candidates.end(); // report the provider's pause rather than a timeout
         return false;
       }
-      if (call.signal.aborted) throw this.#aborted(deployment, call.signal);
+      if (call.signal.aborted) throw abortFailure(call.signal).toMeshError(deployment.id);
       throw error;
     }
     if (
@@ -276,14 +269,6 @@ export class Route {
       candidates.pass(deployment, error instanceof DeploymentUnavailable ? putOff : "full");
     } else if (isRefusal(error)) candidates.pass(deployment, "open");
     else throw error;
-  }
-
-  #aborted(deployment: Deployment, { reason }: AbortSignal): MeshError {
-    const failure =
-      reason instanceof Failure
-        ? reason
-        : new Failure("aborted", "the caller gave up.", { cause: reason });
-    return failure.toMeshError(deployment.id);
   }
 }
 
