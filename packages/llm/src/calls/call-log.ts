@@ -14,6 +14,7 @@ import type { Bucket, Fleet } from "../base/fleet.ts";
 import type { Log } from "../base/log.ts";
 import type { ModelRequest, Usage } from "../base/model.ts";
 import { withoutAttachments } from "../base/attachments.ts";
+import { updateEntry } from "../base/update-entry.ts";
 import { contentOf } from "./content.ts";
 import {
   INDEX,
@@ -183,23 +184,10 @@ export class CallLog {
         ),
       );
       await this.#bucket.put(key, { keepMs: ttl, calls } satisfies Page, { ttl });
-      await this.#register(key);
-    }
-  }
-
-  /** Adds a page to the index. Runs after every write, because a broker restart loses the index. */
-  async #register(page: string): Promise<void> {
-    for (;;) {
-      const { value = [], revision = 0 } = (await this.#bucket.get(INDEX)) ?? {};
-      const pages = value as string[];
-      if (pages.includes(page)) return;
-      try {
-        return void (await this.#bucket.put(INDEX, [page, ...pages].slice(0, MAX_PAGES), {
-          revision,
-        }));
-      } catch (error) {
-        if (!isMeshError(error, "CONFLICT")) throw error;
-      }
+      // Check the index after every write, because a broker restart loses it.
+      await updateEntry<string[]>(this.#bucket, INDEX, (pages = []) =>
+        pages.includes(key) ? undefined : [key, ...pages].slice(0, MAX_PAGES),
+      );
     }
   }
 

@@ -17,11 +17,12 @@ import {
   type HolderRecord,
 } from "./budget.ts";
 import { BudgetExceeded, heldBy, refuse } from "./budget-exceeded.ts";
-import { begin, changeBudget, holderKey, newHolder } from "./budget-records.ts";
+import { changeBudget, holderKey, newHolder } from "./budget-records.ts";
 import { Ceiling } from "./ceiling.ts";
 import type { BudgetSettings } from "./budget-settings.ts";
 import type { Bucket } from "../base/fleet.ts";
 import { WaitingCalls } from "./waiting-calls.ts";
+import { putIf } from "../base/update-entry.ts";
 
 const RETRY_MS = 200;
 const IDLE_MS = 2_000;
@@ -335,7 +336,7 @@ export class BudgetHolder {
   async #correct(): Promise<void> {
     // Store the new spending ceiling first, or the calls in flight would not be charged if this process died now.
     const own = { spent: this.#spent, ceiling: this.#committed(), sealed: false };
-    await begin(this.#bucket, holderKey(this.#budget, this.#holder), own);
+    await putIf(this.#bucket, holderKey(this.#budget, this.#holder), own, 0);
     await changeBudget(this.#bucket, this.#budget, (found) => {
       let record = found ?? newBudget(this.#settings.limit);
       for (const [holder, said] of this.#former) record = fold(record, holder, said);

@@ -1,6 +1,7 @@
-import { BUDGET_SUBKEY, isMeshError } from "@plexus/core";
+import { BUDGET_SUBKEY } from "@plexus/core";
 import { NOTHING } from "../base/amount.ts";
 import type { Bucket } from "../base/fleet.ts";
+import { updateEntry } from "../base/update-entry.ts";
 import type { BudgetRecord, HolderRecord } from "./budget.ts";
 
 let holders = 0;
@@ -27,47 +28,15 @@ export function holderKey(budget: string, holder: string): string {
   return budget + (isSpender ? BUDGET_SUBKEY : "~") + holder;
 }
 
-/** Creates the record in which a process reports its spending from a budget, unless that record exists. */
-export async function begin(bucket: Bucket, key: string, record: HolderRecord): Promise<void> {
-  try {
-    await bucket.put(key, record, { revision: 0 });
-  } catch (error) {
-    if (!isMeshError(error, "CONFLICT")) throw error;
-  }
-}
-
 /** Makes a process's spending record read-only, so that its total is final, and resolves with the record. */
 export async function seal(bucket: Bucket, key: string): Promise<HolderRecord> {
-  for (;;) {
-    // The loop repeats only if the spending process has written to its record in the meantime.
-    const entry = await bucket.get(key);
-    const found = (entry?.value as HolderRecord | undefined) ?? { spent: NOTHING, sealed: false };
-    if (found.sealed) return found;
-    try {
-      await bucket.put(key, { ...found, sealed: true }, { revision: entry?.revision ?? 0 });
-      return found;
-    } catch (error) {
-      if (!isMeshError(error, "CONFLICT")) throw error;
-    }
-  }
+  let last!: HolderRecord;
+  await updateEntry<HolderRecord>(bucket, key, (found) => {
+    last = found ?? { spent: NOTHING, sealed: false };
+    return last.sealed ? undefined : { ...last, sealed: true };
+  });
+  return last;
 }
 
-/** Updates a budget's record by compare-and-set. Resolves with the new record, or with undefined if `how` changes nothing. */
-export async function changeBudget(
-  bucket: Bucket,
-  name: string,
-  how: (record: BudgetRecord | undefined) => BudgetRecord | undefined,
-): Promise<BudgetRecord | undefined> {
-  for (;;) {
-    // The loop repeats only after a write conflict.
-    const entry = await bucket.get(name);
-    const changed = how(entry?.value as BudgetRecord | undefined);
-    if (changed === undefined) return undefined;
-    try {
-      await bucket.put(name, changed, { revision: entry?.revision ?? 0 });
-      return changed;
-    } catch (error) {
-      if (!isMeshError(error, "CONFLICT")) throw error;
-    }
-  }
-}
+/** Updates a budget's record. Resolves with the new record, or with undefined if nothing was changed. */
+export const changeBudget = updateEntry<BudgetRecord>;

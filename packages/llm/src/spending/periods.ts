@@ -1,6 +1,6 @@
-import { isMeshError } from "@plexus/core";
 import { NOTHING, type Amount } from "../base/amount.ts";
 import type { Bucket } from "../base/fleet.ts";
+import { putIf } from "../base/update-entry.ts";
 import { mayDeclare } from "./budget-admin.ts";
 import { holderKey } from "./budget-records.ts";
 import { beginPeriod, declare, newBudget, type BudgetRecord, type HolderRecord } from "./budget.ts";
@@ -63,13 +63,8 @@ export class Periods {
       const declared = declare(begun, { ...this.#calendar, label, declared: this.#limit });
       const isAllowed = mayDeclare(this.#bucket, this.#budget, begun.limit, declared.limit);
       const record = isAllowed ? declared : begun;
-      try {
-        const revision = entry?.revision ?? 0;
-        if (record !== found) await this.#bucket.put(this.#budget, record, { revision });
-        break;
-      } catch (error) {
-        if (!isMeshError(error, "CONFLICT")) throw error;
-      }
+      if (record === found) break;
+      if (await putIf(this.#bucket, this.#budget, record, entry?.revision ?? 0)) break;
     }
     await this.#onEntered();
     this.#endsAt = endsAt;
