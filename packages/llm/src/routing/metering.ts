@@ -327,8 +327,8 @@ class MeteredAttempt {
     rateLimit?.correct(this.#estimate, tokens);
     ledger.add(
       { agent: this.#call.scope.agent ?? "-", model: id, ok: outcome === "ok", unpriced },
-      usage,
       cost,
+      usage,
     );
     if (usage !== undefined) {
       metrics.charge(id, usage, cost, unpriced);

@@ -2,6 +2,7 @@ import { MeshError } from "@plexus/core";
 import {
   NOTHING,
   fitsIn,
+  larger,
   minus,
   plus,
   total,
@@ -10,8 +11,8 @@ import {
 } from "../base/amount.ts";
 import type { Bucket, Fleet } from "../base/fleet.ts";
 import { checkLimit, limitOf, type NamedBudget } from "./budget-limits.ts";
-import { changeBudget, holderKey, seal } from "./budget-records.ts";
-import { fold, refundAssumed, newBudget, type BudgetRecord, type HolderRecord } from "./budget.ts";
+import { changeBudget, holderKey, seal, spentByHolder } from "./budget-records.ts";
+import { fold, refundAssumed, newBudget, type BudgetRecord } from "./budget.ts";
 import { periodAt } from "./calendar.ts";
 
 type BudgetFleet = Pick<Fleet, "bucket" | "audit" | "onlySpends" | "log">;
@@ -55,12 +56,7 @@ export async function listBudgets(bucket: Bucket): Promise<BudgetReport[]> {
 export async function readBudget(bucket: Bucket, name: string): Promise<BudgetReport | undefined> {
   const record = (await bucket.get(name))?.value as BudgetRecord | undefined;
   if (record === undefined) return undefined;
-  const holders = Object.keys(record.granted);
-  const entries = await Promise.all(holders.map((holder) => bucket.get(holderKey(name, holder))));
-  const spent = total(
-    entries.map((entry) => (entry?.value as HolderRecord | undefined)?.spent ?? NOTHING),
-  );
-  const { nanoUsd: money, tokens } = minus(total(Object.values(record.granted)), spent);
+  const spent = total(Object.values(await spentByHolder(bucket, name, record)));
   const { period } = record;
   const now = period && periodAt(period);
   // The record still shows the old period until the new period's first call updates it.
@@ -69,8 +65,8 @@ export async function readBudget(bucket: Bucket, name: string): Promise<BudgetRe
     name,
     limit: record.limit,
     spent: over ? NOTHING : plus(record.settled, spent),
-    held: { nanoUsd: Math.max(0, money), tokens: Math.max(0, tokens) },
-    processes: holders.length,
+    held: larger(minus(total(Object.values(record.granted)), spent), NOTHING),
+    processes: Object.keys(record.granted).length,
     ...(period && {
       period: {
         per: period.per,

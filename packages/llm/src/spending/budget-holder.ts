@@ -1,6 +1,6 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { isMeshError, oneAtATime, sleep } from "@plexus/core";
-import { NOTHING, fitsIn, minus, plus, type Amount } from "../base/amount.ts";
+import { NOTHING, fitsIn, larger, minus, plus, type Amount } from "../base/amount.ts";
 import {
   crossed,
   fold,
@@ -131,11 +131,7 @@ export class BudgetHolder {
   }
 
   #fits(need: Amount): boolean {
-    const free = minus(this.#granted, plus(this.#spent, this.#reserved));
-    return (
-      (!this.#limited.nanoUsd || need.nanoUsd <= free.nanoUsd) &&
-      (!this.#limited.tokens || need.tokens <= free.tokens)
-    );
+    return fitsIn(this.#missing(need), NOTHING);
   }
 
   /** Reserves `need` from this process's share of the budget, and waits until the broker has stored a spending ceiling that covers it. */
@@ -187,9 +183,13 @@ export class BudgetHolder {
   /** The amount by which this process's share of the budget must grow to cover `need`. Zero in units that the budget does not limit. */
   #missing(need: Amount, reserved = this.#reserved): Amount {
     const short = minus(plus(need, plus(this.#spent, reserved)), this.#granted);
+    return this.#inLimitedUnits(larger(short, NOTHING));
+  }
+
+  #inLimitedUnits({ nanoUsd, tokens }: Amount): Amount {
     return {
-      nanoUsd: this.#limited.nanoUsd ? Math.max(0, short.nanoUsd) : 0,
-      tokens: this.#limited.tokens ? Math.max(0, short.tokens) : 0,
+      nanoUsd: this.#limited.nanoUsd ? nanoUsd : 0,
+      tokens: this.#limited.tokens ? tokens : 0,
     };
   }
 
@@ -261,11 +261,8 @@ export class BudgetHolder {
   async #write(): Promise<void> {
     while (this.#dirty) {
       this.#dirty = false;
-      const { revision, key, spent } = {
-        revision: this.#revision,
-        key: holderKey(this.#budget, this.#holder),
-        spent: this.#spent,
-      };
+      const [revision, spent] = [this.#revision, this.#spent];
+      const key = holderKey(this.#budget, this.#holder);
       const { ceiling, confirm } = this.#ceiling.propose(this.#committed());
       try {
         const written = await this.#bucket.put(
@@ -347,19 +344,14 @@ export class BudgetHolder {
 
   /** Spending plus reservations, which this process's share must cover. Zero in units that the budget does not limit. */
   #committed(more = NOTHING): Amount {
-    const sum = plus(plus(this.#spent, this.#reserved), more);
-    return {
-      nanoUsd: this.#limited.nanoUsd ? sum.nanoUsd : 0,
-      tokens: this.#limited.tokens ? sum.tokens : 0,
-    };
+    return this.#inLimitedUnits(plus(plus(this.#spent, this.#reserved), more));
   }
 
   /** Enlarges this process's share regardless of the limit, after a call cost more than its reservation or the share was revoked. */
   async #catchUp(): Promise<void> {
     await this.#change((record) => {
-      const owed = minus(this.#committed(), this.#granted);
-      const missing = { nanoUsd: Math.max(0, owed.nanoUsd), tokens: Math.max(0, owed.tokens) };
-      return force(record, this.#holder, missing);
+      const owed = larger(minus(this.#committed(), this.#granted), NOTHING);
+      return force(record, this.#holder, owed);
     });
   }
 

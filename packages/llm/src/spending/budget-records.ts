@@ -1,5 +1,5 @@
 import { BUDGET_SUBKEY } from "@plexus/core";
-import { NOTHING } from "../base/amount.ts";
+import { NOTHING, type Amount } from "../base/amount.ts";
 import type { Bucket } from "../base/fleet.ts";
 import { updateEntry } from "../base/update-entry.ts";
 import type { BudgetRecord, HolderRecord } from "./budget.ts";
@@ -26,6 +26,19 @@ export function memberOf(holder: string): string | undefined {
 export function holderKey(budget: string, holder: string): string {
   const isSpender = holder.endsWith(SPENDER) && memberOf(holder) !== undefined;
   return budget + (isSpender ? BUDGET_SUBKEY : "~") + holder;
+}
+
+/** Reads the spending that each holder of a budget has reported in its own record. */
+export async function spentByHolder(
+  bucket: Bucket,
+  budget: string,
+  { granted }: BudgetRecord,
+): Promise<Record<string, Amount>> {
+  const spent = Object.keys(granted).map(async (holder) => {
+    const entry = await bucket.get(holderKey(budget, holder));
+    return [holder, (entry?.value as HolderRecord | undefined)?.spent ?? NOTHING] as const;
+  });
+  return Object.fromEntries(await Promise.all(spent));
 }
 
 /** Makes a process's spending record read-only, so that its total is final, and resolves with the record. */

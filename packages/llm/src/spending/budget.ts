@@ -108,17 +108,17 @@ export function grant(
     share(finite(record.limit), AHEAD),
     share(finite(minus(rest, need)), AHEAD_OF_REST / holders),
   );
-  return withGrant(record, holder, plus(held(record, holder), larger(need, ahead)));
+  return keep(record, holder, plus(held(record, holder), larger(need, ahead)));
 }
 
 /** Enlarges a process's share of a budget regardless of the limit, to cover an amount that is already spent. */
 export function force(record: BudgetRecord, holder: string, amount: Amount): BudgetRecord {
-  return withGrant(record, holder, plus(held(record, holder), amount));
+  return keep(record, holder, plus(held(record, holder), amount));
 }
 
 /** Sets the share of a budget that is set aside for one process (`holder`) to `amount`. */
 export function keep(record: BudgetRecord, holder: string, amount: Amount): BudgetRecord {
-  return withGrant(record, holder, amount);
+  return { ...record, granted: { ...record.granted, [holder]: amount } };
 }
 
 /** Removes a process from a budget and adds its spending to `settled`. The rest of its share becomes available to others. */
@@ -203,10 +203,6 @@ export function crossed(
   const threshold = Math.max(0, ...thresholds.filter((one) => one <= now && one > record.alerted));
   if (threshold === 0) return { record, threshold: undefined };
   return { record: { ...record, alerted: threshold }, threshold };
-}
-
-function withGrant(record: BudgetRecord, holder: string, amount: Amount): BudgetRecord {
-  return { ...record, granted: { ...record.granted, [holder]: amount } };
 }
 
 function held(record: BudgetRecord, holder: string): Amount {

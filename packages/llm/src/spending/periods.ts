@@ -1,9 +1,9 @@
-import { NOTHING, type Amount } from "../base/amount.ts";
+import type { Amount } from "../base/amount.ts";
 import type { Bucket } from "../base/fleet.ts";
 import { putIf } from "../base/update-entry.ts";
 import { mayDeclare } from "./budget-admin.ts";
-import { holderKey } from "./budget-records.ts";
-import { beginPeriod, declare, newBudget, type BudgetRecord, type HolderRecord } from "./budget.ts";
+import { spentByHolder } from "./budget-records.ts";
+import { beginPeriod, declare, newBudget, type BudgetRecord } from "./budget.ts";
 import { periodAt, type Calendar } from "./calendar.ts";
 import type { Reclaimer } from "./reclaimer.ts";
 
@@ -59,7 +59,8 @@ export class Periods {
       const over = found.period !== undefined && found.period.label < label;
       // Reclaim first, so that the assumed spending of dead processes counts in the period that has ended.
       if (over && (await this.#reclaimer.reclaim(this.#budget, found))) continue;
-      const begun = over ? beginPeriod(found, label, await this.#spentBy(found)) : found;
+      const spent = over && (await spentByHolder(this.#bucket, this.#budget, found));
+      const begun = spent ? beginPeriod(found, label, spent) : found;
       const declared = declare(begun, { ...this.#calendar, label, declared: this.#limit });
       const isAllowed = mayDeclare(this.#bucket, this.#budget, begun.limit, declared.limit);
       const record = isAllowed ? declared : begun;
@@ -68,13 +69,5 @@ export class Periods {
     }
     await this.#onEntered();
     this.#endsAt = endsAt;
-  }
-
-  async #spentBy({ granted }: BudgetRecord): Promise<Record<string, Amount>> {
-    const spent = Object.keys(granted).map(async (holder) => {
-      const entry = await this.#bucket.get(holderKey(this.#budget, holder));
-      return [holder, (entry?.value as HolderRecord | undefined)?.spent ?? NOTHING] as const;
-    });
-    return Object.fromEntries(await Promise.all(spent));
   }
 }

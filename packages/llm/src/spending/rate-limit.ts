@@ -19,7 +19,6 @@ interface View {
 interface Waiter {
   readonly tokens: number;
   readonly untilMs: number;
-  readonly signal: AbortSignal;
   readonly resolve: (taken: boolean) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -78,7 +77,7 @@ export class RateLimit {
     signal.throwIfAborted();
     const untilMs = performance.now() + patienceMs;
     const { promise, resolve, reject } = Promise.withResolvers<boolean>();
-    const waiter = { tokens, untilMs, signal, resolve, reject };
+    const waiter = { tokens, untilMs, resolve, reject };
     const abort = (): void => {
       this.#queue = this.#queue.filter((one) => one !== waiter);
       reject(signal.reason as Error);
@@ -149,9 +148,7 @@ export class RateLimit {
     try {
       const written = await this.#bucket.put(this.#key, left, { revision });
       this.#correction -= correction;
-      if (written > (this.#view?.revision ?? 0)) {
-        this.#view = { levels: left, revision: written, atMs: nowMs };
-      }
+      this.#see(left, written, nowMs);
       this.#queue = this.#queue.filter((one) => !batch.includes(one));
       for (const { resolve } of batch) resolve(true);
     } catch (error) {
@@ -168,10 +165,8 @@ export class RateLimit {
     if (this.#view?.revision === revision) await sleep(NOTHING_SAID_MS);
   }
 
-  #see(levels: Levels, revision: number): void {
-    if (revision > (this.#view?.revision ?? 0)) {
-      this.#view = { levels, revision, atMs: performance.now() };
-    }
+  #see(levels: Levels, revision: number, atMs = performance.now()): void {
+    if (revision > (this.#view?.revision ?? 0)) this.#view = { levels, revision, atMs };
   }
 
   #levels(nowMs: number): Levels {

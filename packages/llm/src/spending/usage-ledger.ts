@@ -1,8 +1,7 @@
 import { isBrokerTransient } from "../base/call-time.ts";
 import type { Bucket, Fleet } from "../base/fleet.ts";
 import type { Log } from "../base/log.ts";
-import type { Usage } from "../base/model.ts";
-import { nanoSaved } from "../base/usage.ts";
+import { NO_USAGE, nanoSaved } from "../base/usage.ts";
 import { addSavings, type SavingsRow } from "./savings.ts";
 
 /** One agent's usage of one deployment. */
@@ -47,7 +46,7 @@ export class UsageLedger {
   readonly #log: Log;
   #failing = false;
   #day = "";
-  #rows = new Map<string, { -readonly [K in keyof UsageRow]: UsageRow[K] }>();
+  #rows = new Map<string, UsageRow>();
   #savings = new Map<string, SavingsRow>();
   readonly #minutes = new Map<number, number>();
   #timer: NodeJS.Timeout | undefined;
@@ -67,16 +66,16 @@ export class UsageLedger {
     this.#log = log;
   }
 
-  /** Adds an attempt and its charge, if the charge is known. */
+  /** Adds an attempt and its charge. An attempt without usage was free. */
   add(
     {
       agent,
       model,
       ok,
       unpriced,
-    }: { agent: string; model: string; ok: boolean; unpriced?: boolean },
-    usage: Usage | undefined,
-    nanoUsd: number | undefined,
+    }: { agent: string; model: string; ok: boolean; unpriced: boolean },
+    nanoUsd: number,
+    usage = NO_USAGE,
   ): void {
     const day = new Date().toISOString().slice(0, 10);
     if (day !== this.#day) {
@@ -86,20 +85,18 @@ export class UsageLedger {
       this.#minutes.clear();
       this.#day = day;
     }
-    const key = `${agent}\u0000${model}`;
-    let row = this.#rows.get(key);
-    if (row === undefined) {
-      const none = { calls: 0, failed: 0, inputTokens: 0, outputTokens: 0, nanoUsd: 0 };
-      this.#rows.set(key, (row = { agent, model, ...none }));
-    }
-    row.calls++;
-    if (!ok) row.failed++;
-    row.inputTokens += usage?.inputTokens ?? 0;
-    row.outputTokens += usage?.outputTokens ?? 0;
-    if (usage)
-      Object.assign(row, cacheSums(row, { ...usage, cacheSavedNanoUsd: nanoSaved(usage) }));
-    if (unpriced || nanoUsd === undefined) row.unpriced = true;
-    row.nanoUsd += nanoUsd ?? 0;
+    const { inputTokens, outputTokens } = usage;
+    addRow(this.#rows, {
+      agent,
+      model,
+      calls: 1,
+      failed: Number(!ok),
+      inputTokens,
+      outputTokens,
+      nanoUsd,
+      ...cacheSums({}, { ...usage, cacheSavedNanoUsd: nanoSaved(usage) }),
+      ...(unpriced && { unpriced }),
+    });
     const minute = minuteNow();
     if (nanoUsd) this.#minutes.set(minute, (this.#minutes.get(minute) ?? 0) + nanoUsd);
     this.#timer ??= setTimeout(() => void this.flush(), WRITE_EVERY_MS).unref();
@@ -119,7 +116,7 @@ export class UsageLedger {
     for (const minute of this.#minutes.keys())
       if (minute <= minuteNow() - HOUR) this.#minutes.delete(minute);
     this.#unwritten.set(`${this.#day}.${this.#fleet.client}`, {
-      rows: structuredClone([...this.#rows.values()]),
+      rows: [...this.#rows.values()],
       ...(this.#savings.size > 0 && { savings: [...this.#savings.values()] }),
       ...(this.#minutes.size > 0 && { minutes: [...this.#minutes] }),
     });
@@ -152,11 +149,7 @@ export function usageBucket(fleet: Pick<Fleet, "bucket">): Bucket {
 /** Reads the fleet's usage on one day (`2026-11-26`, UTC) or on all days, with one row per agent and deployment. */
 export async function readUsage(bucket: Bucket, day?: string): Promise<UsageRow[]> {
   const sums = new Map<string, UsageRow>();
-  for (const row of (await readRecords(bucket, day)).flatMap(({ rows }) => rows)) {
-    const key = `${row.agent}\u0000${row.model}`;
-    const sum = sums.get(key);
-    sums.set(key, sum === undefined ? row : add(sum, row));
-  }
+  for (const { rows } of await readRecords(bucket, day)) for (const row of rows) addRow(sums, row);
   return [...sums.values()].toSorted((a, b) => b.nanoUsd - a.nanoUsd || b.calls - a.calls);
 }
 
@@ -188,17 +181,19 @@ async function readRecords(bucket: Bucket, day: string | undefined): Promise<Day
   return entries.flatMap((entry) => (entry?.value as DayRecord | undefined) ?? []);
 }
 
-function add(a: UsageRow, b: UsageRow): UsageRow {
-  return {
-    ...a,
-    ...(b.unpriced && { unpriced: true }),
-    calls: a.calls + b.calls,
-    failed: a.failed + b.failed,
-    inputTokens: a.inputTokens + b.inputTokens,
-    outputTokens: a.outputTokens + b.outputTokens,
-    nanoUsd: a.nanoUsd + b.nanoUsd,
-    ...cacheSums(a, b),
+/** Adds a row to the sum of its agent and deployment. */
+function addRow(sums: Map<string, UsageRow>, row: UsageRow): void {
+  const key = `${row.agent}\u0000${row.model}`;
+  const before = sums.get(key);
+  if (before === undefined) return void sums.set(key, row);
+  const sum = {
+    ...before,
+    ...(row.unpriced && { unpriced: row.unpriced }),
+    ...cacheSums(before, row),
   };
+  for (const name of ["calls", "failed", "inputTokens", "outputTokens", "nanoUsd"] as const)
+    sum[name] += row[name];
+  sums.set(key, sum);
 }
 
 type CacheSums = Pick<UsageRow, "cachedTokens" | "cacheWriteTokens" | "cacheSavedNanoUsd">;
