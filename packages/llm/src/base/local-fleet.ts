@@ -7,6 +7,7 @@ import {
   type Duration,
 } from "@plexus/core";
 import type { Bucket, BucketOptions, Entry, Family, Fleet, Meter } from "./fleet.ts";
+import { invalid } from "./invalid.ts";
 
 interface Kept {
   readonly bytes: Uint8Array;
@@ -32,8 +33,7 @@ export function localFleet(): Fleet {
     meter: localMeter(),
     allowances() {
       if (!runningHandler.hasModelBudget()) return [];
-      throw new MeshError(
-        "INVALID_CONTRACT",
+      throw invalid(
         "This request has a budget for models, which only models that share the mesh can keep. Open them with `fleet: mesh`.",
       );
     },

@@ -1,13 +1,5 @@
 import { randomBytes } from "node:crypto";
-import {
-  MeshError,
-  isMeshError,
-  quote,
-  toMeshError,
-  toMs,
-  tracing,
-  type Duration,
-} from "@plexus/core";
+import { isMeshError, quote, toMeshError, toMs, tracing, type Duration } from "@plexus/core";
 import type { Answer } from "../answers/answer.ts";
 import { usd } from "../base/amount.ts";
 import type { Bucket, Fleet } from "../base/fleet.ts";
@@ -26,6 +18,7 @@ import {
 } from "./record.ts";
 import { readModelCalls } from "./read-calls.ts";
 import { Redaction, type RedactionRule } from "./redaction.ts";
+import { invalid } from "../base/invalid.ts";
 
 /** Options of the model call log. */
 export interface CallLogOptions {
@@ -68,17 +61,13 @@ export function openCallLog(
 ): CallLog | undefined {
   const mode = process.env["PLEXUS_LLM_CALLS"] || "off";
   if (!["off", "figures", "content"].includes(mode)) {
-    throw new MeshError(
-      "INVALID_CONTRACT",
-      `PLEXUS_LLM_CALLS is off, figures or content, not ${quote(mode)}.`,
-    );
+    throw invalid(`PLEXUS_LLM_CALLS is off, figures or content, not ${quote(mode)}.`);
   }
   if (!(given ?? mode !== "off")) return undefined;
   const options = typeof given === "boolean" ? {} : (given ?? {});
   const { content = mode === "content", redact = [], keep = "24h", ...rest } = options;
   if (typeof content !== "boolean" || Object.keys(rest).length > 0 || toMs(keep) < 1_000) {
-    throw new MeshError(
-      "INVALID_CONTRACT",
+    throw invalid(
       `calls is true, false or { content: boolean, redact: [rules], keep: 1s or more }, not ${quote(given)}.`,
     );
   }

@@ -1,4 +1,5 @@
-import { MeshError, quote, toJson, withoutSecrets } from "@plexus/core";
+import { quote, toJson, withoutSecrets } from "@plexus/core";
+import { invalid } from "../base/invalid.ts";
 
 const PATTERNS = {
   emails: /[\p{L}\d._%+-]{1,64}@[\p{L}\d-]{1,63}(?:\.[\p{L}\d-]{1,63})+/gu,
@@ -30,8 +31,7 @@ export class Redaction {
       } else if (typeof pattern === "object" && typeof pattern?.field === "string")
         this.#fields.add(pattern.field.toLowerCase());
       else
-        throw new MeshError(
-          "INVALID_CONTRACT",
+        throw invalid(
           `calls.redact takes "emails", "cards", "phones", a RegExp, { field } or a function, not ${quote(rule)}.`,
         );
     }

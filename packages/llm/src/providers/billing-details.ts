@@ -1,4 +1,4 @@
-type Fields = Readonly<Record<string, unknown>>;
+import { fieldsOf, objectsIn, type Fields } from "../base/fields.ts";
 
 /** Names of the standard service tier, to which the price list applies. */
 const STANDARD = /^(?:default|auto|standard|on_demand|unspecified|traffic_type_unspecified)$/;
@@ -26,32 +26,32 @@ export class BillingDetails {
 
   /** Reads a whole response body, or the next chunk of a stream. */
   read(body: unknown): this {
-    const whole = fields(body);
-    const usage = fields(whole["usage"] ?? fields(whole["message"])["usage"]);
-    const google = fields(whole["usageMetadata"]);
+    const whole = fieldsOf(body);
+    const usage = fieldsOf(whole["usage"] ?? fieldsOf(whole["message"])["usage"]);
+    const google = fieldsOf(whole["usageMetadata"]);
     this.named(whole["service_tier"] ?? usage["service_tier"]);
     this.named(google["serviceTier"] ?? google["trafficType"]);
     this.named(usage["speed"]);
     if (typeof usage["inference_geo"] === "string") this.region = usage["inference_geo"];
     const written =
       usage["cache_creation"] ??
-      fields(usage["prompt_tokens_details"])["cache_creation_token_details"]; // LiteLLM
-    this.hourWrites = count(fields(written)["ephemeral_1h_input_tokens"]) || this.hourWrites;
+      fieldsOf(usage["prompt_tokens_details"])["cache_creation_token_details"]; // LiteLLM
+    this.hourWrites = count(fieldsOf(written)["ephemeral_1h_input_tokens"]) || this.hourWrites;
     const heard =
-      fields(usage["prompt_tokens_details"])["audio_tokens"] ??
+      fieldsOf(usage["prompt_tokens_details"])["audio_tokens"] ??
       ofSound(google["promptTokensDetails"]);
     this.audioTokens = count(heard) || this.audioTokens;
     this.cachedAudioTokens = count(ofSound(google["cacheTokensDetails"])) || this.cachedAudioTokens;
-    const tools = fields(usage["server_tool_use"]);
+    const tools = fieldsOf(usage["server_tool_use"]);
     this.searches = count(tools["web_search_requests"]) || this.searches;
-    if (Array.isArray(whole["output"])) this.#ran(whole["output"].map(fields));
+    if (whole["output"]) this.#ran(objectsIn(whole["output"]));
     const choice = first(whole["choices"]);
     this.otherFees ||= [
       tools["code_execution_requests"],
       usage["num_search_queries"], // Perplexity
       usage["num_sources_used"], // xAI
-      fields(choice["message"] ?? choice["delta"])["executed_tools"], // Groq
-      fields(first(whole["candidates"])["groundingMetadata"])["webSearchQueries"], // Google
+      fieldsOf(choice["message"] ?? choice["delta"])["executed_tools"], // Groq
+      fieldsOf(first(whole["candidates"])["groundingMetadata"])["webSearchQueries"], // Google
     ].some((used) => count(Array.isArray(used) ? used.length : used) > 0);
     return this;
   }
@@ -60,7 +60,7 @@ export class BillingDetails {
   #ran(output: readonly Fields[]): void {
     const searches = output.filter(
       ({ type, action }) =>
-        type === "web_search_call" && (fields(action)["type"] ?? "search") === "search",
+        type === "web_search_call" && (fieldsOf(action)["type"] ?? "search") === "search",
     );
     this.searches = searches.length || this.searches;
     this.otherFees ||= output.some(({ type }) => PAID_CALLS.has(type));
@@ -68,8 +68,7 @@ export class BillingDetails {
 
   /** Reads Bedrock's usage, which the SDK passes on without the body. */
   used(usage: unknown): this {
-    const { cacheDetails } = fields(usage);
-    for (const one of Array.isArray(cacheDetails) ? cacheDetails.map(fields) : []) {
+    for (const one of objectsIn(fieldsOf(usage)["cacheDetails"])) {
       if (one["ttl"] === "1h") this.hourWrites = count(one["inputTokens"]);
     }
     return this;
@@ -84,20 +83,13 @@ export class BillingDetails {
   }
 }
 
-const NOTHING: Fields = {};
-
-function fields(value: unknown): Fields {
-  return typeof value === "object" && value !== null ? (value as Fields) : NOTHING;
-}
-
 function first(list: unknown): Fields {
-  return fields(Array.isArray(list) ? list[0] : undefined);
+  return fieldsOf(Array.isArray(list) ? list[0] : undefined);
 }
 
 /** Extracts the audio token count from Google's usage details, which list the counts by modality. */
 function ofSound(details: unknown): unknown {
-  const all = Array.isArray(details) ? details.map(fields) : [];
-  return all.find((one) => one["modality"] === "AUDIO")?.["tokenCount"];
+  return objectsIn(details).find((one) => one["modality"] === "AUDIO")?.["tokenCount"];
 }
 
 function count(value: unknown): number {

@@ -1,4 +1,4 @@
-import { MeshError, quote } from "@plexus/core";
+import { quote } from "@plexus/core";
 import { checkPrice } from "./own-prices.ts";
 import { checkNumber } from "../base/check-number.ts";
 import type { DeploymentSpec } from "./families/deployment-spec.ts";
@@ -6,6 +6,7 @@ import { PROVIDERS, wireOf } from "./families/table.ts";
 import { withUsualSettings } from "./families/variables.ts";
 import { providerOptionsProblem } from "./wires/provider-options.ts";
 import { checkPromptCache } from "./history/cache-rules.ts";
+import { invalid } from "../base/invalid.ts";
 
 /** Characters that a header value cannot contain (RFC 9110, 5.5). */
 const UNSENDABLE = /[^\t\x20-\x7e\x80-\xff]/;
@@ -121,8 +122,4 @@ function checkNumbers(name: string, spec: DeploymentSpec): void {
 
 function trim(value: string): string {
   return typeof value === "string" ? value.trim() : value;
-}
-
-function invalid(message: string): MeshError {
-  return new MeshError("INVALID_CONTRACT", message);
 }

@@ -14,6 +14,7 @@ import {
 } from "@ai-sdk/provider";
 import { OVERLOADED, waitInMessage } from "./families/answer-texts.ts";
 import { holdsError, parse, readErrorBody, type ErrorBody } from "../base/error-body.ts";
+import { mapValues } from "../base/fields.ts";
 import { Failure } from "../base/failure.ts";
 import type { ProviderFamily } from "./families/family.ts";
 import { unlessProven, verdict } from "./verdict.ts";
@@ -196,13 +197,7 @@ function presentable(error: APICallError, redact: (text: string) => string): API
     cause: cause instanceof Error && isBroken(cause) ? cause : undefined,
     isRetryable,
     ...(statusCode === undefined ? {} : { statusCode }),
-    ...(responseHeaders === undefined
-      ? {}
-      : {
-          responseHeaders: Object.fromEntries(
-            Object.entries(responseHeaders).map(([name, value]) => [name, redact(value)]),
-          ),
-        }),
+    ...(responseHeaders && { responseHeaders: mapValues(responseHeaders, redact) }),
     ...(responseBody === undefined
       ? {}
       : { responseBody: redact(responseBody).slice(0, MAX_BODY) }),

@@ -1,4 +1,3 @@
-import { MeshError } from "@plexus/core";
 import type { DeploymentSpec } from "./families/deployment-spec.ts";
 import { withExactSettings } from "./exact-settings.ts";
 import type { RequestRules, Wire } from "./families/family.ts";
@@ -12,6 +11,7 @@ import { CHAT_NAME } from "./wires/provider-options.ts";
 import { openResponses } from "./wires/responses.ts";
 import { openSdkModel } from "./wires/sdk-model.ts";
 import { openVertex } from "./wires/vertex.ts";
+import { invalid } from "../base/invalid.ts";
 
 /** Loads the AI SDK's module for a format that a deployment speaks. */
 export async function openModel(
@@ -45,8 +45,7 @@ export async function openModel(
   }
   const given = spec.baseUrl ?? (provider === undefined ? undefined : family.baseUrl);
   if (given === undefined) {
-    throw new MeshError(
-      "INVALID_CONTRACT",
+    throw invalid(
       `Model ${model}: an OpenAI-compatible gateway needs a baseUrl (PLEXUS_LLM_BASE_URL). Or name the model as provider/model.`,
     );
   }

@@ -1,8 +1,9 @@
 import { readFileSync } from "node:fs";
-import { MeshError, didYouMean, quote } from "@plexus/core";
+import { didYouMean, quote, type MeshError } from "@plexus/core";
 import { checkNumber } from "../base/check-number.ts";
 import type { DeploymentSpec, Price } from "./families/deployment-spec.ts";
 import { familyOf } from "./families/table.ts";
+import { invalid } from "../base/invalid.ts";
 
 /** Prices by `"model"` or `"provider/model"`. */
 export type Prices = Readonly<Record<string, Price>>;
@@ -33,8 +34,7 @@ export function ownPrices(
 /** The error for a call under a budget in dollars to a model without a price. */
 export function unpricedError(id: string, { model }: DeploymentSpec): MeshError {
   const entry = `{ ${JSON.stringify(model)}: { "input": …, "output": … } }`;
-  return new MeshError(
-    "INVALID_CONTRACT",
+  return invalid(
     `The price of model ${id} is unknown, and money is limited: give it a price. Put ${entry}, in US dollars per million tokens, into the option prices or into a JSON file that PLEXUS_LLM_PRICES names. Or get a newer price list with: npm update @pydantic/genai-prices`,
   );
 }
@@ -74,8 +74,4 @@ function parseFile(path: string, where: string): unknown {
     const problem = error instanceof SyntaxError ? "is no JSON" : "cannot be read";
     throw invalid(`${where} ${problem}: ${(error as Error).message}`);
   }
-}
-
-function invalid(message: string): MeshError {
-  return new MeshError("INVALID_CONTRACT", message);
 }

@@ -1,5 +1,6 @@
 import { isObject } from "@plexus/core";
 import type { JsonSchema } from "../base/model.ts";
+import { fieldsOf, mapValues } from "../base/fields.ts";
 
 type Node = Readonly<Record<string, unknown>>;
 
@@ -30,18 +31,18 @@ export function toStrict(root: JsonSchema): Strict | undefined {
   let exact = true;
 
   const convert = (node: unknown): JsonSchema => {
-    const { $ref, anyOf, oneOf, type, description } = asNode(node);
+    const { $ref, anyOf, oneOf, type, description } = fieldsOf(node);
     if (typeof $ref === "string") {
       if (!/^#(?:\/\$defs\/[^/]+)?$/.test($ref)) expressible = false;
       return { $ref }; // strict mode allows no keyword beside `$ref`
     }
-    if ("$defs" in asNode(node)) expressible = false; // references to nested definitions would resolve against the root
+    if ("$defs" in fieldsOf(node)) expressible = false; // references to nested definitions would resolve against the root
     const about = description === undefined ? {} : { description };
     const choices = anyOf ?? oneOf;
     if (Array.isArray(choices)) {
       const kinds = alternatives(root, node);
       const ambiguous = kinds.some(isRecord) && kinds.some((kind) => kind["type"] === "array");
-      if (ambiguous || "properties" in asNode(node)) expressible = false;
+      if (ambiguous || "properties" in fieldsOf(node)) expressible = false;
       return { ...about, anyOf: choices.map(convert) };
     }
     if (isRecord(node)) {
@@ -74,14 +75,14 @@ export function toStrict(root: JsonSchema): Strict | undefined {
 
   /** Strict arrays have one item type, so a tuple becomes an array of the union of its items. */
   const items = (node: unknown): JsonSchema => {
-    const { prefixItems, items: rest } = asNode(node);
+    const { prefixItems, items: rest } = fieldsOf(node);
     if (!Array.isArray(prefixItems)) return convert(rest);
     const all = isObject(rest) ? [...(prefixItems as unknown[]), rest] : prefixItems;
     return { anyOf: all.map(convert) };
   };
 
   const plain = (node: unknown): JsonSchema => {
-    const own = asNode(node);
+    const own = fieldsOf(node);
     const values = (own["enum"] ?? ("const" in own ? [own["const"]] : undefined)) as unknown[];
     const type = own["type"] ?? (values && [...new Set(values.map(typeOf))]);
     const ofParts = Array.isArray(type) && (type.includes("object") || type.includes("array"));
@@ -102,11 +103,7 @@ export function toStrict(root: JsonSchema): Strict | undefined {
 
   const { $defs, ...rest } = root;
   const strict = convert(rest);
-  if (isObject($defs)) {
-    strict["$defs"] = Object.fromEntries(
-      Object.entries($defs).map(([name, node]) => [name, convert(node)]),
-    );
-  }
+  if (isObject($defs)) strict["$defs"] = mapValues($defs, convert);
   return expressible ? { schema: strict, exact } : undefined;
 }
 
@@ -162,7 +159,7 @@ function leavesOut(root: JsonSchema, kind: Node, name: string): boolean {
 function fits(kind: Node, value: Node): boolean {
   if (!requiredOf(kind).every((name) => Object.hasOwn(value, name as string))) return false;
   return Object.entries(propertiesOf(kind) ?? {}).every(([name, node]) => {
-    const { const: only, enum: values = only === undefined ? undefined : [only] } = asNode(node);
+    const { const: only, enum: values = only === undefined ? undefined : [only] } = fieldsOf(node);
     return !Array.isArray(values) || values.includes(value[name]) || (value[name] ?? null) === null;
   });
 }
@@ -178,7 +175,7 @@ function alternatives(root: JsonSchema, schema: unknown, seen = new Set<unknown>
 }
 
 function resolve(root: JsonSchema, ref: string): unknown {
-  return ref === "#" ? root : asNode(root["$defs"])[ref.replace("#/$defs/", "")];
+  return ref === "#" ? root : fieldsOf(root["$defs"])[ref.replace("#/$defs/", "")];
 }
 
 function takesNull(root: JsonSchema, schema: unknown): boolean {
@@ -191,9 +188,9 @@ function takesNull(root: JsonSchema, schema: unknown): boolean {
 
 /** The properties of an object; also those of a record whose keys are listed. */
 function propertiesOf(schema: unknown): Node | undefined {
-  const { type, properties, propertyNames, additionalProperties } = asNode(schema);
+  const { type, properties, propertyNames, additionalProperties } = fieldsOf(schema);
   if (type !== "object") return undefined;
-  const names = asNode(propertyNames)["enum"];
+  const names = fieldsOf(propertyNames)["enum"];
   if (!Array.isArray(names)) return properties as Node | undefined;
   return Object.fromEntries(names.map((name) => [name, additionalProperties]));
 }
@@ -208,12 +205,12 @@ function itemOf({ prefixItems, items }: Node, at: number): unknown {
 }
 
 function requiredOf(schema: unknown): readonly unknown[] {
-  return (asNode(schema)["required"] ?? []) as readonly unknown[];
+  return (fieldsOf(schema)["required"] ?? []) as readonly unknown[];
 }
 
 /** Whether a schema describes a record: an object with arbitrary keys and one value type. */
 export function isRecord(schema: unknown): schema is Node {
-  const { type, additionalProperties } = asNode(schema);
+  const { type, additionalProperties } = fieldsOf(schema);
   return type === "object" && propertiesOf(schema) === undefined && isObject(additionalProperties);
 }
 
@@ -223,8 +220,4 @@ function isEntry(value: unknown): value is { key: string; value: unknown } {
 
 function typeOf(value: unknown): string {
   return value === null ? "null" : typeof value;
-}
-
-function asNode(schema: unknown): Node {
-  return isObject(schema) ? schema : {};
 }

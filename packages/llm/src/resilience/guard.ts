@@ -41,6 +41,7 @@ const MIN_WINDOW_MS = 100;
  * @example
  * ```ts
  * import { breaker } from "plexus/llm";
+import { invalid } from "../base/invalid.ts";
  *
  * const lookUp = breaker((city: string) => fetch(`https://weather.example/${city}`));
  * const response = await lookUp("oslo");
@@ -53,7 +54,7 @@ export function breaker<A extends unknown[], R>(
   const unknown = Object.keys(options).find((option) => !OPTIONS.includes(option));
   if (unknown !== undefined) {
     const text = `breaker() has no option ${unknown}.${didYouMean(unknown, OPTIONS)}`;
-    throw new MeshError("INVALID_CONTRACT", text);
+    throw invalid(text);
   }
   const { name = run.name || "the function", errorPercent, minimumCalls, isFailure } = options;
   checkNumber("INVALID_CONTRACT", "minimumCalls", minimumCalls, "a whole number, 1 or more");
@@ -61,13 +62,12 @@ export function breaker<A extends unknown[], R>(
   const windowMs = toTimerMs(options.window ?? "10s");
   const resetMs = toTimerMs(options.reset ?? "10s");
   if (errorPercent !== undefined && errorPercent >= 100) {
-    throw new MeshError(
-      "INVALID_CONTRACT",
+    throw invalid(
       "errorPercent must be less than 100, because the breaker opens only above that share.",
     );
   }
   if (windowMs < MIN_WINDOW_MS) {
-    throw new MeshError("INVALID_CONTRACT", `window must be ${MIN_WINDOW_MS} ms or more.`);
+    throw invalid(`window must be ${MIN_WINDOW_MS} ms or more.`);
   }
   const own = new Breaker(name, {
     windowMs,

@@ -1,8 +1,9 @@
-import { MeshError, quote } from "@plexus/core";
+import { quote } from "@plexus/core";
 import type { DeploymentSpec } from "../providers/families/deployment-spec.ts";
 import { resolveGroups, type GroupOptions, type GroupSpec } from "./group.ts";
 import { isModelName, modelNameHint, toDeployment, type ModelSpec } from "./model-names.ts";
 import { PROVIDERS } from "../providers/families/table.ts";
+import { invalid } from "../base/invalid.ts";
 
 /** The groups in the options of `openModels`, or else the groups that the environment describes. Throws `INVALID_CONTRACT`. */
 export function groupsOf(
@@ -90,8 +91,4 @@ function priceIn(
   throw invalid(
     `${name} is US dollars per million tokens of input and of output, such as 0.15,0.60.`,
   );
-}
-
-function invalid(message: string): MeshError {
-  return new MeshError("INVALID_CONTRACT", message);
 }

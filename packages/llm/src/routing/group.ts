@@ -1,4 +1,4 @@
-import { MAX_TIMER_MS, MeshError, quote, silence, toTimerMs, type Duration } from "@plexus/core";
+import { MAX_TIMER_MS, quote, silence, toTimerMs, type Duration } from "@plexus/core";
 import type { AnswerCheck } from "../answers/answer.ts";
 import { checkDeployment } from "../providers/check-deployment.ts";
 import { checkNumber } from "../base/check-number.ts";
@@ -7,6 +7,7 @@ import type { DeploymentSpec } from "../providers/families/deployment-spec.ts";
 import type { Variables } from "../providers/families/variables.ts";
 import { isModelName, toDeployment, type ModelSpec } from "./model-names.ts";
 import type { Strategy } from "./router.ts";
+import { invalid } from "../base/invalid.ts";
 
 /** Deployments that can stand in for each other. */
 export interface GroupSpec {
@@ -152,8 +153,4 @@ export function checkGroups(groups: Readonly<Record<string, GroupSpec>>): void {
       ids.set(id, spec);
     }
   }
-}
-
-function invalid(message: string): MeshError {
-  return new MeshError("INVALID_CONTRACT", message);
 }

@@ -1,8 +1,9 @@
-import { MeshError, didYouMean, quote } from "@plexus/core";
+import { didYouMean, quote } from "@plexus/core";
 import type { AiSdkModel, DeploymentSpec } from "../providers/families/deployment-spec.ts";
 import type { ProviderFamily, ProviderName } from "../providers/families/family.ts";
 import { PROVIDERS } from "../providers/families/table.ts";
 import { firstOf, withUsualSettings, type Variables } from "../providers/families/variables.ts";
+import { invalid } from "../base/invalid.ts";
 
 /** A model: `"provider/model"`, a model object of the AI SDK, or a deployment whose `model` may be either. */
 export type ModelSpec =
@@ -108,8 +109,4 @@ function byObject(given: Omit<DeploymentSpec, "model">, sdkModel: AiSdkModel): D
   const provider = NAMED.find((one) => one.name === name)?.name;
   const price = given.price ?? sdkModel.price;
   return { ...given, model, sdkModel, ...(provider && { provider }), ...(price && { price }) };
-}
-
-function invalid(message: string): MeshError {
-  return new MeshError("INVALID_CONTRACT", message);
 }

@@ -1,4 +1,3 @@
-import { MeshError } from "@plexus/core";
 import type * as Catalogue from "@pydantic/genai-prices";
 import type { Fleet } from "../base/fleet.ts";
 import type { Log } from "../base/log.ts";
@@ -12,6 +11,7 @@ import { chain, checkGroups, toGroup, type Group, type GroupSpec } from "./group
 import type { Health } from "./health.ts";
 import type { LlmMetrics } from "./metrics.ts";
 import { isModelName, modelNameHint, toDeployment } from "./model-names.ts";
+import { invalid } from "../base/invalid.ts";
 
 interface Parts {
   readonly fleet: Fleet;
@@ -69,8 +69,7 @@ export class OpenGroups {
     if (group !== undefined) return group;
     const known = [...this.byName.keys()].join(", ") || "none";
     const slashed = [name, route].find((one) => one.includes("/"));
-    throw new MeshError(
-      "INVALID_CONTRACT",
+    throw invalid(
       `Route ${route} has no models: there is no group ${name}, only ${known}.${slashed ? ` ${modelNameHint(slashed)}` : ""}`,
     );
   }

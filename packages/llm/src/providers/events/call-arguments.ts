@@ -1,6 +1,5 @@
 import { parse } from "../../base/error-body.ts";
-
-type Fields = Record<string, unknown>;
+import { fieldsOf, objectsIn, type Fields } from "../../base/fields.ts";
 
 /** Only JSON that matches one of these patterns is parsed. The library already accepts a streamed chat call without `arguments`. */
 const IN_EVENT = /"arguments"\s*:\s*\{|"type"\s*:\s*"(?:response\.)?function_call/;
@@ -44,22 +43,14 @@ export class CallArguments {
 
 /** The calls in a body or an event whose arguments are missing, or are not in their API's form. */
 function oddCalls({ choices, output, item, content }: Fields): Fields[] {
-  const ofChat = listOf(choices)
-    .flatMap(({ message, delta }) => listOf(fieldsOf(message ?? delta)["tool_calls"]))
-    .flatMap((call) => listOf([call["function"]]));
-  const ofResponses = listOf(output ?? [item]).filter(({ type }) => type === "function_call");
+  const ofChat = objectsIn(choices)
+    .flatMap(({ message, delta }) => objectsIn(fieldsOf(message ?? delta)["tool_calls"]))
+    .flatMap((call) => objectsIn([call["function"]]));
+  const ofResponses = objectsIn(output ?? [item]).filter(({ type }) => type === "function_call");
   return [
     ...[...ofChat, ...ofResponses].filter((call) => typeof call["arguments"] !== "string"),
-    ...listOf(content).filter(({ type, input }) => type === "tool_use" && !input),
+    ...objectsIn(content).filter(({ type, input }) => type === "tool_use" && !input),
   ];
-}
-
-function fieldsOf(value: unknown): Fields {
-  return Object(value) as Fields;
-}
-
-function listOf(value: unknown): Fields[] {
-  return Array.isArray(value) ? value.filter((one) => typeof one === "object" && one !== null) : [];
 }
 
 /** A JSON reviver that keeps each number's source text, so that JavaScript does not round it. */

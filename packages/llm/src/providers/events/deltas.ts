@@ -1,8 +1,7 @@
 import { isObject } from "@plexus/core";
 import type { EventSourceMessage } from "eventsource-parser";
 import { parse } from "../../base/error-body.ts";
-
-type Fields = Record<string, unknown>;
+import type { Fields } from "../../base/fields.ts";
 
 /** An event that only adds a piece to a model's text or thought. */
 interface Delta {

@@ -1,4 +1,5 @@
 import { isObject } from "@plexus/core";
+import { mapValues } from "../../base/fields.ts";
 import { MAX_REPEATS, grammarPattern } from "./grammar-pattern.ts";
 
 type Node = Record<string, unknown>;
@@ -158,8 +159,4 @@ function withDescribedRules(node: Node, rules: Node): Node {
     ...node,
     description: [node["description"], words.join(", ")].filter(Boolean).join("; "),
   };
-}
-
-function mapValues(node: Node, change: (value: unknown) => unknown): Node {
-  return Object.fromEntries(Object.entries(node).map(([key, value]) => [key, change(value)]));
 }
