@@ -5,11 +5,10 @@ import {
   type LanguageModelV4Content,
   type LanguageModelV4FinishReason,
 } from "@ai-sdk/provider";
-import { ResponseExtras } from "./response-extras.ts";
 import type { DeploymentSpec } from "./families/deployment-spec.ts";
 import { embedOnce } from "./embedding.ts";
 import { echoes } from "../base/echo.ts";
-import { holdsError, parse, readErrorBody } from "../base/error-body.ts";
+import { parse, readErrorBody } from "../base/error-body.ts";
 import { exactRequests, warnedOf } from "./exact-settings.ts";
 import { Failure } from "../base/failure.ts";
 import type {
@@ -35,10 +34,10 @@ import {
 import { detailsOf, withOneText } from "./details.ts";
 import { PartReader, parsedInput } from "./events/part-reader.ts";
 import { toCallOptions } from "./prompt.ts";
-import { toFailure, failureOfErrorObject, type FailureContext } from "./failure.ts";
+import { toFailure, type FailureContext } from "./failure.ts";
 import { openModel } from "./open.ts";
 import { billing, type Billing } from "./bill.ts";
-import { UNNAMED_END, readStream, saysEnd, type RawReply } from "./stream.ts";
+import { UNNAMED_END, readStream, readWhole, saysEnd, type RawReply } from "./stream.ts";
 import type { RequestRules, Wire } from "./families/family.ts";
 import { familyOf } from "./families/table.ts";
 import { reportedCost, usageOf, withSavings } from "./usage.ts";
@@ -211,18 +210,15 @@ export function providerModel(spec: DeploymentSpec): Model {
       const result = await ask(toSent(request, "whole"), options, (model, own) =>
         model.doGenerate(own),
       );
-      const failure = embeddedError(result.response?.body, context);
-      if (failure !== undefined) throw failure;
+      const raw = readWhole(result, context);
       if (result.content.length === 0 && !saysEnd(result.finishReason)) {
         throw new Failure(
           "malformed",
           "the answer has none of the content that this provider's API returns.",
         );
       }
-      const extras = new ResponseExtras().read(result.response?.body);
-      for (const part of result.content) if (part.type === "source") extras.found(part);
-      const headers = result.response?.headers;
-      const reply = toReply(request, { ...result, extras, headers }, result.wire);
+      for (const part of result.content) if (part.type === "source") raw.extras.found(part);
+      const reply = toReply(request, { ...raw, asked: result.asked }, result.wire);
       return asWhole(request, reply, result.content);
     },
     async *stream(request, options) {
@@ -245,7 +241,7 @@ export function providerModel(spec: DeploymentSpec): Model {
       yield* readStream(stream, context, options.signal, end, reader);
     },
   };
-  return detectTruncation(withRelay(whole, { ask, toReply, embeddedError, context }), spec, family);
+  return detectTruncation(withRelay(whole, { ask, toReply, context }), spec, family);
 }
 
 /** Converts a reply's text to match the caller's schema. OpenAI's models may add commentary before they answer with an object. */
@@ -267,14 +263,6 @@ function asWhole(
     ...(reply.details && { details: withOneText(reply.details, text) }),
     ...(reply.sections && { sections: [{ ...reply.sections.at(-1), text }] }),
   };
-}
-
-/** Finds an error in a response with status 200, either beside the answer or in place of its text. */
-function embeddedError(body: unknown, context: FailureContext): Failure | undefined {
-  if (holdsError(body)) return failureOfErrorObject(body, context);
-  const { choices } = (body ?? {}) as { choices?: unknown };
-  const choice: unknown = Array.isArray(choices) ? choices[0] : undefined;
-  return holdsError(choice) ? failureOfErrorObject(choice, context) : undefined;
 }
 
 function partsOf(content: readonly LanguageModelV4Content[]): {

@@ -3,7 +3,6 @@ import type {
   LanguageModelV4Content,
   LanguageModelV4StreamPart,
 } from "@ai-sdk/provider";
-import type { Failure } from "../base/failure.ts";
 import type {
   AttemptOptions,
   Model,
@@ -12,14 +11,13 @@ import type {
   ModelRequest,
   Relay,
 } from "../base/model.ts";
-import { ResponseExtras } from "./response-extras.ts";
 import { toFailure, type FailureContext } from "./failure.ts";
 import type { AiSdkModel } from "./families/deployment-spec.ts";
 import type { Wire } from "./families/family.ts";
 import type { TargetModel } from "./kept-reasoning.ts";
 import { toCallOptions } from "./prompt.ts";
 import { toSent, type SentRequest } from "./sent-request.ts";
-import { UNNAMED_END, readStream, type RawReply } from "./stream.ts";
+import { UNNAMED_END, readStream, readWhole, type RawReply } from "./stream.ts";
 import { EVENT_STREAM } from "./stream-fetch.ts";
 import type { OpenModel } from "./wires/open-model.ts";
 import { openSdkModel } from "./wires/sdk-model.ts";
@@ -36,7 +34,6 @@ interface Provider {
     call: Call<T>,
   ) => Promise<T & { wire: Wire }>;
   readonly toReply: (request: ModelRequest, raw: RawReply, wire: Wire) => ModelReply;
-  readonly embeddedError: (body: unknown, context: FailureContext) => Failure | undefined;
   readonly context: FailureContext;
 }
 
@@ -91,7 +88,7 @@ function isRich(part: LanguageModelV4StreamPart | LanguageModelV4Content): boole
 }
 
 /** Extends a model to accept relayed requests. */
-export function withRelay(model: Model, { ask, toReply, embeddedError, context }: Provider): Model {
+export function withRelay(model: Model, { ask, toReply, context }: Provider): Model {
   async function* relayed(request: ModelRequest, attempt: AttemptOptions) {
     const { streams, model: own } = request.relay!;
     const options = optionsOf(request.relay!);
@@ -105,11 +102,8 @@ export function withRelay(model: Model, { ask, toReply, embeddedError, context }
     };
     if (!streams) {
       const { wire, ...result } = await ask(sent, attempt, (one, all) => one.doGenerate(all));
-      const failure = embeddedError(result.response?.body, context);
-      if (failure !== undefined) throw failure;
+      const raw = readWhole(result, context);
       [untold, rich] = [[result], result.content.some(isRich)];
-      const extras = new ResponseExtras().read(result.response?.body);
-      const raw = { ...result, extras, headers: result.response?.headers };
       yield { type: "end", reply: replyOf(raw, wire) } satisfies ModelPart;
       return;
     }
@@ -138,13 +132,8 @@ export function withRelay(model: Model, { ask, toReply, embeddedError, context }
     // Parts before the first delta are held back, so that another deployment can still take over.
     for await (const part of readStream(noted(), context, attempt.signal, end)) {
       if (part.type !== "text") yield part;
-      if (
-        part.type === "end" ||
-        part.type === "piece" ||
-        (part.type === "text" ? part.text : part.bytes || "") === ""
-      )
-        continue;
       const text = part.type === "text" ? part.text : "";
+      if (part.type === "alive" ? part.bytes === 0 : text === "") continue;
       yield { type: "text", text, relayed: untold.splice(0) } satisfies ModelPart;
     }
   }

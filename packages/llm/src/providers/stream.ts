@@ -4,6 +4,7 @@ import {
   TypeValidationError,
   type LanguageModelV4Content,
   type LanguageModelV4FinishReason,
+  type LanguageModelV4GenerateResult,
   type LanguageModelV4Reasoning,
   type LanguageModelV4StreamPart,
   type LanguageModelV4Text,
@@ -13,6 +14,7 @@ import {
 import { ResponseExtras } from "./response-extras.ts";
 import { hasEndMarker } from "./events/event-body.ts";
 import { holdsError, parse } from "../base/error-body.ts";
+import { fieldsOf } from "../base/fields.ts";
 import { Failure } from "../base/failure.ts";
 import type { ModelPart, ModelReply, SectionLabel } from "../base/model.ts";
 import { notAnAnswer, toFailure, failureOfErrorObject, type FailureContext } from "./failure.ts";
@@ -33,6 +35,18 @@ export interface RawReply {
 
 /** The finish reason of a stream that has ended in order without naming one, as Snowflake's do. */
 export const UNNAMED_END: LanguageModelV4FinishReason = { unified: "stop", raw: undefined };
+
+/** Reads an answer that was not streamed. Throws a `Failure` for an error with status 200, beside the answer or in place of its text. */
+export function readWhole(
+  result: LanguageModelV4GenerateResult,
+  context: FailureContext,
+): RawReply {
+  const { body, headers } = result.response ?? {};
+  const { choices } = fieldsOf(body);
+  const error: unknown = [body, Array.isArray(choices) && choices[0]].find(holdsError);
+  if (error !== undefined) throw failureOfErrorObject(error, context);
+  return { ...result, extras: new ResponseExtras().read(body), headers };
+}
 
 /** Converts an AI SDK stream to text chunks, followed by the whole reply. Rejects with a `Failure`. */
 export async function* readStream(
