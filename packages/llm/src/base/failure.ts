@@ -86,6 +86,8 @@ const MAX_OTHERS = 8;
 const CONTEXT_SIZE =
   /(?:context(?: length| limit| window| size)?|maximum (?:prompt|model) length|tokens allowed)(?: is(?: only)?| of|:)? \(?(\d{1,3}(?:,\d{3})+|\d{3,})\b(?! \+)|\d (?:tokens )?> (\d+)|(\d+) maximum context length/i;
 
+type FailureOptions = Partial<Omit<Failure, "kind" | "message" | "rule">>;
+
 /** The failure of one attempt at one deployment. Never leaves the package: callers see a `MeshError`. */
 export class Failure extends Error {
   override readonly name = "Failure";
@@ -107,21 +109,7 @@ export class Failure extends Error {
   /** The media type of an attachment that the model cannot read, if that is the cause. */
   readonly mediaType: string | undefined;
 
-  constructor(
-    kind: FailureKind,
-    message: string,
-    options: {
-      cause?: unknown;
-      retryAfterMs?: number | undefined;
-      status?: number | undefined;
-      busy?: boolean;
-      begun?: boolean;
-      general?: boolean;
-      otherwise?: FailureKind | undefined;
-      ofRequest?: boolean;
-      mediaType?: string;
-    } = {},
-  ) {
+  constructor(kind: FailureKind, message: string, options: FailureOptions = {}) {
     super(message, { cause: options.cause });
     this.kind = kind;
     this.retryAfterMs = options.retryAfterMs;
