@@ -1,6 +1,7 @@
 import { MeshError, didYouMean, toTimerMs, type Duration } from "@plexus/core";
 import { Breaker, type BreakerState } from "./breaker.ts";
 import { checkNumber } from "../base/check-number.ts";
+import { invalid } from "../base/invalid.ts";
 
 /** When a {@link breaker} opens, and for how long. */
 export interface GuardOptions<A extends unknown[]> {
@@ -41,7 +42,6 @@ const MIN_WINDOW_MS = 100;
  * @example
  * ```ts
  * import { breaker } from "plexus/llm";
-import { invalid } from "../base/invalid.ts";
  *
  * const lookUp = breaker((city: string) => fetch(`https://weather.example/${city}`));
  * const response = await lookUp("oslo");
