@@ -112,7 +112,7 @@ class OpenModels implements Models {
       log,
       priced: ownPrices(options.prices),
     });
-    const { byName: groups, prices, limits } = this.#groups;
+    const { byName: groups } = this.#groups;
     this.#budgets = new Budgets(
       fleet,
       options.budgets ?? {},
@@ -127,32 +127,17 @@ class OpenModels implements Models {
     this.#usage = UsageLedger.of(fleet, log);
     this.#cache = new Cache(fleet, options.cache ?? {});
     const onOutage = outageWarner(fleet, log);
-    const meter = new UsageMeter({
-      budgets: this.#budgets,
-      prices,
-      limits,
-      metrics,
-      usage: this.#usage,
-      maxTokens,
-      onOutage,
-    });
+    const usage = this.#usage;
+    const meter = new UsageMeter({ budgets: this.#budgets, metrics, usage, maxTokens, onOutage });
     const route = new Route({
       groups,
       health: this.#health,
-      limits,
       meter,
-      random: Math.random,
       onFailedAttempt: options.onFailedAttempt,
       log,
       onOutage,
     });
-    this.#route = new CheckedRoute({
-      route,
-      groups,
-      prices,
-      metrics,
-      usage: this.#usage,
-    });
+    this.#route = new CheckedRoute({ route, groups, metrics, usage });
   }
 
   async open(): Promise<void> {
@@ -198,11 +183,10 @@ class OpenModels implements Models {
       const { call, end } = this.#call(route, group, request, { ...options, signal });
       const running = Promise.withResolvers<void>();
       this.#running.add(running.promise);
-      const ended = (outcome: string, answer: Answer | undefined, error: unknown): void => {
+      const ended = (answer: Answer | undefined, error: unknown): void => {
         this.#running.delete(running.promise);
         running.resolve();
         end(answer, error);
-        this.#metrics.call(group.name, outcome);
       };
       const parts = this.#route.stream({ group, request, call, check: options.check });
       const opening = this.#groups.ready(group);
@@ -249,7 +233,7 @@ class OpenModels implements Models {
   }
 
   quote(...[route, tokens]: Parameters<Models["quote"]>): Quote {
-    return quoteOf(this.#groups.byName, this.#groups.prices, this.#groups.of(route), tokens);
+    return quoteOf(this.#groups.byName, this.#groups.of(route), tokens);
   }
 
   run(route: string, asked: LoopAsk, more: LoopOptions = {}): Promise<LoopAnswer> {
@@ -319,7 +303,6 @@ class OpenModels implements Models {
           [found, cache] = [await ask(), "miss"];
         this.#metrics.cache(cache);
       } else found = await ask();
-      this.#metrics.call(group.name, "ok");
       const answer = { ...call.cost.answer(found.reply, found.model), ...(cache && { cache }) };
       end(answer);
       request.relay?.hear(found.reply.relayed ?? []);
@@ -327,7 +310,6 @@ class OpenModels implements Models {
     } catch (error) {
       const gone = call.signal.aborted && !isMeshError(error) ? abortFailure(call.signal) : error;
       const told = gone instanceof Failure ? gone.toMeshError(group.name) : gone;
-      this.#metrics.call(group.name, isMeshError(told) ? told.code : "AGENT_FAILED");
       end(undefined, told);
       throw told;
     }
@@ -382,6 +364,8 @@ class OpenModels implements Models {
       call,
       end: (answer, error) => {
         time.end();
+        const code = isMeshError(error) ? error.code : "AGENT_FAILED";
+        this.#metrics.call(group.name, answer ? "ok" : code);
         endSpan?.(answer, error);
         logEnd?.(answer, error);
         if (error) void this.#refusals.note(error);

@@ -1,6 +1,5 @@
 import { parse } from "../../base/error-body.ts";
-
-type Fields = Record<string, unknown>;
+import { fieldsOf, objectsIn, type Fields } from "../../base/fields.ts";
 
 /** Only JSON that matches one of these patterns is parsed. The library already accepts a streamed chat call without `arguments`. */
 const IN_EVENT = /"arguments"\s*:\s*\{|"type"\s*:\s*"(?:response\.)?function_call/;
@@ -11,7 +10,6 @@ const IN_BODY = /"tool_calls"\s*:\s*\[|"type"\s*:\s*"(?:function_call|tool_use)"
  * without arguments, and Mistral may send an object in place of JSON text (`FunctionCall` in its API reference).
  */
 export class CallArguments {
-  #line = "";
   /** The arguments that the Responses API has streamed, by `output_index`. Its library reads only those of the finished item. */
   readonly #streamed = new Map<unknown, string>();
 
@@ -20,24 +18,9 @@ export class CallArguments {
     return IN_BODY.test(json) ? this.#mended(json) : json;
   }
 
-  /** Repairs the next text of an event stream. An unfinished line is held back until it ends, or until {@link end}. */
-  pass(text: string): string {
-    const end = Math.max(text.lastIndexOf("\n"), text.lastIndexOf("\r")) + 1;
-    const lines = end > 0 ? this.#line + text.slice(0, end) : "";
-    this.#line = end > 0 ? text.slice(end) : this.#line + text;
-    return this.#inLines(lines);
-  }
-
-  /** Returns the line that was held back. */
-  end(): string {
-    return this.#inLines(this.#line);
-  }
-
-  #inLines(lines: string): string {
-    if (!IN_EVENT.test(lines)) return lines;
-    return lines.replaceAll(/(?<=^data:)[^\r\n]*/gm, (json) =>
-      IN_EVENT.test(json) ? this.#mended(json) : json,
-    );
+  /** Repairs the data of a stream's next event. */
+  inEvent(json: string): string {
+    return IN_EVENT.test(json) ? this.#mended(json) : json;
   }
 
   #mended(json: string): string {
@@ -60,22 +43,14 @@ export class CallArguments {
 
 /** The calls in a body or an event whose arguments are missing, or are not in their API's form. */
 function oddCalls({ choices, output, item, content }: Fields): Fields[] {
-  const ofChat = listOf(choices)
-    .flatMap(({ message, delta }) => listOf(fieldsOf(message ?? delta)["tool_calls"]))
-    .flatMap((call) => listOf([call["function"]]));
-  const ofResponses = listOf(output ?? [item]).filter(({ type }) => type === "function_call");
+  const ofChat = objectsIn(choices)
+    .flatMap(({ message, delta }) => objectsIn(fieldsOf(message ?? delta)["tool_calls"]))
+    .flatMap((call) => objectsIn([call["function"]]));
+  const ofResponses = objectsIn(output ?? [item]).filter(({ type }) => type === "function_call");
   return [
     ...[...ofChat, ...ofResponses].filter((call) => typeof call["arguments"] !== "string"),
-    ...listOf(content).filter(({ type, input }) => type === "tool_use" && !input),
+    ...objectsIn(content).filter(({ type, input }) => type === "tool_use" && !input),
   ];
-}
-
-function fieldsOf(value: unknown): Fields {
-  return Object(value) as Fields;
-}
-
-function listOf(value: unknown): Fields[] {
-  return Array.isArray(value) ? value.filter((one) => typeof one === "object" && one !== null) : [];
 }
 
 /** A JSON reviver that keeps each number's source text, so that JavaScript does not round it. */
