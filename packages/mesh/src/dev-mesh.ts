@@ -1,5 +1,6 @@
 import { mkdirSync, readFileSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
+import { ifReadable } from "./base/expected-errors.ts";
 import { fromEnvironment } from "./base/environment.ts";
 import type { ConnectOptions } from "./connect-options.ts";
 import { withEnvironment } from "./transport/connection/options.ts";
@@ -38,12 +39,12 @@ export function announceDevMesh(folder: string, where: DevMesh): Disposable {
 
 /** Finds the `plexus dev` of the working directory or of its nearest ancestor. If a folder has several, returns the oldest. */
 export function findDevMesh(): DevMesh | undefined {
-  let folder = attempt(() => process.cwd());
+  let folder = ifReadable(() => process.cwd());
   while (folder !== undefined) {
     const home = join(folder, HOME);
-    const [first] = (attempt(() => readdirSync(home)) ?? [])
+    const [first] = (ifReadable(() => readdirSync(home)) ?? [])
       .filter((name) => NOTICE.test(name))
-      .flatMap((name) => attempt(() => readLive(join(home, name))) ?? [])
+      .flatMap((name) => ifReadable(() => readLive(join(home, name))) ?? [])
       .toSorted((a, b) => a.since - b.since);
     if (first !== undefined) return first;
     folder = folder === dirname(folder) ? undefined : dirname(folder);
@@ -79,14 +80,6 @@ function readLive(file: string): Notice | undefined {
 
 /** Returns the start time of a process, which detects a reused pid. Empty on systems without /proc. */
 function birthOf(pid: number): string {
-  const stat = attempt(() => readFileSync(`/proc/${pid}/stat`, "utf8")) ?? "";
+  const stat = ifReadable(() => readFileSync(`/proc/${pid}/stat`, "utf8")) ?? "";
   return stat.slice(stat.lastIndexOf(")") + 2).split(" ")[START_TIME] ?? "";
-}
-
-function attempt<T>(read: () => T): T | undefined {
-  try {
-    return read();
-  } catch {
-    return undefined;
-  }
 }

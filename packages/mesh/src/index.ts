@@ -62,7 +62,7 @@ export type { Activity, Permission, PermissionScope } from "./transport/connecti
 export { orphanedBytes } from "./transport/streams/orphans.ts";
 export { shortStreams } from "./transport/streams/short-streams.ts";
 export type { ShortStream } from "./transport/streams/replicas.ts";
-export { shutdownSignal } from "./base/shutdown-signal.ts";
+export { shutdownSignal } from "./hosting/shutdown-signal.ts";
 export type { Call, Client, ClientOptions } from "./messaging/calls/client.ts";
 export type { CallOptions } from "./messaging/calls/route.ts";
 export { FIGURE_ORDERS, greatestFirst } from "./observation/figures/order.ts";

@@ -1,6 +1,6 @@
 import { setImmediate } from "node:timers"; // imported, so that one test's fake timers cannot block later tests
-import { soon } from "./soon.ts";
 
+const SETTLED = Promise.resolve();
 let works: (() => void)[] = [];
 
 /** Runs `work` after this event loop turn has handled all I/O. The messages that these callbacks send leave in one socket write. */
@@ -12,4 +12,9 @@ function endTurn(): void {
   const due = works;
   works = [];
   for (const work of due) soon(work); // separate microtasks, so that one exception does not skip the rest
+}
+
+/** A cheaper `queueMicrotask` for hot paths. Node's version allocates an async resource on every call. */
+export function soon(work: () => void): void {
+  void SETTLED.then(work);
 }

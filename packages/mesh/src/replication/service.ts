@@ -7,6 +7,7 @@ import {
   type StateMachine,
 } from "@plexus/core";
 import type { Service } from "@plexus/core/pbft";
+import { ifReadable } from "../base/expected-errors.ts";
 import type { Logger } from "../base/log.ts";
 import { assertStorable } from "./storable.ts";
 import { Undoable } from "./undoable.ts";
@@ -112,14 +113,10 @@ export class MachineService implements Service {
 
 /** Decodes an operation's commands. A malformed operation does nothing, because clients may be faulty too. */
 function commandsIn(operation: Uint8Array): Uint8Array[] {
-  try {
-    const list = decodePayload(operation);
-    const sound =
-      Array.isArray(list) &&
-      list.length <= MAX_COMMANDS &&
-      list.every((one) => one instanceof Uint8Array);
-    return sound ? list : [];
-  } catch {
-    return [];
-  }
+  const list = ifReadable(() => decodePayload(operation));
+  const sound =
+    Array.isArray(list) &&
+    list.length <= MAX_COMMANDS &&
+    list.every((one) => one instanceof Uint8Array);
+  return sound ? list : [];
 }

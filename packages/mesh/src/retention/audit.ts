@@ -1,4 +1,5 @@
 import { AuditVerification, MeshError, signAuditCut } from "@plexus/core";
+import { ignoring } from "../base/expected-errors.ts";
 import { checkFor, signerFor } from "../trust/audit/proofs.ts";
 import { readRecords } from "../trust/audit/reader.ts";
 import { AuditServices } from "../trust/audit/services.ts";
@@ -20,11 +21,7 @@ export async function pruneAudit(pass: Pass, ageMs: number, tally: Tally): Promi
   if (!dryRun) {
     // Continue without the lease if the store is full, because no other process can write a lease then either.
     const acquiring = session.leases.acquire(LEASE, { wait: 0 });
-    held.use(
-      await acquiring.catch((error: unknown) =>
-        isFull(error) ? undefined : Promise.reject(error),
-      ),
-    );
+    held.use(await acquiring.catch(ignoring(isFull)));
     await store.endCut();
   }
   const aged = (await pass.aged(store.stream, ageMs))!;

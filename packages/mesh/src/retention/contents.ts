@@ -1,4 +1,5 @@
-import { MeshError, Workspaces, isMeshError, mapConcurrently } from "@plexus/core";
+import { MeshError, Workspaces, mapConcurrently } from "@plexus/core";
+import { ignoring, unlessConflict } from "../base/expected-errors.ts";
 import type { StoredMessage } from "../transport/jetstream/stored-message.ts";
 import { DELETING, originalOf, spareOf } from "../transport/stores/blob-store.ts";
 import { NamedContents } from "./named-contents.ts";
@@ -88,7 +89,7 @@ class ContentEraser {
         for (const { subject, sequence, data } of content.parts)
           await this.#store(spareOf(subject, sequence), data);
         spared.add(content);
-      }).catch((error: unknown) => (isFull(error) ? undefined : Promise.reject(error)));
+      }).catch(ignoring(isFull));
       if (spared.size > 0) await this.#settle([...spared]);
       else await this.#eraseWithoutRoom(left.shift()!);
       left = left.filter((one) => !spared.has(one));
@@ -135,11 +136,7 @@ class ContentEraser {
   }
 
   async #store(subject: string, data: Uint8Array): Promise<void> {
-    try {
-      await this.#pass.ask(() => this.#pass.js.publish(subject, data));
-    } catch (error) {
-      if (!isMeshError(error, "CONFLICT")) throw error; // CONFLICT means that this chunk of the file is already stored
-    }
+    await unlessConflict(this.#pass.ask(() => this.#pass.js.publish(subject, data))); // a conflict means that this chunk is already stored
   }
 
   async #mark(hash: string | undefined): Promise<void> {

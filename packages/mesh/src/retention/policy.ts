@@ -1,4 +1,5 @@
 import { MeshError, didYouMean, isToken, quote, toMs, type Duration } from "@plexus/core";
+import { ifReadable } from "../base/expected-errors.ts";
 
 /** An age with its unit, such as `"30d"` or `"12h"`. */
 type Age = Exclude<Duration, number>;
@@ -97,11 +98,7 @@ export function ageOf(ages: Retention["threads"], name: string): number | undefi
 }
 
 function checkAge(what: string, age: unknown): void {
-  try {
-    if (typeof age === "string") return void toMs(age as Age);
-  } catch {
-    // Fall through to the error below.
-  }
+  if (typeof age === "string" && ifReadable(() => toMs(age as Age)) !== undefined) return;
   throw invalid(`${what} is an age with its unit, such as "30d" or "12h", not ${quote(age)}`);
 }
 

@@ -6,8 +6,7 @@ import {
   overloaded,
   type EnvelopeFields,
 } from "@plexus/core";
-import { soon } from "../base/soon.ts";
-import { atTurnEnd } from "../base/turn-end.ts";
+import { atTurnEnd, soon } from "../base/turn-end.ts";
 import type { Link } from "../transport/connection/link.ts";
 
 // Batches of calls are small, so that both sides work in parallel. Events flow one way, and larger batches save the broker work.

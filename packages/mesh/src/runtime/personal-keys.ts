@@ -1,4 +1,5 @@
-import { MeshError, isMeshError } from "@plexus/core";
+import { MeshError } from "@plexus/core";
+import { ignoring } from "../base/expected-errors.ts";
 import type { PersonalKey } from "../base/personal-key.ts";
 
 /** How long a key lookup is retried while the broker does not answer. */
@@ -39,11 +40,6 @@ export function forgotten(): MeshError {
 }
 
 /** Awaits a read, and turns a `FORGOTTEN` error into undefined. */
-export async function unlessForgotten<T>(reading: Promise<T>): Promise<T | undefined> {
-  try {
-    return await reading;
-  } catch (error) {
-    if (isMeshError(error, "FORGOTTEN")) return undefined;
-    throw error;
-  }
+export function unlessForgotten<T>(reading: Promise<T>): Promise<T | undefined> {
+  return reading.catch(ignoring("FORGOTTEN"));
 }

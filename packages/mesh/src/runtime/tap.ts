@@ -1,7 +1,9 @@
-import { decodePayload, kindName, readFrame, type Envelope, type MeshError } from "@plexus/core";
+import { decodePayload, kindName, type Envelope, type MeshError } from "@plexus/core";
+import { visitFrame } from "./visit-frame.ts";
+import { ifReadable } from "../base/expected-errors.ts";
 import { nowMs } from "../base/clock.ts";
 import type { LinkSubscription } from "../transport/connection/link.ts";
-import { noteBadMessage, type Runtime } from "./runtime.ts";
+import type { Runtime } from "./runtime.ts";
 import { tappedWrite } from "./tapped-write.ts";
 
 /** A message as `mesh.tap()` observes it. */
@@ -56,11 +58,7 @@ export function tap(
   };
   const receive = (data: Uint8Array, subject: string): void => {
     if (data.length === 0) return; // an empty message is a permission probe
-    try {
-      readFrame(data, (envelope) => show(envelope, subject));
-    } catch (error) {
-      noteBadMessage(runtime, error, subject);
-    }
+    visitFrame(runtime, data, (envelope) => show(envelope, subject), subject);
   };
   const prefix = subjects.copy("").length;
   const receiveCopy = (data: Uint8Array, subject: string): void =>
@@ -156,9 +154,5 @@ function commandIn(value: unknown): Pick<TappedMessage, "command"> {
 }
 
 function decoded(payload: Uint8Array): unknown {
-  try {
-    return decodePayload(payload);
-  } catch {
-    return undefined;
-  }
+  return ifReadable(() => decodePayload(payload));
 }

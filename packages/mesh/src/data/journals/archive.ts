@@ -6,6 +6,7 @@ import {
   toTaggedJson,
   type RecordedEvent,
 } from "@plexus/core";
+import { ifReadable } from "../../base/expected-errors.ts";
 import { clearEventsOf, eventsOf, type StoredRecord, type EventFacts } from "./record.ts";
 import { unlessForgotten, type PersonalKeys } from "../../runtime/personal-keys.ts";
 
@@ -114,13 +115,8 @@ export class ArchiveCheck {
   #parse(line: string): Record<string, unknown> {
     if (isDeeperJson(line, MAX_NESTING))
       throw this.#bad(`it is nested more than ${MAX_NESTING} levels deep`);
-    try {
-      const content: unknown = JSON.parse(line);
-      if (typeof content === "object" && content !== null)
-        return content as Record<string, unknown>;
-    } catch {
-      // The error is thrown below.
-    }
+    const content = ifReadable((): unknown => JSON.parse(line));
+    if (typeof content === "object" && content !== null) return content as Record<string, unknown>;
     throw this.#bad("it is no JSON object");
   }
 

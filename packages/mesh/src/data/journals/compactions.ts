@@ -1,4 +1,5 @@
-import { MeshError, isMeshError, sleep } from "@plexus/core";
+import { MeshError, sleep } from "@plexus/core";
+import { ignoring } from "../../base/expected-errors.ts";
 import type { StreamHistory } from "../../transport/jetstream/history.ts";
 import type { Entry, StoredBucket } from "../state/bucket.ts";
 import type { EventSource } from "./event-source.ts";
@@ -171,13 +172,8 @@ export class Compactions {
 
   /** Compare-and-set. Returns the new revision, or 0 if another process or an unconfirmed earlier attempt has written first. */
   async put(key: string, value: unknown, revision = 0, options?: RequestOptions): Promise<number> {
-    try {
-      const put = () => this.#bucket.put(key, value, { revision });
-      return await this.#services.retryUntilDecided(put, options);
-    } catch (error) {
-      if (isMeshError(error, "CONFLICT")) return 0;
-      throw error;
-    }
+    const put = () => this.#bucket.put(key, value, { revision });
+    return (await this.#services.retryUntilDecided(put, options).catch(ignoring("CONFLICT"))) ?? 0;
   }
 }
 

@@ -1,4 +1,4 @@
-import { MeshError, isMeshError, onAbort, type Entity } from "@plexus/core";
+import { MeshError, onAbort, type Entity } from "@plexus/core";
 import type { PartitionMaker } from "../../data/partitions/hosted-partition.ts";
 import type { InstanceInfo } from "../../runtime/directory.ts";
 import { nowMs } from "../../base/clock.ts";
@@ -8,7 +8,7 @@ import type { EntityHostOptions } from "../../data/partitions/host-options.ts";
 import { StoreClient } from "../../runtime/store-client.ts";
 import type { EntityServices } from "../../data/partitions/services.ts";
 import { EntityStore } from "../../transport/stores/entity-store.ts";
-import { isUndecided } from "../../transport/jetstream/error.ts";
+import { isDecidedConflict } from "../../transport/jetstream/error.ts";
 import { JetStream } from "../../transport/jetstream/jetstream.ts";
 import type { LeaseStore } from "../../transport/stores/lease-store.ts";
 import { assertCanPublish } from "../../transport/connection/permission-probe.ts";
@@ -148,7 +148,7 @@ export class Entities {
     try {
       await this.#leases.write(key, layout, 0, WRITE_TIMEOUT_MS);
     } catch (error) {
-      if (!isMeshError(error, "CONFLICT") || isUndecided(error)) throw error;
+      if (!isDecidedConflict(error)) throw error;
       const found = await this.#leases.read(key);
       if (found && isOfAssistant(found.value) !== isOfAssistant(layout)) {
         const text = `An assistant and an entity cannot share the name ${name}, which this mesh has already. Rename the new one.`;

@@ -1,4 +1,5 @@
-import { isMeshError, sharedForm, type ResolvedDurability } from "@plexus/core";
+import { sharedForm, type ResolvedDurability } from "@plexus/core";
+import { unlessConflict } from "../../base/expected-errors.ts";
 import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { parkedAt } from "../../transport/stores/task-lane.ts";
@@ -123,12 +124,6 @@ export class Keys {
     ).split(".");
     const { priority } = parkedAt(task.subject)!;
     const lane = services.runtime.subjects.task(agent, capability, priority, tenant, id);
-    try {
-      await moveQueued(services, task, lane);
-      return true;
-    } catch (error) {
-      if (isMeshError(error, "CONFLICT")) return false;
-      throw error;
-    }
+    return unlessConflict(moveQueued(services, task, lane));
   }
 }

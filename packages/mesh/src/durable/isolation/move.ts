@@ -1,6 +1,7 @@
-import { DEFAULT_TENANT, isMeshError, MeshError, demandUnsealed, toMeshError } from "@plexus/core";
+import { DEFAULT_TENANT, MeshError, demandUnsealed, toMeshError } from "@plexus/core";
+import { ifReadable, ignoring } from "../../base/expected-errors.ts";
 import { nowMs } from "../../base/clock.ts";
-import { isUndecided, noneWithoutStream } from "../../transport/jetstream/error.ts";
+import { isDecidedConflict, noneWithoutStream } from "../../transport/jetstream/error.ts";
 import type { JetStream } from "../../transport/jetstream/jetstream.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import type { StoredObject } from "../../transport/stores/object-bucket.ts";
@@ -12,16 +13,7 @@ import {
 } from "../../transport/stores/task-lane.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import { LETTER, headersOf, originOf } from "../tasks/dead-letter.ts";
-import {
-  HISTORY,
-  INPUT,
-  ORIGIN,
-  RECHECK,
-  RETRY,
-  STACK,
-  START,
-  ifReadable,
-} from "../tasks/message.ts";
+import { HISTORY, INPUT, ORIGIN, RECHECK, RETRY, STACK, START } from "../tasks/message.ts";
 import { NOTE } from "../tasks/negative-ack.ts";
 import { OWN_LANE } from "../tasks/placement.ts";
 import type { TaskServices } from "../tasks/services.ts";
@@ -188,11 +180,7 @@ export class Move {
     write: () => Promise<unknown>,
   ): Promise<void> {
     const { js, runtime } = this.#shared;
-    try {
-      await this.#ask(write);
-    } catch (error) {
-      if (!isMeshError(error, "CONFLICT") || isUndecided(error)) throw error;
-    }
+    await this.#ask(write).catch(ignoring(isDecidedConflict));
     await this.#ask(() =>
       js.purge(runtime.subjects.stream(kind), message.subject, message.sequence),
     );

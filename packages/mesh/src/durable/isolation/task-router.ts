@@ -1,5 +1,6 @@
 import { hash } from "node:crypto";
 import { isMeshError, toMs, type Agent, needing, type Right, type RunChild } from "@plexus/core";
+import { ignoring } from "../../base/expected-errors.ts";
 import { nowMs } from "../../base/clock.ts";
 import type { InstanceReport } from "../../runtime/membership/instance-report.ts";
 import { ownerOf, runtimeOf } from "../../runtime/isolation.ts";
@@ -237,12 +238,7 @@ export class TaskRouter {
 
   /** Returns the status of an existing task, or undefined if there is none that this user may read. */
   async #earlier(id: string): Promise<TaskStatus | undefined> {
-    try {
-      return await this.open(id).status();
-    } catch (error) {
-      if (isMeshError(error, "NO_TASK") || isMeshError(error, "UNAUTHORIZED")) return undefined;
-      throw error;
-    }
+    return this.open(id).status().catch(ignoring("NO_TASK", "UNAUTHORIZED"));
   }
 
   /** Returns the streams that would hold a task, or undefined if a search finds the task in none. */

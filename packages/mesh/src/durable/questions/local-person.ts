@@ -1,10 +1,7 @@
 import { userInfo } from "node:os";
+import { ifReadable } from "../../base/expected-errors.ts";
 
 /** Returns the name under which this machine's user answers questions, in the terminal and in the browser. */
 export function localPerson(): string {
-  try {
-    return userInfo().username;
-  } catch {
-    return "local"; // a container may run as a user that has no name
-  }
+  return ifReadable(() => userInfo().username) ?? "local"; // a container may run as a user that has no name
 }

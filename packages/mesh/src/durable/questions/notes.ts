@@ -3,11 +3,11 @@ import {
   backoffMs,
   decodePayload,
   encodePayload,
-  isMeshError,
   overloaded,
   sleep,
 } from "@plexus/core";
 import type { ThreadQuestion } from "@plexus/workflow/questions";
+import { unlessConflict } from "../../base/expected-errors.ts";
 import type { StoredBucket } from "../../data/state/bucket.ts";
 import type { Question, QuestionRule } from "./question.ts";
 
@@ -140,13 +140,8 @@ export class Notes {
     for (let attempt = 1; attempt <= MAX_CONFLICTS; attempt++) {
       const { value = [], revision = 0 } = (await this.#bucket.get(key)) ?? {};
       const changed = change(value as T[]);
-      try {
-        if (changed) await this.#bucket.put(key, changed, { revision });
-        return;
-      } catch (error) {
-        if (!isMeshError(error, "CONFLICT")) throw error;
-        await sleep(backoffMs({ firstMs: 2, maxMs: 200 }, attempt, Math.random));
-      }
+      if (!changed || (await unlessConflict(this.#bucket.put(key, changed, { revision })))) return;
+      await sleep(backoffMs({ firstMs: 2, maxMs: 200 }, attempt, Math.random));
     }
     throw overloaded("The inbox is changing too fast. Try again.");
   }

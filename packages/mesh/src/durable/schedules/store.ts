@@ -1,9 +1,9 @@
 import { SCHEDULE_BUCKET, decodePayload, encodePayload, isMeshError } from "@plexus/core";
+import { ifReadable } from "../../base/expected-errors.ts";
 import type { LinkSubscription } from "../../transport/connection/link.ts";
 import type { StreamHistory } from "../../transport/jetstream/history.ts";
 import type { KeyValueStream, StoredValue } from "../../transport/stores/key-value-stream.ts";
 import type { Buckets } from "../../data/state/bucket.ts";
-import { ifReadable } from "../tasks/message.ts";
 import { agentOf } from "./definition.ts";
 import type { Definition, ScheduleRecord } from "./schedule.ts";
 

@@ -1,4 +1,5 @@
 import { MeshError, type TaskState } from "@plexus/core";
+import { ifReadable } from "../../base/expected-errors.ts";
 import { checkListOptions, type ListOptions } from "../tasks/list-options.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { newest } from "../../transport/jetstream/newest-messages.ts";
@@ -6,10 +7,9 @@ import type { TaskServices } from "../tasks/services.ts";
 import { clearStatus, endedStatus, queuedStatus, type TaskStatus } from "../tasks/status.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { withinLimits } from "./capability-limits.ts";
-import { ifReadable } from "../tasks/message.ts";
 import { queryHosts, type HostReport } from "../tasks/host-query.ts";
 import { taskId } from "../tasks/negative-ack.ts";
-import { isNoStream } from "../../transport/jetstream/error.ts";
+import { noneWithoutStream } from "../../transport/jetstream/error.ts";
 
 /** Options of `mesh.tasks.list`. */
 export interface ListTasksOptions extends ListOptions {
@@ -104,13 +104,9 @@ export async function searchIds(
   ] as const;
   const found = new Set<string>();
   for (const [stream, pattern] of places) {
-    try {
-      for (const subject of await js.subjects(stream, pattern)) {
-        const id = subject.slice(subject.lastIndexOf(".") + 1);
-        if (matches(id)) found.add(id);
-      }
-    } catch (error) {
-      if (!isNoStream(error)) throw error;
+    for (const subject of (await noneWithoutStream(js.subjects(stream, pattern))) ?? []) {
+      const id = subject.slice(subject.lastIndexOf(".") + 1);
+      if (matches(id)) found.add(id);
     }
   }
   return [...found];

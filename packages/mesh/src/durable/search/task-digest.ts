@@ -1,8 +1,9 @@
 import { sharedForm, type ErrorCode, withRootCause } from "@plexus/core";
+import { ifReadable } from "../../base/expected-errors.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { summarize, type DeadLetter } from "../tasks/dead-letter.ts";
 import type { HostReport } from "../tasks/host-query.ts";
-import { HISTORY, ifReadable, parseHistory, stateAfter } from "../tasks/message.ts";
+import { HISTORY, parseHistory, stateAfter } from "../tasks/message.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { endedStatus, queuedStatus, type TaskStatus } from "../tasks/status.ts";
 import { queryHosts } from "../tasks/host-query.ts";

@@ -1,4 +1,5 @@
-import { isMeshError, toMeshError } from "@plexus/core";
+import { toMeshError } from "@plexus/core";
+import { ignoring } from "../../base/expected-errors.ts";
 import { clearLetter, describeLetter, type DeadLetterReport } from "../tasks/dead-letter.ts";
 import type { DeadLetters } from "../tasks/dead-letters.ts";
 import type { TaskHandle } from "../tasks/handle.ts";
@@ -22,7 +23,7 @@ export async function reportOn(
   letters: DeadLetters,
   servicesOf: (agent: string) => TaskServices,
 ): Promise<TaskReport> {
-  const status = await task.status().catch(unlessGone);
+  const status = await task.status().catch(ignoring("NO_TASK"));
   if (status?.state === "completed") {
     const outcome = await task.result({ timeout: "10s" }).then(
       (result) => ({ result }),
@@ -37,7 +38,7 @@ export async function reportOn(
     const read = queued && (await clearLetter(services, describeLetter(queued)));
     return { ...status, ...contentsOf(read) };
   }
-  const letter = await letters.get(task.id).catch(unlessGone);
+  const letter = await letters.get(task.id).catch(ignoring("NO_TASK"));
   if (letter) return { ...ofLetter(letter), ...status, ...contentsOf(letter) };
   if (status) return { ...status, history: [] };
   throw noTask(task.id);
@@ -51,9 +52,4 @@ function contentsOf(letter: DeadLetterReport | undefined) {
     ...(submittedAt && { submittedAt }),
     ...(stack && { stack }),
   };
-}
-
-function unlessGone(error: unknown): undefined {
-  if (isMeshError(error, "NO_TASK")) return undefined;
-  throw error;
 }

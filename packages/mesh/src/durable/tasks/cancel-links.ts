@@ -1,11 +1,11 @@
 // A cancel link names a child task or workflow run that is canceled with the task. It is an empty note among the task's effects, with
 // all its data in the subject, because a submitter may list those subjects but may not read the messages.
 import { isMeshError, runningHandler } from "@plexus/core";
+import { ifReadable } from "../../base/expected-errors.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { currentScope } from "../../runtime/handler-context.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import { keyedId } from "./keyed-task.ts";
-import { ifReadable } from "./message.ts";
 import { NOTE } from "./negative-ack.ts";
 import type { TaskServices } from "./services.ts";
 

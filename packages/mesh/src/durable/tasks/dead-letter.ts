@@ -8,6 +8,7 @@ import {
   unescapeKey,
   sharedForm,
 } from "@plexus/core";
+import { ifReadable } from "../../base/expected-errors.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import {
   HISTORY,
@@ -18,7 +19,6 @@ import {
   RETRY,
   STACK,
   parseHistory,
-  ifReadable,
   taskFields,
   type FailedAttempt,
 } from "./message.ts";
@@ -137,11 +137,8 @@ function contents(
   if (envelope === undefined) return { readable: false };
   const { sender: client, sentAt } = envelope;
   const known = { client, submittedAt: Math.round(sentAt / 1_000) };
-  try {
-    return { readable: true, ...known, input: envelope.value };
-  } catch {
-    return { readable: false, ...known };
-  }
+  const decoded = ifReadable(() => ({ input: envelope.value }));
+  return { readable: decoded !== undefined, ...known, ...decoded };
 }
 
 /** Builds the message with which a dead letter is queued again. Drops an expired deadline, since a retry asks for the work anyway. */

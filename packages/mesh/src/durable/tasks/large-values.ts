@@ -1,5 +1,6 @@
 // Stores a task's large values as blobs, with references in their place. A reference is encrypted whenever the value would be.
 import { MeshError, escapeKey } from "@plexus/core";
+import { ifReadable } from "../../base/expected-errors.ts";
 import { isEncrypted, type PersonalKey } from "../../base/personal-key.ts";
 import { NewBlob, dropBlob, readBlob } from "../../data/blobs/blob.ts";
 import { isReference } from "../../data/blobs/reference.ts";
@@ -8,7 +9,7 @@ import type { Runtime } from "../../runtime/runtime.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { isLargeLane } from "../../transport/stores/task-lane.ts";
-import { HEADER_ROOM, ORIGIN, ifReadable } from "./message.ts";
+import { HEADER_ROOM, ORIGIN } from "./message.ts";
 import type { TaskServices } from "./services.ts";
 
 /** Returns the owner name of a task's input blob. The blob is kept while the task is queued or is a dead letter. */

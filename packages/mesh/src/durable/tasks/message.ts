@@ -9,6 +9,7 @@ import {
   type Kind,
   type TaskState,
 } from "@plexus/core";
+import { ifReadable } from "../../base/expected-errors.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { nowMs, nowUs } from "../../base/clock.ts";
 import { envelopeBytes, readEnvelope } from "../../runtime/stored-envelope.ts";
@@ -154,13 +155,4 @@ export function taskFields(task: Envelope): EnvelopeFields {
 /** Returns a task's deadline on this process's monotonic clock, or Infinity if the task has no deadline. */
 export function deadlineOf({ deadline }: Envelope): number {
   return deadline === undefined ? Infinity : nowMs() + (deadline - nowUs()) / 1_000;
-}
-
-/** Returns the result of `read`, or undefined if `read` throws. */
-export function ifReadable<T>(read: () => T): T | undefined {
-  try {
-    return read();
-  } catch {
-    return undefined;
-  }
 }

@@ -1,7 +1,8 @@
-import { isMeshError, MeshError, allowedUntil, ruleOf, sharedForm } from "@plexus/core";
+import { MeshError, allowedUntil, ruleOf, sharedForm } from "@plexus/core";
+import { unlessConflict } from "../../base/expected-errors.ts";
 import { nowMs } from "../../base/clock.ts";
 import { brokerTime } from "../../transport/jetstream/broker-time.ts";
-import { isUndecided } from "../../transport/jetstream/error.ts";
+import { isDecidedConflict } from "../../transport/jetstream/error.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { RECHECK, carriedHeaders, finalState, readResult } from "./message.ts";
@@ -58,7 +59,7 @@ export async function supersede(
     const expect = { sequence: delivered.sequence, subject };
     return (await store.requeue({ ...next, expect })) ? "queued" : "full";
   } catch (error) {
-    if (!isMeshError(error, "CONFLICT") || isUndecided(error)) throw error;
+    if (!isDecidedConflict(error)) throw error;
     const found = await store.find(id);
     if (found && "result" in found) return "ended";
     if (found && found.queued.sequence > delivered.sequence) return "queued";
@@ -83,13 +84,9 @@ export async function wake(services: TaskServices, id: string): Promise<boolean>
     const value = queued.header(name);
     if (value) headers[name] = value;
   }
-  try {
-    const options = { headers, expect: { sequence: queued.sequence } };
-    const write = (): Promise<number> => js.publish(queued.subject, queued.data, options);
-    await services.retryUntilDecided(write, patience);
-  } catch (error) {
-    if (!isMeshError(error, "CONFLICT")) throw error; // CONFLICT means that the task is already woken or due
-  }
+  const options = { headers, expect: { sequence: queued.sequence } };
+  const write = (): Promise<number> => js.publish(queued.subject, queued.data, options);
+  await unlessConflict(services.retryUntilDecided(write, patience)); // a conflict means that the task is already woken or due
   return true;
 }
 

@@ -8,6 +8,7 @@ import {
   type ResolvedRetry,
   type RetryPolicy,
 } from "@plexus/core";
+import { ifReadable } from "../../base/expected-errors.ts";
 import type { FailedAttempt } from "./message.ts";
 
 const MAX_LOOK_MS = 300_000;
@@ -68,10 +69,5 @@ export function nextAttempt(
 
 /** Parses the submitter's retry policy. Returns undefined if it is missing or invalid, so that the contract's policy applies. */
 export function submittedPolicy(header: string | undefined): ResolvedRetry | undefined {
-  if (!header) return undefined;
-  try {
-    return resolveRetry(JSON.parse(header) as RetryPolicy);
-  } catch {
-    return undefined;
-  }
+  return header ? ifReadable(() => resolveRetry(JSON.parse(header) as RetryPolicy)) : undefined;
 }

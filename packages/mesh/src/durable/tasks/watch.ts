@@ -7,10 +7,11 @@ import {
   sharedForm,
   isMeshError,
 } from "@plexus/core";
+import { ifReadable } from "../../base/expected-errors.ts";
 import type { LinkSubscription } from "../../transport/connection/link.ts";
 import { nowMs } from "../../base/clock.ts";
 import type { TaskListener } from "./events.ts";
-import { UNRECORDED, deadlineOf, ifReadable, readResult } from "./message.ts";
+import { UNRECORDED, deadlineOf, readResult } from "./message.ts";
 import { readEnvelope, submitterOf } from "../../runtime/stored-envelope.ts";
 import { unwrapResult } from "./large-result.ts";
 import { TaskNotificationFeed } from "./notifications.ts";

@@ -12,10 +12,11 @@ import {
   type Envelope,
   type NewEffect,
 } from "@plexus/core";
+import { ifReadable } from "../../base/expected-errors.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
 import { envelopeBytes, readEnvelope } from "../../runtime/stored-envelope.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
-import { ifReadable, resultFields } from "../tasks/message.ts";
+import { resultFields } from "../tasks/message.ts";
 import { NewBlob, dropBlob, readBlob } from "../../data/blobs/blob.ts";
 import { isReference } from "../../data/blobs/reference.ts";
 import { effectOwner } from "../tasks/large-values.ts";

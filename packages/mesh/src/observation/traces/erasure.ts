@@ -1,4 +1,4 @@
-import { isMeshError } from "@plexus/core";
+import { unlessConflict } from "../../base/expected-errors.ts";
 import { JetStream } from "../../transport/jetstream/jetstream.ts";
 import { openTraceStore } from "../../transport/stores/trace-store.ts";
 import { newId, type Runtime } from "../../runtime/runtime.ts";
@@ -38,9 +38,7 @@ export async function eraseTraces(
         const kept = spans.filter(({ trace }) => !traces.has(trace));
         if (kept.length === spans.length) break;
         const lines = Buffer.from(kept.map((span) => JSON.stringify(span)).join("\n"));
-        await store.write(key, lines, { revision: stored.revision }).catch((error: unknown) => {
-          if (!isMeshError(error, "CONFLICT")) throw error;
-        });
+        await unlessConflict(store.write(key, lines, { revision: stored.revision }));
       }
     }
   } finally {

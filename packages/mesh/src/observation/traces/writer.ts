@@ -1,4 +1,5 @@
 import { settledWithin } from "@plexus/core";
+import { ifReadable } from "../../base/expected-errors.ts";
 import { nowMs } from "../../base/clock.ts";
 import type { Cell } from "../../base/histogram.ts";
 import { createMeter } from "../../base/meter.ts";
@@ -100,9 +101,5 @@ export class SpanWriter {
 
 /** Serializes a span. Returns undefined if that fails, because an application's attributes may hold anything. */
 function lineOf(span: SpanRecord | LogLine): string | undefined {
-  try {
-    return JSON.stringify(span);
-  } catch {
-    return undefined;
-  }
+  return ifReadable(() => JSON.stringify(span));
 }

@@ -1,12 +1,5 @@
-import {
-  KINDS,
-  MeshError,
-  encodePayload,
-  isMeshError,
-  isSubject,
-  isToken,
-  type Envelope,
-} from "@plexus/core";
+import { KINDS, MeshError, encodePayload, isSubject, isToken, type Envelope } from "@plexus/core";
+import { ignoring } from "../../base/expected-errors.ts";
 import { askAt } from "../control-request.ts";
 import { nowUs } from "../../base/clock.ts";
 import { noteBadMessage, type Runtime } from "../runtime.ts";
@@ -33,13 +26,8 @@ export class MessageCounter {
    */
   async add(account: string, subject: string): Promise<number | undefined> {
     if (subject === this.subject) return this.#add(account);
-    try {
-      const details = [account, this.subject];
-      return Number(await askAt(this.#runtime, { subject }, "tally", ANSWER_MS, details));
-    } catch (error) {
-      if (isMeshError(error, "NO_AGENT")) return undefined;
-      throw error;
-    }
+    const asked = askAt(this.#runtime, { subject }, "tally", ANSWER_MS, [account, this.subject]);
+    return asked.then(Number, ignoring("NO_AGENT"));
   }
 
   /** Handles another process's request to count a message. */

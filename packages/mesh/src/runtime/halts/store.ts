@@ -1,5 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { backoffMs, isMeshError } from "@plexus/core";
+import { unlessConflict } from "../../base/expected-errors.ts";
 import { nowMs } from "../../base/clock.ts";
 import { NOTHING_HALTED, decodeHalts, encodeHalts, following, type HaltRecord } from "./record.ts";
 import type { Halts, Orders } from "../halts.ts";
@@ -78,12 +79,7 @@ export class HaltStore {
         await this.#archive.make();
         continue;
       }
-      try {
-        await this.#archive.replace(copy, encodeHalts(record));
-        return;
-      } catch (error) {
-        if (!isMeshError(error, "CONFLICT")) throw error;
-      }
+      if (await unlessConflict(this.#archive.replace(copy, encodeHalts(record)))) return;
     }
   }
 

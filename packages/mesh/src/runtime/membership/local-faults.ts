@@ -8,7 +8,7 @@ import {
 } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import type { Failing, InstanceInfo } from "../directory.ts";
-import { assertRecordFits } from "./record.ts";
+import { recordFits } from "./record.ts";
 import { explain } from "../../base/schema-issues.ts";
 import type { Runtime } from "../runtime.ts";
 
@@ -152,12 +152,7 @@ export class LocalFaults<J extends Judge = Circuit> {
     if (directory.get(this.#info.instance) === undefined) return;
     const failing = this.#failing(() => ({}));
     const info = failing === undefined ? this.#info : { ...this.#info, failing };
-    try {
-      assertRecordFits(info, link.maxPayload);
-    } catch {
-      return; // the record would be too large, so callers must detect the failures themselves
-    }
-    directory.put(info);
+    if (recordFits(info, link.maxPayload)) directory.put(info); // otherwise callers must detect the failures themselves
   }
 }
 

@@ -1,7 +1,7 @@
 import type { InstanceInfo } from "../directory.ts";
 import type { Runtime } from "../runtime.ts";
 import { obstacleError, obstaclesOf } from "../stopped-hosts.ts";
-import { assertRecordFits } from "./record.ts";
+import { recordFits } from "./record.ts";
 
 const GATHER_MS = 20;
 const REVIEW_MS = 500;
@@ -49,12 +49,7 @@ function publish({ client, directory, link, stalls }: Runtime): void {
       ...(own.length > 0 && { obstacles: own }),
       ...(stalled.length > 0 && { stalled }),
     };
-    try {
-      assertRecordFits(info, link.maxPayload);
-    } catch {
-      continue; // the record would be too large, so only the log shows the problem
-    }
-    directory.put(info);
+    if (recordFits(info, link.maxPayload)) directory.put(info); // otherwise only the log shows the problem
   }
 }
 

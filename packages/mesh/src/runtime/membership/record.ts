@@ -6,8 +6,8 @@ const HEADER_BYTES = 256; // an upper bound for the headers of a record, which t
 
 /** Throws `MESSAGE_TOO_LARGE` if an instance's registry record exceeds the broker's limit. */
 export function assertRecordFits(info: InstanceInfo, maxPayload: number): void {
+  if (recordFits(info, maxPayload)) return;
   const { length } = encodeInfo(info);
-  if (length + HEADER_BYTES <= maxPayload) return;
   throw new MeshError(
     "MESSAGE_TOO_LARGE",
     `${info.agent} cannot be hosted: its registry record of ${length} bytes, with the names of ${info.capabilities.length} capabilities, does not fit the broker's limit of ${maxPayload}. Split the agent, or raise max_payload.`,
@@ -49,4 +49,9 @@ export function parseInfo({
   } catch {
     return undefined;
   }
+}
+
+/** True if an instance's registry record fits into a message. */
+export function recordFits(info: InstanceInfo, maxPayload: number): boolean {
+  return encodeInfo(info).length + HEADER_BYTES <= maxPayload;
 }

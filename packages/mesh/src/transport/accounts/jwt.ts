@@ -1,4 +1,5 @@
 import { hash } from "node:crypto";
+import { readClaims } from "../connection/credentials.ts";
 import type { Nkey } from "../connection/nkey.ts";
 
 /** The claims common to all NATS JWTs. Times are seconds since the epoch. */
@@ -40,11 +41,7 @@ export function signJwt(issuer: Nkey, claims: Claims, nats: object): string {
 
 /** A JWT's issue time in seconds since the epoch, or 0 if the text is not a JWT. */
 export function issuedAt(jwt: string): number {
-  try {
-    return (JSON.parse(Buffer.from(jwt.split(".")[1]!, "base64url").toString()) as Claims).iat ?? 0;
-  } catch {
-    return 0;
-  }
+  return readClaims(jwt)?.iat ?? 0;
 }
 
 /** A `.creds` file that every NATS client reads. */

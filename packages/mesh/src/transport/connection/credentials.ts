@@ -1,3 +1,4 @@
+import { ifReadable } from "../../base/expected-errors.ts";
 import {
   OPTION_NAMES,
   defined,
@@ -26,6 +27,8 @@ interface UserClaims {
   readonly iss?: string;
   /** The expiry time in seconds since the epoch. */
   readonly exp?: number;
+  /** When the JWT was issued, in seconds since the epoch. */
+  readonly iat?: number;
   readonly nats?: {
     readonly type?: string;
     readonly bearer_token?: boolean;
@@ -158,13 +161,9 @@ function readCredentials(option: NonNullable<Credentials["creds"]>): Credentials
 
 /** Decodes a JWT's claims. Returns undefined if the text is not a JWT. */
 export function readClaims(jwt: string): UserClaims | undefined {
-  try {
-    const body = Buffer.from(jwt.split(".")[1] ?? "", "base64url").toString("utf8");
-    const claims = JSON.parse(body) as UserClaims | null;
-    return typeof claims === "object" && claims !== null ? claims : undefined;
-  } catch {
-    return undefined;
-  }
+  const body = () => Buffer.from(jwt.split(".")[1] ?? "", "base64url").toString("utf8");
+  const claims = ifReadable(() => JSON.parse(body()) as UserClaims | null);
+  return typeof claims === "object" && claims !== null ? claims : undefined;
 }
 
 function describeUser({ from, claims: { name = "", sub = "", exp } }: CredentialsFile): string {

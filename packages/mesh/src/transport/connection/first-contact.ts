@@ -1,6 +1,7 @@
 import { isIP, connect as dialTcp, type Socket } from "node:net";
 import { connect as startTls, type PeerCertificate, type TLSSocket } from "node:tls";
 import { MeshError } from "@plexus/core";
+import { ifReadable } from "../../base/expected-errors.ts";
 import { OPTION_NAMES } from "./options.ts";
 import type { Login } from "./credentials.ts";
 import { certificateReason, identityCheck, type TlsMaterial } from "./tls.ts";
@@ -239,11 +240,7 @@ export function notAdmitted(login: Login, said: string, cause?: Error): MeshErro
 
 function readInfo(line: string): Info | undefined {
   const json = /^INFO\s+(\{.*\})\s*$/im.exec(line)?.[1];
-  try {
-    return json === undefined ? undefined : (JSON.parse(json) as Info);
-  } catch {
-    return undefined;
-  }
+  return json === undefined ? undefined : ifReadable(() => JSON.parse(json) as Info);
 }
 
 function describeTls(socket: TLSSocket): Contact["tls"] {

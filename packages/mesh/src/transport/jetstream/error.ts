@@ -1,5 +1,6 @@
-import { JetStreamApiError } from "@nats-io/jetstream";
+import { JetStreamApiError, type ApiError } from "@nats-io/jetstream";
 import { MeshError, isMeshError, toMeshError } from "@plexus/core";
+import { ifReadable, ignoring } from "../../base/expected-errors.ts";
 import { denialIn, unauthorized } from "../connection/denial.ts";
 import { remedyFor } from "./limits.ts";
 import { classifyApiError } from "./verdict.ts";
@@ -24,6 +25,11 @@ const REPEATED = 10_201; // a message of the batch has the id of a stored messag
  */
 export function isUndecided(error: unknown): error is MeshError {
   return error instanceof MeshError && error.details === UNDECIDED;
+}
+
+/** True for a `CONFLICT` that is final: another write has won, and is not merely in flight. */
+export function isDecidedConflict(error: unknown): boolean {
+  return isMeshError(error, "CONFLICT") && !isUndecided(error);
 }
 
 /** True if a write was refused by a stream that keeps only the first message of each subject. */
@@ -63,13 +69,8 @@ export function isNoStream(error: unknown): boolean {
 }
 
 /** Awaits a request, and turns a "no such stream" error into undefined. */
-export async function noneWithoutStream<T>(request: Promise<T>): Promise<T | undefined> {
-  try {
-    return await request;
-  } catch (error) {
-    if (isNoStream(error)) return undefined;
-    throw error;
-  }
+export function noneWithoutStream<T>(request: Promise<T>): Promise<T | undefined> {
+  return request.catch(ignoring(isNoStream));
 }
 
 /** Awaits a request, and turns every transient failure into `NOT_CONNECTED`. For callers that then reread what is stored. */
@@ -135,12 +136,8 @@ export function apiError(what: string, text: string): MeshError {
       `${what}: no stream takes it, or JetStream is not ready. ${LEADER_REMEDY}`,
     );
   }
-  let error: { code?: number; err_code?: number; description?: string } = {};
-  try {
-    error = (JSON.parse(text) as { error?: typeof error }).error ?? {};
-  } catch {
-    // The answer is not JSON, so its text goes into the message.
-  }
+  // If the answer is not JSON, its text goes into the message.
+  const error = ifReadable(() => (JSON.parse(text) as { error?: Partial<ApiError> }).error) ?? {};
   const { code: status = 0, err_code: code = 0, description = text.slice(0, 200) } = error;
   const said = `${what}: ${description}`;
   const options = { details: code };

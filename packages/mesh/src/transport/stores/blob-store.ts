@@ -1,6 +1,7 @@
 import { DiscardPolicy, RetentionPolicy, type StreamInfo } from "@nats-io/jetstream";
-import { MeshError, isMeshError, mapConcurrently, type Subjects } from "@plexus/core";
+import { MeshError, mapConcurrently, type Subjects } from "@plexus/core";
 import { MAX_CONTENT, nameOf, type ContentName } from "@plexus/workspace";
+import { unlessConflict } from "../../base/expected-errors.ts";
 import type { JetStream } from "../jetstream/jetstream.ts";
 import type { StoredMessage } from "../jetstream/stored-message.ts";
 import type { Link } from "../connection/link.ts";
@@ -50,11 +51,7 @@ export class BlobStore extends LazyStore {
     await this.open();
     await inParts(name.size, async (part) => {
       const bytes = content.subarray(part * PART, (part + 1) * PART);
-      try {
-        await this.#js.publish(this.#subjects.blob(name.hash, part), bytes);
-      } catch (error) {
-        if (!isMeshError(error, "CONFLICT")) throw error; // a conflict means that this chunk of the file is already stored
-      }
+      await unlessConflict(this.#js.publish(this.#subjects.blob(name.hash, part), bytes)); // a conflict means that this chunk is already stored
     });
     return name;
   }

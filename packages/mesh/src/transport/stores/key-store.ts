@@ -1,6 +1,7 @@
-import { MeshError, decodePayload, encodePayload, isMeshError } from "@plexus/core";
+import { MeshError, decodePayload, encodePayload } from "@plexus/core";
+import { ignoring } from "../../base/expected-errors.ts";
 import type { LinkSubscription } from "../connection/link.ts";
-import { isUndecided, noneWithoutStream } from "../jetstream/error.ts";
+import { isDecidedConflict, noneWithoutStream } from "../jetstream/error.ts";
 import type { JetStream } from "../jetstream/jetstream.ts";
 import { KeyValueStream } from "./key-value-stream.ts";
 import type { StoreContext } from "./store-context.ts";
@@ -84,11 +85,8 @@ export class KeyStore {
   }
 
   async #add(key: string, value: Uint8Array): Promise<void> {
-    try {
-      await this.#values.write(key, Uint8Array.from(encodePayload(value)), { revision: 0 });
-    } catch (error) {
-      if (!isMeshError(error, "CONFLICT") || isUndecided(error)) throw error;
-    }
+    const bytes = Uint8Array.from(encodePayload(value));
+    await this.#values.write(key, bytes, { revision: 0 }).catch(ignoring(isDecidedConflict));
   }
 }
 

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { isMeshError } from "@plexus/core";
+import { unlessConflict } from "../../base/expected-errors.ts";
 import { nowMs } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
 import type { JetStream } from "../jetstream/jetstream.ts";
@@ -87,12 +87,8 @@ export class Leaderless {
     const claimed = await this.#claims.read(key);
     const fresh = Date.now() - (claimed?.storedAt ?? 0) < GIVE_UP_MS;
     if (claimed && fresh && value.equals(claimed.value)) return;
-    try {
-      await this.#claims.write(key, value, claimed?.revision ?? 0, API_TIMEOUT_MS);
-    } catch (error) {
-      if (isMeshError(error, "CONFLICT")) return;
-      throw error;
-    }
+    const claiming = this.#claims.write(key, value, claimed?.revision ?? 0, API_TIMEOUT_MS);
+    if (!(await unlessConflict(claiming))) return;
     const stream = this.#stream;
     this.#log.error(
       { stream },

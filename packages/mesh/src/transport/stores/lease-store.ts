@@ -1,4 +1,5 @@
 import { isMeshError, type MeshError } from "@plexus/core";
+import { ignoring } from "../../base/expected-errors.ts";
 import { outageAsNotConnected } from "../jetstream/error.ts";
 import type { StreamHistory } from "../jetstream/history.ts";
 import type { JetStream } from "../jetstream/jetstream.ts";
@@ -58,9 +59,7 @@ export class LeaseStore {
 
   /** Makes sure that this user may take a lease, for callers that take it in the background. Throws `UNAUTHORIZED`. */
   async assertPermitted(key: string): Promise<void> {
-    await this.read(key).catch((error: unknown) => {
-      if (!isMeshError(error, "NOT_CONNECTED")) throw error; // a transient failure says nothing about permissions
-    });
+    await this.read(key).catch(ignoring("NOT_CONNECTED")); // a transient failure says nothing about permissions
     await assertCanPublish(this.#link, [this.#link.toBucket(this.#values.subject(key))]);
     const heard = this.#values.follow(key, () => undefined);
     await this.#link.refusals.settled();

@@ -6,13 +6,8 @@ import {
   type StreamConfig,
   type StreamInfo,
 } from "@nats-io/jetstream";
-import {
-  MeshError,
-  type ResolvedDurability,
-  type Subjects,
-  createSubjects,
-  isMeshError,
-} from "@plexus/core";
+import { MeshError, type ResolvedDurability, type Subjects, createSubjects } from "@plexus/core";
+import { ignoring } from "../../base/expected-errors.ts";
 import { nowMs } from "../../base/clock.ts";
 import { BrokerClock } from "../jetstream/broker-clock.ts";
 import type { Expectation, JetStream } from "../jetstream/jetstream.ts";
@@ -23,7 +18,7 @@ import { QueueCapacity, type Queued } from "../streams/queue-capacity.ts";
 import { laneConfig, laneName, laneOf, type TaskLane } from "./task-lane.ts";
 import { ObjectBucket } from "./object-bucket.ts";
 import { LazyStore, unlessUnprovided } from "./lazy-store.ts";
-import { isUndecided, noneWithoutStream } from "../jetstream/error.ts";
+import { isDecidedConflict, noneWithoutStream } from "../jetstream/error.ts";
 import { assertMoved, markedIf, unmark } from "../streams/move-mark.ts";
 
 const NS_PER_MS = 1_000_000;
@@ -112,11 +107,8 @@ export class TaskStore extends LazyStore {
   /** Asks the agent's hosts to create a task queue. Submitters may not, because the right to create consumers would let them take tasks. */
   async requestLane(lane: TaskLane): Promise<void> {
     const subject = this.#subjects.lane(lane.agent, laneName(lane));
-    await this.#js
-      .publish(subject, NOTHING, { expect: { sequence: 0 } })
-      .catch((error: unknown) => {
-        if (!isMeshError(error, "CONFLICT") || isUndecided(error)) throw error;
-      });
+    const expect = { sequence: 0 };
+    await this.#js.publish(subject, NOTHING, { expect }).catch(ignoring(isDecidedConflict));
   }
 
   /** Calls `make` for each task queue that a submitter has requested. If `make` returns false, the request stays for another host. */

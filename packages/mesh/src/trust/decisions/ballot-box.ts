@@ -1,5 +1,5 @@
 import { setImmediate as turn } from "node:timers/promises";
-import { MeshError, Verifier, allowedUntil, isMeshError } from "@plexus/core";
+import { MeshError, Verifier, allowedUntil } from "@plexus/core";
 import {
   isBareKey,
   isSigned,
@@ -10,7 +10,8 @@ import {
   type Signed,
 } from "@plexus/core/decisions";
 import type { z } from "zod";
-import { isUndecided, noneWithoutStream } from "../../transport/jetstream/error.ts";
+import { ifReadable, ignoring } from "../../base/expected-errors.ts";
+import { isDecidedConflict, noneWithoutStream } from "../../transport/jetstream/error.ts";
 import { JetStream } from "../../transport/jetstream/jetstream.ts";
 import { newest } from "../../transport/jetstream/newest-messages.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
@@ -89,16 +90,11 @@ export class BallotBox extends StoreClient<BallotStore> {
       of,
     );
     const options = after && { expect: { subject: prefix + after.key, sequence: after.sequence } };
-    try {
-      await this.retryUntilDecided(async () => {
-        await this.store.open();
-        return this.js.publish(prefix + key, data, options);
-      });
-      return true;
-    } catch (error) {
-      if (isMeshError(error, "CONFLICT") && !isUndecided(error)) return false;
-      throw error;
-    }
+    const stored = this.retryUntilDecided(async () => {
+      await this.store.open();
+      return this.js.publish(prefix + key, data, options);
+    });
+    return (await stored.catch(ignoring(isDecidedConflict))) !== undefined;
   }
 
   /** Reads a key's record from the stream's leader. */
@@ -161,9 +157,5 @@ export function topicOf(subject: string): string {
 
 /** Parses a message as JSON of a schema. Returns undefined if it does not match. */
 export function recordIn<T>({ data }: StoredMessage, schema: z.ZodType<T>): T | undefined {
-  try {
-    return schema.parse(JSON.parse(Buffer.from(data).toString()));
-  } catch {
-    return undefined;
-  }
+  return ifReadable(() => schema.parse(JSON.parse(Buffer.from(data).toString())));
 }

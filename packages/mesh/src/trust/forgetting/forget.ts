@@ -1,4 +1,5 @@
 import { MeshError, escapeKey, isToken, keyBucket, toMeshError } from "@plexus/core";
+import { ifReadable } from "../../base/expected-errors.ts";
 import { keyIdOf } from "../../base/personal-key.ts";
 import { KeyStore, bytesOf } from "../../transport/stores/key-store.ts";
 import { validateKey } from "../../base/key.ts";
@@ -177,11 +178,7 @@ function conclude(
 
 /** The id of a stored key. An unreadable key gets a placeholder id that matches no record, and is still destroyed. */
 function idIn(stored: StoredMessage): string {
-  try {
-    return keyIdOf(bytesOf(stored));
-  } catch {
-    return "00";
-  }
+  return ifReadable(() => keyIdOf(bytesOf(stored))) ?? "00";
 }
 
 function placeOf(kind: Place["kind"], contract: string, only: ForgetOptions["only"]): Place {

@@ -1,6 +1,6 @@
 import { hash } from "node:crypto";
-import { isMeshError } from "@plexus/core";
 import { z } from "zod";
+import { unlessConflict } from "../../base/expected-errors.ts";
 import type { StoredBucket } from "../../data/state/bucket.ts";
 import { valueIn } from "./stored-value.ts";
 
@@ -25,12 +25,7 @@ export class Revocations {
     for (;;) {
       const { key, digest, page, revision } = await this.#read(name);
       const next = [...page.filter(([other]) => other !== digest), [digest, Date.now()]];
-      try {
-        await this.#bucket.put(key, next.slice(-PER_PAGE), { revision });
-        return;
-      } catch (error) {
-        if (!isMeshError(error, "CONFLICT")) throw error;
-      }
+      if (await unlessConflict(this.#bucket.put(key, next.slice(-PER_PAGE), { revision }))) return;
     }
   }
 

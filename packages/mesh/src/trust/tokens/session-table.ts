@@ -1,6 +1,7 @@
 import { randomBytes, randomInt } from "node:crypto";
-import { MeshError, isMeshError } from "@plexus/core";
+import { MeshError } from "@plexus/core";
 import { z } from "zod";
+import { unlessConflict } from "../../base/expected-errors.ts";
 import type { Buckets, StoredBucket } from "../../data/state/bucket.ts";
 import { Revocations } from "./revocations.ts";
 import { valueIn } from "./stored-value.ts";
@@ -69,18 +70,12 @@ export class SessionTable {
   }
 
   /** Writes a slot by compare-and-set. Returns false if another process has written it since `revision`. */
-  async replace(
+  replace(
     id: string,
     record: SessionRecord | z.output<typeof Revoked>,
     revision: number,
   ): Promise<boolean> {
-    try {
-      await this.#bucket.put(id.slice(0, KEY_DIGITS), record, { revision });
-      return true;
-    } catch (error) {
-      if (isMeshError(error, "CONFLICT")) return false;
-      throw error;
-    }
+    return unlessConflict(this.#bucket.put(id.slice(0, KEY_DIGITS), record, { revision }));
   }
 
   /** Revokes a session, and returns false if it has no record. The revocation is always noted, as a webhook can outlive the record. */
