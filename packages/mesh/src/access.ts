@@ -1,5 +1,6 @@
 import { needing, token, type Agent, type Topic, withRight } from "@plexus/core";
 import { z } from "zod";
+import { getOrInsert } from "./base/get-or-insert.ts";
 import { createClient, createRoute, type ClientOptions } from "./messaging/calls/client.ts";
 import {
   Subscriber,
@@ -33,24 +34,17 @@ export class Access {
   /** Returns the client of an agent. Only a client without options is cached. */
   client(contract: Agent, options: ClientOptions | undefined): Record<string, unknown> {
     const runtime = this.#session.requireOpen();
-    let client = options === undefined ? this.#clients.get(contract) : undefined;
-    if (client === undefined) {
-      client = createClient(runtime, contract, options ?? {});
-      if (options === undefined) this.#clients.set(contract, client);
-    }
-    return client;
+    if (options !== undefined) return createClient(runtime, contract, options ?? {});
+    return getOrInsert(this.#clients, contract, () => createClient(runtime, contract, {}));
   }
 
   /** Returns the route for calling a capability by name, when this process does not have the contract. */
   route(agent: string, capability: string): Route {
     const key = `${token("Agent", agent)}.${token("Capability", capability)}`;
-    let route = this.#routes.get(key);
-    if (route === undefined) {
+    return getOrInsert(this.#routes, key, () => {
       const spec = { input: z.unknown(), output: z.unknown(), stream: z.unknown() };
-      route = createRoute(this.#session.requireOpen(), agent, capability, spec, {});
-      this.#routes.set(key, route);
-    }
-    return route;
+      return createRoute(this.#session.requireOpen(), agent, capability, spec, {});
+    });
   }
 
   /** Publishes on a topic that declares `protection`, after checking that this process can provide it. */

@@ -1,4 +1,5 @@
 import { isToken, principalNameOf, type Envelope } from "@plexus/core";
+import { getOrInsert } from "./get-or-insert.ts";
 import { nowMs } from "./clock.ts";
 import { Tally, type Counts, type FigurePeriod } from "./tally.ts";
 
@@ -82,8 +83,7 @@ export class Activity {
   #minutes: Minute[] = [];
 
   of(kind: WorkKind): Work {
-    if (!this.#kinds.has(kind)) this.#kinds.set(kind, new Work());
-    return this.#kinds.get(kind)!;
+    return getOrInsert(this.#kinds, kind, () => new Work());
   }
 
   turn(): void {

@@ -1,4 +1,5 @@
 import { MeshError, Nearness, quote, type Locality } from "@plexus/core";
+import { getOrInsert } from "./get-or-insert.ts";
 import { fromEnvironment, wrongVariable } from "./environment.ts";
 
 // Allows 253 characters, the longest name of a Kubernetes node.
@@ -38,12 +39,7 @@ export class LocalityStats {
 
   /** Returns two trackers of calls to near and far instances: for the canary and for other versions. A capability's clients share them. */
   nearness(agent: string, capability: string): readonly Nearness[] {
-    const name = `${agent}.${capability}`;
-    let both = this.#nearness.get(name);
-    if (both === undefined) {
-      both = [new Nearness(this.here), new Nearness(this.here)];
-      this.#nearness.set(name, both);
-    }
-    return both;
+    const create = () => [new Nearness(this.here), new Nearness(this.here)];
+    return getOrInsert(this.#nearness, `${agent}.${capability}`, create);
   }
 }

@@ -1,4 +1,5 @@
 import type { Registry } from "prom-client";
+import { getOrInsert } from "./get-or-insert.ts";
 import {
   fastCounter,
   fastGauge,
@@ -24,10 +25,7 @@ export interface Meter {
 /** Returns a meter that registers each metric name only once. */
 export function createMeter(registry: Registry): Meter {
   const made = new Map<string, unknown>();
-  const once = <T>(name: string, make: () => T): T => {
-    if (!made.has(name)) made.set(name, make());
-    return made.get(name) as T;
-  };
+  const once = <T>(name: string, make: () => T): T => getOrInsert(made, name, make) as T;
   return {
     counter: (name, help, labels) =>
       once(name, () => fastCounter(registry, name, help, [...labels])),

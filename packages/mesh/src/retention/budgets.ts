@@ -1,4 +1,5 @@
 import { MeshError, isMeshError, mapConcurrently, unescapeKey } from "@plexus/core";
+import { getOrInsert } from "../base/get-or-insert.ts";
 import { stallsOnTtl } from "../transport/stores/key-value-stream.ts";
 import { CONCURRENCY, type Pass, type Tally } from "./pass.ts";
 
@@ -35,10 +36,7 @@ export async function pruneBudgets(pass: Pass, ageMs: number, tally: Tally): Pro
     const name = (unescapeKey(subject.slice(prefix.length).split(".")[0]!) ?? "").split("~")[0]!;
     const isRemoved = message.header("KV-Operation") !== undefined;
     const key = { subject, sequence, isOld: storedAt <= aged.cutoff, isRemoved };
-    budgets
-      .set(name, budgets.get(name) ?? [])
-      .get(name)!
-      .push(key);
+    getOrInsert(budgets, name, () => []).push(key);
   }
   const due = [...budgets].flatMap(([name, keys]) => {
     const whole = OF_ONE_USE.test(name) && keys.every(({ isOld }) => isOld);

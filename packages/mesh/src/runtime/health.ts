@@ -1,4 +1,5 @@
 import { ERROR_CODES, Leeway, conductOf, type ErrorCode } from "@plexus/core";
+import { getOrInsert } from "../base/get-or-insert.ts";
 import { nowMs } from "../base/clock.ts";
 import type { Directory, InstanceInfo, Peer } from "./directory.ts";
 import { CapabilityBreakers } from "./capability-breakers.ts";
@@ -173,12 +174,7 @@ export class Health {
 
 function breakersOf(peer: Peer, capability: string): CapabilityBreakers {
   const suspicions = (peer.suspicions ??= new Map<string, CapabilityBreakers>());
-  let breakers = suspicions.get(capability);
-  if (breakers === undefined) {
-    breakers = new CapabilityBreakers();
-    suspicions.set(capability, breakers);
-  }
-  return breakers;
+  return getOrInsert(suspicions, capability, () => new CapabilityBreakers());
 }
 
 function forget(peer: Peer, capability: string): void {

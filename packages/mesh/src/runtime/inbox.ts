@@ -1,3 +1,4 @@
+import { getOrInsert } from "../base/get-or-insert.ts";
 import { subscribeWithRetry } from "../transport/connection/retrying-subscription.ts";
 import {
   ChurnMap,
@@ -174,10 +175,7 @@ export class Inbox {
   requests(): Map<string, string[]> {
     const requests = new Map<string, string[]>();
     for (const { id, target, traceable } of this.#pending.values()) {
-      if (target === undefined || !traceable) continue;
-      const ids = requests.get(target);
-      if (ids) ids.push(id);
-      else requests.set(target, [id]);
+      if (target !== undefined && traceable) getOrInsert(requests, target, () => []).push(id);
     }
     return requests;
   }

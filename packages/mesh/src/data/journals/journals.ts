@@ -1,4 +1,5 @@
 import { MeshError, type Journal, type Entity, needing } from "@plexus/core";
+import { getOrInsert } from "../../base/get-or-insert.ts";
 import type { StoredBucket } from "../state/bucket.ts";
 import {
   assertSource,
@@ -58,17 +59,10 @@ export class Journals implements JournalContext {
     if (journal?.kind !== "journal") {
       throw new MeshError("INVALID_CONTRACT", "mesh.journal() takes a contract made by journal().");
     }
-    let client = this.#clients.get(journal);
-    if (client === undefined) {
-      let writer = this.#writers.get(journal.name);
-      if (writer === undefined) {
-        writer = new JournalWriter(this.services, journal);
-        this.#writers.set(journal.name, writer);
-      }
-      client = new OpenJournal(this, journal, writer);
-      this.#clients.set(journal, client);
-    }
-    return client;
+    return getOrInsert(this.#clients, journal, () => {
+      const create = () => new JournalWriter(this.services, journal);
+      return new OpenJournal(this, journal, getOrInsert(this.#writers, journal.name, create));
+    });
   }
 
   /** See `mesh.project()`. */

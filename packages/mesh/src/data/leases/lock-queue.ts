@@ -1,4 +1,5 @@
 import { onAbort } from "@plexus/core";
+import { getOrInsert } from "../../base/get-or-insert.ts";
 import type { Entry, StoredBucket } from "../state/bucket.ts";
 import { nowMs } from "../../base/clock.ts";
 import { LockTickets, type SeenTicket } from "./lock-tickets.ts";
@@ -100,9 +101,7 @@ export class LockQueues {
   }
 
   #line(lock: string): LockTickets {
-    let line = this.#lines.get(lock);
-    if (line === undefined) this.#lines.set(lock, (line = new LockTickets()));
-    return line;
+    return getOrInsert(this.#lines, lock, () => new LockTickets());
   }
 
   #hear({ key, value, revision }: Entry): void {
@@ -261,10 +260,7 @@ export async function lockWaiters(bucket: StoredBucket): Promise<Map<string, Loc
   const waiters = new Map<string, LockWaiter[]>();
   for (const { ticket } of tickets) {
     const { lock, client, intent, since } = ticket;
-    const waiter = { client, intent, since };
-    const known = waiters.get(lock);
-    if (known === undefined) waiters.set(lock, [waiter]);
-    else known.push(waiter);
+    getOrInsert(waiters, lock, () => []).push({ client, intent, since });
   }
   return waiters;
 }

@@ -1,4 +1,5 @@
 import { isMeshError, onAbort, type Entity } from "@plexus/core";
+import { getOrInsert } from "../../base/get-or-insert.ts";
 import { nowMs } from "../../base/clock.ts";
 import { sendControl } from "../../runtime/control-message.ts";
 import { ask } from "../../runtime/control-request.ts";
@@ -118,12 +119,11 @@ export class FormerOwners {
   }
 
   #formerOf(instance: string): Former {
-    let former = this.#formers.get(instance);
-    if (former === undefined) {
-      former = { waiters: new Set(), leftMs: this.#patienceMs, askedMs: 0 };
-      this.#formers.set(instance, former);
-    }
-    return former;
+    return getOrInsert(this.#formers, instance, () => ({
+      waiters: new Set(),
+      leftMs: this.#patienceMs,
+      askedMs: 0,
+    }));
   }
 
   #askIfDue(instance: string, former: Former): void {

@@ -9,6 +9,7 @@ import {
   unescapeKey,
   type Duration,
 } from "@plexus/core";
+import { getOrInsert } from "../../base/get-or-insert.ts";
 import { untilDecided } from "../../transport/jetstream/conditions.ts";
 import { JetStream } from "../../transport/jetstream/jetstream.ts";
 import {
@@ -94,12 +95,8 @@ export class Buckets {
 
   /** Like {@link open}, for the mesh's internal buckets, which users cannot open. */
   own(name: string, options: BucketOptions): StoredBucket {
-    let bucket = this.#buckets.get(name);
-    if (bucket === undefined) {
-      bucket = new StoredBucket(this.#runtime, this.#js, name, settings(options));
-      this.#buckets.set(name, bucket);
-    }
-    return bucket;
+    const create = () => new StoredBucket(this.#runtime, this.#js, name, settings(options));
+    return getOrInsert(this.#buckets, name, create);
   }
 
   connectionLost(): void {

@@ -1,4 +1,5 @@
 import { MeshError, onAbort, type Entity } from "@plexus/core";
+import { getOrInsert } from "../../base/get-or-insert.ts";
 import type { PartitionMaker } from "../../data/partitions/hosted-partition.ts";
 import type { InstanceInfo } from "../../runtime/directory.ts";
 import { nowMs } from "../../base/clock.ts";
@@ -43,14 +44,11 @@ export class Entities {
   /** Returns the stream client of an entity, or of anything else built on partitions, such as a graph. */
   servicesOf(name: string): EntityServices {
     const owner = ownerOf(this.#runtime, name);
-    let services = this.#services.get(owner);
-    if (services === undefined) {
+    return getOrInsert(this.#services, owner, () => {
       const runtime = runtimeOf(this.#runtime, owner);
       const store = new EntityStore(runtime.link, runtime.subjects);
-      services = new StoreClient(runtime, this.#js, store, { reopen: () => store.reopen() });
-      this.#services.set(owner, services);
-    }
-    return services;
+      return new StoreClient(runtime, this.#js, store, { reopen: () => store.reopen() });
+    });
   }
 
   get hosts(): Iterable<HostedEntity> {
@@ -89,12 +87,8 @@ export class Entities {
 
   /** Returns the client of one key. */
   client(contract: Entity, key: string): Record<string, unknown> {
-    let caller = this.#callers.get(contract);
-    if (caller === undefined) {
-      caller = new EntityCaller(this.servicesOf(contract.name), contract);
-      this.#callers.set(contract, caller);
-    }
-    return caller.of(key);
+    const create = () => new EntityCaller(this.servicesOf(contract.name), contract);
+    return getOrInsert(this.#callers, contract, create).of(key);
   }
 
   shards(entity?: string): Promise<ShardInfo[]> {

@@ -1,5 +1,6 @@
 import { hash } from "node:crypto";
 import { isMeshError, toMs, type Agent, needing, type Right, type RunChild } from "@plexus/core";
+import { getOrInsert } from "../../base/get-or-insert.ts";
 import { ignoring } from "../../base/expected-errors.ts";
 import { nowMs } from "../../base/clock.ts";
 import type { InstanceReport } from "../../runtime/membership/instance-report.ts";
@@ -82,13 +83,10 @@ export class TaskRouter {
   /** Returns the `Tasks` of an agent, or of the shared streams. The object stays cached and subscribed until the connection closes. */
   of(agent: Owner): Tasks {
     const owner = agent === undefined ? undefined : ownerOf(this.#runtime, agent);
-    let tasks = this.#tasks.get(owner);
-    if (tasks === undefined) {
+    return getOrInsert(this.#tasks, owner, () => {
       if (this.#closed) throw closedError();
-      tasks = new Tasks(runtimeOf(this.#runtime, owner), this.#options, this.#cancellation);
-      this.#tasks.set(owner, tasks);
-    }
-    return tasks;
+      return new Tasks(runtimeOf(this.#runtime, owner), this.#options, this.#cancellation);
+    });
   }
 
   /** Returns the task streams of an agent, or the shared streams if `agent` is undefined. */

@@ -1,5 +1,6 @@
 import { MeshError, entity, type Entity } from "@plexus/core";
 import { z } from "zod";
+import { getOrInsert } from "../../base/get-or-insert.ts";
 import type { CommandOptions } from "../entities/command-route.ts";
 import type { Session } from "../../session.ts";
 import { ThreadStore } from "../threads/threads.ts";
@@ -84,13 +85,9 @@ export class ScheduledWork implements Work {
 
   #contract(schedule: Definition): Entity {
     const name = agentOf(schedule);
-    if (!this.#graphs.has(name)) {
-      const commands = { invoke: ANYTHING, cancel: ANYTHING };
-      this.#graphs.set(
-        name,
-        entity(name, { state: z.null(), initial: null, events: {}, fold: {}, commands }),
-      );
-    }
-    return this.#graphs.get(name)!;
+    const commands = { invoke: ANYTHING, cancel: ANYTHING };
+    return getOrInsert(this.#graphs, name, () =>
+      entity(name, { state: z.null(), initial: null, events: {}, fold: {}, commands }),
+    );
   }
 }

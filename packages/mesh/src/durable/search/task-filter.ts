@@ -1,4 +1,5 @@
 import { MeshError, token, type TaskState } from "@plexus/core";
+import { getOrInsert } from "../../base/get-or-insert.ts";
 import { keyedId } from "../tasks/keyed-task.ts";
 import type { FoundTask } from "./task-digest.ts";
 
@@ -42,11 +43,11 @@ function textMatcher(text: string): (task: FoundTask) => boolean {
   // Keys are not stored, so derive the task id from the text and compare ids.
   const keyed = new Map<string, Map<string, string[]>>();
   const idsOfKey = ({ agent, capability }: FoundTask): string[] => {
-    const known = keyed.get(agent) ?? keyed.set(agent, new Map()).get(agent)!;
-    if (!known.has(capability)) {
-      known.set(capability, [keyedId(agent, capability, text), keyedId("*", capability, text)]);
-    }
-    return known.get(capability)!;
+    const known = getOrInsert(keyed, agent, () => new Map<string, string[]>());
+    return getOrInsert(known, capability, () => [
+      keyedId(agent, capability, text),
+      keyedId("*", capability, text),
+    ]);
   };
   return (task) => {
     const { id } = task;

@@ -1,4 +1,5 @@
 import { MeshError, toMs, type Duration } from "@plexus/core";
+import { getOrInsert } from "../../base/get-or-insert.ts";
 import { nowMs } from "../../base/clock.ts";
 import { isHidden } from "../../runtime/encrypted-task.ts";
 import type { PersonalKeys } from "../../runtime/personal-keys.ts";
@@ -194,19 +195,17 @@ export class TaskIndex {
 
   #place(services: TaskServices): Place {
     const name = services.store.results;
-    let place = this.#places.get(name);
-    if (place === undefined) {
+    const place = getOrInsert(this.#places, name, () => {
       const expiry = setTimeout(() => this.#places.delete(name), KEEP_MS).unref();
       const { runtime } = services;
-      place = {
+      return {
         digest: new TaskDigest(services),
         runtime,
         turn: Promise.resolve(),
         matched: [],
         expiry,
       };
-      this.#places.set(name, place);
-    }
+    });
     place.expiry.refresh();
     return place;
   }

@@ -7,6 +7,7 @@ import {
   sharedForm,
   isMeshError,
 } from "@plexus/core";
+import { getOrInsert } from "../../base/get-or-insert.ts";
 import { ifReadable } from "../../base/expected-errors.ts";
 import type { LinkSubscription } from "../../transport/connection/link.ts";
 import { nowMs } from "../../base/clock.ts";
@@ -188,15 +189,13 @@ export class TaskWatch {
   }
 
   #follow(client: string): Feed {
-    let feed = this.#feeds.get(client);
-    if (feed === undefined) {
+    const feed = getOrInsert(this.#feeds, client, () => {
       const news = new TaskNotificationFeed(this.#services.runtime, client, {
         told: (envelope) => this.#told(unwrapResult(envelope)),
         refused: (id) => this.#doubt(id),
       });
-      feed = { news, users: 0 };
-      this.#feeds.set(client, feed);
-    }
+      return { news, users: 0 };
+    });
     feed.users++;
     return feed;
   }

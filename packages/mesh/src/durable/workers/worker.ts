@@ -6,6 +6,7 @@ import {
   settledWithin,
   type Agent,
 } from "@plexus/core";
+import { getOrInsert } from "../../base/get-or-insert.ts";
 import { nowMs } from "../../base/clock.ts";
 import { watchForBroker, type DrainLimits } from "../../base/drain-limits.ts";
 import { Throttle } from "../../base/throttle.ts";
@@ -230,12 +231,9 @@ export class TaskWorker implements RunOwner {
   }
 
   metrics(capability: string): TaskMetrics {
-    let metrics = this.#metrics.get(capability);
-    if (metrics === undefined) {
-      metrics = this.services.runtime.metrics.tasksOf(this.agent, capability);
-      this.#metrics.set(capability, metrics);
-    }
-    return metrics;
+    return getOrInsert(this.#metrics, capability, () =>
+      this.services.runtime.metrics.tasksOf(this.agent, capability),
+    );
   }
 
   moved(task: string): Promise<unknown> | undefined {

@@ -1,4 +1,5 @@
 import { MeshError, topic, topicPattern, type Restore, type Topic } from "@plexus/core";
+import { getOrInsert } from "../../base/get-or-insert.ts";
 import { restoresOf } from "../../transport/stores/stream-restores.ts";
 import { z } from "zod";
 import { eventValue, type Subscription } from "./subscriber.ts";
@@ -51,11 +52,7 @@ export class Topics {
   publisher(contract: Topic): DurablePublisher {
     const { name, durable } = contract;
     const key = `${name} ${durable?.partitions}`; // so that a contract with the wrong partition count does not block the right one
-    let writer = this.#writers.get(key);
-    if (writer === undefined) {
-      writer = new TopicWriter(this.#services, contract);
-      this.#writers.set(key, writer);
-    }
+    const writer = getOrInsert(this.#writers, key, () => new TopicWriter(this.#services, contract));
     this.#declare(contract);
     return new DurablePublisher(this.#services, contract, writer);
   }

@@ -1,11 +1,13 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { backoffMs, isTransient } from "@plexus/core";
+import type { BrokerApi } from "./broker-api.ts";
+import { getOrInsert } from "../../base/get-or-insert.ts";
 import { nowMs } from "../../base/clock.ts";
 import { dropOldest } from "../../base/drop-oldest.ts";
 import type { Logger } from "../../base/log.ts";
 import type { Link } from "../connection/link.ts";
 import { isNoStream, noneWithoutStream } from "./error.ts";
-import { HistoryEvidence, type BrokerApi, type Mark } from "./history-evidence.ts";
+import { HistoryEvidence, type Mark } from "./history-evidence.ts";
 
 const MAX_KEYS = 1_024; // the most keys remembered per stream; the newest are kept
 const BACKOFF = { firstMs: 50, maxMs: 500 };
@@ -28,15 +30,11 @@ export class Histories {
   }
 
   static of(link: Link): Histories {
-    let histories = ofLink.get(link);
-    if (histories === undefined) ofLink.set(link, (histories = new Histories(link)));
-    return histories;
+    return getOrInsert(ofLink, link, () => new Histories(link));
   }
 
   stream(name: string): StreamHistory {
-    let history = this.#streams.get(name);
-    if (history === undefined) this.#streams.set(name, (history = new StreamHistory(this, name)));
-    return history;
+    return getOrInsert(this.#streams, name, () => new StreamHistory(this, name));
   }
 
   connectionLost(): void {
