@@ -1,4 +1,5 @@
 import { MeshError, isMeshError, isToken, lackOfRight } from "@plexus/core";
+import { listAll } from "../../transport/jetstream/broker-api.ts";
 import { nowMs } from "../../base/clock.ts";
 import { dropOldest } from "../../base/drop-oldest.ts";
 import { noneWithoutStream } from "../../transport/jetstream/error.ts";
@@ -157,14 +158,7 @@ export class TaskSearch {
   /** Lists the agents that have their own streams. Includes the shared streams, so that tasks not yet moved are still found. */
   async #listed(): Promise<Owner[]> {
     const { subjects } = this.#runtime;
-    const names: string[] = [];
-    for (;;) {
-      const query = { subject: `${subjects.mesh}.>`, offset: names.length };
-      const page = await this.js.api("STREAM.NAMES", query);
-      const some = (page["streams"] ?? []) as string[];
-      names.push(...some);
-      if (some.length === 0 || names.length >= (page["total"] as number)) break;
-    }
+    const names = await listAll(this.js, "STREAM.NAMES", { subject: `${subjects.mesh}.>` });
     const prefix = subjects.of("").stream("results");
     const own = names
       .filter((name) => name.startsWith(prefix))

@@ -55,14 +55,14 @@ export class StreamDigest<T extends Entry> {
 
   /** Reads the new messages, and drops the entries of expired messages. */
   async catchUp(): Promise<void> {
-    const info = await noneWithoutStream(this.#js.api(`STREAM.INFO.${this.#stream}`, {}));
+    const info = await noneWithoutStream(this.#js.info(this.#stream));
     const before = this.extent;
-    const now = (info?.["state"] ?? { first_seq: 1, last_seq: 0, messages: 0 }) as Extent;
+    const now = info?.state ?? { first_seq: 1, last_seq: 0, messages: 0 };
     const news = now.last_seq - before.last_seq;
     const history = this.#js.history(this.#stream);
     await history.checking;
     history.sawEnd(now);
-    const created = `${String(info?.["created"])} ${history.era}`;
+    const created = `${info?.created} ${history.era}`;
     if (created !== this.#created || news < 0 || news > MAX_BEHIND) {
       this.#created = created;
       this.drop(() => true);

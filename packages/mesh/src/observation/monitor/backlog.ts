@@ -1,6 +1,7 @@
 import { PRIORITIES, isToken, sharedForm } from "@plexus/core";
+import { getMessage } from "../../transport/jetstream/broker-api.ts";
 import { nowMs } from "../../base/clock.ts";
-import { isNoMessage, noneWithoutStream } from "../../transport/jetstream/error.ts";
+import { noneWithoutStream } from "../../transport/jetstream/error.ts";
 import { largeLane } from "../../transport/stores/task-lane.ts";
 import type { TaskServices } from "../../durable/tasks/services.ts";
 
@@ -72,23 +73,12 @@ function count(services: TaskServices, agent: string, priority: string) {
 }
 
 async function countOf({ js, store }: TaskServices, filter: string) {
-  const info = await js.api(`STREAM.INFO.${store.tasks}`, {
-    subjects_filter: filter,
-    offset: BEHIND_ALL,
-  });
-  return { filter, total: Number(info["total"] ?? 0), now: Date.parse(info["ts"] as string) };
+  const info = await js.info(store.tasks, { subjects_filter: filter, offset: BEHIND_ALL });
+  return { filter, total: info.total ?? 0, now: Date.parse(info.ts!) };
 }
 
 /** When the oldest matching task was stored. This reads only the metadata, and neither verifies nor decrypts the task. */
 async function firstStoredAt({ js, store }: TaskServices, filter: string): Promise<number> {
-  try {
-    const { message } = await js.api(`STREAM.MSG.GET.${store.tasks}`, {
-      seq: 1,
-      next_by_subj: filter,
-    });
-    return Date.parse((message as { time: string }).time);
-  } catch (error) {
-    if (isNoMessage(error)) return Infinity;
-    throw error;
-  }
+  const message = await getMessage(js, store.tasks, { seq: 1, next_by_subj: filter });
+  return message ? Date.parse(message.time) : Infinity;
 }

@@ -1,9 +1,10 @@
 import type { StreamInfo } from "@nats-io/jetstream";
 import { createInbox, type Msg, type MsgHdrs } from "@nats-io/transport-node";
 import { MeshError, createSubjects, isMeshError, raceSignal } from "@plexus/core";
+import { getMessage, listAll } from "../jetstream/broker-api.ts";
 import { denialIn, unauthorized } from "../connection/denial.ts";
 import { Link, type LinkOptions } from "../connection/link.ts";
-import { apiAnswer, isNoMessage } from "../jetstream/error.ts";
+import { apiAnswer } from "../jetstream/error.ts";
 import { assertJetStream } from "../jetstream/require-jetstream.ts";
 import type { ApiMessage } from "../jetstream/stored-message.ts";
 import { belongsTo } from "../streams/mesh-streams.ts";
@@ -94,13 +95,8 @@ export class BackupConnection implements AsyncDisposable {
   }
 
   /** Reads a message from the stream's leader. Returns undefined if there is none. */
-  async message(stream: string, query: object): Promise<ApiMessage | undefined> {
-    try {
-      return (await this.api<{ message: ApiMessage }>(`STREAM.MSG.GET.${stream}`, query)).message;
-    } catch (error) {
-      if (isNoMessage(error)) return undefined;
-      throw error;
-    }
+  message(stream: string, query: object): Promise<ApiMessage | undefined> {
+    return getMessage(this, stream, query);
   }
 
   /** Throws `CONFLICT` if the stream is gone. */
@@ -134,11 +130,11 @@ export class BackupConnection implements AsyncDisposable {
 
   /** The mesh's streams, and the names of unresponsive streams that may belong to it, which a cluster's list omits. */
   async list(): Promise<{ streams: StreamInfo[]; silent: string[] }> {
-    const all = await this.#pages<StreamInfo>("STREAM.LIST");
+    const all = await listAll<StreamInfo>(this, "STREAM.LIST");
     const answering = all.filter(({ cluster }) => !this.link.clustered || cluster?.leader);
     const foreign = all.filter((one) => !belongsTo(this.mesh, one));
     const known = new Set([...answering, ...foreign].map(({ config }) => config.name));
-    const silent = (await this.#pages<string>("STREAM.NAMES")).filter(
+    const silent = (await listAll(this, "STREAM.NAMES")).filter(
       (name) => name.replace(/^(?:KV|OBJ)_/, "").startsWith(`${this.mesh}-`) && !known.has(name),
     );
     return { streams: answering.filter((one) => belongsTo(this.mesh, one)), silent };
@@ -156,17 +152,6 @@ export class BackupConnection implements AsyncDisposable {
 
   [Symbol.asyncDispose](): Promise<void> {
     return this.link.close();
-  }
-
-  async #pages<T>(name: string): Promise<T[]> {
-    const found: T[] = [];
-    for (;;) {
-      const page = await this.api<{ streams: T[] | null; total: number }>(name, {
-        offset: found.length,
-      });
-      found.push(...(page.streams ?? []));
-      if (!page.streams?.length || found.length >= page.total) return found;
-    }
   }
 }
 

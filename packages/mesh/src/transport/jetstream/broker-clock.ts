@@ -18,8 +18,8 @@ export class BrokerClock {
   constructor(js: JetStream, stream: string) {
     this.#measure = singleFlight(async () => {
       const asked = Date.now();
-      const { ts } = await js.api(`STREAM.INFO.${stream}`, {});
-      const [told, answered] = [Date.parse(ts as string), Date.now()];
+      const { ts } = await js.info(stream);
+      const [told, answered] = [Date.parse(ts!), Date.now()];
       const aheadMs = told - Math.min(Math.max(told, asked), answered);
       this.#aheadMs = Math.abs(aheadMs) > TOLERATED_MS ? aheadMs : 0;
       this.#measuredMs = nowMs();

@@ -1,7 +1,8 @@
+import type { StreamInfo } from "@nats-io/jetstream";
 import { MeshError } from "@plexus/core";
+import { getMessage, type BrokerApi } from "./broker-api.ts";
 import { brokerTime } from "./broker-time.ts";
-import { isNoMessage } from "./error.ts";
-import { stored, type ApiMessage, type StoredMessage } from "./stored-message.ts";
+import { stored, type StoredMessage } from "./stored-message.ts";
 
 /** Identifies a message that a stream has held. The sequence alone is not enough, because a stream that lost its end reuses sequences. */
 export interface Mark {
@@ -13,18 +14,6 @@ export interface Mark {
 
 /** A position in a stream: a sequence, or a time in milliseconds since the epoch by the broker's clock. */
 export type Place = { readonly sequence: number } | { readonly time: number | Date };
-
-/** Asks the JetStream API. */
-export interface BrokerApi {
-  api(name: string, body: object): Promise<Record<string, unknown>>;
-}
-
-interface Info {
-  readonly created: string;
-  readonly config?: { readonly allow_msg_ttl?: boolean };
-  readonly state: { readonly last_seq: number };
-  readonly cluster?: { readonly replicas?: readonly { readonly active: number }[] };
-}
 
 const ROUNDING_MS = 1; // tolerance for comparing storage times: the broker reports ns, and this process remembers ms
 const HEARD_NS = 2.5e9; // a leader hears from its followers every second
@@ -93,7 +82,7 @@ export class HistoryEvidence {
     const last = await this.#get({ last_by_subj: subject });
     if (last === undefined) {
       const { config, state } = await this.#info();
-      return config?.allow_msg_ttl && state.last_seq >= sequence ? "unknown" : "lost"; // the message may have been pruned
+      return config.allow_msg_ttl && state.last_seq >= sequence ? "unknown" : "lost"; // the message may have been pruned
     }
     if (last.sequence < sequence) return "lost";
     if (last.sequence > sequence || storedAt === undefined) return "unknown";
@@ -104,19 +93,14 @@ export class HistoryEvidence {
     return this.first(subject, { time: storedAt + 2 * ROUNDING_MS });
   }
 
-  async #info(): Promise<Info> {
-    return (await this.#broker.api(`STREAM.INFO.${this.#stream}`, {})) as unknown as Info;
+  #info(): Promise<StreamInfo> {
+    return this.#broker.api(`STREAM.INFO.${this.#stream}`, {});
   }
 
   /** Reads a message without verifying or decrypting it, because only its sequence, subject and time matter. */
   async #get(query: object): Promise<StoredMessage | undefined> {
-    try {
-      const { message } = await this.#broker.api(`STREAM.MSG.GET.${this.#stream}`, query);
-      return stored(message as ApiMessage);
-    } catch (error) {
-      if (isNoMessage(error)) return undefined;
-      throw error;
-    }
+    const message = await getMessage(this.#broker, this.#stream, query);
+    return message && stored(message);
   }
 }
 

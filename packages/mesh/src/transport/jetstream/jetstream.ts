@@ -1,3 +1,4 @@
+import type { StreamInfo } from "@nats-io/jetstream";
 import { isMeshError, MeshError } from "@plexus/core";
 import { brokerTime } from "./broker-time.ts";
 import { CONFIRM_MS, probeSubject, withExpectation, type Expectation } from "./conditions.ts";
@@ -144,8 +145,13 @@ export class JetStream {
   }
 
   /** Calls the JetStream API. `name` is the part of the subject after `$JS.API.`. */
-  api(name: string, body: object, timeoutMs?: number): Promise<Record<string, unknown>> {
-    return this.#answerTo(name, body, timeoutMs).then((text) => apiAnswer(name, text));
+  api<Answer = Record<string, unknown>>(name: string, body: object): Promise<Answer> {
+    return this.#answerTo(name, body).then((text) => apiAnswer(name, text) as Answer);
+  }
+
+  /** A stream's settings and state. `total` counts the subjects that match the query's `subjects_filter`. */
+  info(stream: string, query: object = {}): Promise<StreamInfo & { total?: number }> {
+    return this.api(`STREAM.INFO.${stream}`, query);
   }
 
   #answerTo(name: string, body: object, timeoutMs?: number): Promise<string> {
@@ -212,8 +218,7 @@ export class JetStream {
 
   /** The last messages on any number of subjects without wildcards, page by page, with every write that was confirmed before. */
   async *lastPages(stream: string, subjects: readonly string[]): AsyncGenerator<StoredMessage[]> {
-    const info = this.#link.clustered ? await this.api(`STREAM.INFO.${stream}`, {}) : undefined;
-    const end = (info?.["state"] as { last_seq: number } | undefined)?.last_seq;
+    const end = this.#link.clustered ? (await this.info(stream)).state.last_seq : undefined;
     for await (const page of lastPages(this.#lastSource(stream), subjects, end))
       yield page.messages;
   }
@@ -228,9 +233,8 @@ export class JetStream {
   /** The subjects matching a pattern on which a stream holds messages. */
   subjects(stream: string, matching: string): Promise<string[]> {
     return allSubjects(async (offset) => {
-      const info = await this.api(`STREAM.INFO.${stream}`, { subjects_filter: matching, offset });
-      const { subjects = {} } = info["state"] as { subjects?: object };
-      return { subjects: Object.keys(subjects), total: (info["total"] as number | undefined) ?? 0 };
+      const { state, total = 0 } = await this.info(stream, { subjects_filter: matching, offset });
+      return { subjects: Object.keys(state.subjects ?? {}), total };
     });
   }
 

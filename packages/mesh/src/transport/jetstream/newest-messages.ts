@@ -1,4 +1,3 @@
-import type { StreamState } from "@nats-io/jetstream";
 import { MeshError } from "@plexus/core";
 import type { JetStream } from "./jetstream.ts";
 import type { StoredMessage } from "./stored-message.ts";
@@ -29,9 +28,9 @@ export async function newest<T>(
   stream: string,
   selection: Selection<T>,
 ): Promise<T[]> {
-  const info = await noneWithoutStream(js.api(`STREAM.INFO.${stream}`, {}));
+  const info = await noneWithoutStream(js.info(stream));
   if (info === undefined) return [];
-  const { first_seq: first, last_seq: last } = info["state"] as StreamState;
+  const { first_seq: first, last_seq: last } = info.state;
   const found: T[] = [];
   let end = last + 1;
   for (let span = FIRST_SPAN; end > first && found.length < selection.limit;) {

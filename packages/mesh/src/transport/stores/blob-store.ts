@@ -1,4 +1,4 @@
-import { DiscardPolicy, RetentionPolicy, type StreamInfo } from "@nats-io/jetstream";
+import { DiscardPolicy, RetentionPolicy } from "@nats-io/jetstream";
 import { MeshError, mapConcurrently, type Subjects } from "@plexus/core";
 import { MAX_CONTENT, nameOf, type ContentName } from "@plexus/workspace";
 import { unlessConflict } from "../../base/expected-errors.ts";
@@ -77,9 +77,9 @@ export class BlobStore extends LazyStore {
   /** Whether the stream's leader has all parts of a content. Rejects with `LIMIT_EXCEEDED` if it is marked as {@link DELETING}. */
   async has({ hash, size }: ContentName): Promise<boolean> {
     await this.open();
-    const query = { subjects_filter: this.#all(hash) };
-    const info = await this.#js.api(`STREAM.INFO.${this.stream}`, query);
-    const { config, state } = info as unknown as StreamInfo;
+    const { config, state } = await this.#js.info(this.stream, {
+      subjects_filter: this.#all(hash),
+    });
     if (config.metadata?.[DELETING] === hash) {
       const text = `The store is full, and a prune is deleting the content ${hash}. Commit again when a prune of contents has ended.`;
       throw new MeshError("LIMIT_EXCEEDED", text);

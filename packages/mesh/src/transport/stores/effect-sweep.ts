@@ -1,4 +1,3 @@
-import type { StreamInfo } from "@nats-io/jetstream";
 import { HistoryEvidence } from "../jetstream/history-evidence.ts";
 import type { JetStream } from "../jetstream/jetstream.ts";
 import type { Link } from "../connection/link.ts";
@@ -59,7 +58,7 @@ export class EffectSweep {
   ): Promise<Swept> {
     const { effects } = this.#streams;
     const { dryRun = false, signal } = options;
-    const info = (await this.#js.api(`STREAM.INFO.${effects}`, {})) as unknown as StreamInfo;
+    const info = await this.#js.info(effects);
     const { messages, bytes, first_seq: first, last_seq: last } = info.state;
     const swept = (deleted: number): Swept => ({
       deleted,

@@ -77,8 +77,8 @@ export class ObjectBucket {
 
   /** The broker's time. Returns undefined if the bucket does not exist, and does not create it. */
   async now(): Promise<number | undefined> {
-    const info = await noneWithoutStream(this.#js.api(`STREAM.INFO.${this.stream}`, {}));
-    return info && Date.parse(info["ts"] as string);
+    const info = await noneWithoutStream(this.#js.info(this.stream));
+    return info && Date.parse(info.ts!);
   }
 
   /** Stores an object, replacing any of the same name. Rejects like `JetStream.publish`. */
@@ -100,8 +100,8 @@ export class ObjectBucket {
       .catch((cause: unknown) => Promise.reject(this.#failure(cause)));
     // Count the chunks: if this process was paused for long, a sweep may have deleted the first ones as an abandoned upload.
     const subject = this.#chunksOf(nuid);
-    const info = await this.#js.api(`STREAM.INFO.${this.stream}`, { subjects_filter: subject });
-    if ((info["state"] as StreamInfo["state"]).subjects?.[subject] === chunks) return;
+    const { state } = await this.#js.info(this.stream, { subjects_filter: subject });
+    if (state.subjects?.[subject] === chunks) return;
     throw unknownOutcome(`stream ${this.stream} has not all chunks of ${name}`);
   }
 

@@ -1,4 +1,3 @@
-import type { StreamConfig } from "@nats-io/jetstream";
 import type { Restore } from "@plexus/core";
 import type { JetStream } from "../jetstream/jetstream.ts";
 import { restoresIn } from "../streams/restore-mark.ts";
@@ -21,9 +20,9 @@ export async function restoresOf(
   }
   const streams = known.get(js)!;
   if (!streams.has(stream)) {
-    const { config } = await js.api(`STREAM.INFO.${stream}`, {});
+    const { config } = await js.info(stream);
     // Readers compare the list by its identity, so a concurrent call must not replace it.
-    if (!streams.has(stream)) streams.set(stream, restoresIn(config as StreamConfig));
+    if (!streams.has(stream)) streams.set(stream, restoresIn(config));
   }
   return streams.get(stream)!;
 }

@@ -3,10 +3,12 @@ import { setTimeout as sleep } from "node:timers/promises";
 import {
   DiscardPolicy,
   RetentionPolicy,
+  type ConsumerInfo,
   type StreamConfig,
   type StreamInfo,
 } from "@nats-io/jetstream";
 import { MeshError, type ResolvedDurability, type Subjects, createSubjects } from "@plexus/core";
+import { listAll } from "../jetstream/broker-api.ts";
 import { ignoring } from "../../base/expected-errors.ts";
 import { nowMs } from "../../base/clock.ts";
 import { BrokerClock } from "../jetstream/broker-clock.ts";
@@ -139,17 +141,9 @@ export class TaskStore extends LazyStore {
 
   /** Lists the existing task queues of one agent or of all agents, whichever process made them. */
   async lanes(agent?: string): Promise<TaskLane[]> {
-    const found: TaskLane[] = [];
-    for (let offset = 0; ;) {
-      const page = await this.#js.api(`CONSUMER.NAMES.${this.tasks}`, { offset });
-      const names = (page["consumers"] ?? []) as string[];
-      for (const name of names) {
-        const lane = laneOf(name);
-        if (lane && (agent === undefined || lane.agent === agent)) found.push(lane);
-      }
-      offset += names.length;
-      if (names.length === 0 || offset >= (page["total"] as number)) return found;
-    }
+    const names = await listAll(this.#js, `CONSUMER.NAMES.${this.tasks}`);
+    const lanes = names.flatMap((name) => laneOf(name) ?? []);
+    return lanes.filter((lane) => agent === undefined || lane.agent === agent);
   }
 
   /** Returns the subject filter that matches the tasks of one queue. */
@@ -159,12 +153,9 @@ export class TaskStore extends LazyStore {
 
   /** Returns a task queue's numbers of waiting and running tasks, and the sequence of its last delivered task. */
   async laneLoad(consumer: string): Promise<Record<"waiting" | "working" | "delivered", number>> {
-    const info = await this.#js.api(`CONSUMER.INFO.${this.tasks}.${consumer}`, {});
-    return {
-      waiting: info["num_pending"] as number,
-      working: info["num_ack_pending"] as number,
-      delivered: (info["delivered"] as { stream_seq: number }).stream_seq,
-    };
+    const info = await this.#js.api<ConsumerInfo>(`CONSUMER.INFO.${this.tasks}.${consumer}`, {});
+    const { num_pending: waiting, num_ack_pending: working, delivered } = info;
+    return { waiting, working, delivered: delivered.stream_seq };
   }
 
   /** Deletes a task queue's consumer if the queue has no waiting or running tasks. */
@@ -235,8 +226,7 @@ export class TaskStore extends LazyStore {
    */
   async certainly(stream: string, subject: string): Promise<StoredMessage | undefined> {
     if (!this.#link.clustered) return this.#js.last(stream, subject);
-    const { config } = await this.#js.api(`STREAM.INFO.${stream}`, {});
-    const [covered = ""] = (config as StreamConfig).subjects;
+    const [covered = ""] = (await this.#js.info(stream)).config.subjects;
     const barrier = covered.replace(">", `${BARRIER}.${randomUUID()}`);
     const expires = this.isolated && stream === this.tasks; // a role that only reads may not purge the barrier
     try {

@@ -1,4 +1,3 @@
-import type { StreamInfo } from "@nats-io/jetstream";
 import { MeshError, isMeshError, oneAtATime, overloaded, sleep } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { isUndecided, noneWithoutStream } from "../jetstream/error.ts";
@@ -160,8 +159,7 @@ export class QueueCapacity {
   }
 
   async #see(): Promise<FillLevel> {
-    const answer = await noneWithoutStream(this.#js.api(`STREAM.INFO.${this.#stream}`, {}));
-    const { config, state } = (answer ?? {}) as Partial<StreamInfo>;
+    const { config, state } = (await noneWithoutStream(this.#js.info(this.#stream))) ?? {};
     const limit = config?.max_bytes ?? 0;
     const marks = watermarksOf(limit, this.#maxPayload);
     return { limit, marks, bytes: state?.bytes ?? 0, last: state?.last_seq ?? 0, added: 0 };

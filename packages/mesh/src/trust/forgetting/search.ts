@@ -7,6 +7,7 @@ import {
   personGroup,
   unescapeKey,
 } from "@plexus/core";
+import { listAll } from "../../transport/jetstream/broker-api.ts";
 import { isEncrypted, labelOf } from "../../base/personal-key.ts";
 import { readRecord } from "../../data/journals/record.ts";
 import { noneWithoutStream } from "../../transport/jetstream/error.ts";
@@ -188,16 +189,10 @@ export class Search {
   async #streams(subject: string): Promise<string[]> {
     const { link, subjects } = this.#runtime;
     const found: string[] = [];
-    for (let offset = 0, total = 1; offset < total;) {
-      const query = { subject, offset };
-      const page = await this.#ask(() => this.#js.api("STREAM.NAMES", query));
-      const names = (page["streams"] ?? []) as string[];
-      for (const name of names.filter((one) => one.includes(`${subjects.mesh}-`))) {
-        const info = await new Streams(link).info(name);
-        if (info && belongsTo(subjects.mesh, info)) found.push(name);
-      }
-      offset += names.length;
-      total = names.length === 0 ? 0 : (page["total"] as number);
+    const names = await this.#ask(() => listAll(this.#js, "STREAM.NAMES", { subject }));
+    for (const name of names.filter((one) => one.includes(`${subjects.mesh}-`))) {
+      const info = await new Streams(link).info(name);
+      if (info && belongsTo(subjects.mesh, info)) found.push(name);
     }
     return found;
   }
