@@ -41,22 +41,20 @@ export class Sweeper {
     const { runtime, store } = this.#services;
     const { link, log } = runtime;
     // Expect refusals: roles of earlier releases may not read the object store, and some hosts may not read schedules.
-    const trial = new Set([
+    const expected = [
       `${link.api}.STREAM.INFO.${store.objects.stream}`,
       `${link.api}.STREAM.PURGE.${store.effects}`,
       `${link.api}.STREAM.MSG.GET.KV_${link.mesh}-${SCHEDULE_BUCKET}`,
-    ]);
-    link.refusals.trials.add(trial);
-    try {
+    ];
+    const sweepAll = async (): Promise<void> => {
       await this.#effects
         .runFor(link, store)
         .catch((error: unknown) => this.#effectsNotSwept(error));
       await sweepValues(this.#services);
-    } catch (err) {
-      log.debug({ err }, "large values are not swept now");
-    } finally {
-      link.refusals.trials.delete(trial);
-    }
+    };
+    await link.refusals
+      .trying(expected, sweepAll)
+      .catch((err: unknown) => log.debug({ err }, "large values are not swept now"));
     if (!this.#services.closed) this.#later();
   }
 

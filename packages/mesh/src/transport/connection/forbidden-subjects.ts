@@ -14,8 +14,11 @@ export async function askForbidden(
 ): Promise<((subject: string) => boolean) | undefined> {
   const rules = (await askRules(link))?.publish;
   if (!rules) return undefined;
-  const [allowed, denied] = [anyOf(rules.allow ?? [">"]), anyOf(rules.deny ?? [])];
-  return (subject) => denied.test(subject) || !allowed.test(subject);
+  const [allowed, denied] = [rules.allow ?? [">"], rules.deny ?? []];
+  return (subject) => {
+    const covers = (pattern: string): boolean => subjectMatches(pattern, subject);
+    return denied.some(covers) || !allowed.some(covers);
+  };
 }
 
 /** The deny rules that silently filter an accepted wildcard subscription. Also empty if the user may not query its permissions. */
@@ -51,12 +54,11 @@ async function askRules(link: Link): Promise<Rules | undefined> {
   }
 }
 
-function anyOf(patterns: readonly string[]): RegExp {
-  const sources = patterns.map((pattern) => pattern.split(".").map(tokenSource).join("\\."));
-  return new RegExp(`^(?:${sources.join("|")})$`);
-}
-
-function tokenSource(token: string): string {
-  if (token === "*") return "[^.]+";
-  return token === ">" ? ".+" : token.replaceAll(/\W/g, "\\$&");
+/** True if a subject matches a pattern with NATS wildcards. A wildcard in the subject counts as an ordinary token. */
+export function subjectMatches(pattern: string, subject: string): boolean {
+  if (pattern === subject) return true;
+  const [parts, tokens] = [pattern.split("."), subject.split(".")];
+  const fits =
+    parts.at(-1) === ">" ? tokens.length >= parts.length : tokens.length === parts.length;
+  return fits && parts.every((part, i) => part === "*" || part === ">" || part === tokens[i]);
 }

@@ -67,11 +67,11 @@ export class Refusals {
   domain: string | undefined;
   /** One retry function for each subscription that the broker has refused and that this process keeps trying to restore. */
   readonly renewals = new Set<() => Promise<void>>();
-  /** Subjects that are being tested on purpose, and so are not reported to {@link onDenied}. */
-  readonly trials = new Set<ReadonlySet<string>>();
+
   /** The refusals that keep hosts from their work. */
   readonly obstacles = new ActiveRefusals();
   readonly #link: RefusingLink;
+  readonly #trials = new Set<ReadonlySet<string>>();
   readonly #listeners = new Set<RefusalListener>();
   /** Subscriptions that the broker may yet refuse, in the order in which they were made. */
   readonly #fresh = new Set<Interest>();
@@ -88,6 +88,13 @@ export class Refusals {
   listen(listener: RefusalListener): () => void {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
+  }
+
+  /** Runs work that tests these subjects on purpose, so that their refusals are not reported to {@link onDenied}. */
+  trying<T>(subjects: readonly string[], work: () => Promise<T>): Promise<T> {
+    const trial = new Set(subjects);
+    this.#trials.add(trial);
+    return work().finally(() => this.#trials.delete(trial));
   }
 
   /** Rejects a nats.js request when it is refused. nats.js misses the refusal if the server has removed the domain from the subject. */
@@ -127,7 +134,7 @@ export class Refusals {
 
   #denied(denial: Denial, refusal: MeshError): MeshError | undefined {
     const sent = inDomain(denial.subject, this.domain);
-    const tried = [...this.trials].some((subjects) => subjects.has(sent));
+    const tried = [...this.#trials].some((subjects) => subjects.has(sent));
     if (!tried && !OPTIONAL.test(denial.subject)) this.onDenied?.(denial);
     if (denial.operation === "publish") {
       const stopped = tried ? undefined : stoppedBy(denial, this.#link.mesh);

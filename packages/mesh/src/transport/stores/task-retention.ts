@@ -4,7 +4,7 @@ import type { Logger } from "../../base/log.ts";
 import type { Link } from "../connection/link.ts";
 import type { Retention } from "./task-store.ts";
 import { ageMsOf, giveAge, whoseAge } from "../streams/stream-age.ts";
-import { Streams } from "../streams/streams.ts";
+import { Streams, tryUpdate } from "../streams/streams.ts";
 
 const DEFAULTS = { results: "1d", deadLetters: "14d" } as const;
 const FLAGS = { results: "--results", deadLetters: "--dead-letters" } as const;
@@ -56,22 +56,7 @@ export function taskRetention(
  * Returns false if the age stays, as it does for a user who may not change streams.
  */
 export async function removeAge(link: Link, effects: StreamInfo): Promise<boolean> {
-  const { refusals, api } = link;
-  if (ageMsOf(effects) === 0) return true;
-  if (refusals.role) return false;
-  const tried = new Set([`${api}.STREAM.UPDATE.${effects.config.name}`]);
-  const ignore = refusals.listen((subject) => tried.has(subject));
-  refusals.trials.add(tried);
-  try {
-    await new Streams(link, undefined, 0).update(effects.config.name, { max_age: 0 });
-    return true;
-  } catch {
-    return false;
-  } finally {
-    await refusals.settled();
-    refusals.trials.delete(tried);
-    ignore();
-  }
+  return ageMsOf(effects) === 0 || tryUpdate(link, effects.config.name, { max_age: 0 });
 }
 
 function objection(

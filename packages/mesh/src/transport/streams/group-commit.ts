@@ -9,7 +9,7 @@ import { unknownOutcome } from "../jetstream/error.ts";
 import { withExpectation, type Expectation } from "../jetstream/conditions.ts";
 import { headerBytes, type JetStream, type Outgoing } from "../jetstream/jetstream.ts";
 import { unusedStorage } from "./account.ts";
-import { Streams } from "./streams.ts";
+import { tryUpdate } from "./streams.ts";
 import { MANY, WritePace } from "./write-pace.ts";
 
 const MAX_WRITES = 256;
@@ -45,15 +45,8 @@ export async function allowBatches(
   link: Link,
   { name, allow_atomic }: StreamConfig,
 ): Promise<void> {
-  const { refusals } = link;
-  if (allow_atomic === true || refusals.role || !sharesFlushes(link)) return;
-  const tried = new Set([`${link.api}.STREAM.UPDATE.${name}`]);
-  const ignore = refusals.listen((subject) => tried.has(subject));
-  refusals.trials.add(tried);
-  await new Streams(link, undefined, 0).update(name, { allow_atomic: true }).catch(() => undefined);
-  await refusals.settled();
-  refusals.trials.delete(tried);
-  ignore();
+  if (allow_atomic !== true && sharesFlushes(link))
+    await tryUpdate(link, name, { allow_atomic: true });
 }
 
 /**

@@ -322,3 +322,23 @@ function codeOf(cause: unknown): number {
 export function managerOf({ connection, api }: Link, timeout: number): Promise<JetStreamManager> {
   return jetstreamManager(connection, { apiPrefix: api, timeout, checkAPI: false });
 }
+
+/** Changes a stream's settings if this user may, and resolves to whether it did. A refusal is neither logged nor audited. */
+export async function tryUpdate(
+  link: Link,
+  stream: string,
+  change: Partial<StreamConfig>,
+): Promise<boolean> {
+  const { refusals, api } = link;
+  if (refusals.role) return false;
+  const subject = `${api}.STREAM.UPDATE.${stream}`;
+  const ignore = refusals.listen((refused) => refused === subject);
+  const update = async (): Promise<boolean> => {
+    const [{ status }] = await Promise.allSettled([
+      new Streams(link, undefined, 0).update(stream, change),
+    ]);
+    await refusals.settled();
+    return status === "fulfilled";
+  };
+  return refusals.trying([subject], update).finally(ignore);
+}

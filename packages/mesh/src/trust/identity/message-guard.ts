@@ -15,6 +15,7 @@ import {
   type Channel,
   type Sealer,
 } from "@plexus/core";
+import { subjectMatches } from "../../transport/connection/forbidden-subjects.ts";
 import { nowUs } from "../../base/clock.ts";
 import {
   headersOf,
@@ -73,7 +74,8 @@ export class MessageGuard implements Guard {
     return (data, subject, reply, headers) => {
       const { channels } = this.#sealer;
       // Check the subject: a JetStream consumer can deliver to any subscription, and keeps a message's original subject.
-      if (!matches(pattern, subject)) return this.#on.rejected(pattern, new Rejection("tampered"));
+      if (!subjectMatches(pattern, subject))
+        return this.#on.rejected(pattern, new Rejection("tampered"));
       const origin = channels.originOf(subject);
       if (origin !== undefined) {
         if (headers === undefined) return;
@@ -93,7 +95,7 @@ export class MessageGuard implements Guard {
 
   stored(message: Kept, asked: readonly string[]): Pick<Kept, "data" | "header"> | MeshError {
     const { subject, data, sequence } = message;
-    if (!asked.some((pattern) => matches(pattern, subject))) {
+    if (!asked.some((pattern) => subjectMatches(pattern, subject))) {
       const rejection = new Rejection("tampered");
       this.#on.rejected(asked[0]!, rejection);
       return rejection.toError(`A stored message on ${asked[0]}`);
@@ -170,13 +172,4 @@ export class MessageGuard implements Guard {
       // The data was not a valid frame, so there is nothing to answer.
     }
   }
-}
-
-function matches(pattern: string, subject: string): boolean {
-  if (pattern === subject) return true;
-  const parts = pattern.split(".");
-  const tokens = subject.split(".");
-  const fits =
-    parts.at(-1) === ">" ? tokens.length >= parts.length : tokens.length === parts.length;
-  return fits && parts.every((part, i) => part === "*" || part === ">" || part === tokens[i]);
 }

@@ -1,4 +1,5 @@
 import { demandRole, lineOf, raceSignal, MeshError, type Role } from "@plexus/core";
+import { subjectMatches } from "../../transport/connection/forbidden-subjects.ts";
 import type { Mesh } from "../../mesh.ts";
 import { sessionOf } from "../../session-of.ts";
 import { inDomain } from "../../transport/connection/permissions.ts";
@@ -71,11 +72,8 @@ export async function checkRole(
     return { right, publish, subscribe: [...allow.subscribed] };
   });
   const trial = new Set(rights.flatMap((one) => [...one.publish, ...one.subscribe]).map(exampleOf));
-  link.refusals.trials.add(trial);
   audit?.record({ action: "auth.check", target: role.name, details: { subjects: trial.size } });
-  const trying = trySubjects(link, mesh.mesh, rights).finally(() =>
-    link.refusals.trials.delete(trial),
-  );
+  const trying = link.refusals.trying([...trial], () => trySubjects(link, mesh.mesh, rights));
   const denied = await raceSignal(trying, signal);
   if (!link.connected)
     throw new MeshError("NOT_CONNECTED", "There is no broker to try the role against.");
@@ -83,7 +81,7 @@ export async function checkRole(
     const tried = OPERATIONS.flatMap((operation) =>
       one[operation].map((pattern) => ({
         text: `${operation} ${pattern}`,
-        expected: own[operation].some((wide) => matches(wide, exampleOf(pattern))),
+        expected: own[operation].some((wide) => subjectMatches(wide, exampleOf(pattern))),
         allowed: !denied[operation].has(pattern),
       })),
     );
@@ -99,11 +97,4 @@ export async function checkRole(
     ok: checks.every((one) => one.allowed === one.expected && one.excess.length === 0),
     checks,
   };
-}
-
-function matches(pattern: string, subject: string): boolean {
-  const [wanted, tokens] = [pattern.split("."), subject.split(".")];
-  const fits =
-    wanted.at(-1) === ">" ? tokens.length >= wanted.length : tokens.length === wanted.length;
-  return fits && wanted.every((one, i) => one === ">" || one === "*" || one === tokens[i]);
 }

@@ -99,14 +99,11 @@ export class PartnerRights {
 
   async #refused(publish: readonly string[]): Promise<ReadonlySet<string>> {
     const { link, subjects } = this.#runtime;
-    const trial = new Set(publish.map(exampleOf));
-    link.refusals.trials.add(trial);
+    const probe = () => trySubjects(link, subjects.mesh, [{ publish, subscribe: [] }]);
     try {
-      return (await trySubjects(link, subjects.mesh, [{ publish, subscribe: [] }])).publish;
+      return (await link.refusals.trying(publish.map(exampleOf), probe)).publish;
     } catch {
       return new Set(); // the broker is unreachable, and the operation itself will wait for the broker
-    } finally {
-      link.refusals.trials.delete(trial);
     }
   }
 }
