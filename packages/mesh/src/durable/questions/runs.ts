@@ -1,5 +1,5 @@
 import { hash, randomUUID } from "node:crypto";
-import { approvalIn, isMeshError, toMeshError } from "@plexus/core";
+import { approvalIn, isMeshError, oneAtATime, toMeshError, type InTurn } from "@plexus/core";
 import {
   ThreadClient,
   boundsOf,
@@ -40,7 +40,7 @@ interface Stored {
   threads: Map<string, Thread>;
   sequence?: number;
   previewed?: true;
-  reading: Promise<unknown>;
+  readonly inTurn: InTurn;
 }
 
 const MARK = 6;
@@ -114,7 +114,7 @@ export class Runs {
       for (const one of threads) next.set(one.thread, current(one));
       Object.assign(stored, { threads: next, sequence });
     };
-    await (stored.reading = stored.reading.then(catchUp, catchUp));
+    await stored.inTurn(catchUp);
     return [...stored.threads.values()];
   }
 
@@ -216,7 +216,7 @@ export class Runs {
     const { name } = contract;
     if (!this.#stores.has(name)) {
       const store = new ThreadStore(this.#session.entities.servicesOf(name), contract);
-      this.#stores.set(name, { store, threads: new Map(), reading: Promise.resolve() });
+      this.#stores.set(name, { store, threads: new Map(), inTurn: oneAtATime() });
     }
     return this.#stores.get(name)!;
   }

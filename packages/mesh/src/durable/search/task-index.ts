@@ -1,4 +1,4 @@
-import { MeshError, toMs, type Duration } from "@plexus/core";
+import { MeshError, oneAtATime, toMs, type Duration, type InTurn } from "@plexus/core";
 import { getOrInsert } from "../../base/get-or-insert.ts";
 import { nowMs } from "../../base/clock.ts";
 import { isHidden } from "../../runtime/encrypted-task.ts";
@@ -61,7 +61,7 @@ interface Matched {
 interface Place {
   readonly digest: TaskDigest;
   readonly runtime: Runtime;
-  turn: Promise<unknown>;
+  readonly inTurn: InTurn;
   matched: readonly Matched[];
   sorted?: { readonly version: number; readonly tasks: readonly FoundTask[] };
   readonly expiry: NodeJS.Timeout;
@@ -176,8 +176,7 @@ export class TaskIndex {
   async #read(services: TaskServices, query: TaskQuery, untilMs: number): Promise<Place> {
     const { state, signal } = query;
     const place = this.#place(services);
-    const { digest } = place;
-    const inTurn = (work: () => Promise<unknown>) => (place.turn = place.turn.then(work, work));
+    const { digest, inTurn } = place;
     await inTurn(() => (state === "dead" ? digest.catchUpLetters() : digest.catchUp()));
     const asked = state === "dead" ? undefined : digest.askHosts();
     const streams = streamsFor(digest, query);
@@ -201,7 +200,7 @@ export class TaskIndex {
       return {
         digest: new TaskDigest(services),
         runtime,
-        turn: Promise.resolve(),
+        inTurn: oneAtATime(),
         matched: [],
         expiry,
       };

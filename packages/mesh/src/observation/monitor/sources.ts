@@ -1,3 +1,4 @@
+import { singleFlight } from "../../base/single-flight.ts";
 import type { QuestionReader as Reader } from "../../durable/questions/reader.ts";
 import type { Mesh } from "../../mesh.ts";
 import { storeUse } from "../../transport/diagnosis/store-use.ts";
@@ -25,12 +26,10 @@ const STATES = ["active", "waiting", "paused", "done", "unattended", "failing", 
 export function sourcesOf(mesh: Mesh): Readonly<Record<string, Source>> {
   const hostCounts = new HostCounts(mesh);
   let reader: Reader | undefined;
-  let listing: ReturnType<Mesh["questions"]["list"]> | undefined;
   /** Lists the open questions. Two gauge queries need this list, and concurrent calls share one read. */
-  const openQuestions = async () => {
-    listing ??= mesh.questions.list({ limit: MAX_QUESTIONS }).finally(() => (listing = undefined));
-    return (await listing).questions;
-  };
+  const openQuestions = singleFlight(
+    async () => (await mesh.questions.list({ limit: MAX_QUESTIONS })).questions,
+  );
   return {
     ...STATELESS,
     agents: {

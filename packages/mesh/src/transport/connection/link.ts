@@ -1,5 +1,5 @@
 import { PermissionViolationError, type Msg, type NatsConnection } from "@nats-io/transport-node";
-import { MeshError } from "@plexus/core";
+import { MeshError, settledWithin } from "@plexus/core";
 import type { Guard } from "./guard.ts";
 import { Incoming, outgoingHeaders } from "./messages.ts";
 import { Pacer } from "./pacer.ts";
@@ -310,13 +310,6 @@ export class Link {
 
   /** Waits for the broker with a timeout, which is shortened after the broker has once failed to answer in time. */
   async #patiently(work: Promise<unknown>): Promise<boolean> {
-    let timer: NodeJS.Timeout | undefined;
-    const expired = new Promise<boolean>((resolve) => {
-      timer = setTimeout(() => {
-        this.#patienceMs = NO_PATIENCE_MS;
-        resolve(false);
-      }, this.#patienceMs);
-    });
     const done = work.then(
       () => {
         this.#patienceMs = PATIENCE_MS;
@@ -324,11 +317,9 @@ export class Link {
       },
       () => false,
     );
-    try {
-      return await Promise.race([done, expired]);
-    } finally {
-      clearTimeout(timer);
-    }
+    if (await settledWithin(done, this.#patienceMs)) return done;
+    this.#patienceMs = NO_PATIENCE_MS;
+    return false;
   }
 
   #moved(old: NatsConnection, whole: boolean): void {

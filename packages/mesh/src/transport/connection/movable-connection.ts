@@ -1,7 +1,7 @@
 import { Buffer } from "node:buffer"; // imported because the global is a getter
 import { setImmediate as turn } from "node:timers/promises";
 import type { Msg, NatsConnection, PublishOptions, Subscription } from "@nats-io/transport-node";
-import { MeshError, settledWithin, sleep } from "@plexus/core";
+import { MeshError, oneAtATime, settledWithin, sleep } from "@plexus/core";
 import { Overlap } from "./overlap.ts";
 
 interface Listening {
@@ -56,8 +56,7 @@ export class MovableConnection {
   readonly #entries = new Set<Entry>();
   #move: Move | undefined;
   #comparing = false;
-  /** Settles when the most recently requested move is over. */
-  #lastMove: Promise<unknown> = Promise.resolve();
+  readonly #inTurn = oneAtATime();
 
   constructor(connection: NatsConnection) {
     this.#connection = connection;
@@ -112,9 +111,7 @@ export class MovableConnection {
    * promise rejects. The caller must then close the new connection.
    */
   moveTo(to: NatsConnection, unanswered: UnansweredRequests, on: MoveListener): Promise<void> {
-    const moved = this.#lastMove.then(() => this.#moveTo(to, unanswered, on));
-    this.#lastMove = moved.catch(() => undefined);
-    return moved;
+    return this.#inTurn(() => this.#moveTo(to, unanswered, on));
   }
 
   async #moveTo(
