@@ -69,7 +69,6 @@ export class Pass implements Disposable {
     return retryUntilDecided(this.runtime, () => unlessReconnected(this.runtime, request()), {
       untilMs: nowMs() + PATIENCE_MS,
       closed: () => this.session.ended.aborted,
-      reopen: () => Promise.resolve(),
     });
   }
 

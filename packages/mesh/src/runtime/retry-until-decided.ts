@@ -22,7 +22,7 @@ export interface WriteRetryOptions {
    */
   readonly refused?: ((error: MeshError) => void) | undefined;
   /** Recreates the streams that the broker may have lost. */
-  readonly reopen: () => Promise<unknown>;
+  readonly reopen?: (() => Promise<unknown>) | undefined;
 }
 
 /**
@@ -57,7 +57,7 @@ export async function retryUntilDecided<T>(
       // If the connection is up but no stream accepted the write, the broker may have lost the stream. Without a connection, reopening
       // would only time out.
       if (!runtime.link.connected || !isMeshError(error, "NOT_CONNECTED")) continue;
-      await tryReopen(reopen);
+      if (reopen) await tryReopen(reopen);
     }
   }
 }

@@ -12,7 +12,7 @@ import type { Runtime } from "./runtime.ts";
 /** The retry settings of a {@link StoreClient}. */
 export interface StoreClientOptions {
   /** Recreates the streams that the broker may have lost, or makes the next request do so. */
-  readonly reopen: () => Promise<unknown>;
+  readonly reopen?: () => Promise<unknown>;
   /** The default time limit for retrying a request. Default: retry until the broker accepts or refuses it. */
   readonly patienceMs?: number;
   /** If true, a request is retried right after a reconnection, even though its earlier attempt may still be running. */
@@ -74,7 +74,7 @@ export class StoreClient<Store> {
   /** Restarts a failed subscription with `begin`, retrying without a time limit. Throws `CANCELED` once it is no longer needed. */
   async resume<T>(begin: () => Promise<T>, unneeded: () => boolean): Promise<T> {
     await untilConnected(this.runtime, PAUSE_MS);
-    await this.#options.reopen();
+    await this.#options.reopen?.();
     const attempt = async (): Promise<T> => {
       if (!this.#closed && !unneeded()) return begin();
       throw new MeshError("CANCELED", "The subscription has ended.");
@@ -82,8 +82,13 @@ export class StoreClient<Store> {
     return this.retryUntilDecided(attempt, { unneeded, untilMs: Infinity });
   }
 
+  connectionLost(): void {
+    this.js.connectionLost();
+  }
+
   close(): void {
     this.#closed = true;
+    this.js.close();
   }
 
   /** Fails at once without a connection, because the request would only time out. */

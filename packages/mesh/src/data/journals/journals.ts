@@ -142,6 +142,5 @@ export class Journals implements JournalContext {
 
   close(): void {
     this.services.close();
-    this.services.js.close();
   }
 }

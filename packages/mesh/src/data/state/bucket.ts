@@ -281,7 +281,6 @@ export class StoredBucket implements Bucket {
     };
     await retryUntilDecided(this.#runtime, tell, {
       closed: () => !link.connected || !this.#watchers.has(watcher),
-      reopen: () => Promise.resolve(),
     }).catch(() => undefined); // each failure has been logged
   }
 

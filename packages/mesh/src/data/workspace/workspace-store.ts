@@ -132,10 +132,6 @@ export class WorkspaceStore extends StoreClient<BlobStore> implements WorkspaceM
     };
   }
 
-  connectionLost(): void {
-    this.js.connectionLost();
-  }
-
   connectionRestored(): void {
     // Nothing to do: a workspace's followers poll the journal themselves.
   }
@@ -143,7 +139,6 @@ export class WorkspaceStore extends StoreClient<BlobStore> implements WorkspaceM
   override close(): void {
     super.close();
     this.#ended.abort();
-    this.js.close();
   }
 
   /** Queries the journal with retries. Returns undefined if the journal does not exist, because no entity was ever hosted. */

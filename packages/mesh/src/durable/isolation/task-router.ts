@@ -222,7 +222,6 @@ export class TaskRouter {
     return retryUntilDecided(this.#runtime, request, {
       untilMs: Number.MAX_VALUE, // finite, so that retries end if the broker refuses to let this process reconnect
       closed: () => this.#closed || !wanted(),
-      reopen: async () => undefined,
     });
   }
 

@@ -267,7 +267,6 @@ export class Schedules {
       {
         untilMs: nowMs() + PATIENCE_MS,
         closed: () => this.#session.ended.aborted,
-        reopen: () => Promise.resolve(),
       },
     );
     return lease !== undefined && !lease.removed && now - lease.storedAt < 2 * TERM_MS;

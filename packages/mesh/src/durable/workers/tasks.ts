@@ -182,7 +182,6 @@ export class Tasks {
     this.services.close();
     this.#submitter.close();
     this.#control?.unsubscribe();
-    this.services.js.close();
   }
 
   /** Stops the local executions of a task that has a result. Cancels its workflow run and children only if the task was canceled. */

@@ -158,7 +158,6 @@ export class Topics {
   close(): void {
     this.#services.close();
     for (const writer of this.#writers.values()) writer.close();
-    this.#services.js.close();
   }
 
   /** Warns if two contracts of one topic differ. A connection sets up each stream once, so the second contract has no effect. */

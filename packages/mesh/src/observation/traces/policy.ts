@@ -1,4 +1,5 @@
 import { MeshError, quote } from "@plexus/core";
+import { isShare } from "../../runtime/canaries.ts";
 import { fromEnvironment, wrongVariable } from "../../base/environment.ts";
 import { hasSdk } from "./sdk.ts";
 
@@ -57,8 +58,4 @@ function logsVariable(): boolean | undefined {
   if (text === undefined) return undefined;
   if (text === "0" || text === "1") return text === "1";
   throw wrongVariable("PLEXUS_TRACES_LOGS", text, "1 (keep log lines) or 0");
-}
-
-function isShare(value: unknown): boolean {
-  return typeof value === "number" && value >= 0 && value <= 1;
 }

@@ -11,12 +11,7 @@ export class AuditServices extends StoreClient<AuditStore> {
     const { link, subjects, client } = runtime;
     const js = new JetStream(link, `${subjects.inbox(client)}.audit`);
     // Nothing to reopen: the writer creates the stream itself, and a reader must not.
-    const options = { reopen: () => Promise.resolve(), patienceMs: PATIENCE_MS, overlapping: true };
+    const options = { patienceMs: PATIENCE_MS, overlapping: true };
     super(runtime, js, new AuditStore(link, subjects.mesh), options);
-  }
-
-  override close(): void {
-    super.close();
-    this.js.close();
   }
 }

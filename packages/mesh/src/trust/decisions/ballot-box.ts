@@ -137,17 +137,8 @@ export class BallotBox extends StoreClient<BallotStore> {
     return (await this.retryUntilDecided(() => newest(this.js, stream, selection))).toReversed();
   }
 
-  connectionLost(): void {
-    this.js.connectionLost();
-  }
-
   connectionRestored(): void {
     this.store.forget();
-  }
-
-  override close(): void {
-    super.close();
-    this.js.close();
   }
 }
 
