@@ -1,5 +1,4 @@
 import { backoffMs } from "@plexus/core";
-import { nextFlight } from "../../base/single-flight.ts";
 import type { Cell } from "../../base/histogram.ts";
 import type { StateStore } from "../../transport/stores/state-store.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
@@ -14,6 +13,8 @@ const BACKOFF = { firstMs: 20, maxMs: 500 };
 export class StateBarrier {
   readonly #runtime: Runtime;
   readonly #store: StateStore;
+  #underWay: Promise<number> | undefined;
+  #next: Promise<number> | undefined;
   readonly #written: Cell;
   #closed = false;
 
@@ -25,10 +26,25 @@ export class StateBarrier {
   }
 
   /** Writes a marker message (a barrier) to the state's stream, and resolves with its sequence. Rejects if the broker refuses it. */
-  readonly write = nextFlight(() => this.#retryUntilDecided());
+  write(): Promise<number> {
+    if (this.#next !== undefined) return this.#next;
+    const before = this.#underWay;
+    if (before === undefined) return this.#begin();
+    this.#next = before
+      .catch(() => undefined)
+      .then(() => {
+        this.#next = undefined;
+        return this.#begin();
+      });
+    return this.#next;
+  }
 
   close(): void {
     this.#closed = true;
+  }
+
+  #begin(): Promise<number> {
+    return (this.#underWay = this.#retryUntilDecided().finally(() => (this.#underWay = undefined)));
   }
 
   /** Writes the marker for strong reads, with retries. That is safe: a marker that seemed lost but was stored does no harm. */

@@ -7,7 +7,6 @@ import {
   sleep,
 } from "@plexus/core";
 import type { ThreadQuestion } from "@plexus/workflow/questions";
-import { nextFlight } from "../../base/single-flight.ts";
 import { unlessConflict } from "../../base/expected-errors.ts";
 import type { StoredBucket } from "../../data/state/bucket.ts";
 import type { Question, QuestionRule } from "./question.ts";
@@ -51,13 +50,22 @@ export class Notes {
   /** The bucket's creation time and rollback count. If either changes, the cache is stale. */
   #made: string | undefined;
   #sequence = 0;
+  #reading: Promise<unknown> = Promise.resolve();
+  #queued: Promise<void> | undefined;
 
   constructor(bucket: StoredBucket) {
     this.#bucket = bucket;
   }
 
   /** Reads the changes since the last call. Reads are serialized, because a late "no bucket" answer would clear newer data. */
-  readonly refresh = nextFlight(() => this.#read());
+  refresh(): Promise<void> {
+    this.#queued ??= this.#reading.then(() => {
+      this.#queued = undefined;
+      return this.#read();
+    });
+    this.#reading = this.#queued.catch(() => undefined);
+    return this.#queued;
+  }
 
   async #read(): Promise<void> {
     const { stream } = this.#bucket;
