@@ -266,7 +266,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     "messaging/calls": ["runtime/chains", "runtime/membership", "runtime/parts", ...MESH_BASE],
     "data/leases": ["data/state", ...MESH_BASE],
     replication: [".", "transport/connection", "base"],
-    "trust/tokens": ["data/state"],
+    "trust/tokens": ["base", "data/state"],
     "durable/questions": [".", "durable/threads", "data/partitions", "data/state", ...MESH_BASE],
     "data/state": MESH_BASE,
     "data/blobs": MESH_BASE,
