@@ -14,11 +14,8 @@ export async function askForbidden(
 ): Promise<((subject: string) => boolean) | undefined> {
   const rules = (await askRules(link))?.publish;
   if (!rules) return undefined;
-  const [allowed, denied] = [rules.allow ?? [">"], rules.deny ?? []];
-  return (subject) => {
-    const covers = (pattern: string): boolean => subjectMatches(pattern, subject);
-    return denied.some(covers) || !allowed.some(covers);
-  };
+  const [allowed, denied] = [anyOf(rules.allow ?? [">"]), anyOf(rules.deny ?? [])];
+  return (subject) => denied.test(subject) || !allowed.test(subject);
 }
 
 /** The deny rules that silently filter an accepted wildcard subscription. Also empty if the user may not query its permissions. */
@@ -54,6 +51,16 @@ async function askRules(link: Link): Promise<Rules | undefined> {
   }
 }
 
+// Compiled once, because a publisher tests each new subject against all of its rules.
+function anyOf(patterns: readonly string[]): RegExp {
+  const sources = patterns.map((pattern) => pattern.split(".").map(tokenSource).join("\\."));
+  return new RegExp(`^(?:${sources.join("|")})$`);
+}
+
+function tokenSource(token: string): string {
+  if (token === "*") return "[^.]+";
+  return token === ">" ? ".+" : token.replaceAll(/\W/g, "\\$&");
+}
 /** True if a subject matches a pattern with NATS wildcards. A wildcard in the subject counts as an ordinary token. */
 export function subjectMatches(pattern: string, subject: string): boolean {
   if (pattern === subject) return true;
