@@ -61,6 +61,7 @@ function tokenSource(token: string): string {
   if (token === "*") return "[^.]+";
   return token === ">" ? ".+" : token.replaceAll(/\W/g, "\\$&");
 }
+
 /** True if a subject matches a pattern with NATS wildcards. A wildcard in the subject counts as an ordinary token. */
 export function subjectMatches(pattern: string, subject: string): boolean {
   if (pattern === subject) return true;
