@@ -1,5 +1,7 @@
 import { hash } from "node:crypto";
 import { isMeshError, toMs, type Agent, needing, type Right, type RunChild } from "@plexus/core";
+import { getOrInsert } from "../../base/get-or-insert.ts";
+import { ignoring } from "../../base/expected-errors.ts";
 import { nowMs } from "../../base/clock.ts";
 import type { InstanceReport } from "../../runtime/membership/instance-report.ts";
 import { ownerOf, runtimeOf } from "../../runtime/isolation.ts";
@@ -81,13 +83,10 @@ export class TaskRouter {
   /** Returns the `Tasks` of an agent, or of the shared streams. The object stays cached and subscribed until the connection closes. */
   of(agent: Owner): Tasks {
     const owner = agent === undefined ? undefined : ownerOf(this.#runtime, agent);
-    let tasks = this.#tasks.get(owner);
-    if (tasks === undefined) {
+    return getOrInsert(this.#tasks, owner, () => {
       if (this.#closed) throw closedError();
-      tasks = new Tasks(runtimeOf(this.#runtime, owner), this.#options, this.#cancellation);
-      this.#tasks.set(owner, tasks);
-    }
-    return tasks;
+      return new Tasks(runtimeOf(this.#runtime, owner), this.#options, this.#cancellation);
+    });
   }
 
   /** Returns the task streams of an agent, or the shared streams if `agent` is undefined. */
@@ -223,7 +222,6 @@ export class TaskRouter {
     return retryUntilDecided(this.#runtime, request, {
       untilMs: Number.MAX_VALUE, // finite, so that retries end if the broker refuses to let this process reconnect
       closed: () => this.#closed || !wanted(),
-      reopen: async () => undefined,
     });
   }
 
@@ -237,12 +235,7 @@ export class TaskRouter {
 
   /** Returns the status of an existing task, or undefined if there is none that this user may read. */
   async #earlier(id: string): Promise<TaskStatus | undefined> {
-    try {
-      return await this.open(id).status();
-    } catch (error) {
-      if (isMeshError(error, "NO_TASK") || isMeshError(error, "UNAUTHORIZED")) return undefined;
-      throw error;
-    }
+    return this.open(id).status().catch(ignoring("NO_TASK", "UNAUTHORIZED"));
   }
 
   /** Returns the streams that would hold a task, or undefined if a search finds the task in none. */
