@@ -1,19 +1,12 @@
 import { randomBytes } from "node:crypto";
-import {
-  MeshError,
-  isMeshError,
-  quote,
-  toMeshError,
-  toMs,
-  tracing,
-  type Duration,
-} from "@plexus/core";
+import { isMeshError, quote, toMeshError, toMs, tracing, type Duration } from "@plexus/core";
 import type { Answer } from "../answers/answer.ts";
 import { usd } from "../base/amount.ts";
 import type { Bucket, Fleet } from "../base/fleet.ts";
 import type { Log } from "../base/log.ts";
 import type { ModelRequest, Usage } from "../base/model.ts";
 import { withoutAttachments } from "../base/attachments.ts";
+import { updateEntry } from "../base/update-entry.ts";
 import { contentOf } from "./content.ts";
 import {
   INDEX,
@@ -25,6 +18,7 @@ import {
 } from "./record.ts";
 import { readModelCalls } from "./read-calls.ts";
 import { Redaction, type RedactionRule } from "./redaction.ts";
+import { invalid } from "../base/invalid.ts";
 
 /** Options of the model call log. */
 export interface CallLogOptions {
@@ -67,17 +61,13 @@ export function openCallLog(
 ): CallLog | undefined {
   const mode = process.env["PLEXUS_LLM_CALLS"] || "off";
   if (!["off", "figures", "content"].includes(mode)) {
-    throw new MeshError(
-      "INVALID_CONTRACT",
-      `PLEXUS_LLM_CALLS is off, figures or content, not ${quote(mode)}.`,
-    );
+    throw invalid(`PLEXUS_LLM_CALLS is off, figures or content, not ${quote(mode)}.`);
   }
   if (!(given ?? mode !== "off")) return undefined;
   const options = typeof given === "boolean" ? {} : (given ?? {});
   const { content = mode === "content", redact = [], keep = "24h", ...rest } = options;
   if (typeof content !== "boolean" || Object.keys(rest).length > 0 || toMs(keep) < 1_000) {
-    throw new MeshError(
-      "INVALID_CONTRACT",
+    throw invalid(
       `calls is true, false or { content: boolean, redact: [rules], keep: 1s or more }, not ${quote(given)}.`,
     );
   }
@@ -183,23 +173,10 @@ export class CallLog {
         ),
       );
       await this.#bucket.put(key, { keepMs: ttl, calls } satisfies Page, { ttl });
-      await this.#register(key);
-    }
-  }
-
-  /** Adds a page to the index. Runs after every write, because a broker restart loses the index. */
-  async #register(page: string): Promise<void> {
-    for (;;) {
-      const { value = [], revision = 0 } = (await this.#bucket.get(INDEX)) ?? {};
-      const pages = value as string[];
-      if (pages.includes(page)) return;
-      try {
-        return void (await this.#bucket.put(INDEX, [page, ...pages].slice(0, MAX_PAGES), {
-          revision,
-        }));
-      } catch (error) {
-        if (!isMeshError(error, "CONFLICT")) throw error;
-      }
+      // Check the index after every write, because a broker restart loses it.
+      await updateEntry<string[]>(this.#bucket, INDEX, (pages = []) =>
+        pages.includes(key) ? undefined : [key, ...pages].slice(0, MAX_PAGES),
+      );
     }
   }
 

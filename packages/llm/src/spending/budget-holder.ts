@@ -1,6 +1,6 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 import { isMeshError, oneAtATime, sleep } from "@plexus/core";
-import { NOTHING, fitsIn, minus, plus, type Amount } from "../base/amount.ts";
+import { NOTHING, fitsIn, larger, minus, plus, type Amount } from "../base/amount.ts";
 import {
   crossed,
   fold,
@@ -17,11 +17,12 @@ import {
   type HolderRecord,
 } from "./budget.ts";
 import { BudgetExceeded, heldBy, refuse } from "./budget-exceeded.ts";
-import { begin, changeBudget, holderKey, newHolder } from "./budget-records.ts";
+import { changeBudget, holderKey, newHolder } from "./budget-records.ts";
 import { Ceiling } from "./ceiling.ts";
 import type { BudgetSettings } from "./budget-settings.ts";
 import type { Bucket } from "../base/fleet.ts";
 import { WaitingCalls } from "./waiting-calls.ts";
+import { putIf } from "../base/update-entry.ts";
 
 const RETRY_MS = 200;
 const IDLE_MS = 2_000;
@@ -130,11 +131,7 @@ export class BudgetHolder {
   }
 
   #fits(need: Amount): boolean {
-    const free = minus(this.#granted, plus(this.#spent, this.#reserved));
-    return (
-      (!this.#limited.nanoUsd || need.nanoUsd <= free.nanoUsd) &&
-      (!this.#limited.tokens || need.tokens <= free.tokens)
-    );
+    return fitsIn(this.#missing(need), NOTHING);
   }
 
   /** Reserves `need` from this process's share of the budget, and waits until the broker has stored a spending ceiling that covers it. */
@@ -186,9 +183,13 @@ export class BudgetHolder {
   /** The amount by which this process's share of the budget must grow to cover `need`. Zero in units that the budget does not limit. */
   #missing(need: Amount, reserved = this.#reserved): Amount {
     const short = minus(plus(need, plus(this.#spent, reserved)), this.#granted);
+    return this.#inLimitedUnits(larger(short, NOTHING));
+  }
+
+  #inLimitedUnits({ nanoUsd, tokens }: Amount): Amount {
     return {
-      nanoUsd: this.#limited.nanoUsd ? Math.max(0, short.nanoUsd) : 0,
-      tokens: this.#limited.tokens ? Math.max(0, short.tokens) : 0,
+      nanoUsd: this.#limited.nanoUsd ? nanoUsd : 0,
+      tokens: this.#limited.tokens ? tokens : 0,
     };
   }
 
@@ -260,11 +261,8 @@ export class BudgetHolder {
   async #write(): Promise<void> {
     while (this.#dirty) {
       this.#dirty = false;
-      const { revision, key, spent } = {
-        revision: this.#revision,
-        key: holderKey(this.#budget, this.#holder),
-        spent: this.#spent,
-      };
+      const [revision, spent] = [this.#revision, this.#spent];
+      const key = holderKey(this.#budget, this.#holder);
       const { ceiling, confirm } = this.#ceiling.propose(this.#committed());
       try {
         const written = await this.#bucket.put(
@@ -335,7 +333,7 @@ export class BudgetHolder {
   async #correct(): Promise<void> {
     // Store the new spending ceiling first, or the calls in flight would not be charged if this process died now.
     const own = { spent: this.#spent, ceiling: this.#committed(), sealed: false };
-    await begin(this.#bucket, holderKey(this.#budget, this.#holder), own);
+    await putIf(this.#bucket, holderKey(this.#budget, this.#holder), own, 0);
     await changeBudget(this.#bucket, this.#budget, (found) => {
       let record = found ?? newBudget(this.#settings.limit);
       for (const [holder, said] of this.#former) record = fold(record, holder, said);
@@ -346,19 +344,14 @@ export class BudgetHolder {
 
   /** Spending plus reservations, which this process's share must cover. Zero in units that the budget does not limit. */
   #committed(more = NOTHING): Amount {
-    const sum = plus(plus(this.#spent, this.#reserved), more);
-    return {
-      nanoUsd: this.#limited.nanoUsd ? sum.nanoUsd : 0,
-      tokens: this.#limited.tokens ? sum.tokens : 0,
-    };
+    return this.#inLimitedUnits(plus(plus(this.#spent, this.#reserved), more));
   }
 
   /** Enlarges this process's share regardless of the limit, after a call cost more than its reservation or the share was revoked. */
   async #catchUp(): Promise<void> {
     await this.#change((record) => {
-      const owed = minus(this.#committed(), this.#granted);
-      const missing = { nanoUsd: Math.max(0, owed.nanoUsd), tokens: Math.max(0, owed.tokens) };
-      return force(record, this.#holder, missing);
+      const owed = larger(minus(this.#committed(), this.#granted), NOTHING);
+      return force(record, this.#holder, owed);
     });
   }
 

@@ -1,6 +1,6 @@
-import { MeshError, isMeshError, isToken, lackOfRight } from "@plexus/core";
+import { BoundedMap, MeshError, isMeshError, isToken, lackOfRight } from "@plexus/core";
+import { listAll } from "../../transport/jetstream/broker-api.ts";
 import { nowMs } from "../../base/clock.ts";
-import { dropOldest } from "../../base/drop-oldest.ts";
 import { noneWithoutStream } from "../../transport/jetstream/error.ts";
 import { JetStream } from "../../transport/jetstream/jetstream.ts";
 import { ownerOf, runtimeOf } from "../../runtime/isolation.ts";
@@ -29,7 +29,7 @@ export class TaskSearch {
   readonly #runtime: Runtime;
   readonly #options: TaskOptions;
   readonly #used: () => Iterable<Owner>;
-  readonly #refusedUntil = new Map<string, number>();
+  readonly #refusedUntil = new BoundedMap<string, number>(MAX_REFUSED);
 
   /** @param used returns the agents that this process hosts or has submitted tasks to */
   constructor(runtime: Runtime, options: TaskOptions, used: () => Iterable<Owner>) {
@@ -128,7 +128,6 @@ export class TaskSearch {
       return true;
     } catch (error) {
       if (!isMeshError(error, "UNAUTHORIZED")) throw error;
-      if (this.#refusedUntil.size >= MAX_REFUSED) dropOldest(this.#refusedUntil);
       this.#refusedUntil.set(root, nowMs() + REFUSED_MS);
       return false;
     }
@@ -157,14 +156,7 @@ export class TaskSearch {
   /** Lists the agents that have their own streams. Includes the shared streams, so that tasks not yet moved are still found. */
   async #listed(): Promise<Owner[]> {
     const { subjects } = this.#runtime;
-    const names: string[] = [];
-    for (;;) {
-      const query = { subject: `${subjects.mesh}.>`, offset: names.length };
-      const page = await this.js.api("STREAM.NAMES", query);
-      const some = (page["streams"] ?? []) as string[];
-      names.push(...some);
-      if (some.length === 0 || names.length >= (page["total"] as number)) break;
-    }
+    const names = await listAll(this.js, "STREAM.NAMES", { subject: `${subjects.mesh}.>` });
     const prefix = subjects.of("").stream("results");
     const own = names
       .filter((name) => name.startsWith(prefix))

@@ -2,22 +2,24 @@ import {
   ChurnMap,
   KINDS,
   MeshError,
+  dropOldest,
   fromWireError,
   type Envelope,
   sharedForm,
   isMeshError,
 } from "@plexus/core";
+import { getOrInsert } from "../../base/get-or-insert.ts";
+import { ifReadable } from "../../base/expected-errors.ts";
 import type { LinkSubscription } from "../../transport/connection/link.ts";
 import { nowMs } from "../../base/clock.ts";
 import type { TaskListener } from "./events.ts";
-import { UNRECORDED, deadlineOf, ifReadable, readResult } from "./message.ts";
+import { UNRECORDED, deadlineOf, readResult } from "./message.ts";
 import { readEnvelope, submitterOf } from "../../runtime/stored-envelope.ts";
 import { unwrapResult } from "./large-result.ts";
 import { TaskNotificationFeed } from "./notifications.ts";
 import type { TaskServices } from "./services.ts";
 import type { StalledHosts } from "./stalled.ts";
 import { isDueLater } from "./status.ts";
-import { dropOldest } from "../../base/drop-oldest.ts";
 import type { InstanceInfo } from "../../runtime/directory.ts";
 import { obstaclesOf } from "../../runtime/stopped-hosts.ts";
 import { visitFrame } from "../../runtime/visit-frame.ts";
@@ -187,15 +189,13 @@ export class TaskWatch {
   }
 
   #follow(client: string): Feed {
-    let feed = this.#feeds.get(client);
-    if (feed === undefined) {
+    const feed = getOrInsert(this.#feeds, client, () => {
       const news = new TaskNotificationFeed(this.#services.runtime, client, {
         told: (envelope) => this.#told(unwrapResult(envelope)),
         refused: (id) => this.#doubt(id),
       });
-      feed = { news, users: 0 };
-      this.#feeds.set(client, feed);
-    }
+      return { news, users: 0 };
+    });
     feed.users++;
     return feed;
   }

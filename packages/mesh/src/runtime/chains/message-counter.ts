@@ -1,12 +1,13 @@
 import {
+  BoundedMap,
   KINDS,
   MeshError,
   encodePayload,
-  isMeshError,
   isSubject,
   isToken,
   type Envelope,
 } from "@plexus/core";
+import { ignoring } from "../../base/expected-errors.ts";
 import { askAt } from "../control-request.ts";
 import { nowUs } from "../../base/clock.ts";
 import { noteBadMessage, type Runtime } from "../runtime.ts";
@@ -20,7 +21,7 @@ export class MessageCounter {
   readonly subject: string;
   readonly #runtime: Runtime;
   /** The number of messages charged to each call budget, by budget id, least recently used first. */
-  readonly #counts = new Map<string, number>();
+  readonly #counts = new BoundedMap<string, number>(MAX_COUNTS);
 
   constructor(runtime: Runtime) {
     this.#runtime = runtime;
@@ -33,13 +34,8 @@ export class MessageCounter {
    */
   async add(account: string, subject: string): Promise<number | undefined> {
     if (subject === this.subject) return this.#add(account);
-    try {
-      const details = [account, this.subject];
-      return Number(await askAt(this.#runtime, { subject }, "tally", ANSWER_MS, details));
-    } catch (error) {
-      if (isMeshError(error, "NO_AGENT")) return undefined;
-      throw error;
-    }
+    const asked = askAt(this.#runtime, { subject }, "tally", ANSWER_MS, [account, this.subject]);
+    return asked.then(Number, ignoring("NO_AGENT"));
   }
 
   /** Handles another process's request to count a message. */
@@ -62,12 +58,7 @@ export class MessageCounter {
 
   #add(account: string): number {
     const count = (this.#counts.get(account) ?? 0) + 1;
-    this.#counts.delete(account);
     this.#counts.set(account, count);
-    if (this.#counts.size > MAX_COUNTS) {
-      const [oldest] = this.#counts.keys();
-      this.#counts.delete(oldest!);
-    }
     return count;
   }
 }

@@ -1,6 +1,7 @@
-import { DiscardPolicy, RetentionPolicy, type StreamInfo } from "@nats-io/jetstream";
-import { MeshError, isMeshError, mapConcurrently, type Subjects } from "@plexus/core";
+import { DiscardPolicy, RetentionPolicy } from "@nats-io/jetstream";
+import { MeshError, mapConcurrently, type Subjects } from "@plexus/core";
 import { MAX_CONTENT, nameOf, type ContentName } from "@plexus/workspace";
+import { unlessConflict } from "../../base/expected-errors.ts";
 import type { JetStream } from "../jetstream/jetstream.ts";
 import type { StoredMessage } from "../jetstream/stored-message.ts";
 import type { Link } from "../connection/link.ts";
@@ -50,11 +51,7 @@ export class BlobStore extends LazyStore {
     await this.open();
     await inParts(name.size, async (part) => {
       const bytes = content.subarray(part * PART, (part + 1) * PART);
-      try {
-        await this.#js.publish(this.#subjects.blob(name.hash, part), bytes);
-      } catch (error) {
-        if (!isMeshError(error, "CONFLICT")) throw error; // a conflict means that this chunk of the file is already stored
-      }
+      await unlessConflict(this.#js.publish(this.#subjects.blob(name.hash, part), bytes)); // a conflict means that this chunk is already stored
     });
     return name;
   }
@@ -80,9 +77,9 @@ export class BlobStore extends LazyStore {
   /** Whether the stream's leader has all parts of a content. Rejects with `LIMIT_EXCEEDED` if it is marked as {@link DELETING}. */
   async has({ hash, size }: ContentName): Promise<boolean> {
     await this.open();
-    const query = { subjects_filter: this.#all(hash) };
-    const info = await this.#js.api(`STREAM.INFO.${this.stream}`, query);
-    const { config, state } = info as unknown as StreamInfo;
+    const { config, state } = await this.#js.info(this.stream, {
+      subjects_filter: this.#all(hash),
+    });
     if (config.metadata?.[DELETING] === hash) {
       const text = `The store is full, and a prune is deleting the content ${hash}. Commit again when a prune of contents has ended.`;
       throw new MeshError("LIMIT_EXCEEDED", text);
