@@ -193,10 +193,11 @@ export function isMeshError(error: unknown, code?: ErrorCode): error is MeshErro
   }
 }
 
-/** Returns a handler for `catch` that turns a {@link MeshError} with one of these codes into undefined, and throws any other error again. */
-export function ignoring(...codes: ErrorCode[]): (error: unknown) => undefined {
-  return (error) => {
-    if (!codes.some((code) => isMeshError(error, code))) throw error;
+/** Creates a `catch` handler that turns the expected errors, given as codes or tests, into undefined, and rethrows all others. */
+export function ignoring(...expected: (ErrorCode | ((error: unknown) => boolean))[]) {
+  return (error: unknown): undefined => {
+    if (!expected.some((one) => (typeof one === "string" ? isMeshError(error, one) : one(error))))
+      throw error;
   };
 }
 

@@ -1,4 +1,6 @@
-import { isMeshError, type ErrorCode } from "@plexus/core";
+import { ignoring } from "@plexus/core";
+
+export { ignoring };
 
 /** Returns the result of `read`, or undefined if `read` throws. */
 export function ifReadable<T>(read: () => T): T | undefined {
@@ -7,14 +9,6 @@ export function ifReadable<T>(read: () => T): T | undefined {
   } catch {
     return undefined;
   }
-}
-
-/** Creates a `catch` handler that turns the expected errors, given as codes or tests, into undefined, and rethrows all others. */
-export function ignoring(...expected: (ErrorCode | ((error: unknown) => boolean))[]) {
-  return (error: unknown): undefined => {
-    if (!expected.some((one) => (typeof one === "string" ? isMeshError(error, one) : one(error))))
-      throw error;
-  };
 }
 
 /** Resolves to true if a conditional write succeeds, and to false if it fails with `CONFLICT`. */
