@@ -28,7 +28,7 @@ dir=$1; shift
     for _ in 1 2 3 4 5 6 7 8 9 10; do kill -0 "$pid" || break; sleep 0.02; done
   fi
   if [ -n "$dir" ]; then rm -rf -- "$dir"; fi
-) <&3 >/dev/null 2>&1 &
+) <&3 4<&- >/dev/null 2>&1 &
 exec "$@" 3<&-
 `;
 
@@ -37,8 +37,14 @@ export type GuardOptions = {
   directory?: string;
   cwd?: string;
   env?: NodeJS.ProcessEnv;
+  /** Default: no input. */
+  stdin?: "pipe";
   stdout: "pipe" | number;
   stderr: "pipe" | number;
+  /** Opens Node's IPC channel to the program, as fd 4. */
+  ipc?: boolean;
+  /** `false` keeps the program in this process's session. Default: true. */
+  detached?: boolean;
 };
 
 /** How a process ended: with an exit code or by a signal. */
@@ -53,19 +59,20 @@ export type Guarded = {
 };
 
 /**
- * Starts a program that dies with this process, however this process dies. It gets a session of its own, so Ctrl-C in a
- * terminal reaches only the parent, which decides in which order things stop.
+ * Starts a program that dies with this process, however this process dies. By default it gets a session of its own, so
+ * Ctrl-C in a terminal reaches only the parent, which decides in which order things stop.
  * @throws Error when no shell can be started (the embedded broker needs a POSIX system).
  */
 export function spawnGuarded(command: string, args: string[], options: GuardOptions): Guarded {
   assertPosix();
-  const stdio: StdioOptions = ["ignore", options.stdout, options.stderr, "pipe"];
+  const stdio: StdioOptions = [options.stdin ?? "ignore", options.stdout, options.stderr, "pipe"];
+  if (options.ipc) stdio.push("ipc");
   const child = spawn(
     "/bin/sh",
     ["-c", script, "guard", options.directory ?? "", command, ...args],
     {
       stdio,
-      detached: true,
+      detached: options.detached ?? true,
       ...(options.cwd === undefined ? {} : { cwd: options.cwd }),
       ...(options.env === undefined ? {} : { env: options.env }),
     },

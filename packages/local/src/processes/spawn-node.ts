@@ -1,3 +1,4 @@
+import { Readable } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 
@@ -57,22 +58,40 @@ export function spawnNode(script: string | URL, options: SpawnNodeOptions = {}):
   const file = script instanceof URL ? fileURLToPath(script) : script;
   const onSources = file.endsWith(".ts") && !import.meta.url.includes("/node_modules/");
   const execArgv = options.execArgv ?? (onSources ? ["--conditions=plexus-source"] : []);
-  const { child, exited, release } = spawnGuarded(
-    process.execPath,
-    [...execArgv, file, ...(options.args ?? [])],
-    {
-      stdout: "pipe",
-      stderr: "pipe",
-      env: { ...process.env, ...options.env },
-      ...(options.cwd === undefined ? {} : { cwd: options.cwd }),
-    },
-  );
-  const stdout = new LineBuffer(child.stdout!);
-  const stderr = new LineBuffer(child.stderr!);
+  const guarded = spawnGuarded(process.execPath, [...execArgv, file, ...(options.args ?? [])], {
+    stdout: "pipe",
+    stderr: "pipe",
+    env: { ...process.env, ...options.env },
+    ...(options.cwd === undefined ? {} : { cwd: options.cwd }),
+  });
+  return processHandle(file, guarded);
+}
+
+/** The parts of a started process that {@link processHandle} needs. */
+export type RunningProcess = {
+  child: {
+    readonly pid?: number | undefined;
+    /** Null if the output goes to a file. */
+    readonly stdout: Readable | null;
+    readonly stderr: Readable | null;
+    kill(signal: NodeJS.Signals): unknown;
+  };
+  exited: Promise<Exit>;
+  /** Called after the exit. */
+  release?: () => void;
+};
+
+/** Reads the lines of a started process and sends it signals. `name` appears in errors. */
+export function processHandle(
+  name: string,
+  { child, exited, release }: RunningProcess,
+): NodeProcess {
+  const stdout = new LineBuffer(child.stdout ?? Readable.from([]));
+  const stderr = new LineBuffer(child.stderr ?? Readable.from([]));
   let running = true;
   const ended = exited.then((exit) => {
     running = false;
-    release();
+    release?.();
     return exit;
   });
 
@@ -100,7 +119,7 @@ export function spawnNode(script: string | URL, options: SpawnNodeOptions = {}):
       if (found.missing === "ended") await Promise.race([ended, sleep(100)]); // for the rest of stderr
       const state = found.missing === "expired" ? `within ${timeoutMs} ms` : "before it ended";
       throw new Error(
-        `${file} (pid ${child.pid}) wrote no line with ${match} ${state}. Its stderr:\n${stderr.tail(20)}`,
+        `${name} (pid ${child.pid}) wrote no line with ${match} ${state}. Its stderr:\n${stderr.tail(20)}`,
       );
     },
     stderr: () => stderr.tail(),
