@@ -1,5 +1,3 @@
-import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -9,6 +7,7 @@ import { connect } from "@plexus/mesh";
 import { startBroker, startModelServer, type StubReply } from "@plexus/testing";
 import type { Browser } from "playwright-core";
 import { root } from "../packages/bundle/src/build/layout.ts";
+import { NODE_ON_SOURCES, startProcess } from "../test/support/processes.ts";
 
 const refund = (order: string, euros: number, reason: string): StubReply => ({
   toolCalls: [{ name: "refund", input: { order, euros, reason } }],
@@ -84,8 +83,8 @@ export async function takeReplayScreenshot(browser: Browser): Promise<void> {
     PLEXUS_LLM_MODEL: model.model,
     PLEXUS_LLM_PRICE: "3,15",
   };
-  const all = ["--conditions=plexus-source", main, ...args, "--html", "replay.html"];
-  await once(spawn(process.execPath, all, { cwd, env, stdio: "inherit" }), "exit");
+  const all = [...NODE_ON_SOURCES, main, ...args, "--html", "replay.html"];
+  await startProcess(all, { cwd, env, stdout: 1, stderr: 2 }).exited;
   const viewport = { width: 1100, height: 858 };
   const page = await browser.newPage({ viewport, colorScheme: "light" });
   await page.goto(pathToFileURL(join(cwd, "replay.html")).href);

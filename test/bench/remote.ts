@@ -1,7 +1,6 @@
-import { type ChildProcess, fork } from "node:child_process";
-import { once } from "node:events";
 import { join } from "node:path";
-import { sleep } from "./clock.ts";
+import { settledWithin } from "@plexus/core";
+import { startProcess, type TestProcess } from "../support/processes.ts";
 
 /** What a child process offers: named async functions over JSON values. */
 export type Commands = Record<string, (...args: never[]) => Promise<unknown>>;
@@ -21,29 +20,21 @@ interface Setup {
 const COMMAND_TIMEOUT_MS = 90_000;
 
 /**
- * A measured process: runs a script of `roles/`, and calls its {@link Commands} over Node's IPC channel. The child
- * ends when that channel closes, so it cannot outlive this process. It runs without the `source` condition: what is
- * measured is the built packages, as a user would have them.
+ * A measured process: runs a script of `roles/`, and calls its {@link Commands} over Node's IPC channel.
+ * It runs without the `source` condition, so the bench measures the built packages, as a user would have them.
  */
 export class Remote<C extends Commands> implements AsyncDisposable {
   readonly #role: string;
-  readonly #child: ChildProcess;
-  readonly #failed: Promise<never>;
+  readonly #process: TestProcess;
 
   private constructor(role: string, { env }: Setup) {
     this.#role = role;
-    this.#child = fork(join(import.meta.dirname, "roles", `${role}.ts`), {
+    const script = join(import.meta.dirname, "roles", `${role}.ts`);
+    this.#process = startProcess([process.execPath, script], {
       env: { ...process.env, ...env },
-      execArgv: [],
-      stdio: ["ignore", "ignore", "inherit", "ipc"],
+      stderr: process.stderr.fd,
+      ipc: true,
     });
-    this.#failed = new Promise((_, reject) => {
-      this.#child.once("error", reject);
-      this.#child.once("exit", (code, signal) => {
-        reject(new Error(`${role} ended early (${signal ?? `exit code ${code}`})`));
-      });
-    });
-    this.#failed.catch(() => {}); // at the end it always exits; only an open command cares
   }
 
   /** Starts `roles/<role>.ts`, which must {@link serve} the commands `C`. */
@@ -56,20 +47,17 @@ export class Remote<C extends Commands> implements AsyncDisposable {
     command: K,
     ...args: Parameters<C[K]>
   ): Promise<Awaited<ReturnType<C[K]>>> {
-    const timeout = AbortSignal.timeout(COMMAND_TIMEOUT_MS);
-    const answered = once(this.#child, "message", { signal: timeout });
-    this.#child.send({ command, args } satisfies Ask);
-    const [answer] = (await Promise.race([answered, this.#failed])) as [Answer];
+    const ask: Ask = { command, args };
+    const answer = (await this.#process.ask(ask, COMMAND_TIMEOUT_MS)) as Answer;
     if ("error" in answer) throw new Error(`${this.#role} ${command}: ${answer.error}`);
     return answer.value as Awaited<ReturnType<C[K]>>;
   }
 
+  /** Lets the role exit by itself first, so that Node can write a profile that NODE_OPTIONS asks for. */
   async [Symbol.asyncDispose](): Promise<void> {
-    const child = this.#child;
-    if (child.exitCode !== null || child.signalCode !== null) return;
-    const exited = once(child, "exit");
+    const { child, exited } = this.#process;
     if (child.connected) child.disconnect();
-    await Promise.race([exited, sleep(2000)]);
-    if (child.exitCode === null && child.signalCode === null) child.kill("SIGKILL");
+    await settledWithin(exited, 2000);
+    await this.#process.kill();
   }
 }

@@ -1,8 +1,7 @@
-import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { CAMPAIGNS } from "../suite/campaigns.ts";
+import { startProcess } from "../support/processes.ts";
 import type { Campaign } from "./campaign.ts";
 
 const root = join(import.meta.dirname, "..", "..");
@@ -19,12 +18,13 @@ export const fullTests: Campaign = {
         file in CAMPAIGNS || readFileSync(join(root, file), "utf8").includes('/support/size.ts"'),
     );
     const vitest = join(root, "node_modules", "vitest", "vitest.mjs");
-    const child = spawn(process.execPath, [vitest, "run", "--no-file-parallelism", ...files], {
+    const command = [process.execPath, vitest, "run", "--no-file-parallelism", ...files];
+    const { code } = await startProcess(command, {
       cwd: root,
       env: { ...process.env, PLEXUS_TEST_FULL: "1" },
-      stdio: ["ignore", process.stderr, process.stderr],
-    });
-    const [code] = (await once(child, "exit")) as [number | null];
+      stdout: process.stderr.fd,
+      stderr: process.stderr.fd,
+    }).exited;
     return { ok: code === 0, lines: [`${files.length} files`], figures: { files: files.length } };
   },
 };

@@ -1,5 +1,4 @@
-import { spawn, spawnSync } from "node:child_process";
-import { once } from "node:events";
+import { spawnSync } from "node:child_process";
 import { stripVTControlCharacters } from "node:util";
 import { assistant, conversation } from "@plexus/assistant";
 import { tool } from "@plexus/llm";
@@ -7,9 +6,10 @@ import { expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
 import { nextSteps } from "../../packages/cli/src/dev/next-steps.ts";
 import { useAssistants } from "../support/assistants.ts";
-import { main, neutral, plexus } from "../support/cli.ts";
+import { PLEXUS, neutral, plexus } from "../support/cli.ts";
 import { digTeam } from "../support/dig-team.ts";
 import { ask, obedient, orders, untilJobs } from "../support/jobs.ts";
+import { startProcess } from "../support/processes.ts";
 import { pick } from "../support/user-tool-pages.ts";
 
 const rig = useAssistants();
@@ -33,20 +33,16 @@ async function hostShop() {
 
 /** `plexus chat` with its input left open, in a pipe or on a terminal. */
 function start(kind: "pipe" | "terminal", ...args: string[]) {
-  const words = [process.execPath, "--conditions=plexus-source", main, "chat", ...args, ...where()];
+  const words = [...PLEXUS, "chat", ...args, ...where()];
   const line = `exec ${words.map((word) => `'${word}'`).join(" ")}`;
-  const [program, ...rest] = kind === "pipe" ? words : ["script", "-qefc", line, "/dev/null"];
+  const command = kind === "pipe" ? words : ["script", "-qefc", line, "/dev/null"];
   const env = { ...process.env, ...neutral, NO_COLOR: "1", TERM: "xterm" };
-  const child = spawn(program!, rest, { env });
-  onTestFinished(() => void child.kill("SIGKILL"));
-  const seen = { stdout: "", stderr: "" };
-  for (const out of ["stdout", "stderr"] as const) {
-    child[out].setEncoding("utf8").on("data", (text: string) => (seen[out] += text));
-  }
+  const { output: seen, stdin, result, kill } = startProcess(command, { env });
+  onTestFinished(() => void kill());
   return {
     seen,
-    stdin: child.stdin,
-    code: once(child, "close").then(([code]) => code as number),
+    stdin,
+    code: result.then(({ code }) => code),
     shows: (text: string) =>
       expect.poll(() => seen.stdout + seen.stderr, { timeout: 30_000 }).toContain(text),
   };

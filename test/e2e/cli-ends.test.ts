@@ -1,12 +1,11 @@
-import { spawn, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import { closeSync, mkdtempSync, openSync, rmSync, writeFileSync } from "node:fs";
 import { createServer, type AddressInfo, type Socket } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { text } from "node:stream/consumers";
 import { afterAll, describe, expect, it } from "vitest";
-import { main, neutral, plexus } from "../support/cli.ts";
+import { PLEXUS, main, neutral, plexus } from "../support/cli.ts";
+import { startProcess, type ProcessOptions, type TestProcess } from "../support/processes.ts";
 
 const folder = mkdtempSync(join(tmpdir(), "plexus-ends-"));
 afterAll(() => rmSync(folder, { recursive: true }));
@@ -27,13 +26,9 @@ async function silentServer(): Promise<{ readonly port: number } & AsyncDisposab
   };
 }
 
-/** Starts `plexus ...args`, its standard output going to `stdout`. */
-function start(args: readonly string[], stdout: "pipe" | number = "pipe"): ChildProcess {
-  const options = ["--conditions=plexus-source", main, ...args];
-  return spawn(process.execPath, options, {
-    env: { ...process.env, ...neutral },
-    stdio: ["ignore", stdout, "pipe"],
-  });
+/** Starts `plexus ...args` in a process of its own. */
+function start(args: readonly string[], options: ProcessOptions = {}): TestProcess {
+  return startProcess([...PLEXUS, ...args], { env: { ...process.env, ...neutral }, ...options });
 }
 
 /** What is said of a module whose graphs are none. */
@@ -57,16 +52,16 @@ describe("plexus ends", () => {
   });
 
   it("with its own code though no process reads its standard error any more", async () => {
-    const child = start(["agents", "ls", ...nowhere]);
+    const { child } = start(["agents", "ls", ...nowhere]);
     child.stderr!.destroy();
     expect(await once(child, "exit")).toEqual([4, null]);
   });
 
   it.skipIf(process.platform !== "linux")("with code 1 and one line on a full disk", async () => {
     const full = openSync("/dev/full", "w");
-    const child = start(["doctor", ...nowhere], full);
+    const { result } = start(["doctor", ...nowhere], { stdout: full });
     closeSync(full);
-    const [said, [code]] = await Promise.all([text(child.stderr!), once(child, "exit")]);
+    const { code, stderr: said } = await result;
     expect(code).toBe(1);
     expect(said).toMatch(/^plexus: standard output: ENOSPC[^\n]+\n$/);
   });

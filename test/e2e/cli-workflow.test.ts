@@ -1,5 +1,3 @@
-import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -10,7 +8,7 @@ import { hostGraph, type RunResult, type StateSnapshot, type StreamItem } from "
 import { afterAll, afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { z } from "zod";
 import {
-  main,
+  PLEXUS,
   plexus,
   startPlexus,
   startShared,
@@ -18,6 +16,7 @@ import {
   type SharedProcess,
 } from "../support/cli.ts";
 import { useMeshes } from "../support/mesh.ts";
+import { startProcess } from "../support/processes.ts";
 import { held, pair, release } from "./fixtures/graphs.ts";
 
 const file = join(import.meta.dirname, "fixtures", "graphs.ts");
@@ -332,17 +331,16 @@ test.skipIf(!existsSync("/usr/bin/script"))(
   async () => {
     await host("release");
     const words = ["workflow", "run", "release", `'{"text":"v1"}'`, "--thread", "t"];
-    const line = [process.execPath, "--conditions=plexus-source", main, ...words].join(" ");
-    const terminal = spawn("/usr/bin/script", ["-qec", line, "/dev/null"], {
+    const line = [...PLEXUS, ...words].join(" ");
+    await using terminal = startProcess(["/usr/bin/script", "-qec", line, "/dev/null"], {
       env: { ...process.env, ...env() },
     });
-    let seen = "";
-    terminal.stdout.on("data", (text: Buffer) => (seen += text.toString()));
-    await expect.poll(() => seen, { timeout: TIMEOUT_MS }).toContain("ask asks: Release v1?");
+    const shown = () => terminal.output.stdout;
+    await expect.poll(shown, { timeout: TIMEOUT_MS }).toContain("ask asks: Release v1?");
     terminal.stdin.write("perhaps\n");
-    await expect.poll(() => seen, { timeout: TIMEOUT_MS }).toMatch(/not taken: .*Release v1\?/s);
+    await expect.poll(shown, { timeout: TIMEOUT_MS }).toMatch(/not taken: .*Release v1\?/s);
     terminal.stdin.write("no\n");
-    const [code] = (await once(terminal, "exit")) as [number];
+    const { code, stdout: seen } = await terminal.result;
     expect({ code, seen }).toMatchObject({ code: 0 });
     expect(seen).toContain("verdict: 'no'");
   },

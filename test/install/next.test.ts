@@ -1,4 +1,3 @@
-import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync, rmSync } from "node:fs";
 import { createRequire } from "node:module";
@@ -14,6 +13,7 @@ import { noBrowser, openBrowser } from "../console/support.ts";
 import { call, say } from "../support/chat-page.ts";
 import { freePort } from "../support/free-port.ts";
 import { silent } from "../support/mesh.ts";
+import { startProcess } from "../support/processes.ts";
 import { Project, env, root } from "./project.ts";
 
 const NEXT = "16.5.3";
@@ -60,23 +60,23 @@ async function build(project: Project): Promise<void> {
 
 async function start(project: Project, port: number, servers: string) {
   const args = ["node_modules/next/dist/bin/next", "start", "-H", "127.0.0.1", "-p", String(port)];
-  const server = spawn(process.execPath, args, {
+  const server = startProcess([process.execPath, ...args], {
     cwd: project.folder,
     env: { ...env, PLEXUS_SERVERS: servers },
-    stdio: ["ignore", "ignore", "inherit"],
+    stderr: 2,
   });
   const isUp = () =>
     fetch(`http://127.0.0.1:${port}`).then(
       ({ ok }) => ok,
       () => false,
     );
-  onTestFinished(() => void server.kill("SIGKILL"));
+  onTestFinished(() => void server.kill());
   await expect.poll(isUp, WAIT).toBe(true);
   return {
     /** Rejects if the server is still there after the grace period. */
     async terminate(): Promise<void> {
-      server.kill("SIGTERM");
-      await once(server, "exit", { signal: AbortSignal.timeout(GRACE_MS) });
+      void server.kill("SIGTERM");
+      await once(server.child, "exit", { signal: AbortSignal.timeout(GRACE_MS) });
     },
   };
 }

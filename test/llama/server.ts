@@ -2,8 +2,8 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { spawnGuarded } from "@plexus/local";
 import { freePort } from "../support/free-port.ts";
+import { startProcess } from "../support/processes.ts";
 import { tinyModel } from "./tiny-model.ts";
 
 /** scripts/conda.mjs installs it there. */
@@ -36,31 +36,17 @@ export async function startLlama(
   const file = join(directory, "tiny.gguf");
   writeFileSync(file, (model ??= tinyModel()));
   const settings = `--host 127.0.0.1 --port ${port} --ctx-size ${CONTEXT} --ubatch-size ${BATCH} --parallel 1 --threads 1 --poll 0 --device none --flash-attn off --jinja --offline --no-webui --embeddings --pooling mean`;
-  const { child, exited, release } = spawnGuarded(
-    PROGRAM,
-    ["--model", file, ...settings.split(" "), ...flags],
-    {
-      directory,
-      env: { ...process.env, OMP_NUM_THREADS: "1", MKL_NUM_THREADS: "1" },
-      stdout: "pipe",
-      stderr: "pipe",
-    },
-  );
-  let log = "";
-  for (const stream of [child.stdout, child.stderr]) {
-    stream?.on("data", (chunk: Buffer) => (log = (log + chunk.toString()).slice(-4_000)));
-  }
-  const ended = exited.finally(() => {
-    rmSync(directory, { recursive: true, force: true });
-    release();
+  const server = startProcess([PROGRAM, "--model", file, ...settings.split(" "), ...flags], {
+    directory,
+    detached: true,
+    env: { ...process.env, OMP_NUM_THREADS: "1", MKL_NUM_THREADS: "1" },
   });
-  const kill = async (): Promise<void> => {
-    child.kill("SIGKILL");
-    await ended;
-  };
+  const ended = server.exited.finally(() => rmSync(directory, { recursive: true, force: true }));
+  const kill = async (): Promise<void> => void (await Promise.all([server.kill(), ended]));
   while (!(await isReady(port))) {
-    if ((child.exitCode ?? child.signalCode) !== null) {
-      throw new Error(`llama-server did not start:\n${log}`);
+    if ((server.child.exitCode ?? server.child.signalCode) !== null) {
+      const { stdout, stderr } = await server.result;
+      throw new Error(`llama-server did not start:\n${(stdout + stderr).slice(-4_000)}`);
     }
     await sleep(25);
   }

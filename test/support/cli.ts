@@ -1,22 +1,19 @@
-import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { readFileSync } from "node:fs";
-import { text } from "node:stream/consumers";
 import { join } from "node:path";
 import { CONNECTION_VARIABLES } from "@plexus/mesh";
 import { spawnNode, type NodeProcess } from "@plexus/testing";
-import {
-  leavesTraces,
-  runInRunner,
-  startInRunner,
-  type CliResult,
-  type SharedProcess,
-} from "./runners.ts";
+import { NODE_ON_SOURCES, startProcess, type ProcessResult } from "./processes.ts";
+import { leavesTraces, startInRunner } from "./runners.ts";
 
-export type { CliResult, SharedProcess };
+export type CliResult = ProcessResult;
+/** A command that is under way in a shared process. */
+export type SharedProcess = Omit<NodeProcess, "pause" | "resume">;
 
 /** The script that `plexus` is. */
 export const main = join(import.meta.dirname, "..", "..", "packages", "cli", "src", "main.ts");
+
+/** The command `plexus`, on the sources. */
+export const PLEXUS = [...NODE_ON_SOURCES, main];
 
 /** Variables of the developer's shell that would change what the command does. */
 export const neutral = Object.fromEntries(
@@ -49,20 +46,10 @@ export async function plexus(
   const env = { ...process.env, ...neutral, ...options.env };
   const needsOwn = options.input !== undefined || leavesTraces({ args });
   const { cwd = process.cwd(), alone = needsOwn } = options;
-  if (!alone) return runInRunner({ args, env, cwd });
-  const child = spawn(process.execPath, ["--conditions=plexus-source", main, ...args], {
-    env,
-    cwd,
-    stdio: "pipe",
-  });
-  child.stdin.end(options.input ?? "");
-  const ended = once(child, "exit") as Promise<[number | null]>;
-  const [stdout, stderr, [code]] = await Promise.all([
-    text(child.stdout),
-    text(child.stderr),
-    ended,
-  ]);
-  return { code, stdout, stderr };
+  if (!alone) return startInRunner({ args, env, cwd }).result;
+  const own = startProcess([...PLEXUS, ...args], { env, cwd });
+  own.stdin.end(options.input ?? "");
+  return own.result;
 }
 
 /** Starts `plexus ...args`, which runs until it is told to end. It dies with this process. */

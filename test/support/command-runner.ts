@@ -2,6 +2,7 @@
 // because nothing is left to do, this one writes the job's mark and the exit code to both outputs, and waits for the next job.
 // In every other case it ends.
 import { once } from "node:events";
+import { flushCompileCache } from "node:module";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import type { Job } from "./runners.ts";
@@ -16,8 +17,6 @@ async function command(args: readonly string[]): Promise<NodeJS.Timeout> {
   await new Promise((resolve) => process.stdout.write("", resolve));
   return setTimeout(() => process.exit(), LEFT_OVER_MS).unref();
 }
-
-process.on("disconnect", () => process.exit());
 
 for (;;) {
   process.channel?.ref();
@@ -39,4 +38,5 @@ for (;;) {
   process.exitCode = undefined;
   for (const output of [process.stdout, process.stderr])
     output.removeAllListeners("error").write(`${mark}${code}\n`);
+  flushCompileCache(); // Node writes the cache at exit, but an idle runner ends by SIGKILL
 }

@@ -1,13 +1,17 @@
 // Nine tenths of a short command's processor time go into starting Node and loading Plexus, so a worker keeps the processes.
-import { fork, type ChildProcess } from "node:child_process";
 import { randomUUID } from "node:crypto";
 import type { Socket } from "node:net";
 import { join } from "node:path";
 import { PassThrough } from "node:stream";
-import { text } from "node:stream/consumers";
-import type { Exit, NodeProcess } from "@plexus/testing";
+import type { Exit } from "@plexus/testing";
 import { expect } from "vitest";
-import { LineBuffer } from "../../packages/local/src/processes/line-buffer.ts";
+import {
+  NODE_ON_SOURCES,
+  startProcess,
+  watchProcess,
+  type TestProcess,
+  type WatchedProcess,
+} from "./processes.ts";
 
 const SCRIPT = join(import.meta.dirname, "command-runner.ts");
 const MOST_IDLE = 6;
@@ -22,21 +26,9 @@ export interface Job {
   readonly mark: string;
 }
 
-/** How a `plexus` command ended. */
-export interface CliResult {
-  readonly code: number | null;
-  readonly stdout: string;
-  readonly stderr: string;
-}
-
-/** A command that is under way in a runner. Signals go to the runner, and `exited` settles as the command's own process would. */
-export type SharedProcess = Omit<NodeProcess, "pause" | "resume">;
-
-interface Runner {
+interface Runner extends TestProcess {
   /** What stays as its first command had it: `--wide`, and the variables other than those of Plexus and vitest, which Node may read only once. */
   readonly kind: string;
-  readonly child: ChildProcess;
-  readonly exited: Promise<Exit>;
   /** The test file that has left traces in it. No other file gets it. */
   owner?: string | undefined;
 }
@@ -51,62 +43,38 @@ export function leavesTraces({ program, args }: Pick<Job, "program" | "args">): 
   return program !== undefined || args.some((arg) => LEAVES_TRACES.test(arg));
 }
 
-/** Runs a command in a process that an earlier one has left idle, or else in a new one. No command waits for another. */
-export async function runInRunner(job: Omit<Job, "mark">): Promise<CliResult> {
-  const { out, err, exited } = begin(job);
-  const [stdout, stderr, { code }] = await Promise.all([text(out), text(err), exited]);
-  return { code, stdout, stderr };
-}
-
-/** Starts a command in the same way. Its runner serves further commands if it ends in order. */
-export function startInRunner(job: Omit<Job, "mark">): SharedProcess {
-  const { pid, out, err, exited, kill } = begin(job);
-  const buffers = { stdout: new LineBuffer(out), stderr: new LineBuffer(err) };
-  return {
-    pid,
-    exited,
-    kill,
-    lines: (stream = "stdout") => buffers[stream].lines(),
-    stderr: () => buffers.stderr.tail(),
-    async waitForLine(match, timeoutMs = 30_000) {
-      const found = await buffers.stdout.find(match, timeoutMs);
-      if ("line" in found) return found.line;
-      throw new Error(
-        `${[job.program ?? "plexus", ...job.args].join(" ")} wrote no line with ${match} (${found.missing}). Its stderr:\n${buffers.stderr.tail(20)}`,
-      );
-    },
-    [Symbol.asyncDispose]: async () => void (await kill()),
-  };
-}
-
-function begin(job: Omit<Job, "mark">) {
+/**
+ * Starts a command in a process that an earlier one has left idle, or else in a new one. No command waits for another.
+ * Signals go to the runner, and `exited` settles as the command's own process would. The runner serves further commands if this one ends in order.
+ */
+export function startInRunner(job: Omit<Job, "mark">): WatchedProcess {
   const { testPath } = expect.getState();
   const runner = take(job, testPath);
   if (leavesTraces(job)) runner.owner = testPath;
   const { child } = runner;
   const mark = `\0${randomUUID()}`;
-  const [out, err] = [new PassThrough(), new PassThrough()];
+  const [stdout, stderr] = [new PassThrough(), new PassThrough()];
   let ended = false;
   let killed = false;
-  hold(child, "ref");
+  hold(runner, "ref");
   child.send({ ...job, mark });
   const marks = Promise.all([
-    passUntil(child.stdout as Socket, mark, out),
-    passUntil(child.stderr as Socket, mark, err),
+    passUntil(child.stdout as Socket, mark, stdout),
+    passUntil(child.stderr as Socket, mark, stderr),
   ]);
   const exited = marks.then(async ([code]): Promise<Exit> => {
     ended = true;
     if (code === undefined || killed) return runner.exited;
-    hold(child, "unref");
-    if (idle.push(runner) > MOST_IDLE) idle.shift()!.child.kill("SIGKILL");
+    hold(runner, "unref");
+    if (idle.push(runner) > MOST_IDLE) void idle.shift()!.kill();
     return { code, signal: null };
   });
-  const kill = (signal: NodeJS.Signals = "SIGKILL"): Promise<Exit> => {
+  const kill = (signal: NodeJS.Signals): void => {
     killed ||= signal === "SIGKILL";
     if (!ended) child.kill(signal);
-    return exited;
   };
-  return { pid: child.pid!, out, err, exited, kill };
+  const name = [job.program ?? "plexus", ...job.args].join(" ");
+  return watchProcess(name, { child: { pid: runner.pid, stdout, stderr, kill }, exited });
 }
 
 function take({ args, env }: Omit<Job, "mark">, file: string | undefined): Runner {
@@ -116,16 +84,13 @@ function take({ args, env }: Omit<Job, "mark">, file: string | undefined): Runne
     (one) => one.kind === kind && (one.owner ?? file) === file && one.child.connected,
   );
   if (at >= 0) return idle.splice(at, 1)[0]!;
-  const child = fork(SCRIPT, { execArgv: ["--conditions=plexus-source"], env, silent: true });
-  child.stdin!.end();
-  const exited = new Promise<Exit>((resolve) => {
-    child.once("exit", (code, signal) => resolve({ code, signal }));
-  });
-  return { kind, child, exited };
+  const started = startProcess([...NODE_ON_SOURCES, SCRIPT], { env, ipc: true });
+  started.stdin.end();
+  return { ...started, kind };
 }
 
 /** An idle runner does not keep this process alive, and ends with it. */
-function hold(child: ChildProcess, how: "ref" | "unref"): void {
+function hold({ child }: Runner, how: "ref" | "unref"): void {
   for (const handle of [child, child.channel, child.stdout as Socket, child.stderr as Socket])
     handle?.[how]();
 }

@@ -1,8 +1,8 @@
-import { closeSync, mkdtempSync, openSync, readFileSync } from "node:fs";
+import { mkdtempSync } from "node:fs";
 import { rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { spawnGuarded } from "@plexus/local";
+import { startProcess, type TestProcess } from "../../support/processes.ts";
 import { now, sleep } from "../clock.ts";
 
 const START_MS = 60_000;
@@ -10,26 +10,21 @@ const START_MS = 60_000;
 /** A peer's server. Its data lies beside that of the brokers, and it dies with this process. */
 export class Server implements AsyncDisposable {
   readonly folder = mkdtempSync(join(tmpdir(), "plexus-peer-"));
-  readonly #log = join(this.folder, "log");
-  #stop: (() => Promise<void>) | undefined;
+  #process: TestProcess | undefined;
+  #signal: NodeJS.Signals | undefined;
   #ended = false;
 
   /** @param signal ends the server and its children at once */
   start(command: readonly string[], env: NodeJS.ProcessEnv, signal: NodeJS.Signals): void {
-    const log = openSync(this.#log, "a");
-    const options = { directory: this.folder, cwd: this.folder, env, stdout: log, stderr: log };
-    const { child, exited, release } = spawnGuarded(command[0]!, command.slice(1), options);
-    closeSync(log);
-    const ended = exited.then(() => (this.#ended = true));
-    this.#stop = async () => {
-      child.kill(signal);
-      await ended;
-      release();
-    };
+    const options = { directory: this.folder, cwd: this.folder, env, detached: true };
+    this.#process = startProcess(command, options);
+    this.#signal = signal;
+    void this.#process.exited.then(() => (this.#ended = true));
   }
 
   get log(): string {
-    return readFileSync(this.#log, "utf8");
+    const { stdout = "", stderr = "" } = this.#process?.output ?? {};
+    return stdout + stderr;
   }
 
   /** Asks again until the answer is yes. A question that throws counts as no. */
@@ -44,7 +39,7 @@ export class Server implements AsyncDisposable {
   }
 
   async [Symbol.asyncDispose](): Promise<void> {
-    await this.#stop?.();
+    await this.#process?.kill(this.#signal);
     await rm(this.folder, { recursive: true, force: true, maxRetries: 3 });
   }
 }

@@ -1,10 +1,9 @@
-import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { mkdtempDisposable, symlink, writeFile } from "node:fs/promises";
 import { readFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { expect, onTestFinished, test } from "vitest";
+import { expect, test } from "vitest";
+import { startProcess } from "../../../../test/support/processes.ts";
 import { PID_FILE, lockStore } from "./store-lock.ts";
 
 const stat = (of: number | undefined) => () => readFileSync(`/proc/${of}/stat`, "utf8");
@@ -16,9 +15,8 @@ test.skipIf(process.platform !== "linux")(
     await symlink("/bin/sh", join(folder.path, "nats-server"));
     // The shell becomes `sleep`, which never asks what has become of its child.
     const script = "./nats-server -c 'kill -STOP $$' & echo $!; exec sleep 600";
-    const parent = spawn("sh", ["-c", script], { cwd: folder.path });
-    onTestFinished(() => void parent.kill());
-    const pid = Number(String(await once(parent.stdout, "data")));
+    await using parent = startProcess(["sh", "-c", script], { cwd: folder.path });
+    const pid = Number(await parent.waitForLine(/^\d+$/));
     await expect.poll(stat(parent.pid)).toContain("(sleep)");
     await expect.poll(stat(pid)).toContain("(nats-server) T");
     process.kill(pid, "SIGKILL");
