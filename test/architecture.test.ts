@@ -648,3 +648,16 @@ it("the package plexus depends on each library of its packages, with a range tha
   );
   expect(wrong).toEqual([]);
 });
+
+it("tests start long-lived processes only through test/support/processes.ts or spawnNode", () => {
+  const startsProcesses =
+    /^import [^;]*\b(?:spawn|fork|spawnGuarded)\b[^;]*"(?:node:child_process|@plexus\/local)"/m;
+  const files = globSync(["test/**/*.ts", "site/*.ts", "packages/**/*.test.ts"], {
+    cwd: REPOSITORY,
+    exclude: ["**/node_modules"],
+  }).filter((file) => startsProcesses.test(readFileSync(join(REPOSITORY, file), "utf8")));
+  expect(files.toSorted()).toEqual([
+    "test/imports/unruly-server.ts", // plays a server whose child outlives it
+    "test/support/processes.ts",
+  ]);
+});
