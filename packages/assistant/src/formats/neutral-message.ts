@@ -1,0 +1,109 @@
+import {
+  MeshError,
+  checkAttachments,
+  textProblem,
+  type Attachment,
+  type MessageEntry,
+  type ReplyPart,
+  type ToolResultEntry,
+  type WrittenPart,
+} from "@plexus/core";
+import type { z } from "zod";
+
+/** `ui`: the `UIMessage`s of the AI SDK. `openai`: the messages of OpenAI's Chat Completions API. */
+export type MessageFormat = "ui" | "openai";
+
+/** A message in one of the formats. */
+export type Json = Record<string, unknown>;
+
+/** A tool call with its result. */
+export interface Call {
+  readonly id: string;
+  readonly name: string;
+  readonly input: unknown;
+  output?: unknown;
+  /** `open` means that the call has no result, which occurs only in an export. */
+  state: "done" | "failed" | "open";
+  written?: readonly WrittenPart[] | undefined;
+  approval?: ToolResultEntry["approval"] | undefined;
+}
+
+/** One reply of a model. */
+export interface Step {
+  text: string;
+  readonly calls: Call[];
+  /** The reply's parts, in the same form as in a `reply` entry. */
+  readonly parts?: ReplyPart[] | undefined;
+}
+
+/** Adds a text part to a step that has `parts`. */
+export function addText(
+  step: Step,
+  { text, ...cited }: { text: string; citations?: object[] },
+): void {
+  step.text += text;
+  step.parts!.push({ type: "text", length: text.length, ...cited });
+}
+
+/** The result of an imported call that had none. */
+export const NOT_RUN =
+  "This call was imported without a result. It has not run here, and never will.";
+/** The result of an imported call whose approval was refused. */
+export const DENIED = "A person has refused this call.";
+
+/** Closes a call that has no result, because providers refuse a history with an open one. */
+export function notRun(call: Omit<Call, "state">): Call {
+  return { ...call, output: NOT_RUN, state: "failed" };
+}
+
+/** A format-neutral message of a user, an assistant's turn or the system. */
+export type NeutralMessage = {
+  readonly id: string;
+  readonly metadata?: unknown;
+  /** The imported messages, which an export in the same format returns unchanged. */
+  original?: { readonly format: MessageFormat; readonly messages: Json[] } | undefined;
+} & (
+  | { readonly role: "system"; readonly text: string }
+  | {
+      readonly role: "user";
+      readonly text: string;
+      readonly attachments: readonly Attachment[];
+      readonly parts?: MessageEntry["parts"];
+    }
+  | { readonly role: "assistant"; readonly steps: Step[]; readonly isCutOff?: boolean }
+);
+
+/** Builds the error for an invalid imported message. `place` is the path of the invalid value, such as `messages.3.parts.0`. */
+export function refusal(place: string, problem: string): MeshError {
+  return new MeshError("INVALID_INPUT", `Nothing was imported. ${place}: ${problem}`);
+}
+
+/** Throws a {@link refusal} that names the first field which does not fit. */
+export function read<T>(schema: z.ZodType<T>, value: unknown, place: string): T {
+  const parsed = schema.safeParse(value);
+  if (parsed.success) return parsed.data;
+  const { path, message } = parsed.error.issues[0]!;
+  throw refusal([place, ...path].join("."), `${message}.`);
+}
+
+/** Checks the files of a user's message as `send` does. */
+export function userMessage(
+  id: string,
+  texts: string[],
+  files: Attachment[],
+  place: string,
+): NeutralMessage & { readonly role: "user" } {
+  const text = texts.join("\n");
+  const attachments = checkAttachments(files, place);
+  const [undecodable] = attachments.flatMap((file) => textProblem(file) ?? []);
+  if (undecodable) throw refusal(place, undecodable);
+  return { role: "user", id, text, attachments };
+}
+
+/** The URL of a file, or its bytes as a `data:` URL. */
+export function urlOf({ mediaType, data, url }: Attachment): string {
+  return url ?? `data:${mediaType};base64,${data as string}`; // stored as base64
+}
+
+/** The text for a call that has no result yet. */
+export const NO_RESULT = "This call has no result.";

@@ -1,0 +1,142 @@
+import { MeshError, onAbort, raceSignal, toMeshError } from "@plexus/core";
+import type { Mesh } from "@plexus/mesh";
+import { Source } from "../client/source.ts";
+import { TurnFiles } from "../files/turn-files.ts";
+import { Effects } from "../host/effects.ts";
+import type { OwnedLog } from "../host/owned-log.ts";
+import { execute, type RunTurn } from "../host/session.ts";
+import type { SpeakRequest, SpeakResult } from "../log/commands.ts";
+import { isEnding } from "../log/deferred.ts";
+import type { Shown } from "../log/shown.ts";
+import { lacksRight } from "../team/rights-check.ts";
+import { RemoteLog, isUnreachable } from "./remote-log.ts";
+
+/** The assistant that this process serves, in its role as the speaker in other assistants' conversations. */
+export interface SpeakerSetup {
+  readonly mesh: Mesh;
+  readonly name: string;
+  /** The names of the assistants that this assistant may call as tools. */
+  readonly colleagues: readonly string[];
+  readonly shown: Shown;
+  readonly runTurn: RunTurn;
+}
+
+const PAUSED = { is: "paused" } as const;
+
+/**
+ * One attempt at a speaker's part of a turn. The attempt holds one of the speaker's threads as a lock, which stores only that it
+ * is taken. So one process at a time executes the part, and the mesh waits for that process when the thread's partition moves.
+ */
+export class HandoffAttempt {
+  readonly #speaker: SpeakerSetup;
+  readonly #dropped = new AbortController();
+  #log: RemoteLog | undefined;
+  #effects: Effects | undefined;
+  #leaving: Error | undefined;
+
+  constructor(speaker: SpeakerSetup) {
+    this.#speaker = speaker;
+  }
+
+  /** Runs a handed-off turn while holding its lock thread. Without `request`, only records that the lock's previous holder has died. */
+  async take(own: OwnedLog, request: SpeakRequest | undefined): Promise<SpeakResult> {
+    await using held = own;
+    // Abort the attempt on exit, which also cancels the grace period timer that `leave` may have started.
+    using _ = {
+      [Symbol.dispose]: () => this.#drop(new MeshError("CANCELED", "The turn has ended.")),
+    };
+    const { signal } = held.thread;
+    onAbort(signal, () => this.#drop(toMeshError(signal.reason)));
+    const before = held.state.seat ?? "free";
+    const mark = (is: "taken" | "free" | "lost") => (held.add({ type: "seat", is }), held.stored());
+    if (request === undefined) {
+      if (before === "taken") await mark("lost");
+      return PAUSED;
+    }
+    await mark("taken");
+    const { signal: dropped } = this.#dropped;
+    const spoken = await raceSignal(
+      this.#speak(request, held.position, before !== "free"),
+      dropped,
+    ).catch((error: unknown): SpeakResult =>
+      dropped.aborted || isUnreachable(error)
+        ? PAUSED
+        : { is: "ended", error: toMeshError(error).toJSON(), unheard: lacksRight(error) },
+    );
+    // Release the lock. If this write fails, another process owns the lock's thread and releases it.
+    await mark("free").catch(() => undefined);
+    return spoken;
+  }
+
+  /** Asks the owner whether the turn has been stopped, or its conversation deleted. */
+  flush(): void {
+    this.#log?.flush();
+  }
+
+  /** Lets running effects finish, and starts no new ones. */
+  pause(reason: Error): void {
+    this.#leaving ??= reason;
+    this.#effects?.refuse(reason);
+  }
+
+  /** Pauses like `pause`, and abandons the effects that still run after `graceMs`. */
+  leave(reason: Error, graceMs: number): void {
+    this.pause(reason);
+    const limit = setTimeout(() => this.#drop(reason), graceMs);
+    onAbort(this.#dropped.signal, () => clearTimeout(limit));
+  }
+
+  async #speak(request: SpeakRequest, attempt: number, lost: boolean): Promise<SpeakResult> {
+    const { mesh, name, colleagues, shown, runTurn } = this.#speaker;
+    const { home, thread, budgets, about } = request;
+    const source = new Source(mesh, home, thread);
+    const log = new RemoteLog({
+      source,
+      shown,
+      part: { turn: request.turn, part: request.part, attempt },
+      signal: this.#dropped.signal,
+      onRelayed: (current) => {
+        if (current) this.#effects?.stopIfDue();
+        else this.#drop(new MeshError("CANCELED", "The turn is gone."));
+      },
+    });
+    await log.open({ type: "attempt", number: attempt, lost, colleagues });
+    const { state } = log;
+    const { turn } = state;
+    const isOwn = turn?.id === request.turn && turn.attempt === attempt && turn.speaker === name;
+    if (!isOwn || this.#leaving) return PAUSED;
+    const effects = new Effects(log, thread, turn);
+    [this.#log, this.#effects] = [log, effects];
+    const beginDraft = () => log.beginDraft();
+    const { withFiles } = new TurnFiles(source.store, thread);
+    const progress = log.progress.bind(log);
+    const context = {
+      home,
+      thread,
+      budgets,
+      about,
+      state,
+      turn,
+      effects,
+      beginDraft,
+      progress,
+      withFiles,
+    };
+    const outcome = await execute(runTurn, context);
+    const { summary } = outcome;
+    if ("error" in outcome && effects.isOver && !isEnding(turn)) return PAUSED;
+    // Store the pending record of the assistant's definition only if this assistant began the turn: `turn-end` names that definition.
+    if (turn.earlier.length === 0 && effects.addAttached()) await log.stored();
+    if (!("error" in outcome)) return { is: "ended", summary };
+    // Flush the draft, because a stopped turn keeps the model's partial reply.
+    if (turn.ending) await log.stored();
+    return { is: "ended", error: outcome.error.toJSON(), summary };
+  }
+
+  /** Abandons the attempt at once, as if the process had crashed. */
+  #drop(reason: Error): void {
+    this.#leaving ??= reason;
+    this.#effects?.abort(reason);
+    this.#dropped.abort(reason);
+  }
+}

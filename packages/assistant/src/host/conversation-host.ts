@@ -1,0 +1,308 @@
+import { AsyncLocalStorage } from "node:async_hooks";
+import {
+  ChurnMap,
+  isMeshError,
+  isHandoffLock,
+  toMeshError,
+  type Checkpointer,
+  type EffectGrace,
+  type MessageContext,
+  type ThreadCall,
+  type ThreadKeeper,
+} from "@plexus/core";
+import type { Assistant } from "../assistant.ts";
+import type {
+  CheckOutput,
+  CommandInput,
+  SpeakRequest,
+  SpeakResult,
+  Taken,
+} from "../log/commands.ts";
+import { assertCopyComplete } from "../log/copy.ts";
+import type { Frame } from "../log/frames.ts";
+import type { JobConversations } from "../log/jobs.ts";
+import { contextIn } from "../log/message-context.ts";
+import { shownBy, type Shown } from "../log/shown.ts";
+import type { AfterTurn } from "../turn/context.ts";
+import { needsUpgrade } from "../upgraded.ts";
+import { AnswerAudit } from "./answer-audit.ts";
+import { answerAll } from "./answers.ts";
+import type { BroadcastObserver } from "./broadcast.ts";
+import { decisions } from "./commands.ts";
+import { detailCommands } from "./detail-commands.ts";
+import { INPUTS, parse } from "./inputs.ts";
+import { OwnedLog } from "./owned-log.ts";
+import { RecentStates } from "./recent-states.ts";
+import { Session, type RunTurn } from "./session.ts";
+
+/** The operations that a `ConversationHost` offers to commands that read the log or take several steps. */
+export interface HostAccess {
+  readonly store: Checkpointer;
+  /** Runs `decide` on the conversation's log, and resolves when its entries are stored. */
+  decide<T>(call: ThreadCall, decide: (log: OwnedLog) => T): Promise<T>;
+  /** Keeps the conversation's log open until `work` has ended. */
+  hold(call: ThreadCall, work: (log: OwnedLog) => Promise<void>): Promise<void>;
+  delete(call: ThreadCall): Promise<unknown>;
+  answer(input: unknown, call: ThreadCall): Promise<unknown>;
+}
+
+/** The dependencies of a `ConversationHost`. */
+export interface HostParts {
+  readonly assistant: Assistant;
+  readonly store: Checkpointer;
+  readonly runTurn: RunTurn;
+  readonly afterTurn?: AfterTurn;
+  /** False while a host of an earlier release could continue a turn, and would give its tools different idempotency keys. */
+  readonly keysByCall: () => boolean;
+  publish(thread: string, frame: Frame): void;
+  /** Whether a host of an earlier release serves the assistant too. */
+  hasEarlierHost(): boolean;
+  observe?(thread: string): BroadcastObserver;
+  /** Deletes the data that belongs to a deleted conversation. The command is answered only afterwards, so a retry finishes the cleanup. */
+  deleted(
+    thread: string,
+    command: string,
+    colleagues: readonly string[],
+    jobs?: JobConversations,
+  ): Promise<void>;
+  /** Forwards an answer to the assistant that was asked as a tool and raised the question. */
+  forwardAnswer(
+    thread: string,
+    to: string,
+    answer: CommandInput<"answer">,
+    command: string,
+    context: MessageContext,
+    inJob?: string,
+  ): Promise<void>;
+  readonly checkOutput: CheckOutput;
+  /** Prepares a conversation for a message from a forgettable conversation. Call the result on the log before appending the message. */
+  admitPerson?(thread: string, about: string): Promise<(log: OwnedLog) => void>;
+  /** Rejects if this assistant may not speak in the conversations of `home`. */
+  admitSpeaking?(home: string): Promise<void>;
+  /** Makes the handlers of edits, forks and imports. */
+  branching?(conversationHost: HostAccess): ThreadKeeper["handlers"];
+  /** Handles the lock threads under which this assistant runs turns that other assistants have handed off to it. */
+  readonly handoffRunner: {
+    speak(request: SpeakRequest, call: ThreadCall): Promise<SpeakResult>;
+    resume(seat: string): Promise<void>;
+    leave(seat: string, reason: Error, graceMs: number): Promise<void>;
+  };
+}
+
+/** Default time in ms that running effects get to finish when their thread moves to another process. */
+const GRACE_MS = 10_000;
+const RECENT_DELETIONS = 256;
+
+/** Executes the commands for the conversations that this process owns. Only active and recently active conversations stay in memory. */
+export class ConversationHost implements ThreadKeeper {
+  readonly handsOver = true;
+  readonly shows: Shown;
+  readonly handlers: ThreadKeeper["handlers"];
+  readonly #parts: HostParts;
+  readonly #sessions = new ChurnMap<string, Session>();
+  readonly #opening = new ChurnMap<string, Promise<unknown>>();
+  readonly #recent = new RecentStates();
+  readonly #deletions = new Set<string>();
+  /** Runs a function outside the command's async context, because a session outlives that command and runs turns for other callers. */
+  readonly #outsideCommands = AsyncLocalStorage.snapshot();
+
+  constructor(parts: HostParts) {
+    this.#parts = parts;
+    this.shows = shownBy(parts.assistant.show);
+    const decideIfWhole: HostAccess["decide"] = (call, decide) =>
+      this.#decide(call, (log) => (assertCopyComplete(log.state), decide(log)));
+    const { answer, delete: remove, ...others } = decisions(parts.assistant);
+    const changes = Object.entries(others).map(([name, decide]) => [
+      name,
+      async (input: unknown, call: ThreadCall) => {
+        // Admission control: a saturated process makes new turns wait.
+        if (name === "send" && !this.#sessions.has(call.thread)) await call.admit?.(call.signal);
+        const about = name === "send" && (input as CommandInput<"send"> | null)?.caller?.about;
+        const encrypt =
+          typeof about === "string" && (await parts.admitPerson?.(call.thread, about));
+        return decideIfWhole(call, (log) => {
+          if (encrypt) encrypt(log);
+          return decide(log, input, call.id);
+        });
+      },
+    ]);
+    this.handlers = {
+      ...Object.fromEntries(changes),
+      ...detailCommands(parts.store, decideIfWhole),
+      ...parts.branching?.({
+        store: parts.store,
+        decide: (call, decide) => this.#decide(call, decide),
+        hold: ({ thread }, work) =>
+          this.#within(thread, (session) => session.hold(work(session.log))),
+        delete: async (call) => this.handlers["delete"]!(null, call),
+        answer: async (input, call) => this.handlers["answer"]!(input, call),
+      }),
+      answer: async (input, call) => {
+        const given = parse(INPUTS.answer, input);
+        const decide = (log: OwnedLog) => answer(log, input, call.id);
+        const audit = new AnswerAudit(call, [given]);
+        try {
+          const taken = await this.#answer(call, given, decide, audit);
+          if (!taken.repeated) audit.record("ok");
+          return taken;
+        } catch (error) {
+          // After `FENCED`, the command is retried on the new owner, which writes the audit entry.
+          if (!isMeshError(error, "FENCED")) audit.record(toMeshError(error).code);
+          throw error;
+        }
+      },
+      answerAll: (input, call) =>
+        answerAll(input, call, parts.checkOutput, (decide) => decideIfWhole(call, decide)),
+      checkOutput: async (input) => parts.checkOutput(parse(INPUTS.checkOutput, input)),
+      delete: async (input, call) => {
+        const { thread, id } = call;
+        for (;;) {
+          // Wait until the `deleted` entry can start its own write: entries in the same write would survive the erasure.
+          const decided = await this.#decide(call, (log) =>
+            log.isBehind ? undefined : { output: remove(log, input, id), ...log.state },
+          );
+          if (decided === undefined) continue;
+          const { output, deletedAt, colleagues = [], deletedJobs } = decided;
+          if (deletedAt)
+            await this.#within(thread, async ({ log }) => log.thread.eraseBefore?.(deletedAt));
+          await parts.deleted(thread, id, colleagues, deletedJobs);
+          if (output && this.#isNewDeletion(id))
+            call.audit?.({ action: "conversation.delete", details: { command: id } });
+          return output;
+        }
+      },
+      greet: async (input) => {
+        const home = parse(INPUTS.greet, input)?.home;
+        if (home && home !== parts.assistant.name) await parts.admitSpeaking?.(home);
+        return { guards: parts.assistant.checks?.before !== undefined };
+      },
+      speak: async (input, call) => parts.handoffRunner.speak(parse(INPUTS.speak, input), call),
+      upgraded: async (wrapped, call) => {
+        const { feature, command, input } = parse(INPUTS.upgraded, wrapped);
+        if (parts.hasEarlierHost() || !Object.hasOwn(this.handlers, command))
+          throw needsUpgrade(feature, parts.assistant.name);
+        return this.handlers[command]!(input, call);
+      },
+      draft: async (input, { thread }) => {
+        const broadcast = this.#sessions.get(thread)?.log.broadcast;
+        broadcast?.progress.repeat();
+        const draft = broadcast?.draft ?? null;
+        return draft && !(input as CommandInput<"draft">)?.parts
+          ? { ...draft, fragments: undefined }
+          : draft;
+      },
+    };
+  }
+
+  /** Deduplicates the audit entries of deletions, because a command that is retried while it runs finishes twice. */
+  #isNewDeletion(command: string): boolean {
+    const known = this.#deletions;
+    if (known.has(command)) return false;
+    if (known.add(command).size > RECENT_DELETIONS) known.delete(known.values().next().value!);
+    return true;
+  }
+
+  async resume(thread: string): Promise<void> {
+    if (isHandoffLock(thread)) return this.#parts.handoffRunner.resume(thread);
+    const reason = await this.#within(thread, (session) => session.ended);
+    if (reason) throw reason;
+  }
+
+  async leave(
+    threads: readonly string[],
+    reason: Error,
+    graceMs = GRACE_MS,
+    effects?: EffectGrace,
+  ): Promise<void> {
+    const leave = async (thread: string): Promise<void> => {
+      if (isHandoffLock(thread))
+        return this.#parts.handoffRunner.leave(thread, reason, effects?.endMs ?? graceMs);
+      await this.#opening.get(thread)?.catch(() => undefined);
+      const session = this.#sessions.get(thread);
+      session?.leave(reason, effects?.endMs ?? graceMs);
+      await session?.ended;
+    };
+    await Promise.all(threads.map(leave));
+  }
+
+  async #answer(
+    call: ThreadCall,
+    given: CommandInput<"answer">,
+    decide: (log: OwnedLog) => Taken,
+    audit: AnswerAudit,
+  ): Promise<Taken> {
+    let passed = given;
+    let context: MessageContext = {};
+    let inJob: string | undefined;
+    const output = await this.#decide(call, (log) => {
+      assertCopyComplete(log.state);
+      audit.note(log.state);
+      const { questions, speaker: current } = log.state;
+      const question = questions.find(({ id }) => id === given.question);
+      const { through, speaker } = question ?? {};
+      context = contextIn(question);
+      inJob = question?.inJob;
+      // After a hand-off, the receiving assistant's checks run in another process, so the user's refusal reason cannot be checked here.
+      if (given.asUser && speaker && current?.guards !== false)
+        passed = { ...given, reason: undefined };
+      return through ?? decide(log);
+    });
+    if (typeof output !== "string") return output;
+    // The assistant that has asked the question decides whether this answer counts.
+    await this.#parts.forwardAnswer(call.thread, output, passed, call.id, context, inJob);
+    return this.#decide(call, decide);
+  }
+
+  /** Runs `decide` on the conversation's log, and resolves when the entries that it appended are stored. */
+  #decide<T>({ thread }: ThreadCall, decide: (log: OwnedLog) => T) {
+    return this.#within(thread, async ({ log }) => {
+      try {
+        return decide(log);
+      } finally {
+        // Even a refusal is returned only after the entries on which it is based are stored.
+        await Promise.resolve(); // the entry shares its write with the start of its turn
+        await log.stored();
+      }
+    });
+  }
+
+  /** Runs `work` in the conversation's session, opening one if needed. The session then acts on the entries that `work` appended. */
+  async #within<T>(thread: string, work: (session: Session) => Promise<T>): Promise<T> {
+    for (;;) {
+      const session = this.#sessions.get(thread);
+      if (session?.isOpen) {
+        const done = work(session);
+        this.#outsideCommands(() => session.proceed());
+        return done;
+      }
+      await (session?.ended ?? this.#opening.get(thread) ?? this.#open(thread));
+    }
+  }
+
+  #open(thread: string): Promise<void> {
+    const { assistant, store, runTurn } = this.#parts;
+    // Publish outside the turn's context, so that a frame gets no span and counts towards no budget.
+    const publish = (frame: Frame): void =>
+      this.#outsideCommands(() => this.#parts.publish(thread, frame));
+    const opening = this.#outsideCommands(async () => {
+      try {
+        const log = await OwnedLog.open(store, thread, publish, this.#recent, this.shows);
+        log.broadcast.observer = this.#parts.observe?.(thread);
+        const session = new Session(log, assistant.name, thread, runTurn, this.#parts.keysByCall);
+        session.afterTurn = this.#parts.afterTurn;
+        this.#sessions.set(thread, session);
+        void session.ended.then((interrupted) => this.#ended(thread, log, interrupted));
+      } finally {
+        this.#opening.delete(thread);
+      }
+    });
+    this.#opening.set(thread, opening);
+    return opening;
+  }
+
+  #ended(thread: string, log: OwnedLog, interrupted: Error | undefined): void {
+    this.#sessions.delete(thread);
+    const recent = interrupted ? undefined : log.atRest;
+    if (recent) this.#recent.keep(thread, recent);
+  }
+}
