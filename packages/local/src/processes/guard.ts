@@ -6,6 +6,7 @@ import { assertPosix } from "./platform.ts";
  * A child must not outlive its parent, even if the parent dies of SIGKILL and so runs no handler. Linux has PR_SET_PDEATHSIG for that, but
  * Node cannot set it and macOS lacks it. So the child starts as this `sh` script. A subshell stays behind and reads fd 3, a pipe whose
  * other end only the parent holds. The script itself `exec`s the program, which therefore has the pid that Node knows.
+ * The subshell is forked twice, so that it is no child of the program: `script`, for example, waits for all its children before it exits.
  * The parent sends these words on the pipe:
  *   gone  the program has exited: its pid may be reused, so never signal it again; keep guarding the directory
  *   done  nothing is left to guard
@@ -14,7 +15,7 @@ import { assertPosix } from "./platform.ts";
  */
 const script = `
 dir=$1; shift
-(
+( (
   trap '' INT TERM HUP
   pid=$$
   while read -r word; do
@@ -28,7 +29,7 @@ dir=$1; shift
     for _ in 1 2 3 4 5 6 7 8 9 10; do kill -0 "$pid" || break; sleep 0.02; done
   fi
   if [ -n "$dir" ]; then rm -rf -- "$dir"; fi
-) <&3 4<&- >/dev/null 2>&1 &
+) <&3 4<&- >/dev/null 2>&1 & )
 exec "$@" 3<&-
 `;
 
