@@ -7,6 +7,7 @@ import { assertPosix } from "./platform.ts";
  * A child must not outlive its parent, even if the parent dies of SIGKILL and so runs no handler. Linux has PR_SET_PDEATHSIG for that, but
  * Node cannot set it and macOS lacks it. So the child starts as this `sh` script. A subshell stays behind and reads fd 3, a pipe whose
  * other end only the parent holds. The script itself `exec`s the program, which therefore has the pid that Node knows.
+ * The subshell is forked twice, so that it is no child of the program: `script`, for example, waits for all its children before it exits.
  * The parent sends these words on the pipe:
  *   gone  the program has exited: its pid may be reused, so never signal it again; keep guarding the directory
  *   done  nothing is left to guard
@@ -15,7 +16,7 @@ import { assertPosix } from "./platform.ts";
  */
 const script = `
 dir=$1; shift
-(
+( (
   trap '' INT TERM HUP
   pid=$$
   while read -r word; do
@@ -29,7 +30,7 @@ dir=$1; shift
     for _ in 1 2 3 4 5 6 7 8 9 10; do kill -0 "$pid" || break; sleep 0.02; done
   fi
   if [ -n "$dir" ]; then rm -rf -- "$dir"; fi
-) <&3 >/dev/null 2>&1 &
+) <&3 4<&- >/dev/null 2>&1 & )
 exec "$@" 3<&-
 `;
 
@@ -38,8 +39,14 @@ export type GuardOptions = {
   directory?: string;
   cwd?: string;
   env?: NodeJS.ProcessEnv;
+  /** Default: no input. */
+  stdin?: "pipe";
   stdout: "pipe" | number;
   stderr: "pipe" | number;
+  /** Opens Node's IPC channel to the program, as fd 4. */
+  ipc?: boolean;
+  /** `false` keeps the program in this process's session. Default: true. */
+  detached?: boolean;
 };
 
 /** How a process ended: with an exit code or by a signal. */
@@ -54,17 +61,22 @@ export type Guarded = {
 };
 
 /**
- * Starts a program that dies with this process, however this process dies. It gets a session of its own, so Ctrl-C in a
- * terminal reaches only the parent, which decides in which order things stop.
+ * Starts a program that dies with this process, however this process dies. By default it gets a session of its own, so
+ * Ctrl-C in a terminal reaches only the parent, which decides in which order things stop.
  * @throws Error when no shell can be started (the embedded broker needs a POSIX system).
  */
 export function spawnGuarded(command: string, args: string[], options: GuardOptions): Guarded {
   assertPosix();
-  const stdio: StdioOptions = ["ignore", options.stdout, options.stderr, "pipe"];
+  const stdio: StdioOptions = [options.stdin ?? "ignore", options.stdout, options.stderr, "pipe"];
+  if (options.ipc) stdio.push("ipc");
   const child = spawn(
     "/bin/sh",
     ["-c", script, "guard", options.directory ?? "", command, ...args],
-    { stdio, detached: true, ...defined({ cwd: options.cwd, env: options.env }) },
+    {
+      stdio,
+      detached: options.detached ?? true,
+      ...defined({ cwd: options.cwd, env: options.env }),
+    },
   );
   const pipe = child.stdio[3] as (Writable & { unref(): void }) | undefined;
   pipe?.on("error", () => {}); // the guard has already exited, so there is nothing to tell it
