@@ -5,7 +5,7 @@ export function jsonDigest(value: unknown): string {
   return hash("sha256", canonicalJson(value), "hex");
 }
 
-/** JSON with properties in the order of their names and without those that are undefined (as RFC 8785 orders them). */
+/** JSON with properties in the order of their names and without those that are undefined. Unlike in RFC 8785, integer names come first. */
 export function canonicalJson(value: unknown): string {
   return JSON.stringify(ordered(value));
 }

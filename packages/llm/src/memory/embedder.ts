@@ -11,7 +11,7 @@ export interface EmbeddingModels {
 }
 
 /** The embedding of a text by one model. */
-export interface TextEmbedding {
+export interface Meaning {
   /** Identifies the embedding model's vector space. Only vectors of the same space can be compared. */
   readonly space: string;
   readonly vector: Uint8Array;
@@ -34,7 +34,7 @@ export class Embedder {
   }
 
   /** Returns an embedding for each text, or an empty list if the model is missing or fails. Rejects only if the caller aborts. */
-  async meanings(texts: readonly string[], options: CallOptions): Promise<TextEmbedding[]> {
+  async meanings(texts: readonly string[], options: CallOptions): Promise<Meaning[]> {
     if (!this.#models?.embeds || texts.length === 0) return [];
     try {
       const { vectors, model } = await this.#models.embed(

@@ -1,5 +1,5 @@
 import { MeshError } from "@plexus/core";
-import type { TextEmbedding } from "./embedder.ts";
+import type { Meaning } from "./embedder.ts";
 
 /** A fact that an agent has stored in a memory. */
 export interface Fact {
@@ -13,7 +13,7 @@ export interface Fact {
 }
 
 export interface StoredFact extends Omit<Fact, "ageMs"> {
-  readonly meaning?: TextEmbedding | undefined;
+  readonly meaning?: Meaning | undefined;
 }
 
 /** All facts about one id, newest first. They are stored as one value, so that a write can enforce the limit and find duplicates. */

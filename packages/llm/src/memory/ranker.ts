@@ -1,7 +1,7 @@
 import { dropOldest, jsonDigest } from "@plexus/core";
 import type { CallOptions } from "../answers/answer.ts";
 import type { Log } from "../base/log.ts";
-import { Embedder, MAX_SOUGHT, type EmbeddingModels, type TextEmbedding } from "./embedder.ts";
+import { Embedder, MAX_SOUGHT, type EmbeddingModels, type Meaning } from "./embedder.ts";
 import { MIN_SIMILARITY, byMeaning, fuse } from "./vectors.ts";
 import { byWords } from "./words.ts";
 
@@ -10,7 +10,7 @@ const MAX_KEPT = 5_000;
 /** Searches texts that recur, such as tool descriptions, and caches their embeddings. */
 export class Ranker {
   readonly #embedder: Embedder;
-  readonly #kept = new Map<string, TextEmbedding>();
+  readonly #kept = new Map<string, Meaning>();
 
   constructor(models: EmbeddingModels, log: Log) {
     this.#embedder = new Embedder(models, log);

@@ -6,7 +6,7 @@ import { clipped, MAX_SHOWN } from "./excerpts.ts";
 import { changeBetween, overlapNotice } from "./notice.ts";
 
 /** A notice to an editor's model about a change to a file that the editor has read. */
-export interface ChangeNotice {
+export interface Told {
   readonly path: string;
   readonly by: readonly string[];
   readonly version: number;
@@ -24,7 +24,7 @@ const MAX_WHY = 300;
  * Updates a draft to the newest versions of its files. It asks the workspace's owner instead of following the journal, so it sees every
  * confirmed commit and needs no subscription. If it fails, the draft is unchanged.
  */
-export async function catchUp(draft: Draft, isOwn: IsOwn): Promise<ChangeNotice[]> {
+export async function catchUp(draft: Draft, isOwn: IsOwn): Promise<Told[]> {
   if (draft.entries.size === 0) return [];
   const { files } = await draft.reader.stat([...draft.entries.keys()]);
   const changed = files.filter(({ path, version }) => {
@@ -32,7 +32,7 @@ export async function catchUp(draft: Draft, isOwn: IsOwn): Promise<ChangeNotice[
     return entry !== undefined && version > (entry.overlap ?? entry.seen).version;
   });
   const room = Math.ceil(MAX_SHOWN / Math.max(3, changed.length));
-  const found = new Map<string, [Entry, ChangeNotice?]>();
+  const found = new Map<string, [Entry, Told?]>();
   await mapConcurrently(changed, CONCURRENCY, async (file) => {
     found.set(file.path, await follow(draft, file, isOwn, room));
   });
@@ -48,7 +48,7 @@ async function follow(
   file: FileState,
   isOwn: IsOwn,
   room: number,
-): Promise<[Entry, ChangeNotice?]> {
+): Promise<[Entry, Told?]> {
   const { path, version } = file;
   const entry = draft.entries.get(path)!;
   const { seen, edit, overlap } = entry;

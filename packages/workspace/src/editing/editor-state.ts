@@ -8,7 +8,7 @@ import type {
 } from "../client/committer.ts";
 import { partsOf } from "../client/parts.ts";
 import type { Workspace } from "../client/workspace.ts";
-import { catchUp, type ChangeNotice } from "./catch-up.ts";
+import { catchUp, type Told } from "./catch-up.ts";
 import { Draft, sideOf, type Entry } from "./draft.ts";
 import { refuse } from "./excerpts.ts";
 import type { TreeTest, WorkspaceFinding } from "./findings.ts";
@@ -17,7 +17,7 @@ import { missing } from "./paths.ts";
 /** An event that an editor reports to `onEvent`. A replayed tool loop does not repeat the events of its recorded steps. */
 export type EditorEvent =
   | { readonly type: "read" | "edited"; readonly path: string }
-  | ({ readonly type: "told" } & ChangeNotice)
+  | ({ readonly type: "told" } & Told)
   | { readonly type: "resolved"; readonly path: string; readonly keep: "mine" | "theirs" | "both" }
   | {
       readonly type: "committed";

@@ -2,15 +2,15 @@ import { createParser } from "eventsource-parser";
 import type { FollowedEvent, ShownJob } from "./chat.ts";
 import { isSignedOut, reword } from "./errors.ts";
 
-type Resolvable<T> = T | PromiseLike<T> | (() => T | PromiseLike<T>);
+type Given<T> = T | PromiseLike<T> | (() => T | PromiseLike<T>);
 
 /** Options of {@link followChat}. The AI SDK's `DefaultChatTransport` takes the same `api`, `headers`, `credentials` and `fetch`. */
 export interface FollowChatOptions {
   /** Where `chatHandler` is mounted, or `/assistants/{name}` of a gateway. Default `/api/chat`. */
   readonly api?: string;
   /** Request headers. A function is called before each request, so it can renew a token. */
-  readonly headers?: Resolvable<Record<string, string> | Headers>;
-  readonly credentials?: Resolvable<"include" | "omit" | "same-origin">;
+  readonly headers?: Given<Record<string, string> | Headers>;
+  readonly credentials?: Given<"include" | "omit" | "same-origin">;
   readonly fetch?: typeof fetch;
   /** Makes the chat's `stop()` end the turn on the server. By default it ends only the reading, and the turn goes on. */
   readonly stopEndsTurn?: boolean;
