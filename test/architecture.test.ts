@@ -463,10 +463,11 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
   },
   workflow: {
     patterns: ["remote", "graph", "model"],
-    remote: ["graph", "runner", "storage", "engine", "model"],
+    remote: ["graph", "runner", "threads", "storage", "engine", "model"],
     report: ["runner", "storage", "model"],
     graph: ["runner", "model"],
-    runner: ["stopping", "storage", "engine", "model"],
+    runner: ["stopping", "threads", "storage", "engine", "model"],
+    threads: ["storage", "model"],
     stopping: ["model"],
     storage: ["engine", "model"],
     engine: ["model"],

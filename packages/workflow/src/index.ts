@@ -40,7 +40,7 @@ export type {
   StoredThread,
   ThreadState,
 } from "@plexus/core";
-export type { DurabilityMode } from "./storage/run-log.ts";
+export type { DurabilityMode } from "./threads/run-log.ts";
 export type { RunStatus } from "./model/run.ts";
 export { agentNode, commandNode, taskNode } from "./remote/agent-nodes.ts";
 export type { Caller, Commander, Submitter } from "./remote/agent-nodes.ts";
@@ -120,8 +120,9 @@ export { taskOf, taskThread } from "./remote/task-thread.ts";
 
 // For assistants, whose conversations are threads, too. Not public.
 export { ThreadClient, boundsOf } from "./remote/thread-client.ts";
-export { Takeover, encodeHandoverResult } from "./runner/takeover.ts";
+export { Takeover, offerResult } from "./threads/takeover.ts";
 export { asStep } from "./runner/traced-step.ts";
 export { decodeEvents, decodeParts, encodeParts, type Recorded } from "./storage/record.ts";
-export { RunLog, type LogWeight } from "./storage/run-log.ts";
+export { OpenThreads } from "./threads/open-threads.ts";
+export { RunLog, acquireThread, type LogWeight } from "./threads/run-log.ts";
 export { readFromSnapshot } from "./storage/thread.ts";

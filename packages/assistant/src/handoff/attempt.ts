@@ -28,18 +28,22 @@ const PAUSED = { is: "paused" } as const;
  * is taken. So one process at a time executes the part, and the mesh waits for that process when the thread's partition moves.
  */
 export class HandoffAttempt {
+  /** Undefined if the attempt only records that the lock's previous holder has died. */
+  readonly request: SpeakRequest | undefined;
   readonly #speaker: SpeakerSetup;
   readonly #dropped = new AbortController();
   #log: RemoteLog | undefined;
   #effects: Effects | undefined;
   #leaving: Error | undefined;
 
-  constructor(speaker: SpeakerSetup) {
+  constructor(speaker: SpeakerSetup, request: SpeakRequest | undefined) {
+    this.request = request;
     this.#speaker = speaker;
   }
 
-  /** Runs a handed-off turn while holding its lock thread. Without `request`, only records that the lock's previous holder has died. */
-  async take(own: OwnedLog, request: SpeakRequest | undefined): Promise<SpeakResult> {
+  /** Runs the handed-off turn while holding its lock thread, and then releases that thread. */
+  async take(own: OwnedLog): Promise<SpeakResult> {
+    const { request } = this;
     await using held = own;
     // Abort the attempt on exit, which also cancels the grace period timer that `leave` may have started.
     using _ = {

@@ -1,12 +1,12 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import {
-  ChurnMap,
   MeshError,
   handoffLockThread,
   settledWithin,
   type Checkpointer,
   type ThreadCall,
 } from "@plexus/core";
+import { OpenThreads } from "@plexus/workflow";
 import { OwnedLog } from "../host/owned-log.ts";
 import type { SpeakRequest, SpeakResult } from "../log/commands.ts";
 import { HandoffAttempt, type SpeakerSetup } from "./attempt.ts";
@@ -14,17 +14,11 @@ import { HandoffAttempt, type SpeakerSetup } from "./attempt.ts";
 /** Long-poll time in ms: `speak` responds after this time even if the work is still running. */
 export const POLL_MS = 5_000;
 
-interface RunningAttempt {
-  readonly attempt: HandoffAttempt;
-  readonly request: SpeakRequest | undefined;
-  readonly ended: Promise<SpeakResult>;
-}
-
 /** Tracks the handed-off turns that this process executes for other assistants' conversations, each under a lock thread. */
 export class HandoffRunner {
   readonly #speaker: SpeakerSetup;
   readonly #store: Checkpointer;
-  readonly #running = new ChurnMap<string, RunningAttempt>();
+  readonly #running = new OpenThreads<HandoffAttempt, SpeakResult>();
   /** Runs a function outside the command's async context, because the work outlives the command that started it. */
   readonly #outsideCommands = AsyncLocalStorage.snapshot();
 
@@ -38,23 +32,20 @@ export class HandoffRunner {
     if (thread !== handoffLockThread(request.home, request.thread)) {
       throw new MeshError("INVALID_INPUT", `${thread} is not the seat of this conversation.`);
     }
-    if (!this.#running.has(thread)) {
+    if (this.#running.get(thread) === undefined) {
       if (request.pause) return { is: "paused" };
       await admit?.(signal);
     }
-    const {
-      attempt,
-      request: running,
-      ended,
-    } = this.#running.get(thread) ?? this.#start(thread, request);
-    const isMeant = running?.turn === request.turn && running.part === request.part;
+    const open = this.#running.get(thread) ?? this.#start(thread, request);
+    const attempt = open.session!;
+    const isMeant = attempt.request?.turn === request.turn && attempt.request.part === request.part;
     attempt.flush();
     if (isMeant && request.pause) {
       attempt.pause(new MeshError("CANCELED", "The conversation moves to another process."));
     }
-    await settledWithin(ended, POLL_MS);
+    await settledWithin(open.ended, POLL_MS);
     if (!isMeant) return { is: "paused" };
-    return this.#running.get(thread)?.attempt === attempt ? { is: "running" } : ended;
+    return this.#running.get(thread) === open ? { is: "running" } : open.ended;
   }
 
   /** Releases the lock of a handed-off turn whose process has died. The conversation's owner then asks for the work again. */
@@ -62,20 +53,19 @@ export class HandoffRunner {
     await (this.#running.get(thread) ?? this.#start(thread, undefined)).ended;
   }
 
-  /** Pauses the handed-off turn on this thread, waiting at most `graceMs` for running work. Resolves when its lock is released. */
-  async leave(thread: string, reason: Error, graceMs: number): Promise<void> {
-    const taken = this.#running.get(thread);
-    taken?.attempt.leave(reason, graceMs);
-    await taken?.ended.catch(() => undefined);
+  /** Pauses the handed-off turns on these threads, waiting at most `graceMs` for running work. Resolves when their locks are released. */
+  leave(threads: readonly string[], reason: Error, graceMs?: number): Promise<void> {
+    return this.#running.leave(threads, reason, graceMs);
   }
 
-  #start(thread: string, request: SpeakRequest | undefined): RunningAttempt {
-    const attempt = new HandoffAttempt(this.#speaker);
+  /** Registers the attempt before its lock is acquired, so that a `speak` can pause it at once. */
+  #start(thread: string, request: SpeakRequest | undefined) {
+    const attempt = new HandoffAttempt(this.#speaker, request);
     const work = async () =>
-      attempt.take(await OwnedLog.open(this.#store, thread, () => undefined), request);
-    const ended = this.#outsideCommands(work).finally(() => this.#running.delete(thread));
-    const taken = { attempt, request, ended };
-    this.#running.set(thread, taken);
-    return taken;
+      attempt.take(await OwnedLog.open(this.#store, thread, () => undefined));
+    return this.#running.open(thread, (register) => {
+      register(attempt);
+      return this.#outsideCommands(work);
+    });
   }
 }

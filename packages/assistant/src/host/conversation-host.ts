@@ -1,6 +1,5 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import {
-  ChurnMap,
   isMeshError,
   isHandoffLock,
   toMeshError,
@@ -10,6 +9,7 @@ import {
   type ThreadCall,
   type ThreadKeeper,
 } from "@plexus/core";
+import { OpenThreads } from "@plexus/workflow";
 import type { Assistant } from "../assistant.ts";
 import type {
   CheckOutput,
@@ -84,13 +84,11 @@ export interface HostParts {
   /** Handles the lock threads under which this assistant runs turns that other assistants have handed off to it. */
   readonly handoffRunner: {
     speak(request: SpeakRequest, call: ThreadCall): Promise<SpeakResult>;
-    resume(seat: string): Promise<void>;
-    leave(seat: string, reason: Error, graceMs: number): Promise<void>;
+    resume(thread: string): Promise<void>;
+    leave(threads: readonly string[], reason: Error, graceMs?: number): Promise<void>;
   };
 }
 
-/** Default time in ms that running effects get to finish when their thread moves to another process. */
-const GRACE_MS = 10_000;
 const RECENT_DELETIONS = 256;
 
 /** Executes the commands for the conversations that this process owns. Only active and recently active conversations stay in memory. */
@@ -99,8 +97,7 @@ export class ConversationHost implements ThreadKeeper {
   readonly shows: Shown;
   readonly handlers: ThreadKeeper["handlers"];
   readonly #parts: HostParts;
-  readonly #sessions = new ChurnMap<string, Session>();
-  readonly #opening = new ChurnMap<string, Promise<unknown>>();
+  readonly #threads = new OpenThreads<Session>();
   readonly #recent = new RecentStates();
   readonly #deletions = new Set<string>();
   /** Runs a function outside the command's async context, because a session outlives that command and runs turns for other callers. */
@@ -116,7 +113,8 @@ export class ConversationHost implements ThreadKeeper {
       name,
       async (input: unknown, call: ThreadCall) => {
         // Admission control: a saturated process makes new turns wait.
-        if (name === "send" && !this.#sessions.has(call.thread)) await call.admit?.(call.signal);
+        if (name === "send" && !this.#threads.get(call.thread)?.session)
+          await call.admit?.(call.signal);
         const about = name === "send" && (input as CommandInput<"send"> | null)?.caller?.about;
         const encrypt =
           typeof about === "string" && (await parts.admitPerson?.(call.thread, about));
@@ -184,7 +182,7 @@ export class ConversationHost implements ThreadKeeper {
         return this.handlers[command]!(input, call);
       },
       draft: async (input, { thread }) => {
-        const broadcast = this.#sessions.get(thread)?.log.broadcast;
+        const broadcast = this.#threads.get(thread)?.session?.log.broadcast;
         broadcast?.progress.repeat();
         const draft = broadcast?.draft ?? null;
         return draft && !(input as CommandInput<"draft">)?.parts
@@ -211,18 +209,16 @@ export class ConversationHost implements ThreadKeeper {
   async leave(
     threads: readonly string[],
     reason: Error,
-    graceMs = GRACE_MS,
+    graceMs?: number,
     effects?: EffectGrace,
   ): Promise<void> {
-    const leave = async (thread: string): Promise<void> => {
-      if (isHandoffLock(thread))
-        return this.#parts.handoffRunner.leave(thread, reason, effects?.endMs ?? graceMs);
-      await this.#opening.get(thread)?.catch(() => undefined);
-      const session = this.#sessions.get(thread);
-      session?.leave(reason, effects?.endMs ?? graceMs);
-      await session?.ended;
-    };
-    await Promise.all(threads.map(leave));
+    // All work of a turn is in effects, so their grace period applies.
+    const ms = effects?.endMs ?? graceMs;
+    const locks = threads.filter(isHandoffLock);
+    await Promise.all([
+      this.#threads.leave(threads, reason, ms),
+      locks.length > 0 && this.#parts.handoffRunner.leave(locks, reason, ms),
+    ]);
   }
 
   async #answer(
@@ -269,40 +265,32 @@ export class ConversationHost implements ThreadKeeper {
   /** Runs `work` in the conversation's session, opening one if needed. The session then acts on the entries that `work` appended. */
   async #within<T>(thread: string, work: (session: Session) => Promise<T>): Promise<T> {
     for (;;) {
-      const session = this.#sessions.get(thread);
+      const open = this.#threads.get(thread) ?? this.#outsideCommands(() => this.#open(thread));
+      if (open.session === undefined) await open.opened;
+      const { session } = open;
       if (session?.isOpen) {
         const done = work(session);
         this.#outsideCommands(() => session.proceed());
         return done;
       }
-      await (session?.ended ?? this.#opening.get(thread) ?? this.#open(thread));
+      await open.ended; // rejects if the thread could not be acquired
     }
   }
 
-  #open(thread: string): Promise<void> {
+  #open(thread: string) {
     const { assistant, store, runTurn } = this.#parts;
     // Publish outside the turn's context, so that a frame gets no span and counts towards no budget.
     const publish = (frame: Frame): void =>
       this.#outsideCommands(() => this.#parts.publish(thread, frame));
-    const opening = this.#outsideCommands(async () => {
-      try {
-        const log = await OwnedLog.open(store, thread, publish, this.#recent, this.shows);
-        log.broadcast.observer = this.#parts.observe?.(thread);
-        const session = new Session(log, assistant.name, thread, runTurn, this.#parts.keysByCall);
-        session.afterTurn = this.#parts.afterTurn;
-        this.#sessions.set(thread, session);
-        void session.ended.then((interrupted) => this.#ended(thread, log, interrupted));
-      } finally {
-        this.#opening.delete(thread);
-      }
+    return this.#threads.open(thread, async (register) => {
+      const log = await OwnedLog.open(store, thread, publish, this.#recent, this.shows);
+      log.broadcast.observer = this.#parts.observe?.(thread);
+      const session = new Session(log, assistant.name, thread, runTurn, this.#parts.keysByCall);
+      session.afterTurn = this.#parts.afterTurn;
+      register(session);
+      const interrupted = await session.ended;
+      const recent = interrupted ? undefined : log.atRest;
+      if (recent) this.#recent.keep(thread, recent);
     });
-    this.#opening.set(thread, opening);
-    return opening;
-  }
-
-  #ended(thread: string, log: OwnedLog, interrupted: Error | undefined): void {
-    this.#sessions.delete(thread);
-    const recent = interrupted ? undefined : log.atRest;
-    if (recent) this.#recent.keep(thread, recent);
   }
 }

@@ -1,5 +1,5 @@
 import { MeshError, onAbort, raceSignal, type ConversationEntry } from "@plexus/core";
-import { encodeHandoverResult, type Takeover } from "@plexus/workflow";
+import { offerResult, type Takeover } from "@plexus/workflow";
 import { isEnding } from "../log/deferred.ts";
 import type { RunningTurn } from "../log/running-turn.ts";
 import { recordOf } from "../log/transcript.ts";
@@ -148,8 +148,7 @@ export class Effects implements TurnEffects {
       this.stopIfDue();
       return recorded;
     } catch (error) {
-      const { handover } = log.thread;
-      if (handover?.offering) handover.offer(encodeHandoverResult(key, entry));
+      offerResult(log.thread.handover, key, entry);
       throw error;
     }
   }

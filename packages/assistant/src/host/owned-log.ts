@@ -6,7 +6,7 @@ import {
   type ConversationEntry,
   type OwnedThread,
 } from "@plexus/core";
-import { RunLog } from "@plexus/workflow";
+import { RunLog, acquireThread } from "@plexus/workflow";
 import { applyWithReferences, readHostState } from "../files/fold.ts";
 import { encodeState } from "../files/snapshot.ts";
 import { TurnFiles } from "../files/turn-files.ts";
@@ -24,71 +24,59 @@ export class OwnedLog implements AsyncDisposable {
   readonly broadcast: Broadcast;
   readonly files: TurnFiles;
   readonly #log: RunLog;
-  #shown = DEFAULT_SHOWN;
-  /** The time of the entry that was encoded last, so that live readers get the time that is stored. */
-  #clock = { at: 0 };
-  /** The position of the last entry, whether or not it is stored yet. */
-  #position: number;
+  readonly #shown: Shown;
   /** True while the log has a file after its last snapshot, so that loading the state would have to download that file. */
   #needsSnapshot = false;
   /** Settles when the snapshots that follow files are stored. */
   #snapshotting: Promise<void> | undefined;
 
   /** Acquires the thread, and reads it unless `recent` has its state cached. Rejects with `FENCED` if another process owns the thread. */
-  static async open(
+  static open(
     store: Checkpointer,
     name: string,
     publish: (frame: Frame) => void,
     recent?: RecentStates,
     shown: Shown = DEFAULT_SHOWN,
   ): Promise<OwnedLog> {
-    const thread = await store.own(name, { revision: recent?.revisionOf(name) });
-    try {
+    return acquireThread(store, name, { revision: recent?.revisionOf(name) }, async (thread) => {
       const stored = recent?.take(name, thread.revision) ?? (await store.read(name));
       // Index the thread before its first entry, so that no conversation is missing from its user's list.
       if (thread.position === 0 && !isHandoffLock(name))
         await thread.fileUnder?.(conversationGroup(conversationAt(name)));
       const { maxPartBytes } = store;
-      const clock = { at: 0 };
-      const now = () => (clock.at = Date.now());
-      const options = { now, preface: undefined, stored, maxPartBytes };
-      const log = new RunLog(thread, { mode: "async", ...options });
+      const log = new RunLog(thread, { mode: "async", now: Date.now, stored, maxPartBytes });
       let hasReadFiles = false;
       const state =
         "state" in stored ? stored.state : readHostState(stored, () => (hasReadFiles = true));
       const files = new TurnFiles(store, name, () => log.stored());
-      const owned = new OwnedLog(thread, state, log, files, publish);
+      const owned = new OwnedLog(state, log, files, publish, shown);
       owned.#needsSnapshot = hasReadFiles;
-      owned.#shown = shown;
-      owned.#clock = clock;
       return owned;
-    } catch (error) {
-      await thread[Symbol.asyncDispose]();
-      throw error;
-    }
+    });
   }
 
   private constructor(
-    thread: OwnedThread,
     state: ConversationState,
     log: RunLog,
     files: TurnFiles,
     publish: (frame: Frame) => void,
+    shown: Shown,
   ) {
-    this.thread = thread;
+    this.thread = log.thread;
     this.state = state;
     this.files = files;
     this.#log = log;
-    this.#position = thread.position;
-    this.broadcast = new Broadcast(publish, thread.position);
+    this.#shown = shown;
+    this.broadcast = new Broadcast(publish, log.position);
     log.follow(
       () => threadStateOf(state),
       () => JSON.stringify(overviewOf(state)),
     );
   }
 
+  /** The position of the last entry, whether or not it is stored yet. */
   get position(): number {
-    return this.#position;
+    return this.#log.position;
   }
 
   /** True while some entry is not stored yet. Otherwise the next entry starts a new write. */
@@ -99,15 +87,15 @@ export class OwnedLog implements AsyncDisposable {
   /** The state to cache for this thread's next session. Undefined if the state differs from the store, or must not be cached. */
   get atRest(): RecentState | undefined {
     const { revision, position } = this.thread;
-    if (revision === undefined || position !== this.#position) return undefined;
+    if (revision === undefined || position !== this.position) return undefined;
     return { revision, state: this.state, weight: this.#log.weight };
   }
 
   /** Applies and appends an entry, and returns it as the state holds it. Entries of one tick are stored together. Throws `UNENCODABLE`. */
   add<E extends ConversationEntry>(entry: E): E {
-    const { event, records } = this.#log.encode(stamped(entry, this.#shown));
-    const before = this.#position;
-    const recorded = { event, position: (this.#position += records.length), at: this.#clock.at };
+    const { event, at, records } = this.#log.encode(stamped(entry, this.#shown));
+    const before = this.position;
+    const recorded = { event, position: before + records.length, at };
     const waits = event.type === "message" && threadStateOf(this.state) === "busy";
     const applied = applyWithReferences(this.state, recorded, before, (digest, file) => {
       this.#needsSnapshot = true;
@@ -161,9 +149,8 @@ export class OwnedLog implements AsyncDisposable {
     await this.#log.stored();
   }
 
-  async [Symbol.asyncDispose](): Promise<void> {
+  [Symbol.asyncDispose](): Promise<void> {
     this.broadcast.close();
-    await this.#log.close();
-    await this.thread[Symbol.asyncDispose]();
+    return this.#log.close();
   }
 }

@@ -3,7 +3,7 @@ import { z } from "zod";
 import type { BreakpointOptions } from "../model/breakpoint.ts";
 import type { BusyPolicy } from "../model/busy-policy.ts";
 import type { Interrupt } from "../model/interrupt.ts";
-import type { DurabilityMode } from "../storage/run-log.ts";
+import type { DurabilityMode } from "../threads/run-log.ts";
 import type { InvokeOptions } from "../runner/graph-options.ts";
 import type { StreamItem, StreamMode } from "../runner/stream.ts";
 import type { RunsCheck } from "./stuck-runs.ts";

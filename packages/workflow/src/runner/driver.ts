@@ -11,14 +11,14 @@ import { Execution, type Host } from "./execute.ts";
 import { EventQueue } from "./event-queue.ts";
 import type { Noted, ExecutionServices } from "./execution-context.ts";
 import { Executions } from "./executions.ts";
-import { Takeover, encodeHandoverResult } from "./takeover.ts";
+import { Takeover, offerResult } from "../threads/takeover.ts";
 import { Recorder, type Listener, type RunSetting } from "./recorder.ts";
 import { cancelingOn } from "./stop-check.ts";
 import { TaskTimers } from "./task-timers.ts";
 import { locate, outstanding, wakesAt, type Located } from "../model/task-lookup.ts";
 import { Machine } from "../engine/machine.ts";
 import type { Plan } from "../model/plan.ts";
-import type { RunLog } from "../storage/run-log.ts";
+import type { RunLog } from "../threads/run-log.ts";
 import type { RunState } from "../model/run.ts";
 import { countOf } from "../engine/schedule.ts";
 import { awaitsStopped, isOver } from "../model/task.ts";
@@ -240,9 +240,7 @@ export class Driver {
     return {
       takeover: repeated ? this.#takeover : undefined,
       betweenEffects: () => this.#executing.betweenEffects(id),
-      offer: (key, value) => {
-        if (this.#handover?.offering) this.#handover.offer(encodeHandoverResult(key, value));
-      },
+      offer: (key, value) => offerResult(this.#handover, key, value),
       thread: this.#thread,
       run: this.run.run,
       step: run.step,

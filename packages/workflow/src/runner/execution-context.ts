@@ -15,7 +15,7 @@ import { Answers, type Taken, type Waiting } from "./answers.ts";
 import type { GraphLog } from "./graph-log.ts";
 import { Races } from "./races.ts";
 import { replayOf } from "./task-replay.ts";
-import type { Takeover } from "./takeover.ts";
+import type { Takeover } from "../threads/takeover.ts";
 import { Suspension, Suspensions } from "./suspension.ts";
 import { takeAnswer, type Take } from "./wait-answer.ts";
 import { describedSchema } from "../model/described-schema.ts";
@@ -250,7 +250,7 @@ export class ExecutionContext implements NodeContext {
 
   /** Runs an effect. The previous owner may have started the first unrecorded effects, and may still deliver their results. */
   #run(name: string, key: string, run: () => unknown): unknown {
-    const { takeover: takeover } = this.#around;
+    const { takeover } = this.#around;
     if (takeover === undefined) return run();
     return takeover.first(key, () => {
       if (!this.#hasRecorded) takeover.repeats("effect", name, this);

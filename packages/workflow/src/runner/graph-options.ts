@@ -8,7 +8,7 @@ import type { StopCheck } from "./stop-check.ts";
 import type { Listener } from "./recorder.ts";
 import type { Interrupt } from "../model/interrupt.ts";
 import type { Migration } from "../storage/migration.ts";
-import type { DurabilityMode } from "../storage/run-log.ts";
+import type { DurabilityMode } from "../threads/run-log.ts";
 
 /** Options of `StateGraph.compile`. */
 export interface CompileOptions extends BreakpointOptions {

@@ -9,7 +9,7 @@ import { isOver } from "../model/task.ts";
 import { RunChildren, runName } from "../stopping/run-children.ts";
 import { StoppedNodes } from "../stopping/stopped-nodes.ts";
 import { encodeSnapshot } from "../storage/record.ts";
-import type { RunLog } from "../storage/run-log.ts";
+import type { RunLog } from "../threads/run-log.ts";
 import { graphEvent } from "../storage/thread.ts";
 import type { Host } from "./execute.ts";
 import { keepOriginal } from "./node-error.ts";

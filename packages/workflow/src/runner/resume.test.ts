@@ -19,7 +19,7 @@ import type { CompiledGraph } from "../graph/compiled-graph.ts";
 import { MemoryCheckpointer } from "../storage/memory-checkpointer.ts";
 import type { Plan } from "../model/plan.ts";
 import { decodeEvents } from "../storage/record.ts";
-import type { DurabilityMode } from "../storage/run-log.ts";
+import type { DurabilityMode } from "../threads/run-log.ts";
 import { sized } from "../../../../test/support/size.ts";
 
 /* Random graphs of every construct, cut off behind every record: the process that goes on from there comes to the same result. */

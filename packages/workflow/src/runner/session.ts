@@ -1,13 +1,12 @@
 import {
-  ChurnMap,
   MAX_TIMER_MS,
   MeshError,
   onAbort,
   raceSignal,
   type EffectGrace,
-  type OwnedThread,
   type StoredThread,
 } from "@plexus/core";
+import { OpenThreads } from "../threads/open-threads.ts";
 import type { CompileOptions, InvokeOptions } from "./graph-options.ts";
 import { Driver } from "./driver.ts";
 import type { ThreadEvent } from "../model/event.ts";
@@ -18,18 +17,10 @@ import { continuationOf, stuckError, undoingPlan } from "../storage/continuation
 import { canUndo } from "../storage/migration.ts";
 import type { Plan } from "../model/plan.ts";
 import { emptyRun, type RunState } from "../model/run.ts";
-import { RunLog } from "../storage/run-log.ts";
+import { RunLog, acquireThread } from "../threads/run-log.ts";
 import { initialValues } from "../engine/schedule.ts";
 import { isOver } from "../model/task.ts";
 import { graphEvent, readBefore } from "../storage/thread.ts";
-
-/** The default time that a thread's running nodes get to finish during a handover to another process. */
-const GRACE_MS = 10_000;
-
-interface Session {
-  readonly driver: Driver;
-  readonly ended: Promise<void>;
-}
 
 /**
  * The first action of a call, which passes its events to the driver. `fresh` is true if this process was not already executing the thread.
@@ -55,11 +46,9 @@ interface ResumeState {
   readonly stuck?: { readonly plan: Plan; readonly error: MeshError };
 }
 
-/** The state, thread and log with which a run is executed. */
+/** The state and the log with which a run is executed. There is no log without a checkpointer. */
 interface RunContext extends ResumeState {
-  readonly thread: string;
-  /** The run's log and its owned thread. Absent without a checkpointer. */
-  readonly kept?: { readonly log: RunLog; readonly owned: OwnedThread; readonly wakes: boolean };
+  readonly log?: RunLog;
 }
 
 /** The runs that this process executes: one at a time on each thread. */
@@ -67,9 +56,7 @@ export class Sessions {
   readonly #plan: Plan;
   readonly #host: Host;
   readonly #options: CompileOptions;
-  readonly #open = new ChurnMap<string, Session>();
-  /** The threads that this process is currently acquiring. */
-  readonly #taking = new ChurnMap<string, Promise<void>>();
+  readonly #threads = new OpenThreads<Driver, RunState>();
   readonly #watching = new Map<string, PromiseWithResolvers<void>>();
   /** Timers for threads whose questions have a timeout, if the checkpointer does not wake threads itself. */
   readonly #alarms = new Map<string, NodeJS.Timeout>();
@@ -88,31 +75,23 @@ export class Sessions {
     const signal = waitingSignal(options);
     for (;;) {
       signal?.throwIfAborted();
-      const open = this.#open.get(thread);
-      if (open?.driver.active === true) return joinRun(open.driver, begin);
-      const passing = open?.ended ?? this.#taking.get(thread);
-      if (passing === undefined) break;
-      // Another call is acquiring or releasing the thread.
-      await passing;
+      const open = this.#threads.get(thread);
+      if (open === undefined) break;
+      if (open.session?.active) return joinRun(open.session, begin);
+      // Another call is acquiring or releasing the thread. Its failure need not be this call's.
+      await (open.session ? open.ended.catch(() => undefined) : open.opened);
     }
-    const taken = Promise.withResolvers<void>();
-    this.#taking.set(thread, taken.promise);
     try {
-      const runContext = await this.#take(thread, options);
-      const driven = this.#drive(runContext, begin);
-      this.#taking.delete(thread);
-      taken.resolve();
-      const state = await driven;
-      if (runContext.kept?.wakes === false) this.#wakeAt(thread, wakesAt(state));
+      const work = (register: (driver: Driver) => void) =>
+        this.#drive(thread, options, begin, register);
+      const state = await this.#threads.open(thread, work).ended;
+      const { checkpointer } = this.#options;
+      if (checkpointer && !checkpointer.wakes) this.#wakeAt(thread, wakesAt(state));
       if (isOver(state)) this.#notify(thread);
       return state;
     } catch (error) {
       this.#notify(thread); // waiting callers try again, and either get the same error or succeed
       throw error;
-    } finally {
-      // Remove only this call's entry, because a call that waited for this one may be acquiring the thread by now.
-      if (this.#taking.get(thread) === taken.promise) this.#taking.delete(thread);
-      taken.resolve();
     }
   }
 
@@ -135,19 +114,13 @@ export class Sessions {
   }
 
   /** Stops executing these threads, so that another process can continue them. Resolves once they have stopped. */
-  async leave(
+  leave(
     threads: readonly string[],
-    reason: unknown,
-    graceMs = GRACE_MS,
+    reason: Error,
+    graceMs?: number,
     effects?: EffectGrace,
   ): Promise<void> {
-    const leave = async (thread: string): Promise<void> => {
-      await this.#taking.get(thread);
-      const open = this.#open.get(thread);
-      open?.driver.leave(reason, graceMs, effects);
-      await open?.ended;
-    };
-    await Promise.all(threads.map(leave));
+    return this.#threads.leave(threads, reason, graceMs, effects);
   }
 
   /** Resolves when the run on the thread has ended in this process. */
@@ -157,36 +130,20 @@ export class Sessions {
     await raceSignal(change.promise, signal);
   }
 
-  async #take(thread: string, options: SessionOptions): Promise<RunContext> {
-    const { signal, durability = this.#options.durability ?? "async", undone } = options;
+  #acquire(thread: string, options: SessionOptions): RunContext | Promise<RunContext> {
+    const { signal, durability = this.#options.durability ?? "async", undone, ends } = options;
     const { checkpointer } = this.#options;
-    if (checkpointer === undefined) return { thread, run: emptyRun(initialValues(this.#plan)) };
-    const owned = await checkpointer.own(thread, signal ? { signal } : {});
-    try {
+    if (checkpointer === undefined) return { run: emptyRun(initialValues(this.#plan)) };
+    return acquireThread(checkpointer, thread, signal ? { signal } : {}, async (owned) => {
       const stored = await checkpointer.read(thread);
       const before = undone && (await readBefore(checkpointer, thread, undone));
-      const resumeState = this.#resumeState(
-        thread,
-        before || stored,
-        Boolean(before),
-        options.ends,
-      );
+      const resumeState = this.#resumeState(thread, before || stored, Boolean(before), ends);
       const { preface, stuck } = resumeState;
       const now = (): number => this.#host.now();
       const { maxPartBytes } = checkpointer;
-      const log = new RunLog(owned, {
-        mode: durability,
-        now,
-        preface,
-        stored,
-        maxPartBytes,
-        snapshots: !stuck,
-      });
-      return { ...resumeState, thread, kept: { log, owned, wakes: checkpointer.wakes ?? false } };
-    } catch (error) {
-      await owned[Symbol.asyncDispose]();
-      throw error;
-    }
+      const logging = { mode: durability, now, preface, stored, maxPartBytes, snapshots: !stuck };
+      return { ...resumeState, log: new RunLog(owned, logging) };
+    });
   }
 
   /** Computes the state to continue from, or throws `GRAPH_CHANGED`. `restored` means the records omit a rolled-back last run. */
@@ -225,24 +182,25 @@ export class Sessions {
     this.#options.log?.warn({ graph, thread }, `on thread ${thread} of graph ${graph}, ${text}`);
   }
 
-  async #drive({ thread, run, kept, stuck }: RunContext, begin: Begin): Promise<RunState> {
-    const { log, wakes = false } = kept ?? {};
-    const driver = new Driver(stuck?.plan ?? this.#plan, run, {
-      thread,
-      host: this.#host,
-      log,
-      wakes,
-    });
+  async #drive(
+    thread: string,
+    options: SessionOptions,
+    begin: Begin,
+    register: (driver: Driver) => void,
+  ): Promise<RunState> {
+    const { run, log, stuck } = await this.#acquire(thread, options);
+    const wakes = this.#options.checkpointer?.wakes ?? false;
+    const setting = { thread, host: this.#host, log, wakes };
+    const driver = new Driver(stuck?.plan ?? this.#plan, run, setting);
     const lost = stuck ? lostCompensations(stuck.plan, run) : [];
-    const ended = Promise.withResolvers<void>();
-    this.#open.set(thread, { driver, ended: ended.promise });
-    const ignore = onAbort(kept?.owned.signal, () => driver.stop(kept?.owned.signal.reason));
+    register(driver);
+    const ignore = onAbort(log?.thread.signal, () => driver.stop(log?.thread.signal.reason));
     try {
       const begun = begin(driver, true);
       const isUndone = isOver(driver.run) || driver.run.status === "compensating";
       if (stuck && !isUndone && begun !== "leave") throw stuck.error;
       if (begun === "record" || (stuck && !isUndone)) {
-        await kept?.log.stored();
+        await log?.stored();
         driver.stop(new MeshError("CANCELED", "Nothing is to be executed."));
         return driver.run;
       }
@@ -260,9 +218,6 @@ export class Sessions {
     } finally {
       ignore();
       await log?.close();
-      await kept?.owned[Symbol.asyncDispose]();
-      this.#open.delete(thread);
-      ended.resolve();
     }
   }
 }

@@ -6,7 +6,7 @@ import { Command, END, START, Send } from "../model/command.ts";
 import { StateGraph } from "../graph/graph.ts";
 import { MemoryCheckpointer } from "./memory-checkpointer.ts";
 import { decodeEvents } from "./record.ts";
-import type { DurabilityMode } from "./run-log.ts";
+import type { DurabilityMode } from "../threads/run-log.ts";
 
 const thread = "t";
 const channels = { log: append(z.string()) };

@@ -53,11 +53,11 @@ export function recordEvent<E>(
   event: E,
   at: number,
   maxBytes: number = MAX_PART_BYTES,
-): { readonly event: E; readonly records: Uint8Array[] } {
+): { readonly event: E; readonly at: number; readonly records: Uint8Array[] } {
   const bytes = encodePayload([VERSION, at, event]);
   const records = recordsOf(bytes, maxBytes);
   const whole = records.length === 1 ? records[0]!.subarray(1) : lasting(bytes);
-  return { event: decodeEvent([whole])[2] as E, records };
+  return { event: decodeEvent([whole])[2] as E, at, records };
 }
 
 /** Decodes the events in the records, in order. Throws `BAD_MESSAGE` for a format that this version cannot read. */

@@ -46,7 +46,12 @@ export class Takeover {
   }
 }
 
-/** Encodes an effect's result for the thread's next owner. Throws `UNENCODABLE`. */
-export function encodeHandoverResult(key: string, value: unknown): Uint8Array {
-  return Buffer.from(encodePayload(value === undefined ? [key] : [key, value]));
+/** Sends the result of an effect that this process could not record to the thread's next owner, if that owner takes results. Throws `UNENCODABLE`. */
+export function offerResult(
+  handover: ThreadHandover | undefined,
+  key: string,
+  value: unknown,
+): void {
+  if (!handover?.offering) return;
+  handover.offer(Buffer.from(encodePayload(value === undefined ? [key] : [key, value])));
 }

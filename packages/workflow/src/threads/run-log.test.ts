@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { MemoryCheckpointer } from "./memory-checkpointer.ts";
+import { MemoryCheckpointer } from "../storage/memory-checkpointer.ts";
 import { RunLog } from "./run-log.ts";
 
 const record = (text: string): Uint8Array[] => [Buffer.from(text)];

@@ -2,13 +2,14 @@ import {
   MAX_PART_BYTES,
   MeshError,
   isMeshError,
+  type Checkpointer,
   type OwnedThread,
   type StoredThread,
   type ThreadHandover,
   type ThreadState,
 } from "@plexus/core";
 import type { ThreadEvent } from "../model/event.ts";
-import { encodeEvent, recordEvent } from "./record.ts";
+import { encodeEvent, recordEvent } from "../storage/record.ts";
 
 /**
  * When a run's events are stored.
@@ -44,9 +45,25 @@ function weightOf({ snapshot, records }: StoredThread): LogWeight {
   };
 }
 
-/** Writes a run's events to an owned thread. One write is in flight at a time, and events added meanwhile form the next batch. */
+/** Acquires a thread, and calls `open` to read it and to make its log. Releases the thread again if `open` fails. */
+export async function acquireThread<T>(
+  store: Checkpointer,
+  name: string,
+  options: Parameters<Checkpointer["own"]>[1],
+  open: (thread: OwnedThread) => Promise<T>,
+): Promise<T> {
+  const thread = await store.own(name, options);
+  try {
+    return await open(thread);
+  } catch (error) {
+    await thread[Symbol.asyncDispose]();
+    throw error;
+  }
+}
+
+/** Writes the events of runs, or the entries of a conversation, to an owned thread. One write is in flight at a time, and events added meanwhile form the next batch. */
 export class RunLog {
-  readonly #thread: OwnedThread;
+  readonly thread: OwnedThread;
   readonly #mode: DurabilityMode;
   readonly #now: () => number;
   readonly #maxPartBytes: number;
@@ -56,7 +73,6 @@ export class RunLog {
   #isBatching = false;
   #writing: Promise<void> | undefined;
   #snapshotting: Promise<void> | undefined;
-  /** The position that the last added record will have once it is written. */
   #position: number;
   /**
    * `#since` is the size of the records since the last snapshot (for records from before this log, their read cost), in bytes. `#last` is
@@ -78,7 +94,7 @@ export class RunLog {
     options: {
       readonly mode: DurabilityMode;
       readonly now: () => number;
-      readonly preface: ThreadEvent | undefined;
+      readonly preface?: ThreadEvent | undefined;
       readonly stored: StoredThread | { readonly weight: LogWeight };
       readonly maxPartBytes?: number | undefined;
       /** False disables snapshots, because the state in memory is incomplete and must not be stored. */
@@ -86,7 +102,7 @@ export class RunLog {
     },
   ) {
     const { mode, now, preface, stored, maxPartBytes = MAX_PART_BYTES } = options;
-    this.#thread = thread;
+    this.thread = thread;
     this.#mode = mode;
     this.#now = now;
     this.#maxPartBytes = maxPartBytes;
@@ -102,13 +118,18 @@ export class RunLog {
     return { snapshot: this.#last, records: this.#since };
   }
 
-  /** Returns an event's records, and the event as a reader will decode it. Throws `UNENCODABLE`. */
-  encode<E>(event: E): { readonly event: E; readonly records: Uint8Array[] } {
+  /** The position that the last added record will have once it is written. */
+  get position(): number {
+    return this.#position;
+  }
+
+  /** Returns an event's records, the event as a reader will decode it, and the time in the records. Throws `UNENCODABLE`. */
+  encode<E>(event: E): ReturnType<typeof recordEvent<E>> {
     return recordEvent(event, this.#now(), this.#maxPartBytes);
   }
 
   get handover(): ThreadHandover | undefined {
-    return this.#thread.handover;
+    return this.thread.handover;
   }
 
   /** Starts writing the added records, whatever the durability mode. */
@@ -173,7 +194,7 @@ export class RunLog {
 
   /** Whether any added records are not stored yet. */
   get isBehind(): boolean {
-    return this.#failure === undefined && this.#thread.position < this.#position;
+    return this.#failure === undefined && this.thread.position < this.#position;
   }
 
   /** Resolves once all added records are stored and this process still owns the thread. Otherwise rejects, usually with `FENCED`. */
@@ -184,7 +205,7 @@ export class RunLog {
       // Only one write is in flight at a time, so this may take several rounds.
       await this.#writing;
       this.#check();
-    } while (this.#thread.position < target);
+    } while (this.thread.position < target);
     await this.#snapshotting;
     if (this.handover?.doubtful === true) await this.handover.confirm();
     this.#check();
@@ -217,13 +238,16 @@ export class RunLog {
     this.#snapshotting = this.#snapshot(position, parts);
   }
 
-  /** Drops the records that are still queued. Resolves once no write is in flight, or at once if the thread is fenced. */
+  /** Drops the records that are still queued, and releases the thread once no write is in flight. */
   async close(): Promise<void> {
     this.#failure ??= CLOSED;
     this.#waiting = [];
-    if (this.#thread.signal.aborted) return; // the new owner's fence voids any write in flight
-    await this.#writing;
-    await this.#snapshotting;
+    // The writes of a fenced thread need no wait, because the new owner's fence voids them.
+    if (!this.thread.signal.aborted) {
+      await this.#writing;
+      await this.#snapshotting;
+    }
+    await this.thread[Symbol.asyncDispose]();
   }
 
   /** Backs off after a failed snapshot: doubles the amount of records that triggers the next try. */
@@ -234,12 +258,12 @@ export class RunLog {
 
   async #snapshot(position: number, parts: readonly Uint8Array[]): Promise<void> {
     try {
-      while (this.#thread.position < position && this.#failure === undefined) {
+      while (this.thread.position < position && this.#failure === undefined) {
         this.#write();
         // Only one write is in flight at a time, so this may take several rounds.
         await this.#writing;
       }
-      if (this.#failure === undefined) await this.#thread.snapshot(position, parts);
+      if (this.#failure === undefined) await this.thread.snapshot(position, parts);
     } catch (error) {
       if (isMeshError(error, "FENCED")) this.#failure ??= { error };
       else this.#postpone();
@@ -258,7 +282,7 @@ export class RunLog {
 
   async #append(batch: readonly Uint8Array[], state: ThreadState): Promise<void> {
     try {
-      await this.#thread.append(batch, state, this.#overviewOf?.());
+      await this.thread.append(batch, state, this.#overviewOf?.());
       this.#ahead -= sizeOf(batch);
     } catch (error) {
       this.#failure ??= { error };
