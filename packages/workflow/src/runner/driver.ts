@@ -14,7 +14,7 @@ import { Executions } from "./executions.ts";
 import { Takeover, offerResult } from "../threads/takeover.ts";
 import { Recorder, type Listener, type RunSetting } from "./recorder.ts";
 import { cancelingOn } from "./stop-check.ts";
-import { TaskTimers } from "./task-timers.ts";
+import { Timers } from "./timers.ts";
 import { locate, outstanding, wakesAt, type Located } from "../model/task-lookup.ts";
 import { Machine } from "../engine/machine.ts";
 import type { Plan } from "../model/plan.ts";
@@ -41,7 +41,7 @@ export class Driver {
   /** The tasks that the previous owner had started and this driver has not restarted yet. */
   #repeated: Set<string> | undefined;
   readonly #wanted: (() => Promise<void>) | undefined;
-  readonly #timers: TaskTimers;
+  readonly #timers: Timers;
   readonly #queue: EventQueue;
   #stopped: { readonly error: unknown } | undefined;
   #leaving: { readonly error: unknown } | undefined;
@@ -53,7 +53,7 @@ export class Driver {
     this.#thread = options.thread;
     this.#host = options.host;
     this.#wanted = cancelingOn(options.host.stopCheck?.(options.thread), this);
-    this.#timers = new TaskTimers(
+    this.#timers = new Timers(
       () => this.#host.now(),
       (task, until) => this.#queue.add({ type: "due", task, until }),
     );

@@ -1,11 +1,4 @@
-import {
-  MAX_TIMER_MS,
-  MeshError,
-  onAbort,
-  raceSignal,
-  type EffectGrace,
-  type StoredThread,
-} from "@plexus/core";
+import { MeshError, onAbort, raceSignal, type EffectGrace, type StoredThread } from "@plexus/core";
 import { OpenThreads } from "../threads/open-threads.ts";
 import type { CompileOptions, InvokeOptions } from "./graph-options.ts";
 import { Driver } from "./driver.ts";
@@ -21,6 +14,7 @@ import { RunLog, acquireThread } from "../threads/run-log.ts";
 import { initialValues } from "../engine/schedule.ts";
 import { isOver } from "../model/task.ts";
 import { graphEvent, readBefore } from "../storage/thread.ts";
+import { Timers } from "./timers.ts";
 
 /**
  * The first action of a call, which passes its events to the driver. `fresh` is true if this process was not already executing the thread.
@@ -59,12 +53,16 @@ export class Sessions {
   readonly #threads = new OpenThreads<Driver, RunState>();
   readonly #watching = new Map<string, PromiseWithResolvers<void>>();
   /** Timers for threads whose questions have a timeout, if the checkpointer does not wake threads itself. */
-  readonly #alarms = new Map<string, NodeJS.Timeout>();
+  readonly #alarms: Timers;
 
   constructor(plan: Plan, host: Host, options: CompileOptions) {
     this.#plan = plan;
     this.#host = host;
     this.#options = options;
+    // A failure of the run is recorded. If this process ends first, the thread's next process notices that the time has passed.
+    const wake = (thread: string) =>
+      void this.run(thread, {}, () => undefined).catch(() => undefined);
+    this.#alarms = new Timers(() => host.now(), wake, false);
   }
 
   /**
@@ -86,26 +84,13 @@ export class Sessions {
         this.#drive(thread, options, begin, register);
       const state = await this.#threads.open(thread, work).ended;
       const { checkpointer } = this.#options;
-      if (checkpointer && !checkpointer.wakes) this.#wakeAt(thread, wakesAt(state));
+      if (checkpointer && !checkpointer.wakes) this.#alarms.set(thread, wakesAt(state));
       if (isOver(state)) this.#notify(thread);
       return state;
     } catch (error) {
       this.#notify(thread); // waiting callers try again, and either get the same error or succeed
       throw error;
     }
-  }
-
-  /** Sets a timer to continue the thread. If this process ends first, the thread's next process notices that the time has passed. */
-  #wakeAt(thread: string, until: number): void {
-    clearTimeout(this.#alarms.get(thread));
-    this.#alarms.delete(thread);
-    if (until === Infinity) return;
-    const left = Math.max(0, until - this.#host.now());
-    const wake = (): void => {
-      if (this.#host.now() < until) this.#wakeAt(thread, until);
-      else this.run(thread, {}, () => undefined).catch(() => undefined); // safe to ignore: a failure of the run is recorded
-    };
-    this.#alarms.set(thread, setTimeout(wake, Math.min(left, MAX_TIMER_MS)).unref());
   }
 
   #notify(thread: string): void {
