@@ -91,11 +91,7 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
     const result = this.#run(thread, input, { ...options, listener: stream }).then((run) =>
       this.#result(thread, run),
     );
-    result.then(
-      () => stream.end(),
-      (error: unknown) => stream.end({ error }),
-    );
-    return Object.assign(stream, { result });
+    return stream.until(result);
   }
 
   /**

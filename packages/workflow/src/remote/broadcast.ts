@@ -1,11 +1,8 @@
 import { encodePayload, lasting } from "@plexus/core";
-import type { Effect, RunEvent } from "../model/event.ts";
 import { GraphStreams, type Watcher } from "./graph-contract.ts";
 import type { GraphMesh } from "./graph-port.ts";
 import { LargeItemCache } from "./large-item-cache.ts";
-import type { Listener } from "../runner/recorder.ts";
-import type { Machine } from "../engine/machine.ts";
-import { itemsOf, type StreamItem, type StreamMode } from "../runner/stream.ts";
+import { ItemListener, type StreamItem } from "../runner/stream.ts";
 
 /** The size limit for a published stream item, and the store from which callers fetch larger items. */
 interface Large {
@@ -14,10 +11,9 @@ interface Large {
 }
 
 /** Publishes a run's stream items to a caller in another process. An item that cannot be sent leaves a gap in the sequence numbers. */
-class Broadcast implements Listener {
+class Broadcast extends ItemListener {
   readonly #mesh: Pick<GraphMesh, "publish">;
   readonly #watch: string;
-  readonly #modes: ReadonlySet<StreamMode>;
   readonly #large: Large | undefined;
   /** True while the streaming caller has stopped polling. No stream items are published then. */
   muted = false;
@@ -25,19 +21,10 @@ class Broadcast implements Listener {
   #sending: Promise<void> | undefined;
 
   constructor(mesh: Pick<GraphMesh, "publish">, { watch, modes, fetches }: Watcher, large: Large) {
+    super(modes);
     this.#large = fetches && large;
     this.#mesh = mesh;
     this.#watch = watch;
-    this.#modes = new Set(modes);
-  }
-
-  event(event: RunEvent, effects: readonly Effect[], machine: Machine): void {
-    for (const item of itemsOf(this.#modes, event, effects, machine)) this.#send(item);
-  }
-
-  tell(mode: "custom" | "tokens", node: string, value: unknown): void {
-    if (!this.#modes.has(mode)) return;
-    this.#send(mode === "custom" ? { mode, node, value } : { mode, node, text: value as string });
   }
 
   /** Backpressure: the run waits until the pending items have been sent. */
@@ -45,7 +32,7 @@ class Broadcast implements Listener {
     return this.#sending;
   }
 
-  #send(item: StreamItem): void {
+  add(item: StreamItem): void {
     if (this.muted) return;
     const seq = this.#seq++;
     const bytes = this.#large && encodedIfLarger(item, this.#large.bytes);

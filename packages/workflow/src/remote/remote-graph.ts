@@ -340,10 +340,6 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
         await fetching;
       }
     });
-    result.then(
-      () => stream.end(),
-      (error: unknown) => stream.end({ error }),
-    );
-    return Object.assign(stream, { result });
+    return stream.until(result);
   }
 }

@@ -57,15 +57,9 @@ export function itemsOf(
   return items;
 }
 
-/** The stream of one run. Iterate once; leaving it early does not end the run. */
-export class RunStream<Item extends StreamItem> implements AsyncIterable<Item>, Listener {
+/** Listens to a run, and passes the stream items of the requested modes to `add`. */
+export abstract class ItemListener implements Listener {
   readonly #modes: ReadonlySet<StreamMode>;
-  #items: StreamItem[] = [];
-  #wake = Promise.withResolvers<void>();
-  #room: PromiseWithResolvers<void> | undefined;
-  #over = false;
-  #failure: { readonly error: unknown } | undefined;
-  #left = false;
 
   constructor(modes: readonly StreamMode[]) {
     this.#modes = new Set(modes);
@@ -80,6 +74,22 @@ export class RunStream<Item extends StreamItem> implements AsyncIterable<Item>, 
     this.add(mode === "custom" ? { mode, node, value } : { mode, node, text: value as string });
   }
 
+  abstract add(item: StreamItem): void;
+  abstract room(): Promise<void> | undefined;
+}
+
+/** The stream of one run. Iterate once; leaving it early does not end the run. */
+export class RunStream<Item extends StreamItem>
+  extends ItemListener
+  implements AsyncIterable<Item>
+{
+  #items: StreamItem[] = [];
+  #wake = Promise.withResolvers<void>();
+  #room: PromiseWithResolvers<void> | undefined;
+  #over = false;
+  #failure: { readonly error: unknown } | undefined;
+  #left = false;
+
   room(): Promise<void> | undefined {
     if (this.#left || this.#items.length <= MAX_BEHIND) return undefined;
     this.#room ??= Promise.withResolvers<void>();
@@ -91,11 +101,18 @@ export class RunStream<Item extends StreamItem> implements AsyncIterable<Item>, 
     return this.#items.length;
   }
 
-  /** Ends the stream. With `failure`, the iterator throws after the remaining items. */
-  end(failure?: { readonly error: unknown }): void {
-    this.#over = true;
-    this.#failure = failure;
-    this.#wake.resolve();
+  /** Ends the stream when `result` settles, and adds `result` to it. After a rejection, the iterator throws after the remaining items. */
+  until<T>(result: Promise<T>): this & { readonly result: Promise<T> } {
+    const end = (failure?: { readonly error: unknown }): void => {
+      this.#over = true;
+      this.#failure = failure;
+      this.#wake.resolve();
+    };
+    result.then(
+      () => end(),
+      (error: unknown) => end({ error }),
+    );
+    return Object.assign(this, { result });
   }
 
   async *[Symbol.asyncIterator](): AsyncGenerator<Item, void> {
