@@ -11,6 +11,16 @@ export interface BreakpointOptions {
   readonly interruptAfter?: "*" | readonly string[];
 }
 
+/** Copies the breakpoint options that are set, in `options` or else in `defaults`. */
+export function breakpointsIn(
+  options: BreakpointOptions,
+  defaults: BreakpointOptions = {},
+): BreakpointOptions {
+  const interruptBefore = options.interruptBefore ?? defaults.interruptBefore;
+  const interruptAfter = options.interruptAfter ?? defaults.interruptAfter;
+  return { ...(interruptBefore && { interruptBefore }), ...(interruptAfter && { interruptAfter }) };
+}
+
 /** Reads the breakpoints from the options, or returns undefined if there are none. Throws `code` if one names an unknown node. */
 export function breakpointsOf(
   plan: Plan,

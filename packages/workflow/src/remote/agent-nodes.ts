@@ -11,6 +11,7 @@ import {
 import { z } from "zod";
 import type { NodeContext } from "../model/context.ts";
 import type { NodeFunction } from "../graph/node.ts";
+import type { EntityCommands } from "./graph-port.ts";
 import { taskOf } from "./task-thread.ts";
 
 /** The part of a mesh that calls agents. */
@@ -49,19 +50,6 @@ export interface Submitter {
 export interface Commander {
   get(entity: Entity, key: string): unknown;
 }
-
-type Commands = Record<
-  string,
-  (
-    input: unknown,
-    options: {
-      readonly id: string;
-      readonly anyInput: true;
-      readonly signal: AbortSignal;
-      readonly timeout?: Duration;
-    },
-  ) => Promise<unknown>
->;
 
 /** Maps a node's state to the input of a call, and the call's answer to an update. */
 interface Mapping<In extends z.ZodType, Out extends z.ZodType, State, Update> {
@@ -210,7 +198,7 @@ export function commandNode<
   }
   const { timeout } = options;
   return async (state, context) => {
-    const client = commander.get(contract, options.key(state)) as Commands;
+    const client = commander.get(contract, options.key(state)) as EntityCommands;
     const answer = await client[command]!(options.input(state), {
       id: keyOf(context),
       anyInput: true,

@@ -12,7 +12,7 @@ import {
   type ThreadCall,
   type ThreadKeeper,
 } from "@plexus/core";
-import type { BreakpointOptions } from "../model/breakpoint.ts";
+import { breakpointsIn } from "../model/breakpoint.ts";
 import { audited } from "./audited.ts";
 import { Broadcasts } from "./broadcast.ts";
 import { Command } from "../model/command.ts";
@@ -75,7 +75,7 @@ export class GraphOwner implements ThreadKeeper {
     this.#broadcasts = new Broadcasts(mesh, FORGET_MS, this.#maxBytes);
     const handlers: { readonly [K in keyof GraphCommands]: Handler<K> } = {
       invoke: ({ input, busy, strays, ...waits }, call) => {
-        const options = { ...breakpoints(waits), ...(busy && { busy }), strays };
+        const options = { ...breakpointsIn(waits), ...(busy && { busy }), strays };
         const begin = (told: InvokeOptions) => this.#graph.invoke(input, { ...told, ...options });
         return this.#follow(call, waits, admitted(call, begin), input);
       },
@@ -93,7 +93,7 @@ export class GraphOwner implements ThreadKeeper {
                 ...told,
                 answerer,
                 question,
-                ...breakpoints(waits),
+                ...breakpointsIn(waits),
               });
             },
           ),
@@ -108,7 +108,7 @@ export class GraphOwner implements ThreadKeeper {
         ),
       goOn: (waits, call) =>
         this.#continue(call, waits, (told) =>
-          this.#graph.invoke(null, { ...told, ...breakpoints(waits) }).finally(() => {
+          this.#graph.invoke(null, { ...told, ...breakpointsIn(waits) }).finally(() => {
             const task = taskOf(call.thread);
             if (task !== undefined && !call.id.includes(task)) reviveTask(mesh, task); // skip if the task sent this command
           }),
@@ -354,9 +354,4 @@ const UNKNOWN = "?";
 
 function keyOf(thread: string, id: string): string {
   return `${thread}\0${id}`;
-}
-
-function breakpoints(options: BreakpointOptions): BreakpointOptions {
-  const { interruptBefore, interruptAfter } = options;
-  return { ...(interruptBefore && { interruptBefore }), ...(interruptAfter && { interruptAfter }) };
 }

@@ -51,6 +51,20 @@ export interface GraphMesh {
   ): Promise<{ unsubscribe(): Promise<void> }>;
 }
 
+/** The commands of one key of an entity, by name, as a mesh's `get` returns them. */
+export type EntityCommands = Record<
+  string,
+  (
+    input: unknown,
+    options: {
+      readonly id: string;
+      readonly anyInput: true;
+      readonly signal?: AbortSignal;
+      readonly timeout?: Duration;
+    },
+  ) => Promise<unknown>
+>;
+
 /** The handle that `hostGraph` returns. The process executes a share of the graph's threads until the handle is drained. */
 export interface HostedGraph extends AsyncDisposable {
   /** Hands the threads over: idle ones at once, running ones when their step has ended or `drainTimeout` is over. */

@@ -1,6 +1,7 @@
 import { MeshError, isMeshError, type StoredThread } from "@plexus/core";
 import { outputOf } from "../runner/input-output.ts";
 import type { CompiledGraph } from "../graph/compiled-graph.ts";
+import { replacedError } from "../runner/run-commands.ts";
 import type { GraphCommands, RunStatusReply } from "./graph-contract.ts";
 import { copiedValue } from "../model/growing-list.ts";
 import type { HistoryOptions, StateSnapshot } from "../runner/history.ts";
@@ -58,9 +59,7 @@ export function restOf(
   const reader = readThread(plan ?? barePlan(name), stored);
   const { run: state } = reader;
   const known = plan ?? reader.plan;
-  if (state.run !== run) {
-    throw new MeshError("CONFLICT", `Another run has followed run ${run} on thread ${thread}.`);
-  }
+  if (state.run !== run) throw replacedError(thread, run);
   if (status !== "waiting") return { output: outputOf(known, state.values), interrupts: [] };
   const output = publicValues(known, state.values, copiedValue);
   return { output, interrupts: interruptsOf(state) };

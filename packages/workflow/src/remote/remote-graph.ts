@@ -10,6 +10,7 @@ import {
   type Duration,
   runningHandler,
 } from "@plexus/core";
+import { breakpointsIn } from "../model/breakpoint.ts";
 import { Command } from "../model/command.ts";
 import { CompiledGraph } from "../graph/compiled-graph.ts";
 import type { RunResult } from "../runner/graph-options.ts";
@@ -89,7 +90,8 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
     input: Input | Command | null,
     options: RemoteOptions = {},
   ): Promise<RunResult<Output>> {
-    return this.#begin(input, options, options.thread ?? newId());
+    const thread = options.thread ?? newId();
+    return this.#result(thread, this.#give(input, options, thread));
   }
 
   /** Like `stream` of a local graph, but items are delivered at most once: some are lost if the thread's owner dies. */
@@ -98,7 +100,7 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
     options: RemoteOptions & { readonly mode?: M | readonly M[] } = {},
   ): AsyncIterable<StreamItem<M>> & { readonly result: Promise<RunResult<Output>> } {
     const { mode = "updates" as M, thread = newId() } = options;
-    return this.#streamed(thread, mode, (watcher) => this.#begin(input, options, thread, watcher));
+    return this.#streamed(thread, mode, (watcher) => this.#give(input, options, thread, watcher));
   }
 
   /** Streams a thread's items from now on, until its run ends or waits. The default mode is `"updates"`. */
@@ -107,13 +109,8 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
     options: { readonly mode?: M | readonly M[] } & Pick<RemoteOptions, "signal" | "timeout"> = {},
   ): AsyncIterable<StreamItem<M>> & { readonly result: Promise<RunResult<Output>> } {
     const { mode = "updates" as M, signal: detach, timeout } = options;
-    const bounds = boundsOf({
-      ...(detach && { detach }),
-      ...(timeout !== undefined && { timeout }),
-    });
-    return this.#streamed(thread, mode, async (watcher) =>
-      this.#result(thread, this.#owners.wait(thread, bounds, watcher)),
-    );
+    const bounds = boundsOf({ detach, timeout });
+    return this.#streamed(thread, mode, (watcher) => this.#owners.wait(thread, bounds, watcher));
   }
 
   /** Like `signal` of a local graph: delivers an event to the run's waiting nodes, and resolves when the run ends or waits again. */
@@ -147,10 +144,13 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
     thread: string,
     options: { readonly checkpoint?: number } = {},
   ): Promise<StateSnapshot> {
-    return this.#read(
-      () => this.#recorded.getState(thread, options),
-      async () => (await this.#owners.tell(thread, "state", options)) as StateSnapshot,
-    );
+    try {
+      return await this.#recorded.getState(thread, options);
+    } catch (error) {
+      // Only the thread's owner has the graph's reducers.
+      if (this.#graph !== undefined || !isMeshError(error, "GRAPH_CHANGED")) throw error;
+      return (await this.#owners.tell(thread, "state", options)) as StateSnapshot;
+    }
   }
 
   /** The checkpoints of a thread, newest first: all of them, or as many as `limit` says. */
@@ -227,36 +227,14 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
     return told.flatMap(({ check }) => check ?? []);
   }
 
-  /** Reads from the records, and falls back to the thread's owner if the graph's reducers are needed. */
-  async #read<T>(recorded: () => Promise<T>, told: () => Promise<T>): Promise<T> {
-    try {
-      return await recorded();
-    } catch (error) {
-      if (this.#graph !== undefined || !isMeshError(error, "GRAPH_CHANGED")) throw error;
-      return told();
-    }
-  }
-
-  async #begin(
-    input: Input | Command | null,
-    options: RemoteOptions,
-    thread: string,
-    watcher?: Watcher,
-  ): Promise<RunResult<Output>> {
-    return this.#result(thread, this.#give(input, options, thread, watcher));
-  }
-
   #give(
     input: Input | Command | null,
     options: RemoteOptions,
     thread: string,
-    watcher: Watcher | undefined,
+    watcher?: Watcher,
   ): Promise<RunStatusReply> {
-    const { interruptBefore, interruptAfter, busy } = options;
-    const breakpoints = {
-      ...(interruptBefore && { interruptBefore }),
-      ...(interruptAfter && { interruptAfter }),
-    };
+    const { busy } = options;
+    const breakpoints = breakpointsIn(options);
     if (input === null) return this.#owners.follow(thread, "goOn", breakpoints, options, watcher);
     if (input instanceof Command) {
       const { resume: value, interrupt } = input;
@@ -282,7 +260,9 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
     const { status, run, interrupts, output, paused, large, error } = reply;
     if (error !== undefined) throw fromWireError(error);
     const waiting = status === "waiting";
-    const read = large ? await this.#readRest(thread, reply) : { output, interrupts };
+    const read = large
+      ? restOf(reply, thread, await this.#store.read(thread), this.#graph?.plan, this.name)
+      : { output, interrupts };
     return {
       thread,
       run,
@@ -291,11 +271,6 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
       interrupts: read.interrupts,
       ...(paused && { paused }),
     };
-  }
-
-  async #readRest(thread: string, reply: RunStatusReply) {
-    const stored = await this.#store.read(thread);
-    return restOf(reply, thread, stored, this.#graph?.plan, this.name);
   }
 
   /** Fetches a large stream item. Undefined if the item is lost, as happens when the thread's owner changes. */
@@ -308,7 +283,7 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
   #streamed<M extends StreamMode>(
     thread: string,
     mode: M | readonly M[],
-    begin: (watcher: Watcher) => Promise<RunResult<Output>>,
+    begin: (watcher: Watcher) => Promise<RunStatusReply>,
   ): AsyncIterable<StreamItem<M>> & { readonly result: Promise<RunResult<Output>> } {
     const watch = newId();
     const modes = typeof mode === "string" ? [mode] : mode;
@@ -334,7 +309,7 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
     );
     const result = subscribed.catch(refused).then(async (subscription) => {
       try {
-        return await begin({ watch, modes, fetches: true });
+        return await this.#result(thread, begin({ watch, modes, fetches: true }));
       } finally {
         await subscription.unsubscribe();
         await fetching;

@@ -19,7 +19,7 @@ import {
   type RunStatusReply,
   type Watcher,
 } from "./graph-contract.ts";
-import type { GraphMesh } from "./graph-port.ts";
+import type { EntityCommands, GraphMesh } from "./graph-port.ts";
 
 /** Options of one call on a remote graph. */
 export interface RemoteOptions extends Omit<InvokeOptions, "listener" | "strays"> {
@@ -46,18 +46,6 @@ interface Bounds {
   /** Keep retrying through a broker outage, because the run may already have started. */
   readonly patient?: boolean;
 }
-
-type Answers = {
-  readonly [verb: string]: (
-    input: unknown,
-    options: {
-      readonly id: string;
-      readonly anyInput: true;
-      readonly timeout: number;
-      readonly signal?: AbortSignal;
-    },
-  ) => Promise<unknown>;
-};
 
 const WAIT_MS = 10_000; // after this long, the owner replies that the run is still executing
 const UNOWNED_MS = 20_000; // how long a thread may be without an owner
@@ -199,7 +187,7 @@ export class ThreadClient {
   ): Promise<unknown> {
     const signals = [canceled, detach].filter((one) => one !== undefined);
     const signal = signals.length > 1 ? AbortSignal.any(signals) : signals[0];
-    const owner = this.#mesh.get(this.#contract, thread) as Answers;
+    const owner = this.#mesh.get(this.#contract, thread) as EntityCommands;
     for (let giveUpMs = now() + GIVE_UP_MS; ;) {
       const timeout = Math.min(WAIT_MS + UNOWNED_MS, Math.max(1, untilMs - now()) + 1_000);
       const wasConnected = this.#mesh.connected;
@@ -245,11 +233,7 @@ function idOf(verb: keyof GraphCommands, id: string): string {
 }
 
 /** Converts a call's options to a deadline and abort signals. The timeout counts from now. */
-export function boundsOf({
-  signal,
-  detach,
-  timeout,
-}: Pick<RemoteOptions, "signal" | "detach" | "timeout">): Bounds {
+export function boundsOf({ signal, detach, timeout }: Omit<Bounds, "untilMs" | "patient">): Bounds {
   const untilMs = timeout === undefined ? Infinity : now() + toMs(timeout);
   return { signal, detach, untilMs, timeout };
 }

@@ -1,10 +1,10 @@
 import { KeyedLock, fingerprint, raceSignal, runningHandler, tracing } from "@plexus/core";
-import { breakpointsOf, type BreakpointOptions } from "../model/breakpoint.ts";
+import { breakpointsIn, breakpointsOf } from "../model/breakpoint.ts";
 import { onBusy } from "../model/busy-policy.ts";
 import { newId } from "../model/id.ts";
 import type { Plan } from "../model/plan.ts";
 import { unfinished, withSalvaged } from "../model/salvage.ts";
-import type { Breakpoints, RunState, Writes } from "../model/run.ts";
+import type { RunState, Writes } from "../model/run.ts";
 import { isOver } from "../model/task.ts";
 import type { Driver } from "./driver.ts";
 import { cancelRun } from "./cancel.ts";
@@ -105,7 +105,7 @@ export class RunStarter {
     const plan = this.#plan;
     const { id: run = newId() } = options;
     const signal = waitingSignal(options) ?? new AbortController().signal;
-    const breakpoints = this.#breakpointsOf(options);
+    const breakpoints = breakpointsOf(plan, breakpointsIn(options, this.#options), "INVALID_INPUT");
     const { writes, warning } = this.#check(input, options);
     if (warning) this.#options.log?.warn({ graph: plan.name, thread }, warning);
     const trace = tracing.sampled();
@@ -152,17 +152,5 @@ export class RunStarter {
     const plan = this.#plan;
     const writes = checkInput(plan, input);
     return { writes, warning: checkDroppedFields(plan, droppedOfInput(plan, input), strays) };
-  }
-
-  /** The call's breakpoints, with the compiled graph's breakpoints as defaults. */
-  #breakpointsOf({ interruptBefore, interruptAfter }: BreakpointOptions): Breakpoints | undefined {
-    const own = this.#options;
-    const before = interruptBefore ?? own.interruptBefore;
-    const after = interruptAfter ?? own.interruptAfter;
-    const all = {
-      ...(before && { interruptBefore: before }),
-      ...(after && { interruptAfter: after }),
-    };
-    return breakpointsOf(this.#plan, all, "INVALID_INPUT");
   }
 }
