@@ -1,4 +1,5 @@
 import { MeshError } from "@plexus/core";
+import { answeredInterrupt } from "../model/interrupt.ts";
 import { isRecord } from "./data.ts";
 import type { Run } from "./journal.ts";
 import type { ThreadLease } from "./thread-lease.ts";
@@ -48,17 +49,7 @@ export function fresh(
     throw new MeshError("NO_RUN", `On thread ${thread} there is no run to continue.`);
   }
   const ids = state.open.map(({ id }) => id);
-  if (ids.length === 0) {
-    throw new MeshError("NO_RUN", `On thread ${thread} no run waits for an answer.`);
-  }
-  const which = ask.interrupt ?? (ids.length === 1 ? ids[0] : undefined);
-  if (which === undefined || !ids.includes(which)) {
-    throw new MeshError(
-      "INVALID_INPUT",
-      `The run on thread ${thread} waits for ${ids.length} answers: say which one, by interrupt: ${ids.join(", ")}.`,
-      { details: { interrupts: ids } },
-    );
-  }
+  const which = answeredInterrupt(thread, ids, ask.interrupt);
   return { input: new Answer(which, ask.resume), answers: which };
 }
 

@@ -1,4 +1,4 @@
-import { fingerprint } from "@plexus/core";
+import { MeshError, fingerprint } from "@plexus/core";
 import { waitingTasks } from "./task-lookup.ts";
 import type { RunState, Wait } from "./run.ts";
 
@@ -80,4 +80,18 @@ export function asks(run: RunState, key: string): boolean {
   return [...waitingTasks(run)].some(
     ({ id, task: { state } }) => state.is === "waiting" && questionKey(run, id, state.wait) === key,
   );
+}
+
+/** The id of the open interrupt that an answer is for: the one that it names, or else the only one. Throws `NO_RUN` or `INVALID_INPUT`. */
+export function answeredInterrupt(
+  thread: string,
+  ids: readonly string[],
+  named: string | undefined,
+): string {
+  if (ids.length === 0)
+    throw new MeshError("NO_RUN", `On thread ${thread} no run waits for an answer.`);
+  const which = named ?? (ids.length === 1 ? ids[0] : undefined);
+  if (which !== undefined && ids.includes(which)) return which;
+  const text = `The run on thread ${thread} waits for ${ids.length} answers: say which one, by interrupt: ${ids.join(", ")}.`;
+  throw new MeshError("INVALID_INPUT", text, { details: { interrupts: ids } });
 }

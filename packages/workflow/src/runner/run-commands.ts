@@ -2,8 +2,7 @@ import { MeshError } from "@plexus/core";
 import type { Command } from "../model/command.ts";
 import type { Driver } from "./driver.ts";
 import type { InvokeOptions } from "./graph-options.ts";
-import { asks } from "../model/interrupt.ts";
-import { waitingTasks } from "../model/task-lookup.ts";
+import { answeredInterrupt, asks, interruptsOf } from "../model/interrupt.ts";
 import { assertRetryable } from "../storage/migration.ts";
 import { canRetry, isOver } from "../model/task.ts";
 
@@ -38,21 +37,8 @@ export function answeredTask(
   if (resume === undefined) {
     throw new MeshError("INVALID_INPUT", "A command without resume is for nodes to return.");
   }
-  const open = [...waitingTasks(run)].filter(
-    ({ task }) => task.state.is === "waiting" && task.state.wait.kind === "interrupt",
-  );
-  const ids = open.map((one) => one.id);
-  const which = interrupt ?? (ids.length === 1 ? ids[0] : undefined);
-  if (ids.length === 0) {
-    throw new MeshError("NO_RUN", `On thread ${thread} no run waits for an answer.`);
-  }
-  if (which === undefined || !ids.includes(which)) {
-    throw new MeshError(
-      "INVALID_INPUT",
-      `The run on thread ${thread} waits for ${ids.length} answers: say which one, by interrupt: ${ids.join(", ")}.`,
-      { details: { interrupts: ids } },
-    );
-  }
+  const ids = interruptsOf(run).map(({ id }) => id);
+  const which = answeredInterrupt(thread, ids, interrupt);
   if (question && !asks(run, question)) {
     throw new MeshError("NO_RUN", `The run on thread ${thread} asks another question by now.`);
   }
