@@ -1,7 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
 import { MeshError, type WireError, type Checkpointer } from "@plexus/core";
 import { pausedNodes } from "../model/breakpoint.ts";
-import type { Effect, RunEvent } from "../model/event.ts";
 import {
   answerSchemasOf,
   interruptsOf,
@@ -127,25 +126,16 @@ export class History {
   async *replay<M extends StreamMode>(
     thread: string,
     modes: readonly M[],
-    upTo?: number,
+    upTo = Infinity,
   ): AsyncGenerator<StreamItem<M>> {
     const wanted: ReadonlySet<StreamMode> = new Set(modes);
-    for await (const { event, effects, reader } of this.#events(thread, upTo)) {
-      yield* itemsOf(wanted, event, effects, reader) as StreamItem<M>[];
-    }
-  }
-
-  async *#events(
-    thread: string,
-    upTo = Infinity,
-  ): AsyncGenerator<{ event: RunEvent; effects: readonly Effect[]; reader: ThreadReader }> {
     const stored = await this.#kept.read(thread, { whole: true, upTo });
     assertRecorded(thread, stored);
     const reader = new ThreadReader(this.#plan, stored.snapshot);
     for (const recorded of decodeEvents(stored.records)) {
       const effects = reader.apply(recorded);
       const { event } = recorded;
-      if (event.type !== "graph") yield { event, effects, reader };
+      if (event.type !== "graph") yield* itemsOf(wanted, event, effects, reader) as StreamItem<M>[];
     }
   }
 

@@ -1,5 +1,5 @@
 import { MeshError, toMeshError } from "@plexus/core";
-import { joinKey, type Plan } from "../model/plan.ts";
+import { joinKey, nodeAt, type Plan } from "../model/plan.ts";
 import { END } from "../model/command.ts";
 import { copiedValue } from "../model/growing-list.ts";
 import type { RunState, Target, Task, TaskState, Undo } from "../model/run.ts";
@@ -244,9 +244,6 @@ function pendingProblems(
 }
 
 /** Whether the graph has a compensation for the node at this path. */
-export function canUndo(plan: Plan, [first = "", ...rest]: readonly string[]): boolean {
-  const node = plan.nodes.get(first);
-  if (node === undefined) return false;
-  if (rest.length === 0) return node.compensate !== undefined;
-  return node.nested !== undefined && canUndo(node.nested.plan, rest);
+export function canUndo(plan: Plan, path: readonly string[]): boolean {
+  return nodeAt(plan, path)?.compensate !== undefined;
 }
