@@ -1,5 +1,5 @@
-import type { ThreadCall } from "@plexus/core";
-import type { CommandInput } from "../log/commands.ts";
+import { isMeshError, toMeshError, type ThreadCall } from "@plexus/core";
+import type { CommandInput, Taken } from "../log/commands.ts";
 import type { ConversationState } from "../log/state.ts";
 
 type Answer = Pick<
@@ -7,32 +7,38 @@ type Answer = Pick<
   "question" | "approved" | "asUser" | "ended" | "withdrawer"
 >;
 
-/** Writes the audit entries of one command's answers. The trail cannot forget, so it gets neither a person's name nor a tool's input. */
-export class AnswerAudit {
-  readonly #call: ThreadCall;
-  readonly #answers: readonly Answer[];
-  readonly #calls = new Map<string, { tool: string; from?: string }>();
-
-  constructor(call: ThreadCall, answers: readonly Answer[]) {
-    this.#call = call;
-    this.#answers = answers;
-  }
-
-  /** Notes the calls that the open questions are about. The state drops a question once it has an answer. */
-  note({ questions }: ConversationState): void {
-    for (const { id, call, from, speaker } of questions) {
-      const asker = from ?? speaker;
-      this.#calls.set(id, { tool: call.name, ...(asker && { from: asker }) });
-    }
-  }
-
-  record(outcome: string): void {
-    for (const answer of this.#answers) {
+/**
+ * Runs a command that answers questions, and writes an audit entry for each answer. The trail cannot forget, so it gets neither a person's
+ * name nor a tool's input.
+ * @param work passes the state to `note` before it stores the answers, because the state then drops their questions
+ */
+export async function withAnswerAudit(
+  command: ThreadCall,
+  answers: readonly Answer[],
+  work: (note: (state: ConversationState) => void) => Promise<Taken>,
+): Promise<Taken> {
+  const calls = new Map<string, { tool: string; from?: string }>();
+  const record = (outcome: string): void => {
+    for (const answer of answers) {
       const { question, approved } = answer;
-      const about = { ...this.#calls.get(question), by: answererOf(answer) };
-      const details = { approved, ...about, question, command: this.#call.id };
-      this.#call.audit?.({ action: "conversation.answer", outcome, details });
+      const about = { ...calls.get(question), by: answererOf(answer) };
+      const details = { approved, ...about, question, command: command.id };
+      command.audit?.({ action: "conversation.answer", outcome, details });
     }
+  };
+  try {
+    const taken = await work(({ questions }) => {
+      for (const { id, call, from, speaker } of questions) {
+        const asker = from ?? speaker;
+        calls.set(id, { tool: call.name, ...(asker && { from: asker }) });
+      }
+    });
+    if (!taken.repeated) record("ok");
+    return taken;
+  } catch (error) {
+    // After `FENCED`, the command is retried on the new owner, which writes the audit entry.
+    if (!isMeshError(error, "FENCED")) record(toMeshError(error).code);
+    throw error;
   }
 }
 

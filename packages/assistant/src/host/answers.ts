@@ -1,8 +1,6 @@
 import {
   MeshError,
-  isMeshError,
   quote,
-  toMeshError,
   type AnswerEntry,
   type OpenQuestion,
   type ThreadCall,
@@ -10,7 +8,7 @@ import {
 import type { CheckOutput, CommandInput, GivenAnswer, Taken } from "../log/commands.ts";
 import { contextIn } from "../log/message-context.ts";
 import type { ConversationState } from "../log/state.ts";
-import { AnswerAudit } from "./answer-audit.ts";
+import { withAnswerAudit } from "./answer-audit.ts";
 import { INPUTS, parse } from "./inputs.ts";
 import type { OwnedLog } from "./owned-log.ts";
 
@@ -47,10 +45,9 @@ export async function answerAll(
 ): Promise<Taken> {
   const { answers: given, ...common } = parse(INPUTS.answerAll, input);
   const answers = given.map((one) => Object.assign(one, common));
-  const audit = new AnswerAudit(call, answers);
-  try {
+  return withAnswerAudit(call, answers, async (note) => {
     const questions = await decide(({ state }) => {
-      audit.note(state);
+      note(state);
       return repetitionOf(state, call.id) ? [] : answers.map((one) => questionFor(state, one));
     });
     if (
@@ -63,14 +60,8 @@ export async function answerAll(
       if (isOutput(answers[at]!))
         await assertOutputFits(answers[at]!, question, call.thread, checkOutput);
     }
-    const taken = await decide((log) => takeAnswers(log, answers, call.id));
-    if (!taken.repeated) audit.record("ok");
-    return taken;
-  } catch (error) {
-    // After `FENCED`, the command is retried on the new owner, which writes the audit entry.
-    if (!isMeshError(error, "FENCED")) audit.record(toMeshError(error).code);
-    throw error;
-  }
+    return decide((log) => takeAnswers(log, answers, call.id));
+  });
 }
 
 /** Finds the receipt of a retried command by its id. The retry may name another question, if the sender looked up the open one again. */

@@ -1,8 +1,6 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import {
-  isMeshError,
   isHandoffLock,
-  toMeshError,
   type Checkpointer,
   type EffectGrace,
   type MessageContext,
@@ -25,7 +23,7 @@ import { contextIn } from "../log/message-context.ts";
 import { shownBy, type Shown } from "../log/shown.ts";
 import type { AfterTurn } from "../turn/context.ts";
 import { needsUpgrade } from "../upgraded.ts";
-import { AnswerAudit } from "./answer-audit.ts";
+import { withAnswerAudit } from "./answer-audit.ts";
 import { answerAll } from "./answers.ts";
 import type { BroadcastObserver } from "./broadcast.ts";
 import { decisions } from "./commands.ts";
@@ -138,16 +136,7 @@ export class ConversationHost implements ThreadKeeper {
       answer: async (input, call) => {
         const given = parse(INPUTS.answer, input);
         const decide = (log: OwnedLog) => answer(log, input, call.id);
-        const audit = new AnswerAudit(call, [given]);
-        try {
-          const taken = await this.#answer(call, given, decide, audit);
-          if (!taken.repeated) audit.record("ok");
-          return taken;
-        } catch (error) {
-          // After `FENCED`, the command is retried on the new owner, which writes the audit entry.
-          if (!isMeshError(error, "FENCED")) audit.record(toMeshError(error).code);
-          throw error;
-        }
+        return withAnswerAudit(call, [given], (note) => this.#answer(call, given, decide, note));
       },
       answerAll: (input, call) =>
         answerAll(input, call, parts.checkOutput, (decide) => decideIfWhole(call, decide)),
@@ -225,14 +214,14 @@ export class ConversationHost implements ThreadKeeper {
     call: ThreadCall,
     given: CommandInput<"answer">,
     decide: (log: OwnedLog) => Taken,
-    audit: AnswerAudit,
+    note: (state: OwnedLog["state"]) => void,
   ): Promise<Taken> {
     let passed = given;
     let context: MessageContext = {};
     let inJob: string | undefined;
     const output = await this.#decide(call, (log) => {
       assertCopyComplete(log.state);
-      audit.note(log.state);
+      note(log.state);
       const { questions, speaker: current } = log.state;
       const question = questions.find(({ id }) => id === given.question);
       const { through, speaker } = question ?? {};
