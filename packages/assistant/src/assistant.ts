@@ -13,6 +13,7 @@ import {
 import type { MemoryContract, ModelRequest, ModelSpec } from "@plexus/llm";
 import type { z } from "zod";
 import { checkJobOptions, type AssistantJobs } from "./job-options.ts";
+import { WHILE_BUSY } from "./log/command-inputs.ts";
 import type { AssistantShow } from "./log/shown.ts";
 import {
   VERSION_RULE,
@@ -188,7 +189,6 @@ const OPTIONS = Object.keys({
   providerOptions: true,
 } satisfies Record<keyof AssistantOptions, true>);
 
-export const WHILE_BUSY = ["wait", "steer", "replace"] as const satisfies WhileBusy[];
 const MAX_NAME = 50;
 
 /**

@@ -10,7 +10,7 @@ import {
   type ThreadKeeper,
 } from "@plexus/core";
 import { importedEntries } from "../formats/import.ts";
-import { INPUTS, parse } from "../host/inputs.ts";
+import { INPUTS, parse } from "../log/command-inputs.ts";
 import type { HostAccess } from "../host/conversation-host.ts";
 import type { OwnedLog } from "../host/owned-log.ts";
 import { COPYING, copied, type Origin } from "../log/copy.ts";

@@ -1,7 +1,7 @@
 import type { MessageEntry, ThreadCall, ThreadKeeper } from "@plexus/core";
 import type { Assistant } from "../assistant.ts";
 import { decisions } from "../host/commands.ts";
-import { INPUTS, parse } from "../host/inputs.ts";
+import { INPUTS, parse } from "../log/command-inputs.ts";
 import type { HostAccess } from "../host/conversation-host.ts";
 import type { OwnedLog } from "../host/owned-log.ts";
 import { rewindReceipt } from "../log/branch.ts";

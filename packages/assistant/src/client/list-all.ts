@@ -12,6 +12,7 @@ import {
 import type { Mesh } from "@plexus/mesh";
 import { z } from "zod";
 import type { Assistant } from "../assistant.ts";
+import { parse } from "../log/command-inputs.ts";
 import type { ConversationMetadata } from "../log/detail-inputs.ts";
 import type { TurnEnding } from "../log/details.ts";
 import { overviewOf, type Overview } from "../log/overview.ts";
@@ -94,9 +95,8 @@ export async function listAllConversations(
   assistant: Assistant | string,
   options: ListAllOptions = {},
 ): Promise<ConversationOverviews> {
-  const parsed = OPTIONS.safeParse(options);
-  if (!parsed.success) throw new MeshError("INVALID_INPUT", z.prettifyError(parsed.error));
-  const { since, until, tenant = runningHandler.tenant(), limit, cursor, signal } = parsed.data;
+  const parsed = parse(OPTIONS, options);
+  const { since, until, tenant = runningHandler.tenant(), limit, cursor, signal } = parsed;
   const [given, before = Infinity] = cursor === undefined ? [] : placeOf(cursor);
   const store = mesh.threads(assistantContract(nameOf(assistant)));
   signal?.throwIfAborted();
@@ -115,7 +115,7 @@ export async function listAllConversations(
     signal?.throwIfAborted();
     const reads = left.slice(from, from + AT_ONCE).map(async (listed) => {
       const one = await describe(store, listed);
-      return one && matches(one, parsed.data) ? [{ order: listed.order, one }] : [];
+      return one && matches(one, parsed) ? [{ order: listed.order, one }] : [];
     });
     found.push(...(await Promise.all(reads)).flat());
   }

@@ -9,14 +9,10 @@ import type { CheckOutput, CommandInput, GivenAnswer, Taken } from "../log/comma
 import { contextIn } from "../log/message-context.ts";
 import type { ConversationState } from "../log/state.ts";
 import { withAnswerAudit } from "./answer-audit.ts";
-import { INPUTS, parse } from "./inputs.ts";
+import { INPUTS, parse } from "../log/command-inputs.ts";
 import type { OwnedLog } from "./owned-log.ts";
 
-type Answer = GivenAnswer &
-  CommandInput<"answer"> & {
-    readonly via?: string | undefined;
-    readonly quiet?: boolean | undefined;
-  };
+type Answer = GivenAnswer & CommandInput<"answer"> & Pick<CommandInput<"answerAll">, "quiet">;
 
 /** Maximum size of an answer's value or error, in bytes of JSON. */
 const MAX_OUTPUT_BYTES = 256 * 1024;

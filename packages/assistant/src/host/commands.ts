@@ -23,7 +23,7 @@ import { contextIn } from "../log/message-context.ts";
 import { digestOf, lastContextOf } from "../log/state.ts";
 import { admitContext } from "../turn/turn-values.ts";
 import { takeAnswers } from "./answers.ts";
-import { INPUTS, parse } from "./inputs.ts";
+import { INPUTS, parse } from "../log/command-inputs.ts";
 import { stopJobs } from "./job-endings.ts";
 import type { OwnedLog } from "./owned-log.ts";
 import { relay } from "./relay.ts";

@@ -28,7 +28,7 @@ import { answerAll } from "./answers.ts";
 import type { BroadcastObserver } from "./broadcast.ts";
 import { decisions } from "./commands.ts";
 import { detailCommands } from "./detail-commands.ts";
-import { INPUTS, parse } from "./inputs.ts";
+import { INPUTS, parse } from "../log/command-inputs.ts";
 import { OwnedLog } from "./owned-log.ts";
 import { RecentStates } from "./recent-states.ts";
 import { Session, type RunTurn } from "./session.ts";

@@ -3,7 +3,7 @@ import type { Mesh } from "@plexus/mesh";
 import { z } from "zod";
 import { entriesBackwards } from "../client/backwards.ts";
 import type { Source } from "../client/source.ts";
-import { INPUTS, parse } from "../host/inputs.ts";
+import { INPUTS, parse, shaped } from "../log/command-inputs.ts";
 import { costOfJobs } from "../host/job-endings.ts";
 import type { BroadcastObserver } from "../host/broadcast.ts";
 import type { HostAccess } from "../host/conversation-host.ts";
@@ -29,7 +29,6 @@ const DELETING = 16;
 const WITHDRAWN = "The job was called off.";
 
 const key = z.string();
-const shaped = <T>(schema: z.ZodType) => z.custom<T>((value) => schema.safeParse(value).success);
 const update = {
   key,
   progress: z.unknown().optional(),

@@ -1,16 +1,13 @@
 import type {
-  AskingAssistant,
-  Attachment,
   ConversationEntry,
   MessageContext,
   MessageEntry,
   Rating,
   ReportEntry,
-  SharedBudget,
   Summary,
-  WhileBusy,
   WireError,
 } from "@plexus/core";
+import type { InputOf } from "./command-inputs.ts";
 import type { Fragments } from "./draft-pieces.ts";
 import type { Progress } from "./frames.ts";
 import type { JobCommands } from "./job-commands.ts";
@@ -46,16 +43,7 @@ export interface TurnPart {
 }
 
 /** The owner's request that the assistant to which a conversation was handed (the speaker) run its part of a turn. */
-export interface SpeakRequest extends TurnPart {
-  /** The name of the assistant that the conversation belongs to, as opposed to one that took a hand-off. */
-  readonly home: string;
-  readonly thread: string;
-  readonly budgets: readonly SharedBudget[];
-  /** See `TurnContext.about`. */
-  readonly about?: string | undefined;
-  /** True if the conversation's owner is draining: the assistant should finish its running steps, and start no new ones. */
-  readonly pause: boolean;
-}
+export type SpeakRequest = InputOf<"speak">;
 
 /** The status of a `speak` request. `paused` means that nothing is running, and the next `speak` resumes after the recorded steps. */
 export type SpeakResult =
@@ -84,13 +72,7 @@ export interface Relayed {
 }
 
 /** The answer to one question: a value or an error if the question has an `outputSchema`, or else a decision. */
-export interface GivenAnswer {
-  readonly question: string;
-  readonly approved: boolean;
-  readonly reason?: string | undefined;
-  readonly output?: unknown;
-  readonly error?: string | undefined;
-}
+export type GivenAnswer = InputOf<"answerAll">["answers"][number];
 
 /** The commands that change a conversation's title, metadata and feedback. */
 export interface DetailCommands {
@@ -107,57 +89,23 @@ export interface DetailCommands {
 
 /** The commands that the owner of a conversation accepts, with their results. */
 export interface ConversationCommands extends DetailCommands, JobCommands {
-  send(
-    input: MessageContext & {
-      readonly text: string;
-      readonly attachments?: readonly Attachment[] | undefined;
-      readonly whileBusy?: WhileBusy | undefined;
-      readonly awaitsJobs?: boolean | undefined;
-      readonly caller?: AskingAssistant | undefined;
-      /** Only asks whether the message of this id and these sizes in bytes would be accepted. The `text` is then empty. */
-      readonly announces?: { readonly id: string; readonly text: number; readonly files: number };
-    },
-  ): Taken;
+  send(input: InputOf<"send">): Taken;
   regenerate(input: MessageContext | null): Taken;
   /** Sends a message in place of an earlier one, and abandons everything after that message. */
   edit(input: CommandInput<"send"> & { readonly replaces: string }): Taken;
   /** Regenerates the answer of any turn or message, and abandons everything after it. */
   redo(input: MessageContext & { readonly replaces: string }): Taken;
   /** Sent by a calling assistant that has abandoned these turns. Abandons the messages that those turns sent to this conversation. */
-  rewind(input: { readonly turns: readonly string[] }): null;
+  rewind(input: InputOf<"rewind">): null;
   /** Fills an empty conversation with messages of the AI SDK or of OpenAI, which are given as JSON text. */
-  import(input: { readonly messages: string }): null;
+  import(input: InputOf<"import">): null;
   /** Fills an empty conversation with a copy of another one of the same owner. */
-  fork(input: { readonly source: string; readonly before?: string | undefined }): null;
-  answer(input: {
-    readonly question: string;
-    readonly approved: boolean;
-    readonly reason?: string | undefined;
-    readonly by?: string | undefined;
-    readonly ended?: "expired" | "withdrawn" | undefined;
-    /**
-     * Tells the audit trail that the user withdrew the request. `asUser` cannot say so: users may withdraw requests only staff may approve.
-     */
-    readonly withdrawer?: "user" | undefined;
-    /** True if the conversation's user answers. The user may answer only for the tools in `userApproves`. */
-    readonly asUser?: boolean | undefined;
-  }): Taken;
+  fork(input: InputOf<"fork">): null;
+  answer(input: InputOf<"answer">): Taken;
   /** Accepts all of the answers or none. The answers share one turn. */
-  answerAll(input: {
-    readonly answers: readonly GivenAnswer[];
-    readonly by?: string | undefined;
-    readonly asUser?: boolean | undefined;
-    /** If true, the answers trigger no model call, because the user's next message follows and its turn reads them. */
-    readonly quiet?: boolean | undefined;
-  }): Taken;
+  answerAll(input: InputOf<"answerAll">): Taken;
   /** Sent to the assistant that took a hand-off. Returns why a value does not fit its tool's output schema, or null if it fits. */
-  checkOutput(
-    input: MessageContext & {
-      readonly thread: string;
-      readonly tool: string;
-      readonly output: unknown;
-    },
-  ): string | null;
+  checkOutput(input: InputOf<"checkOutput">): string | null;
   /** Delivers the report of an assistant that was asked as a tool. Returns false if the conversation has been deleted. */
   report(input: Omit<ReportEntry, "type" | "id" | "request">): boolean;
   /** Sent to an assistant before a hand-off. `guards` is true if it checks messages. Fails if it may not answer in `home`'s chats. */
@@ -176,22 +124,14 @@ export interface ConversationCommands extends DetailCommands, JobCommands {
     },
   ): Relayed;
   /** Stops a turn. Also cancels that turn's jobs, or all jobs but reminders if no turn is named. False if there was nothing to stop. */
-  stop(input: {
-    readonly turn?: string | undefined;
-    /** Stops only the work on this message, or on the messages sent by this turn of a calling assistant, even if they still wait. */
-    readonly asked?: string | undefined;
-  }): boolean;
+  stop(input: InputOf<"stop">): boolean;
   /** Deletes the conversation. Returns false if there was nothing to delete. */
   delete(input: null): boolean;
   /**
    * Carries out another command, unless a host of an earlier release serves the assistant. Such a host does not know this command, so it
    * cannot misread the other one. `feature` names what needs the upgrade, at the start of a sentence.
    */
-  upgraded(input: {
-    readonly feature: string;
-    readonly command: string;
-    readonly input: unknown;
-  }): unknown;
+  upgraded(input: InputOf<"upgraded">): unknown;
   /** Returns the draft that follows the entry at `position`, or null if there is none. Includes fragments only if `parts` is set. */
   draft(input: { readonly parts: true } | null): (Draft & { readonly position: number }) | null;
 }

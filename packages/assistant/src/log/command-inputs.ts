@@ -5,12 +5,15 @@ import {
   type ConversationEntry,
   type ReportEntry,
   type SharedBudget,
+  type WhileBusy,
 } from "@plexus/core";
 import { z } from "zod";
-import { WHILE_BUSY } from "../assistant.ts";
+
+export const WHILE_BUSY = ["wait", "steer", "replace"] as const satisfies WhileBusy[];
 
 /** Validates a value with `schema`, and types the value as the more specific `T`. */
-const shaped = <T>(schema: z.ZodType) => z.custom<T>((value) => schema.safeParse(value).success);
+export const shaped = <T>(schema: z.ZodType) =>
+  z.custom<T>((value) => schema.safeParse(value).success);
 
 const count = z.number().int().nonnegative();
 const call = z.object({ id: z.string(), name: z.string(), input: z.unknown() });
@@ -34,6 +37,7 @@ export const INPUTS = {
     ...contexts,
     text: z.string(),
     attachments: z.array(z.custom<Attachment>()).optional(),
+    /** Only asks whether the message of this id and these sizes in bytes would be accepted. The `text` is then empty. */
     announces: z.object({ id: z.string(), text: count, files: count }).optional(),
     whileBusy: z.enum(WHILE_BUSY).optional(),
     awaitsJobs: z.boolean().optional(),
@@ -74,7 +78,9 @@ export const INPUTS = {
     by: z.string().optional(),
     via: z.string().optional(),
     ended: z.enum(["expired", "withdrawn"]).optional(),
+    /** Tells the audit trail that the user withdrew the request. `asUser` cannot say so: users may withdraw requests only staff may approve. */
     withdrawer: z.literal("user").optional(),
+    /** True if the conversation's user answers. The user may answer only for the tools in `userApproves`. */
     asUser: z.boolean().optional(),
   }),
   answerAll: z.object({
@@ -91,17 +97,25 @@ export const INPUTS = {
       .min(1),
     by: z.string().optional(),
     asUser: z.boolean().optional(),
+    /** If true, the answers trigger no model call, because the user's next message follows and its turn reads them. */
     quiet: z.boolean().optional(),
   }),
   checkOutput: z.object({ ...contexts, thread: z.string(), tool: z.string(), output: z.unknown() }),
-  stop: z.object({ turn: z.string().optional(), asked: z.string().optional() }),
+  stop: z.object({
+    turn: z.string().optional(),
+    /** Stops only the work on this message, or on the messages sent by this turn of a calling assistant, even if they still wait. */
+    asked: z.string().optional(),
+  }),
   greet: z.object({ home: z.string().refine(isToken) }).nullish(),
   speak: z.object({
     ...part,
+    /** The name of the assistant that the conversation belongs to, as opposed to one that took a hand-off. */
     home: z.string().refine(isToken),
     thread: z.string(),
     budgets,
+    /** See `TurnContext.about`. */
     about: z.string().min(1).optional(),
+    /** True if the conversation's owner is draining: the assistant should finish its running steps, and start no new ones. */
     pause: z.boolean(),
   }),
   relay: z.object({
@@ -128,6 +142,15 @@ export const INPUTS = {
       .optional(),
   }),
 };
+
+/** The input that a schema of {@link INPUTS} accepts. Senders may pass readonly lists. */
+export type InputOf<K extends keyof typeof INPUTS> = Immutable<z.output<(typeof INPUTS)[K]>>;
+
+type Immutable<T> = T extends readonly (infer Item)[]
+  ? readonly Item[]
+  : T extends object
+    ? { readonly [Key in keyof T]: Immutable<T[Key]> }
+    : T;
 
 /** Parses a command's input. Throws `INVALID_INPUT`. */
 export function parse<T>(schema: z.ZodType<T>, input: unknown): T {
