@@ -4,7 +4,6 @@ import {
   approvalSchema,
   approvalIn,
   conversationThread,
-  onAbort,
   quote,
   runningHandler,
   type ApprovalAnswer,
@@ -46,9 +45,9 @@ import {
 } from "./history.ts";
 import { readJobs } from "./jobs.ts";
 import { givenOutput, isOutputAnswer, type OutputAnswer } from "./output-answer.ts";
-import { Reader } from "./reader.ts";
+import type { Reader } from "./reader.ts";
 import { Source, type ReaderView } from "./source.ts";
-import { TurnStream, interruptible } from "./turn-stream.ts";
+import { TurnStream, readEvents } from "./turn-stream.ts";
 import { sendMessage } from "./upload.ts";
 
 /** Options of a request that starts a turn. */
@@ -240,28 +239,11 @@ export class Conversation<Output = unknown, Context = unknown> {
     ConversationEvent<Output>
   > {
     const start = new Cursor(after).position;
-    const source = this.#source;
-    return {
-      [Symbol.asyncIterator]() {
-        const left = new AbortController();
-        const ignore = onAbort(signal, () => left.abort(signal!.reason));
-        const opening = Reader.open(source, left.signal);
-        async function* events(): AsyncGenerator<ConversationEvent, void> {
-          yield* (await opening).events(new Cursor(start), { catchUp: true, untilIdle });
-        }
-        return interruptible(
-          events() as AsyncGenerator<ConversationEvent<Output>, void>,
-          left,
-          async () => {
-            ignore();
-            await opening.then(
-              (reader) => reader[Symbol.asyncDispose](),
-              () => undefined,
-            );
-          },
-        );
-      },
-    };
+    async function* events(opening: Promise<Reader>): AsyncGenerator<ConversationEvent, void> {
+      yield* (await opening).events(new Cursor(start), { catchUp: true, untilIdle });
+    }
+    const read = () => readEvents(this.#source, signal, false, events);
+    return { [Symbol.asyncIterator]: read } as AsyncIterable<ConversationEvent<Output>>;
   }
 
   /** Reads a page of whole turns, newest page first, without the events that edits have abandoned. Needs no host. */

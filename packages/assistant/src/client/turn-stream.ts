@@ -82,17 +82,10 @@ export class TurnStream<Output = unknown> implements AsyncIterable<ConversationE
 
   /** Not a generator, so that the reader opens at once. Leaving the returned iterator interrupts a pending wait. */
   #read(outlines = false): AsyncIterableIterator<ConversationEvent> {
-    const left = new AbortController();
-    const ignore = onAbort(this.#signal, () => left.abort(this.#signal!.reason));
-    const opening = Reader.open(this.#source, left.signal, outlines);
-    const isEarly = !this.#told;
-    if (isEarly) this.#early = opening;
-    return interruptible(this.#events(opening, isEarly), left, async () => {
-      ignore();
-      await opening.then(
-        (reader) => reader[Symbol.asyncDispose](),
-        () => undefined,
-      );
+    return readEvents(this.#source, this.#signal, outlines, (opening) => {
+      const isEarly = !this.#told;
+      if (isEarly) this.#early = opening;
+      return this.#events(opening, isEarly);
     });
   }
 
@@ -121,12 +114,24 @@ export class TurnStream<Output = unknown> implements AsyncIterable<ConversationE
   }
 }
 
-/** Wraps a generator so that `return()` works while it awaits: `left` is aborted first. `close` runs however the iteration ends. */
-export function interruptible<T>(
-  events: AsyncGenerator<T, void>,
-  left: AbortController,
-  close: () => Promise<void>,
+/** Opens a reader at once, and iterates over what `read` makes of it. `return()` interrupts a pending wait, and any end closes the reader. */
+export function readEvents<T>(
+  source: Source,
+  signal: AbortSignal | undefined,
+  outlines: boolean,
+  read: (opening: Promise<Reader>) => AsyncGenerator<T, void>,
 ): AsyncIterableIterator<T> {
+  const left = new AbortController();
+  const ignore = onAbort(signal, () => left.abort(signal!.reason));
+  const opening = Reader.open(source, left.signal, outlines);
+  const events = read(opening);
+  const close = async (): Promise<void> => {
+    ignore();
+    await opening.then(
+      (reader) => reader[Symbol.asyncDispose](),
+      () => undefined,
+    );
+  };
   const done = { done: true, value: undefined } as const;
   let isLeft = false;
   return {

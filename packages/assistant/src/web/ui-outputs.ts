@@ -71,7 +71,7 @@ export async function giveOutputs(
     return giveOutputs(chat, outputs, approvals, signal);
   }
   const after = positions.reduce((a, b) => (Number(a) <= Number(b) ? a : b));
-  const awaited = new Set([...shown, ...given].map(({ question }) => question));
+  const awaited = [...shown, ...given].map(({ question }) => question);
   const events = turnsFor(awaited, chat.follow({ after, signal }), new Set(answers.keys()));
   return { shown, events, others: approvals.filter((one) => !joined.includes(one)) };
 }
@@ -139,8 +139,13 @@ async function lookUp(
   return found;
 }
 
-/** The events of the turns that take up the answers to these questions. */
-async function* turnsFor(awaited: Set<string>, events: Events, answered: Set<string>): Events {
+/** The events of the turns that begin with these inputs. The questions in `answered` are marked as having their answer. */
+export async function* turnsFor(
+  inputs: readonly string[],
+  events: Events,
+  answered = new Set<string>(),
+): Events {
+  const awaited = new Set(inputs);
   let isOwn = false;
   for await (const event of events) {
     if (event.type === "turn-start")

@@ -5,7 +5,7 @@ import type { ConversationEvent } from "../client/events.ts";
 import { UiChunks, type ShownResponse, type UiChunk } from "./ui-chunks.ts";
 import { turnStarter } from "./ui-edits.ts";
 import { backwards, isTurnStart } from "./ui-history.ts";
-import { giveOutputs, giveOutputsQuietly, withEarlierTurns } from "./ui-outputs.ts";
+import { giveOutputs, giveOutputsQuietly, turnsFor, withEarlierTurns } from "./ui-outputs.ts";
 import type { Approval, UiRequest } from "./ui-request.ts";
 
 type Events = AsyncIterable<ConversationEvent>;
@@ -68,7 +68,7 @@ export async function resumed(
   )
     return undefined;
   const stream = chunksOf(
-    withEarlierTurns(chat, turnFor(input, continued(chat, events, position, signal))),
+    withEarlierTurns(chat, turnsFor([input], continued(chat, events, position, signal))),
   );
   return (async function* () {
     yield undefined;
@@ -144,19 +144,9 @@ async function answered(
       if (event.type !== "answer" || event.id !== question) continue;
       return (async function* () {
         yield event;
-        yield* turnFor(question, chat.follow({ after: event.position, signal }));
+        yield* turnsFor([question], chat.follow({ after: event.position, signal }));
       })();
     }
     throw error;
-  }
-}
-
-/** The events of the turn that begins with an input. */
-async function* turnFor(input: string, events: Events): Events {
-  let isOwn = false;
-  for await (const event of events) {
-    if (event.type === "turn-start") isOwn = event.inputs.includes(input);
-    if (isOwn || event.type === "deleted") yield event;
-    if (isOwn && event.type === "turn-end") return;
   }
 }
