@@ -1,23 +1,18 @@
-import { conversationAt, withTimeout, type MessageContext } from "@plexus/core";
+import type { MessageContext } from "@plexus/core";
 import type { Log } from "@plexus/llm";
-import type { Assistant, PerTurn, TurnScope } from "../assistant.ts";
+import type { Assistant } from "../assistant.ts";
 import { CHOICE_EFFECT, type Choice } from "../log/choice.ts";
 import { recordOf } from "../log/transcript.ts";
 import { assertBudgets, asserterFor, listOf, type AssistantBudget } from "../options.ts";
 import { isToolClient, type AssistantTool, type ToolClient } from "../tool-list.ts";
 import type { TurnContext } from "../turn/context.ts";
-import { functionBounds } from "../turn/setting.ts";
+import { callOption, type OptionSite } from "../turn/setting.ts";
 
 /** The turn for which the functions of a definition are called. */
 export interface ChoiceContext extends Pick<TurnContext, "thread" | "turn" | "effects"> {
   readonly assistant: Assistant;
   readonly values: MessageContext;
 }
-
-/** The subset of `ChoiceContext` that is needed to call a definition's function, which also happens outside a turn. */
-type ChoiceCallContext = Omit<ChoiceContext, "turn" | "effects"> & {
-  readonly effects: { readonly signal: AbortSignal };
-};
 
 /** The choice that an earlier process has recorded for this turn. */
 export function recordedChoice({ turn }: Pick<ChoiceContext, "turn">): Choice | undefined {
@@ -41,7 +36,7 @@ export async function chosenDefinition(
   const budget = known?.budget ?? (await chosenBudget(site));
   let { model, tools } = assistant;
   if (model === undefined && perTurn.model) {
-    model = known?.model ?? (await call(site, "model", perTurn.model));
+    model = known?.model ?? (await callOption(site, "model", perTurn.model));
     asserterFor(assistant.name)(Boolean(model), "the function in model has returned no model.");
   }
   if (tools === undefined && perTurn.tools) tools = await chosenTools(site, opened, log);
@@ -53,7 +48,7 @@ export async function chosenBudget(site: ChoiceContext): Promise<readonly Assist
   const { name, budget, perTurn } = site.assistant;
   if (budget !== undefined || perTurn?.budget === undefined) return listOf(budget);
   const assert = asserterFor(name);
-  const chosen = await call(site, "budget", perTurn.budget);
+  const chosen = await callOption(site, "budget", perTurn.budget);
   assert(
     chosen !== undefined,
     "the function in budget has returned nothing. Return [] for no limit.",
@@ -63,7 +58,7 @@ export async function chosenBudget(site: ChoiceContext): Promise<readonly Assist
 }
 
 /** Calls the function in `tools`. The clients that it returns are closed with `opened`. */
-export async function chosenTools(site: ChoiceCallContext, opened: AsyncDisposableStack, log: Log) {
+export async function chosenTools(site: OptionSite, opened: AsyncDisposableStack, log: Log) {
   const { name, perTurn } = site.assistant;
   const close = async (client: ToolClient): Promise<void> => {
     try {
@@ -72,7 +67,7 @@ export async function chosenTools(site: ChoiceCallContext, opened: AsyncDisposab
       log.warn({ err, assistant: name }, `a client in the tools of ${name} has failed to close`);
     }
   };
-  return call(site, "tools", async (scope, options): Promise<AssistantTool[]> => {
+  return callOption(site, "tools", async (scope, options): Promise<AssistantTool[]> => {
     const given = await perTurn!.tools!(scope, options);
     asserterFor(name)(
       Object(given) === given,
@@ -86,10 +81,4 @@ export async function chosenTools(site: ChoiceCallContext, opened: AsyncDisposab
     }
     return Promise.all(items.map(async (item) => (isToolClient(item) ? item.tools() : item)));
   });
-}
-
-function call<T>(site: ChoiceCallContext, option: string, run: PerTurn<T>): Promise<T> {
-  const scope = { ...conversationAt(site.thread), ...site.values } as TurnScope;
-  const what = `The function in the ${option} of ${site.assistant.name}`;
-  return withTimeout((signal) => run(scope, { signal }), { what, ...functionBounds(site) });
 }

@@ -1,13 +1,5 @@
-import {
-  conversationAt,
-  jsonDigest,
-  quote,
-  withTimeout,
-  type LoopMemory,
-  type MessageContext,
-} from "@plexus/core";
+import { jsonDigest, quote, type LoopMemory, type MessageContext } from "@plexus/core";
 import type { Models } from "@plexus/llm";
-import type { Assistant, TurnScope } from "../assistant.ts";
 import {
   definitionEffect,
   definitionIn,
@@ -22,7 +14,7 @@ import { VERSION_RULE, asserterFor, isVersion } from "../options.ts";
 import { readHandoffs } from "../tool-list.ts";
 import type { BindableTool } from "./bound-tool.ts";
 import type { TurnContext } from "./context.ts";
-import { functionBounds, withCatalog, type OfferedSkills, type Served } from "./setting.ts";
+import { callOption, withCatalog, type OfferedSkills, type Served } from "./setting.ts";
 
 /** As much of a turn's definition as has been resolved. */
 type Resolved = Pick<Served, "assistant"> &
@@ -61,8 +53,12 @@ export class DefinitionRecorder {
 
   /** Resolves the option `version`. Rejects with `INVALID_CONTRACT`, or with the error of its function. */
   async chooseVersion(values: MessageContext): Promise<void> {
-    const { assistant, thread, effects } = this.#site;
-    this.#version = await versionOf(assistant, thread, values, effects);
+    const { name, version } = this.#site.assistant;
+    if (typeof version !== "function") return;
+    const chosen = await callOption({ ...this.#site, values }, "version", version);
+    const problem = `the function in version has returned ${quote(chosen)}. Return ${VERSION_RULE}.`;
+    asserterFor(name)(isVersion(chosen), problem);
+    this.#version = chosen;
   }
 
   /** Records the definition that a tool loop uses. Returns the prompt inputs, wrapped so that chosen facts and tools are recorded too. */
@@ -151,24 +147,6 @@ export class DefinitionRecorder {
   #notes({ turn } = this.#site): DefinitionNote[] {
     return turn.steps.flatMap((one) => definitionIn(one) ?? []);
   }
-}
-
-/** The version label of one turn. Rejects with `INVALID_CONTRACT`, or with the error of the function in `version`. */
-async function versionOf(
-  assistant: Assistant,
-  thread: string,
-  values: MessageContext,
-  effects: { readonly signal: AbortSignal },
-): Promise<string | undefined> {
-  const { name, version } = assistant;
-  if (typeof version !== "function") return version;
-  const scope = { ...conversationAt(thread), ...values } as TurnScope;
-  const what = `The function in the version of ${name}`;
-  const bounds = { what, ...functionBounds({ assistant, effects }) };
-  const chosen = await withTimeout((signal) => version(scope, { signal }), bounds);
-  const problem = `the function in version has returned ${quote(chosen)}. Return ${VERSION_RULE}.`;
-  asserterFor(name)(isVersion(chosen), problem);
-  return chosen;
 }
 
 /** The key of a search in {@link DefinitionNote.ranks}. */

@@ -5,7 +5,6 @@ import {
   markSegments,
   messageTokens,
   runSteps,
-  withTimeout,
   type LoopSteps,
   type PromptMessage,
   type ReplyEntry,
@@ -21,7 +20,7 @@ import type { DefinitionRecorder } from "./definition.ts";
 import { memoryOfTurn } from "./memory.ts";
 import { PromptSearch, type StepCall } from "./prompt-search.ts";
 import { askForDraft, askForReply, callOptions } from "./reply.ts";
-import { functionBounds, withCatalog, type TurnSetting } from "./setting.ts";
+import { callOption, withCatalog, type TurnSetting } from "./setting.ts";
 import { steering } from "./steering.ts";
 import { summarizer, summaryOptions, notifyOfSummary } from "./summary.ts";
 import { waitsForUser } from "./user-calls.ts";
@@ -122,10 +121,7 @@ function stepsOf(setting: TurnSetting, history: readonly PromptMessage[]): LoopS
 
 /** The instructions of a turn. */
 export async function instructionsOf(setting: TurnSetting): Promise<string | undefined> {
-  const { assistant, conversation, values } = setting;
-  const { instructions } = assistant;
+  const { instructions } = setting.assistant;
   if (typeof instructions !== "function") return instructions;
-  const what = `The function in the instructions of ${assistant.name}`;
-  const bounds = { what, ...functionBounds(setting) };
-  return withTimeout((signal) => instructions({ ...conversation, ...values }, { signal }), bounds);
+  return callOption(setting, "instructions", instructions);
 }

@@ -26,7 +26,7 @@ export async function askForReply(
   key: string,
   ids: CallIds,
 ): Promise<ModelStep> {
-  const { models, route, turn, effects } = setting;
+  const { models, route, effects } = setting;
   const began = performance.now();
   const ask = await stepAsk(setting, request);
   const stepIds = new StepIds(ids);
@@ -46,22 +46,8 @@ export async function askForReply(
         writePiece(piece);
       }
       const answer = await stream.answer;
-      const { text, model, finishReason } = answer;
       const toolCalls = answer.toolCalls.map((call) => ({ ...call, id: stepIds.of(call.id) }));
-      const ms = Math.round(performance.now() - began);
-      return {
-        type: "reply",
-        turn: turn.id,
-        text,
-        toolCalls,
-        ...partsOfAnswer(setting, answer),
-        model,
-        finishReason,
-        ms,
-        ...costOf(answer),
-        unshown: answer.unshown,
-        displaced: answer.displaced,
-      };
+      return { ...replyOf(setting, [answer], began), toolCalls };
     } catch (error) {
       const brokeOff = said !== "" && isMeshError(error) && error.retryable;
       if (!brokeOff || attempt === MAX_ATTEMPTS || effects.signal.aborted) throw error;
@@ -75,17 +61,22 @@ export async function askForDraft(
   request: Ask,
   key: string,
 ): Promise<ModelStep> {
-  const { models, route, turn, form } = setting;
+  const { models, route, form } = setting;
   const began = performance.now();
   const generate = (ask: Ask, place = "") =>
     models.generate(route, ask, { ...callOptions(setting), idempotencyKey: key + place });
   const ask = await stepAsk(setting, request);
   const answers = form ? await askForObject(form, ask, generate) : [await generate(ask)];
+  return replyOf(setting, answers, began);
+}
+
+/** The reply of a step that `began` at this time: the last of the model's answers, with the cost of all. */
+function replyOf(setting: TurnSetting, answers: readonly Answer[], began: number): ModelStep {
   const { text, toolCalls, model, finishReason, unshown, displaced } = answers.at(-1)!;
   const [ms, cost] = [Math.round(performance.now() - began), answers.map(costOf).reduce(plus)];
   return {
     type: "reply",
-    turn: turn.id,
+    turn: setting.turn.id,
     text,
     toolCalls,
     ...partsOfAnswer(setting, answers.at(-1)!),

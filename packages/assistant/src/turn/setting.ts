@@ -1,6 +1,12 @@
-import { toTimerMs, type ConversationAddress, type MessageContext } from "@plexus/core";
+import {
+  conversationAt,
+  toTimerMs,
+  withTimeout,
+  type ConversationAddress,
+  type MessageContext,
+} from "@plexus/core";
 import type { Fleet, JsonForm, Log, Memory, Models, NamedBudget, Tool } from "@plexus/llm";
-import type { Assistant } from "../assistant.ts";
+import type { Assistant, PerTurn, TurnScope } from "../assistant.ts";
 import type { SkillTexts } from "../prompt/skills.ts";
 import type { TurnContext } from "./context.ts";
 
@@ -48,6 +54,18 @@ export function functionBounds({
   readonly effects: { readonly signal: AbortSignal };
 }) {
   return { signal: effects.signal, timeoutMs: toTimerMs(assistant.toolTimeout ?? "60s") };
+}
+
+/** The conversation and the context for which a function of a definition is called. This also happens outside a turn. */
+export interface OptionSite extends Pick<TurnSetting, "assistant" | "thread" | "values"> {
+  readonly effects: { readonly signal: AbortSignal };
+}
+
+/** Calls the function that a definition has as one of its options. Rejects with `TIMEOUT`, or with the function's error. */
+export function callOption<T>(site: OptionSite, option: string, run: PerTurn<T>): Promise<T> {
+  const scope = { ...conversationAt(site.thread), ...site.values } as TurnScope;
+  const what = `The function in the ${option} of ${site.assistant.name}`;
+  return withTimeout((signal) => run(scope, { signal }), { what, ...functionBounds(site) });
 }
 
 /** The system prompt: the instructions, and then the catalog of skills. */
