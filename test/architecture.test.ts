@@ -305,7 +305,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     base: [],
   },
   assistant: {
-    web: [".", "web/page", "client", "log"],
+    web: [".", "web/page", "client", "formats", "log"],
     "web/page": [],
     triggers: [".", "client"],
     testing: [".", "client", "turn"],

@@ -1,4 +1,5 @@
-import { MeshError, didYouMean, quote, toTimerMs, type Duration } from "@plexus/core";
+import { toTimerMs, type Duration } from "@plexus/core";
+import { assertKeys, asserterFor } from "./options.ts";
 
 /** The limits of the jobs that an assistant starts. */
 export interface AssistantJobs {
@@ -20,19 +21,13 @@ export function checkJobOptions(
   name: string,
   { jobs = {}, reminders = false }: { readonly jobs?: AssistantJobs; readonly reminders?: boolean },
 ): void {
-  const refuse = (text: string): never => {
-    throw new MeshError("INVALID_CONTRACT", `Assistant ${quote(name)}: ${text}`);
-  };
-  const known = Object.keys(JOB_DEFAULTS);
-  if (typeof reminders !== "boolean") refuse("reminders is true or false.");
-  if (typeof jobs !== "object" || jobs === null) refuse(`jobs is { ${known.join(", ")} }.`);
-  for (const key of Object.keys(jobs)) {
-    if (!known.includes(key)) refuse(`jobs has no ${quote(key)}.${didYouMean(key, known)}`);
-  }
+  const assert = asserterFor(name);
+  assert(typeof reminders === "boolean", "reminders is true or false.");
+  assertKeys("jobs", jobs, Object.keys(JOB_DEFAULTS), assert);
   for (const key of ["max", "depth", "slots"] as const) {
     const value = jobs[key] ?? 1;
-    if (!Number.isInteger(value) || value < 1 || value > MOST[key])
-      refuse(`jobs.${key} is a whole number from 1 to ${MOST[key]}.`);
+    const isValid = Number.isInteger(value) && value >= 1 && value <= MOST[key];
+    assert(isValid, `jobs.${key} is a whole number from 1 to ${MOST[key]}.`);
   }
   if (jobs.deadline !== undefined) toTimerMs(jobs.deadline);
 }

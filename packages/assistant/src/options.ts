@@ -167,7 +167,8 @@ export function assertSkills(folders: readonly unknown[], assert: Assert): void 
   }
 }
 
-function assertKeys(option: string, given: object, keys: string[], assert: Assert): void {
+/** Asserts that an option is an object without unknown keys. */
+export function assertKeys(option: string, given: object, keys: string[], assert: Assert): void {
   assert(typeof given === "object" && given !== null, `${option} is { ${keys.join(", ")} }.`);
   for (const key of Object.keys(given)) {
     assert(keys.includes(key), `${option} has no ${quote(key)}.${didYouMean(key, keys)}`);

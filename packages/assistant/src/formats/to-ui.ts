@@ -1,4 +1,5 @@
-import { outputText, type ReplyPart } from "@plexus/core";
+import { outputText, type Attachment } from "@plexus/core";
+import { plainParts } from "../log/draft-pieces.ts";
 import { urlOf, type Call, type Json, type NeutralMessage, type Step } from "./neutral-message.ts";
 
 /** Writes the AI SDK's `UIMessage`s. */
@@ -13,13 +14,14 @@ export function toUi(said: NeutralMessage): Json[] {
     );
     return parts.length === 0 ? [] : [{ id, role, parts, ...field(metadata) }];
   }
-  const files = (role === "user" ? said.attachments : []).map((file) => {
-    const { mediaType, name } = file;
-    const part = { type: "file", mediaType, url: urlOf(file) };
-    return name ? Object.assign(part, { filename: name }) : part;
-  });
+  const files = (role === "user" ? said.attachments : []).map(filePart);
   const texts = said.text === "" ? [] : [{ type: "text", text: said.text }];
   return [{ id, role, parts: [...files, ...texts], ...field(said.metadata) }];
+}
+
+export function filePart(file: Attachment) {
+  const { mediaType, name } = file;
+  return { type: "file", mediaType, url: urlOf(file), ...(name && { filename: name }) };
 }
 
 function field(metadata: unknown): Json {
@@ -42,7 +44,7 @@ function answerParts(steps: readonly Step[]): object[] {
   for (const step of steps) {
     add({ type: "step-start" });
     let at = 0;
-    for (const part of step.parts ?? plainParts(step)) {
+    for (const part of step.parts ?? plainParts(step.text, step.calls)) {
       if (part.type === "text") {
         const { length, ...rest } = part;
         const text = { ...rest, text: step.text.slice(at, (at += length)) };
@@ -62,11 +64,6 @@ function answerParts(steps: readonly Step[]): object[] {
       if (part.type !== "message-metadata") add(part);
   }
   return [...all.values()];
-}
-
-function plainParts({ text, calls }: Step): ReplyPart[] {
-  const texts: ReplyPart[] = text === "" ? [] : [{ type: "text", length: text.length }];
-  return texts.concat(calls.map((_, index) => ({ type: "call", index })));
 }
 
 function callPart(call: Call, { dynamic, ...fields }: Json) {

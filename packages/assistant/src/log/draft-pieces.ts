@@ -74,3 +74,9 @@ export function partsOfDraft(
   const { parts } = list;
   return parts.every(({ type }) => type === "text") && parts.length <= 1 ? undefined : parts;
 }
+
+/** The parts of a reply that is stored without `parts`: its text, if it has one, and then its calls. */
+export function plainParts(text: string, calls: readonly unknown[]): ReplyPart[] {
+  const texts: ReplyPart[] = text === "" ? [] : [{ type: "text", length: text.length }];
+  return texts.concat(calls.map((_, index) => ({ type: "call", index })));
+}

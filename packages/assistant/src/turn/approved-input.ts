@@ -1,4 +1,4 @@
-import { jsonDigest, toJson, type LoopTool, type QuestionEntry } from "@plexus/core";
+import { isObject, jsonDigest, toJson, type LoopTool, type QuestionEntry } from "@plexus/core";
 
 /* A deploy can change a tool while its call waits for approval. These functions ensure that the tool runs with the approved input. */
 
@@ -84,8 +84,4 @@ function resolve(reference: string, root: Schema): unknown {
 
 function lengthOf(value: unknown): number {
   return JSON.stringify(value).length;
-}
-
-function isObject(value: unknown): value is Schema {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
 }

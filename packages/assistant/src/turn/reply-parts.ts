@@ -1,6 +1,6 @@
 import type { CallIds, PartPiece, ReplyEntry, ReplyPart, ToolLabels } from "@plexus/core";
 import type { Answer, ToolSpec } from "@plexus/llm";
-import type { DraftWriter } from "../log/draft-pieces.ts";
+import { plainParts, type DraftWriter } from "../log/draft-pieces.ts";
 import type { BindableTool } from "./bound-tool.ts";
 import type { TurnSetting } from "./setting.ts";
 
@@ -84,8 +84,7 @@ export function labelled(setting: TurnSetting, { parts, ...reply }: ReplyEntry):
     if (part.type !== "call") return part;
     return { ...part, ...labelsOf(setting, reply.toolCalls[part.index]!.name) };
   });
-  const texts = reply.text === "" ? [] : [{ type: "text", length: reply.text.length }];
-  const plain = [...texts, ...reply.toolCalls.map((_, index) => ({ type: "call", index }))];
+  const plain = plainParts(reply.text, reply.toolCalls);
   return JSON.stringify(all) === JSON.stringify(plain) ? reply : { ...reply, parts: all };
 }
 
@@ -95,11 +94,11 @@ export function onlyChecked(
   text: string,
 ): ReplyEntry {
   const calls = parts.filter(({ type }) => type === "call");
-  const texts: ReplyPart[] = text === "" ? [] : [{ type: "text", length: text.length }];
+
   return {
     ...reply,
     text,
-    ...(calls.length > 0 && { parts: [...texts, ...calls] }),
+    ...(calls.length > 0 && { parts: [...plainParts(text, []), ...calls] }),
     ...(native && text === reply.text && { native }),
   };
 }

@@ -1,4 +1,4 @@
-import { MeshError, toJson, type MessageContext } from "@plexus/core";
+import { MeshError, isObject, toJson, type MessageContext } from "@plexus/core";
 import { z } from "zod";
 import type { Assistant } from "../assistant.ts";
 import { contextIn, contextOfTurn } from "../log/message-context.ts";
@@ -60,10 +60,6 @@ export function valuesOf(assistant: Schemas, given: MessageContext): MessageCont
 /** Leaves out the fields that the schema has dropped. A page's request may hold anything, such as a token for another purpose. */
 function declared(given: unknown, read: unknown): unknown {
   if (read === undefined) return undefined;
-  if (!isRecord(given) || !isRecord(read)) return given;
+  if (!isObject(given) || !isObject(read)) return given;
   return Object.fromEntries(Object.entries(given).filter(([key]) => Object.hasOwn(read, key)));
-}
-
-function isRecord(value: unknown): value is Record<string, unknown> {
-  return typeof value === "object" && value !== null && !Array.isArray(value);
 }

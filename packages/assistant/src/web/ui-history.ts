@@ -1,7 +1,7 @@
-import type { Attachment } from "@plexus/core";
 import type { Conversation } from "../client/conversation.ts";
 import type { ConversationEvent, EventOf } from "../client/events.ts";
 import type { HistoryOptions, HistoryPage } from "../client/history.ts";
+import { filePart } from "../formats/to-ui.ts";
 import { UiChunks, type TurnMetadata, type UiChunk } from "./ui-chunks.ts";
 import { withFeedback } from "./ui-feedback.ts";
 import { restoreImported } from "./ui-imported.ts";
@@ -184,9 +184,4 @@ class Messages {
     const { dynamic: _, ...fields } = chunk;
     Object.assign(this.#calls.get(fields.toolCallId)!, fields, { state });
   }
-}
-
-function filePart({ mediaType, name, data, url }: Attachment): Part {
-  const address = url ?? `data:${mediaType};base64,${data as string}`; // stored as base64
-  return { type: "file", mediaType, url: address, ...(name && { filename: name }) };
 }

@@ -1,4 +1,5 @@
 import type { PartPiece, ReplyEntry, ReplyPart, SourcePart, ToolLabels } from "@plexus/core";
+import { plainParts } from "../log/draft-pieces.ts";
 
 /** The chunks of the AI SDK's UI message stream for the parts of a reply, other than finished calls and their results. */
 export type PartChunk =
@@ -170,22 +171,15 @@ type Resolved =
 function resolved({
   text,
   toolCalls,
-  parts,
+  parts = plainParts(text, toolCalls),
 }: Pick<ReplyEntry, "text" | "toolCalls" | "parts">): Resolved[] {
-  const callAt = (index: number) => {
-    const { id, name, input } = toolCalls[index]!;
-    return { type: "call" as const, id, name, input };
-  };
-  if (parts === undefined) {
-    const calls = toolCalls.map((_, index) => callAt(index));
-    return text === "" ? calls : [{ type: "text", text }, ...calls];
-  }
   let at = 0;
   return parts.map((part): Resolved => {
     if (part.type === "text") return { ...part, text: text.slice(at, (at += part.length)) };
     if (part.type !== "call") return part;
     const { index, ...labels } = part;
-    return { ...labels, ...callAt(index) };
+    const { id, name, input } = toolCalls[index]!;
+    return { ...labels, id, name, input };
   });
 }
 
