@@ -172,7 +172,7 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
     graceMs?: number,
     effects?: EffectGrace,
   ): Promise<void> {
-    return this.#sessions.leave(threads, reason, graceMs, effects);
+    return this.#sessions.threads.leave(threads, reason, graceMs, effects);
   }
 
   /** The migrations that convert states of older graph versions to this version. */

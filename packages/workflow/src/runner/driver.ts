@@ -212,7 +212,7 @@ export class Driver {
     const wanted = located.task.undoes === undefined ? this.#wanted : undefined;
     const around = this.#services(id, located);
     const execution = new Execution(id, located, this.#host, around, wanted);
-    this.#executing.add(id, execution);
+    this.#executing.add(id, execution.context);
     const { plan, run } = this;
     const { client } = this.#host;
     const { task } = located;
@@ -227,7 +227,7 @@ export class Driver {
   }
 
   #ended(id: string, execution: Execution, event: RunEvent): void {
-    if (!this.#executing.end(id, execution)) return;
+    if (!this.#executing.end(id, execution.context)) return;
     if (event.type === "failed") execution.report(event);
     this.#queue.add(event);
     this.#leaveIfIdle();

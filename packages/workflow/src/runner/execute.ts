@@ -56,10 +56,10 @@ type Failed = Extract<RunEvent, { type: "failed" }>;
 
 /** One attempt at a task. It ends with an event that reports the outcome. */
 export class Execution {
+  readonly context: ExecutionContext;
   readonly #id: string;
   readonly #located: Located;
   readonly #host: Host;
-  readonly #context: ExecutionContext;
   readonly #wanted: (() => Promise<void>) | undefined;
 
   /** @param wanted is awaited before the attempt and before each of its effects, and rejects if the run must stop */
@@ -75,30 +75,12 @@ export class Execution {
     this.#id = id;
     this.#located = located;
     this.#host = host;
-    this.#context = new ExecutionContext(
+    this.context = new ExecutionContext(
       located.task.node,
       id,
       located.task,
       wanted ? { ...around, stored } : around,
     );
-  }
-
-  abort(reason: MeshError): void {
-    this.#context.abort(reason);
-  }
-
-  get signal(): AbortSignal {
-    return this.#context.signal;
-  }
-
-  /** Whether the attempt is in the middle of an effect. */
-  get inEffect(): boolean {
-    return this.#context.inEffect;
-  }
-
-  /** Prevents the attempt from starting new effects. Resolves once its running effects have ended. */
-  retire(reason: MeshError): Promise<void> {
-    return this.#context.retire(reason);
   }
 
   /** Logs a failed attempt. Skips temporary refusals, and failures that end the run, which the host logs or the caller receives. */
@@ -107,14 +89,14 @@ export class Execution {
     const goesOn = event.retryAt !== undefined || event.instead !== undefined;
     if (event.error.code === "GRAPH_CHANGED") return; // the session already warns about missing compensations
     if (event.refusedSince === undefined && (goesOn || inner))
-      this.#host.log.failed(this.#context, event);
+      this.#host.log.failed(this.context, event);
   }
 
   /** Runs the attempt. Returns synchronously if the node is synchronous. Never throws. */
   run(): Outcome | Promise<Outcome> {
     if (this.#wanted === undefined) return this.#begin();
     return this.#wanted()
-      .then(() => (this.#context.signal.throwIfAborted(), this.#begin()))
+      .then(() => (this.context.signal.throwIfAborted(), this.#begin()))
       .catch((error: unknown) => this.#failed(error, undefined));
   }
 
@@ -130,7 +112,7 @@ export class Execution {
     try {
       const input = this.#input(node);
       if (node.cache !== undefined) return this.#cached(node, input);
-      const returned = this.#bounded(node, () => node.run!(input, this.#context));
+      const returned = this.#bounded(node, () => node.run!(input, this.context));
       if (returned instanceof Promise) return this.#finishLater(node, returned);
       return this.#finish(node, returned);
     } catch (error) {
@@ -147,7 +129,7 @@ export class Execution {
   }
 
   #finish(node: NodePlan, returned: unknown): Outcome | Promise<Outcome> {
-    if (this.#context.waits()) return this.#waits();
+    if (this.context.waits()) return this.#waits();
     const result = this.#result(node, returned);
     if (!(result instanceof Promise)) return this.#done(result);
     return result.then(
@@ -176,7 +158,7 @@ export class Execution {
   }
 
   #route(exits: Exits, from: string, view: () => unknown): Target[] | Promise<Target[]> {
-    return route(exits, from, view, this.#context);
+    return route(exits, from, view, this.context);
   }
 
   #input(node: NodePlan): unknown {
@@ -202,8 +184,8 @@ export class Execution {
       const address = `${this.#located.plan.hash}/${node.name}/${cache.key(input)}`;
       const hit = await orNothing(() => this.#host.cache.get(address));
       if (hit !== undefined) return await this.#finish(node, hit.value);
-      this.#context.signal.throwIfAborted();
-      const returned = await this.#bounded(node, () => node.run!(input, this.#context));
+      this.context.signal.throwIfAborted();
+      const returned = await this.#bounded(node, () => node.run!(input, this.context));
       const outcome = await this.#finish(node, returned);
       // Cache only plain updates: a command may hold Sends, which cannot be serialized, and a waiting node has no result.
       const { update = {}, goto, handoff } = readReturn(node, returned);
@@ -219,14 +201,14 @@ export class Execution {
   /** Calls `work` under the node's timeout for one attempt. */
   #bounded(node: Pick<NodePlan, "name" | "timeoutMs">, work: () => unknown): unknown {
     const { timeoutMs } = node;
-    const given = startReplayed(() => this.#context.races.watch(work));
+    const given = startReplayed(() => this.context.races.watch(work));
     const returned = isThenable(given) ? this.#withEffects(Promise.resolve(given)) : given;
     if (timeoutMs === Infinity || !(returned instanceof Promise)) return returned;
     let timer: NodeJS.Timeout | undefined;
     const late = new Promise<never>((_, reject) => {
       timer = setTimeout(() => {
         const error = new MeshError("TIMEOUT", `it has not ended within ${timeoutMs} ms`);
-        this.#context.abort(error);
+        this.context.abort(error);
         reject(error);
       }, timeoutMs);
     });
@@ -235,7 +217,7 @@ export class Execution {
 
   /** Delays a failure or suspension until the node's running effects have ended, because the next attempt would repeat them. */
   #withEffects(returned: Promise<unknown>): Promise<unknown> {
-    const context = this.#context;
+    const context = this.context;
     return returned.then(
       (value) => (context.suspended ? context.effectsEnded().then(() => value) : value),
       async (error: unknown) => {
@@ -251,7 +233,7 @@ export class Execution {
   }
 
   #waits(): Outcome {
-    return { type: "waits", task: this.#id, ...this.#context.leave()! };
+    return { type: "waits", task: this.#id, ...this.context.leave()! };
   }
 
   async #enter(node: NodePlan): Promise<Outcome> {
@@ -291,20 +273,20 @@ export class Execution {
       if (node === undefined || compensate === undefined) {
         throw new MeshError("GRAPH_CHANGED", `Node ${path.join("/")} cannot be undone any more.`);
       }
-      await this.#bounded(node, () => compensate(stopped ?? update, this.#context));
-      if (this.#context.waits()) return this.#waits();
+      await this.#bounded(node, () => compensate(stopped ?? update, this.context));
+      if (this.context.waits()) return this.#waits();
       return this.#done({ writes: {}, goto: [] });
     } catch (error) {
-      if (this.#context.leave() !== undefined) return this.#waits();
+      if (this.context.leave() !== undefined) return this.#waits();
       const retry = node?.compensate && (node.retry ?? COMPENSATION_RETRY);
-      return this.#failed(this.#context.broken ?? error, retry);
+      return this.#failed(this.context.broken ?? error, retry);
     }
   }
 
   /** Handles an exception from the node, which is either a suspension or a failure. */
   #ended(node: NodePlan, error: unknown): Outcome | Promise<Outcome> {
-    if (this.#context.leave() !== undefined) return this.#waits();
-    const failed = this.#failed(this.#context.broken ?? error, node.retry);
+    if (this.context.leave() !== undefined) return this.#waits();
+    const failed = this.#failed(this.context.broken ?? error, node.retry);
     if (failed.retryAt !== undefined || node.tolerance === undefined) return failed;
     try {
       const sent = this.#located.task.sent?.input;

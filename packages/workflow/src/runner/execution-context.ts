@@ -269,10 +269,12 @@ export class ExecutionContext implements NodeContext {
     }
   }
 
+  /** Whether the attempt is in the middle of an effect. */
   get inEffect(): boolean {
     return this.#begun > 0;
   }
 
+  /** Prevents the attempt from starting new effects. Resolves once its running effects have ended. */
   retire(reason: MeshError): Promise<void> {
     this.#retired = reason;
     return this.effectsEnded();

@@ -1,9 +1,9 @@
 import { onAbort, type EffectGrace, type MeshError } from "@plexus/core";
-import type { Execution } from "./execute.ts";
+import type { ExecutionContext } from "./execution-context.ts";
 
 /** Tracks the attempts that this process is executing for one run, by task, and winds them down for a handover. */
 export class Executions {
-  readonly #running = new Map<string, Execution>();
+  readonly #running = new Map<string, ExecutionContext>();
   readonly #timers: NodeJS.Timeout[] = [];
   readonly #changed: () => void;
   /** Set during a handover. An attempt that has finished an effect is aborted with this error before it starts another. */
@@ -20,12 +20,12 @@ export class Executions {
     return this.#running.size;
   }
 
-  add(task: string, execution: Execution): void {
+  add(task: string, execution: ExecutionContext): void {
     this.#running.set(task, execution);
   }
 
   /** Removes a finished attempt. Returns false if its result is no longer needed. */
-  end(task: string, execution: Execution): boolean {
+  end(task: string, execution: ExecutionContext): boolean {
     return this.#running.get(task) === execution && this.#running.delete(task);
   }
 

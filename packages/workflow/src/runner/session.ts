@@ -1,4 +1,4 @@
-import { MeshError, onAbort, raceSignal, type EffectGrace, type StoredThread } from "@plexus/core";
+import { MeshError, onAbort, raceSignal, type StoredThread } from "@plexus/core";
 import { OpenThreads } from "../threads/open-threads.ts";
 import type { CompileOptions, InvokeOptions } from "./graph-options.ts";
 import { Driver } from "./driver.ts";
@@ -47,10 +47,10 @@ interface RunContext extends ResumeState {
 
 /** The runs that this process executes: one at a time on each thread. */
 export class Sessions {
+  readonly threads = new OpenThreads<Driver, RunState>();
   readonly #plan: Plan;
   readonly #host: Host;
   readonly #options: CompileOptions;
-  readonly #threads = new OpenThreads<Driver, RunState>();
   readonly #watching = new Map<string, PromiseWithResolvers<void>>();
   /** Timers for threads whose questions have a timeout, if the checkpointer does not wake threads itself. */
   readonly #alarms: Timers;
@@ -73,7 +73,7 @@ export class Sessions {
     const signal = waitingSignal(options);
     for (;;) {
       signal?.throwIfAborted();
-      const open = this.#threads.get(thread);
+      const open = this.threads.get(thread);
       if (open === undefined) break;
       if (open.session?.active) return joinRun(open.session, begin);
       // Another call is acquiring or releasing the thread. Its failure need not be this call's.
@@ -82,7 +82,7 @@ export class Sessions {
     try {
       const work = (register: (driver: Driver) => void) =>
         this.#drive(thread, options, begin, register);
-      const state = await this.#threads.open(thread, work).ended;
+      const state = await this.threads.open(thread, work).ended;
       const { checkpointer } = this.#options;
       if (checkpointer && !checkpointer.wakes) this.#alarms.set(thread, wakesAt(state));
       if (isOver(state)) this.#notify(thread);
@@ -96,16 +96,6 @@ export class Sessions {
   #notify(thread: string): void {
     this.#watching.get(thread)?.resolve();
     this.#watching.delete(thread);
-  }
-
-  /** Stops executing these threads, so that another process can continue them. Resolves once they have stopped. */
-  leave(
-    threads: readonly string[],
-    reason: Error,
-    graceMs?: number,
-    effects?: EffectGrace,
-  ): Promise<void> {
-    return this.#threads.leave(threads, reason, graceMs, effects);
   }
 
   /** Resolves when the run on the thread has ended in this process. */

@@ -24,7 +24,7 @@ interface Attempt {
   /** The connection that hosts the graph, if one does. */
   readonly client: string | undefined;
   readonly children: RunChildren;
-  readonly execution: { readonly signal: AbortSignal; run(): Outcome };
+  readonly execution: { readonly context: { readonly signal: AbortSignal }; run(): Outcome };
 }
 
 /** The running node, as stored in the async context. */
@@ -57,7 +57,7 @@ runningHandler.run = () => {
   return {
     name: runName(step.graph, step.thread, step.run),
     get signal() {
-      return execution.signal;
+      return execution.context.signal;
     },
     tie: (child) => children.tie(step.run, child),
     untie: (child) => children.untie(step.run, child),
