@@ -4,6 +4,7 @@ import { append, type Channel } from "../model/channel.ts";
 import { Command, END, START, Send } from "../model/command.ts";
 import type { NodeContext } from "../model/context.ts";
 import { StateGraph } from "../graph/graph.ts";
+import { parseOrThrow } from "../model/parse.ts";
 import type { FailureOptions, PatternGraph } from "./agent.ts";
 import { assertCount } from "./sharing.ts";
 
@@ -202,12 +203,7 @@ function checked(kinds: EventKinds, kind: string, value: unknown): unknown {
   if (schema === undefined) {
     throw new MeshError("INVALID_OUTPUT", `it publishes ${kind}, which is no kind of event here`);
   }
-  const parsed = schema.safeParse(value);
-  if (parsed.success) return parsed.data;
-  throw new MeshError(
-    "INVALID_OUTPUT",
-    `it publishes ${kind} that does not match: ${z.prettifyError(parsed.error)}`,
-  );
+  return parseOrThrow(schema, value, "INVALID_OUTPUT", `it publishes ${kind} that does not match`);
 }
 
 function reported(agent: string) {

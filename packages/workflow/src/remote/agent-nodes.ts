@@ -8,9 +8,10 @@ import {
   type Duration,
   type Entity,
 } from "@plexus/core";
-import { z } from "zod";
+import type { z } from "zod";
 import type { NodeContext } from "../model/context.ts";
 import type { NodeFunction } from "../graph/node.ts";
+import { parseOrThrow } from "../model/parse.ts";
 import type { EntityCommands } from "./graph-port.ts";
 import { taskOf } from "./task-thread.ts";
 
@@ -104,7 +105,12 @@ export function agentNode<
       signal,
       ...(timeout === undefined ? {} : { timeout }),
     });
-    const result = checked(`${contract.name}.${capability}`, spec.output, answer);
+    const result = parseOrThrow(
+      spec.output,
+      answer,
+      "INVALID_OUTPUT",
+      `${contract.name}.${capability}`,
+    );
     return options.output(result as Answer<A, K>, state);
   };
 }
@@ -160,7 +166,12 @@ export function taskNode<
     });
     try {
       const answer = await task.result({ signal, timeout: LONGEST });
-      const result = checked(`${contract.name}.${capability}`, spec.output, answer);
+      const result = parseOrThrow(
+        spec.output,
+        answer,
+        "INVALID_OUTPUT",
+        `${contract.name}.${capability}`,
+      );
       return options.output(result as Answer<A, K>, state);
     } catch (error) {
       // Do not cancel if this process was fenced: the run's next owner waits for the same task.
@@ -218,10 +229,4 @@ function capabilityOf(contract: Agent, capability: string): Capability {
   const spec = contract.capabilities[capability];
   if (spec !== undefined) return spec;
   throw new MeshError("NO_CAPABILITY", `Agent ${contract.name} has no capability ${capability}.`);
-}
-
-function checked<Out extends z.ZodType>(who: string, schema: Out, answer: unknown): z.output<Out> {
-  const parsed = schema.safeParse(answer);
-  if (parsed.success) return parsed.data;
-  throw new MeshError("INVALID_OUTPUT", `${who}: ${z.prettifyError(parsed.error)}`);
 }

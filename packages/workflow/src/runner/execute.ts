@@ -9,7 +9,7 @@ import {
   startReplayed,
   type ResolvedRetry,
 } from "@plexus/core";
-import { z } from "zod";
+import { parseOrThrow } from "../model/parse.ts";
 import { checkInput, outputOf, route, startView } from "./input-output.ts";
 import type { GraphLog } from "./graph-log.ts";
 import type { StopCheck } from "./stop-check.ts";
@@ -165,17 +165,11 @@ export class Execution {
     const { plan, run, task } = this.#located;
     const given = task.sent === undefined ? viewOf(plan, node, run.values) : task.sent.input;
     if (node.input === undefined) return given;
-    const parsed = node.input.safeParse(given);
-    if (!parsed.success) {
-      throw new MeshError(
-        "INVALID_INPUT",
-        `its input does not match: ${z.prettifyError(parsed.error)}`,
-      );
-    }
-    if (node.privates.size === 0) return parsed.data;
+    const parsed = parseOrThrow(node.input, given, "INVALID_INPUT", "its input does not match");
+    if (node.privates.size === 0) return parsed;
     const view = viewOf(plan, node, run.values);
     const own = [...node.privates.keys()].map((name) => [name, view[name]]);
-    return { ...(parsed.data as object), ...Object.fromEntries(own) };
+    return { ...(parsed as object), ...Object.fromEntries(own) };
   }
 
   async #cached(node: NodePlan, input: unknown): Promise<Outcome> {

@@ -1,7 +1,6 @@
-import { MeshError } from "@plexus/core";
-import { z } from "zod";
 import type { RouteContext } from "../model/context.ts";
 import { copiedValue } from "../model/growing-list.ts";
+import { parseOrThrow } from "../model/parse.ts";
 import type { Exits, Plan } from "../model/plan.ts";
 import type { Target, Writes } from "../model/run.ts";
 import type { Goto } from "../model/command.ts";
@@ -28,12 +27,8 @@ export function route(
 /** Checks a graph's input. Throws `INVALID_INPUT`. */
 export function checkInput(plan: Plan, input: unknown): Writes {
   const who = `The input of graph ${plan.name}`;
-  if (plan.input === undefined) return checkWrites(plan, who, input, undefined, "INVALID_INPUT");
-  const parsed = plan.input.safeParse(input);
-  if (!parsed.success) {
-    throw new MeshError("INVALID_INPUT", `${who}: ${z.prettifyError(parsed.error)}`);
-  }
-  return checkWrites(plan, who, parsed.data, undefined, "INVALID_INPUT");
+  const update = plan.input ? parseOrThrow(plan.input, input, "INVALID_INPUT", who) : input;
+  return checkWrites(plan, who, update, undefined, "INVALID_INPUT");
 }
 
 /** The state that the routers of START see: the public values with the input applied. */
@@ -45,10 +40,5 @@ export function startView(plan: Plan, values: Record<string, unknown>, writes: W
 export function outputOf(plan: Plan, values: Record<string, unknown>): unknown {
   const all = publicValues(plan, values, copiedValue);
   if (plan.output === undefined) return all;
-  const parsed = plan.output.safeParse(all);
-  if (parsed.success) return parsed.data;
-  throw new MeshError(
-    "INVALID_OUTPUT",
-    `The output of graph ${plan.name}: ${z.prettifyError(parsed.error)}`,
-  );
+  return parseOrThrow(plan.output, all, "INVALID_OUTPUT", `The output of graph ${plan.name}`);
 }
