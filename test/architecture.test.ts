@@ -315,7 +315,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     jobs: [".", "branches", "client", "host", "team", "turn", "log"],
     branches: [".", "client", "host", "team", "turn", "formats", "files", "log"],
     handoff: [".", "client", "host", "team", "turn", "files", "log"],
-    host: [".", "turn", "files", "log"],
+    host: [".", "client", "turn", "files", "log"],
     team: [".", "ai-sdk", "skills", "client", "turn", "log"],
     skills: [".", "turn", "log"],
     "ai-sdk": ["turn"],

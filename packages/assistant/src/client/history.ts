@@ -10,12 +10,12 @@ import {
   type StoredRecord,
   type VisibleEntry,
 } from "@plexus/core";
-import { decodeEvents, readFromSnapshot, type Recorded } from "@plexus/workflow";
+import { decodeEvents, type Recorded } from "@plexus/workflow";
 import { Abandoned } from "../log/branch.ts";
 import { isUnfinished } from "../log/copy.ts";
 import { visible } from "../log/frames.ts";
 import { readState } from "../log/state.ts";
-import { branchBackwards } from "./backwards.ts";
+import { branchBackwards, entriesAt } from "./backwards.ts";
 import { Cursor } from "./cursor.ts";
 import type { ConversationEvent } from "./events.ts";
 import type { Source } from "./source.ts";
@@ -105,8 +105,7 @@ export async function isLost(
 ): Promise<boolean> {
   if (isKept(position, restores)) return false;
   const number = numberAt(position);
-  const { records } = await readFromSnapshot(store, thread, number);
-  const entry = [...decodeEvents(records)].at(-1);
+  const entry = (await entriesAt({ store, thread }, number)).entries.at(-1);
   return entry?.position !== number || !isKept(position, restores, { at: entry.at });
 }
 
@@ -139,9 +138,8 @@ export async function readPage(
   let hasEntries = false;
   const abandoned = new Abandoned();
   while (upTo > 0) {
-    const { snapshot, records } = await readFromSnapshot(store, thread, upTo);
-    upTo = snapshot?.position ?? 0;
-    const batch = [...decodeEvents<ConversationEntry>(records)];
+    const { begin, entries: batch } = await entriesAt({ store, thread }, upTo);
+    upTo = begin;
     if (last === undefined) newest = batch.at(-1);
     last ??= batch.at(-1)?.position ?? upTo;
     if (before === undefined && !hasEntries && isUnfinished(batch)) return page();

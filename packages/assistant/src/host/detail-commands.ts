@@ -2,11 +2,10 @@ import {
   MeshError,
   quote,
   type Checkpointer,
-  type ConversationEntry,
   type ThreadCall,
   type ThreadKeeper,
 } from "@plexus/core";
-import { decodeEvents, readFromSnapshot } from "@plexus/workflow";
+import { entriesBackwards } from "../client/backwards.ts";
 import { DETAIL_INPUTS, checkDetail } from "../log/detail-inputs.ts";
 import { detailsOf } from "../log/details.ts";
 import type { OwnedLog } from "./owned-log.ts";
@@ -96,14 +95,10 @@ async function firstTurnOf(
   turn: string,
   position: number,
 ): Promise<string | undefined> {
-  for (let upTo = position; upTo > 0;) {
+  for await (const { event } of entriesBackwards({ store, thread }, 0, position)) {
     signal.throwIfAborted();
-    const { snapshot, records } = await readFromSnapshot(store, thread, upTo);
-    for (const { event } of [...decodeEvents<ConversationEntry>(records)].toReversed()) {
-      if (event.type === "deleted") return undefined;
-      if (event.type === "turn-start" && event.turn === turn) return event.continues ?? turn;
-    }
-    upTo = snapshot?.position ?? 0;
+    if (event.type === "deleted") return undefined;
+    if (event.type === "turn-start" && event.turn === turn) return event.continues ?? turn;
   }
   return undefined;
 }
