@@ -1,15 +1,15 @@
-import type { Job, JobWork, ThreadCall, ThreadKeeper } from "@plexus/core";
+import type { ThreadCall, ThreadKeeper } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import { z } from "zod";
 import { entriesBackwards } from "../client/backwards.ts";
 import type { Source } from "../client/source.ts";
-import { INPUTS, parse, shaped } from "../log/command-inputs.ts";
+import { parse } from "../log/command-inputs.ts";
 import { costOfJobs } from "../host/job-endings.ts";
 import type { BroadcastObserver } from "../host/broadcast.ts";
 import type { HostAccess } from "../host/conversation-host.ts";
 import type { OwnedLog } from "../host/owned-log.ts";
 import type { CommandInput } from "../log/commands.ts";
-import type { JobCommands, JobReading } from "../log/job-commands.ts";
+import { JOB_INPUTS, type JobCommands, type JobReading } from "../log/job-commands.ts";
 import { MAX_BATCH, resultsText } from "../log/job-words.ts";
 import {
   JOBS_FEATURE,
@@ -28,54 +28,8 @@ import * as decide from "./decisions.ts";
 const DELETING = 16;
 const WITHDRAWN = "The job was called off.";
 
-const key = z.string();
-const update = {
-  key,
-  progress: z.unknown().optional(),
-  cost: INPUTS.report.shape.cost.optional(),
-  below: z.array(shaped<Job>(z.object({ id: z.string().startsWith("job-") }))).optional(),
-  task: z.string().optional(),
-};
-const { asked, settled } = INPUTS.report.shape;
-const SCHEMAS = {
-  openJobs: z.array(
-    z.object({
-      kind: z.enum(["tool", "capability", "assistant", "reminder"]),
-      name: z.string(),
-      assistant: z.string().optional(),
-      dueAt: z.number().optional(),
-      work: shaped<JobWork>(z.object({ key, turn: z.string(), deadlineMs: z.number() })),
-      max: z.number(),
-    }),
-  ),
-  fetchJob: z.object({
-    key,
-    begins: z.boolean().optional(),
-    partitions: z.array(z.tuple([z.string(), z.array(z.int())])).optional(),
-  }),
-  updateJob: z.object(update),
-  relayJob: z.object({ key, count: z.int(), asked, settled }),
-  endJob: z.object({
-    ...update,
-    status: z.enum(["completed", "failed", "canceled"]),
-    text: z.string(),
-    attachments: INPUTS.send.shape.attachments,
-    sent: z.int().optional(),
-  }),
-  wakeJob: z.object({ key }),
-  messageJob: z.object({ job: z.string(), text: z.string() }),
-  cancelJob: z.object({ job: z.string(), byModel: z.boolean().optional() }),
-  closeJob: z.null(),
-  readJobs: z.object({
-    jobs: z.array(z.string()).optional(),
-    until: z.enum(["all", "any", "now"]),
-    patient: z.boolean().optional(),
-  }),
-  listJobs: z.null(),
-} satisfies Record<keyof JobCommands, z.ZodType>;
-
 function inputOf<K extends keyof JobCommands>(command: K, input: unknown): CommandInput<K> {
-  return parse(SCHEMAS[command] as z.ZodType, input) as CommandInput<K>;
+  return parse(JOB_INPUTS[command] as z.ZodType, input) as CommandInput<K>;
 }
 
 /** Ends all work in the conversation of a job. */

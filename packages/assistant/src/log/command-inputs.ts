@@ -146,7 +146,7 @@ export const INPUTS = {
 /** The input that a schema of {@link INPUTS} accepts. Senders may pass readonly lists. */
 export type InputOf<K extends keyof typeof INPUTS> = Immutable<z.output<(typeof INPUTS)[K]>>;
 
-type Immutable<T> = T extends readonly (infer Item)[]
+export type Immutable<T> = T extends readonly (infer Item)[]
   ? readonly Item[]
   : T extends object
     ? { readonly [Key in keyof T]: Immutable<T[Key]> }
