@@ -1,6 +1,6 @@
 import type { ThreadCall, ThreadKeeper } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
-import { z } from "zod";
+import type { z } from "zod";
 import { entriesBackwards } from "../client/backwards.ts";
 import type { Source } from "../client/source.ts";
 import { parse } from "../log/command-inputs.ts";
