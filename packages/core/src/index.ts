@@ -29,6 +29,7 @@ export {
   ERROR_CODES,
   MeshError,
   fromWireError,
+  ignoring,
   isMeshError,
   overloaded,
   quote,
@@ -42,10 +43,13 @@ export type { WireCause } from "./base/error-cause.ts";
 export { MAX_TIMER_MS, toMs, toTimerMs } from "./base/duration.ts";
 export type { Duration } from "./base/duration.ts";
 export { onAbort, raceSignal, settledWithin, sleep } from "./base/abort.ts";
+export { BoundedMap, BoundedSet, dropOldest } from "./base/bounded.ts";
 export { ChurnMap, ChurnSet } from "./base/churn.ts";
 export { mapConcurrently } from "./resilience/concurrently.ts";
+export { Fifo } from "./resilience/fifo.ts";
+export { Semaphore, type WaitQueue, type Waiting } from "./resilience/semaphore.ts";
 export { KeyedLock } from "./resilience/keyed-lock.ts";
-export { isObject } from "./base/is-object.ts";
+export { defined, isObject } from "./base/objects.ts";
 export { oneAtATime, type InTurn } from "./base/one-at-a-time.ts";
 export type { Clock, Random } from "./base/clock.ts";
 export { createUlid, hexToUlid, ulidLowBits, ulidToHex, ulidToTraceparent } from "./base/ulid.ts";
@@ -96,6 +100,7 @@ export { MAX_TEXT_BYTES, longerThanLimit, splitLines } from "./wire/lines.ts";
 export { parseJsonBody } from "./http/json-body.ts";
 export { Quotas } from "./http/quotas.ts";
 export { Refusal, headersOf, statusOf } from "./http/refusal.ts";
+export { webhookSignature } from "./http/standard-webhooks.ts";
 export { isDeeper, isDeeperJson, tooDeep } from "./json/nesting.ts";
 export { isConversation, type Utterance } from "./json/conversation.ts";
 export { toJson } from "./json/to-json.ts";

@@ -1,7 +1,7 @@
 import { existsSync } from "node:fs";
 import { mkdir } from "node:fs/promises";
 import { join } from "node:path";
-import { MeshError } from "@plexus/core";
+import { MeshError, defined } from "@plexus/core";
 import {
   RunFolder,
   crewHome,
@@ -18,10 +18,10 @@ import { forgetAccess } from "../arguments/access-options.ts";
 import { joinMesh } from "../arguments/mesh-options.ts";
 import { lockStore } from "../dev/store-lock.ts";
 import { startOnStore } from "../dev/store.ts";
-import { EXIT, UsageError, type ExitCode } from "../terminal/exit-codes.ts";
+import { EXIT, UsageError, rethrowInvalid, type ExitCode } from "../terminal/exit-codes.ts";
 import { saveLines } from "../terminal/lines.ts";
 import { note, paint, print, printJson } from "../terminal/output.ts";
-import { askLine } from "../terminal/question.ts";
+import { askLine, canAsk } from "../terminal/question.ts";
 import { visible } from "../terminal/terminal.ts";
 import { proposalLines } from "./proposal.ts";
 import { reportLines, resumeCommand } from "./report.ts";
@@ -76,7 +76,7 @@ export async function crewSession(
   if (path === undefined && !continues) return playRecording(flags, signal);
   if (!given && !continues)
     throw new UsageError('Say where and what: plexus crew <folder> "request".');
-  const repository = await openRepository(path ?? ".").catch(asUsage);
+  const repository = await openRepository(path ?? ".").catch(rethrowInvalid);
   const home = crewHome();
   const runs = given ? [RunFolder.of(home, repository, given)] : RunFolder.all(home, repository);
   const folder = continues ? continued(runs, path ?? "This folder", flags) : runs[0]!;
@@ -134,7 +134,7 @@ async function see(job: Job, flags: CrewFlags, signal: AbortSignal): Promise<Exi
   const resume = scripted ? "plexus crew" : resumeCommand(repository, flags);
   const report = await onOwnBroker({ ...job, followUps }, flags, signal).catch((error: unknown) => {
     if (signal.aborted && !scripted) note(`Interrupted. Continue with: ${resume}`);
-    return asUsage(error);
+    return rethrowInvalid(error);
   });
   const lines = [
     ...reportLines(report, resume, !scripted),
@@ -165,8 +165,7 @@ async function onOwnBroker(job: Job, flags: CrewFlags, signal: AbortSignal): Pro
     signal,
     settings: {
       ...Object.fromEntries(Object.entries(flags).filter(([name]) => SETTINGS.has(name))),
-      ...(flags.time !== undefined && { timeMs: flags.time }),
-      ...(flags.testTimeout !== undefined && { testTimeoutMs: flags.testTimeout }),
+      ...defined({ timeMs: flags.time, testTimeoutMs: flags.testTimeout }),
     },
     onEvent: (event) => view.show(event),
     async approve(proposal) {
@@ -188,10 +187,6 @@ async function askAboutPlan(signal: AbortSignal): Promise<boolean | string> {
   }
 }
 
-function canAsk({ json }: CrewFlags): boolean {
-  return !json && process.stdin.isTTY && process.stderr.isTTY;
-}
-
 function modelOf({ model, provider, baseUrl }: CrewFlags): DeploymentSpec | undefined {
   const { env } = process;
   const named = {
@@ -203,15 +198,8 @@ function modelOf({ model, provider, baseUrl }: CrewFlags): DeploymentSpec | unde
   try {
     return environmentGroups({ ...env, ...named })["default"]!.deployments[0];
   } catch (error) {
-    return asUsage(error);
+    return rethrowInvalid(error);
   }
-}
-
-function asUsage(error: unknown): never {
-  const isUsage =
-    error instanceof MeshError &&
-    (error.code === "INVALID_INPUT" || error.code === "INVALID_CONTRACT");
-  throw isUsage ? new UsageError(error.message, { cause: error }) : error;
 }
 
 function exitOf({ outcome, stopped }: Report): ExitCode {

@@ -1,14 +1,10 @@
+import { setTimeout as sleep } from "node:timers/promises";
 import { toMs } from "@plexus/core";
 import type { From, Mesh, StoredEventContext } from "@plexus/mesh";
 import { InvalidArgumentError, type Command } from "commander";
 import { UsageError } from "../terminal/exit-codes.ts";
 import { fired } from "../terminal/interrupt.ts";
-import {
-  countArgument,
-  meshCommand,
-  inspectMesh,
-  type MeshOptions,
-} from "../arguments/mesh-options.ts";
+import { countArgument, meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
 import { note, paint, print, printJson, toLine } from "../terminal/output.ts";
 import { sinceArgument, type TypedTime } from "../arguments/time-argument.ts";
 import { topicArgument } from "./argument.ts";
@@ -38,9 +34,7 @@ export function topicReplayCommand(): Command {
       "after",
       "\nReads without taking events from any subscriber. With --json: one line per event.",
     )
-    .action((topic: string, options: ReplayCommandOptions) =>
-      inspectMesh(options, (mesh, signal) => replay(mesh, topic, options, signal)),
-    );
+    .inspectAction(replay);
 }
 
 async function replay(
@@ -70,7 +64,8 @@ async function replay(
   };
   await using subscription = await mesh.subscribe(topic, show, { from, where });
   const ends = [fired(signal), enough.promise];
-  if (options.timeout !== undefined && options.follow) ends.push(after(toMs(options.timeout)));
+  if (options.timeout !== undefined && options.follow)
+    ends.push(sleep(toMs(options.timeout), undefined, { ref: false }));
   if (!options.follow) ends.push(subscription.caughtUp);
   await Promise.race(ends);
 }
@@ -81,10 +76,6 @@ function beginning({ from, sequence }: ReplayCommandOptions): From {
   }
   if (sequence !== undefined) return { sequence };
   return from === undefined ? "all" : { time: from.time };
-}
-
-function after(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, ms).unref());
 }
 
 function asJson(value: unknown, context: StoredEventContext): object {

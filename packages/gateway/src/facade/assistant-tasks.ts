@@ -10,7 +10,7 @@ import {
 } from "@plexus/assistant";
 import {
   MeshError,
-  isMeshError,
+  ignoring,
   quote,
   type ApprovalAnswer,
   type Attachment,
@@ -20,7 +20,7 @@ import type { Mesh } from "@plexus/mesh";
 import type { AssistantRequest } from "./assistants.ts";
 import { AssistantTaskFold, hasEnded, type AssistantTaskView } from "./assistant-task-view.ts";
 import { revocation } from "./authorizer.ts";
-import { readUntil } from "./watch-until.ts";
+import { readUntil, type Signals } from "./watch-until.ts";
 
 /** A task id holds the message's position, a digest of its id, and the conversation: all that any gateway needs to find it. */
 const TASK_ID = /^chat-([1-9]\d{0,14})-[\da-f]{8}-([\w-]{2,800})$/;
@@ -44,8 +44,6 @@ interface TaskQuery {
   readonly cursor: string | undefined;
   readonly conversation: string | undefined;
 }
-
-type Signals = readonly (AbortSignal | undefined)[];
 
 export function isAssistantTaskId(id: unknown): id is string {
   return typeof id === "string" && TASK_ID.test(id);
@@ -232,10 +230,8 @@ export class AssistantTask {
       if (state === "submitted" && isNew("")) await this.#chat.withdrawMessage(this.#message);
       if (turn !== undefined && isNew(turn)) await this.#chat.stop(turn);
       for (const { id } of questions.filter((one) => isNew(one.id))) {
-        await this.#chat.withdrawQuestion(id).catch((error: unknown) => {
-          // Ignore a question that was answered, or whose conversation was deleted, before it could be withdrawn.
-          if (!isMeshError(error, "CONFLICT") && !isMeshError(error, "NO_QUESTION")) throw error;
-        });
+        // Ignore a question that was answered, or whose conversation was deleted, before it could be withdrawn.
+        await this.#chat.withdrawQuestion(id).catch(ignoring("CONFLICT", "NO_QUESTION"));
       }
     }
   }

@@ -1,7 +1,9 @@
 import {
+  BoundedSet,
   MAX_PATHS,
   MeshError,
   conflictAt,
+  defined,
   onAbort,
   type Clash,
   type CommitAnswer,
@@ -80,7 +82,7 @@ export class WorkspaceCommitter implements DecisionSite {
   readonly #reader: WorkspaceReader;
   readonly #resolve: StrategyOption | undefined;
   readonly #semantic: SemanticMerge | undefined;
-  readonly #sent = new Set<string>();
+  readonly #sent = new BoundedSet<string>(MAX_SENT);
 
   constructor(
     reader: WorkspaceReader,
@@ -111,7 +113,6 @@ export class WorkspaceCommitter implements DecisionSite {
     }
     const { id = newId(), intent, parents = [], timeout, signal } = options;
     this.#sent.add(id);
-    if (this.#sent.size > MAX_SENT) this.#sent.delete(this.#sent.values().next().value!);
     const option = options.resolve ?? this.#resolve;
     const send = () =>
       this.#reader.owner.commit(
@@ -128,8 +129,7 @@ export class WorkspaceCommitter implements DecisionSite {
         {
           id,
           anyInput: true, // a repeat is the same commit, even if it has since seen other commits
-          ...(timeout === undefined ? {} : { timeout }),
-          ...(signal ? { signal } : {}),
+          ...defined({ timeout, signal }),
         },
       );
     const answer = await withContents(this.services, send);

@@ -2,6 +2,7 @@ import {
   BUDGET_SUBKEY,
   MeshError,
   decodePayload,
+  dropOldest,
   encodePayload,
   isMeshError,
   toMs,
@@ -9,6 +10,7 @@ import {
   unescapeKey,
   type Duration,
 } from "@plexus/core";
+import { getOrInsert } from "../../base/get-or-insert.ts";
 import { untilDecided } from "../../transport/jetstream/conditions.ts";
 import { JetStream } from "../../transport/jetstream/jetstream.ts";
 import {
@@ -94,12 +96,8 @@ export class Buckets {
 
   /** Like {@link open}, for the mesh's internal buckets, which users cannot open. */
   own(name: string, options: BucketOptions): StoredBucket {
-    let bucket = this.#buckets.get(name);
-    if (bucket === undefined) {
-      bucket = new StoredBucket(this.#runtime, this.#js, name, settings(options));
-      this.#buckets.set(name, bucket);
-    }
-    return bucket;
+    const create = () => new StoredBucket(this.#runtime, this.#js, name, settings(options));
+    return getOrInsert(this.#buckets, name, create);
   }
 
   connectionLost(): void {
@@ -140,11 +138,7 @@ class Watcher {
 
   /** Remembers a removed key in a bounded set, so that short-lived keys do not leak memory. */
   #remember(key: string): void {
-    this.#gone.add(key);
-    if (this.#gone.size <= MAX_GONE) return;
-    const [oldest] = this.#gone;
-    this.#gone.delete(oldest!);
-    this.#heard.delete(oldest!);
+    if (this.#gone.add(key).size > MAX_GONE) this.#heard.delete(dropOldest(this.#gone));
   }
 
   /** Resets the known revisions after the store has lost writes, so that every entry is delivered again. */
@@ -284,7 +278,6 @@ export class StoredBucket implements Bucket {
     };
     await retryUntilDecided(this.#runtime, tell, {
       closed: () => !link.connected || !this.#watchers.has(watcher),
-      reopen: () => Promise.resolve(),
     }).catch(() => undefined); // each failure has been logged
   }
 

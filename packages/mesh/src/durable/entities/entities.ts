@@ -1,4 +1,5 @@
-import { MeshError, isMeshError, onAbort, type Entity } from "@plexus/core";
+import { MeshError, onAbort, type Entity } from "@plexus/core";
+import { getOrInsert } from "../../base/get-or-insert.ts";
 import type { PartitionMaker } from "../../data/partitions/hosted-partition.ts";
 import type { InstanceInfo } from "../../runtime/directory.ts";
 import { nowMs } from "../../base/clock.ts";
@@ -8,7 +9,7 @@ import type { EntityHostOptions } from "../../data/partitions/host-options.ts";
 import { StoreClient } from "../../runtime/store-client.ts";
 import type { EntityServices } from "../../data/partitions/services.ts";
 import { EntityStore } from "../../transport/stores/entity-store.ts";
-import { isUndecided } from "../../transport/jetstream/error.ts";
+import { isDecidedConflict } from "../../transport/jetstream/error.ts";
 import { JetStream } from "../../transport/jetstream/jetstream.ts";
 import type { LeaseStore } from "../../transport/stores/lease-store.ts";
 import { assertCanPublish } from "../../transport/connection/permission-probe.ts";
@@ -43,14 +44,11 @@ export class Entities {
   /** Returns the stream client of an entity, or of anything else built on partitions, such as a graph. */
   servicesOf(name: string): EntityServices {
     const owner = ownerOf(this.#runtime, name);
-    let services = this.#services.get(owner);
-    if (services === undefined) {
+    return getOrInsert(this.#services, owner, () => {
       const runtime = runtimeOf(this.#runtime, owner);
       const store = new EntityStore(runtime.link, runtime.subjects);
-      services = new StoreClient(runtime, this.#js, store, { reopen: () => store.reopen() });
-      this.#services.set(owner, services);
-    }
-    return services;
+      return new StoreClient(runtime, this.#js, store, { reopen: () => store.reopen() });
+    });
   }
 
   get hosts(): Iterable<HostedEntity> {
@@ -89,12 +87,8 @@ export class Entities {
 
   /** Returns the client of one key. */
   client(contract: Entity, key: string): Record<string, unknown> {
-    let caller = this.#callers.get(contract);
-    if (caller === undefined) {
-      caller = new EntityCaller(this.servicesOf(contract.name), contract);
-      this.#callers.set(contract, caller);
-    }
-    return caller.of(key);
+    const create = () => new EntityCaller(this.servicesOf(contract.name), contract);
+    return getOrInsert(this.#callers, contract, create).of(key);
   }
 
   shards(entity?: string): Promise<ShardInfo[]> {
@@ -148,7 +142,7 @@ export class Entities {
     try {
       await this.#leases.write(key, layout, 0, WRITE_TIMEOUT_MS);
     } catch (error) {
-      if (!isMeshError(error, "CONFLICT") || isUndecided(error)) throw error;
+      if (!isDecidedConflict(error)) throw error;
       const found = await this.#leases.read(key);
       if (found && isOfAssistant(found.value) !== isOfAssistant(layout)) {
         const text = `An assistant and an entity cannot share the name ${name}, which this mesh has already. Rename the new one.`;

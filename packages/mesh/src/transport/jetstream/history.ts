@@ -1,11 +1,12 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { backoffMs, isTransient } from "@plexus/core";
+import { BoundedMap, backoffMs, isTransient } from "@plexus/core";
+import type { BrokerApi } from "./broker-api.ts";
+import { getOrInsert } from "../../base/get-or-insert.ts";
 import { nowMs } from "../../base/clock.ts";
-import { dropOldest } from "../../base/drop-oldest.ts";
 import type { Logger } from "../../base/log.ts";
 import type { Link } from "../connection/link.ts";
 import { isNoStream, noneWithoutStream } from "./error.ts";
-import { HistoryEvidence, type BrokerApi, type Mark } from "./history-evidence.ts";
+import { HistoryEvidence, type Mark } from "./history-evidence.ts";
 
 const MAX_KEYS = 1_024; // the most keys remembered per stream; the newest are kept
 const BACKOFF = { firstMs: 50, maxMs: 500 };
@@ -28,15 +29,11 @@ export class Histories {
   }
 
   static of(link: Link): Histories {
-    let histories = ofLink.get(link);
-    if (histories === undefined) ofLink.set(link, (histories = new Histories(link)));
-    return histories;
+    return getOrInsert(ofLink, link, () => new Histories(link));
   }
 
   stream(name: string): StreamHistory {
-    let history = this.#streams.get(name);
-    if (history === undefined) this.#streams.set(name, (history = new StreamHistory(this, name)));
-    return history;
+    return getOrInsert(this.#streams, name, () => new StreamHistory(this, name));
   }
 
   connectionLost(): void {
@@ -71,7 +68,7 @@ export class StreamHistory {
   readonly #all: Histories;
   readonly #stream: string;
   readonly #listeners = new Set<() => void>();
-  readonly #keys = new Map<string, Mark>();
+  readonly #keys = new BoundedMap<string, Mark>(MAX_KEYS);
   #newest: Mark | undefined;
   /** For each outage not yet checked for lost writes, the messages seen before it. Checking later messages instead would hide a loss. */
   #doubted: { readonly newest: Mark | undefined; readonly keys: readonly Mark[] }[] = [];
@@ -101,9 +98,7 @@ export class StreamHistory {
   sawKey(subject: string, sequence: number, storedAt?: number): void {
     const known = this.revisionOf(subject);
     if (sequence < known || (sequence === known && storedAt === undefined)) return;
-    this.#keys.delete(subject);
     this.#keys.set(subject, { subject, sequence, storedAt });
-    if (this.#keys.size > MAX_KEYS) dropOldest(this.#keys);
     this.#changed = true;
   }
 
