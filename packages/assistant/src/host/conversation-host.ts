@@ -1,16 +1,14 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import {
   BoundedSet,
-  ChurnMap,
-  isMeshError,
   isHandoffLock,
-  toMeshError,
   type Checkpointer,
   type EffectGrace,
   type MessageContext,
   type ThreadCall,
   type ThreadKeeper,
 } from "@plexus/core";
+import { OpenThreads } from "@plexus/workflow";
 import type { Assistant } from "../assistant.ts";
 import type {
   CheckOutput,
@@ -26,12 +24,12 @@ import { contextIn } from "../log/message-context.ts";
 import { shownBy, type Shown } from "../log/shown.ts";
 import type { AfterTurn } from "../turn/context.ts";
 import { needsUpgrade } from "../upgraded.ts";
-import { AnswerAudit } from "./answer-audit.ts";
+import { withAnswerAudit } from "./answer-audit.ts";
 import { answerAll } from "./answers.ts";
 import type { BroadcastObserver } from "./broadcast.ts";
 import { decisions } from "./commands.ts";
 import { detailCommands } from "./detail-commands.ts";
-import { INPUTS, parse } from "./inputs.ts";
+import { INPUTS, parse } from "../log/command-inputs.ts";
 import { OwnedLog } from "./owned-log.ts";
 import { RecentStates } from "./recent-states.ts";
 import { Session, type RunTurn } from "./session.ts";
@@ -85,13 +83,11 @@ export interface HostParts {
   /** Handles the lock threads under which this assistant runs turns that other assistants have handed off to it. */
   readonly handoffRunner: {
     speak(request: SpeakRequest, call: ThreadCall): Promise<SpeakResult>;
-    resume(seat: string): Promise<void>;
-    leave(seat: string, reason: Error, graceMs: number): Promise<void>;
+    resume(thread: string): Promise<void>;
+    leave(threads: readonly string[], reason: Error, graceMs?: number): Promise<void>;
   };
 }
 
-/** Default time in ms that running effects get to finish when their thread moves to another process. */
-const GRACE_MS = 10_000;
 const RECENT_DELETIONS = 256;
 
 /** Executes the commands for the conversations that this process owns. Only active and recently active conversations stay in memory. */
@@ -100,8 +96,7 @@ export class ConversationHost implements ThreadKeeper {
   readonly shows: Shown;
   readonly handlers: ThreadKeeper["handlers"];
   readonly #parts: HostParts;
-  readonly #sessions = new ChurnMap<string, Session>();
-  readonly #opening = new ChurnMap<string, Promise<unknown>>();
+  readonly #threads = new OpenThreads<Session>();
   readonly #recent = new RecentStates();
   readonly #deletions = new BoundedSet<string>(RECENT_DELETIONS);
   /** Runs a function outside the command's async context, because a session outlives that command and runs turns for other callers. */
@@ -117,7 +112,8 @@ export class ConversationHost implements ThreadKeeper {
       name,
       async (input: unknown, call: ThreadCall) => {
         // Admission control: a saturated process makes new turns wait.
-        if (name === "send" && !this.#sessions.has(call.thread)) await call.admit?.(call.signal);
+        if (name === "send" && !this.#threads.get(call.thread)?.session)
+          await call.admit?.(call.signal);
         const about = name === "send" && (input as CommandInput<"send"> | null)?.caller?.about;
         const encrypt =
           typeof about === "string" && (await parts.admitPerson?.(call.thread, about));
@@ -141,16 +137,7 @@ export class ConversationHost implements ThreadKeeper {
       answer: async (input, call) => {
         const given = parse(INPUTS.answer, input);
         const decide = (log: OwnedLog) => answer(log, input, call.id);
-        const audit = new AnswerAudit(call, [given]);
-        try {
-          const taken = await this.#answer(call, given, decide, audit);
-          if (!taken.repeated) audit.record("ok");
-          return taken;
-        } catch (error) {
-          // After `FENCED`, the command is retried on the new owner, which writes the audit entry.
-          if (!isMeshError(error, "FENCED")) audit.record(toMeshError(error).code);
-          throw error;
-        }
+        return withAnswerAudit(call, [given], (note) => this.#answer(call, given, decide, note));
       },
       answerAll: (input, call) =>
         answerAll(input, call, parts.checkOutput, (decide) => decideIfWhole(call, decide)),
@@ -185,7 +172,7 @@ export class ConversationHost implements ThreadKeeper {
         return this.handlers[command]!(input, call);
       },
       draft: async (input, { thread }) => {
-        const broadcast = this.#sessions.get(thread)?.log.broadcast;
+        const broadcast = this.#threads.get(thread)?.session?.log.broadcast;
         broadcast?.progress.repeat();
         const draft = broadcast?.draft ?? null;
         return draft && !(input as CommandInput<"draft">)?.parts
@@ -211,32 +198,30 @@ export class ConversationHost implements ThreadKeeper {
   async leave(
     threads: readonly string[],
     reason: Error,
-    graceMs = GRACE_MS,
+    graceMs?: number,
     effects?: EffectGrace,
   ): Promise<void> {
-    const leave = async (thread: string): Promise<void> => {
-      if (isHandoffLock(thread))
-        return this.#parts.handoffRunner.leave(thread, reason, effects?.endMs ?? graceMs);
-      await this.#opening.get(thread)?.catch(() => undefined);
-      const session = this.#sessions.get(thread);
-      session?.leave(reason, effects?.endMs ?? graceMs);
-      await session?.ended;
-    };
-    await Promise.all(threads.map(leave));
+    // All work of a turn is in effects, so their grace period applies.
+    const ms = effects?.endMs ?? graceMs;
+    const locks = threads.filter(isHandoffLock);
+    await Promise.all([
+      this.#threads.leave(threads, reason, ms),
+      locks.length > 0 && this.#parts.handoffRunner.leave(locks, reason, ms),
+    ]);
   }
 
   async #answer(
     call: ThreadCall,
     given: CommandInput<"answer">,
     decide: (log: OwnedLog) => Taken,
-    audit: AnswerAudit,
+    note: (state: OwnedLog["state"]) => void,
   ): Promise<Taken> {
     let passed = given;
     let context: MessageContext = {};
     let inJob: string | undefined;
     const output = await this.#decide(call, (log) => {
       assertCopyComplete(log.state);
-      audit.note(log.state);
+      note(log.state);
       const { questions, speaker: current } = log.state;
       const question = questions.find(({ id }) => id === given.question);
       const { through, speaker } = question ?? {};
@@ -269,40 +254,32 @@ export class ConversationHost implements ThreadKeeper {
   /** Runs `work` in the conversation's session, opening one if needed. The session then acts on the entries that `work` appended. */
   async #within<T>(thread: string, work: (session: Session) => Promise<T>): Promise<T> {
     for (;;) {
-      const session = this.#sessions.get(thread);
+      const open = this.#threads.get(thread) ?? this.#outsideCommands(() => this.#open(thread));
+      if (open.session === undefined) await open.opened;
+      const { session } = open;
       if (session?.isOpen) {
         const done = work(session);
         this.#outsideCommands(() => session.proceed());
         return done;
       }
-      await (session?.ended ?? this.#opening.get(thread) ?? this.#open(thread));
+      await open.ended; // rejects if the thread could not be acquired
     }
   }
 
-  #open(thread: string): Promise<void> {
+  #open(thread: string) {
     const { assistant, store, runTurn } = this.#parts;
     // Publish outside the turn's context, so that a frame gets no span and counts towards no budget.
     const publish = (frame: Frame): void =>
       this.#outsideCommands(() => this.#parts.publish(thread, frame));
-    const opening = this.#outsideCommands(async () => {
-      try {
-        const log = await OwnedLog.open(store, thread, publish, this.#recent, this.shows);
-        log.broadcast.observer = this.#parts.observe?.(thread);
-        const session = new Session(log, assistant.name, thread, runTurn, this.#parts.keysByCall);
-        session.afterTurn = this.#parts.afterTurn;
-        this.#sessions.set(thread, session);
-        void session.ended.then((interrupted) => this.#ended(thread, log, interrupted));
-      } finally {
-        this.#opening.delete(thread);
-      }
+    return this.#threads.open(thread, async (register) => {
+      const log = await OwnedLog.open(store, thread, publish, this.#recent, this.shows);
+      log.broadcast.observer = this.#parts.observe?.(thread);
+      const session = new Session(log, assistant.name, thread, runTurn, this.#parts.keysByCall);
+      session.afterTurn = this.#parts.afterTurn;
+      register(session);
+      const interrupted = await session.ended;
+      const recent = interrupted ? undefined : log.atRest;
+      if (recent) this.#recent.keep(thread, recent);
     });
-    this.#opening.set(thread, opening);
-    return opening;
-  }
-
-  #ended(thread: string, log: OwnedLog, interrupted: Error | undefined): void {
-    this.#sessions.delete(thread);
-    const recent = interrupted ? undefined : log.atRest;
-    if (recent) this.#recent.keep(thread, recent);
   }
 }

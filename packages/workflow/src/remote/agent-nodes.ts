@@ -8,9 +8,11 @@ import {
   type Duration,
   type Entity,
 } from "@plexus/core";
-import { z } from "zod";
+import type { z } from "zod";
 import type { NodeContext } from "../model/context.ts";
 import type { NodeFunction } from "../graph/node.ts";
+import { parseOrThrow } from "../model/parse.ts";
+import type { EntityCommands } from "./graph-port.ts";
 import { taskOf } from "./task-thread.ts";
 
 /** The part of a mesh that calls agents. */
@@ -49,19 +51,6 @@ export interface Submitter {
 export interface Commander {
   get(entity: Entity, key: string): unknown;
 }
-
-type Commands = Record<
-  string,
-  (
-    input: unknown,
-    options: {
-      readonly id: string;
-      readonly anyInput: true;
-      readonly signal: AbortSignal;
-      readonly timeout?: Duration;
-    },
-  ) => Promise<unknown>
->;
 
 /** Maps a node's state to the input of a call, and the call's answer to an update. */
 interface Mapping<In extends z.ZodType, Out extends z.ZodType, State, Update> {
@@ -116,7 +105,12 @@ export function agentNode<
       signal,
       ...(timeout === undefined ? {} : { timeout }),
     });
-    const result = checked(`${contract.name}.${capability}`, spec.output, answer);
+    const result = parseOrThrow(
+      spec.output,
+      answer,
+      "INVALID_OUTPUT",
+      `${contract.name}.${capability}`,
+    );
     return options.output(result as Answer<A, K>, state);
   };
 }
@@ -172,7 +166,12 @@ export function taskNode<
     });
     try {
       const answer = await task.result({ signal, timeout: LONGEST });
-      const result = checked(`${contract.name}.${capability}`, spec.output, answer);
+      const result = parseOrThrow(
+        spec.output,
+        answer,
+        "INVALID_OUTPUT",
+        `${contract.name}.${capability}`,
+      );
       return options.output(result as Answer<A, K>, state);
     } catch (error) {
       // Do not cancel if this process was fenced: the run's next owner waits for the same task.
@@ -210,7 +209,7 @@ export function commandNode<
   }
   const { timeout } = options;
   return async (state, context) => {
-    const client = commander.get(contract, options.key(state)) as Commands;
+    const client = commander.get(contract, options.key(state)) as EntityCommands;
     const answer = await client[command]!(options.input(state), {
       id: keyOf(context),
       anyInput: true,
@@ -230,10 +229,4 @@ function capabilityOf(contract: Agent, capability: string): Capability {
   const spec = contract.capabilities[capability];
   if (spec !== undefined) return spec;
   throw new MeshError("NO_CAPABILITY", `Agent ${contract.name} has no capability ${capability}.`);
-}
-
-function checked<Out extends z.ZodType>(who: string, schema: Out, answer: unknown): z.output<Out> {
-  const parsed = schema.safeParse(answer);
-  if (parsed.success) return parsed.data;
-  throw new MeshError("INVALID_OUTPUT", `${who}: ${z.prettifyError(parsed.error)}`);
 }

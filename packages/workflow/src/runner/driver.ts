@@ -11,14 +11,14 @@ import { Execution, type Host } from "./execute.ts";
 import { EventQueue } from "./event-queue.ts";
 import type { Noted, ExecutionServices } from "./execution-context.ts";
 import { Executions } from "./executions.ts";
-import { Takeover, encodeHandoverResult } from "./takeover.ts";
+import { Takeover, offerResult } from "../threads/takeover.ts";
 import { Recorder, type Listener, type RunSetting } from "./recorder.ts";
 import { cancelingOn } from "./stop-check.ts";
-import { TaskTimers } from "./task-timers.ts";
+import { Timers } from "./timers.ts";
 import { locate, outstanding, wakesAt, type Located } from "../model/task-lookup.ts";
 import { Machine } from "../engine/machine.ts";
 import type { Plan } from "../model/plan.ts";
-import type { RunLog } from "../storage/run-log.ts";
+import type { RunLog } from "../threads/run-log.ts";
 import type { RunState } from "../model/run.ts";
 import { countOf } from "../engine/schedule.ts";
 import { awaitsStopped, isOver } from "../model/task.ts";
@@ -41,7 +41,7 @@ export class Driver {
   /** The tasks that the previous owner had started and this driver has not restarted yet. */
   #repeated: Set<string> | undefined;
   readonly #wanted: (() => Promise<void>) | undefined;
-  readonly #timers: TaskTimers;
+  readonly #timers: Timers;
   readonly #queue: EventQueue;
   #stopped: { readonly error: unknown } | undefined;
   #leaving: { readonly error: unknown } | undefined;
@@ -53,7 +53,7 @@ export class Driver {
     this.#thread = options.thread;
     this.#host = options.host;
     this.#wanted = cancelingOn(options.host.stopCheck?.(options.thread), this);
-    this.#timers = new TaskTimers(
+    this.#timers = new Timers(
       () => this.#host.now(),
       (task, until) => this.#queue.add({ type: "due", task, until }),
     );
@@ -212,7 +212,7 @@ export class Driver {
     const wanted = located.task.undoes === undefined ? this.#wanted : undefined;
     const around = this.#services(id, located);
     const execution = new Execution(id, located, this.#host, around, wanted);
-    this.#executing.add(id, execution);
+    this.#executing.add(id, execution.context);
     const { plan, run } = this;
     const { client } = this.#host;
     const { task } = located;
@@ -227,7 +227,7 @@ export class Driver {
   }
 
   #ended(id: string, execution: Execution, event: RunEvent): void {
-    if (!this.#executing.end(id, execution)) return;
+    if (!this.#executing.end(id, execution.context)) return;
     if (event.type === "failed") execution.report(event);
     this.#queue.add(event);
     this.#leaveIfIdle();
@@ -240,9 +240,7 @@ export class Driver {
     return {
       takeover: repeated ? this.#takeover : undefined,
       betweenEffects: () => this.#executing.betweenEffects(id),
-      offer: (key, value) => {
-        if (this.#handover?.offering) this.#handover.offer(encodeHandoverResult(key, value));
-      },
+      offer: (key, value) => offerResult(this.#handover, key, value),
       thread: this.#thread,
       run: this.run.run,
       step: run.step,
