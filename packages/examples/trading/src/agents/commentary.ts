@@ -1,5 +1,4 @@
 import type { Models } from "@plexus/llm";
-import { agents } from "../contracts/contracts.ts";
 import { monthIndex } from "../base/calendar.ts";
 import { describeViews, type Note, quarterOf } from "../analysis/commentary.ts";
 import { InOrder } from "../base/in-order.ts";
@@ -26,7 +25,7 @@ const MAX_MONTHS = 2_400;
  * answer in time. No other process waits for the notes. Replicas take quarters in turn.
  */
 export function openCommentary(station: Station): Part {
-  const { mesh, seat } = station;
+  const { seat } = station;
   const source = seat.index;
   const received = station.received("views");
   const sent = station.sent("notes");
@@ -36,7 +35,6 @@ export function openCommentary(station: Station): Part {
   let models: Models | undefined;
 
   return {
-    host: () => mesh.host(agents.commentary, { status: () => station.status() }),
     close: async () => models?.[Symbol.asyncDispose](),
     async prepare({ replicas, modelWithinMs }) {
       models = await openDeskModels(station, modelWithinMs);
@@ -68,8 +66,7 @@ export function openCommentary(station: Station): Part {
 
       async function end(): Promise<void> {
         await ahead.idle();
-        void outflow.publish((number) => ({ kind: "end", source, number }));
-        await outflow.settled();
+        await outflow.end();
         station.enter("done");
       }
 

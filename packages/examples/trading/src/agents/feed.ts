@@ -1,5 +1,4 @@
 import type * as z from "zod";
-import { agents } from "../contracts/contracts.ts";
 import type { Bar } from "../market/bar.ts";
 import { loadDataset } from "../market/dataset.ts";
 import { type FeedSchedule, feedSchedule } from "../market/feed-schedule.ts";
@@ -28,7 +27,7 @@ const PUBLISHED = Promise.resolve();
 
 /** Publishes the bars of a feed's instruments when they are due, followed by an end marker. */
 export function openFeed(station: Station, feed: Feed): Part {
-  const { mesh, seat } = station;
+  const { seat } = station;
   const sent = station.sent("bars");
   const late = station.latency("late");
   const lanes = new Map<number, Lane>();
@@ -56,15 +55,11 @@ export function openFeed(station: Station, feed: Feed): Part {
 
   async function end(): Promise<void> {
     await flush();
-    for (const { shard, outflow } of lanes.values()) {
-      void outflow.publish((number) => ({ kind: "end", feed, shard, number }));
-    }
-    await Promise.all([...lanes.values()].map(({ outflow }) => outflow.settled()));
+    await Promise.all([...lanes.values()].map(({ outflow }) => outflow.end()));
     station.enter("done");
   }
 
   return {
-    host: () => mesh.host(agents[feed], { status: () => station.status() }),
     async prepare(plan) {
       await Promise.all(
         shardsOf(seat, plan.shards).map(async (shard) => {

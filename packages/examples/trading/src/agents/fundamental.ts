@@ -1,4 +1,3 @@
-import { agents } from "../contracts/contracts.ts";
 import { createFundamental } from "../analysis/fundamental.ts";
 import { FundamentalViews } from "../contracts/topics.ts";
 import type { Part } from "./part.ts";
@@ -9,7 +8,6 @@ import { openAnalyst } from "./monthly-analyst.ts";
 export function openFundamental(station: Station): Part {
   const fundamental = createFundamental();
   return {
-    host: () => station.mesh.host(agents.fundamental, { status: () => station.status() }),
     prepare: ({ replicas }) =>
       openAnalyst(station, replicas.macro, FundamentalViews, {
         read: () => undefined,

@@ -1,4 +1,3 @@
-import { agents } from "../contracts/contracts.ts";
 import { loadDataset } from "../market/dataset.ts";
 import { feedSchedule } from "../market/feed-schedule.ts";
 import { macroCalendar } from "../analysis/macro.ts";
@@ -14,7 +13,7 @@ const LOOKS_PER_SECOND = 40;
 
 /** Publishes the monthly data that the bars need, a little ahead of them. Replicas take months in turn. */
 export function openMacro(station: Station): Part {
-  const { mesh, seat } = station;
+  const { seat } = station;
   const source = seat.index;
   const sent = station.sent("months");
   let stride = 1;
@@ -22,13 +21,11 @@ export function openMacro(station: Station): Part {
   let outflow: Outflow<typeof Months> | undefined;
 
   async function end(): Promise<void> {
-    void outflow?.publish((number) => ({ kind: "end", source, number }));
-    await outflow?.settled();
+    await outflow?.end();
     station.enter("done");
   }
 
   return {
-    host: () => mesh.host(agents.macro, { status: () => station.status() }),
     async prepare(plan) {
       const own = await Outflow.open(station, Months, { source });
       const dataset = loadDataset();

@@ -55,8 +55,7 @@ export async function openAnalyst<View extends { readonly seq: number }, Reading
 
   async function end(): Promise<void> {
     await ahead.idle();
-    void outflow.publish((number) => ({ kind: "end", source, number }));
-    await outflow.settled();
+    await outflow.end();
     station.enter("done");
   }
 

@@ -14,6 +14,7 @@ type NumberedTopic = Topic<z.ZodType<{ number: number }>>;
 export class Outflow<T extends NumberedTopic> {
   readonly #station: Station;
   readonly #topic: T;
+  readonly #where: object;
   readonly #name: string;
   /** How many events are stored already. */
   readonly #stored: number;
@@ -21,10 +22,11 @@ export class Outflow<T extends NumberedTopic> {
   #waiting = 0;
   #last: Promise<void> = Promise.resolve();
 
-  private constructor(station: Station, topic: T, name: string, stored: number) {
+  private constructor(station: Station, topic: T, where: object, stored: number) {
     this.#station = station;
     this.#topic = topic;
-    this.#name = name;
+    this.#where = where;
+    this.#name = Object.values(where).join(".");
     this.#stored = stored;
   }
 
@@ -36,7 +38,7 @@ export class Outflow<T extends NumberedTopic> {
   ): Promise<Outflow<T>> {
     const last = await station.mesh.topics.last(topic, { where });
     const stored = last === undefined ? 0 : (last.value as { number: number }).number + 1;
-    return new Outflow(station, topic, Object.values(where).join("."), stored);
+    return new Outflow(station, topic, where, stored);
   }
 
   /** Whether the next event to publish was already stored before this process restarted. */
@@ -52,6 +54,14 @@ export class Outflow<T extends NumberedTopic> {
     this.#waiting += 1;
     this.#last = this.#store(event(number), `${this.#name}:${number}`);
     return this.#waiting < MAX_WAITING ? undefined : this.#last;
+  }
+
+  /** Publishes the subject's end marker, and resolves when everything is stored. */
+  end(): Promise<void> {
+    void this.publish(
+      (number) => ({ kind: "end", ...this.#where, number }) as z.input<T["schema"]>,
+    );
+    return this.settled();
   }
 
   /** Resolves when everything is stored. */

@@ -3,8 +3,11 @@ import type { Mesh } from "@plexus/mesh";
 import { type Command, Commands, Statuses } from "../contracts/desk-topics.ts";
 import { loadRole } from "./load-role.ts";
 import { type Seat, seatName, Station } from "./station.ts";
+import { agents } from "../contracts/contracts.ts";
 
 const STATUS_EVERY_MS = 500;
+
+type StatusRole = Exclude<keyof typeof agents, "order">;
 
 /**
  * Runs one process of the application. Executes the desk's commands, including those sent before the process started, and publishes a
@@ -63,7 +66,8 @@ export async function takeSeat(
   }
   const fail = (error: unknown): void => station.fail(error);
 
-  const hosted = await part.host();
+  const hosted = await (part.host?.() ??
+    mesh.host(agents[seat.role as StatusRole], { status: () => station.status() }));
   const timer = setInterval(report, STATUS_EVERY_MS);
   report();
   const commands = await mesh.subscribe(Commands, (command) => obey(command).catch(fail), {

@@ -1,6 +1,5 @@
 import type { Models } from "@plexus/llm";
 import * as z from "zod";
-import { agents } from "../contracts/contracts.ts";
 import type { HeadlineDigest, MacroMonth } from "../analysis/macro.ts";
 import { createSentiment, lexiconReading, mean, type Reading } from "../analysis/sentiment.ts";
 import { SentimentViews } from "../contracts/topics.ts";
@@ -19,11 +18,10 @@ const SYSTEM =
  * answer in time. After a restart, published scores are reused instead of being computed again.
  */
 export function openSentiment(station: Station): Part {
-  const { mesh, seat } = station;
+  const { seat } = station;
   const sentiment = createSentiment();
   let models: Models | undefined;
   return {
-    host: () => mesh.host(agents.sentiment, { status: () => station.status() }),
     close: async () => models?.[Symbol.asyncDispose](),
     async prepare({ replicas, modelWithinMs }) {
       models = await openDeskModels(station, modelWithinMs);

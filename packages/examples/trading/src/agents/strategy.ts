@@ -1,5 +1,5 @@
 import { randomBytes } from "node:crypto";
-import { agents, OrderDesk } from "../contracts/contracts.ts";
+import { OrderDesk } from "../contracts/contracts.ts";
 import { type Order, type StrategyName, toOrder } from "../strategies/decision.ts";
 import { EventTimeJoin, type JoinedInput } from "../analysis/event-time-join.ts";
 import { forClient } from "../books/client-order.ts";
@@ -130,7 +130,6 @@ export function openStrategy(station: Station, name: StrategyName): Part {
   }
 
   return {
-    host: () => mesh.host(agents[name], { status: () => station.status() }),
     async prepare({ replicas, shards, largeOrders: limits, clientOrder = false }) {
       owesClient = clientOrder && name === "trend" && seat.index === 0;
       largeOrders = limits;

@@ -1,7 +1,6 @@
-import { agents } from "../contracts/contracts.ts";
 import { shardsOf } from "../base/shard.ts";
 import { createTechnical } from "../analysis/technical.ts";
-import { Bars, type Feed, FEEDS, type SignalEvent, Signals } from "../contracts/topics.ts";
+import { Bars, FEEDS, type SignalEvent, Signals } from "../contracts/topics.ts";
 import { follow } from "./follow.ts";
 import { Inflow } from "./inflow.ts";
 import { Outflow } from "./outflow.ts";
@@ -10,7 +9,7 @@ import type { Station } from "./station.ts";
 
 /** Turns the bars of its shards into signals: one event of signals for each event of bars. */
 export function openTechnical(station: Station): Part {
-  const { mesh, seat } = station;
+  const { seat } = station;
   const technical = createTechnical();
   const received = station.received("bars");
   const sent = station.sent("signals");
@@ -28,7 +27,7 @@ export function openTechnical(station: Station): Part {
       (event, { isNew, latencyUs }) => {
         const { feed } = event;
         const outflow = outflows[feed];
-        if (event.kind === "end") return end(outflow, feed, shard, inflow);
+        if (event.kind === "end") return end(outflow, inflow);
         received.value += event.bars.length;
         if (isNew) hop.observe(latencyUs, event.bars.length);
         const signals: SignalEvent[] = [];
@@ -45,19 +44,12 @@ export function openTechnical(station: Station): Part {
     );
   }
 
-  async function end(
-    outflow: Outflow<typeof Signals>,
-    feed: Feed,
-    shard: number,
-    inflow: Inflow,
-  ): Promise<void> {
-    void outflow.publish((number) => ({ kind: "end", feed, shard, number }));
-    await outflow.settled();
+  async function end(outflow: Outflow<typeof Signals>, inflow: Inflow): Promise<void> {
+    await outflow.end();
     if (inflow.ended) station.enter("done");
   }
 
   return {
-    host: () => mesh.host(agents.technical, { status: () => station.status() }),
     async prepare(plan) {
       const shards = shardsOf(seat, plan.shards);
       const inflow = new Inflow(station, shards.length * FEEDS.length);
