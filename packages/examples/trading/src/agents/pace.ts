@@ -1,3 +1,5 @@
+import { setImmediate } from "node:timers/promises";
+import { sleep } from "@plexus/core";
 import { nowMicros } from "../base/micros.ts";
 
 /** Maximum number of events published per event loop turn while a source catches up. */
@@ -57,17 +59,8 @@ export class Pace {
       if (this.#position >= this.#limit) return;
       const last = this.#position - (this.#position % this.#together) + this.#together - 1;
       const wait = (dueAt(last) - leadUs - nowMicros()) / 1_000;
-      // Sleep until the next batch is due, or just yield if the batch is overdue.
-      await (wait > 0 ? sleep(Math.ceil(wait)) : turn());
+      // Sleep until the next batch is due. If the batch is overdue, only yield, so that pending network reads and writes can run.
+      await (wait > 0 ? sleep(Math.min(Math.ceil(wait), 50)) : setImmediate());
     }
   }
-}
-
-function sleep(ms: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, Math.min(ms, 50)));
-}
-
-/** Yields to the event loop, so that pending network reads and writes can run. */
-function turn(): Promise<void> {
-  return new Promise((resolve) => setImmediate(resolve));
 }

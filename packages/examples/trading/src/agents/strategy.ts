@@ -18,7 +18,7 @@ import {
 } from "../contracts/topics.ts";
 import { type Arrival, follow } from "./follow.ts";
 import { Inflow } from "./inflow.ts";
-import { Lanes } from "./lanes.ts";
+import { Ahead } from "./ahead.ts";
 import type { Part } from "./part.ts";
 import { since, type Station } from "./station.ts";
 
@@ -37,7 +37,7 @@ export function openStrategy(station: Station, name: StrategyName): Part {
   const strategy = createStrategy(strategies[name], defaultRiskLimits.capitalCents);
   let largeOrders: LargeOrders | undefined;
   let owesClient = false;
-  const lanes = new Lanes(MAX_PENDING, (error) => station.fail(error));
+  const lanes = new Ahead(MAX_PENDING, (error) => station.fail(error));
   const decisions = {
     hold: station.count("hold"),
     buy: station.count("buy"),
@@ -107,7 +107,7 @@ export function openStrategy(station: Station, name: StrategyName): Part {
       sent.value += 1;
       if (owesClient) proposeToClient(order, input);
       const review = reviewOf(order, input, largeOrders);
-      wait = lanes.add(order.symbol, () => submit(order, review, dueAt, isNew));
+      wait = lanes.addInLane(order.symbol, () => submit(order, review, dueAt, isNew));
       station.inflight.value = lanes.pending;
     }
     return wait;

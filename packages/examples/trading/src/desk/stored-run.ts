@@ -1,3 +1,4 @@
+import { mapConcurrently } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import { Inflow } from "../agents/inflow.ts";
 import { type Recorded, recorded } from "../agents/recorded.ts";
@@ -41,17 +42,13 @@ export async function readStoredRun(mesh: Mesh, symbols: readonly string[]): Pro
   );
   const orders = new Set<string>();
   let fills = 0;
-  async function take(): Promise<void> {
-    for (let key = books.pop(); key !== undefined; key = books.pop()) {
-      // Each of the `AT_ONCE` workers reads one book at a time.
-      for (const fill of await fillsOf(mesh, key)) {
-        portfolio.apply(fill); // apply all fills before any close, so that no fill counts as late
-        orders.add(fill.orderId);
-        fills += 1;
-      }
+  await mapConcurrently(books, AT_ONCE, async (key) => {
+    for (const fill of await fillsOf(mesh, key)) {
+      portfolio.apply(fill); // apply all fills before any close, so that no fill counts as late
+      orders.add(fill.orderId);
+      fills += 1;
     }
-  }
-  await Promise.all(Array.from({ length: AT_ONCE }, take));
+  });
 
   const seen = {
     handled: new Map<string, number>(),
