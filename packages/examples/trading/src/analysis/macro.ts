@@ -48,19 +48,24 @@ export function macroCalendar(dataset: Dataset): MacroCalendar {
   const last = dataset.index.at(-1);
   if (last === undefined) throw new TradingError("BAD_DATA", "the daily series is empty");
   const cycle = monthIndex(last.date) - monthIndex(start) + 1;
-  const closes = closesByMonth(dataset);
+  const closes = Map.groupBy([...dataset.stocks.values()].flat(), (bar) => monthOf(bar.date));
   const headlines = Map.groupBy(dataset.headlines, (headline) => monthOf(headline.date));
   return {
     at(seq) {
       const month = addMonths(start, seq);
       const source = addMonths(start, seq % cycle);
+      const bars = closes.get(source) ?? [];
       return {
         employment: {
           seq,
           month,
           nonfarmThousands: dataset.employment.get(addMonths(source, -1)) ?? null,
         },
-        stocks: { seq, month, closes: closes.get(source) ?? [] },
+        stocks: {
+          seq,
+          month,
+          closes: bars.map(({ symbol, closeCents }) => ({ symbol, closeCents })),
+        },
         headlines: {
           seq,
           month,
@@ -74,17 +79,6 @@ export function macroCalendar(dataset: Dataset): MacroCalendar {
     },
     monthsBefore: (date) => Math.max(0, monthIndex(date) - monthIndex(start)),
   };
-}
-
-function closesByMonth(dataset: Dataset): Map<string, StockCloses["closes"]> {
-  const byMonth = new Map<string, StockCloses["closes"]>();
-  for (const bar of [...dataset.stocks.values()].flat()) {
-    const month = monthOf(bar.date);
-    const closes = byMonth.get(month) ?? [];
-    byMonth.set(month, closes);
-    closes.push({ symbol: bar.symbol, closeCents: bar.closeCents });
-  }
-  return byMonth;
 }
 
 function earlier(a: string, b: string): string {

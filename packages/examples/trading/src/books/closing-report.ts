@@ -6,6 +6,7 @@ import { defaultFillRules, type FillRules } from "./fill.ts";
 import { combineDigests } from "./ledger.ts";
 import { exact } from "../base/money.ts";
 import type { BookReport, PortfolioReport } from "./report.ts";
+import { sum } from "../base/sum.ts";
 
 /** Totals over a group of books, in cents and basis points. */
 export interface Summary {
@@ -105,10 +106,6 @@ function monthlyDrawdownBps(
     worst = Math.max(worst, fallBps(high, equity));
   }
   return worst;
-}
-
-function sum<T>(items: readonly T[], amount: (item: T) => number): number {
-  return items.reduce((total, item) => total + amount(item), 0);
 }
 
 function largest<T>(items: readonly T[], amount: (item: T) => number): number {

@@ -38,19 +38,19 @@ export function combineDigests(books: readonly BookDigest[]): string {
 
 /** The ledger hash of a set of fills, given in any order: sorted by symbol, strategy and number. */
 export function ledgerHash(fills: readonly Fill[]): string {
-  const books = new Map<
-    string,
-    { strategy: string; symbol: string; fills: number; digest: string }
-  >();
-  for (const fill of fills.toSorted((a, b) => a.number - b.number)) {
-    const key = JSON.stringify([fill.symbol, fill.strategy]);
-    const { strategy, symbol } = fill;
-    const book = books.get(key) ?? { strategy, symbol, fills: 0, digest: EMPTY_DIGEST };
-    book.fills += 1;
-    book.digest = extendDigest(book.digest, fill);
-    books.set(key, book);
-  }
-  return combineDigests([...books.values()]);
+  const inOrder = fills.toSorted((a, b) => a.number - b.number);
+  const books = Map.groupBy(inOrder, ({ symbol, strategy }) => JSON.stringify([symbol, strategy]));
+  return combineDigests(
+    [...books.values()].map((own) => {
+      const { strategy, symbol } = own[0]!;
+      return {
+        strategy,
+        symbol,
+        fills: own.length,
+        digest: own.reduce(extendDigest, EMPTY_DIGEST),
+      };
+    }),
+  );
 }
 
 function sha256(text: string): string {

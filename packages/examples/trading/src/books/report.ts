@@ -3,6 +3,7 @@ import { PriceCents, SymbolName } from "../market/bar.ts";
 import { IsoDate, IsoMonth } from "../base/calendar.ts";
 import { StrategyName } from "../strategies/decision.ts";
 import { compare } from "../base/compare.ts";
+import { Book } from "./book.ts";
 
 const Cents = z.int();
 const Count = z.int().min(0);
@@ -12,17 +13,10 @@ export const BookReport = z.object({
   strategy: StrategyName,
   symbol: SymbolName,
   capitalCents: Cents,
-  cashCents: Cents,
-  shares: Count,
-  costCents: Cents,
-  realisedCents: Cents,
-  feesCents: Cents,
+  ...Book.shape,
   equityCents: Cents,
   /** Equity less capital: realised and unrealised, after all costs. */
   pnlCents: Cents,
-  fills: Count,
-  closed: Count,
-  wins: Count,
   /** Largest fall of equity from an earlier high, close to close, in basis points of that high. */
   maxDrawdownBps: Count,
   /** Digest of the fills, see `extendDigest`. */

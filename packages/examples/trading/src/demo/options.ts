@@ -69,24 +69,16 @@ export function runPlan(options: DemoOptions, realBars: number): RunPlan {
 /** Several times the rate that two cores can handle. A higher rate would only make the run endless. */
 const MAX_RATE = 200_000;
 
-export function signalRate(text: string): number {
-  const value = positiveNumber(text);
-  if (value > MAX_RATE) throw new InvalidArgumentError(`At most ${MAX_RATE}.`);
-  return value;
-}
+export const signalRate = atMost(MAX_RATE, positiveNumber);
+export const modelSeconds = atMost(600, positiveNumber);
+export const symbolCount = atMost(10_000, wholeNumber);
 
-const MAX_MODEL_SECONDS = 600;
-
-export function modelSeconds(text: string): number {
-  const value = positiveNumber(text);
-  if (value > MAX_MODEL_SECONDS) throw new InvalidArgumentError(`At most ${MAX_MODEL_SECONDS}.`);
-  return value;
-}
-
-export function symbolCount(text: string): number {
-  const value = wholeNumber(text);
-  if (value > 10_000) throw new InvalidArgumentError("At most 10000.");
-  return value;
+function atMost(most: number, parse: (text: string) => number): (text: string) => number {
+  return (text) => {
+    const value = parse(text);
+    if (value > most) throw new InvalidArgumentError(`At most ${most}.`);
+    return value;
+  };
 }
 
 /** `technical=2`, repeatable. */

@@ -7,6 +7,7 @@ import type { Note } from "../analysis/commentary.ts";
 import type { Role, RunPlan } from "../contracts/run-plan.ts";
 import type { SentimentView } from "../analysis/sentiment-view.ts";
 import type { StoredRun } from "./stored-run.ts";
+import { sum } from "../base/sum.ts";
 
 /** The message count between two layers, as counted by the senders and by the receivers or the store. */
 export interface Flow {
@@ -84,7 +85,6 @@ export interface Outcome extends Figures {
 }
 
 export function figures(seats: readonly SeatStatus[], plan: RunPlan): Figures {
-  const flows = flowsOf(seats, plan);
   const counted = new Map<string, number>();
   for (const { counts } of seats) {
     for (const [name, value] of Object.entries(counts)) {
@@ -98,21 +98,24 @@ export function figures(seats: readonly SeatStatus[], plan: RunPlan): Figures {
       .map(([name, value]) => [name.slice(REJECTED.length), value] as const)
       .toSorted(([, a], [, b]) => b - a),
   );
-  return {
-    bars: sum(seats, ["index", "stocks"], "sent", "bars"),
-    signals: sum(seats, ["technical"], "sent", "signals"),
+  const totals = {
+    bars: messages(seats, ["index", "stocks"], "sent", "bars"),
+    signals: messages(seats, ["technical"], "sent", "signals"),
     decisions: { hold: count("hold"), buy: count("buy"), sell: count("sell") },
-    orders: sum(seats, strategyRoles, "sent", "orders"),
+    orders: messages(seats, strategyRoles, "sent", "orders"),
     fills: count("filled"),
-    rejected: Object.values(rejections).reduce((total, value) => total + value, 0),
+    rejected: sum(Object.values(rejections), (value) => value),
     rejections,
     reduced: count("reduced"),
     read: { model: count("read:model"), lexicon: count("read:lexicon") },
     written: { model: count("written:model"), template: count("written:template") },
     degraded: count("degraded"),
-    executions: sum(seats, ["order"], "received", "orders"),
-    duplicates: seats.reduce((total, { duplicates }) => total + duplicates, 0),
-    flows,
+    executions: messages(seats, ["order"], "received", "orders"),
+    duplicates: sum(seats, ({ duplicates }) => duplicates),
+  };
+  return {
+    ...totals,
+    flows: flowsOf(seats, plan, totals),
     latency: Object.fromEntries(
       Object.keys(hopNames).map((hop) => [
         hop,
@@ -147,11 +150,8 @@ export function outcome(
   };
   const lastAt = seats.reduce((latest, seat) => Math.max(latest, seat.lastAt), startAtUs);
   const seconds = (lastAt - startAtUs) / 1e6;
-  const skipped = seats.reduce((total, seat) => total + seat.missing, 0);
-  const missing = totals.flows.reduce(
-    (total, { expected, received }) => total + Math.max(0, expected - received),
-    0,
-  );
+  const skipped = sum(seats, (seat) => seat.missing);
+  const missing = sum(totals.flows, ({ expected, received }) => Math.max(0, expected - received));
   return {
     ...totals,
     plan,
@@ -170,23 +170,18 @@ export function outcome(
 
 const REJECTED = "rejected:";
 
-function flowsOf(seats: readonly SeatStatus[], { replicas }: RunPlan): Flow[] {
-  const sent = (roles: readonly Role[], hop: string) => sum(seats, roles, "sent", hop);
-  const received = (roles: readonly Role[], hop: string) => sum(seats, roles, "received", hop);
-  const bars = sent(["index", "stocks"], "bars");
+function flowsOf(
+  seats: readonly SeatStatus[],
+  { replicas }: RunPlan,
+  totals: Omit<Figures, "flows" | "latency" | "inTime">,
+): Flow[] {
+  const { bars, signals, orders, fills, rejected } = totals;
+  const sent = (roles: readonly Role[], hop: string) => messages(seats, roles, "sent", hop);
+  const received = (roles: readonly Role[], hop: string) => messages(seats, roles, "received", hop);
   const months = sent(["macro"], "months");
   const views = sent(["fundamental", "sentiment"], "views");
-  const signals = sent(["technical"], "signals");
-  const decisions = seats.reduce(
-    (total, { counts }) =>
-      total + (counts["hold"] ?? 0) + (counts["buy"] ?? 0) + (counts["sell"] ?? 0),
-    0,
-  );
-  const answers = seats.reduce(
-    (total, { counts }) => total + (counts["filled"] ?? 0) + rejectionsOf(counts),
-    0,
-  );
-  const strategyReplicas = strategyRoles.reduce((total, role) => total + replicas[role], 0);
+  const decisions = sum(Object.values(totals.decisions), (value) => value);
+  const strategyReplicas = sum(strategyRoles, (role) => replicas[role]);
   return [
     flow("market data", "technical", "bars", bars, received(["technical"], "bars")),
     flow(
@@ -212,28 +207,19 @@ function flowsOf(seats: readonly SeatStatus[], { replicas }: RunPlan): Flow[] {
     ),
     flow("technical", "strategies", "signals", signals * 3, received(strategyRoles, "signals")),
     flow("strategies", "strategies", "decisions", received(strategyRoles, "signals"), decisions),
-    flow("strategies", "order", "orders", sent(strategyRoles, "orders"), answers),
+    flow("strategies", "order", "orders", orders, fills + rejected),
   ];
-}
-
-function rejectionsOf(counts: Readonly<Record<string, number>>): number {
-  return Object.entries(counts).reduce(
-    (total, [name, value]) => total + (name.startsWith(REJECTED) ? value : 0),
-    0,
-  );
 }
 
 function flow(from: string, to: string, what: string, expected: number, received: number): Flow {
   return { from, to, what, expected, received };
 }
 
-function sum(
+function messages(
   seats: readonly SeatStatus[],
   roles: readonly Role[],
   direction: "sent" | "received",
   hop: string,
 ): number {
-  return seats
-    .filter(({ role }) => roles.includes(role))
-    .reduce((total, seat) => total + (seat[direction][hop] ?? 0), 0);
+  return sum(seats, (seat) => (roles.includes(seat.role) ? (seat[direction][hop] ?? 0) : 0));
 }

@@ -58,11 +58,10 @@ export function simulate(options: SimulateOptions = {}): Simulation {
     rules = defaultFillRules,
   } = options;
   const calendar = macroCalendar(dataset);
-  const analysts = {
-    technical: createTechnical(),
-    join: new EventTimeJoin(),
-    ...monthlyAnalysts(options.moods),
-  };
+  const technical = createTechnical();
+  const fundamental = createFundamental();
+  const sentiment = createSentiment();
+  const join = new EventTimeJoin();
   const desks = Object.values(strategies).map((spec) => createStrategy(spec, limits.capitalCents));
   const risk = createRisk(limits, rules);
   const portfolio = createPortfolio({ capitalCents: limits.capitalCents });
@@ -74,6 +73,15 @@ export function simulate(options: SimulateOptions = {}): Simulation {
   let signals = 0;
   let reduced = 0;
   let months = 0;
+
+  /** Publishes the analysts' views of a month, before any bar that needs them. */
+  function publish({ employment, stocks, headlines }: MacroMonth): void {
+    const views = [...fundamental.employment(employment), ...fundamental.stocks(stocks)];
+    for (const view of views) join.pushFundamental(view);
+    const recorded = options.moods?.[headlines.seq];
+    const known = recorded === undefined ? sentiment.update(headlines) : [recorded];
+    for (const view of known) join.pushSentiment(view);
+  }
 
   function trade(decision: Decision, input: JoinedInput): void {
     decisions[decision.action] += 1;
@@ -95,14 +103,12 @@ export function simulate(options: SimulateOptions = {}): Simulation {
     const wanted = typeof bars === "function" ? bars(instrument.symbol) : bars;
     const whole = Math.min(instrument.length, dataset.index.length);
     for (const bar of barsOf(instrument, wanted ?? whole)) {
-      for (; months < calendar.monthsBefore(bar.date); months += 1) {
-        analysts.publish(calendar.at(months), analysts.join);
-      }
+      for (; months < calendar.monthsBefore(bar.date); months += 1) publish(calendar.at(months));
       portfolio.mark(bar);
-      const signal = analysts.technical.update(bar);
+      const signal = technical.update(bar);
       if (signal === undefined) continue;
       signals += 1;
-      for (const input of analysts.join.pushSignal(signal)) {
+      for (const input of join.pushSignal(signal)) {
         for (const desk of desks) trade(desk.decide(input), input);
       }
     }
@@ -110,21 +116,4 @@ export function simulate(options: SimulateOptions = {}): Simulation {
   const report = portfolio.report();
   const closing = closingReport(report, rules);
   return { signals, decisions, orders, rejections, reduced, fills, report, closing };
-}
-
-/** The analysts whose views come once a month, before any bar that needs them. */
-function monthlyAnalysts(moods?: readonly SentimentView[]): {
-  publish(month: MacroMonth, join: EventTimeJoin): void;
-} {
-  const fundamental = createFundamental();
-  const sentiment = createSentiment();
-  return {
-    publish({ employment, stocks, headlines }, join) {
-      const views = [...fundamental.employment(employment), ...fundamental.stocks(stocks)];
-      for (const view of views) join.pushFundamental(view);
-      const recorded = moods?.[headlines.seq];
-      const known = recorded === undefined ? sentiment.update(headlines) : [recorded];
-      for (const view of known) join.pushSentiment(view);
-    },
-  };
 }

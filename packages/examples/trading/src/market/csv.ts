@@ -2,7 +2,6 @@ import { TradingError } from "../base/errors.ts";
 
 /** One data row; the readers throw `BAD_DATA` naming file, line and column. */
 export interface CsvRow {
-  text(column: string): string;
   /** Parses a field; a parser that answers `undefined` has refused the text. */
   parse<T>(column: string, expected: string, parser: (text: string) => T | undefined): T;
   fail(column: string, problem: string): never;
@@ -40,7 +39,6 @@ function row(
 ): CsvRow {
   const text = (column: string): string => fields[positions.get(column) ?? -1] ?? "";
   return {
-    text,
     parse(column, expected, parser) {
       const value = parser(text(column));
       return value ?? fail(file, line, column, `expected ${expected}, found "${text(column)}"`);
