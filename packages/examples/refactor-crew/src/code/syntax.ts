@@ -78,6 +78,15 @@ export function splice(text: string, splices: readonly Splice[]): string {
   return result + text.slice(at);
 }
 
+/** Returns `x` if the node is the call `x.method(…)`. */
+export function receiverOf(node: Syntax, method: string): Syntax | undefined {
+  const callee = node.type === "CallExpression" ? (node["callee"] as Syntax) : undefined;
+  if (callee?.type !== "MemberExpression") return undefined;
+  return (callee["property"] as Syntax)["name"] === method
+    ? (callee["object"] as Syntax)
+    : undefined;
+}
+
 export function textOf(text: string, { start, end }: Node): string {
   return text.slice(start, end);
 }

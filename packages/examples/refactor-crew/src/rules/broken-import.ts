@@ -2,15 +2,11 @@ import { exportsOf, listsOf, sourcesOf, withImport, withLists } from "../code/mo
 import { namesIn, splice } from "../code/syntax.ts";
 import { importPath, resolveImport, type Tree } from "../code/tree.ts";
 import { glossaries, spelledOut } from "./rename.ts";
-import type { Rule, Spot } from "./rule.ts";
+import { perFile, type Rule, type Spot } from "./rule.ts";
 
 /** Fixes imports of names that have moved to another module or that another agent has renamed. */
 export const brokenImport: Rule = {
-  subjects: (tree) =>
-    [...tree.keys()]
-      .filter((path) => broken(tree, path).length > 0)
-      .map((subject) => ({ subject })),
-  spots: (tree, { subject }) => broken(tree, subject),
+  ...perFile(broken),
   fix(tree, { subject }) {
     let text = tree.get(subject)!;
     for (const { key } of broken(tree, subject)) text = mended(tree, subject, text, key);
@@ -45,12 +41,9 @@ function mended(tree: Tree, path: string, text: string, name: string): string {
   const { home, exported } = found;
   const list = listsOf(text).find(({ names }) => names.includes(name))!;
   const left = list.names.filter((one) => one !== name);
-  if (list.kind === "export") {
-    const from = importPath(path, home);
-    const rest = withLists(text, [{ at: list, list: { ...list, names: left } }]);
-    return `${rest}export {\n  ${exported},\n} from "${from}";\n`;
-  }
   const without = withLists(text, [{ at: list, list: { ...list, names: left } }]);
+  if (list.kind === "export")
+    return `${without}export {\n  ${exported},\n} from "${importPath(path, home)}";\n`;
   const renamed = splice(
     without,
     namesIn(without, name).map(({ node: { start, end } }) => ({ start, end, text: exported })),

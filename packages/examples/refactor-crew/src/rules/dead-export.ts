@@ -1,22 +1,20 @@
 import { functionsOf, importersOf, sourcesOf, withoutFunctions } from "../code/module.ts";
 import { namesIn } from "../code/syntax.ts";
 import type { Tree } from "../code/tree.ts";
-import { byFile, homeOf, type Rule, type Spot, testOf } from "./rule.ts";
+import { pathsOf, perModule, type Rule, type Spot, testOf } from "./rule.ts";
 
 /** Removes unused exported functions. Imports and helpers that become unused are left for the reviewer to find. */
 export const deadExport: Rule = {
-  subjects: (tree) => byFile(allSpots(tree)),
-  spots: (tree, { subject }) => allSpots(tree).filter(({ path }) => homeOf(path) === subject),
-  reads(tree, { subject }) {
-    const paths = allSpots(tree).flatMap(({ path }) => (homeOf(path) === subject ? [path] : []));
+  ...perModule(allSpots),
+  reads(tree, job) {
+    const paths = pathsOf(deadExport, tree, job);
     // An importer might start using the function. So might the module's test file, even if that file does not exist yet.
     const others = paths.flatMap((path) => [...importersOf(tree, path), testOf(path)]);
     return [...new Set([...paths, ...others])];
   },
-  fix(tree, { subject }) {
+  fix(tree, job) {
     const changes = new Map<string, string>();
-    for (const { path, key } of allSpots(tree)) {
-      if (homeOf(path) !== subject) continue;
+    for (const { path, key } of deadExport.spots(tree, job)) {
       changes.set(path, withoutFunctions(changes.get(path) ?? tree.get(path)!, [key]));
     }
     return changes;

@@ -1,13 +1,11 @@
 import { functionsOf } from "../code/module.ts";
 import { splice } from "../code/syntax.ts";
 import type { Tree } from "../code/tree.ts";
-import type { Rule, Spot } from "./rule.ts";
+import { perFile, type Rule, type Spot } from "./rule.ts";
 
 /** Adds a doc comment, derived from the function's name, to each undocumented exported function. */
 export const document: Rule = {
-  subjects: (tree) =>
-    [...tree.keys()].filter((path) => bare(tree, path).length > 0).map((subject) => ({ subject })),
-  spots: (tree, { subject }) => bare(tree, subject),
+  ...perFile(bare),
   fix(tree, { subject }) {
     const text = tree.get(subject)!;
     const names = new Set(bare(tree, subject).map(({ key }) => key));

@@ -53,7 +53,7 @@ export interface Rule {
 
 /** The files that the outcome of a job depends on. */
 export function readsOf(rule: Rule, tree: Tree, job: Job): string[] {
-  return rule.reads?.(tree, job) ?? [...new Set(rule.spots(tree, job).map(({ path }) => path))];
+  return rule.reads?.(tree, job) ?? pathsOf(rule, tree, job);
 }
 
 /** Maps a split-off file to its original, by which jobs are named: `src/misc-text.ts` gives `src/misc.ts`. */
@@ -66,7 +66,41 @@ export function testOf(path: string): string {
   return homeOf(path).replace(/^src\/(.*)\.ts$/, "test/$1.test.ts");
 }
 
-/** Returns one job target for each of the project's original files that contains a code location to change. */
-export function byFile(spots: readonly Spot[]): { subject: string }[] {
-  return [...new Set(spots.map(({ path }) => homeOf(path)))].map((subject) => ({ subject }));
+/** The `subjects` and `spots` of a rule that has one job for each original module, together with the files split off from that module. */
+export function perModule(
+  find: (tree: Tree, job?: Job) => Spot[],
+): Pick<Rule, "subjects" | "spots"> {
+  return {
+    subjects: (tree) =>
+      [...new Set(find(tree).map(({ path }) => homeOf(path)))].map((subject) => ({ subject })),
+    spots: (tree, job) => find(tree, job).filter(({ path }) => homeOf(path) === job.subject),
+  };
+}
+
+/** The `subjects` and `spots` of a rule that has one job for each file. */
+export function perFile(
+  find: (tree: Tree, path: string) => Spot[],
+): Pick<Rule, "subjects" | "spots"> {
+  return {
+    subjects: (tree) =>
+      [...tree.keys()]
+        .filter((path) => find(tree, path).length > 0)
+        .map((subject) => ({ subject })),
+    spots: (tree, { subject }) => find(tree, subject),
+  };
+}
+
+/** Lists the files that a job still has to change. */
+export function pathsOf(rule: Rule, tree: Tree, job: Job): string[] {
+  return [...new Set(rule.spots(tree, job).map(({ path }) => path))];
+}
+
+/** Applies `edit` to each file that a job still has to change. */
+export function edited(
+  rule: Rule,
+  tree: Tree,
+  job: Job,
+  edit: (text: string, path: string) => string,
+): Changes {
+  return new Map(pathsOf(rule, tree, job).map((path) => [path, edit(tree.get(path)!, path)]));
 }

@@ -106,11 +106,7 @@ function redirected(
   homes: ReadonlyMap<string, string>,
 ): string {
   const list = listsOf(text).find((one) => resolveImport(path, one.from) === from)!;
-  const byHome = new Map<string, string[]>();
-  for (const name of list.names) {
-    const home = homes.get(name) ?? from;
-    byHome.set(home, [...(byHome.get(home) ?? []), name]);
-  }
+  const byHome = Map.groupBy(list.names, (name) => homes.get(name) ?? from);
   const texts = [...byHome].map(([home, names]) =>
     listText({ kind: list.kind, from: importPath(path, home), names }),
   );

@@ -1,35 +1,27 @@
 import { sourcesOf } from "../code/module.ts";
 import { parse, splice, type Splice, type Syntax, textOf, walk } from "../code/syntax.ts";
 import type { Tree } from "../code/tree.ts";
-import { byFile, homeOf, type Rule, type Spot } from "./rule.ts";
+import { edited, perModule, type Job, type Rule, type Spot } from "./rule.ts";
 
 /**
  * Replaces `==` with `===`. The default variant also converts `x == null`, which breaks when `x` is undefined. The careful variant compares
  * with both null and undefined, and repairs the comparisons that the default variant left behind.
  */
 export const strictEquality: Rule = {
-  subjects: (tree) => byFile(spotsOf(tree)),
-  spots: (tree, { subject, careful }) =>
-    spotsOf(tree, careful).filter(({ path }) => homeOf(path) === subject),
-  fix: (tree, { subject, careful = false }) =>
-    new Map(
-      sourcesOf(tree)
-        .filter(([path]) => homeOf(path) === subject)
-        .map(([path, text]) => [
-          path,
-          splice(
-            text,
-            comparisons(text, careful).map((node) => strict(text, node, careful)),
-          ),
-        ]),
-    ),
+  ...perModule(allSpots),
+  fix: (tree, job) =>
+    edited(strictEquality, tree, job, (text) => {
+      const { careful = false } = job;
+      const splices = comparisons(text, careful).map((node) => strict(text, node, careful));
+      return splice(text, splices);
+    }),
   brief:
     "Use === and !== instead of == and !=. Where a value is compared with null, it may also be undefined: keep the behaviour.",
   title: ({ subject, careful }) =>
     `strict equality in ${subject}${careful === true ? ", with undefined" : ""}`,
 };
 
-function spotsOf(tree: Tree, careful = false): Spot[] {
+function allSpots(tree: Tree, { careful = false }: Partial<Job> = {}): Spot[] {
   return sourcesOf(tree).flatMap(([path, text]) =>
     comparisons(text, careful).map((node) => ({ path, key: textOf(text, node) })),
   );

@@ -3,7 +3,7 @@ import { functionsOf, listsOf, sourcesOf, tidy, withImport } from "../code/modul
 import { runNode } from "../code/run-tests.ts";
 import { namesIn, type Syntax } from "../code/syntax.ts";
 import { resolveImport, type Tree } from "../code/tree.ts";
-import { byFile, homeOf, type Rule, type Spot, testOf } from "./rule.ts";
+import { pathsOf, perModule, type Rule, type Spot, testOf } from "./rule.ts";
 
 /** Sample arguments, keyed by parameter type. */
 const SAMPLES: Readonly<Record<string, string>> = {
@@ -26,16 +26,16 @@ function print(value: unknown): void {
  * therefore depends on the version of the code that was read.
  */
 export const test: Rule = {
-  subjects: (tree) => byFile(allSpots(tree)),
-  spots: (tree, { subject }) => allSpots(tree).filter(({ path }) => homeOf(path) === subject),
-  reads(tree, { subject }) {
-    const paths = allSpots(tree).flatMap(({ path }) => (homeOf(path) === subject ? [path] : []));
-    return [...new Set([testOf(subject), ...paths.flatMap((path) => dependencies(tree, path))])];
+  ...perModule(allSpots),
+  reads(tree, job) {
+    const paths = pathsOf(test, tree, job);
+    return [
+      ...new Set([testOf(job.subject), ...paths.flatMap((path) => dependencies(tree, path))]),
+    ];
   },
-  async fix(tree, { subject }, signal) {
-    const path = testOf(subject);
-    const spots = allSpots(tree).filter((spot) => homeOf(spot.path) === subject);
-    const results = await run(tree, spots, signal);
+  async fix(tree, job, signal) {
+    const path = testOf(job.subject);
+    const results = await run(tree, test.spots(tree, job), signal);
     let text = tree.get(path) ?? HEAD;
     for (const { path: home, key, call, result } of results) {
       text = withImport(path, text, key, home);

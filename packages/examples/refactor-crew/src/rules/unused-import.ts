@@ -1,15 +1,11 @@
 import { functionsOf, listsOf, tidy, withLists, withoutFunctions } from "../code/module.ts";
 import { namesIn } from "../code/syntax.ts";
 import type { Tree } from "../code/tree.ts";
-import type { Rule, Spot } from "./rule.ts";
+import { perFile, type Rule, type Spot } from "./rule.ts";
 
 /** Removes imports and local helpers that nothing in their module uses any more. */
 export const unusedImport: Rule = {
-  subjects: (tree) =>
-    [...tree.keys()]
-      .filter((path) => unused(tree, path).length > 0)
-      .map((subject) => ({ subject })),
-  spots: (tree, { subject }) => unused(tree, subject),
+  ...perFile(unused),
   fix: (tree, { subject }) => new Map([[subject, withoutUnused(tree.get(subject)!)]]),
   brief: "Remove these imports and local functions, which nothing in the module uses.",
   title: ({ subject }) => `remove what ${subject} no longer uses`,
