@@ -1,9 +1,7 @@
-import { inFolder } from "../code/folder.ts";
 import { backlog, workersOf } from "../plan/plan.ts";
 import { ruleOf } from "../rules/rules.ts";
-import { runTests, type TestResult } from "../code/run-tests.ts";
-import type { Tree } from "../code/tree.ts";
-import type { Commit, History, Snapshot } from "../places/workplace.ts";
+import { testTree, type TestResult } from "../code/run-tests.ts";
+import type { Commit, Snapshot } from "../places/workplace.ts";
 import { openSearch, type Searcher } from "./search.ts";
 import { takeAllBack, takeBack, undoId } from "./take-back.ts";
 import type { Seat } from "./seat.ts";
@@ -24,14 +22,16 @@ export async function integrate(seat: Seat): Promise<void> {
   let tested = -1;
   let searches = 0;
   await tellUndone();
-  await using search = mesh && place.history && (await openSearch(mesh, searcher(place.history)));
+  const { history } = place;
+  const test: Searcher["test"] = (tree, files, until) => testTree(tree, until, files);
+  await using search = mesh && history && (await openSearch(mesh, { history, test, settle }));
   await search?.finish();
   for (;;) {
     await board.until(isDue, signal);
     const isLast = isDone();
     tested = board.landed.size + board.reverted.size;
     const snapshot = await place.snapshot();
-    const result = await test(snapshot.tree);
+    const result = await testTree(snapshot.tree, signal);
     const { version } = snapshot;
     const { passed, failed, failures } = result;
     await place.tell({ kind: "tested", version, passed, failed, failures: [...failures] });
@@ -55,18 +55,6 @@ export async function integrate(seat: Seat): Promise<void> {
 
   function isDue(): boolean {
     return isDone() || board.landed.size + board.reverted.size >= tested + EVERY;
-  }
-
-  function test(tree: Tree): Promise<TestResult> {
-    return inFolder(tree, (folder) => runTests(folder, signal));
-  }
-
-  function searcher(history: History): Searcher {
-    return {
-      history,
-      test: (tree, files, until) => inFolder(tree, (folder) => runTests(folder, until, files)),
-      settle,
-    };
   }
 
   /** Requests a fix for each broken import, which needs no revert. Returns whether any fix was requested. */

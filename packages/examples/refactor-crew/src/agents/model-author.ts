@@ -1,9 +1,8 @@
 import type { Models } from "@plexus/llm";
 import * as z from "zod";
-import { inFolder } from "../code/folder.ts";
 import { type Job, readsOf } from "../rules/rule.ts";
 import { ruleOf } from "../rules/rules.ts";
-import { runTests } from "../code/run-tests.ts";
+import { testTree } from "../code/run-tests.ts";
 import { parse } from "../code/syntax.ts";
 import { changed, type Changes, type Tree } from "../code/tree.ts";
 import { type Author, rulesAuthor } from "./author.ts";
@@ -83,8 +82,8 @@ async function isGood(
   const next = changed(tree, changes);
   for (const text of changes.values()) if (text !== null) parse(text);
   if (ruleOf(job).spots(next, job).length > 0) return false;
-  const { failures } = await inFolder(next, (folder) => runTests(folder, signal));
+  const { failures } = await testTree(next, signal);
   if (failures.length === 0) return true;
-  const before = await inFolder(tree, (folder) => runTests(folder, signal));
+  const before = await testTree(tree, signal);
   return failures.every((name) => before.failures.includes(name));
 }

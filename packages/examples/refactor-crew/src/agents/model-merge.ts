@@ -1,7 +1,6 @@
 import type { Models } from "@plexus/llm";
 import { modelMerge, type SemanticMerge } from "@plexus/mesh";
-import { inFolder } from "../code/folder.ts";
-import { runTests } from "../code/run-tests.ts";
+import { testTree } from "../code/run-tests.ts";
 import { parse } from "../code/syntax.ts";
 
 /** Uses a model for conflicts that a line merge cannot resolve. The result must parse as TypeScript and pass the project's tests. */
@@ -13,7 +12,7 @@ export function testedMerge(models: Models, agent: string, signal: AbortSignal):
       const files = await tree.list();
       const texts = files.map(async ({ path }) => [path, (await tree.read(path)).text] as const);
       const merged = new Map(await Promise.all(texts));
-      const { failed, failures } = await inFolder(merged, (folder) => runTests(folder, signal));
+      const { failed, failures } = await testTree(merged, signal);
       return { passed: failed === 0, text: failures.join("\n") };
     },
   });

@@ -1,6 +1,5 @@
 import { mergeLines } from "@plexus/workspace";
-import type { Tree } from "../code/tree.ts";
-import type { Attempt, Commit, Draft, Workplace } from "../places/workplace.ts";
+import type { Attempt, Commit, Workplace } from "../places/workplace.ts";
 
 class StandsOnIt extends Error {}
 
@@ -14,83 +13,66 @@ export function undoId({ id }: Pick<Commit, "id">): string {
  * @param attempt makes the id of each revert attempt unique
  * @returns the new version, or undefined if later commits changed the same lines or another agent is changing them
  */
-export async function takeBack(
+export function takeBack(
   place: Workplace,
   bad: Commit,
   attempt: number,
 ): Promise<number | undefined> {
-  const history = place.history!;
-  const [before, after] = await Promise.all([
-    history.tree(bad.version - 1),
-    history.tree(bad.version),
-  ]);
-  const about = {
-    id: undoId(bad) + attempt,
-    agent: place.agent,
-    title: `revert "${bad.title}" of ${bad.agent}`,
-    vote: false,
-  };
-  return landed(place, about, async (draft) => {
-    for (const path of bad.paths) {
-      const now = await draft.read(path);
-      const text = without(path, { before, after, now });
-      if (text !== (now ?? null)) draft.write(path, text);
-    }
-  });
+  const title = `revert "${bad.title}" of ${bad.agent}`;
+  return revert(place, [bad], { id: undoId(bad) + attempt, title }, mergeLines);
 }
 
 /**
  * Reverts `commits`, which must be the newest commits of the history.
  * @returns the new version, or undefined if another commit has changed their files meanwhile
  */
-export async function takeAllBack(
+export function takeAllBack(
   place: Workplace,
   commits: readonly Commit[],
 ): Promise<number | undefined> {
-  const [first, last] = [commits[0]!, commits.at(-1)!];
-  const history = place.history!;
-  const [before, after] = await Promise.all([
-    history.tree(first.version - 1),
-    history.tree(last.version),
-  ]);
-  const paths = new Set(commits.flatMap((commit) => commit.paths));
-  const title = `revert ${commits.length} commits, back to version ${first.version - 1}`;
-  const about = { id: `${undoId(first)}all`, agent: place.agent, title, vote: false };
-  return landed(place, about, async (draft) => {
-    for (const path of paths) {
-      // Reading adds the file to the transaction's read set.
-      const now = await draft.read(path);
-      if (now !== after.get(path)) throw new StandsOnIt();
-      const text = before.get(path) ?? null;
-      if (text !== (now ?? null)) draft.write(path, text);
-    }
-  });
+  const title = `revert ${commits.length} commits, back to version ${commits[0]!.version - 1}`;
+  return revert(place, commits, { id: `${undoId(commits[0]!)}all`, title }, () => undefined);
 }
 
-/** Tries to commit a change. Returns the new version, or undefined if the change was not committed. */
-async function landed(
+/**
+ * Tries to commit the revert of consecutive commits. Returns the new version, or undefined if the revert was not committed.
+ * @param merge merges the revert into a file that later commits have changed; undefined gives up
+ */
+async function revert(
   place: Workplace,
-  about: Attempt,
-  work: (draft: Draft) => Promise<void>,
+  commits: readonly Commit[],
+  about: Pick<Attempt, "id" | "title">,
+  merge: (base: string, ours: string, theirs: string) => string | undefined,
 ): Promise<number | undefined> {
+  const history = place.history!;
+  const [before, after] = await Promise.all([
+    history.tree(commits[0]!.version - 1),
+    history.tree(commits.at(-1)!.version),
+  ]);
+
+  /** Returns a file's text with the commits undone. Throws `StandsOnIt` if later changes depend on those commits. */
+  function without(path: string, now: string | undefined): string | null {
+    const [old, bad] = [before.get(path), after.get(path)];
+    if (now === bad) return old ?? null;
+    if (old === undefined || bad === undefined || now === undefined) throw new StandsOnIt();
+    const merged = merge(bad, old, now);
+    if (merged === undefined) throw new StandsOnIt();
+    return merged;
+  }
+
   try {
-    const { landed: isThere, version } = await place.attempt(about, work);
-    return isThere ? version : undefined;
+    const attempt = { ...about, agent: place.agent, vote: false };
+    const { landed, version } = await place.attempt(attempt, async (draft) => {
+      for (const path of new Set(commits.flatMap(({ paths }) => paths))) {
+        // Reading adds the file to the transaction's read set.
+        const now = await draft.read(path);
+        const text = without(path, now);
+        if (text !== (now ?? null)) draft.write(path, text);
+      }
+    });
+    return landed ? version : undefined;
   } catch (error) {
     if (error instanceof StandsOnIt) return undefined;
     throw error;
   }
-}
-
-/** Returns a file's text with one change undone. Throws `StandsOnIt` if later changes depend on that change. */
-function without(
-  path: string,
-  { before, after, now }: { before: Tree; after: Tree; now: string | undefined },
-): string | null {
-  const [old, bad] = [before.get(path), after.get(path)];
-  if (now === bad) return old ?? null;
-  if (old === undefined || bad === undefined || now === undefined) throw new StandsOnIt();
-  const merged = mergeLines(bad, old, now);
-  if (merged === undefined) throw new StandsOnIt();
-  return merged;
 }

@@ -1,6 +1,8 @@
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { runCommand } from "@plexus/local";
+import { inFolder } from "./folder.ts";
+import type { Tree } from "./tree.ts";
 
 /** The result of running the sample project's tests. */
 export interface TestResult {
@@ -15,6 +17,15 @@ export interface TestResult {
 const TIMEOUT_MS = 60_000;
 /** Maximum output kept, in characters. The limit is high because the whole test report is parsed. */
 const MAX_OUTPUT = 2 ** 26;
+
+/** Runs {@link runTests} on a temporary copy of a tree. */
+export function testTree(
+  tree: Tree,
+  signal: AbortSignal,
+  only?: readonly string[],
+): Promise<TestResult> {
+  return inFolder(tree, (folder) => runTests(folder, signal, only));
+}
 
 /**
  * Runs the tests of a project in a folder, all in one process of Node's test runner.

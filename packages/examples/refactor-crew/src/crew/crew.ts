@@ -1,14 +1,15 @@
+import { MAX_TIMER_MS } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import { git } from "@plexus/workspace";
 import { rm, writeFile } from "node:fs/promises";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Action } from "../plan/action.ts";
 import { Board } from "../places/board.ts";
-import { inFolder, writeTree } from "../code/folder.ts";
+import { writeTree } from "../code/folder.ts";
 import { FolderPlace, logOf } from "../places/folder-place.ts";
 import { sampleProject } from "../sample-project/sample-project.ts";
 import { agentsOf, type CrewPlan } from "../plan/plan.ts";
-import { runTests, type TestResult } from "../code/run-tests.ts";
+import { testTree, type TestResult } from "../code/run-tests.ts";
 import { type Score, score } from "../plan/score.ts";
 import type { Commit, Workplace } from "../places/workplace.ts";
 import { WorkspacePlace } from "../places/workspace-place.ts";
@@ -88,15 +89,11 @@ export async function conduct(options: ConductOptions): Promise<CrewOutcome> {
   const stalled = new AbortController();
   const ended = new AbortController();
   const signal = AbortSignal.any([options.signal, stalled.signal, ended.signal]);
-  let heardAt = performance.now();
-  const watchdog = setInterval(() => {
-    if (performance.now() - heardAt > patienceMs) {
-      stalled.abort(new Error(`Nothing has happened for ${patienceMs / 1_000} s`));
-    }
-  }, 500);
+  const stall = () => stalled.abort(new Error(`Nothing has happened for ${patienceMs / 1_000} s`));
+  const watchdog = setTimeout(stall, Math.min(patienceMs, MAX_TIMER_MS));
   const follow = async (): Promise<void> => {
     for await (const action of place.actions(signal)) {
-      heardAt = performance.now();
+      watchdog.refresh();
       if (!board.take(action)) continue;
       actions.push(action);
       onAction(action);
@@ -120,10 +117,10 @@ export async function conduct(options: ConductOptions): Promise<CrewOutcome> {
     const known = new Set(commits.map(({ id }) => id));
     const missing =
       place.history === undefined ? [] : [...board.landed.keys()].filter((job) => !known.has(job));
-    const tests = await inFolder(tree, (folder) => runTests(folder, signal));
+    const tests = await testTree(tree, signal);
     return { plan, actions, score: score(plan, actions, tree), tests, commits, missing, elapsedMs };
   } finally {
-    clearInterval(watchdog);
+    clearTimeout(watchdog);
     ended.abort(new Error("the run is over"));
     await following.catch(() => undefined);
   }

@@ -9,7 +9,7 @@ import type {
   WorkspaceTransaction,
   WorkspaceTree,
 } from "@plexus/mesh";
-import { exportToGit } from "@plexus/workspace";
+import { exportToGit, type StoredCommit } from "@plexus/workspace";
 import { Action, Actions, idOf, type News } from "../plan/action.ts";
 import { Bell } from "./bell.ts";
 import type { Tree } from "../code/tree.ts";
@@ -153,21 +153,7 @@ function draftOf(context: WorkspaceTransaction): Draft {
   };
 }
 
-function toCommit({
-  version,
-  by,
-  message,
-  id,
-  storedAt,
-  changes,
-}: {
-  readonly version: number;
-  readonly by: string;
-  readonly message: string;
-  readonly id: string;
-  readonly storedAt: number;
-  readonly changes: readonly { readonly path: string }[];
-}): Commit {
+function toCommit({ version, by, message, id, storedAt, changes }: StoredCommit): Commit {
   const paths = changes.map(({ path }) => path);
   return { version, agent: by, title: message, id: id.replace(/~.*$/, ""), at: storedAt, paths };
 }
