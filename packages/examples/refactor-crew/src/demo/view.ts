@@ -1,4 +1,5 @@
 import { paint } from "@plexus/cli/demo";
+import type { TestResult } from "../code/run-tests.ts";
 import type { Action } from "../plan/action.ts";
 
 type Clashed = Extract<Action, { kind: "clashed" }>;
@@ -23,8 +24,7 @@ export class CrewView {
     if (action.kind === "started") this.#startedAt = action.at;
     const [first, ...more] = this.#words(action);
     if (first === undefined) return [];
-    const seconds = ((action.at - (this.#startedAt ?? action.at)) / 1_000).toFixed(1);
-    const head = `${seconds.padStart(6)}  ${action.agent.padEnd(12)}  `;
+    const head = this.#head(action.agent, action.at);
     const text = [first, ...more].flatMap(wrapped);
     return text
       .map((line, index) => (index === 0 ? head : INDENT) + line)
@@ -69,8 +69,12 @@ export class CrewView {
 
   /** The line for a kill by `--chaos`. */
   killed(whom: string, at: number): string {
+    return paint("red", `${this.#head("chaos", at)}SIGKILL to ${whom}`);
+  }
+
+  #head(who: string, at: number): string {
     const seconds = ((at - (this.#startedAt ?? at)) / 1_000).toFixed(1);
-    return paint("red", `${seconds.padStart(6)}  chaos         SIGKILL to ${whom}`);
+    return `${seconds.padStart(6)}  ${who.padEnd(12)}  `;
   }
 
   #joining({ agent, pid }: Extract<Action, { kind: "joined" }>): string[] {
@@ -115,15 +119,7 @@ function isTrouble(action: Action): boolean {
   );
 }
 
-export function testWords({
-  passed,
-  failed,
-  failures,
-}: {
-  readonly passed: number;
-  readonly failed: number;
-  readonly failures: readonly string[];
-}): string {
+export function testWords({ passed, failed, failures }: Omit<TestResult, "files">): string {
   if (failed === 0) return `all ${passed} pass`;
   const more = failures.length > MAX_NAMED ? ` and ${failures.length - MAX_NAMED} more` : "";
   const names = failures.slice(0, MAX_NAMED).map((name) => `"${name}"`);

@@ -5,7 +5,16 @@ import { Assignment } from "./plan.ts";
 const Spot = z.object({ path: z.string(), key: z.string() });
 const Version = z.int().optional();
 
-const About = { agent: z.string(), at: z.number() };
+const TestRun = {
+  version: Version,
+  passed: z.int(),
+  failed: z.int(),
+  failures: z.array(z.string()),
+};
+
+function actionSchema<Kind extends string, Shape extends z.ZodRawShape>(kind: Kind, shape: Shape) {
+  return z.object({ agent: z.string(), at: z.number(), kind: z.literal(kind), ...shape });
+}
 
 /** A file in which a change conflicts with commits that the change's author had not seen. */
 export const ClashedFile = z.object({
@@ -23,21 +32,12 @@ export type ClashedFile = z.output<typeof ClashedFile>;
 /** An event that an agent publishes. The other agents, the timeline and the score are all driven by these events. */
 export const Action = z.discriminatedUnion("kind", [
   /** An agent's process has started or restarted. */
-  z.object({ ...About, kind: z.literal("joined"), pid: z.int() }),
+  actionSchema("joined", { pid: z.int() }),
   /** All agents have joined, and the work begins. */
-  z.object({ ...About, kind: z.literal("started") }),
-  z.object({
-    ...About,
-    kind: z.literal("took"),
-    job: z.string(),
-    title: z.string(),
-    version: Version,
-    attempt: z.int(),
-  }),
+  actionSchema("started", {}),
+  actionSchema("took", { job: z.string(), title: z.string(), version: Version, attempt: z.int() }),
   /** Another agent changed a file that this agent had read for its current job. */
-  z.object({
-    ...About,
-    kind: z.literal("told"),
+  actionSchema("told", {
     job: z.string(),
     path: z.string(),
     by: z.string(),
@@ -45,9 +45,7 @@ export const Action = z.discriminatedUnion("kind", [
     reaction: z.enum(["starts over", "goes on"]),
   }),
   /** The agent's commit conflicted with commits that the agent had not seen. */
-  z.object({
-    ...About,
-    kind: z.literal("clashed"),
+  actionSchema("clashed", {
     job: z.string(),
     title: z.string(),
     conflict: z.string(),
@@ -55,9 +53,7 @@ export const Action = z.discriminatedUnion("kind", [
     strategy: z.string(),
     landed: z.boolean(),
   }),
-  z.object({
-    ...About,
-    kind: z.literal("landed"),
+  actionSchema("landed", {
     job: z.string(),
     title: z.string(),
     version: Version,
@@ -68,61 +64,25 @@ export const Action = z.discriminatedUnion("kind", [
     /** In a plain folder, the files where this change overwrote an unread save, and the agent that made the save. */
     unseen: z.array(z.object({ path: z.string(), by: z.string() })),
   }),
-  z.object({
-    ...About,
-    kind: z.literal("dropped"),
-    job: z.string(),
-    title: z.string(),
-    why: z.string(),
-  }),
-  z.object({ ...About, kind: z.literal("finished") }),
-  z.object({
-    ...About,
-    kind: z.literal("reviewed"),
+  actionSchema("dropped", { job: z.string(), title: z.string(), why: z.string() }),
+  actionSchema("finished", {}),
+  actionSchema("reviewed", {
     job: z.string(),
     /** The number of follow-ups that the reviewer requested. */
     asks: z.int(),
     /** A model's review note on the commit. */
     note: z.string().optional(),
   }),
-  z.object({
-    ...About,
-    kind: z.literal("asked"),
-    ask: Assignment,
-    title: z.string(),
-    why: z.string(),
-  }),
-  z.object({
-    ...About,
-    kind: z.literal("voted"),
-    conflict: z.string(),
-    prefers: z.string(),
-    why: z.string(),
-  }),
-  z.object({
-    ...About,
-    kind: z.literal("tested"),
-    version: Version,
-    passed: z.int(),
-    failed: z.int(),
-    failures: z.array(z.string()),
-  }),
-  z.object({
-    ...About,
-    kind: z.literal("reverted"),
+  actionSchema("asked", { ask: Assignment, title: z.string(), why: z.string() }),
+  actionSchema("voted", { conflict: z.string(), prefers: z.string(), why: z.string() }),
+  actionSchema("tested", TestRun),
+  actionSchema("reverted", {
     title: z.string(),
     of: z.string(),
     version: Version,
     failures: z.array(z.string()),
   }),
-  z.object({
-    ...About,
-    kind: z.literal("delivered"),
-    version: Version,
-    passed: z.int(),
-    failed: z.int(),
-    failures: z.array(z.string()),
-  }),
+  actionSchema("delivered", TestRun),
 ]);
 export type Action = z.output<typeof Action>;
 
