@@ -63,46 +63,39 @@ export function directoriesOf(path: string): string[] {
  */
 export function matchesGlob(path: string, glob: string): boolean {
   const subject = glob.includes("/") ? path.split("/") : [path.slice(path.lastIndexOf("/") + 1)];
-  return matchNames(subject, glob.split("/"));
+  return matches(subject, glob.split("/"), "**", (name, part) =>
+    matches(name, part, "*", matchesCharacter),
+  );
 }
 
-/** Matches greedily with a single backtracking point, so it is linear in practice and never exponential. */
-function matchNames(names: readonly string[], globs: readonly string[]): boolean {
-  let [name, glob, star, resume] = [0, 0, -1, 0];
-  while (name < names.length) {
-    if (globs[glob] === "**") {
-      star = glob++;
-      resume = name;
-    } else if (glob < globs.length && matchName(names[name]!, globs[glob]!)) {
-      name++;
-      glob++;
+/**
+ * Matches names or characters against a pattern, in which `wildcard` stands for any number of items. Matches greedily with a single
+ * backtracking point, so it is linear in practice and never exponential.
+ */
+function matches(
+  items: ArrayLike<string>,
+  pattern: ArrayLike<string>,
+  wildcard: string,
+  fits: (item: string, part: string) => boolean,
+): boolean {
+  let [item, part, star, resume] = [0, 0, -1, 0];
+  while (item < items.length) {
+    if (pattern[part] === wildcard) {
+      star = part++;
+      resume = item;
+    } else if (part < pattern.length && fits(items[item]!, pattern[part]!)) {
+      item++;
+      part++;
     } else if (star >= 0) {
-      name = ++resume;
-      glob = star + 1;
+      item = ++resume;
+      part = star + 1;
     } else {
       return false;
     }
   }
-  while (globs[glob] === "**") glob++;
-  return glob === globs.length;
+  while (pattern[part] === wildcard) part++;
+  return part === pattern.length;
 }
 
-function matchName(text: string, glob: string): boolean {
-  let [at, mark, star, resume] = [0, 0, -1, 0];
-  while (at < text.length) {
-    if (glob[mark] === "*") {
-      star = mark++;
-      resume = at;
-    } else if (glob[mark] === "?" || (mark < glob.length && glob[mark] === text[at])) {
-      at++;
-      mark++;
-    } else if (star >= 0) {
-      at = ++resume;
-      mark = star + 1;
-    } else {
-      return false;
-    }
-  }
-  while (glob[mark] === "*") mark++;
-  return mark === glob.length;
-}
+const matchesCharacter = (character: string, mark: string): boolean =>
+  mark === "?" || mark === character;
