@@ -72,9 +72,9 @@ export function createAssigner(
     const owners: (string | undefined)[] = Array.from({ length: partitions });
     if (members.length === 0) return owners;
     const room = new Map(quotas);
-    for (const [id, held] of holdings(previous, partitions)) {
-      const quota = quotas.get(id);
-      if (quota === undefined) continue;
+    for (const [id, held] of Map.groupBy(owners.keys(), (partition) => previous[partition])) {
+      if (id === undefined || !quotas.has(id)) continue;
+      const quota = quotas.get(id)!;
       const keeps = held.length > quota ? kept(id, held, quota) : held;
       for (const partition of keeps) owners[partition] = id;
       room.set(id, quota - keeps.length);
@@ -87,16 +87,4 @@ export function createAssigner(
     }
     return owners;
   };
-}
-
-function holdings(previous: Assignment, partitions: number): Map<string, number[]> {
-  const held = new Map<string, number[]>();
-  for (let partition = 0; partition < partitions; partition++) {
-    const id = previous[partition];
-    if (id === undefined) continue;
-    const list = held.get(id);
-    if (list) list.push(partition);
-    else held.set(id, [partition]);
-  }
-  return held;
 }

@@ -69,7 +69,7 @@ export interface Step {
 
 export const NO_CLAIM: Claim = { kind: "none", retryAt: -Infinity };
 
-const stay = (claim: Claim): Step => ({ claim, effects: [] });
+export const stay = (claim: Claim): Step => ({ claim, effects: [] });
 
 /** Returns the epoch (fencing token) under which this process may take commands and write at `now`, or undefined if it may not. */
 export function claimedEpoch(claim: Claim, now: number): number | undefined {

@@ -42,20 +42,19 @@ export function shardConfig(config: Partial<ShardConfig> & Pick<ShardConfig, "se
     quiesceMs: 10_000,
     ...config,
   };
-  const { partitions, capacityFactor, marginMs, renewMs, deputyMs } = full;
-  const { retryMs, stallMs, settleMs, settleMaxMs, seasonMs, silentMs, quiesceMs } = full;
-  const times = {
-    marginMs,
-    deputyMs,
-    retryMs,
-    settleMs,
-    settleMaxMs,
-    seasonMs,
-    silentMs,
-    quiesceMs,
-  };
-  for (const [name, value] of Object.entries(times)) {
-    assertConfig(value >= 0, `${name} must not be negative, but is ${value}.`);
+  const { partitions, capacityFactor, renewMs, stallMs } = full;
+  const times = [
+    "marginMs",
+    "deputyMs",
+    "retryMs",
+    "settleMs",
+    "settleMaxMs",
+    "seasonMs",
+    "silentMs",
+    "quiesceMs",
+  ] as const;
+  for (const name of times) {
+    assertConfig(full[name] >= 0, `${name} must not be negative, but is ${full[name]}.`);
   }
   assertConfig(
     Number.isSafeInteger(partitions) && partitions > 0,

@@ -8,6 +8,7 @@ import {
   reconcile,
   quiesced,
   sentWrite,
+  stay,
   type Claim,
   type ClaimContext,
   type Step,
@@ -149,7 +150,7 @@ export class ShardMachine {
 
   #conclude(partition: number, write: number, outcome: WriteOutcome, effects: ShardEffect[]): void {
     // Apply timeouts first: if the lease has expired and is dropped, the answer to its renewal comes too late.
-    this.#step(partition, effects, stayed);
+    this.#step(partition, effects, stay);
     const sent = sentWrite(this.#claims[partition]!);
     if (sent?.effect.write !== write) return;
     const view = this.#views[partition]!;
@@ -278,5 +279,3 @@ const HOLD: DesiredState = { kind: "hold" };
 /** True if this process holds no lease on the partition, and has no unconfirmed write that may still turn out to have acquired one. */
 const isOver = (claim: Claim, now: number): boolean =>
   claim.kind === "none" && now >= claim.retryAt;
-
-const stayed = (claim: Claim): Step => ({ claim, effects: [] });

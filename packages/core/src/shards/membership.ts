@@ -77,15 +77,8 @@ export class Membership {
 
   /** Call it periodically. It lets membership changes settle, and ends the exclusion of silent members. */
   tick(now: number): void {
-    for (const [id, until] of this.#silent) {
-      if (now < until) continue;
-      this.#silent.delete(id);
-      this.#version++;
-    }
-    for (const [id, until] of this.#newMembers) {
-      if (now < until) continue;
-      this.#newMembers.delete(id);
-      this.#version++;
+    for (const ends of [this.#silent, this.#newMembers]) {
+      for (const [id, until] of ends) if (now >= until && ends.delete(id)) this.#version++;
     }
     if (this.#phase.kind !== "changing") return;
     const { since, last } = this.#phase;
