@@ -82,6 +82,6 @@ function fields(output: string): string[] {
   return output.split("\0").filter(Boolean);
 }
 
-function refuse(text: string): never {
+export function refuse(text: string): never {
   throw new MeshError("INVALID_INPUT", text);
 }

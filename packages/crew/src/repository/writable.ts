@@ -1,10 +1,10 @@
-import { MeshError, directoriesOf, foldPath } from "@plexus/core";
+import { directoriesOf, foldPath } from "@plexus/core";
 import { git } from "@plexus/workspace";
 import { attributesOf } from "./attributes.ts";
 import { personalEnv } from "./person.ts";
-import type { Repository } from "./repository.ts";
 import { SECRET, type Sources } from "./sources.ts";
 import type { Move } from "./staging.ts";
+import { refuse, type Repository } from "./repository.ts";
 
 /**
  * Rejects with `INVALID_INPUT` if writing to `path` would replace a file that agents cannot see, now or when the branch is merged, or would
@@ -56,8 +56,4 @@ function demandSpelling(path: string, from = "", known: readonly string[]): void
     const twin = [...folders].find((one) => foldPath(one) === folded);
     if (twin) refuse(`The folder ${folder} is spelled ${twin} here.`);
   }
-}
-
-function refuse(text: string): never {
-  throw new MeshError("INVALID_INPUT", text);
 }
