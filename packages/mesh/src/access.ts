@@ -1,6 +1,5 @@
-import { needing, token, type Agent, type Topic, withRight } from "@plexus/core";
+import { getOrInsert, needing, token, type Agent, type Topic, withRight } from "@plexus/core";
 import { z } from "zod";
-import { getOrInsert } from "./base/get-or-insert.ts";
 import { createClient, createRoute, type ClientOptions } from "./messaging/calls/client.ts";
 import {
   Subscriber,

@@ -1,5 +1,4 @@
-import { isToken, principalNameOf, type Envelope } from "@plexus/core";
-import { getOrInsert } from "./get-or-insert.ts";
+import { getOrInsert, isToken, principalNameOf, type Envelope } from "@plexus/core";
 import { nowMs } from "./clock.ts";
 import { Tally, type Counts, type FigurePeriod } from "./tally.ts";
 

@@ -1,5 +1,4 @@
-import { MeshError, Nearness, quote, type Locality } from "@plexus/core";
-import { getOrInsert } from "./get-or-insert.ts";
+import { MeshError, Nearness, getOrInsert, quote, type Locality } from "@plexus/core";
 import { fromEnvironment, wrongVariable } from "./environment.ts";
 
 // Allows 253 characters, the longest name of a Kubernetes node.

@@ -1,5 +1,5 @@
+import { getOrInsert } from "@plexus/core";
 import type { Registry } from "prom-client";
-import { getOrInsert } from "./get-or-insert.ts";
 import {
   fastCounter,
   fastGauge,

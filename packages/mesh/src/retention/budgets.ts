@@ -1,5 +1,4 @@
-import { MeshError, isMeshError, mapConcurrently, unescapeKey } from "@plexus/core";
-import { getOrInsert } from "../base/get-or-insert.ts";
+import { MeshError, getOrInsert, isMeshError, mapConcurrently, unescapeKey } from "@plexus/core";
 import { stallsOnTtl } from "../transport/stores/key-value-stream.ts";
 import { CONCURRENCY, type Pass, type Tally } from "./pass.ts";
 

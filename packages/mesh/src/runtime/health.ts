@@ -1,5 +1,4 @@
-import { ERROR_CODES, Leeway, conductOf, type ErrorCode } from "@plexus/core";
-import { getOrInsert } from "../base/get-or-insert.ts";
+import { ERROR_CODES, Leeway, conductOf, getOrInsert, type ErrorCode } from "@plexus/core";
 import { nowMs } from "../base/clock.ts";
 import type { Directory, InstanceInfo, Peer } from "./directory.ts";
 import { CapabilityBreakers } from "./capability-breakers.ts";

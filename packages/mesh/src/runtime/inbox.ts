@@ -1,10 +1,10 @@
-import { getOrInsert } from "../base/get-or-insert.ts";
 import { subscribeWithRetry } from "../transport/connection/retrying-subscription.ts";
 import {
   ChurnMap,
   MAX_TIMER_MS,
   KINDS,
   MeshError,
+  getOrInsert,
   readFrame,
   type Envelope,
   type Kind,

@@ -1,3 +1,4 @@
+import { getOrInsert } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import { Phase, type SeatStatus, type Trouble } from "../contracts/desk-topics.ts";
 import { Latency } from "../base/latency.ts";
@@ -85,12 +86,7 @@ export class Station {
   }
 
   latency(hop: string): Latency {
-    let latency = this.#latencies.get(hop);
-    if (latency === undefined) {
-      latency = new Latency();
-      this.#latencies.set(hop, latency);
-    }
-    return latency;
+    return getOrInsert(this.#latencies, hop, () => new Latency());
   }
 
   /** Advances to `phase`. Moving back to an earlier phase is ignored. */
@@ -148,12 +144,7 @@ export function since(stampUs: number): number {
 }
 
 function counter(counters: Map<string, Counter>, name: string, first = 0): Counter {
-  let found = counters.get(name);
-  if (found === undefined) {
-    found = { value: first };
-    counters.set(name, found);
-  }
-  return found;
+  return getOrInsert(counters, name, () => ({ value: first }));
 }
 
 function totals(

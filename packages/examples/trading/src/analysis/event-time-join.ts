@@ -1,3 +1,4 @@
+import { getOrInsert } from "@plexus/core";
 import { monthIndex } from "../base/calendar.ts";
 import type { FundamentalView } from "./fundamental-view.ts";
 import { MonthlyViews, neededMonth, type Views } from "./monthly-views.ts";
@@ -161,8 +162,6 @@ export class EventTimeJoin<Signal extends TechnicalSignal = TechnicalSignal> {
   }
 
   #wait(symbol: string, month: number): void {
-    const symbols = this.#waiting.get(month);
-    if (symbols === undefined) this.#waiting.set(month, new Set([symbol]));
-    else symbols.add(symbol);
+    getOrInsert(this.#waiting, month, () => new Set()).add(symbol);
   }
 }

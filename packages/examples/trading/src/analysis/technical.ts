@@ -1,3 +1,4 @@
+import { getOrInsert } from "@plexus/core";
 import { AverageTrueRange, RelativeStrength } from "./indicators.ts";
 import type { Bar, Interval } from "../market/bar.ts";
 import { RollingMean } from "../base/rolling-mean.ts";
@@ -35,11 +36,11 @@ export function createTechnical(windows = defaultWindows): Technical {
   return {
     stats,
     update(bar) {
-      let indicators = symbols.get(bar.symbol);
-      if (indicators === undefined) {
-        indicators = new Indicators(windows[bar.interval]);
-        symbols.set(bar.symbol, indicators);
-      }
+      const indicators = getOrInsert(
+        symbols,
+        bar.symbol,
+        () => new Indicators(windows[bar.interval]),
+      );
       if (bar.seq < indicators.nextSeq) {
         stats.duplicates += 1;
         return undefined;

@@ -1,3 +1,4 @@
+import { getOrInsert } from "@plexus/core";
 import { applyFill, type Book, equity, openBook } from "./book.ts";
 import { monthAt } from "../base/calendar.ts";
 import { bookKey, StrategyName } from "../strategies/decision.ts";
@@ -55,14 +56,9 @@ export function createPortfolio({
   let lateFills = 0;
 
   function accountsOf(symbol: string): Account[] {
-    let accounts = symbols.get(symbol);
-    if (accounts === undefined) {
-      accounts = StrategyName.options.map((strategy) =>
-        openAccount(strategy, symbol, capitalCents),
-      );
-      symbols.set(symbol, accounts);
-    }
-    return accounts;
+    return getOrInsert(symbols, symbol, () =>
+      StrategyName.options.map((strategy) => openAccount(strategy, symbol, capitalCents)),
+    );
   }
 
   return {

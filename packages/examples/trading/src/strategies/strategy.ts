@@ -1,3 +1,4 @@
+import { getOrInsert } from "@plexus/core";
 import type { Decision, StrategyName } from "./decision.ts";
 import type { JoinedInput } from "../analysis/event-time-join.ts";
 import type { TechnicalSignal } from "../analysis/technical-signal.ts";
@@ -32,15 +33,12 @@ interface SymbolState {
 /** Runs one rule over any number of symbols, each with `capitalCents` to size its positions by. */
 export function createStrategy(spec: StrategySpec, capitalCents: number): Strategy {
   const symbols = new Map<string, SymbolState>();
+  const open = (): SymbolState => ({ rule: spec.start(capitalCents), targetShares: 0, orders: 0 });
   return {
     name: spec.name,
     decide(input) {
       const { symbol, seq, date, closeCents: priceCents } = input.signal;
-      let state = symbols.get(symbol);
-      if (state === undefined) {
-        state = { rule: spec.start(capitalCents), targetShares: 0, orders: 0 };
-        symbols.set(symbol, state);
-      }
+      const state = getOrInsert(symbols, symbol, open);
       const { targetShares = state.targetShares, reason } = state.rule(input);
       const strategy = spec.name;
       if (targetShares === state.targetShares) {

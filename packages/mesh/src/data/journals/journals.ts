@@ -1,5 +1,4 @@
-import { MeshError, type Journal, type Entity, needing } from "@plexus/core";
-import { getOrInsert } from "../../base/get-or-insert.ts";
+import { MeshError, getOrInsert, type Journal, type Entity, needing } from "@plexus/core";
 import type { StoredBucket } from "../state/bucket.ts";
 import {
   assertSource,

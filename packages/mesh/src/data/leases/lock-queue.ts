@@ -1,5 +1,4 @@
-import { onAbort } from "@plexus/core";
-import { getOrInsert } from "../../base/get-or-insert.ts";
+import { getOrInsert, onAbort } from "@plexus/core";
 import type { Entry, StoredBucket } from "../state/bucket.ts";
 import { nowMs } from "../../base/clock.ts";
 import { LockTickets, type SeenTicket } from "./lock-tickets.ts";

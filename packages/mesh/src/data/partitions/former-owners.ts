@@ -1,5 +1,4 @@
-import { isMeshError, onAbort, type Entity } from "@plexus/core";
-import { getOrInsert } from "../../base/get-or-insert.ts";
+import { getOrInsert, isMeshError, onAbort, type Entity } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { sendControl } from "../../runtime/control-message.ts";
 import { ask } from "../../runtime/control-request.ts";

@@ -4,13 +4,13 @@ import {
   decodePayload,
   dropOldest,
   encodePayload,
+  getOrInsert,
   isMeshError,
   toMs,
   escapeKey,
   unescapeKey,
   type Duration,
 } from "@plexus/core";
-import { getOrInsert } from "../../base/get-or-insert.ts";
 import { untilDecided } from "../../transport/jetstream/conditions.ts";
 import { JetStream } from "../../transport/jetstream/jetstream.ts";
 import {

@@ -1,5 +1,4 @@
-import { MeshError, onAbort, type Entity } from "@plexus/core";
-import { getOrInsert } from "../../base/get-or-insert.ts";
+import { MeshError, getOrInsert, onAbort, type Entity } from "@plexus/core";
 import type { PartitionMaker } from "../../data/partitions/hosted-partition.ts";
 import type { InstanceInfo } from "../../runtime/directory.ts";
 import { nowMs } from "../../base/clock.ts";

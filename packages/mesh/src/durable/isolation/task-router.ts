@@ -1,6 +1,13 @@
 import { hash } from "node:crypto";
-import { isMeshError, toMs, type Agent, needing, type Right, type RunChild } from "@plexus/core";
-import { getOrInsert } from "../../base/get-or-insert.ts";
+import {
+  getOrInsert,
+  isMeshError,
+  toMs,
+  type Agent,
+  needing,
+  type Right,
+  type RunChild,
+} from "@plexus/core";
 import { ignoring } from "../../base/expected-errors.ts";
 import { nowMs } from "../../base/clock.ts";
 import type { InstanceReport } from "../../runtime/membership/instance-report.ts";

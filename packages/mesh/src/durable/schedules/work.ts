@@ -1,6 +1,5 @@
-import { MeshError, entity, type Entity } from "@plexus/core";
+import { MeshError, entity, getOrInsert, type Entity } from "@plexus/core";
 import { z } from "zod";
-import { getOrInsert } from "../../base/get-or-insert.ts";
 import type { CommandOptions } from "../entities/command-route.ts";
 import type { Session } from "../../session.ts";
 import { ThreadStore } from "../threads/threads.ts";

@@ -1,5 +1,4 @@
-import { MeshError, token, type TaskState } from "@plexus/core";
-import { getOrInsert } from "../../base/get-or-insert.ts";
+import { MeshError, getOrInsert, token, type TaskState } from "@plexus/core";
 import { keyedId } from "../tasks/keyed-task.ts";
 import type { FoundTask } from "./task-digest.ts";
 

@@ -1,5 +1,4 @@
-import { MeshError, oneAtATime, toMs, type Duration, type InTurn } from "@plexus/core";
-import { getOrInsert } from "../../base/get-or-insert.ts";
+import { MeshError, getOrInsert, oneAtATime, toMs, type Duration, type InTurn } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { isHidden } from "../../runtime/encrypted-task.ts";
 import type { PersonalKeys } from "../../runtime/personal-keys.ts";

@@ -4,11 +4,11 @@ import {
   MeshError,
   dropOldest,
   fromWireError,
+  getOrInsert,
   type Envelope,
   sharedForm,
   isMeshError,
 } from "@plexus/core";
-import { getOrInsert } from "../../base/get-or-insert.ts";
 import { ifReadable } from "../../base/expected-errors.ts";
 import type { LinkSubscription } from "../../transport/connection/link.ts";
 import { nowMs } from "../../base/clock.ts";

@@ -2,11 +2,11 @@ import {
   ChurnMap,
   DEFAULT_TENANT,
   MeshError,
+  getOrInsert,
   resolveDurability,
   settledWithin,
   type Agent,
 } from "@plexus/core";
-import { getOrInsert } from "../../base/get-or-insert.ts";
 import { nowMs } from "../../base/clock.ts";
 import { watchForBroker, type DrainLimits } from "../../base/drain-limits.ts";
 import { Throttle } from "../../base/throttle.ts";

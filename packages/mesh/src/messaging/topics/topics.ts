@@ -1,5 +1,11 @@
-import { MeshError, topic, topicPattern, type Restore, type Topic } from "@plexus/core";
-import { getOrInsert } from "../../base/get-or-insert.ts";
+import {
+  MeshError,
+  getOrInsert,
+  topic,
+  topicPattern,
+  type Restore,
+  type Topic,
+} from "@plexus/core";
 import { restoresOf } from "../../transport/stores/stream-restores.ts";
 import { z } from "zod";
 import { eventValue, type Subscription } from "./subscriber.ts";

@@ -1,7 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { BoundedMap, backoffMs, isTransient } from "@plexus/core";
+import { BoundedMap, backoffMs, getOrInsert, isTransient } from "@plexus/core";
 import type { BrokerApi } from "./broker-api.ts";
-import { getOrInsert } from "../../base/get-or-insert.ts";
 import { nowMs } from "../../base/clock.ts";
 import type { Logger } from "../../base/log.ts";
 import type { Link } from "../connection/link.ts";
