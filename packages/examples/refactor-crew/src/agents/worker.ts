@@ -1,7 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { type Assignment, backlog, thinkMs, workersOf } from "../plan/plan.ts";
 import { ruleOf } from "../rules/rules.ts";
-import type { Landing } from "../places/workplace.ts";
 import type { Author } from "./author.ts";
 import type { Seat } from "./seat.ts";
 import { doneSpots, Turn } from "./turn.ts";
@@ -51,9 +50,10 @@ export async function work({ place, board, plan, signal }: Seat, author: Author)
       const turn = new Turn({ one, snapshot, place, author, thinkMs: thinking, vote, signal });
       const about = { id: one.id, agent: place.agent, title, vote };
       const landing = await place.attempt(about, (draft) => turn.write(draft));
-      await tellClash(one, title, landing);
-      wasVoted ||= landing.clash?.strategy === "vote";
-      if (landing.landed) {
+      const { clash, landed } = landing;
+      if (clash) await place.tell({ kind: "clashed", job: one.id, title, ...clash, landed });
+      wasVoted ||= clash?.strategy === "vote";
+      if (landed) {
         const { paths, spots, by } = turn;
         if (paths.length === 0) return drop("nothing left to do");
         const { unseen } = landing;
@@ -77,12 +77,6 @@ export async function work({ place, board, plan, signal }: Seat, author: Author)
     const told = { job: id, title, version, paths: [...paths], spots, unseen: [] };
     await place.tell({ kind: "landed", by: "rules", ...told });
     return true;
-  }
-
-  async function tellClash({ id }: Assignment, title: string, landing: Landing): Promise<void> {
-    const { clash, landed } = landing;
-    if (clash === undefined) return;
-    await place.tell({ kind: "clashed", job: id, title, ...clash, landed });
   }
 }
 

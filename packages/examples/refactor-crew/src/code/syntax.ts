@@ -1,3 +1,4 @@
+import { BoundedMap, getOrInsert } from "@plexus/core";
 import { tsPlugin } from "@sveltejs/acorn-typescript";
 import { type Node, Parser } from "acorn";
 
@@ -27,7 +28,7 @@ interface Known {
 }
 
 const MAX_KNOWN = 1_000;
-const known = new Map<string, Known>();
+const known = new BoundedMap<string, Known>(MAX_KNOWN);
 
 /** Parses a TypeScript module, with a cache. Throws SyntaxError for invalid source. */
 export function parse(text: string): Syntax {
@@ -35,17 +36,11 @@ export function parse(text: string): Syntax {
 }
 
 function know(text: string): Known {
-  const found = known.get(text);
-  if (found !== undefined) return found;
-  const tree = TypeScript.parse(text, {
-    sourceType: "module",
-    ecmaVersion: "latest",
-    locations: true, // required by the TypeScript plugin
-  }) as unknown as Syntax;
-  if (known.size >= MAX_KNOWN) known.clear();
-  const fresh = { tree };
-  known.set(text, fresh);
-  return fresh;
+  // The TypeScript plugin requires `locations`.
+  const options = { sourceType: "module", ecmaVersion: "latest", locations: true } as const;
+  return getOrInsert(known, text, () => ({
+    tree: TypeScript.parse(text, options) as unknown as Syntax,
+  }));
 }
 
 /** Calls `visit` for every node, parents first. */
@@ -104,10 +99,9 @@ function allNames(tree: Syntax): ReadonlyMap<string, readonly NamePlace[]> {
   walk(tree, (node, parent) => {
     if (node.type !== "Identifier" || isProperty(node, parent)) return;
     const name = node["name"] as string;
-    const places = names.get(name) ?? [];
+    const places = getOrInsert(names, name, () => []);
     // `import { a }` and `{ a }` yield two identifier nodes at the same offset.
     if (!places.some((place) => place.node.start === node.start)) places.push({ node, parent });
-    names.set(name, places);
   });
   return names;
 }

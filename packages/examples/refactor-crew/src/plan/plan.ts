@@ -1,3 +1,4 @@
+import { getOrInsert } from "@plexus/core";
 import * as z from "zod";
 import { sampleProject } from "../sample-project/sample-project.ts";
 import { shuffled, uniform } from "../code/random.ts";
@@ -59,10 +60,7 @@ const SHARED: readonly RuleName[] = [
  * with those contested renames. Every other job is assigned to exactly one agent.
  */
 export function backlog(plan: Pick<CrewPlan, "agents" | "seed" | "jobs">): readonly Assignment[] {
-  const name = [plan.seed, plan.agents, plan.jobs].join();
-  const found = known.get(name) ?? findWork(plan);
-  known.set(name, found);
-  return found;
+  return getOrInsert(known, [plan.seed, plan.agents, plan.jobs].join(), () => findWork(plan));
 }
 
 /** Returns the agents that have jobs in the backlog. */

@@ -175,7 +175,7 @@ export class Desk implements AsyncDisposable {
   #note(status: SeatStatus): void {
     this.#seats.set(status.seat, status);
     this.#heardAt.set(status.seat, performance.now());
-    this.#changed();
+    for (const watcher of this.#watchers) watcher();
   }
 
   /** Returns the processes that have stopped reporting. If all have stopped, the broker is at fault and the list is empty. */
@@ -184,10 +184,6 @@ export class Desk implements AsyncDisposable {
     const forMs = ({ seat }: SeatStatus): number => now - (this.#heardAt.get(seat) ?? now);
     if (!seats.some((seat) => forMs(seat) < LIVELY_MS)) return [];
     return seats.filter((seat) => seat.phase !== "finished" && forMs(seat) > SILENT_MS);
-  }
-
-  #changed(): void {
-    for (const watcher of this.#watchers) watcher();
   }
 
   /** Resolves when all named processes have reached `phase`. */
@@ -240,15 +236,14 @@ export class Desk implements AsyncDisposable {
       }
     }, 250);
     this.#watchers.add(check);
-    const ends = [this.#dead.signal, ...(stop === undefined ? [] : [stop])];
-    for (const end of ends) end.addEventListener("abort", check);
+    const listeners = [this.#dead.signal, stop].map((end) => onAbort(end, check));
     check();
     try {
       return await promise;
     } finally {
       clearInterval(watch);
       this.#watchers.delete(check);
-      for (const end of ends) end.removeEventListener("abort", check);
+      for (const ignore of listeners) ignore();
     }
   }
 
