@@ -49,7 +49,7 @@ export { mapConcurrently } from "./resilience/concurrently.ts";
 export { Fifo } from "./resilience/fifo.ts";
 export { Semaphore, type WaitQueue, type Waiting } from "./resilience/semaphore.ts";
 export { KeyedLock } from "./resilience/keyed-lock.ts";
-export { defined, isObject } from "./base/objects.ts";
+export { defined, getOrInsert, isObject } from "./base/objects.ts";
 export { oneAtATime, type InTurn } from "./base/one-at-a-time.ts";
 export type { Clock, Random } from "./base/clock.ts";
 export { createUlid, hexToUlid, ulidLowBits, ulidToHex, ulidToTraceparent } from "./base/ulid.ts";

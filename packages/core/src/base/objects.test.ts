@@ -1,5 +1,5 @@
 import { expect, test, vi } from "vitest";
-import { getOrInsert } from "./get-or-insert.ts";
+import { getOrInsert } from "./objects.ts";
 
 test("a value is created once for each key, even if it is falsy", () => {
   const map = new Map<string, number>();
