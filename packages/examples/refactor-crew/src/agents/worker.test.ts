@@ -3,8 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { useMeshes } from "../../../../../test/support/mesh.ts";
-import { inFolder } from "../code/folder.ts";
-import { runTests } from "../code/run-tests.ts";
+import { testTree } from "../code/run-tests.ts";
 import { prepareFolder, prepareWorkspace } from "../crew/crew.ts";
 import { Board } from "../places/board.ts";
 import { FolderPlace } from "../places/folder-place.ts";
@@ -160,5 +159,5 @@ test("in a plain folder the second of two names overwrites the first, and a test
     lostEdits: landed.spots.length,
   });
   const { signal } = new AbortController();
-  expect(await inFolder(tree, (folder) => runTests(folder, signal))).toMatchObject({ failed: 1 });
+  expect(await testTree(tree, signal)).toMatchObject({ failed: 1 });
 });

@@ -18,7 +18,10 @@ const TIMEOUT_MS = 60_000;
 /** Maximum output kept, in characters. The limit is high because the whole test report is parsed. */
 const MAX_OUTPUT = 2 ** 26;
 
-/** Runs {@link runTests} on a temporary copy of a tree. */
+/**
+ * Runs the tests of a project in a temporary folder, all in one process of Node's test runner.
+ * @param only the test files to run, ignoring files that do not exist; default: all
+ */
 export function testTree(
   tree: Tree,
   signal: AbortSignal,
@@ -27,11 +30,7 @@ export function testTree(
   return inFolder(tree, (folder) => runTests(folder, signal, only));
 }
 
-/**
- * Runs the tests of a project in a folder, all in one process of Node's test runner.
- * @param only the test files to run, ignoring files that do not exist; default: all
- */
-export async function runTests(
+async function runTests(
   folder: string,
   signal: AbortSignal,
   only?: readonly string[],

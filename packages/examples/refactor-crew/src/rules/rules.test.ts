@@ -1,8 +1,7 @@
 import { expect, test } from "vitest";
 import { sized } from "../../../../../test/support/size.ts";
-import { inFolder } from "../code/folder.ts";
 import { sampleProject } from "../sample-project/sample-project.ts";
-import { runTests } from "../code/run-tests.ts";
+import { testTree } from "../code/run-tests.ts";
 import { changed, type Tree } from "../code/tree.ts";
 import { jobsOf } from "../plan/plan.ts";
 import type { Job, RuleName } from "./rule.ts";
@@ -29,7 +28,7 @@ test.each(sized([1], [1, 2, 3]))(
   "the sample project of seed %i has tests that pass, and work for every rule",
   async (seed) => {
     const tree = sampleProject(seed);
-    expect(await inFolder(tree, (folder) => runTests(folder, never))).toMatchObject({ failed: 0 });
+    expect(await testTree(tree, never)).toMatchObject({ failed: 0 });
     const idle = KINDS.filter((rule) => jobsOf(tree, rule).length === 0);
     expect(idle).toEqual(["unused-import", "document"]);
   },
@@ -42,7 +41,7 @@ test("all the work, one piece after the other, leaves nothing to do and tests th
       tree = await done(tree, job);
       expect({ job, left: ruleOf(job).spots(tree, job) }).toEqual({ job, left: [] });
     }
-    expect({ rule, ...(await inFolder(tree, (folder) => runTests(folder, never))) }).toMatchObject({
+    expect({ rule, ...(await testTree(tree, never)) }).toMatchObject({
       rule,
       failures: [],
     });
@@ -53,9 +52,9 @@ test("all the work, one piece after the other, leaves nothing to do and tests th
 test("strict equality the plain way breaks what relies on undefined, and the careful way does not", async () => {
   const tree = sampleProject(1);
   const job: Job = { rule: "strict-equality", subject: "src/discounts.ts" };
-  const plain = await inFolder(await done(tree, job), (folder) => runTests(folder, never));
+  const plain = await testTree(await done(tree, job), never);
   expect(plain.failures).toContain("getDiscPct is nothing without a coupon");
   const careful = await done(tree, { ...job, careful: true });
-  expect(await inFolder(careful, (folder) => runTests(folder, never))).toMatchObject({ failed: 0 });
+  expect(await testTree(careful, never)).toMatchObject({ failed: 0 });
   expect(ruleOf(job).spots(careful, job)).toEqual([]);
 });
