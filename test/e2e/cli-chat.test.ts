@@ -37,8 +37,9 @@ function start(kind: "pipe" | "terminal", ...args: string[]) {
   const line = `exec ${words.map((word) => `'${word}'`).join(" ")}`;
   const command = kind === "pipe" ? words : ["script", "-qefc", line, "/dev/null"];
   const env = { ...process.env, ...neutral, NO_COLOR: "1", TERM: "xterm" };
-  const { output: seen, stdin, result, kill } = startProcess(command, { env });
-  onTestFinished(() => void kill());
+  const chat = startProcess(command, { env });
+  const { output: seen, stdin, result } = chat;
+  onTestFinished(() => void chat.kill());
   return {
     seen,
     stdin,

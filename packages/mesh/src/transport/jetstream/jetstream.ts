@@ -150,7 +150,7 @@ export class JetStream {
   }
 
   /** A stream's settings and state. `total` counts the subjects that match the query's `subjects_filter`. */
-  info(stream: string, query: object = {}): Promise<StreamInfo & { total?: number }> {
+  info(stream: string, query: object = {}): Promise<StreamInfo> {
     return this.api(`STREAM.INFO.${stream}`, query);
   }
 
@@ -233,8 +233,8 @@ export class JetStream {
   /** The subjects matching a pattern on which a stream holds messages. */
   subjects(stream: string, matching: string): Promise<string[]> {
     return allSubjects(async (offset) => {
-      const { state, total = 0 } = await this.info(stream, { subjects_filter: matching, offset });
-      return { subjects: Object.keys(state.subjects ?? {}), total };
+      const { state, total } = await this.info(stream, { subjects_filter: matching, offset });
+      return { subjects: Object.keys(state.subjects ?? {}), total: total ?? 0 };
     });
   }
 
