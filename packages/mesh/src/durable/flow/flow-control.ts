@@ -1,8 +1,8 @@
-import { MeshError, isMeshError, settledWithin, sharedForm, type Envelope } from "@plexus/core";
+import { MeshError, isMeshError, settledWithin, type Envelope } from "@plexus/core";
 import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import { brokerTime } from "../../transport/jetstream/broker-time.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
-import { parkedLane } from "../../transport/stores/task-lane.ts";
+import { parkedLane, addressOf } from "../../transport/stores/task-lane.ts";
 import { FLOW, HISTORY, RECHECK, deadlineOf, carriedHeaders } from "../tasks/message.ts";
 import { supersede } from "../tasks/requeue.ts";
 import type { NextAttempt } from "../tasks/retry.ts";
@@ -157,7 +157,7 @@ export class FlowControl {
     const { runtime } = services;
     const { id, delivered, ownership } = run;
     const lane = run.requeueTarget.subject();
-    const tenant = sharedForm(lane).split(".")[5]!;
+    const { tenant } = addressOf(lane);
     const message = {
       subject: runtime.subjects.task(agent, run.address.capability, where, tenant, id),
       data: delivered.data,

@@ -1,8 +1,8 @@
-import { sharedForm, type ResolvedDurability } from "@plexus/core";
+import type { ResolvedDurability } from "@plexus/core";
 import { unlessConflict } from "../../base/expected-errors.ts";
 import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
-import { parkedAt } from "../../transport/stores/task-lane.ts";
+import { parkedAt, addressOf } from "../../transport/stores/task-lane.ts";
 import type { Cancellation } from "../tasks/cancellation.ts";
 import { finalState, readResult } from "../tasks/message.ts";
 import { taskId } from "../tasks/negative-ack.ts";
@@ -119,9 +119,7 @@ export class Keys {
   /** Moves a task that flow control has held back into its queue again. Returns false if the task was canceled or moved meanwhile. */
   async #move(task: StoredMessage): Promise<boolean> {
     const { services } = this.owner;
-    const [, , agent = "", capability = "", , tenant = "", id = ""] = sharedForm(
-      task.subject,
-    ).split(".");
+    const { agent, capability, tenant, id } = addressOf(task.subject);
     const { priority } = parkedAt(task.subject)!;
     const lane = services.runtime.subjects.task(agent, capability, priority, tenant, id);
     return unlessConflict(moveQueued(services, task, lane));

@@ -105,7 +105,7 @@ export async function searchIds(
   const found = new Set<string>();
   for (const [stream, pattern] of places) {
     for (const subject of (await noneWithoutStream(js.subjects(stream, pattern))) ?? []) {
-      const id = subject.slice(subject.lastIndexOf(".") + 1);
+      const id = taskId({ subject });
       if (matches(id)) found.add(id);
     }
   }

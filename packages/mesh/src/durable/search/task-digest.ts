@@ -8,6 +8,7 @@ import type { TaskServices } from "../tasks/services.ts";
 import { endedStatus, queuedStatus, type TaskStatus } from "../tasks/status.ts";
 import { queryHosts } from "../tasks/host-query.ts";
 import { StreamDigest } from "./stream-digest.ts";
+import { taskId } from "../tasks/negative-ack.ts";
 
 /** A task in a search result. Its error has no details, and a long error message is truncated. */
 export interface FoundTask extends TaskStatus {
@@ -64,7 +65,7 @@ export class TaskDigest {
     await this.#ended.catchUp();
     this.#queued.drop((entry) => this.#hasEnded(entry));
     if (this.#queued.entries.size > this.#queued.extent.messages) {
-      await this.#queued.reconcile((subject) => subject.slice(subject.lastIndexOf(".") + 1));
+      await this.#queued.reconcile((subject) => taskId({ subject }));
     }
     await this.catchUpLetters();
   }

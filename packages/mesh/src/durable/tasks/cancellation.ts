@@ -6,7 +6,6 @@ import {
   encodePayload,
   isMeshError,
   mapConcurrently,
-  sharedForm,
   type Entity,
   type RunChild,
 } from "@plexus/core";
@@ -28,6 +27,7 @@ import {
   type CancelLink,
 } from "./cancel-links.ts";
 import { noTask } from "./watch.ts";
+import { addressOf } from "../../transport/stores/task-lane.ts";
 
 /** Gives access to the child tasks and workflow runs that are canceled with a task. */
 export interface Reach {
@@ -117,7 +117,7 @@ export class Cancellation {
         return false;
       if (!(await recordCanceled(services, id, queued)))
         return this.#cancel(services, id, seen, parent);
-      [, , agent = ""] = sharedForm(queued.subject).split(".");
+      ({ agent } = addressOf(queued.subject));
     }
     if (seen.has(id)) return "queued" in found;
     const failures = await this.#untie(services, id, "canceled", seen.add(id));
@@ -180,7 +180,7 @@ async function recordCanceled(
   queued: StoredMessage,
 ): Promise<boolean> {
   const { runtime, js, store } = services;
-  const [, , agent = "", capability = ""] = sharedForm(queued.subject).split(".");
+  const { agent, capability } = addressOf(queued.subject);
   const task = readEnvelope(queued.data);
   const sender = submitterOf(task);
   const about = { id, client: sender ?? "unknown", name: `${agent}.${capability}` };

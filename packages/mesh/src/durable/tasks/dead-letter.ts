@@ -29,7 +29,7 @@ import { OWN_LANE } from "./placement.ts";
 import { inWords, keyOf } from "../../runtime/encrypted-task.ts";
 import type { NewBlob } from "../../data/blobs/blob.ts";
 import { isReference } from "../../data/blobs/reference.ts";
-import { priorityOf } from "../../transport/stores/task-lane.ts";
+import { priorityOf, addressOf } from "../../transport/stores/task-lane.ts";
 import { contentOf, inputOwner, taskWithInput } from "./large-values.ts";
 import type { TaskServices } from "./services.ts";
 import { isEncrypted } from "../../base/personal-key.ts";
@@ -90,7 +90,7 @@ export function summarize(message: StoredMessage): DeadLetter {
 /** Builds the full report of a stored dead letter. */
 export function describeLetter(message: StoredMessage): DeadLetterReport {
   const subject = originOf(message);
-  const [, , , , priority = "", tenant = ""] = sharedForm(subject).split(".");
+  const { priority, tenant } = addressOf(subject);
   const stack = ifReadable((): unknown => JSON.parse(message.header(STACK) ?? "null"));
   return {
     ...summarize(message),

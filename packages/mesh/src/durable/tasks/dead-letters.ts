@@ -1,4 +1,4 @@
-import { MeshError, isMeshError, resolveDurability, sharedForm, sleep } from "@plexus/core";
+import { MeshError, isMeshError, resolveDurability, sleep } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import {
   LETTER,
@@ -21,7 +21,7 @@ import { INPUT, RECHECK, RETRY, finalState, readResult } from "./message.ts";
 import type { TaskServices } from "./services.ts";
 import { noneWithoutStream } from "../../transport/jetstream/error.ts";
 import type { NewBlob } from "../../data/blobs/blob.ts";
-import { largeLane } from "../../transport/stores/task-lane.ts";
+import { largeLane, addressOf } from "../../transport/stores/task-lane.ts";
 import { dropInput } from "./large-values.ts";
 import { openLane } from "./open-lane.ts";
 import { inWords } from "../../runtime/encrypted-task.ts";
@@ -169,9 +169,8 @@ export class StoredLetters {
   /** Stores a retry's large input as a blob. Resolves with the task's subject `origin`, changed to the queue for large values. */
   async #keep(blob: NewBlob, origin: string): Promise<string> {
     const services = this.#services;
-    const [, , agent = "", capability = "", from = "", tenant = "", id = ""] =
-      sharedForm(origin).split(".");
-    const lane = { agent, capability, priority: largeLane(from), tenant };
+    const { agent, capability, priority, tenant, id } = addressOf(origin);
+    const lane = { agent, capability, priority: largeLane(priority), tenant };
     const patience = { untilMs: nowMs() + QUEUE_MS };
     await services.retryUntilDecided(() => blob.keep(), patience);
     // Use default settings here. The agent's hosts will apply their contract's settings to the lane.

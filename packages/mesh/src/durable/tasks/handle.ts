@@ -11,7 +11,6 @@ import {
   type Duration,
   type Capability,
   type TaskState,
-  sharedForm,
   validate,
 } from "@plexus/core";
 import { TaskEvents, type TaskEvent, type TaskListener } from "./events.ts";
@@ -20,7 +19,7 @@ import { notifyAwaitedByRun, notifyHeldLimits } from "./awaited-by.ts";
 import type { Cancellation } from "./cancellation.ts";
 import { readBlob } from "../../data/blobs/blob.ts";
 import { isReference } from "../../data/blobs/reference.ts";
-import { isLargeLane } from "../../transport/stores/task-lane.ts";
+import { isLargeLane, addressOf } from "../../transport/stores/task-lane.ts";
 import { resultOwner, tooOldForLarge } from "./large-values.ts";
 import { childLink, linkToRun } from "./cancel-links.ts";
 import type { StalledHosts } from "./stalled.ts";
@@ -110,7 +109,7 @@ export class Handle implements TaskHandle {
     if ("result" in found) return endedStatus(found.result);
     const { queued } = found;
     if (isDueLater(queued)) return queuedStatus(queued, undefined);
-    const [, , agent = "", capability = "", priority = ""] = sharedForm(queued.subject).split(".");
+    const { agent, capability, priority } = addressOf(queued.subject);
     const tooOld = isLargeLane(priority) ? tooOldForLarge(runtime, agent, capability) : undefined;
     const [run, stalled] = await Promise.all([
       this.#find(),

@@ -1,4 +1,4 @@
-import { MeshError, allowedUntil, ruleOf, sharedForm } from "@plexus/core";
+import { MeshError, allowedUntil, ruleOf } from "@plexus/core";
 import { unlessConflict } from "../../base/expected-errors.ts";
 import { nowMs } from "../../base/clock.ts";
 import { brokerTime } from "../../transport/jetstream/broker-time.ts";
@@ -9,6 +9,7 @@ import { RECHECK, carriedHeaders, finalState, readResult } from "./message.ts";
 import { taskId } from "./negative-ack.ts";
 import type { TaskServices } from "./services.ts";
 import { awaitsInput } from "./status.ts";
+import { addressOf } from "../../transport/stores/task-lane.ts";
 
 const WAKE_MS = 30_000;
 
@@ -73,7 +74,7 @@ export async function wake(services: TaskServices, id: string): Promise<boolean>
   const patience = { untilMs: nowMs() + WAKE_MS };
   const queued = await services.retryUntilDecided(() => store.queued(id), patience);
   if (queued === undefined || !awaitsInput(queued)) return false;
-  assertCanServe(runtime, sharedForm(queued.subject).split(".")[2]!);
+  assertCanServe(runtime, addressOf(queued.subject).agent);
   // Use the message's storage time, which is in the past for the broker regardless of this process's clock.
   const due = brokerTime(queued.storedAt);
   const headers: Record<string, string> = {

@@ -1,6 +1,6 @@
-import { MeshError, fromWireError, sharedForm, type WireError } from "@plexus/core";
+import { MeshError, fromWireError, type WireError } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import { laneName, type TaskLane } from "../../transport/stores/task-lane.ts";
+import { laneName, addressOf, type TaskLane } from "../../transport/stores/task-lane.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { allStopped } from "../../runtime/stopped-hosts.ts";
 import { queryHosts } from "./host-query.ts";
@@ -49,7 +49,7 @@ export class StalledHosts {
 
   /** Returns an error if no live instance can fetch the task queued on `subject`. Undefined if one can, has it already, or none runs. */
   async unfetched(id: string, subject: string): Promise<MeshError | undefined> {
-    const [, , agent = "", capability = "", priority, tenant] = sharedForm(subject).split(".");
+    const { agent, capability, priority, tenant } = addressOf(subject);
     const lane = laneName({ agent, capability, priority, tenant } as TaskLane);
     const live = this.#runtime.directory.candidates(agent, capability).map(({ info }) => info);
     let why = allStopped(live, "tasks", lane);

@@ -1,6 +1,6 @@
-import { KINDS, fromWireError, type TaskState, type WireError, sharedForm } from "@plexus/core";
+import { KINDS, fromWireError, type TaskState, type WireError } from "@plexus/core";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
-import { parkedAt } from "../../transport/stores/task-lane.ts";
+import { parkedAt, addressOf } from "../../transport/stores/task-lane.ts";
 import { HISTORY, finalState, parseHistory, readResult } from "./message.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import type { RunReport } from "./host-query.ts";
@@ -73,7 +73,7 @@ export async function clearStatus(keys: PersonalKeys, status: TaskStatus): Promi
 
 /** True if a queued message is scheduled for later, or is parked by flow control. */
 export function isDueLater({ subject }: StoredMessage): boolean {
-  return sharedForm(subject).split(".", 5)[4] === "retry" || parkedAt(subject) !== undefined;
+  return addressOf(subject).priority === "retry" || parkedAt(subject) !== undefined;
 }
 
 /** True if a queued task is postponed until a person answers. */
@@ -83,9 +83,7 @@ export function awaitsInput(message: StoredMessage): boolean {
 
 /** Builds a task's status from its queued message and its host's report. Throws `BAD_MESSAGE` if the message cannot be read. */
 export function queuedStatus(message: StoredMessage, run: RunReport | undefined): TaskStatus {
-  const [, , agent = "", capability = "", , lane = "", id = ""] = sharedForm(message.subject).split(
-    ".",
-  );
+  const { agent, capability, tenant: lane, id } = addressOf(message.subject);
   const envelope = readEnvelope(message.data);
   const last = isDueLater(message) ? undefined : parseHistory(message.header(HISTORY)).at(-1);
   const tenant = tenantOfTask(envelope, lane);

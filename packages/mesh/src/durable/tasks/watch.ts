@@ -5,7 +5,6 @@ import {
   dropOldest,
   fromWireError,
   type Envelope,
-  sharedForm,
   isMeshError,
 } from "@plexus/core";
 import { getOrInsert } from "../../base/get-or-insert.ts";
@@ -24,6 +23,7 @@ import type { InstanceInfo } from "../../runtime/directory.ts";
 import { obstaclesOf } from "../../runtime/stopped-hosts.ts";
 import { visitFrame } from "../../runtime/visit-frame.ts";
 import { subscribeWithRetry } from "../../transport/connection/retrying-subscription.ts";
+import { addressOf } from "../../transport/stores/task-lane.ts";
 
 interface Watched {
   readonly listeners: Set<TaskListener>;
@@ -274,7 +274,7 @@ export class TaskWatch {
       }
       const { queued } = found;
       watched.untilMs = deadlineOf(readEnvelope(queued.data)) + GRACE_MS;
-      const [, , agent = "", capability = ""] = sharedForm(queued.subject).split(".");
+      const { agent, capability } = addressOf(queued.subject);
       const why = isDueLater(queued)
         ? undefined
         : ((await this.#stalled.reason(agent, capability)) ??

@@ -1,7 +1,13 @@
-import { DEFAULT_TENANT, sharedForm, type ResolvedDurability } from "@plexus/core";
+import { DEFAULT_TENANT, type ResolvedDurability } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
-import { laneName, parkedAt, priorityOf, type TaskLane } from "../../transport/stores/task-lane.ts";
+import {
+  laneName,
+  parkedAt,
+  priorityOf,
+  addressOf,
+  type TaskLane,
+} from "../../transport/stores/task-lane.ts";
 import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import type { Lanes } from "./lanes.ts";
 import { moveQueued } from "../tasks/requeue.ts";
@@ -239,13 +245,9 @@ export class Lending {
 }
 
 export function laneAt(subject: string): TaskLane {
-  const [, , agent, capability, priority, tenant] = sharedForm(subject).split(".");
-  return {
-    agent,
-    capability,
-    priority: parkedAt(subject)?.priority ?? priority,
-    tenant,
-  } as TaskLane;
+  const { agent, capability, tenant, priority: token } = addressOf(subject);
+  const priority = parkedAt(subject)?.priority ?? token;
+  return { agent, capability, priority, tenant } as TaskLane;
 }
 
 /** Returns the key of the task queues that share one `tenantConcurrency` limit. */

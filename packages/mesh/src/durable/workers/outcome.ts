@@ -32,9 +32,9 @@ import {
   type TaskNotification,
 } from "../tasks/message.ts";
 import { envelopeBytes } from "../../runtime/stored-envelope.ts";
-import { isLargeLane, type TaskLane } from "../../transport/stores/task-lane.ts";
+import { isLargeLane, type TaskLane, type TaskAddress } from "../../transport/stores/task-lane.ts";
 import { openLane } from "../tasks/open-lane.ts";
-import type { Address, RequeueTarget } from "./requeue-target.ts";
+import type { RequeueTarget } from "./requeue-target.ts";
 import { NewBlob, dropBlob } from "../../data/blobs/blob.ts";
 import { wrapResult } from "../tasks/large-result.ts";
 import { dropInput, resultOwner } from "../tasks/large-values.ts";
@@ -69,7 +69,7 @@ export interface EndingOwner {
 export interface EndingRun {
   readonly owner: EndingOwner;
   readonly instance: string;
-  readonly address: Address;
+  readonly address: TaskAddress;
   readonly delivered: Delivery;
   readonly requeueTarget: RequeueTarget;
   readonly attempt: number;

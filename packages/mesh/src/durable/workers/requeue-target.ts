@@ -1,19 +1,16 @@
 import { DEFAULT_TENANT, MeshError, type ResolvedDurability } from "@plexus/core";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
-import { isLargeLane, largeLane, type TaskLane } from "../../transport/stores/task-lane.ts";
+import {
+  isLargeLane,
+  largeLane,
+  type TaskLane,
+  type TaskAddress,
+} from "../../transport/stores/task-lane.ts";
 import { moveQueued } from "../tasks/requeue.ts";
 import { giveBack, type Mark } from "../tasks/negative-ack.ts";
 import { openLane } from "../tasks/open-lane.ts";
 import { OWN_LANE } from "../tasks/placement.ts";
 import type { TaskServices } from "../tasks/services.ts";
-
-/** The parts of the subject on which a task is queued. */
-export interface Address {
-  readonly capability: string;
-  readonly priority: string;
-  readonly tenant: string;
-  readonly id: string;
-}
 
 interface Run {
   readonly owner: {
@@ -21,7 +18,7 @@ interface Run {
     readonly agent: string;
     served(capability: string): { readonly durability: ResolvedDurability } | undefined;
   };
-  readonly address: Address;
+  readonly address: TaskAddress;
   readonly delivered: Delivery;
   readonly ownership: { handOn(reason: MeshError): void };
 }

@@ -8,10 +8,8 @@ import {
   type Envelope,
   type Kind,
   type ResolvedDurability,
-  sharedForm,
 } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import { taskId } from "../tasks/negative-ack.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import type { Served } from "../../messaging/calls/served-call.ts";
 import { Attempt, onlyFollows } from "./attempt.ts";
@@ -33,9 +31,10 @@ import { isEncrypted, labelOf, type PersonalKey } from "../../base/personal-key.
 import { readBlob } from "../../data/blobs/blob.ts";
 import { isReference } from "../../data/blobs/reference.ts";
 import { inputOwner } from "../tasks/large-values.ts";
-import { RequeueTarget, type Address } from "./requeue-target.ts";
+import { RequeueTarget } from "./requeue-target.ts";
 import type { FlowControl } from "../flow/flow-control.ts";
 import { forgotten } from "../../runtime/personal-keys.ts";
+import { addressOf, type TaskAddress } from "../../transport/stores/task-lane.ts";
 
 /** The parts of the worker that a `TaskRun` uses. */
 export interface RunOwner extends EndingOwner, OwningWorker, LinkedWorkOwner {
@@ -59,7 +58,7 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
   readonly id: string;
   readonly instance: string;
   readonly owner: RunOwner;
-  readonly address: Address;
+  readonly address: TaskAddress;
   readonly delivered: Delivery;
   readonly ownership: TaskOwnership;
   readonly slot: Slot;
@@ -89,13 +88,9 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
     this.owner = owner;
     this.delivered = delivered;
     this.instance = owner.instance;
-    const [, , , capability = "", priority = "", tenant = ""] = sharedForm(delivered.subject).split(
-      ".",
-    );
-    const id = taskId(delivered);
-    this.address = { capability, priority, tenant, id };
-    this.id = id;
-    this.slot = new Slot(owner.slots, capability, delivered.subject);
+    this.address = addressOf(delivered.subject);
+    this.id = this.address.id;
+    this.slot = new Slot(owner.slots, this.address.capability, delivered.subject);
     this.ownership = new TaskOwnership(owner, this);
   }
 

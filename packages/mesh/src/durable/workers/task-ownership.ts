@@ -16,10 +16,11 @@ import {
   pastOf,
   type Mark,
 } from "../tasks/negative-ack.ts";
-import type { Address, RequeueTarget } from "./requeue-target.ts";
+import type { RequeueTarget } from "./requeue-target.ts";
 import type { NextAttempt } from "../tasks/retry.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import type { ExecutionRank } from "../tasks/host-query.ts";
+import type { TaskAddress } from "../../transport/stores/task-lane.ts";
 
 /** The parts of the worker that `TaskOwnership` uses. */
 export interface OwningWorker {
@@ -32,7 +33,7 @@ export interface OwningWorker {
 
 /** The parts of a task's execution that `TaskOwnership` uses. */
 export interface HeldRun {
-  readonly address: Address;
+  readonly address: TaskAddress;
   readonly delivered: Delivery;
   readonly requeueTarget: RequeueTarget;
   /** True if the handler only waits for work that is recorded elsewhere. */

@@ -1,8 +1,8 @@
-import { PRIORITIES, isToken, sharedForm } from "@plexus/core";
+import { PRIORITIES, isToken } from "@plexus/core";
 import { getMessage } from "../../transport/jetstream/broker-api.ts";
 import { nowMs } from "../../base/clock.ts";
 import { noneWithoutStream } from "../../transport/jetstream/error.ts";
-import { largeLane } from "../../transport/stores/task-lane.ts";
+import { largeLane, addressOf } from "../../transport/stores/task-lane.ts";
 import type { TaskServices } from "../../durable/tasks/services.ts";
 
 /** The tasks of an agent that have not ended. */
@@ -42,7 +42,7 @@ export class Backlogs {
         store.tasks,
         runtime.subjects.task("*", "*", "*", "*", "*"),
       );
-      const agents = new Set(subjects.map((subject) => sharedForm(subject).split(".", 3)[2]!));
+      const agents = new Set(subjects.map((subject) => addressOf(subject).agent));
       this.#found = { agents: [...agents].filter(isToken), atMs: nowMs() };
     }
     return new Set([...this.#found.agents, ...(await store.lanes()).map(({ agent }) => agent)]);

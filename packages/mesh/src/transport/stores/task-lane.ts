@@ -1,5 +1,11 @@
 import { AckPolicy, type ConsumerConfig } from "@nats-io/jetstream";
-import { PRIORITIES, escapeKey, type Priority, type ResolvedDurability } from "@plexus/core";
+import {
+  PRIORITIES,
+  escapeKey,
+  sharedForm,
+  type Priority,
+  type ResolvedDurability,
+} from "@plexus/core";
 
 const SEPARATOR = "~"; // joins the names in a task consumer's name; no subject token contains it
 const LARGE = "+large"; // the priority suffix of queues for tasks with large values; no subject token contains a `+`
@@ -31,6 +37,23 @@ export function priorityOf(priority: string): Priority {
 /** Builds the token that replaces the priority in the subject of a task that flow control holds back. No consumer delivers that subject. */
 export function parkedLane(key: string, priority: string): string {
   return `${PARKED}${key}+${priority}`;
+}
+
+/** The tokens of the subject on which a task is queued. */
+export interface TaskAddress {
+  readonly agent: string;
+  readonly capability: string;
+  /** The lane's priority, or `retry` for a scheduled task, or the token of a task that flow control holds back. */
+  readonly priority: string;
+  readonly tenant: string;
+  readonly id: string;
+}
+
+/** Parses the subject of a queued task, in shared or isolated streams. Missing tokens are empty. */
+export function addressOf(subject: string): TaskAddress {
+  const tokens = sharedForm(subject).split(".");
+  const [, , agent = "", capability = "", priority = "", tenant = "", id = ""] = tokens;
+  return { agent, capability, priority, tenant, id };
 }
 
 /** Parses the flow key and priority from the subject of a task that flow control holds back. Undefined for any other subject. */
