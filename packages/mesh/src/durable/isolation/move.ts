@@ -12,8 +12,17 @@ import {
   type LanePriority,
 } from "../../transport/stores/task-lane.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
-import { LETTER, headersOf, originOf } from "../tasks/dead-letter.ts";
-import { HISTORY, INPUT, ORIGIN, RECHECK, RETRY, STACK, START } from "../tasks/message.ts";
+import { LETTER, originOf } from "../tasks/dead-letter.ts";
+import {
+  HISTORY,
+  INPUT,
+  ORIGIN,
+  RECHECK,
+  RETRY,
+  STACK,
+  START,
+  headersOf,
+} from "../tasks/message.ts";
 import { NOTE } from "../tasks/negative-ack.ts";
 import { OWN_LANE } from "../tasks/placement.ts";
 import type { TaskServices } from "../tasks/services.ts";

@@ -16,7 +16,7 @@ import { runInScope } from "../../runtime/handler-context.ts";
 import { envelopeBytes, readEnvelope, submitterOf } from "../../runtime/stored-envelope.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { dropInput } from "./large-values.ts";
-import { INPUT, START, finalState, readResult, resultFields } from "./message.ts";
+import { INPUT, START, finalState, readResult, resultFields, headersOf } from "./message.ts";
 import type { TaskServices } from "./services.ts";
 import {
   isDetached,
@@ -187,15 +187,10 @@ async function recordCanceled(
   const canceled = new MeshError("CANCELED", `Canceled by ${runtime.client}.`);
   const fields = resultFields(about, runtime.client, { error: canceled }, task.seq);
   const bytes = Uint8Array.from(envelopeBytes(fields));
-  const said = [INPUT, START].flatMap((name) =>
-    queued.header(name) ? [[name, queued.header(name)!] as const] : [],
-  );
+  const headers = headersOf(queued, INPUT, START);
   const { subjects } = runtime;
   const subject = store.isolated ? subjects.canceled(id) : subjects.done(id);
-  const options = {
-    ...store.unended(id),
-    ...(said.length > 0 && { headers: Object.fromEntries(said) }),
-  };
+  const options = { ...store.unended(id), ...(Object.keys(headers).length > 0 && { headers }) };
   try {
     await services.retryUntilDecided(() => js.publish(subject, bytes, options), {
       untilMs: nowMs() + CANCEL_MS,

@@ -187,9 +187,3 @@ export async function successorOf(
   const next = { id, name: `${agent}.${capability}`, key };
   return { id, ...taskWithInput(services, next, encodePayload(input), bytesOf) };
 }
-
-/** Returns those of the named headers that the dead letter has, for copying. */
-export function headersOf(letter: StoredMessage, ...names: string[]): Record<string, string> {
-  const known = names.map((name) => [name, letter.header(name)] as const);
-  return Object.fromEntries(known.filter((one): one is [string, string] => one[1] !== undefined));
-}

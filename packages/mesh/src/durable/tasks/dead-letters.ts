@@ -5,7 +5,6 @@ import {
   clearLetter,
   describeLetter,
   firstAttempt,
-  headersOf,
   originOf,
   successorOf,
   summarize,
@@ -17,7 +16,7 @@ import type { StoredMessage } from "../../transport/jetstream/stored-message.ts"
 import { newest } from "../../transport/jetstream/newest-messages.ts";
 import { newId } from "../../runtime/runtime.ts";
 import type { TaskHandle } from "./handle.ts";
-import { INPUT, RECHECK, RETRY, finalState, readResult } from "./message.ts";
+import { INPUT, RECHECK, RETRY, finalState, readResult, headersOf } from "./message.ts";
 import type { TaskServices } from "./services.ts";
 import { noneWithoutStream } from "../../transport/jetstream/error.ts";
 import type { NewBlob } from "../../data/blobs/blob.ts";

@@ -34,10 +34,18 @@ export const HEADER_ROOM = 8 * 1024;
 const MAX_HISTORY = 20;
 const MAX_HISTORY_BYTES = 4 * 1024;
 
+/** Returns those of the named headers that a message has, for copying. An empty header counts as missing. */
+export function headersOf(
+  message: Pick<StoredMessage, "header">,
+  ...names: string[]
+): Record<string, string> {
+  const all = names.map((name) => [name, message.header(name)]);
+  return Object.fromEntries(all.filter((one): one is [string, string] => Boolean(one[1])));
+}
+
 /** Returns the headers to copy when a task is requeued as the same attempt. */
 export function carriedHeaders(task: Pick<StoredMessage, "header">): Record<string, string> {
-  const said = [HISTORY, STACK, RETRY, INPUT, START, FLOW].map((name) => [name, task.header(name)]);
-  return Object.fromEntries(said.filter((one): one is [string, string] => Boolean(one[1])));
+  return headersOf(task, HISTORY, STACK, RETRY, INPUT, START, FLOW);
 }
 
 /** The notifications that a host sends to a task's submitter before the result. */

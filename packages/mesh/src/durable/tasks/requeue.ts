@@ -5,7 +5,7 @@ import { brokerTime } from "../../transport/jetstream/broker-time.ts";
 import { isDecidedConflict } from "../../transport/jetstream/error.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
-import { RECHECK, carriedHeaders, finalState, readResult } from "./message.ts";
+import { RECHECK, carriedHeaders, finalState, readResult, headersOf } from "./message.ts";
 import { taskId } from "./negative-ack.ts";
 import type { TaskServices } from "./services.ts";
 import { awaitsInput } from "./status.ts";
@@ -77,14 +77,11 @@ export async function wake(services: TaskServices, id: string): Promise<boolean>
   assertCanServe(runtime, addressOf(queued.subject).agent);
   // Use the message's storage time, which is in the past for the broker regardless of this process's clock.
   const due = brokerTime(queued.storedAt);
-  const headers: Record<string, string> = {
+  const headers = {
     ...carriedHeaders(queued),
     "Nats-Schedule": `@at ${due}`,
+    ...headersOf(queued, "Nats-Schedule-Target", RECHECK),
   };
-  for (const name of ["Nats-Schedule-Target", RECHECK]) {
-    const value = queued.header(name);
-    if (value) headers[name] = value;
-  }
   const options = { headers, expect: { sequence: queued.sequence } };
   const write = (): Promise<number> => js.publish(queued.subject, queued.data, options);
   await unlessConflict(services.retryUntilDecided(write, patience)); // a conflict means that the task is already woken or due

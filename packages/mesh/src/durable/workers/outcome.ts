@@ -27,6 +27,7 @@ import {
   parseHistory,
   resultFields,
   taskFields,
+  headersOf,
   type Encodable,
   type FailedAttempt,
   type TaskNotification,
@@ -213,7 +214,7 @@ export class TaskOutcome {
       [RECHECK]: "1", // the task may be canceled while it is being requeued
       [HISTORY]: formatHistory(this.#historyWith(error, refusals)),
       ...(!refusals && stackHeader(this.#run, error)),
-      ...this.#submitted(RETRY, INPUT),
+      ...headersOf(this.#run.delivered, RETRY, INPUT),
     };
     const message = { subject, data: next, headers };
     let writes = 0;
@@ -237,7 +238,7 @@ export class TaskOutcome {
       ...stackHeader(this.#run, error),
       [HISTORY]: formatHistory(this.#historyWith(error)),
       [ORIGIN]: this.#run.requeueTarget.origin,
-      ...this.#submitted(RETRY, INPUT),
+      ...headersOf(this.#run.delivered, RETRY, INPUT),
     };
     const subject = runtime.subjects.dead(agent, capability, id);
     const { data } = this.#run.delivered;
@@ -376,13 +377,6 @@ export class TaskOutcome {
       ...refusals,
     };
     return [...earlier, own];
-  }
-
-  /** Returns the named submission headers, which are copied to every retry and dead letter of the task. */
-  #submitted(...names: string[]): Record<string, string> {
-    const { headers } = this.#run.delivered;
-    const said = names.map((name) => [name, headers?.get(name)] as const);
-    return Object.fromEntries(said.filter((one): one is [string, string] => Boolean(one[1])));
   }
 }
 
