@@ -1,4 +1,4 @@
-import { KINDS, type EnvelopeFields } from "@plexus/core";
+import { KINDS, encodePayload, type EnvelopeFields } from "@plexus/core";
 import { nowUs } from "../base/clock.ts";
 import type { Runtime } from "./runtime.ts";
 
@@ -14,6 +14,9 @@ export type ControlVerb =
   | "ping"
   | "pull"
   | "state";
+
+/** The command in a control message to all task hosts. */
+type TaskVerb = "awaits" | "holds" | "lane" | "lost" | "untie";
 
 const NOTHING = new Uint8Array(0);
 
@@ -33,19 +36,21 @@ export function sendControl(
   runtime.outbox.add(runtime.subjects.control(instance), controlFields(runtime, verb, id, seq));
 }
 
+/** Sends a control message with a value to all task hosts. */
+export function sendTaskControl(
+  runtime: Runtime,
+  verb: TaskVerb,
+  id: string,
+  value: unknown,
+): void {
+  const fields = { ...controlFields(runtime, verb, id), payload: encodePayload(value) };
+  runtime.outbox.add(runtime.subjects.taskControl(verb), fields);
+}
+
 /** The envelope of a control message. */
 export function controlFields(
   runtime: Runtime,
-  verb:
-    | ControlVerb
-    | "awaits"
-    | "heartbeat"
-    | "holds"
-    | "find"
-    | "lane"
-    | "lost"
-    | "tally"
-    | "untie",
+  verb: ControlVerb | TaskVerb | "find" | "heartbeat" | "tally",
   id: string,
   seq = 0,
 ): EnvelopeFields {

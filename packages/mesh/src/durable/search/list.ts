@@ -7,7 +7,7 @@ import type { TaskServices } from "../tasks/services.ts";
 import { clearStatus, endedStatus, queuedStatus, type TaskStatus } from "../tasks/status.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { withinLimits } from "./capability-limits.ts";
-import { queryHosts, type HostReport } from "../tasks/host-query.ts";
+import { runningTasks } from "../tasks/host-query.ts";
 import { taskId } from "../tasks/negative-ack.ts";
 import { noneWithoutStream } from "../../transport/jetstream/error.ts";
 
@@ -57,8 +57,7 @@ export async function listTasks(
   };
 
   const findQueued = async ({ runtime, js, store }: TaskServices): Promise<Entry[]> => {
-    const runs = new Map<string, HostReport>();
-    await queryHosts(runtime, null, (run) => runs.set((run as HostReport).task, run as HostReport));
+    const runs = await runningTasks(runtime);
     const pick = picking(runtime, (message) => queuedStatus(message, runs.get(taskId(message))));
     if (state === "working") {
       // Running tasks may be anywhere in a long queue, so look each one up by its id.

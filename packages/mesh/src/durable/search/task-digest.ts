@@ -2,11 +2,10 @@ import { sharedForm, type ErrorCode, withRootCause } from "@plexus/core";
 import { ifReadable } from "../../base/expected-errors.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { summarize, type DeadLetter } from "../tasks/dead-letter.ts";
-import type { HostReport } from "../tasks/host-query.ts";
+import { runningTasks, type HostReport } from "../tasks/host-query.ts";
 import { HISTORY, parseHistory, stateAfter } from "../tasks/message.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { endedStatus, queuedStatus, type TaskStatus } from "../tasks/status.ts";
-import { queryHosts } from "../tasks/host-query.ts";
 import { StreamDigest } from "./stream-digest.ts";
 import { taskId } from "../tasks/negative-ack.ts";
 
@@ -80,13 +79,8 @@ export class TaskDigest {
 
   /** Asks the hosts which queued tasks are running, since the streams do not record that. */
   async askHosts(): Promise<void> {
-    const working = new Map<string, HostReport>();
-    if (this.#queued.extent.messages > 0) {
-      await queryHosts(this.#services.runtime, null, (run) => {
-        working.set((run as HostReport).task, run as HostReport);
-      });
-    }
-    this.working = working;
+    const isEmpty = this.#queued.extent.messages === 0;
+    this.working = isEmpty ? new Map() : await runningTasks(this.#services.runtime);
   }
 
   /** Yields each task once, in no particular order. */

@@ -1,6 +1,6 @@
-import { backoffMs, encodePayload, runningHandler, tracing } from "@plexus/core";
+import { backoffMs, runningHandler, tracing } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import { controlFields } from "../../runtime/control-message.ts";
+import { sendTaskControl } from "../../runtime/control-message.ts";
 import { currentScope } from "../../runtime/handler-context.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 
@@ -22,9 +22,7 @@ export function notifyAwaitedByRun(runtime: Runtime, child: string): (() => void
   const tellLater = (attempt: number): void => {
     const pauseMs = backoffMs({ firstMs: FIRST_MS, maxMs: MAX_PAUSE_MS }, attempt);
     timer = setTimeout(() => {
-      const fields = { ...controlFields(runtime, "awaits", parent), payload: encodePayload(child) };
-      if (runtime.link.connected)
-        runtime.outbox.add(runtime.subjects.taskControl("awaits"), fields);
+      if (runtime.link.connected) sendTaskControl(runtime, "awaits", parent, child);
       tellLater(attempt + 1);
     }, pauseMs).unref();
   };
@@ -47,8 +45,7 @@ export function notifyHeldLimits(runtime: Runtime, child: string): (() => void) 
     if (labels.length > 0 && runtime.link.connected && (!same || nowMs() >= told.againMs)) {
       const pauseMs = same ? Math.min(2 * told.pauseMs, MAX_REPEAT_MS) : FIRST_LOOK_MS;
       told = { labels: labels.join(), pauseMs, againMs: nowMs() + pauseMs };
-      const fields = { ...controlFields(runtime, "holds", child), payload: encodePayload(labels) };
-      runtime.outbox.add(runtime.subjects.taskControl("holds"), fields);
+      sendTaskControl(runtime, "holds", child, labels);
     }
     timer = setTimeout(look, inMs, Math.min(2 * inMs, MAX_LOOK_MS)).unref();
   };

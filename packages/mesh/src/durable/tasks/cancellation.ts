@@ -3,7 +3,6 @@ import {
   KINDS,
   MeshError,
   backoffMs,
-  encodePayload,
   isMeshError,
   mapConcurrently,
   type Entity,
@@ -11,7 +10,7 @@ import {
 } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
-import { controlFields } from "../../runtime/control-message.ts";
+import { sendTaskControl } from "../../runtime/control-message.ts";
 import { runInScope } from "../../runtime/handler-context.ts";
 import { envelopeBytes, readEnvelope, submitterOf } from "../../runtime/stored-envelope.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
@@ -121,10 +120,7 @@ export class Cancellation {
     }
     if (seen.has(id)) return "queued" in found;
     const failures = await this.#untie(services, id, "canceled", seen.add(id));
-    if (failures.length > 0) {
-      const control = { ...controlFields(runtime, "untie", id), payload: encodePayload(agent) };
-      runtime.outbox.add(runtime.subjects.taskControl("untie"), control);
-    }
+    if (failures.length > 0) sendTaskControl(runtime, "untie", id, agent);
     return "queued" in found;
   }
 

@@ -80,6 +80,13 @@ export function queryHosts(
   });
 }
 
+/** Asks all task hosts for their running tasks. Returns the reports by task id. */
+export async function runningTasks(runtime: Runtime): Promise<Map<string, HostReport>> {
+  const runs = new Map<string, HostReport>();
+  await queryHosts(runtime, null, (run) => runs.set((run as HostReport).task, run as HostReport));
+  return runs;
+}
+
 /**
  * Keeps extending the default timeouts of the running handler and its tools while the awaited task waits for a model. Returns a function
  * that stops this, or undefined if there is no such timeout.

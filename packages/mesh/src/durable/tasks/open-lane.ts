@@ -1,6 +1,6 @@
-import { DEFAULT_TENANT, encodePayload, type ResolvedDurability } from "@plexus/core";
+import { DEFAULT_TENANT, type ResolvedDurability } from "@plexus/core";
 import { isLargeLane, type TaskLane } from "../../transport/stores/task-lane.ts";
-import { controlFields } from "../../runtime/control-message.ts";
+import { sendTaskControl } from "../../runtime/control-message.ts";
 import { newId } from "../../runtime/runtime.ts";
 import { OWN_LANE } from "./placement.ts";
 import type { TaskServices } from "./services.ts";
@@ -17,8 +17,5 @@ export async function openLane(
     await openLane(services, { ...lane, tenant: DEFAULT_TENANT }, durability);
   const common = lane.tenant === DEFAULT_TENANT && { ...durability, tenantConcurrency: Infinity };
   if (!(await store.openLane(lane, common || durability))) return;
-  runtime.outbox.add(runtime.subjects.taskControl("lane"), {
-    ...controlFields(runtime, "lane", newId()),
-    payload: encodePayload(lane.agent),
-  });
+  sendTaskControl(runtime, "lane", newId(), lane.agent);
 }

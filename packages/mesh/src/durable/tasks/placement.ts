@@ -1,7 +1,7 @@
-import { KINDS, encodePayload, type Agent, type Envelope, type PlacementSpec } from "@plexus/core";
+import type { Agent, Envelope, PlacementSpec } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { InstanceChoice } from "../../messaging/calls/instance-choice.ts";
-import { controlFields } from "../../runtime/control-message.ts";
+import { sendTaskControl } from "../../runtime/control-message.ts";
 import type { Peer } from "../../runtime/directory.ts";
 import { newId, type Runtime } from "../../runtime/runtime.ts";
 
@@ -111,12 +111,7 @@ export class TaskPlacement {
   }
 
   #tellLost(agent: string, instance: string): void {
-    const { outbox, subjects, link } = this.#runtime;
-    if (!link.connected) return;
-    outbox.add(subjects.taskControl("lost"), {
-      ...controlFields(this.#runtime, "lost", newId()),
-      kind: KINDS.control,
-      payload: encodePayload({ agent, instance }),
-    });
+    const runtime = this.#runtime;
+    if (runtime.link.connected) sendTaskControl(runtime, "lost", newId(), { agent, instance });
   }
 }
