@@ -23,6 +23,7 @@ import { effectOwner } from "../tasks/large-values.ts";
 import type { RequeueTarget } from "./requeue-target.ts";
 import { NOTE } from "../tasks/negative-ack.ts";
 import type { TaskServices } from "../tasks/services.ts";
+import type { TaskOwnership } from "./task-ownership.ts";
 
 /** The parts of a task's execution that `EffectRecords` uses. */
 export interface Recording {
@@ -37,8 +38,7 @@ export interface Recording {
   /** The encryption key of the person whom the task is about. */
   readonly key: PersonalKey | undefined;
   readonly requeueTarget: RequeueTarget;
-  /** Called when another execution has recorded an effect first. */
-  overtaken(): void;
+  readonly ownership: Pick<TaskOwnership, "doubt" | "effect">;
   /** Retries a write until it is stored. While the broker refuses the write, notifies the task's waiters. */
   record<T>(stream: string, write: () => Promise<T>): Promise<T>;
 }
@@ -118,7 +118,7 @@ export class EffectRecords {
       return this.#storeLarge(effect, this.#clear(readEnvelope(bytes)), origin);
     }
     if (first === undefined) return decodeRecorded(this.#clear(readEnvelope(bytes)));
-    this.#execution.overtaken();
+    this.#execution.ownership.doubt(); // another execution has recorded the effect first
     return this.#adopt(effect, first);
   }
 
@@ -140,7 +140,7 @@ export class EffectRecords {
     execution.requeueTarget.evadeEarlierHosts();
     if (first === undefined || Buffer.compare(first, bytes) === 0)
       return decodeRecorded(blob.content);
-    execution.overtaken();
+    execution.ownership.doubt(); // another execution has recorded the effect first
     await dropBlob(this.#services, owner, blob.reference);
     return this.#adopt(effect, first);
   }

@@ -46,6 +46,7 @@ import { nextAttempt, submittedPolicy, type NextAttempt, type Refusals } from ".
 import type { Work } from "../../base/activity.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
 import { logFailure, stackHeader, wordsOf } from "./failure.ts";
+import type { TaskOwnership } from "./task-ownership.ts";
 
 /** The outcome of an execution: a value or an error. */
 export type Outcome =
@@ -73,6 +74,7 @@ export interface EndingRun {
   readonly address: TaskAddress;
   readonly delivered: Delivery;
   readonly requeueTarget: RequeueTarget;
+  readonly ownership: Pick<TaskOwnership, "done" | "leaveQueued">;
   readonly attempt: number;
   /** The client that submitted the task, or empty if unknown. */
   readonly client: string;
@@ -84,10 +86,6 @@ export interface EndingRun {
   tell(news: TaskNotification, value: unknown): void;
   /** Retries a write until it is stored. While the broker refuses the write, notifies the task's waiters. */
   record<T>(stream: string, write: () => Promise<T>): Promise<T>;
-  /** Asks the broker to redeliver the same message later, because the queue has no room for a new one. Frees the slot. */
-  leaveQueued(next: NextAttempt): Promise<void>;
-  /** Acknowledges the delivery, once, and frees the slot. */
-  done(): void;
 }
 
 const MAX_TEXT = 300;
@@ -156,8 +154,8 @@ export class TaskOutcome {
     const { code, message } = error; // omit details, so that the notification stays small and cannot fail
     const told = { code, message: oneLine(message), retryable: true };
     this.#run.tell("retried", { delayMs: Math.round(following.delayMs), error: told });
-    if (isStored) this.#run.done();
-    else await this.#run.leaveQueued(following);
+    if (isStored) this.#run.ownership.done();
+    else await this.#run.ownership.leaveQueued(following);
   }
 
   /**
@@ -186,8 +184,8 @@ export class TaskOutcome {
     const postponed = before?.instance === this.#run.instance ? before.postponed! + 1 : 1;
     const refusals = { postponed, since: before?.since ?? Date.now() };
     const next = { delayMs: placed ? 0 : PASS_ON_MS * (1 + Math.random()), attempt, refusals };
-    if (await this.#requeue(error, envelope, next, placed)) this.#run.done();
-    else await this.#run.leaveQueued(next);
+    if (await this.#requeue(error, envelope, next, placed)) this.#run.ownership.done();
+    else await this.#run.ownership.leaveQueued(next);
   }
 
   /** Queues the next attempt. Returns false if the queue is full. @param placed the lane of the instance that should get the task */
@@ -324,7 +322,7 @@ export class TaskOutcome {
         runtime.metrics.taskSurplus.with({ agent, capability }).value++;
         // Drop only a blob that this call created. The recorded result may refer to the blob of an earlier try.
         if (large && large !== blob) await dropBlob(services, resultOwner(id), large.reference);
-        this.#run.done();
+        this.#run.ownership.done();
         return;
       }
     }
@@ -346,7 +344,7 @@ export class TaskOutcome {
     // Delete a large input only after success, because a dead letter needs its input.
     if (isLargeLane(this.#run.address.priority) && !("error" in outcome))
       await dropInput(services, this.#run.delivered);
-    this.#run.done();
+    this.#run.ownership.done();
   }
 
   /** Handles an outcome that cannot be encoded or is too large: a value fails the task, and an error loses its details. */

@@ -20,7 +20,6 @@ import { TaskOwnership, type OwningWorker, type HeldRun } from "./task-ownership
 import { TaskOutcome, type EndingOwner, type EndingRun, type Outcome } from "./outcome.ts";
 import { UNRECORDED, deadlineOf, resultFields, type TaskNotification } from "../tasks/message.ts";
 import { readEnvelope, submitterOf } from "../../runtime/stored-envelope.ts";
-import type { NextAttempt } from "../tasks/retry.ts";
 import type { Execution, TaskScope } from "./scope.ts";
 import type { CancelLink } from "../tasks/cancel-links.ts";
 import { LinkedWork, type LinkedWorkOwner } from "./linked-work.ts";
@@ -70,10 +69,10 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
   readonly #startedAt = Date.now();
   /** When the execution started, in ms on the monotonic clock. */
   readonly startedMs = nowMs();
-  #attempt = 1;
+  attempt = 1;
   /** When the task was submitted, in milliseconds since the epoch. */
   submittedAt = 0;
-  #client = "";
+  client = "";
   #scope: TaskScope | undefined;
   #canceled: MeshError | undefined;
   #ties: LinkedWork | undefined;
@@ -81,7 +80,8 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
   #announced = false;
   #fraction: number | undefined;
   #note: string | undefined;
-  #unrecorded: MeshError | undefined;
+  /** The error with which the broker has refused to record this execution's outcome, if any. */
+  unrecorded: MeshError | undefined;
   #toldMs = -Infinity;
 
   constructor(owner: RunOwner, delivered: Delivery) {
@@ -95,19 +95,11 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
   }
 
   get repeated(): boolean {
-    return this.ownership.contested || this.#attempt > 1;
-  }
-
-  get attempt(): number {
-    return this.#attempt;
+    return this.ownership.contested || this.attempt > 1;
   }
 
   get lastFailed(): number {
     return this.#ending.history().findLast(({ postponed }) => !postponed)?.attempt ?? 0;
-  }
-
-  get client(): string {
-    return this.#client;
   }
 
   get follows(): boolean {
@@ -115,14 +107,9 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
     return known !== undefined && onlyFollows(known.served);
   }
 
-  /** The error with which the broker has refused to record this execution's outcome, if any. */
-  get unrecorded(): MeshError | undefined {
-    return this.#unrecorded;
-  }
-
   get report(): RunReport {
     const { instance, attempt } = this;
-    const { code, message } = this.#unrecorded ?? {};
+    const { code, message } = this.unrecorded ?? {};
     return {
       instance,
       attempt,
@@ -182,18 +169,6 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
     return this.ties.add(tie);
   }
 
-  leaveQueued(next: NextAttempt): Promise<void> {
-    return this.ownership.leaveQueued(next);
-  }
-
-  effect<T>(work: () => Promise<T>): Promise<T> {
-    return this.ownership.effect(work);
-  }
-
-  overtaken(): void {
-    this.ownership.doubt();
-  }
-
   progress(fraction: number, note: string | undefined): void {
     this.#fraction = fraction;
     this.#note = note;
@@ -217,15 +192,15 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
       await ending.giveUp(toMeshError(error));
       return;
     }
-    this.#attempt = Math.max(1, envelope.seq);
+    this.attempt = Math.max(1, envelope.seq);
     this.submittedAt = Math.min(envelope.sentAt / 1_000, this.delivered.storedAt);
-    this.#client = submitterOf(envelope) ?? "";
+    this.client = submitterOf(envelope) ?? "";
     const { ownership } = this;
     const isSuspect = mayBeCopy(this.delivered, envelope.sentAt);
     if ((isSuspect || !ownership.takeAtOnce()) && !(await ownership.take(isSuspect))) return;
     const { agent } = this.owner;
     const { lost, failed } = ownership.past;
-    this.#attempt += failed;
+    this.attempt += failed;
     const { capability } = this.address;
     const known = this.owner.served(capability);
     if (known === undefined) {
@@ -337,7 +312,8 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
       return await readBlob(services, inputOwner(this.id), reference, patience);
     } catch (error) {
       if (services.closed) this.ownership.abandon();
-      else if (await services.retryUntilDecided(() => services.store.result(this.id))) this.done();
+      else if (await services.retryUntilDecided(() => services.store.result(this.id)))
+        this.ownership.done();
       throw this.#canceled ?? error;
     }
   }
@@ -349,10 +325,6 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
     services.runtime.metrics.taskReassigned.with({ agent, capability }).value++;
     this.#announced = true;
     this.tell("reassigned", null);
-  }
-
-  done(): void {
-    this.ownership.done();
   }
 
   acknowledge(): void {
@@ -367,8 +339,8 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
   record<T>(stream: string, write: () => Promise<T>): Promise<T> {
     const refused = ({ code, message }: MeshError): void => {
       const text = `Stream ${stream} refuses the outcome of task ${this.id}; its host keeps trying. ${message}`;
-      this.#unrecorded = new MeshError(code, text);
-      this.#tell(KINDS.event, UNRECORDED, { error: this.#unrecorded });
+      this.unrecorded = new MeshError(code, text);
+      this.#tell(KINDS.event, UNRECORDED, { error: this.unrecorded });
     };
     const { services, agent } = this.owner;
     const operation = { agent, what: "record the results of its tasks", part: stream };
@@ -383,10 +355,10 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
 
   #tell(kind: Kind, name: string, outcome: Outcome): void {
     const { runtime } = this.owner.services;
-    if (this.#client === "" || !runtime.link.connected) return;
-    const task = { id: this.id, client: this.#client, name };
-    runtime.outbox.add(runtime.subjects.taskEvents(this.#client), {
-      ...resultFields(task, this.instance, outcome, this.#attempt),
+    if (this.client === "" || !runtime.link.connected) return;
+    const task = { id: this.id, client: this.client, name };
+    runtime.outbox.add(runtime.subjects.taskEvents(this.client), {
+      ...resultFields(task, this.instance, outcome, this.attempt),
       kind,
     });
   }

@@ -16,8 +16,6 @@ export interface Execution extends Recording {
   records: EffectRecords | undefined;
   tie(tie: CancelLink): Promise<void>;
   progress(fraction: number, note: string | undefined): void;
-  /** Runs an effect, unless the execution must stop first. */
-  effect<T>(work: () => Promise<T>): Promise<T>;
 }
 
 /** The scope of a handler that executes a task. */
@@ -86,6 +84,8 @@ export class TaskScope extends Scope {
     const execution = this.#execution;
     const records = (execution.records ??= new EffectRecords(this.#services, execution, this));
     this.#replay ??= new EffectReplay(records);
-    return this.#replay.effect(name, run, (one) => execution.effect(() => records.carryOut(one)));
+    return this.#replay.effect(name, run, (one) =>
+      execution.ownership.effect(() => records.carryOut(one)),
+    );
   }
 }

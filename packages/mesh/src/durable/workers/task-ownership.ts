@@ -193,6 +193,7 @@ export class TaskOwnership {
     });
   }
 
+  /** Asks the broker to redeliver the same message later, because the queue has no room for a new one. Frees the slot. */
   async leaveQueued(next: NextAttempt): Promise<void> {
     if (!this.#release()) return;
     await leaveQueued(this.#owner.services, this.#run.delivered, next);
@@ -206,7 +207,7 @@ export class TaskOwnership {
     this.#run.ended();
   }
 
-  /** Acknowledges the delivery, once. */
+  /** Acknowledges the delivery, once, and frees the slot. */
   done(): void {
     if (!this.#release()) return;
     this.#run.acknowledge();
