@@ -3,8 +3,9 @@ import type { Session } from "../../session.ts";
 import type { Asker } from "./askers.ts";
 import { close } from "./closing.ts";
 import type { QuestionReader } from "./reader.ts";
-import { isUnderWay, markOf, type Thread } from "./runs.ts";
+import { markOf, type Thread } from "./runs.ts";
 import { closedOf, expiryOf, ruleFor, type Sources } from "./view.ts";
+import { isFinal } from "../threads/record.ts";
 
 const MAX_REFUSED = 10_000;
 
@@ -59,7 +60,7 @@ export class Expiry {
     let failure: Error | undefined;
     for (const thread of await this.#reader.threads({})) {
       signal?.throwIfAborted();
-      if (!isUnderWay(thread) || thread.lacks || unreached.has(thread.asker)) continue;
+      if (isFinal(thread.state) || thread.lacks || unreached.has(thread.asker)) continue;
       const { expires } = ruleFor(rules, thread.asker.name) ?? {};
       const isDue =
         expires !== undefined && (this.#oldest.get(thread) ?? 0) + toMs(expires) <= Date.now();

@@ -12,9 +12,10 @@ import { Askers, type Asker } from "./askers.ts";
 import { invalid, obstacle } from "./checks.ts";
 import { QUESTION_BUCKET, Notes, type Note } from "./notes.ts";
 import type { Question, QuestionFilter, QuestionList } from "./question.ts";
-import { Runs, isUnderWay, markOf, type Located, type Thread } from "./runs.ts";
+import { Runs, markOf, type Located, type Thread } from "./runs.ts";
 import { TaskTenants } from "./task-tenants.ts";
 import { closedOf, tenantOf, viewOf, type Sources } from "./view.ts";
+import { isFinal } from "../threads/record.ts";
 
 const AT_ONCE = 32;
 /** How many of the newest threads are searched for answers that were not given through the inbox. */
@@ -205,7 +206,7 @@ export class QuestionReader {
   }
 }
 
-const asks = (one: Thread): boolean => isUnderWay(one) && !one.lacks;
+const asks = (one: Thread): boolean => !isFinal(one.state) && !one.lacks;
 const newestFirst = (a: Thread, b: Thread): number => b.at - a.at;
 const orderOf = (at: number, id: string): string =>
   `${String(Math.floor(at)).padStart(14, "0")}-${id}`;

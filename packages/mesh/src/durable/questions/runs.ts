@@ -59,10 +59,6 @@ export const markOf = (id: string): string => id.slice(0, MARK);
 export const digest = (...parts: unknown[]): string =>
   hash("sha256", JSON.stringify(parts)).slice(0, 16);
 
-export function isUnderWay({ state }: ThreadSummary): boolean {
-  return state !== "over" && state !== "failed" && state !== "canceled";
-}
-
 /** Reads the questions of workflows and conversations straight from their threads, so no separate record can be lost or go stale. */
 export class Runs {
   readonly #session: Session;

@@ -8,12 +8,12 @@ import { agentOf, inputAt } from "./definition.ts";
 import { withInput } from "./large-input.ts";
 import type { Definition } from "./schedule.ts";
 import type { Work } from "./step.ts";
+import { isFinal } from "../threads/record.ts";
 
 const TIMEOUT_MS = 5_000;
 const LARGE_TIMEOUT_MS = 60_000;
 const FIRST_WAIT_MS = 20;
 const ANYTHING = { input: z.unknown(), output: z.unknown() };
-const ENDED = new Set<unknown>([undefined, "over", "failed", "canceled"]);
 
 /** Starts and cancels the tasks and runs of schedules. Schedule name and firing time form a task's key, or a run's thread and id. */
 export class ScheduledWork implements Work {
@@ -43,7 +43,7 @@ export class ScheduledWork implements Work {
 
   async isOpen(schedule: Definition, id: string): Promise<boolean> {
     if ("graph" in schedule.target)
-      return !ENDED.has((await this.#threads(schedule).summary(id))?.state);
+      return !isFinal((await this.#threads(schedule).summary(id))?.state ?? "over");
     const found = await this.#session.tasks.services(agentOf(schedule)).store.find(id);
     return found !== undefined && "queued" in found;
   }

@@ -97,9 +97,14 @@ export function threadOfSuffix(place: string): string | undefined {
   return tokens[0] === FENCE ? undefined : tokens[0];
 }
 
+/** True if a thread in this state has ended its run, and is neither busy nor waiting. */
+export function isFinal(state: ThreadState): state is "over" | "failed" | "canceled" {
+  return state === "over" || state === "failed" || state === "canceled";
+}
+
 /** True if a thread's last message shows that its run has ended. */
 export function hasEnded({ state, end }: ThreadMessage): boolean {
-  return end > 0 && (state === "over" || state === "failed" || state === "canceled");
+  return end > 0 && isFinal(state);
 }
 
 /** Whether a process was executing the thread when this last record was stored. */

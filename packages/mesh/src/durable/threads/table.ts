@@ -7,6 +7,7 @@ import {
   maxPartBytes,
   readThreadMessage,
   recordsSuffix,
+  isFinal,
   type ThreadMessage,
 } from "./record.ts";
 import { nextBatch } from "../../transport/jetstream/subject-source.ts";
@@ -159,7 +160,7 @@ export class ThreadTable {
     this.#upTo = sequence;
     this.#tail++;
     this.#tailBytes += bytes;
-    if (state === "over" || state === "failed" || state === "canceled") {
+    if (isFinal(state)) {
       this.#open.delete(thread);
       return;
     }

@@ -2,7 +2,7 @@ import { decodePayload } from "@plexus/core";
 import type { SubjectSource } from "../../transport/jetstream/subject-source.ts";
 import { readParts } from "../../data/partitions/parted-record.ts";
 import { FENCE } from "../../data/partitions/record.ts";
-import { TABLE, readThreadMessage } from "./record.ts";
+import { TABLE, readThreadMessage, isFinal } from "./record.ts";
 
 const BATCH = 256;
 
@@ -29,7 +29,7 @@ export async function readUnfinished(
       if (message.subject.endsWith(`.${FENCE}`)) continue;
       const { thread, end, state } = readThreadMessage(message);
       if (end === 0) continue;
-      if (state === "over" || state === "failed" || state === "canceled") threads.delete(thread);
+      if (isFinal(state)) threads.delete(thread);
       else threads.add(thread);
     }
   }
