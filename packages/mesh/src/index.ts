@@ -222,7 +222,8 @@ export type {
   WorkspaceEditor,
   WorkspaceFinding,
 } from "@plexus/workspace";
-export type { ThreadStore, ThreadSummary } from "./durable/threads/threads.ts";
+export type { ThreadStore } from "./durable/threads/threads.ts";
+export type { ThreadSummary } from "./durable/threads/summary.ts";
 export type { EntityPast, Following } from "./deprecated.ts";
 export { PartnerRights } from "./trust/roles/partner-rights.ts";
 export { checkRole } from "./trust/roles/check-role.ts";

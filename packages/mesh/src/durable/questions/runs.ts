@@ -12,9 +12,10 @@ import {
 } from "@plexus/workflow/questions";
 import { nowMs } from "../../base/clock.ts";
 import type { Session } from "../../session.ts";
-import { ThreadStore, type ThreadSummary } from "../threads/threads.ts";
+import { ThreadStore } from "../threads/threads.ts";
 import type { Asker } from "./askers.ts";
 import type { TaskTenants } from "./task-tenants.ts";
+import type { ThreadSummary } from "../threads/summary.ts";
 
 /** A question of a workflow or conversation, with its id and the thread that holds it. */
 export interface Located extends ThreadQuestion {

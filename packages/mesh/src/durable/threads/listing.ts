@@ -39,8 +39,7 @@ export async function readListing(
   given: number | undefined,
 ): Promise<ThreadListing> {
   const { js, stream, subject, ask } = records;
-  const info = given === undefined && (await ask(() => js.api(`STREAM.INFO.${stream}`, {})));
-  const asOf = info ? (info["state"] as { last_seq: number }).last_seq : given!;
+  const asOf = given ?? (await ask(() => js.info(stream))).state.last_seq;
   const all = await ask(() => js.subjects(stream, subject));
   const subjects = all.filter((one) => sharedForm(one).split(".")[4] !== FENCE);
   const threads = await ask(async () => {

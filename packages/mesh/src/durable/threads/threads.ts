@@ -1,7 +1,6 @@
 import {
   keyBucket,
   partitionOf,
-  unescapeKey,
   type Checkpointer,
   type Entity,
   type OwnedThread,
@@ -9,7 +8,6 @@ import {
   type Restore,
   type StoredRecord,
   type StoredThread,
-  type ThreadState,
   sharedForm,
 } from "@plexus/core";
 import { restoresOf } from "../../transport/stores/stream-restores.ts";
@@ -19,10 +17,9 @@ import { moved } from "../../data/partitions/partition-log.ts";
 import type { ThreadPartition } from "./thread-partition.ts";
 import { newest } from "../../transport/jetstream/newest-messages.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
-import { readPart } from "../../data/partitions/parted-record.ts";
 import { uncopiedWrites } from "./uncopied-writes.ts";
 import { readListing, readRecent, type RecentThreads, type ThreadListing } from "./listing.ts";
-import { readOnwards, readStored, type SnapshotMeta, type ThreadSource } from "./reader.ts";
+import { readOnwards, readStored, type ThreadSource } from "./reader.ts";
 import {
   groupSuffix,
   handoverSuffix,
@@ -38,17 +35,7 @@ import { readUnfinished } from "./unfinished.ts";
 import type { SubjectSource } from "../../transport/jetstream/subject-source.ts";
 import { assertSameIsolation } from "../../runtime/isolation.ts";
 import { unlessForgotten } from "../../runtime/personal-keys.ts";
-
-/** A summary of a thread, taken from its last record. */
-export interface ThreadSummary {
-  readonly thread: string;
-  /** The thread's state. A thread that has only a snapshot and no records counts as `over`. */
-  readonly state: ThreadState;
-  /** The number of records in the thread. */
-  readonly position: number;
-  /** When the last record was stored, in ms since the epoch by the broker's clock. */
-  readonly at: number;
-}
+import { summarize, type ThreadSummary } from "./summary.ts";
 
 /** The summaries of all threads, each at least as recent as `sequence`. */
 interface Reading {
@@ -134,15 +121,11 @@ export class ThreadStore implements Checkpointer {
     const [lastRecord, lastSnapshot, lastHandover] = await this.#last(thread);
     const records = this.#at(this.#subject(thread, recordsSuffix(thread)));
     const snapshots = this.#at(this.#subject(thread, snapshotsSuffix(thread)));
-    const uncopied = (await this.#uncopied(lastRecord, lastHandover)).map(readThreadMessage);
+    const writes = await uncopiedWrites(lastRecord, lastHandover, (subject) => this.#at(subject));
+    const uncopied = writes.map(readThreadMessage);
     const key = () =>
       this.#services.runtime.personalKeys.getOrThrow(this.#bucket, recordsSuffix(thread));
     return { records, snapshots, lastRecord, lastSnapshot, uncopied, key };
-  }
-
-  async #uncopied(record?: StoredMessage, handover?: StoredMessage): Promise<StoredMessage[]> {
-    if (record === undefined || handover === undefined) return [];
-    return uncopiedWrites(readThreadMessage(record), this.#at(handover.subject), handover);
   }
 
   async *list(): AsyncIterable<string> {
@@ -269,8 +252,8 @@ export class ThreadStore implements Checkpointer {
   async preview(): Promise<ThreadSummary[] | undefined> {
     const { js, store } = this.#services;
     await this.#open();
-    const info = await this.#ask(() => js.api(`STREAM.INFO.${store.journal}`, {}));
-    const { num_subjects: subjects = 0 } = info["state"] as { num_subjects?: number };
+    const { state } = await this.#ask(() => js.info(store.journal));
+    const subjects = state.num_subjects ?? 0;
     return subjects > PREVIEW ? this.#shared("newest", () => this.latest(PREVIEW)) : undefined;
   }
 
@@ -283,8 +266,7 @@ export class ThreadStore implements Checkpointer {
   ): Promise<{ threads: ThreadSummary[]; sequence: number; all: boolean }> {
     const { js, store, runtime } = this.#services;
     await this.#open();
-    const info = await this.#ask(() => js.api(`STREAM.INFO.${store.journal}`, {}));
-    const state = info["state"] as { last_seq: number };
+    const { state } = await this.#ask(() => js.info(store.journal));
     const { last_seq: sequence } = state;
     const history = js.history(store.journal);
     await history.checking;
@@ -331,30 +313,12 @@ export class ThreadStore implements Checkpointer {
     return reading as Promise<T>;
   }
 
-  /** Summarizes each thread from its last message. A snapshot counts only if it starts a fork. */
-  async #summarize(messages: readonly StoredMessage[]): Promise<ThreadSummary[]> {
-    const found = new Map<string, ThreadSummary>();
-    const handovers = new Map(
-      messages.filter(({ subject }) => isHandover(subject)).map((one) => [one.subject, one]),
+  #summarize(messages: readonly StoredMessage[]): Promise<ThreadSummary[]> {
+    return summarize(
+      messages,
+      (subject) => this.#at(subject),
+      (token) => this.#isForgotten(token),
     );
-    for (const message of messages) {
-      const [, , , , token = "", kind] = sharedForm(message.subject).split(".");
-      if (token === "=e" || token === "=o") continue;
-      const handover =
-        kind === undefined && handovers.size > 0 && handovers.get(handoverOf(message.subject));
-      const last = (handover && (await this.#uncopied(message, handover)).at(-1)) || message;
-      const at = last.storedAt;
-      if (kind === undefined) {
-        const { thread, state, end, base, encrypted } = readThreadMessage(last);
-        if (encrypted && (await this.#isForgotten(token))) continue;
-        found.set(token, { thread, state, position: end || base, at });
-      } else {
-        const [position, , encrypted] = readPart(message).meta as SnapshotMeta;
-        if (position > 0 || (encrypted && (await this.#isForgotten(token)))) continue;
-        found.set(token, { thread: unescapeKey(token) ?? token, state: "over", position, at });
-      }
-    }
-    return [...found.values()];
   }
 
   /**
