@@ -1,7 +1,6 @@
 import {
   BallotPaper,
   MeshError,
-  isMeshError,
   jsonDigest,
   quote,
   raceSignal,
@@ -18,6 +17,7 @@ import { rightAnswer } from "../trust/decisions/right-answer.ts";
 import { DEFAULT_TOPIC } from "../trust/decisions/terms.ts";
 import { validateKey } from "../base/key.ts";
 import type { Session } from "../session.ts";
+import { ignoring } from "../base/expected-errors.ts";
 
 interface Abortable {
   readonly signal?: AbortSignal | undefined;
@@ -95,11 +95,10 @@ export class MeshDecisions {
     });
     const found: DecisionRecord[] = [];
     for (const one of await raceSignal(newest, signal)) {
-      try {
-        found.push(await this.get(one.id, { topic: one.topic, signal }));
-      } catch (error) {
-        if (!UNLISTED.some((code) => isMeshError(error, code))) throw error;
-      }
+      const decision = await this.get(one.id, { topic: one.topic, signal }).catch(
+        ignoring(...UNLISTED),
+      );
+      if (decision) found.push(decision);
     }
     return found;
   }

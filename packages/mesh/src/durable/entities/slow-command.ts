@@ -1,10 +1,4 @@
-import {
-  decodePayload,
-  encodePayload,
-  isMeshError,
-  type Repeat,
-  type RepeatCause,
-} from "@plexus/core";
+import { decodePayload, encodePayload, type Repeat, type RepeatCause } from "@plexus/core";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import type { HostedPartition } from "../../data/partitions/hosted-partition.ts";
 import { ENDED, type Executor, type SlowWork } from "../../data/partitions/local-work.ts";
@@ -16,6 +10,7 @@ import {
   type CommandRecord,
 } from "../../data/partitions/record.ts";
 import { envelopeBytes } from "../../runtime/stored-envelope.ts";
+import { unlessConflict } from "../../base/expected-errors.ts";
 
 /*
  * A command has no record until it ends. So a slow command stores a marker (a `Note`) beside its key's snapshot, which tells the
@@ -145,11 +140,8 @@ export async function inherit(
     hasEnded = status.is === "ended";
     if (status.is !== "lost") continue;
     // Mark the command as lost, so that a late result from the former owner cannot count after this owner has executed it again.
-    await write(partition, token, { ...note, closed: "host_lost" }, stored!.sequence).catch(
-      (error: unknown) => {
-        if (!isMeshError(error, "CONFLICT")) throw error;
-      },
-    );
+    const marking = write(partition, token, { ...note, closed: "host_lost" }, stored!.sequence);
+    await unlessConflict(marking);
   }
 }
 

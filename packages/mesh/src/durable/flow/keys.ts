@@ -12,6 +12,7 @@ import { isDueLater } from "../tasks/status.ts";
 import { UNLIMITED, ruleOf } from "./key.ts";
 import type { KeySlots, Rule } from "./slots.ts";
 import { KeyRecord, type KeyAddress } from "./record.ts";
+import { getOrInsert } from "../../base/get-or-insert.ts";
 
 /** The parts of the worker that flow control uses. */
 export interface FlowOwner {
@@ -43,18 +44,16 @@ export class Keys {
   /** Returns a key's record. Use it at once and do not keep it, because idle records are discarded. */
   record(address: KeyAddress): KeyRecord {
     const name = `${address.capability}.${address.key}`;
-    let record = this.#records.get(name);
-    if (record === undefined) {
-      record = new KeyRecord(this.owner.services, address, this.rule(address.capability), {
+    return getOrInsert(this.#records, name, () => {
+      const rule = this.rule(address.capability);
+      return new KeyRecord(this.owner.services, address, rule, {
         follow: ({ called, replaced }) => {
           for (const task of called) void this.inBackground(this.#wake(address, task));
           for (const id of replaced) void this.inBackground(this.cancel(address, id));
         },
         idle: () => this.#records.delete(name),
       });
-      this.#records.set(name, record);
-    }
-    return record;
+    });
   }
 
   change(address: KeyAddress, change: (slots: KeySlots) => void): Promise<void> {

@@ -1,13 +1,21 @@
-import { BoundedMap, MeshError, isMeshError, isToken, lackOfRight } from "@plexus/core";
+import {
+  BoundedMap,
+  MeshError,
+  isMeshError,
+  isToken,
+  lackOfRight,
+  mapConcurrently,
+} from "@plexus/core";
 import { listAll } from "../../transport/jetstream/broker-api.ts";
 import { nowMs } from "../../base/clock.ts";
-import { noneWithoutStream } from "../../transport/jetstream/error.ts";
 import { JetStream } from "../../transport/jetstream/jetstream.ts";
 import { ownerOf, runtimeOf } from "../../runtime/isolation.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { taskServices, type TaskOptions } from "../workers/tasks.ts";
 import { noTask } from "../tasks/watch.ts";
+import { ignoring } from "../../base/expected-errors.ts";
+import { findLetter } from "../tasks/dead-letters.ts";
 
 /** The name of an isolated agent, or undefined for all agents that share streams. */
 export type Owner = string | undefined;
@@ -72,7 +80,7 @@ export class TaskSearch {
       async ({ store }) => (await store.queued(id)) ?? store.result(id),
     );
     if (seen.found.length === 0) {
-      seen = await where(seen, async (one) => (await one.store.find(id)) ?? letterIn(one, id));
+      seen = await where(seen, async (one) => (await one.store.find(id)) ?? findLetter(one, id));
     }
     const { found, owners, complete } = seen;
     if (found.length === 1) return found[0];
@@ -107,15 +115,11 @@ export class TaskSearch {
     const found = new Map<Owner, T[]>();
     const look = async (owner: Owner): Promise<void> => {
       const services = this.services(owner);
-      try {
-        if (await this.#mayRead(services)) found.set(owner, await read(services));
-      } catch (error) {
-        if (!isMeshError(error, "UNAUTHORIZED")) throw error;
-      }
+      if (await this.#mayRead(services)) found.set(owner, await read(services));
     };
-    for (let from = 0; from < candidates.owners.length; from += AT_ONCE) {
-      await Promise.all(candidates.owners.slice(from, from + AT_ONCE).map(look));
-    }
+    await mapConcurrently(candidates.owners, AT_ONCE, (owner) =>
+      look(owner).catch(ignoring("UNAUTHORIZED")),
+    );
     const complete = candidates.complete && found.size === candidates.owners.length;
     return { found: [...found.values()].flat(), owners: [...found.keys()], complete };
   }
@@ -164,13 +168,6 @@ export class TaskSearch {
       .filter(isToken);
     return names.includes(subjects.stream("results")) ? [...own, undefined] : own;
   }
-}
-
-/** Looks up a task's dead letter, which is kept longer than its result. */
-async function letterIn({ js, store, runtime }: TaskServices, id: string): Promise<unknown> {
-  const subject = runtime.subjects.dead("*", "*", id);
-  const last = (on: string) => noneWithoutStream(js.last(store.dead, on));
-  return (await last(subject)) ?? last(`${subject}.*`);
 }
 
 function named(owners: readonly Owner[]): string {

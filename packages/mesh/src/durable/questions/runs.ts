@@ -1,5 +1,5 @@
 import { hash, randomUUID } from "node:crypto";
-import { approvalIn, isMeshError, oneAtATime, toMeshError, type InTurn } from "@plexus/core";
+import { approvalIn, oneAtATime, toMeshError, type InTurn } from "@plexus/core";
 import {
   ThreadClient,
   boundsOf,
@@ -16,6 +16,8 @@ import { ThreadStore } from "../threads/threads.ts";
 import type { Asker } from "./askers.ts";
 import type { TaskTenants } from "./task-tenants.ts";
 import type { ThreadSummary } from "../threads/summary.ts";
+import { ignoring } from "../../base/expected-errors.ts";
+import { getOrInsert } from "../../base/get-or-insert.ts";
 
 /** A question of a workflow or conversation, with its id and the thread that holds it. */
 export interface Located extends ThreadQuestion {
@@ -137,10 +139,8 @@ export class Runs {
   ): Promise<Located[]> {
     const isGraph = asker.kind === "graph";
     const read = isGraph ? readQuestions : readConversationQuestions;
-    const found = await read(this.#stored(asker).store, thread, whole).catch((error: unknown) => {
-      if (isMeshError(error, "FORGOTTEN")) return [];
-      throw error;
-    });
+    const { store } = this.#stored(asker);
+    const found = (await read(store, thread, whole).catch(ignoring("FORGOTTEN"))) ?? [];
     const open = found.filter(({ closed }) => !closed);
     const task = isGraph ? taskOf(thread) : undefined;
     // Ignore errors, because a role may read a graph but not its tasks.
@@ -211,11 +211,10 @@ export class Runs {
 
   #stored({ contract }: Asker): Stored {
     const { name } = contract;
-    if (!this.#stores.has(name)) {
+    return getOrInsert(this.#stores, name, () => {
       const store = new ThreadStore(this.#session.entities.servicesOf(name), contract);
-      this.#stores.set(name, { store, threads: new Map(), inTurn: oneAtATime() });
-    }
-    return this.#stores.get(name)!;
+      return { store, threads: new Map(), inTurn: oneAtATime() };
+    });
   }
 }
 

@@ -1,4 +1,10 @@
-import { SCHEDULE_BUCKET, decodePayload, encodePayload, isMeshError } from "@plexus/core";
+import {
+  SCHEDULE_BUCKET,
+  decodePayload,
+  encodePayload,
+  isMeshError,
+  mapConcurrently,
+} from "@plexus/core";
 import { ifReadable } from "../../base/expected-errors.ts";
 import type { LinkSubscription } from "../../transport/connection/link.ts";
 import type { StreamHistory } from "../../transport/jetstream/history.ts";
@@ -84,7 +90,7 @@ export class ScheduleStore {
   async find(pattern: string, sealed?: (key: string, error: unknown) => void): Promise<Stored[]> {
     const keys = await this.#values.keys(pattern);
     const found: Stored[] = [];
-    const add = async (key: string): Promise<void> => {
+    await mapConcurrently(keys, AT_ONCE, async (key) => {
       try {
         found.push(await this.read(key));
       } catch (error) {
@@ -92,9 +98,7 @@ export class ScheduleStore {
           throw error;
         sealed(key, error);
       }
-    };
-    for (let from = 0; from < keys.length; from += AT_ONCE)
-      await Promise.all(keys.slice(from, from + AT_ONCE).map(add));
+    });
     return found;
   }
 

@@ -10,6 +10,7 @@ import {
 } from "@plexus/core";
 import { Cron } from "croner";
 import type { ScheduleTimes, Timing } from "./schedule.ts";
+import { getOrInsert } from "../../base/get-or-insert.ts";
 
 const SECOND_MS = 1_000;
 const MAX_PARSED = 2_048;
@@ -74,13 +75,8 @@ export function inWords(when: Timing): string {
 }
 
 function cronOf(cron: string, timezone: string): Cron {
-  const key = `${timezone} ${cron}`;
-  let found = parsed.get(key);
-  if (found === undefined) {
-    found = new Cron(cron, timezone === "UTC" ? { utcOffset: 0 } : { timezone });
-    parsed.set(key, found);
-  }
-  return found;
+  const parse = () => new Cron(cron, timezone === "UTC" ? { utcOffset: 0 } : { timezone });
+  return getOrInsert(parsed, `${timezone} ${cron}`, parse);
 }
 
 function expression(given: string): string {

@@ -1,4 +1,4 @@
-import { MeshError, isMeshError, toMeshError } from "@plexus/core";
+import { MeshError, isMeshError, toMeshError, mapConcurrently } from "@plexus/core";
 import type { DeadLetters } from "../tasks/dead-letters.ts";
 import type { TaskHandle } from "../tasks/handle.ts";
 import type { FoundTask } from "./task-digest.ts";
@@ -54,18 +54,15 @@ export async function actOn(
 ): Promise<BulkOutcome> {
   assertBulkAction(action);
   const outcome: BulkOutcome = { done: [], failed: [] };
-  const attempt = async (task: BulkTarget): Promise<void> => {
+  await mapConcurrently(targets, AT_ONCE, async (task) => {
+    signal?.throwIfAborted();
     const { id } = task;
     try {
       if ((await ACTIONS[action](tasks, task)) !== false) outcome.done.push(id);
     } catch (error) {
       if (!isMeshError(error, "NO_TASK")) outcome.failed.push({ id, error: toMeshError(error) });
     }
-  };
-  for (let from = 0; from < targets.length; from += AT_ONCE) {
-    signal?.throwIfAborted();
-    await Promise.all(targets.slice(from, from + AT_ONCE).map(attempt));
-  }
+  });
   return outcome;
 }
 

@@ -1,7 +1,7 @@
 // A cancel link names a child task or workflow run that is canceled with the task. It is an empty note among the task's effects, with
 // all its data in the subject, because a submitter may list those subjects but may not read the messages.
-import { isMeshError, runningHandler } from "@plexus/core";
-import { ifReadable } from "../../base/expected-errors.ts";
+import { runningHandler } from "@plexus/core";
+import { ifReadable, unlessConflict } from "../../base/expected-errors.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { currentScope } from "../../runtime/handler-context.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
@@ -93,9 +93,6 @@ function detachedSubject({ runtime }: TaskServices, task: string): string {
 }
 
 async function storeOnce(services: TaskServices, subject: string, untilMs = Infinity) {
-  try {
-    await services.retryUntilDecided(() => services.js.publish(subject, NOTHING), { untilMs });
-  } catch (error) {
-    if (!isMeshError(error, "CONFLICT")) throw error; // CONFLICT means that this marker is already stored
-  }
+  const write = () => services.js.publish(subject, NOTHING);
+  await unlessConflict(services.retryUntilDecided(write, { untilMs })); // a conflict means that this marker is already stored
 }

@@ -178,13 +178,9 @@ export class StoredLetters {
     return services.runtime.subjects.task(agent, capability, lane.priority, tenant, id);
   }
 
-  /** Finds the dead letter, or else the copy that a retry has left behind. */
   async #find(id: string): Promise<StoredMessage> {
-    const { runtime, js, store } = this.#services;
     this.#open(id); // validates the id, which rules out wildcards
-    const own = runtime.subjects.dead("*", "*", id);
-    const last = (subject: string) => noneWithoutStream(js.last(store.dead, subject));
-    const letter = (await last(own)) ?? (await last(`${own}.*`));
+    const letter = await findLetter(this.#services, id);
     if (letter) return letter;
     throw noLetter(id);
   }
@@ -226,6 +222,16 @@ export class StoredLetters {
       if (queued === undefined || !Buffer.from(queued.data).equals(bytes)) throw queuedAlready(id);
     }
   }
+}
+
+/** Finds a task's dead letter, or else the copy that a retry has left behind. A letter is kept longer than the task's result. */
+export async function findLetter(
+  { js, store, runtime }: TaskServices,
+  id: string,
+): Promise<StoredMessage | undefined> {
+  const own = runtime.subjects.dead("*", "*", id);
+  const last = (subject: string) => noneWithoutStream(js.last(store.dead, subject));
+  return (await last(own)) ?? last(`${own}.*`);
 }
 
 export function noLetter(id: string): MeshError {

@@ -1,5 +1,6 @@
 import {
   settledWithin,
+  oneAtATime,
   type MeshError,
   type Repeat,
   type RepeatCause,
@@ -45,7 +46,7 @@ export class ExecutionRight implements ThreadHandover, SlowWork {
   #tail: number | undefined;
   /** True once this former owner has stored a write that leaves the thread ended or waiting. No owner would look for a further write. */
   #isAtRest = false;
-  #turn: Promise<unknown> = Promise.resolve();
+  readonly #inTurn = oneAtATime();
   /** Set once the thread is released cleanly: `left` if all its work is recorded, else why work was lost. The next owner is told this. */
   #left: RepeatCause | "left" | undefined;
   #onOffer: ((result: Uint8Array) => void) | undefined;
@@ -197,11 +198,5 @@ export class ExecutionRight implements ThreadHandover, SlowWork {
       this.#holder.thread,
       home.closed,
     ));
-  }
-
-  #inTurn<T>(work: () => Promise<T>): Promise<T> {
-    const done = this.#turn.then(work);
-    this.#turn = done.catch(() => undefined);
-    return done;
   }
 }

@@ -47,6 +47,7 @@ import type { Work } from "../../base/activity.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
 import { logFailure, stackHeader, wordsOf } from "./failure.ts";
 import type { TaskOwnership } from "./task-ownership.ts";
+import { unlessConflict } from "../../base/expected-errors.ts";
 
 /** The outcome of an execution: a value or an error. */
 export type Outcome =
@@ -240,13 +241,8 @@ export class TaskOutcome {
     };
     const subject = runtime.subjects.dead(agent, capability, id);
     const { data } = this.#run.delivered;
-    try {
-      await this.#run.record(services.store.dead, () =>
-        js.publish(subject, data, { headers, expect: { sequence: 0 } }),
-      );
-    } catch (failure) {
-      if (!isMeshError(failure, "CONFLICT")) throw failure; // CONFLICT means that the dead letter is already stored
-    }
+    const write = () => js.publish(subject, data, { headers, expect: { sequence: 0 } });
+    await unlessConflict(this.#run.record(services.store.dead, write)); // a conflict means that the dead letter is already stored
     runtime.metrics.deadLetters.with({ agent, capability, reason: error.code }).value++;
     await this.record({ error });
   }
