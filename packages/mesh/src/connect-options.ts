@@ -80,11 +80,11 @@ export interface Identity {
 }
 
 export function identify(options: ConnectOptions, certified?: Certified): Identity {
-  const home = certified?.directory.mesh;
+  const certifiedMesh = certified?.directory.mesh;
   const principal = certified?.certificate.principal.name;
-  const mesh = nameFrom("Mesh name", options.mesh, "PLEXUS_MESH") ?? home ?? "plexus";
-  if (home !== undefined && home !== mesh) {
-    const text = `The identity of ${principal} is for mesh ${home}, not ${mesh}. Name that mesh (PLEXUS_MESH, --mesh).`;
+  const mesh = nameFrom("Mesh name", options.mesh, "PLEXUS_MESH") ?? certifiedMesh ?? "plexus";
+  if (certifiedMesh !== undefined && certifiedMesh !== mesh) {
+    const text = `The identity of ${principal} is for mesh ${certifiedMesh}, not ${mesh}. Name that mesh (PLEXUS_MESH, --mesh).`;
     throw new MeshError("INVALID_INPUT", text);
   }
   const name = nameFrom("Process name", options.name, "PLEXUS_NAME") ?? principal ?? "agent";

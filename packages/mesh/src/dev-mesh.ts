@@ -22,16 +22,16 @@ interface Notice extends DevMesh {
   readonly since: number;
 }
 
-const HOME = join(".plexus", "dev");
+const DEV_FOLDER = join(".plexus", "dev");
 const NOTICE = /^running-\d+\.json$/;
 const START_TIME = 19; // index of `starttime` among the fields after the process name in /proc/<pid>/stat
 
 /** Writes a file through which processes in `folder` and its subfolders find the mesh, as long as this process is alive. */
 export function announceDevMesh(folder: string, where: DevMesh): Disposable {
   const { pid } = process;
-  const file = join(folder, HOME, `running-${pid}.json`);
+  const file = join(folder, DEV_FOLDER, `running-${pid}.json`);
   mkdirSync(dirname(file), { recursive: true });
-  writeFileSync(join(folder, HOME, ".gitignore"), "*\n");
+  writeFileSync(join(folder, DEV_FOLDER, ".gitignore"), "*\n");
   const notice: Notice = { ...where, pid, birth: birthOf(pid), since: Date.now() };
   writeFileSync(file, JSON.stringify(notice), { mode: 0o600 });
   return { [Symbol.dispose]: () => rmSync(file, { force: true }) };
@@ -41,10 +41,10 @@ export function announceDevMesh(folder: string, where: DevMesh): Disposable {
 export function findDevMesh(): DevMesh | undefined {
   let folder = ifReadable(() => process.cwd());
   while (folder !== undefined) {
-    const home = join(folder, HOME);
-    const [first] = (ifReadable(() => readdirSync(home)) ?? [])
+    const devFolder = join(folder, DEV_FOLDER);
+    const [first] = (ifReadable(() => readdirSync(devFolder)) ?? [])
       .filter((name) => NOTICE.test(name))
-      .flatMap((name) => ifReadable(() => readLive(join(home, name))) ?? [])
+      .flatMap((name) => ifReadable(() => readLive(join(devFolder, name))) ?? [])
       .toSorted((a, b) => a.since - b.since);
     if (first !== undefined) return first;
     folder = folder === dirname(folder) ? undefined : dirname(folder);

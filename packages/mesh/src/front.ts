@@ -34,12 +34,12 @@ export function frontOf(mesh: Mesh): Front {
       if (!session.trust) return undefined;
       const { link, subjects, isolated } = session.requireOpen();
       const forbidden = await askForbidden(link);
-      const home = isIsolated(isolated, agent) ? subjects.of(agent) : subjects;
+      const agentSubjects = isIsolated(isolated, agent) ? subjects.of(agent) : subjects;
       return (
         forbidden &&
         ((capability) => ({
           calls: !forbidden(subjects.rpc(agent, capability)),
-          submits: !forbidden(home.task(agent, capability, "normal", "any", "any")),
+          submits: !forbidden(agentSubjects.task(agent, capability, "normal", "any", "any")),
         }))
       );
     },

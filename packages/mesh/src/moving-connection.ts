@@ -4,7 +4,7 @@ import type { HostedEntity } from "./data/partitions/partition-host.ts";
 import type { Runtime } from "./runtime/runtime.ts";
 
 /** The parts of a session that are affected when its connection is replaced. */
-interface Site {
+interface ConnectionUsers {
   readonly hosting: { readonly agents: Iterable<HostedAgent> };
   readonly hostedEntities: Iterable<HostedEntity>;
   readonly registry: Registry;
@@ -14,12 +14,16 @@ interface Site {
  * Lets the link replace its connection when credentials are renewed or the broker shuts down, and logs both events.
  * @param elsewhere is called after the process has moved to another broker
  */
-export function keepConnectionMoving(site: Site, runtime: Runtime, elsewhere: () => void): void {
+export function keepConnectionMoving(
+  users: ConnectionUsers,
+  runtime: Runtime,
+  elsewhere: () => void,
+): void {
   const { link, inbox, metrics, log } = runtime;
   function* replies(): Iterable<string | undefined> {
-    for (const { running } of site.hosting.agents)
+    for (const { running } of users.hosting.agents)
       for (const call of running.values()) yield call.reply;
-    for (const { unanswered } of site.hostedEntities)
+    for (const { unanswered } of users.hostedEntities)
       for (const { reply } of unanswered) yield reply;
   }
   link.keepMoving(
@@ -35,12 +39,12 @@ export function keepConnectionMoving(site: Site, runtime: Runtime, elsewhere: ()
       renewed: () => {
         metrics.renewals.value++;
         log.info({}, "credentials renewed");
-        site.registry.reconnected(); // the registry's watch belongs to the NATS client of the old connection
+        users.registry.reconnected(); // the registry's watch belongs to the NATS client of the old connection
       },
       evaded: (server) => {
         log.info({ server }, "the broker shuts down: moved to another one");
         elsewhere();
-        site.registry.reconnected();
+        users.registry.reconnected();
       },
     },
   );

@@ -59,8 +59,8 @@ export async function openLink(options: ConnectOptions, events: LinkEvents): Pro
   );
   link.mesh = identity.mesh;
   link.streamBytes = maxBytes;
-  const site = { ...identity, link, subjects };
-  const trust = file && new Member(site, file);
+  const context = { ...identity, link, subjects };
+  const trust = file && new Member(context, file);
   try {
     await trust?.join(toMs(options.timeout ?? (link.clustered ? "30s" : "5s")));
   } catch (error) {
@@ -68,5 +68,5 @@ export async function openLink(options: ConnectOptions, events: LinkEvents): Pro
     await link.close();
     throw error;
   }
-  return { ...site, trust };
+  return { ...context, trust };
 }

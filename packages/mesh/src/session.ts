@@ -227,7 +227,7 @@ export class Session extends Features implements HostingContext {
     this.#domains = domains;
     this.#watchdog = new Watchdog(runtime, this.hosting.agents);
     this.#js = new JetStream(link, `${subjects.inbox(client)}.rjs`, undefined, READ_TIMEOUT_MS);
-    Histories.of(link).site = { broker: this.#js, log };
+    Histories.of(link).checker = { broker: this.#js, log };
     this.leases = new Leases(runtime, new LeaseStore(link, this.#js, mesh));
     const records = new RegistryStore(runtime, this.#js);
     this.halting = new HaltStore(

@@ -109,7 +109,7 @@ export class Instance {
       start: (partition, epoch) => owners.started(partition, this, epoch),
       quiesce: (_, quiesced) => void setTimeout(quiesced, 20),
       drop() {},
-      formers: { heard() {}, vanished() {} },
+      formers: { markAlive() {}, vanished() {} },
       tick() {},
     };
     return new ShardDriver(runtime as never, store as LeaseStore, ENTITY as Entity, self, work);

@@ -22,7 +22,7 @@ export const LOG = {
   warn: complain,
   error: complain,
 } as unknown as Logger;
-const NO_HALTS = { heard: () => false, reading: nothing, read: nothing, close: nothing };
+const NO_HALTS = { handleChange: () => false, reading: nothing, read: nothing, close: nothing };
 
 /** A process of the fleet: the real registry and directory, on the model of a broker and of the failure detector. */
 export class FleetProcess {
@@ -54,7 +54,10 @@ export class FleetProcess {
         };
       },
     };
-    const detector = { heard: nothing, suspect: (id: string) => this.directory.remove(id) };
+    const detector = {
+      clearSuspicion: nothing,
+      suspect: (id: string) => this.directory.remove(id),
+    };
     this.registry = new Registry(
       store as RegistryStore,
       this.directory,

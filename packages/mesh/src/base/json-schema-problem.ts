@@ -22,8 +22,8 @@ export function problemOf(schema: unknown, value: unknown): string | undefined {
     return undefined; // a pattern that only zod can read; the receiver validates the value too
   }
   if (errors.length === 0) return undefined;
-  const telling = errors.filter(({ keyword }) => !SUMMARIES.has(keyword));
-  const lines = (telling.length > 0 ? telling : errors)
+  const specific = errors.filter(({ keyword }) => !SUMMARIES.has(keyword));
+  const lines = (specific.length > 0 ? specific : errors)
     .slice(0, 4)
     .map(({ instanceLocation, error }) => {
       const place = instanceLocation.slice(2).replaceAll("/", ".");

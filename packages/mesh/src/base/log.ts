@@ -35,13 +35,13 @@ export function createLogger(fields: object): Logger {
 /** Serializes an error for the log, without secrets. Never throws, although reading a value that a handler has thrown may. */
 function described(error: unknown): unknown {
   try {
-    const told = pino.stdSerializers.err(error as Error); // appends the message of the cause
-    if (!(error instanceof Error)) return told;
+    const serialized = pino.stdSerializers.err(error as Error); // appends the message of the cause
+    if (!(error instanceof Error)) return serialized;
     const { cause, message } = error;
     const wraps = isMeshError(error) && cause instanceof Error && message.includes(cause.message);
-    told.message = withoutSecrets(wraps ? message : told.message);
-    if (typeof told.stack === "string") told.stack = withoutSecrets(told.stack);
-    return told;
+    serialized.message = withoutSecrets(wraps ? message : serialized.message);
+    if (typeof serialized.stack === "string") serialized.stack = withoutSecrets(serialized.stack);
+    return serialized;
   } catch {
     return { message: "it cannot be described" };
   }

@@ -12,7 +12,7 @@ export interface BrokerOperation {
 }
 
 /** The process state that {@link Stalls} reads. */
-export interface StallSite {
+export interface StallContext {
   readonly link: { readonly connected: boolean };
   readonly saturation: { readonly saturated: boolean };
   readonly log: Logger;
@@ -37,12 +37,12 @@ const REVIEW_MS = 1_000;
 export class Stalls {
   /** Called when a stall has begun or ended. */
   onChange: (() => void) | undefined;
-  readonly #site: StallSite;
+  readonly #context: StallContext;
   readonly #failing = new Map<string, Failing>();
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(site: StallSite) {
-    this.#site = site;
+  constructor(context: StallContext) {
+    this.#context = context;
   }
 
   /** Returns one message for each kind of stalled operation, for one agent or all agents. */
@@ -72,7 +72,7 @@ export class Stalls {
   }
 
   failed(operation: BrokerOperation, thrown: unknown): void {
-    const { link, saturation, log } = this.#site;
+    const { link, saturation, log } = this.#context;
     const error = toMeshError(thrown);
     // Ignore timeouts in a saturated process, which reads answers late even when the broker is healthy.
     const silence = error.code === "TIMEOUT" || isMeshError(error.cause, "TIMEOUT");
@@ -105,7 +105,7 @@ export class Stalls {
 
   /** Forgets operations that are no longer retried. While disconnected, forgets all operations, since the outage explains their failures. */
   #review(): void {
-    const beforeMs = this.#site.link.connected ? nowMs() - GIVEN_UP_MS : Infinity;
+    const beforeMs = this.#context.link.connected ? nowMs() - GIVEN_UP_MS : Infinity;
     for (const { operation, lastMs } of this.#failing.values())
       if (lastMs < beforeMs) this.succeeded(operation);
     if (this.#failing.size > 0) return;

@@ -60,15 +60,15 @@ const NO_PARTITION = -1;
 /** Manages the instances that one mesh connection hosts, and the HTTP server for their metrics and probes. */
 export class Hosting {
   readonly agents = new Set<HostedAgent>();
-  readonly #site: HostingContext;
+  readonly #context: HostingContext;
   readonly #http: HttpOptions | false;
   readonly #micro: MicroFace;
   readonly #stalls: Stalls;
   #server: Promise<ObservabilityServer> | undefined;
   #count = 0;
 
-  constructor(site: HostingContext, runtime: Runtime, http: HttpOptions | false) {
-    this.#site = site;
+  constructor(context: HostingContext, runtime: Runtime, http: HttpOptions | false) {
+    this.#context = context;
     this.#http = http;
     this.#stalls = runtime.stalls;
     this.#micro = new MicroFace(runtime);
@@ -85,8 +85,8 @@ export class Hosting {
     handlers: Record<string, AnyHandler>,
     options: HostOptions,
   ): Promise<Hosted> {
-    const site = this.#site;
-    const runtime = site.requireNotClosing();
+    const context = this.#context;
+    const runtime = context.requireNotClosing();
     if (contract?.kind !== "agent") {
       const text = "mesh.host() takes a contract made by agent() or entity().";
       throw new MeshError("INVALID_CONTRACT", text);
@@ -97,28 +97,28 @@ export class Hosting {
       runtime.link,
       info.capabilities.map((one) => runtime.subjects.rpcInstance(info.agent, one, info.instance)),
     );
-    site.requireNotClosing();
+    context.requireNotClosing();
     assertRecordFits(info, runtime.link.maxPayload);
     if (TaskWorker.needed({ contract })) assertSameIsolation(runtime, contract.name);
     const host = new HostedAgent(runtime, contract, handlers, options, info, {
       leave: async () => {
         options.onDrain?.();
-        await site.registry.leave(info);
+        await context.registry.leave(info);
         this.#micro.remove(host);
       },
       pause: async () => {
-        await site.registry.leave(info);
+        await context.registry.leave(info);
         await host.tasks?.drain();
       },
       resume: async () => {
-        await site.registry.register(info, true);
-        if (host.draining) await site.registry.leave(info);
+        await context.registry.register(info, true);
+        if (host.draining) await context.registry.leave(info);
         else await begin();
       },
     });
     const drain = async (): Promise<void> => {
       await host.drain();
-      site.lifelines.leave(info.instance);
+      context.lifelines.leave(info.instance);
       this.agents.delete(host);
     };
     host.listen();
@@ -128,13 +128,13 @@ export class Hosting {
     const slots = options.taskConcurrency ?? info.concurrency;
     const limitsRuns = (options.taskConcurrency ?? options.concurrency) !== undefined;
     const work = { contract, info, served, faults, slots, limitsRuns, drainLimits, activity };
-    const tasks = TaskWorker.needed(work) ? site.tasks.of(contract.name) : undefined;
+    const tasks = TaskWorker.needed(work) ? context.tasks.of(contract.name) : undefined;
     tasks?.listen();
     if (tasks) void watchUnmovedWork(runtime, host, "tasks");
     const begin = async (): Promise<void> => {
       host.entered = true;
       if (tasks === undefined) return;
-      host.tasks = await tasks.work({ ...work, held: site.lifelines.tasksOf(info.instance) });
+      host.tasks = await tasks.work({ ...work, held: context.lifelines.tasksOf(info.instance) });
       if (host.draining) await host.tasks.drain(); // a drain that began meanwhile has missed this worker
     };
     return this.#entered(info, host, drain, begin, tasks !== undefined);
@@ -155,13 +155,13 @@ export class Hosting {
     keep: (store: ThreadStore) => ThreadKeeper,
     options: EntityHostOptions,
   ): Promise<Hosted> {
-    this.#site.requireNotClosing();
-    const store = new ThreadStore(this.#site.entities.servicesOf(contract.name), contract);
+    this.#context.requireNotClosing();
+    const store = new ThreadStore(this.#context.entities.servicesOf(contract.name), contract);
     const keeper = keep(store);
     const maker: PartitionMaker = {
       lasting: true,
       outlivesLease: keeper.handsOver === true,
-      make: (home, partition, epoch) => new ThreadPartition(home, keeper, store, partition, epoch),
+      make: (host, partition, epoch) => new ThreadPartition(host, keeper, store, partition, epoch),
     };
     const { shows } = keeper;
     return this.#partitions(contract, maker, options, shows && { shows });
@@ -174,8 +174,8 @@ export class Hosting {
     options: EntityHostOptions,
     announced?: Pick<ThreadKeeper, "shows">,
   ): Promise<Hosted> {
-    const site = this.#site;
-    const runtime = site.requireNotClosing();
+    const context = this.#context;
+    const runtime = context.requireNotClosing();
     const { name, version, commands: capabilities } = contract;
     const described = { name, version, capabilities };
     const place = await this.#place(name);
@@ -188,16 +188,16 @@ export class Hosting {
       runtime.link,
       info.capabilities.map((one) => runtime.subjects.rpcPartition(name, one, NO_PARTITION)),
     );
-    site.requireNotClosing();
+    context.requireNotClosing();
     assertRecordFits(info, runtime.link.maxPayload);
     const leave = async (host: HostedEntity): Promise<void> => {
-      await site.registry.leave(info);
+      await context.registry.leave(info);
       this.#micro.remove(host);
     };
-    const host = await site.entities.host(contract, maker, options, info, leave);
+    const host = await context.entities.host(contract, maker, options, info, leave);
     void watchUnmovedWork(runtime, host, "commands");
     this.#micro.add(host);
-    onAbort(host.closed, () => site.lifelines.leave(info.instance));
+    onAbort(host.closed, () => context.lifelines.leave(info.instance));
     return this.#entered(
       info,
       host,
@@ -212,7 +212,7 @@ export class Hosting {
   }
 
   #hosts(): (HostedAgent | HostedEntity)[] {
-    return [...this.agents, ...this.#site.hostedEntities];
+    return [...this.agents, ...this.#context.hostedEntities];
   }
 
   async close(): Promise<void> {
@@ -231,18 +231,18 @@ export class Hosting {
     hasDurableWork: boolean,
   ): Promise<Hosted> {
     try {
-      if (hasDurableWork) await this.#site.lifelines.join(info);
+      if (hasDurableWork) await this.#context.lifelines.join(info);
       // The broker must know the subscriptions before anyone learns that the instance exists.
-      await this.#site.confirm();
+      await this.#context.confirm();
       if (listener.refusal) throw listener.refusal;
       await this.#assertCanReply(info.instance);
-      await this.#site.registry.register(info, listener instanceof HostedAgent);
+      await this.#context.registry.register(info, listener instanceof HostedAgent);
       await begin();
-      this.#site.requireNotClosing();
+      this.#context.requireNotClosing();
     } catch (error) {
       await drain();
-      this.#site.lifelines.leave(info.instance);
-      await this.#site.registry.leave(info); // an earlier drain may have finished before the registration
+      this.#context.lifelines.leave(info.instance);
+      await this.#context.registry.leave(info); // an earlier drain may have finished before the registration
       throw error;
     }
     return { info, drain, [Symbol.asyncDispose]: drain };
@@ -257,12 +257,12 @@ export class Hosting {
         if (reason) call.abandon(reason);
       }
     }
-    for (const entity of this.#site.hostedEntities) entity.obeyHalts();
+    for (const entity of this.#context.hostedEntities) entity.obeyHalts();
   }
 
   /** Throws `UNAUTHORIZED` unless this process may publish replies to callers. Skips the check if callers use custom inbox prefixes. */
   async #assertCanReply(instance: string): Promise<void> {
-    const runtime = this.#site.requireNotClosing();
+    const runtime = this.#context.requireNotClosing();
     const { inbox, link, subjects } = runtime;
     const another = subjects.inbox("none");
     if (!another.startsWith(`_INBOX.${subjects.mesh}.`)) return;
@@ -288,12 +288,12 @@ export class Hosting {
   async #place(
     name: string,
   ): Promise<{ instance: string; host: string; http: string | undefined }> {
-    const { link, subjects } = this.#site.requireNotClosing();
+    const { link, subjects } = this.#context.requireNotClosing();
     // Check the registry permission first. Any other refusal would not reveal that the role lacks the right to host.
     if (link.refusals.role)
       await assertCanPublish(link, [link.toBucket(`$KV.${subjects.mesh}-registry.${name}.none`)]);
     const http = await this.observable();
-    return { instance: `${this.#site.client}-${++this.#count}`, host: hostname(), http };
+    return { instance: `${this.#context.client}-${++this.#count}`, host: hostname(), http };
   }
 
   /** Starts the server for metrics and probes, if needed, and returns its URL. Returns undefined if `http` is false. */
@@ -302,17 +302,17 @@ export class Hosting {
   }
 
   #serve(options: HttpOptions): Promise<ObservabilityServer> {
-    const site = this.#site;
-    return (this.#server ??= serveObservability(options, site.metrics.registry, () => {
+    const context = this.#context;
+    return (this.#server ??= serveObservability(options, context.metrics.registry, () => {
       const hosts = this.#hosts();
-      const draining = site.closing || hosts.some((host) => host.draining);
+      const draining = context.closing || hosts.some((host) => host.draining);
       const registered = hosts.length > 0;
-      const { connected } = site;
+      const { connected } = context;
       const stalled = this.#stalls.reasons();
       const ready = connected && registered && !draining && stalled.length === 0;
       return { ready, connected, registered, draining, ...(stalled.length > 0 && { stalled }) };
     }).then((served) => {
-      site.lifelines.share(served.server);
+      context.lifelines.share(served.server);
       return served;
     }));
   }

@@ -54,7 +54,7 @@ export class ReplicaDriver implements MachineReplica {
       store: (fact) => this.#unstored.push(fact),
       send: (message, to = ALL) => this.#unsent.push([message, to]),
       reply: (reply) => this.#replies.set(`${reply.client} ${reply.session}`, reply),
-      notice: (notice) => this.#tell(notice),
+      notice: (notice) => this.#logNotice(notice),
     };
     this.#replica = new Replica(config, transport.notary, this.#service, effects, disk.read());
     this.#ticker = setInterval(
@@ -151,11 +151,11 @@ export class ReplicaDriver implements MachineReplica {
     clearInterval(this.#ticker);
     clearImmediate(this.#flushing);
     this.#disk.close();
-    const tell = (): void => this.#closed.resolve(reason);
-    this.#transport.close().then(tell, tell);
+    const settle = (): void => this.#closed.resolve(reason);
+    this.#transport.close().then(settle, settle);
   }
 
-  #tell({ type, ...fields }: Notice): void {
+  #logNotice({ type, ...fields }: Notice): void {
     const { log } = this.#transport;
     if (type === "left-view")
       log.info(fields, "commands wait too long: asking for another primary");

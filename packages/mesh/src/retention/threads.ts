@@ -188,15 +188,15 @@ export class ThreadEraser {
       const text = "One of its hosts is of a release that cannot delete threads. Upgrade it first.";
       throw new MeshError("NO_CAPABILITY", text);
     }
-    const tell = session.entities.client(this.#contract, this.#keyIn(partition))[HOLD] as Hold;
+    const hold = session.entities.client(this.#contract, this.#keyIn(partition))[HOLD] as Hold;
     const id = newId();
     const asked = threads.map(({ token, sequence }) => [token, sequence] as const);
-    const held = new Set(await tell({ id, threads: asked }, { timeout: OWNER_MS }));
+    const held = new Set(await hold({ id, threads: asked }, { timeout: OWNER_MS }));
     return {
       threads: threads.filter(({ token }) => held.has(token)),
       // Ignore a failed release, because the lock expires by itself.
       [Symbol.asyncDispose]: async () =>
-        void (await tell({ id, threads: [] }, { timeout: HOLD_USE_MS }).catch(() => undefined)),
+        void (await hold({ id, threads: [] }, { timeout: HOLD_USE_MS }).catch(() => undefined)),
     };
   }
 

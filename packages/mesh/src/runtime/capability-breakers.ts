@@ -10,7 +10,7 @@ export class CapabilityBreakers {
   /** The last problem: an error code, or "slow". */
   why = "";
   /** True if the instance has reported the failure itself. */
-  told = false;
+  selfReported = false;
   /** True while `Health` has the instance on its list of avoided instances for this capability. */
   heeded = false;
 
@@ -21,7 +21,7 @@ export class CapabilityBreakers {
 
   /** True if both circuits are healthy and the instance reports no failure, so that this record can be dropped. */
   get dispelled(): boolean {
-    return !this.told && this.faults.sound && this.pace.sound;
+    return !this.selfReported && this.faults.sound && this.pace.sound;
   }
 
   /** True if the calling request should be the trial that tests whether the instance has recovered. */

@@ -188,7 +188,7 @@ export class Scope implements TaskContext {
   }
 
   /** Links a run or child to the handler's task, so that both are canceled together. Resolves once stored, and never rejects. */
-  tie(_tie: `run-${string}` | `child-${string}`): Promise<void> {
+  addCancelLink(_link: `run-${string}` | `child-${string}`): Promise<void> {
     return Promise.resolve();
   }
 
@@ -318,7 +318,7 @@ export function waitingFor<T>(outcome: Promise<T>, task?: string): Promise<T> {
 runningHandler.identity = currentScope;
 runningHandler.waiting = waitingFor;
 runningHandler.heldLimits = () => currentScope()?.heldLimits() ?? [];
-runningHandler.followsRun = async (graph) => currentScope()?.tie(`run-${graph}`);
+runningHandler.followsRun = async (graph) => currentScope()?.addCancelLink(`run-${graph}`);
 
 tracing.sampled = () => {
   const traceparent = currentSpan(currentScope())?.traceparent;

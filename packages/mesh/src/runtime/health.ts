@@ -47,7 +47,7 @@ export class Health {
         return;
       }
       const peer = directory.get(instance.instance);
-      if (peer && (instance.failing || peer.suspicions)) this.#hear(peer, instance);
+      if (peer && (instance.failing || peer.suspicions)) this.#applyReport(peer, instance);
     });
   }
 
@@ -63,7 +63,8 @@ export class Health {
     if (leeway === undefined) {
       leeway = new Leeway();
       this.#leeways.set(name, leeway);
-      for (const peer of this.#directory.candidates(agent, capability)) this.#hear(peer, peer.info);
+      for (const peer of this.#directory.candidates(agent, capability))
+        this.#applyReport(peer, peer.info);
     }
     return leeway;
   }
@@ -126,22 +127,22 @@ export class Health {
   }
 
   /** Applies the failures that an instance reports in its registry record, once per change. */
-  #hear(peer: Peer, { agent, capabilities, failing = {} }: InstanceInfo): void {
+  #applyReport(peer: Peer, { agent, capabilities, failing = {} }: InstanceInfo): void {
     const now = nowMs();
     for (const capability of capabilities) {
       const code = Object.hasOwn(failing, capability) ? failing[capability]?.code : undefined;
       if (code === undefined || !this.#leeways.has(`${agent}.${capability}`)) continue;
       const breakers = breakersOf(peer, capability);
-      if (breakers.told) continue;
-      breakers.told = true;
+      if (breakers.selfReported) continue;
+      breakers.selfReported = true;
       if (breakers.faults.open) continue;
       breakers.why = Object.hasOwn(ERROR_CODES, code) ? code : "AGENT_FAILED"; // a newer version may send unknown codes
       breakers.faults.trip(now);
       this.#judged(peer, capability, breakers);
     }
     for (const [capability, breakers] of peer.suspicions ?? []) {
-      if (!breakers.told || Object.hasOwn(failing, capability)) continue;
-      breakers.told = false;
+      if (!breakers.selfReported || Object.hasOwn(failing, capability)) continue;
+      breakers.selfReported = false;
       if (!breakers.faults.open) continue;
       breakers.faults.close(now);
       this.#judged(peer, capability, breakers);

@@ -69,16 +69,16 @@ export class NewBlob {
  * blob. Rejects with `NO_VALUE` if the blob is deleted, and with `BAD_MESSAGE` if it is corrupt.
  */
 export async function readBlob(
-  site: BlobContext,
+  context: BlobContext,
   owner: string,
   payload: Uint8Array,
   { untilMs = nowMs() + PATIENCE_MS, unneeded }: RequestOptions = {},
 ): Promise<Uint8Array> {
-  const { objects } = site.store;
+  const { objects } = context.store;
   const reference = new Reference(payload);
   const name = nameOf(owner, reference);
   const read = async (): Promise<Uint8Array> => {
-    let looks = site.runtime.link.clustered ? LOOKS_IN_CLUSTER : 1;
+    let looks = context.runtime.link.clustered ? LOOKS_IN_CLUSTER : 1;
     for (let tried: string | undefined; looks > 0;) {
       const object = await objects.find(name);
       if (object === undefined) {
@@ -97,7 +97,7 @@ export async function readBlob(
     throw new MeshError("NO_VALUE", text);
   };
   try {
-    return await site.retryUntilDecided(read, { untilMs, ...(unneeded && { unneeded }) });
+    return await context.retryUntilDecided(read, { untilMs, ...(unneeded && { unneeded }) });
   } catch (cause) {
     if (!isMeshError(cause, "UNAUTHORIZED")) throw cause;
     const text = `${owner} is a large value, and this process may not read those. ${remedy(cause)}`;
@@ -107,16 +107,16 @@ export async function readBlob(
 
 /** Deletes a blob that no record needs any more. Never rejects: if the deletion fails, the sweep removes the blob later. */
 export async function dropBlob(
-  site: BlobContext,
+  context: BlobContext,
   owner: string,
   payload: Uint8Array,
 ): Promise<void> {
-  const { objects } = site.store;
+  const { objects } = context.store;
   try {
     const object = await objects.find(nameOf(owner, new Reference(payload)));
     if (object) await objects.remove(object);
   } catch (err) {
-    site.runtime.log.debug({ err, owner }, "a large value is deleted later");
+    context.runtime.log.debug({ err, owner }, "a large value is deleted later");
   }
 }
 

@@ -5,7 +5,7 @@ import { outlivesToken, type Election, type Leadership } from "../leases/electio
 import type { ProjectionRecord } from "./compactions.ts";
 import type { Projection } from "./projection.ts";
 import { EventCursor } from "./event-cursor.ts";
-import { RunningProjection, ProgressReport, type Tell } from "./running-projection.ts";
+import { RunningProjection, ProgressReport, type OnProgress } from "./running-projection.ts";
 import { lastSequence } from "./record-reader.ts";
 import { milestone } from "./milestone.ts";
 
@@ -22,8 +22,8 @@ interface Folding extends Pick<ProjectionRecord, "token" | "builds"> {
  * applied exactly once despite crashes and retries, and the broker refuses the writes of a deposed leader.
  */
 export class BucketProjection extends RunningProjection implements Projection<unknown> {
-  readonly #services = this.spec.home.services;
-  readonly #compactions = this.spec.home.compactions;
+  readonly #services = this.spec.journals.services;
+  readonly #compactions = this.spec.journals.compactions;
   readonly #source = this.spec.source;
   readonly #key = `p.${this.#source.id}.${this.spec.name}`;
   readonly #caughtUp = milestone();
@@ -49,13 +49,13 @@ export class BucketProjection extends RunningProjection implements Projection<un
     return this.#stored.sequence;
   }
 
-  async open(onProgress: Tell): Promise<void> {
-    await assertCanFollow(this.spec.home, this.#key);
+  async open(onProgress: OnProgress): Promise<void> {
+    await assertCanFollow(this.spec.journals, this.#key);
     const target = await lastSequence(this.#services, this.#source);
     const there = await this.#compactions.get<ProjectionRecord>(this.#key);
     if (there?.value?.version !== this.spec.version) await this.#reset();
     this.#report = new ProgressReport(target, onProgress);
-    const unwatch = await this.#compactions.watch(this.#key, (entry) => this.#heard(entry));
+    const unwatch = await this.#compactions.watch(this.#key, (entry) => this.#handleEntry(entry));
     const ignore = this.#compactions.history.watch(() => {
       this.#revision = 0;
       this.#folding?.interrupt("overtaken");
@@ -65,13 +65,13 @@ export class BucketProjection extends RunningProjection implements Projection<un
       ignore();
     };
     this.reached(target).then(this.#caughtUp.resolve, this.#caughtUp.reject);
-    this.#election = this.spec.home.leases.elect(this.#key, {
+    this.#election = this.spec.journals.leases.elect(this.#key, {
       ttl: TTL,
       onElected: (leadership) => this.#lead(leadership),
     });
   }
 
-  async rebuild({ onProgress }: { onProgress?: Tell } = {}): Promise<void> {
+  async rebuild({ onProgress }: { onProgress?: OnProgress } = {}): Promise<void> {
     const target = await lastSequence(this.#services, this.#source);
     this.#report = new ProgressReport(target, onProgress);
     await this.#reset(); // the leader sees this write and restarts its fold from there
@@ -119,7 +119,7 @@ export class BucketProjection extends RunningProjection implements Projection<un
   }
 
   /** Handles a write to the record: by this process, by another leader, or by a process that requests a rebuild. */
-  #heard({ value, revision }: Entry): void {
+  #handleEntry({ value, revision }: Entry): void {
     if (revision <= this.#revision || value === undefined) return;
     const record = value as ProjectionRecord;
     const folding = this.#folding;

@@ -94,12 +94,12 @@ const MAX_NAME = 48; // limited because the name becomes part of a bucket key
 
 /** {@link JournalClient}, with its types erased. */
 export class OpenJournal implements JournalClient {
-  readonly #home: JournalContext;
+  readonly #context: JournalContext;
   readonly #journal: Journal;
   readonly #writer: JournalWriter;
 
-  constructor(home: JournalContext, journal: Journal, writer: JournalWriter) {
-    this.#home = home;
+  constructor(context: JournalContext, journal: Journal, writer: JournalWriter) {
+    this.#context = context;
     this.#journal = journal;
     this.#writer = writer;
   }
@@ -142,7 +142,7 @@ export class OpenJournal implements JournalClient {
     let left = limit;
     const patience = { unneeded: () => signal?.aborted === true };
     const source = this.#source(key);
-    for await (const record of readRecords(this.#home.services, source, { from, to, signal })) {
+    for await (const record of readRecords(this.#context.services, source, { from, to, signal })) {
       const read = source.events(record, patience);
       const events = read instanceof Promise ? await unlessForgotten(read) : read;
       if (events === undefined) {
@@ -161,7 +161,7 @@ export class OpenJournal implements JournalClient {
   async follow(handler: FollowHandler, options: FollowOptions = {}): Promise<JournalSubscription> {
     const { key, from = "all", name, drainTimeout } = options;
     checkPlace("from", from, "all", "new");
-    const { services } = this.#home;
+    const { services } = this.#context;
     const source = this.#source(key);
     const begin = async (): Promise<Position> => {
       const first = await sequenceAt(services, source, from);
@@ -188,28 +188,28 @@ export class OpenJournal implements JournalClient {
       await follower.open(last);
       return follower;
     };
-    if (name === undefined) return this.#home.keep(await follow(await begin(), () => undefined));
+    if (name === undefined) return this.#context.keep(await follow(await begin(), () => undefined));
     const named = new NamedFollower({
-      home: this.#home,
+      journals: this.#context,
       key: `f.j.${this.#journal.name}.${validateName(name)}`,
       beginning: begin,
       follow,
     });
     await named.open();
-    return this.#home.keep(named);
+    return this.#context.keep(named);
   }
 
   compact(options: CompactOptions): Promise<Compacted> {
-    return compactJournal(this.#home, this.#source(undefined), this.#journal.name, options);
+    return compactJournal(this.#context, this.#source(undefined), this.#journal.name, options);
   }
 
   /** Access to single records, for the LangGraph.js checkpointer. */
   get records(): KeyAccess {
-    return new KeyAccess(this.#home.services, this.#journal);
+    return new KeyAccess(this.#context.services, this.#journal);
   }
 
   async #counted<T>(appends: number, storing: Promise<T>): Promise<T> {
-    const { appended } = this.#home.services.runtime.metrics;
+    const { appended } = this.#context.services.runtime.metrics;
     const journal = this.#journal.name;
     try {
       const result = await storing;
@@ -222,12 +222,12 @@ export class OpenJournal implements JournalClient {
   }
 
   get #maxPayload(): number {
-    return this.#home.services.runtime.link.maxPayload;
+    return this.#context.services.runtime.link.maxPayload;
   }
 
   #source(key: string | undefined): EventSource {
     const one = key === undefined ? undefined : escapeKey(validateKey(key));
-    return journalSource(this.#home.services, this.#journal, one);
+    return journalSource(this.#context.services, this.#journal, one);
   }
 }
 

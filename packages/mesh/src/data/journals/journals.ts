@@ -86,7 +86,7 @@ export class Journals implements JournalContext {
       contract.kind === "journal"
         ? journalSource(services, contract)
         : this.#entitySource(contract);
-    const spec = { home: this, source, name, version, on, initial: first };
+    const spec = { journals: this, source, name, version, on, initial: first };
     const projection = store === "memory" ? new MemoryProjection(spec) : new BucketProjection(spec);
     const right =
       store === "memory"

@@ -2,13 +2,13 @@ import { toMeshError, type MeshError } from "@plexus/core";
 import type { Projection } from "./projection.ts";
 import { EventCursor } from "./event-cursor.ts";
 import type { EventSource } from "./event-source.ts";
-import { RunningProjection, ProgressReport, type Tell } from "./running-projection.ts";
+import { RunningProjection, ProgressReport, type OnProgress } from "./running-projection.ts";
 import { lastSequence } from "./record-reader.ts";
 
 /** A projection held in this process's memory. It is rebuilt from all events each time the process starts. */
 export class MemoryProjection extends RunningProjection implements Projection<unknown> {
-  readonly #services = this.spec.home.services;
-  readonly #compactions = this.spec.home.compactions;
+  readonly #services = this.spec.journals.services;
+  readonly #compactions = this.spec.journals.compactions;
   readonly #source = this.spec.source;
   #caughtUp = Promise.resolve();
   #state = this.spec.initial();
@@ -28,7 +28,7 @@ export class MemoryProjection extends RunningProjection implements Projection<un
     return this.#caughtUp;
   }
 
-  async open(onProgress: Tell): Promise<void> {
+  async open(onProgress: OnProgress): Promise<void> {
     // Watch compactions first, so that the projection learns of each one before events are purged.
     this.#unwatch = await this.#compactions.watchGone(this.#source, (gone) => {
       if (this.#cursor !== undefined && gone > this.#sequence + 1) this.fail(this.#missing(gone));
@@ -41,7 +41,7 @@ export class MemoryProjection extends RunningProjection implements Projection<un
     }
   }
 
-  async rebuild({ onProgress }: { onProgress?: Tell } = {}): Promise<void> {
+  async rebuild({ onProgress }: { onProgress?: OnProgress } = {}): Promise<void> {
     const gone = await this.#compactions.gone(this.#source);
     if (gone > 1) throw this.#missing(gone);
     await this.#cursor?.end();
@@ -50,7 +50,7 @@ export class MemoryProjection extends RunningProjection implements Projection<un
     await this.#caughtUp;
   }
 
-  async #build(onProgress: Tell): Promise<void> {
+  async #build(onProgress: OnProgress): Promise<void> {
     const last = await lastSequence(this.#services, this.#source);
     if (this.stopped) return;
     // Check for compactions each time the cursor opens, because the watch may have missed one during a disconnection.

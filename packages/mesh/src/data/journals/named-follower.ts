@@ -8,7 +8,7 @@ import { milestone } from "./milestone.ts";
 
 /** The dependencies of a named subscription. */
 export interface NamedFollowerContext {
-  readonly home: JournalContext;
+  readonly journals: JournalContext;
   /** The bucket key of the subscription's position, which is also the name of its lease. */
   readonly key: string;
   /** Returns the start position to use if none is stored yet. */
@@ -22,7 +22,7 @@ const TTL = "5s"; // the subscription stalls for this long if its leader dies
 
 /** A durable subscription. The processes that use its name elect a leader, which resumes from the stored position. */
 export class NamedFollower implements JournalSubscription {
-  readonly #site: NamedFollowerContext;
+  readonly #context: NamedFollowerContext;
   readonly #begun = milestone();
   readonly #caughtUp = milestone();
   readonly #ended = milestone();
@@ -32,8 +32,8 @@ export class NamedFollower implements JournalSubscription {
   #election: Election | undefined;
   #stopped: Promise<void> | undefined;
 
-  constructor(site: NamedFollowerContext) {
-    this.#site = site;
+  constructor(context: NamedFollowerContext) {
+    this.#context = context;
   }
 
   get position(): Position {
@@ -42,11 +42,11 @@ export class NamedFollower implements JournalSubscription {
   }
 
   async open(): Promise<void> {
-    const { home, key } = this.#site;
-    await assertCanFollow(home, key);
+    const { journals, key } = this.#context;
+    await assertCanFollow(journals, key);
     await this.#begin();
-    await home.leases.assertPermitted(key);
-    this.#election = home.leases.elect(key, {
+    await journals.leases.assertPermitted(key);
+    this.#election = journals.leases.elect(key, {
       ttl: TTL,
       onElected: (leadership) => this.#lead(leadership),
     });
@@ -55,7 +55,7 @@ export class NamedFollower implements JournalSubscription {
 
   /** Waits briefly for the election, so that `open()` rejects if this process wins and the broker denies it read access. */
   async #awaitBeginning(election: Election): Promise<void> {
-    const { client } = this.#site.home.services.runtime;
+    const { client } = this.#context.journals.services.runtime;
     const look = (): void => {
       if (election.leader && election.leader.holder !== client) this.#begun.resolve();
     };
@@ -89,14 +89,14 @@ export class NamedFollower implements JournalSubscription {
 
   /** Stores the initial position, unless a position exists or another process stores one first. */
   async #begin(): Promise<void> {
-    const { home, key, beginning } = this.#site;
-    if (await home.compactions.get(key)) return;
-    await home.compactions.put(key, { ...(await beginning()), token: 0 });
+    const { journals, key, beginning } = this.#context;
+    if (await journals.compactions.get(key)) return;
+    await journals.compactions.put(key, { ...(await beginning()), token: 0 });
   }
 
   async #lead({ token, signal }: Leadership): Promise<void> {
-    const { home, key } = this.#site;
-    const { services, compactions } = home;
+    const { journals, key } = this.#context;
+    const { services, compactions } = journals;
     const { promise: over, resolve: end } = Promise.withResolvers<void>();
     onAbort(signal, end);
     if (signal.aborted) return;
@@ -105,7 +105,7 @@ export class NamedFollower implements JournalSubscription {
       await this.#begin(); // recreate the position if it was deleted
       const after = await stored.take(() => outlivesToken(this.#election!, signal, TTL));
       this.#position = after;
-      const follower = await this.#site.follow(after, (position) => {
+      const follower = await this.#context.follow(after, (position) => {
         this.#position = position;
         stored.note(position, (error) => {
           if (!services.closed)

@@ -6,11 +6,11 @@ import { milestone } from "./milestone.ts";
 import type { AnyEvent, EventSource } from "./event-source.ts";
 
 /** An optional callback that receives the progress of a projection's build. */
-export type Tell = ((progress: ProjectionProgress) => void) | undefined;
+export type OnProgress = ((progress: ProjectionProgress) => void) | undefined;
 
 /** A `ProjectionSpec` with its types erased and its defaults applied, plus its source and services. */
 export interface ResolvedProjection {
-  readonly home: JournalContext;
+  readonly journals: JournalContext;
   readonly source: EventSource;
   readonly name: string;
   readonly version: number;
@@ -129,8 +129,11 @@ export abstract class RunningProjection {
   }
 
   protected fail(error: MeshError): void {
-    const { home, name } = this.#spec;
-    home.services.runtime.log.error({ err: error, projection: name }, "a projection cannot go on");
+    const { journals, name } = this.#spec;
+    journals.services.runtime.log.error(
+      { err: error, projection: name },
+      "a projection cannot go on",
+    );
     this.#ended.reject(error);
     this.#stopped ??= this.#end(error);
   }
@@ -147,15 +150,15 @@ const REPORT_MS = 250;
 
 /** Reports a build's progress at most every `REPORT_MS`, and once more when the build is complete. */
 export class ProgressReport {
-  readonly #tell: Tell;
+  readonly #onProgress: OnProgress;
   readonly #of: number;
   #events = 0;
-  #toldMs = performance.now();
+  #reportedMs = performance.now();
   #done = false;
 
-  constructor(of: number, tell: Tell) {
+  constructor(of: number, onProgress: OnProgress) {
     this.#of = of;
-    this.#tell = tell;
+    this.#onProgress = onProgress;
   }
 
   count(events: number): void {
@@ -163,11 +166,11 @@ export class ProgressReport {
   }
 
   at(sequence: number): void {
-    if (this.#done || this.#tell === undefined) return;
+    if (this.#done || this.#onProgress === undefined) return;
     this.#done = sequence >= this.#of;
     const now = performance.now();
-    if (!this.#done && now - this.#toldMs < REPORT_MS) return;
-    this.#toldMs = now;
-    this.#tell({ events: this.#events, sequence, of: this.#of });
+    if (!this.#done && now - this.#reportedMs < REPORT_MS) return;
+    this.#reportedMs = now;
+    this.#onProgress({ events: this.#events, sequence, of: this.#of });
   }
 }

@@ -98,7 +98,7 @@ export class JournalTransfer implements JournalCatalog {
     const info = await this.#info(journal);
     const check = new ArchiveCheck();
     let events = 0;
-    const tell = (sequence: number): void =>
+    const reportProgress = (sequence: number): void =>
       onProgress?.({ events, done: sequence, of: info.lastSequence });
     for await (const record of readRecords(this.#services, this.#source(journal), { signal })) {
       const archived = decrypt
@@ -108,11 +108,11 @@ export class JournalTransfer implements JournalCatalog {
         const line = JSON.stringify(event);
         check.take(line);
         yield line;
-        if (++events % REPORT_EVERY === 0) tell(record.sequence);
+        if (++events % REPORT_EVERY === 0) reportProgress(record.sequence);
       }
     }
     const end = check.summary(journal);
-    tell(end.last);
+    reportProgress(end.last);
     yield JSON.stringify({ end });
   }
 

@@ -9,15 +9,15 @@ const RETRY_MS = 100;
 
 /** Acquires one lease: waits until it is free, then claims it by compare-and-set. */
 export class LeaseAcquisition {
-  readonly #home: LeaseContext;
+  readonly #context: LeaseContext;
   readonly #view: LeaseView;
   readonly #name: string;
   readonly #record: LeaseRecord;
   /** The expected revision of a write that was not acknowledged in time, and that the broker may have applied or may still apply. */
   #doubtful: number | undefined;
 
-  constructor(home: LeaseContext, view: LeaseView, name: string, record: LeaseRecord) {
-    this.#home = home;
+  constructor(context: LeaseContext, view: LeaseView, name: string, record: LeaseRecord) {
+    this.#context = context;
     this.#view = view;
     this.#name = name;
     this.#record = record;
@@ -59,7 +59,7 @@ export class LeaseAcquisition {
   async withdraw(): Promise<void> {
     const revision = this.#doubtful;
     if (revision === undefined) return;
-    await this.#home.staleLeases.remove({ key: this.#view.key, record: this.#record, revision });
+    await this.#context.staleLeases.remove({ key: this.#view.key, record: this.#record, revision });
   }
 
   /** True if the record is from our own unacknowledged write. Nobody relies on that record, so it may be replaced at once. */
@@ -88,7 +88,7 @@ export class LeaseAcquisition {
 
   /** Tries once to claim the lease. Returns undefined if another process was faster, or the confirmation came after the ttl. */
   async #take(): Promise<Acquisition | undefined> {
-    if (this.#home.split) throw this.#home.split;
+    if (this.#context.split) throw this.#context.split;
     const seen = this.#view.revision!;
     const sentMs = nowMs();
     let revision: number;
@@ -112,7 +112,7 @@ export class LeaseAcquisition {
 
   #write(value: Uint8Array): Promise<number> {
     const timeoutMs = writeTimeoutMs(this.#record.ttlMs);
-    return this.#home.store.write(this.#view.key, value, this.#view.revision!, timeoutMs);
+    return this.#context.store.write(this.#view.key, value, this.#view.revision!, timeoutMs);
   }
 }
 

@@ -63,7 +63,7 @@ const PAUSE_MS = 1_000; // pause after a persistent failure, such as a missing p
 /** Repeatedly campaigns for a lease, and runs `onElected` while the lease is held. */
 export class ElectionCandidate implements Election {
   readonly name: string;
-  readonly #home: ElectionContext;
+  readonly #context: ElectionContext;
   readonly #view: LeaseView;
   readonly #ttlMs: number;
   readonly #onElected: (leadership: Leadership) => unknown;
@@ -71,10 +71,10 @@ export class ElectionCandidate implements Election {
   readonly #listeners = new Set<(leader: Leader | undefined) => void>();
   readonly #done: Promise<void>;
   #lease: HeldLease | undefined;
-  #told: Leader | undefined;
+  #notifiedLeader: Leader | undefined;
 
   constructor(
-    home: ElectionContext,
+    context: ElectionContext,
     view: LeaseView,
     name: string,
     { ttl, onElected, ...listeners }: ElectOptions,
@@ -84,11 +84,11 @@ export class ElectionCandidate implements Election {
       throw new MeshError("INVALID_CONTRACT", `Election ${name} needs a function onElected.`);
     }
     this.name = name;
-    this.#home = home;
+    this.#context = context;
     this.#view = view;
     this.#ttlMs = parseTtl(ttl);
     this.#onElected = onElected;
-    const unwatch = view.watch(() => this.#tell());
+    const unwatch = view.watch(() => this.#notify());
     this.#done = this.#campaign(listeners).finally(() => {
       unwatch();
       ended();
@@ -124,27 +124,27 @@ export class ElectionCandidate implements Election {
     onLimit,
   }: Pick<ElectOptions, "onRefused" | "onLimit">): Promise<void> {
     const { signal } = this.#resigning;
-    let told = "";
+    let logged = "";
     while (!signal.aborted) {
       try {
-        this.#lease = await this.#home.obtain(this.name, this.#ttlMs, this.#resigning);
-        told = "";
+        this.#lease = await this.#context.obtain(this.name, this.#ttlMs, this.#resigning);
+        logged = "";
         if (!signal.aborted) await this.#lead(this.#lease);
         else await this.#lease.release();
       } catch (error) {
         if (signal.aborted) return;
         const why = String(error);
-        if (why !== told) {
-          this.#home.log.warn({ err: error, election: this.name }, "cannot stand for election");
+        if (why !== logged) {
+          this.#context.log.warn({ err: error, election: this.name }, "cannot stand for election");
           if (isMeshError(error, "UNAUTHORIZED") || isMeshError(error, "LIMIT_EXCEEDED")) {
             Promise.resolve(error)
               .then(error.code === "UNAUTHORIZED" ? onRefused : onLimit)
               .catch((err: unknown) =>
-                this.#home.log.error({ err }, "onRefused or onLimit failed"),
+                this.#context.log.error({ err }, "onRefused or onLimit failed"),
               );
           }
         }
-        told = why;
+        logged = why;
         await sleep(PAUSE_MS, signal).catch(() => undefined);
       }
     }
@@ -156,13 +156,13 @@ export class ElectionCandidate implements Election {
     let timer: NodeJS.Timeout | undefined;
     onAbort(lease.signal, () => {
       term.abort(lease.signal.reason);
-      this.#tell();
+      this.#notify();
     });
     const ignore = onAbort(this.#resigning.signal, () => {
       term.abort(this.#resigning.signal.reason);
       timer = setTimeout(() => overdue.resolve(false), Math.min(this.#ttlMs, MAX_PATIENCE_MS));
     });
-    this.#tell();
+    this.#notify();
     const work = this.#work({ token: lease.token, signal: term.signal });
     const inTime = await Promise.race([work, overdue.promise]);
     clearTimeout(timer);
@@ -170,7 +170,7 @@ export class ElectionCandidate implements Election {
     const { held } = lease;
     if (inTime) await lease.release();
     else this.#giveUpOn(lease);
-    this.#tell();
+    this.#notify();
     // Pause, or an `onElected` that returns at once would be re-elected as fast as the broker can write.
     if (held) await sleep(this.#ttlMs / 3, this.#resigning.signal).catch(() => undefined);
   }
@@ -178,7 +178,7 @@ export class ElectionCandidate implements Election {
   /** Lets the lease expire instead of releasing it: `onElected` is still running, so another leader must not start early. */
   #giveUpOn(lease: HeldLease): void {
     const text = "onElected is still running after the resignation: its lease is left to expire";
-    this.#home.log.warn({ election: this.name }, text);
+    this.#context.log.warn({ election: this.name }, text);
     lease.abandon();
   }
 
@@ -186,22 +186,22 @@ export class ElectionCandidate implements Election {
     try {
       await this.#onElected(leadership);
     } catch (error) {
-      const { log } = this.#home;
+      const { log } = this.#context;
       if (leadership.signal.aborted) log.debug({ err: error }, "onElected ended with its term");
       else log.error({ err: error, election: this.name }, "onElected failed");
     }
     return true;
   }
 
-  #tell(): void {
+  #notify(): void {
     const { leader } = this;
-    if (leader?.token === this.#told?.token) return;
-    this.#told = leader;
+    if (leader?.token === this.#notifiedLeader?.token) return;
+    this.#notifiedLeader = leader;
     for (const listener of this.#listeners) {
       try {
         listener(leader);
       } catch (error) {
-        this.#home.log.error({ err: error }, "a listener of an election failed");
+        this.#context.log.error({ err: error }, "a listener of an election failed");
       }
     }
   }

@@ -63,7 +63,7 @@ const RETRY_MS = 100;
 export class HeldLease implements Lease {
   readonly name: string;
   readonly token: number;
-  readonly #home: LeaseContext;
+  readonly #context: LeaseContext;
   readonly #key: string;
   readonly #record: LeaseRecord;
   readonly #ended = new AbortController();
@@ -75,10 +75,10 @@ export class HeldLease implements Lease {
   #renewal: NodeJS.Timeout | undefined;
   #expiry: NodeJS.Timeout | undefined;
 
-  constructor(home: LeaseContext, { name, key, record, revision, sentMs }: Acquisition) {
+  constructor(context: LeaseContext, { name, key, record, revision, sentMs }: Acquisition) {
     this.name = name;
     this.token = revision;
-    this.#home = home;
+    this.#context = context;
     this.#key = key;
     this.#record = { ...record, token: revision };
     this.#revision = revision;
@@ -111,7 +111,7 @@ export class HeldLease implements Lease {
    */
   async verify(rewound: boolean): Promise<void> {
     while (this.held) {
-      const found = await this.#home.store.read(this.#key).catch(() => "unknown" as const);
+      const found = await this.#context.store.read(this.#key).catch(() => "unknown" as const);
       if (found === "unknown") await sleep(RETRY_MS);
       else if (found && decodeRecord(found.value)?.nonce === this.#record.nonce) return;
       else if (!rewound && (found?.revision ?? 0) < this.#revision) return;
@@ -131,21 +131,26 @@ export class HeldLease implements Lease {
 
   async #renew(): Promise<void> {
     if (!this.#checkTime()) return;
-    if (this.#home.split) return this.#lose("another JetStream domain may have granted it, too");
+    if (this.#context.split) return this.#lose("another JetStream domain may have granted it, too");
     const { ttlMs } = this.#record;
     const sentMs = nowMs();
     let dueMs = sentMs + RETRY_MS;
     try {
       const record = encodeRecord(this.#record);
       const timeoutMs = writeTimeoutMs(ttlMs);
-      this.#revision = await this.#home.store.write(this.#key, record, this.#revision, timeoutMs);
+      this.#revision = await this.#context.store.write(
+        this.#key,
+        record,
+        this.#revision,
+        timeoutMs,
+      );
       if (!this.#checkTime()) return; // a lease that has been reported as expired must stay expired
       this.#state = { kind: "held", untilMs: heldUntilMs(sentMs, ttlMs) };
       this.#hindrance = "";
       dueMs = renewalMs(sentMs, ttlMs);
     } catch (error) {
       if (isRefusal(error)) this.#hindrance = `. ${error.message.replace(/\.$/, "")}`;
-      this.#home.log.debug({ err: error, lease: this.name }, "lease not renewed, trying again");
+      this.#context.log.debug({ err: error, lease: this.name }, "lease not renewed, trying again");
       if (isMeshError(error, "CONFLICT")) await this.#whoHasIt();
     }
     if (this.#state.kind !== "held") return;
@@ -158,7 +163,7 @@ export class HeldLease implements Lease {
    * or another process holds the lease. Only an acknowledged renewal extends the lease.
    */
   async #whoHasIt(): Promise<void> {
-    const found = await this.#home.store.read(this.#key).catch(() => "unknown" as const);
+    const found = await this.#context.store.read(this.#key).catch(() => "unknown" as const);
     if (found === "unknown") return;
     const record = found && decodeRecord(found.value);
     if (found && record?.nonce === this.#record.nonce) this.#revision = found.revision;
@@ -189,7 +194,7 @@ export class HeldLease implements Lease {
       details: { token: this.token },
     });
     if (this.#end("lost", reason))
-      this.#home.log.warn({ lease: this.name, token: this.token }, reason.message);
+      this.#context.log.warn({ lease: this.name, token: this.token }, reason.message);
   }
 
   #end(how: LeaseEnd, reason: MeshError): boolean {
@@ -197,7 +202,7 @@ export class HeldLease implements Lease {
     this.#state = { kind: how };
     clearTimeout(this.#renewal);
     clearTimeout(this.#expiry);
-    this.#home.ended(this, how);
+    this.#context.ended(this, how);
     this.#ended.abort(reason);
     return true;
   }
@@ -205,7 +210,7 @@ export class HeldLease implements Lease {
   /** Frees the lease at the broker, if the stored record is still this holder's. */
   async #letGo(): Promise<void> {
     await this.#renewing; // a renewal in flight may change the revision
-    await this.#home.staleLeases.remove({
+    await this.#context.staleLeases.remove({
       key: this.#key,
       record: this.#record,
       revision: this.#revision,

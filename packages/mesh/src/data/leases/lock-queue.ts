@@ -68,7 +68,7 @@ export class LockQueues {
       [this.#watch, this.#refused] = [undefined, false];
     }
     this.#watch ??= this.bucket.watch(
-      (entry) => this.#hear(entry),
+      (entry) => this.#handleEntry(entry),
       undefined,
       () => (this.#refused = true),
     );
@@ -90,7 +90,7 @@ export class LockQueues {
   #enter(place: LockPlace, position: number): void {
     const { key, lock } = place;
     place.position = position;
-    this.#line(lock).add({ key, lock, place: position, heardMs: Infinity, own: place });
+    this.#line(lock).add({ key, lock, place: position, seenMs: Infinity, own: place });
     this.#advance(lock);
   }
 
@@ -104,7 +104,7 @@ export class LockQueues {
     return getOrInsert(this.#lines, lock, () => new LockTickets());
   }
 
-  #hear({ key, value, revision }: Entry): void {
+  #handleEntry({ key, value, revision }: Entry): void {
     const ticket = value as Ticket | undefined;
     const own = this.#own.get(key);
     if (own !== undefined) {
@@ -118,10 +118,10 @@ export class LockQueues {
       this.#lines.get(known.lock)?.remove(key, known.place);
       this.#advance(known.lock);
     } else if (known !== undefined) {
-      known.heardMs = nowMs();
+      known.seenMs = nowMs();
     } else {
       const { lock, place = revision } = ticket;
-      const seen = { key, lock, place, heardMs: nowMs() };
+      const seen = { key, lock, place, seenMs: nowMs() };
       this.#seen.set(key, seen);
       this.#line(lock).add(seen);
     }
@@ -133,7 +133,7 @@ export class LockQueues {
     if (line === undefined) return;
     const silentMs = nowMs() - SILENT_MS;
     let first = line.first;
-    while (first !== undefined && first.heardMs < silentMs) {
+    while (first !== undefined && first.seenMs < silentMs) {
       this.#seen.delete(first.key);
       line.remove(first.key, first.place);
       first = line.first;

@@ -5,7 +5,7 @@ export interface SeenTicket {
   /** The waiter's rank in the lock's queue. Later waiters have higher numbers. */
   readonly place: number;
   /** When this process last saw the waiter renew its queue entry. `Infinity` for this process's own waiters. */
-  heardMs: number;
+  seenMs: number;
   /** Set if the waiter for the lock is in this process. `call()` wakes that waiter. */
   readonly own?: { call(): void };
 }

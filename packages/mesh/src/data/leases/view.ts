@@ -79,7 +79,7 @@ export class LeaseView {
         (refusal) => {
           this.#refusal = refusal;
           this.failure = refusal;
-          if (refusal) this.#tell();
+          if (refusal) this.#notify();
           else void this.catchUp();
         },
       );
@@ -131,7 +131,7 @@ export class LeaseView {
     const now = await this.#store.time().catch(() => storedAt);
     if (this.#record !== record || !isAbandoned(storedAt, record.ttlMs, now)) return;
     this.#seenMs = -Infinity;
-    this.#tell();
+    this.#notify();
   }
 
   /** Updates the cached state of the lease with a record that is, or just was, in the bucket. */
@@ -143,7 +143,7 @@ export class LeaseView {
     this.#storedAt = storedAt;
     this.failure = this.#refusal;
     this.#awaitExpiry();
-    this.#tell();
+    this.#notify();
   }
 
   async #tryToRefresh(): Promise<boolean> {
@@ -152,7 +152,7 @@ export class LeaseView {
       return true;
     } catch (error) {
       this.failure = error;
-      this.#tell();
+      this.#notify();
       return false;
     }
   }
@@ -162,11 +162,11 @@ export class LeaseView {
     if (!this.watched || this.#record === undefined) return;
     this.#expiry = setTimeout(() => {
       if (this.freeInMs() > 0) this.#awaitExpiry(); // timers may be a fraction of a ms early
-      else this.#tell();
+      else this.#notify();
     }, this.freeInMs());
   }
 
-  #tell(): void {
+  #notify(): void {
     for (const listener of this.#listeners) listener();
   }
 }

@@ -18,7 +18,7 @@ interface Waiter {
   readonly serial: number;
   /** The last progress count of the former owner's work that the waiting caller has seen. */
   readonly known: number;
-  readonly tell: (status: WorkStatus) => void;
+  readonly notify: (status: WorkStatus) => void;
 }
 
 interface Former {
@@ -61,7 +61,7 @@ export class FormerOwners {
     const former = this.#formerOf(instance);
     if (this.#isLost(instance, former)) return Promise.resolve({ is: "lost" });
     const { promise, resolve, reject } = Promise.withResolvers<WorkStatus>();
-    const waiter: Waiter = { serial, known, tell: resolve };
+    const waiter: Waiter = { serial, known, notify: resolve };
     former.waiters.add(waiter);
     const ignore = onAbort(signal, () => reject(signal.reason));
     // Poll at once about newly awaited work, instead of waiting for the next round.
@@ -81,7 +81,7 @@ export class FormerOwners {
   }
 
   /** Records a sign of life: the instance has written a lease or answered a poll. */
-  heard(instance: string): void {
+  markAlive(instance: string): void {
     const former = this.#formerOf(instance);
     former.leftMs = this.#silentMs;
     former.isAbsent = false;
@@ -138,23 +138,23 @@ export class FormerOwners {
     try {
       const serials = waiters.map(({ serial }) => serial);
       const answer = await ask(this.#runtime, instance, "executing", this.#silentMs, serials);
-      this.heard(instance);
-      for (const [index, { known, tell }] of waiters.entries()) {
+      this.markAlive(instance);
+      for (const [index, { known, notify }] of waiters.entries()) {
         const progress = (answer as number[])[index] ?? ENDED;
-        if (progress === ENDED) tell({ is: "ended" });
-        else if (progress > known) tell({ is: "running", progress });
+        if (progress === ENDED) notify({ is: "ended" });
+        else if (progress > known) notify({ is: "running", progress });
       }
     } catch (error) {
       if (!isMeshError(error, "NO_AGENT")) return;
       // A disconnected process may be moving to another broker, so give it until its lease would have expired.
       if (former.leftMs <= this.#patienceMs) return this.#lose(former);
       former.isAbsent = true;
-      for (const { tell } of waiters) tell({ is: "absent" });
+      for (const { notify } of waiters) notify({ is: "absent" });
     }
   }
 
   #lose(former: Former): void {
     former.leftMs = 0;
-    for (const { tell } of former.waiters) tell({ is: "lost" });
+    for (const { notify } of former.waiters) notify({ is: "lost" });
   }
 }

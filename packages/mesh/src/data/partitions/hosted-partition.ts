@@ -30,7 +30,7 @@ const REFUSED_PAUSE_MS = 500;
  * ownership: this process finishes it as a former owner, and the next owner records the result.
  */
 export abstract class HostedPartition implements LogOwner {
-  readonly home: PartitionContext;
+  readonly host: PartitionContext;
   readonly entity: string;
   readonly partition: number;
   readonly epoch: number;
@@ -52,15 +52,15 @@ export abstract class HostedPartition implements LogOwner {
   /** Set while something waits for a lapsed lease to be renewed. */
   #lapse: PromiseWithResolvers<void> | undefined;
 
-  constructor(home: PartitionContext, partition: number, epoch: number) {
-    this.home = home;
-    this.entity = home.contract.name;
+  constructor(host: PartitionContext, partition: number, epoch: number) {
+    this.host = host;
+    this.entity = host.contract.name;
     this.partition = partition;
     this.epoch = epoch;
-    this.instance = home.instance;
-    this.log = home.services.runtime.log;
-    this.halts = home.services.runtime.halts;
-    this.journal = new PartitionLog(home.services, this);
+    this.instance = host.instance;
+    this.log = host.services.runtime.log;
+    this.halts = host.services.runtime.halts;
+    this.journal = new PartitionLog(host.services, this);
   }
 
   /** Throws if this command cannot succeed, so that its caller stops waiting. Called each time the caller repeats its request. */
@@ -92,7 +92,7 @@ export abstract class HostedPartition implements LogOwner {
 
   /** True while the lease has expired but no other process is known to have taken it. No new work starts in that time. */
   get lapsed(): boolean {
-    return this.phase !== "ended" && !this.home.owns(this.partition, this.epoch);
+    return this.phase !== "ended" && !this.host.owns(this.partition, this.epoch);
   }
 
   /** Resolves when the lease has been renewed, or the partition is lost. */
@@ -118,13 +118,13 @@ export abstract class HostedPartition implements LogOwner {
   }
 
   confirmedSince(ms: number): boolean {
-    return this.home.confirmedSince(this.partition, ms);
+    return this.host.confirmedSince(this.partition, ms);
   }
 
   /** Fences earlier owners out of the partition's log, and starts the partition. Retries for as long as this process owns it. */
   async open(): Promise<void> {
     const { entity, partition } = this;
-    const { stalls } = this.home.services.runtime;
+    const { stalls } = this.host.services.runtime;
     const operation = { agent: entity, what: "open its partitions", part: partition };
     let logged: string | undefined;
     while (this.phase === "opening") {
@@ -137,7 +137,7 @@ export abstract class HostedPartition implements LogOwner {
           this.log.error({ err: error, entity, partition }, "not opened");
         logged = String(error);
         this.#refusal = isMeshError(error, "LIMIT_EXCEEDED") ? error : undefined;
-        if (this.#refusal && this.phase === "opening") this.home.opened(this);
+        if (this.#refusal && this.phase === "opening") this.host.opened(this);
         await sleep(this.#refusal ? REFUSED_PAUSE_MS : OPEN_PAUSE_MS);
       }
     }
@@ -157,14 +157,14 @@ export abstract class HostedPartition implements LogOwner {
     if (this.phase === "open") {
       this.phase = "quiescing";
       await this.awaitIdle(successor);
-      await settledWithin(this.snapshotForHandover(), this.home.contract.leaseMs / 2);
+      await settledWithin(this.snapshotForHandover(), this.host.contract.leaseMs / 2);
     }
     this.lose();
   }
 
   /** Calls `listener` with the subject token of each id that is forgotten, until the signal fires. */
   protected onForgotten(until: AbortSignal, listener: (token: string) => void): void {
-    const { personalKeys } = this.home.services.runtime;
+    const { personalKeys } = this.host.services.runtime;
     onAbort(until, personalKeys.onForgotten(keyBucket("agent", this.entity), listener));
   }
 
@@ -208,9 +208,9 @@ export interface PartitionMaker {
   readonly lasting: boolean;
   /** False if a partition is to be dropped as soon as its lease has run out. */
   readonly outlivesLease: boolean;
-  make(home: PartitionContext, partition: number, epoch: number): HostedPartition;
+  make(host: PartitionContext, partition: number, epoch: number): HostedPartition;
   /** The state of a key as of a sequence or a time, for tools. */
-  stateAt?(home: PartitionContext, key: string, at: number | Date): Promise<unknown>;
+  stateAt?(host: PartitionContext, key: string, at: number | Date): Promise<unknown>;
 }
 
 /** The key and partition in which a command is executed. */

@@ -8,9 +8,9 @@ import type { Runtime } from "../../runtime/runtime.ts";
  */
 export function layoutOf({ isolated }: Runtime, contract: Entity): Uint8Array {
   const { name, partitions } = contract;
-  const told = isIsolated(isolated, name) ? `${partitions} isolated` : partitions;
+  const stored = isIsolated(isolated, name) ? `${partitions} isolated` : partitions;
   const assistant = isAssistantContract(contract) || undefined;
-  return Buffer.from(JSON.stringify({ partitions: told, assistant }));
+  return Buffer.from(JSON.stringify({ partitions: stored, assistant }));
 }
 
 /** Whether a recorded layout belongs to an assistant. The name cannot show this: any entity's name may start with `assistant-`. */

@@ -6,7 +6,7 @@ import type { Answer } from "../../runtime/reply.ts";
 export interface OpenRequest {
   /** The reply subject from the caller's latest repetition of the request. */
   reply: string | undefined;
-  told?: Pick<Answer, "kind" | "value">;
+  response?: Pick<Answer, "kind" | "value">;
 }
 
 /** A caller repeats a request that takes longer than this. */
@@ -38,13 +38,13 @@ export class OpenRequests {
   }
 
   /** Records that a request was answered. @param told the answer to cache, or undefined if the caller must send the request again */
-  answered(id: string, told: OpenRequest["told"], tookMs: number): void {
+  answered(id: string, response: OpenRequest["response"], tookMs: number): void {
     const request = this.#requests.get(id);
-    if (request === undefined || told === undefined) {
+    if (request === undefined || response === undefined) {
       this.#requests.delete(id);
       return;
     }
-    request.told = told;
+    request.response = response;
     const until = this.#ticks + CROSSING_TICKS;
     if (tookMs >= REPEATED_MS) {
       this.#answered.set(id, until);
@@ -78,7 +78,7 @@ export class OpenRequests {
 export function objection(
   partition: { assertViable(arrived: Arrived): void },
   envelope: Envelope,
-): OpenRequest["told"] {
+): OpenRequest["response"] {
   if (envelope.kind === KINDS.large) return undefined; // the announcement of a large request does not contain its command
   const { recipient: key = "", name } = envelope;
   try {

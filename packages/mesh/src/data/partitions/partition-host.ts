@@ -328,8 +328,8 @@ export class HostedEntity implements PartitionContext {
     const known = partition.requests.get(id);
     if (known !== undefined) {
       known.reply = reply;
-      const told = known.told ?? objection(partition, envelope);
-      if (told) this.#answer({ ...answer, ...told });
+      const response = known.response ?? objection(partition, envelope);
+      if (response) this.#answer({ ...answer, ...response });
       return;
     }
     partition.requests.add(id, answer);
@@ -360,13 +360,13 @@ export class HostedEntity implements PartitionContext {
       const place = { key: envelope.recipient ?? "", partition: partition.partition };
       this.executed(place, envelope, outcome, startedMs);
     }
-    const told =
+    const body =
       "error" in outcome
         ? { kind: KINDS.error, value: outcome.error }
         : { kind: KINDS.response, value: outcome.output };
     const tally = this.#figures.capabilities.get(name);
-    this.#answer({ id, reply: answer.reply, name, takesParts: answer.takesParts, ...told, tally });
-    partition.requests.answered(id, hasMoved ? undefined : told, nowMs() - startedMs);
+    this.#answer({ id, reply: answer.reply, name, takesParts: answer.takesParts, ...body, tally });
+    partition.requests.answered(id, hasMoved ? undefined : body, nowMs() - startedMs);
   }
 
   #answer(answer: Answer): void {

@@ -62,7 +62,7 @@ export class PartitionSet {
     const options = {
       paced: true,
       onRefused: (error: MeshError) => this.#silenced(number, error),
-      onRestored: () => this.#heard(number),
+      onRestored: () => this.#subscriptionRestored(number),
     };
     const subscribe = (subject: string, visit: EnvelopeHandler): LinkSubscription =>
       subscribeWithRetry(link, subject, reading(this.#runtime, visit), options);
@@ -109,7 +109,7 @@ export class PartitionSet {
     this.#health.reaches(this.#owned.size - this.#silent.size, nowMs());
   }
 
-  #heard(partition: number): void {
+  #subscriptionRestored(partition: number): void {
     if (!this.#silent.delete(partition) || this.#silent.size > 0) return;
     this.#health.reaches(Infinity, nowMs());
     this.#runtime.log.warn({ entity: this.#entity }, "commands arrive again");

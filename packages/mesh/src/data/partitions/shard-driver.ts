@@ -37,7 +37,7 @@ export interface ShardWork {
   /** This process no longer owns the partition. */
   drop(partition: number): void;
   /** Notified when an instance writes a lease, and when an instance loses a partition without releasing it. */
-  readonly formers: { heard(instance: string): void; vanished(): void };
+  readonly formers: { markAlive(instance: string): void; vanished(): void };
   /** Called every 100 ms. */
   tick(now: number): void;
 }
@@ -63,7 +63,7 @@ export class ShardDriver {
   /** The hosts of the entity, by id. */
   readonly #members = new Map<string, RingMember>();
   /** Set while a change in the entity's hosts is waiting to be passed to the state machine that assigns partitions. */
-  #telling: NodeJS.Timeout | undefined;
+  #memberUpdate: NodeJS.Timeout | undefined;
   readonly #inputs: ShardInput[] = [];
   readonly #renewals: LeaseEffect[] = [];
   #renewing: NodeJS.Timeout | undefined;
@@ -119,19 +119,19 @@ export class ShardDriver {
         const partition = this.#partitionOf(key);
         if (partition !== undefined) this.#see(partition, entry);
       }),
-      liveness.onDeath((agent) => agent === this.#entity && this.#tellMembers()),
+      liveness.onDeath((agent) => agent === this.#entity && this.#updateMembers()),
       directory.watch(({ type, instance: { agent, instance: id, weight } }) => {
         if (agent !== this.#entity) return;
         if (type === "left") this.#members.delete(id);
         else this.#members.set(id, { id, weight });
         // Batch changes in the entity's hosts: many come at once, and each update recomputes the assignment of partitions.
-        this.#telling ??= setTimeout(() => this.#tellMembers(), 0);
+        this.#memberUpdate ??= setTimeout(() => this.#updateMembers(), 0);
       }),
     ];
     for (const { id, weight, info } of directory.peers()) {
       if (info.agent === this.#entity) this.#members.set(id, { id, weight });
     }
-    this.#tellMembers();
+    this.#updateMembers();
     this.sync();
     this.#timer = setInterval(() => {
       this.#input({ type: "tick" });
@@ -179,7 +179,7 @@ export class ShardDriver {
     this.#ownerless.expire(Infinity);
     clearInterval(this.#timer);
     clearTimeout(this.#giveUp);
-    clearTimeout(this.#telling);
+    clearTimeout(this.#memberUpdate);
     clearTimeout(this.#renewing);
     for (const end of this.#cleanup) end();
     this.#stopped.resolve();
@@ -194,7 +194,7 @@ export class ShardDriver {
     for (const partition of this.#running) this.#work.drop(partition);
     this.#running.clear();
     if (this.#stopping) return this.close();
-    this.#tellMembers();
+    this.#updateMembers();
     this.sync();
   }
 
@@ -236,9 +236,9 @@ export class ShardDriver {
     this.#syncing = false;
   }
 
-  #tellMembers(): void {
-    clearTimeout(this.#telling);
-    this.#telling = undefined;
+  #updateMembers(): void {
+    clearTimeout(this.#memberUpdate);
+    this.#memberUpdate = undefined;
     const dead = this.#runtime.liveness.deadOf(this.#entity);
     this.#input({ type: "members", members: [...this.#members.values()], dead });
   }
@@ -266,7 +266,7 @@ export class ShardDriver {
 
   #see(partition: number, entry: LeaseEntry): void {
     const seen = this.#note(partition, entry);
-    if (seen.record) this.#work.formers.heard(seen.record.owner);
+    if (seen.record) this.#work.formers.markAlive(seen.record.owner);
     this.#input({ type: "seen", ...seen });
   }
 
@@ -284,7 +284,7 @@ export class ShardDriver {
   /** Feeds an input to the partition state machine. Inputs caused by its effects wait until all effects of the current input are done. */
   #input(input: ShardInput): void {
     if (this.#ended) return;
-    if (this.#telling) this.#tellMembers(); // pass on pending host changes first: never assign partitions by a stale host list
+    if (this.#memberUpdate) this.#updateMembers(); // pass on pending host changes first: never assign partitions by a stale host list
     this.#inputs.push(input);
     if (this.#handling) return;
     this.#handling = true;

@@ -5,12 +5,12 @@ import type { PartitionContext, PartitionMaker } from "./hosted-partition.ts";
 
 /** Answers the control verb `state`, whose payload is a key, and a sequence or a time. Never rejects. */
 export async function answerState(
-  home: PartitionContext,
+  host: PartitionContext,
   maker: PartitionMaker,
   envelope: Envelope,
   reply: string | undefined,
 ): Promise<void> {
-  const { services, instance, contract } = home;
+  const { services, instance, contract } = host;
   const takesParts = envelope.load >= TAKES_PARTS;
   const answer = { id: envelope.id, name: envelope.name, reply, takesParts };
   try {
@@ -19,7 +19,7 @@ export async function answerState(
     }
     const [key, at] = envelope.value as [string, number | Date];
     validateKey(key);
-    const value = await maker.stateAt(home, key, at);
+    const value = await maker.stateAt(host, key, at);
     sendAnswer(services.runtime, instance, 0, { ...answer, kind: KINDS.response, value });
   } catch (error) {
     const value = toMeshError(error).toJSON();

@@ -117,7 +117,7 @@ export class Buckets {
 class Watcher {
   readonly key: string | undefined;
   readonly #listener: (entry: Entry) => void;
-  readonly #heard = new Map<string, number>();
+  readonly #revisions = new Map<string, number>();
   /** The bucket keys that this watcher has recently seen removed. Only recent removals are needed to filter out late updates. */
   readonly #gone = new Set<string>();
 
@@ -126,11 +126,11 @@ class Watcher {
     this.#listener = listener;
   }
 
-  tell({ key: escaped, value, removed, revision }: StoredValue): void {
+  notify({ key: escaped, value, removed, revision }: StoredValue): void {
     const key = unescapeKey(escaped);
     if (key === undefined) return; // another program wrote a key that is not in our format
-    if (revision <= (this.#heard.get(key) ?? 0)) return;
-    this.#heard.set(key, revision);
+    if (revision <= (this.#revisions.get(key) ?? 0)) return;
+    this.#revisions.set(key, revision);
     if (!removed) this.#gone.delete(key);
     else this.#remember(key);
     this.#listener({ key, value: removed ? undefined : decodePayload(value), revision });
@@ -138,17 +138,17 @@ class Watcher {
 
   /** Remembers a removed key in a bounded set, so that short-lived keys do not leak memory. */
   #remember(key: string): void {
-    if (this.#gone.add(key).size > MAX_GONE) this.#heard.delete(dropOldest(this.#gone));
+    if (this.#gone.add(key).size > MAX_GONE) this.#revisions.delete(dropOldest(this.#gone));
   }
 
   /** Resets the known revisions after the store has lost writes, so that every entry is delivered again. */
   rewound(): void {
-    for (const key of this.#heard.keys()) this.#heard.set(key, 0);
+    for (const key of this.#revisions.keys()) this.#revisions.set(key, 0);
   }
 
   /** A copy of the last revision seen for each key. */
-  heard(): ReadonlyMap<string, number> {
-    return new Map(this.#heard);
+  revisions(): ReadonlyMap<string, number> {
+    return new Map(this.#revisions);
   }
 
   /**
@@ -157,8 +157,8 @@ class Watcher {
    */
   gone(present: ReadonlySet<string>, before: ReadonlyMap<string, number>): void {
     for (const [key, revision] of before) {
-      if (present.has(key) || this.#heard.get(key) !== revision) continue;
-      this.#heard.delete(key);
+      if (present.has(key) || this.#revisions.get(key) !== revision) continue;
+      this.#revisions.delete(key);
       if (!this.#gone.delete(key)) this.#listener({ key, value: undefined, revision });
     }
   }
@@ -237,7 +237,7 @@ export class StoredBucket implements Bucket {
   ): Promise<() => void> {
     const watcher = new Watcher(key, listener);
     const pattern = key === undefined ? "*" : escapeKey(key);
-    const subscription = this.#store.follow(pattern, (entry) => watcher.tell(entry), {
+    const subscription = this.#store.follow(pattern, (entry) => watcher.notify(entry), {
       onRefused: () => this.#watchers.has(watcher) && onRefused?.(),
       onRestored: () => void this.#catchUp(watcher),
     });
@@ -251,7 +251,7 @@ export class StoredBucket implements Bucket {
       }
       await this.#runtime.link.refusals.settled();
       if (subscription.refusal) throw subscription.refusal;
-      await this.#tellAll(watcher);
+      await this.#notifyAll(watcher);
     } catch (error) {
       end();
       throw error;
@@ -268,15 +268,15 @@ export class StoredBucket implements Bucket {
   /** Rereads the bucket for a watcher until that succeeds or the connection drops again. Nothing else delivers missed changes. */
   async #catchUp(watcher: Watcher): Promise<void> {
     const { link, log } = this.#runtime;
-    const tell = async (): Promise<void> => {
+    const notifyAll = async (): Promise<void> => {
       try {
-        await this.#tellAll(watcher);
+        await this.#notifyAll(watcher);
       } catch (error) {
         log.warn({ err: error }, "a bucket could not be read again");
         throw error;
       }
     };
-    await retryUntilDecided(this.#runtime, tell, {
+    await retryUntilDecided(this.#runtime, notifyAll, {
       closed: () => !link.connected || !this.#watchers.has(watcher),
     }).catch(() => undefined); // each failure has been logged
   }
@@ -286,11 +286,11 @@ export class StoredBucket implements Bucket {
     return (await this.#store.keys()).flatMap((key) => unescapeKey(key) ?? []);
   }
 
-  async #tellAll(watcher: Watcher): Promise<void> {
-    const before = watcher.heard();
+  async #notifyAll(watcher: Watcher): Promise<void> {
+    const before = watcher.revisions();
     const keys = watcher.key === undefined ? await this.#written() : [watcher.key];
     const entries = await Promise.all(keys.map((key) => this.#store.read(this.#tokensOf(key))));
-    for (const entry of entries) if (entry) watcher.tell(entry);
+    for (const entry of entries) if (entry) watcher.notify(entry);
     watcher.gone(new Set(keys.filter((_, i) => entries[i])), before);
   }
 }

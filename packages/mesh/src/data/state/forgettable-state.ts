@@ -92,20 +92,20 @@ export class ForgettableState implements SharedState<z.ZodType> {
     using deadline = new Deadline(`State ${state}: watch`, { signal }, quorum);
     await deadline.race(replica.start(deadline.signal));
     /** The state's entries that were last reported to the listener as present, by escaped key. */
-    const told = new Map<string, StoredState>();
+    const notified = new Map<string, StoredState>();
     const latest = new Map<string, StoredState>();
     let waiting = 0;
     let stopped = false;
-    let telling = Promise.resolve();
-    const tell = async (found: StoredState): Promise<void> => {
+    let notifying = Promise.resolve();
+    const notify = async (found: StoredState): Promise<void> => {
       const reader = await this.#reader(found, { untilMs: Infinity, unneeded: () => stopped });
       if (stopped) return;
       const { record, revision } = found;
       const token = escapeKey(record.key);
       if (reader && record.value !== undefined) {
-        told.set(token, found);
+        notified.set(token, found);
         listener(reader.entry(found));
-      } else if (told.delete(token)) {
+      } else if (notified.delete(token)) {
         listener({ key: record.key, value: undefined, by: record.by, revision });
       }
     };
@@ -117,25 +117,25 @@ export class ForgettableState implements SharedState<z.ZodType> {
       if (merged) latest.set(own, found);
       if (queued) return;
       waiting++;
-      telling = telling
+      notifying = notifying
         .then(() => {
           const change = merged ? latest.get(own)! : found;
           if (merged) latest.delete(own);
           waiting--;
-          return tell(change);
+          return notify(change);
         })
         .catch((err: unknown) => log.error({ err, state }, "a listener of a state failed"));
     };
     const ends = [
       replica.watch(enqueue),
-      this.#keys.onForgotten(this.#bucket, (token) => enqueue(told.get(token))),
+      this.#keys.onForgotten(this.#bucket, (token) => enqueue(notified.get(token))),
     ];
     const stop = (): void => {
       stopped = true;
       for (const end of ends) end();
     };
     ends.push(onAbort(signal, stop));
-    await telling;
+    await notifying;
     return stop;
   }
 

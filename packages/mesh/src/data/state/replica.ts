@@ -37,7 +37,7 @@ export class StateReplica {
   /** The stream sequence up to which the local copy of the state is complete. The copy may also include some later writes. */
   #position = 0;
   /** The highest stream sequence of any write that the broker has announced to this process. */
-  #heard = 0;
+  #announced = 0;
   readonly #listeners = new Set<StateListener>();
   readonly #waiters = new Set<Waiter>();
   readonly #expiries = new Map<string, NodeJS.Timeout>();
@@ -94,7 +94,7 @@ export class StateReplica {
     const { key, ttlMs, value } = found.record;
     if (found.revision <= (this.#known.get(key)?.revision ?? 0)) return;
     this.#known.set(key, found);
-    const told = this.#outdated.get(key);
+    const outdated = this.#outdated.get(key);
     this.#outdated.delete(key);
     clearTimeout(this.#expiries.get(key));
     this.#expiries.delete(key);
@@ -103,7 +103,7 @@ export class StateReplica {
       const timer = setTimeout(() => this.#forget(found), Math.max(0, leftMs));
       this.#expiries.set(key, timer.unref());
     }
-    if (told?.record.by === found.record.by && told.record.op === found.record.op) return;
+    if (outdated?.record.by === found.record.by && outdated.record.op === found.record.op) return;
     for (const listener of this.#listeners) listener(found);
   }
 
@@ -116,7 +116,7 @@ export class StateReplica {
 
   /** Resolves once the local copy of the state has all writes up to `sequence`, which must be stored. Also resolves on abort. */
   async reach(sequence: number, signal: AbortSignal): Promise<void> {
-    const { promise: told, resolve: reached, reject } = Promise.withResolvers<void>();
+    const { promise: caughtUp, resolve: reached, reject } = Promise.withResolvers<void>();
     const waiter = { sequence, reached };
     this.#waiters.add(waiter);
     const ignore = onAbort(signal, reached);
@@ -124,9 +124,9 @@ export class StateReplica {
       () => void this.#readUntil(sequence, signal).catch(reject),
       PATIENCE_MS,
     );
-    this.#tellWaiters();
+    this.#wakeWaiters();
     try {
-      await told;
+      await caughtUp;
     } finally {
       ignore();
       clearTimeout(timer);
@@ -151,7 +151,7 @@ export class StateReplica {
   async #begin(): Promise<void> {
     const { link } = this.#runtime;
     const subscription = (this.#subscription ??= this.#store.follow((sequence, found) =>
-      this.#told(sequence, found),
+      this.#handleStored(sequence, found),
     ));
     await link.settle();
     await link.refusals.settled();
@@ -161,7 +161,7 @@ export class StateReplica {
     }
     for (let era; era !== this.#store.history.era; await this.#readOn())
       era = this.#store.history.era;
-    for (const found of this.#outdated.values()) this.#tellGone(found);
+    for (const found of this.#outdated.values()) this.#notifyGone(found);
     this.#outdated.clear();
     this.#complete = true;
     if (this.#check === undefined) this.#checkLater();
@@ -171,7 +171,7 @@ export class StateReplica {
   #rewound(): void {
     for (const [key, found] of this.#known) this.#outdated.set(key, found);
     this.#known.clear();
-    this.#position = this.#heard = 0;
+    this.#position = this.#announced = 0;
     if (!this.#complete || this.#closed) return;
     this.#complete = false;
     this.#started = undefined;
@@ -181,9 +181,9 @@ export class StateReplica {
   }
 
   /** Handles the broker's notification of a stored message. */
-  #told(sequence: number, found: StoredState | undefined): void {
+  #handleStored(sequence: number, found: StoredState | undefined): void {
     if (found) this.note(found);
-    this.#heard = Math.max(this.#heard, sequence);
+    this.#announced = Math.max(this.#announced, sequence);
     if (sequence === this.#position + 1) this.#advance(sequence);
     else if (sequence > this.#position && this.#reading === undefined && this.#started) {
       void this.#readOn().catch(() => undefined); // fill the gap in the sequences
@@ -192,10 +192,10 @@ export class StateReplica {
 
   #advance(position: number): void {
     this.#position = Math.max(this.#position, position);
-    this.#tellWaiters();
+    this.#wakeWaiters();
   }
 
-  #tellWaiters(): void {
+  #wakeWaiters(): void {
     for (const waiter of this.#waiters) {
       if (waiter.sequence > this.#position) continue;
       this.#waiters.delete(waiter);
@@ -225,7 +225,7 @@ export class StateReplica {
     } finally {
       if (this.#reading === reading) this.#reading = undefined;
     }
-    if (this.#heard > this.#position && this.#catchUp === undefined && !this.#closed) {
+    if (this.#announced > this.#position && this.#catchUp === undefined && !this.#closed) {
       this.#catchUp = setTimeout(() => {
         this.#catchUp = undefined;
         void this.#readOn().catch(() => undefined);
@@ -281,10 +281,10 @@ export class StateReplica {
     if (this.#known.get(key) !== found) return;
     this.#known.delete(key);
     this.#expiries.delete(key);
-    this.#tellGone(found);
+    this.#notifyGone(found);
   }
 
-  #tellGone(found: StoredState): void {
+  #notifyGone(found: StoredState): void {
     if (found.record.value === undefined) return;
     const gone = { ...found, record: { ...found.record, value: undefined } };
     for (const listener of this.#listeners) listener(gone);

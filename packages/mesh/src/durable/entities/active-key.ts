@@ -92,18 +92,18 @@ export class ActiveKey {
   /** The id of the request that was given the outcome of the command which the key's former owner had started. */
   #outcomeRecipient: string | undefined;
 
-  constructor(site: KeyContext, key: string) {
-    const { home, journal, partition } = site;
-    this.#services = home.services;
-    this.#contract = home.contract;
-    this.#encrypts = home.contract.forgettable === true;
+  constructor(context: KeyContext, key: string) {
+    const { host, journal, partition } = context;
+    this.#services = host.services;
+    this.#contract = host.contract;
+    this.#encrypts = host.contract.forgettable === true;
     this.log = journal;
     this.#partition = partition;
     this.key = key;
     this.token = escapeKey(key);
-    this.state = home.contract.initial(key);
-    this.loaded = Promise.all([site.hasNotes(), this.#load()]).then(([noted]) =>
-      noted ? this.#inherit(site) : undefined,
+    this.state = host.contract.initial(key);
+    this.loaded = Promise.all([context.hasNotes(), this.#load()]).then(([noted]) =>
+      noted ? this.#inherit(context) : undefined,
     );
     this.loaded.catch(nothing); // the error is reported to the next command that gets its turn
   }
@@ -246,8 +246,8 @@ export class ActiveKey {
   }
 
   /** Waits for a command that a former owner is still executing, and records its result before any other command runs. */
-  async #inherit(site: KeyContext): Promise<void> {
-    const found = await inherit(site, this, site.stopping);
+  async #inherit(context: KeyContext): Promise<void> {
+    const found = await inherit(context, this, context.stopping);
     if (found === undefined || !("record" in found) || !found.recorded) {
       this.#handoverOutcome = found;
       return;

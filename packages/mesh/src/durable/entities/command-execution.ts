@@ -52,7 +52,7 @@ const DEADLINE_LAG_MS = 100; // a caller's cancel message arrives slightly befor
  * A direct command that fails, or emits no events, leaves no record.
  */
 export async function executeOnce(
-  site: ExecutionContext,
+  context: ExecutionContext,
   active: ActiveKey,
   arrived: Arrived,
   execution: Execution,
@@ -61,30 +61,30 @@ export async function executeOnce(
   if (active.remembers(command.id)) {
     const known = await active.recorded(command.id);
     if (isSameInput(known.print, command.print)) return known.outcome;
-    const text = `Key ${quote(active.key)} of ${site.entity} has executed a command ${quote(command.id)} with another input. Give this input another id.`;
+    const text = `Key ${quote(active.key)} of ${context.entity} has executed a command ${quote(command.id)} with another input. Give this input another id.`;
     const details = { id: command.id, key: active.key };
     return { error: new MeshError("CONFLICT", text, { retryable: false, details }).toJSON() };
   }
   if (command.input === undefined) {
-    const text = `No command ${command.id} of ${site.entity} ${active.key} is remembered.`;
+    const text = `No command ${command.id} of ${context.entity} ${active.key} is remembered.`;
     return { error: new MeshError("NO_TASK", text).toJSON() };
   }
   const inherited = active.takeHandoverOutcome(command.id, arrived.envelope.id);
   if (inherited && "record" in inherited) return inherited.record.outcome;
-  if (inherited) noteRepeat(site.home.services.runtime, site.entity, inherited.repeat);
+  if (inherited) noteRepeat(context.host.services.runtime, context.entity, inherited.repeat);
   const ending: Ending = { is: "left" };
   try {
-    const outcome = await attempts(site, active, arrived, execution, ending);
+    const outcome = await attempts(context, active, arrived, execution, ending);
     // The new owner also has the caller's request, so answer only if this process still owns the partition.
-    if (site.slow.has(execution)) site.journal.assertOwned();
+    if (context.slow.has(execution)) context.journal.assertOwned();
     return outcome;
   } catch (error) {
-    const hasMoved = !site.owned() || isMoved(error);
-    if (hasMoved) await site.slow.get(execution)?.handOver(ending.is);
+    const hasMoved = !context.owned() || isMoved(error);
+    if (hasMoved) await context.slow.get(execution)?.handOver(ending.is);
     throw error;
   } finally {
-    site.slow.get(execution)?.end();
-    site.slow.delete(execution);
+    context.slow.get(execution)?.end();
+    context.slow.delete(execution);
   }
 }
 
@@ -94,7 +94,7 @@ interface Ending {
 }
 
 async function attempts(
-  site: ExecutionContext,
+  context: ExecutionContext,
   active: ActiveKey,
   arrived: Arrived,
   execution: Execution,
@@ -102,26 +102,26 @@ async function attempts(
 ): Promise<Outcome> {
   const { command, sequence, name } = arrived;
   const slow = (): void => {
-    if (site.slow.has(execution)) return;
-    site.slow.set(execution, new SlowCommand(site, active, command.id, name));
+    if (context.slow.has(execution)) return;
+    context.slow.set(execution, new SlowCommand(context, active, command.id, name));
   };
   for (let attempt = 1; ; attempt++) {
     const { deadlineMs } = execution;
     const startedMs = nowMs();
-    const scope = new CommandScope(active, command.id, arrived.envelope, deadlineMs, site.log);
-    scope.agent = site.entity;
+    const scope = new CommandScope(active, command.id, arrived.envelope, deadlineMs, context.log);
+    scope.agent = context.entity;
     scope.renewable(arrived.renewal);
     execution.watched = { sinceMs: startedMs, slow };
-    const outcome = await handle(site, scope, arrived, execution).catch((error: unknown) => {
+    const outcome = await handle(context, scope, arrived, execution).catch((error: unknown) => {
       ending.is = isMoved(error) ? "drain_timeout" : "halted";
       throw error;
     });
     const failed = "error" in outcome;
     if (failed && sequence !== undefined) {
       const error = fromWireError(outcome.error);
-      const place = { key: active.key, partition: site.partition };
-      if (site.home.failedAt(place, arrived.name, error, startedMs)) {
-        await sleep(LEAVING_PAUSE_MS, site.stopping);
+      const place = { key: active.key, partition: context.partition };
+      if (context.host.failedAt(place, arrived.name, error, startedMs)) {
+        await sleep(LEAVING_PAUSE_MS, context.stopping);
         attempt--;
         continue;
       }
@@ -133,23 +133,23 @@ async function attempts(
       if (execution.canceled === undefined) ending.is = result;
       if (!result.recorded) return outcome;
       const once = () => record(active, arrived, result, failed ? active.state : scope.state);
-      return sequence === undefined ? once() : untilTaken(site, active.key, once);
+      return sequence === undefined ? once() : untilTaken(context, active.key, once);
     }
     if (halted) attempt--;
     const pause = halted ? HALTED_PAUSE_MS : backoffMs(RETRY.backoff, attempt, Math.random);
-    await sleep(pause, site.stopping); // rejects once the partition has moved
+    await sleep(pause, context.stopping); // rejects once the partition has moved
   }
 }
 
 /** Runs the handler and returns its outcome. Rejects only if the handler was stopped by a loss of ownership or by a halt. */
 async function handle(
-  site: ExecutionContext,
+  context: ExecutionContext,
   scope: CommandScope,
   { key, name, command }: Arrived,
   execution: Execution,
 ): Promise<Outcome> {
-  const { home, handlers, partition } = site;
-  const { contract } = home;
+  const { host, handlers, partition } = context;
+  const { contract } = host;
   const startedMs = nowMs();
   execution.scope = scope;
   try {
@@ -167,9 +167,9 @@ async function handle(
     if (!parsed.success) throw outsideSchema(`${contract.name}.${name}`, parsed.error);
     if (lacksField(given, parsed.data)) {
       const parsing = { owner: contract.name, name, schema: spec.input, given };
-      warnOfDropped(home.services.runtime.log, parsing, parsed.data);
+      warnOfDropped(host.services.runtime.log, parsing, parsed.data);
     }
-    const traced = home.services.runtime.spans?.around(handler, scope, "command", contract, name);
+    const traced = host.services.runtime.spans?.around(handler, scope, "command", contract, name);
     const result = runInScope(scope, traced ?? handler, parsed.data, scope);
     return { output: isThenable(result) ? await orCanceled(scope, result) : result };
   } catch (thrown) {
@@ -179,7 +179,7 @@ async function handle(
     const hangs = scope.canceled !== undefined && now - startedMs >= HUNG_MS;
     if (hangs && now >= scope.deadlineMs - DEADLINE_LAG_MS) {
       const error = new MeshError("TIMEOUT", `${name} did not end in time.`);
-      home.failedAt({ key, partition }, name, error, startedMs);
+      host.failedAt({ key, partition }, name, error, startedMs);
     }
     const error = scope.canceled && !isMeshError(thrown) ? scope.canceled : toMeshError(thrown);
     return { error: error.toJSON() };
@@ -192,28 +192,28 @@ async function handle(
 
 /** Retries recording a durable command until the broker has room and permits it. The handler does not run again. */
 async function untilTaken(
-  site: ExecutionContext,
+  context: ExecutionContext,
   key: string,
   write: () => Promise<Outcome>,
 ): Promise<Outcome> {
-  const { entity, partition, log, stopping } = site;
+  const { entity, partition, log, stopping } = context;
   try {
     for (;;) {
       try {
         return await write();
       } catch (err) {
         if (!isRefusal(err)) throw err;
-        if (!site.unrecorded)
+        if (!context.unrecorded)
           log.error(
             { err, entity, partition },
             "durable commands wait: the broker refuses to record one",
           );
-        site.unrecorded = { key, refusal: err };
+        context.unrecorded = { key, refusal: err };
       }
       await sleep(REFUSED_PAUSE_MS, stopping);
     }
   } finally {
-    site.unrecorded = undefined;
+    context.unrecorded = undefined;
   }
 }
 

@@ -32,7 +32,7 @@ export class CommandFeed {
   #bytes = 0;
   /** The stream sequence of the last durable command that this feed has received or read. */
   #head: number;
-  #told = 0;
+  #announced = 0;
   #lags = 0;
   /** True if the stream may have commands that the buffer lacks. */
   #behind = true;
@@ -102,7 +102,7 @@ export class CommandFeed {
   }
 
   #arrived(command: StoredCommand, before: number): void {
-    this.#told = Math.max(this.#told, command.sequence);
+    this.#announced = Math.max(this.#announced, command.sequence);
     const full = this.#buffer.length >= MAX_BUFFERED || this.#bytes >= MAX_BUFFERED_BYTES;
     if (this.#behind || full || !(before <= this.#head)) {
       this.#behind = true; // read from the stream instead, to keep the order
@@ -130,8 +130,8 @@ export class CommandFeed {
         this.#head = last;
       }
       if (read.length > 0) this.#behind = true; // there may be more
-      if (this.#buffer.length > 0 || this.#told <= this.#head || ++this.#lags > MAX_LAGS) {
-        if (this.#lags > MAX_LAGS) this.#told = this.#head;
+      if (this.#buffer.length > 0 || this.#announced <= this.#head || ++this.#lags > MAX_LAGS) {
+        if (this.#lags > MAX_LAGS) this.#announced = this.#head;
         this.#lags = 0;
         return;
       }

@@ -37,7 +37,7 @@ const CLUSTER_LOST_AFTER_MS = 15_000; // long enough for a deposed stream leader
 /** Executes one partition's durable commands one at a time, in stored order. */
 export class DurableCommands {
   readonly #services: EntityServices;
-  readonly #site: LaneContext;
+  readonly #context: LaneContext;
   readonly #feed: CommandFeed;
   /** Resolves when execution is stopped. Rejects with any error that keeps execution from continuing. */
   readonly ended: Promise<void>;
@@ -48,17 +48,17 @@ export class DurableCommands {
   #settling = false;
   #seeking = false;
 
-  constructor(site: LaneContext) {
-    this.#services = site.home.services;
-    this.#site = site;
-    const { entity, partition, journal } = site;
+  constructor(context: LaneContext) {
+    this.#services = context.host.services;
+    this.#context = context;
+    const { entity, partition, journal } = context;
     this.#feed = new CommandFeed(this.#services, entity, partition, journal.cursor);
     this.ended = this.#work();
   }
 
   /** Resolves when the durable command with sequence `after` has ended, or when `execution` is canceled. */
   async passed(after: number, execution: Execution): Promise<void> {
-    if (after <= this.#site.journal.cursor) return;
+    if (after <= this.#context.journal.cursor) return;
     const sinceMs = nowMs();
     await new Promise<void>((go) => this.#waiting.push({ after, execution, sinceMs, go }));
   }
@@ -70,7 +70,7 @@ export class DurableCommands {
 
   /** Whether the running command is a slow one, which continues here even if the partition moves. */
   get isSlow(): boolean {
-    return this.#execution !== undefined && this.#site.slow.has(this.#execution);
+    return this.#execution !== undefined && this.#context.slow.has(this.#execution);
   }
 
   /** Polls for commands whose notification was missed. */
@@ -96,7 +96,7 @@ export class DurableCommands {
    */
   async #seek(after: number): Promise<void> {
     const { js, store, runtime } = this.#services;
-    const { entity, partition } = this.#site;
+    const { entity, partition } = this.#context;
     this.#seeking = true;
     try {
       const subject = runtime.subjects.command(entity, partition);
@@ -119,7 +119,11 @@ export class DurableCommands {
     this.#purge()
       .catch((error: unknown) => {
         this.#unsettled++;
-        logBackgroundFailure(this.#site.log, { err: error }, "executed commands are purged later");
+        logBackgroundFailure(
+          this.#context.log,
+          { err: error },
+          "executed commands are purged later",
+        );
       })
       .finally(() => {
         this.#settling = false;
@@ -133,7 +137,7 @@ export class DurableCommands {
   }
 
   async #work(): Promise<void> {
-    const { stopping, journal } = this.#site;
+    const { stopping, journal } = this.#context;
     for (;;) {
       const stored = await this.#feed.next();
       if (stored === undefined || stopping.aborted) return;
@@ -144,7 +148,7 @@ export class DurableCommands {
   }
 
   async #execute({ sequence, data }: StoredCommand): Promise<void> {
-    const { home, partition, keys, journal } = this.#site;
+    const { host, partition, keys, journal } = this.#context;
     const startedMs = nowMs();
     const arrived = this.#read(data, sequence);
     if (arrived === undefined) {
@@ -170,7 +174,7 @@ export class DurableCommands {
         : arrived;
       outcome = await this.#executeUnhalted(clear, await this.#meet(sequence, lost));
     } catch (error) {
-      if (isMoved(error) || this.#site.stopping.aborted) throw error;
+      if (isMoved(error) || this.#context.stopping.aborted) throw error;
       if (isMeshError(error, "FORGOTTEN")) return journal.pass(sequence);
       if (isRefusal(error)) {
         await sleep(REFUSED_PAUSE_MS); // the command stays stored, and the partition is reopened
@@ -178,19 +182,20 @@ export class DurableCommands {
       }
       // Record any other error, such as a key that cannot be loaded, as the outcome. Otherwise this command would block all others.
       const { code, message } = toMeshError(error);
-      const { forgettable } = home.contract;
-      if (forgettable) this.#site.log.error({ err: error, sequence }, "a command could not begin");
+      const { forgettable } = host.contract;
+      if (forgettable)
+        this.#context.log.error({ err: error, sequence }, "a command could not begin");
       outcome = { error: new MeshError(code, forgettable ? NOT_BEGUN : message).toJSON() };
       const record = { id: command.id, key, command: name, durable: sequence, events: [], outcome };
       await journal.append(escapeKey(key), record, envelope.trace);
     }
     if (journal.cursor < sequence) journal.pass(sequence); // a direct command with the same id ran first
-    home.executed({ key, partition }, envelope, outcome, startedMs);
+    host.executed({ key, partition }, envelope, outcome, startedMs);
   }
 
   /** Waits until the command is not halted, and executes it. Starts over if a halt interrupts the command. */
   async #executeUnhalted(arrived: Arrived, tries: number): Promise<Outcome> {
-    const { entity, stopping } = this.#site;
+    const { entity, stopping } = this.#context;
     const { halts } = this.#services.runtime;
     for (;;) {
       await halts.passed(entity, arrived.name, stopping);
@@ -204,15 +209,15 @@ export class DurableCommands {
   }
 
   #executeOnce(arrived: Arrived, tries: number): Promise<Outcome> {
-    const { keys, underway } = this.#site;
+    const { keys, underway } = this.#context;
     const { key, command } = arrived;
     return underway.durable(key, executionOf(command), (execution) => {
       execution.command = arrived.name;
       this.#execution = execution;
       return keys.inTurn(key, async (active) => {
-        if (this.#site.lapsed) await this.#site.confirmed();
-        this.#site.stopping.throwIfAborted();
-        if (tries < MAX_TRIES) return executeOnce(this.#site, active, arrived, execution);
+        if (this.#context.lapsed) await this.#context.confirmed();
+        this.#context.stopping.throwIfAborted();
+        if (tries < MAX_TRIES) return executeOnce(this.#context, active, arrived, execution);
         const text = `${tries} owners of its partition vanished while they executed it.`;
         return recordFailure(active, arrived, new MeshError("AGENT_LOST", text));
       });
@@ -225,7 +230,7 @@ export class DurableCommands {
   async #meet(sequence: number, lost: boolean): Promise<number> {
     if (this.#begun) return 0;
     this.#begun = true;
-    return this.#site.journal.meet(sequence, lost);
+    return this.#context.journal.meet(sequence, lost);
   }
 
   #read(data: Uint8Array, sequence: number): Arrived | undefined {
@@ -235,7 +240,7 @@ export class DurableCommands {
       return { command: readSentCommand(envelope), envelope, key, name, sequence };
     } catch (error) {
       this.#services.runtime.metrics.badMessages.with({ code: "BAD_MESSAGE" }).value++;
-      this.#site.log.warn({ err: error, sequence }, "unreadable durable command passed over");
+      this.#context.log.warn({ err: error, sequence }, "unreadable durable command passed over");
       return undefined;
     }
   }
@@ -250,7 +255,7 @@ export class DurableCommands {
 
   async #purge(): Promise<void> {
     const { js, store, runtime } = this.#services;
-    const { entity, partition, journal } = this.#site;
+    const { entity, partition, journal } = this.#context;
     const upTo = await journal.settle();
     if (upTo > 0) await js.purge(store.commands, runtime.subjects.command(entity, partition), upTo);
   }

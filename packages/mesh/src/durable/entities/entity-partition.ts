@@ -31,13 +31,13 @@ export class EntityPartition extends HostedPartition implements LaneContext {
 
   /** @param passivateMs how long an idle key stays in memory */
   constructor(
-    home: PartitionContext,
+    host: PartitionContext,
     handlers: ReadonlyMap<string, CommandHandler>,
     passivateMs: number,
     partition: number,
     epoch: number,
   ) {
-    super(home, partition, epoch);
+    super(host, partition, epoch);
     this.handlers = handlers;
     this.keys = new ActiveKeys(this, passivateMs);
   }
@@ -104,7 +104,7 @@ export class EntityPartition extends HostedPartition implements LaneContext {
 
   finished(): Promise<void> | undefined {
     if (this.slow.size === 0) return undefined;
-    const ignore = onAbort(this.home.closed, () => this.underway.cancelAll(moved(this)));
+    const ignore = onAbort(this.host.closed, () => this.underway.cancelAll(moved(this)));
     return this.underway.idle().then(ignore);
   }
 
@@ -142,7 +142,7 @@ export class EntityPartition extends HostedPartition implements LaneContext {
     this.onForgotten(this.stopping, (token) => this.keys.drop(token));
     this.#lane = new DurableCommands(this);
     this.#lane.ended.catch((error: unknown) => this.#fail(error));
-    this.home.opened(this);
+    this.host.opened(this);
   }
 
   /** Executes a direct command after the durable commands that its caller sent earlier. */
@@ -169,7 +169,7 @@ export class EntityPartition extends HostedPartition implements LaneContext {
     const { entity, partition } = this;
     if (!isMoved(error)) this.log.error({ err: error, entity, partition }, "reopened");
     this.lose();
-    this.home.failed(this);
+    this.host.failed(this);
   }
 
   #stop(): void {

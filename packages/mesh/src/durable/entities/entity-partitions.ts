@@ -23,7 +23,7 @@ export function entityPartitions(
     lasting: false,
     outlivesLease: true,
     stateAt: ({ services, contract }, key, at) => pastOf(services, contract, key).at(at),
-    make: (home, partition, epoch) =>
-      new EntityPartition(home, byName, passivateMs, partition, epoch),
+    make: (host, partition, epoch) =>
+      new EntityPartition(host, byName, passivateMs, partition, epoch),
   };
 }

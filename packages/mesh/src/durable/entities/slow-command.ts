@@ -60,13 +60,13 @@ export class SlowCommand implements SlowWork {
   constructor(partition: HostedPartition, key: NoteKey, id: string, command: string) {
     this.#partition = partition;
     this.#key = key;
-    this.#note = { executor: partition.home.work.add(this), id, command, version: key.version };
+    this.#note = { executor: partition.host.work.add(this), id, command, version: key.version };
     this.noted = this.#orLogged(write(partition, key.token, this.#note));
   }
 
   /** Records that this process is no longer executing the command. */
   end(): void {
-    this.#partition.home.work.delete(this.#note.executor);
+    this.#partition.host.work.delete(this.#note.executor);
   }
 
   /** Passes the result, or the reason why there is none, to the new owner. Used if the partition moved before the command ended. */
@@ -77,8 +77,8 @@ export class SlowCommand implements SlowWork {
   async #replaceNote(ending: CommandResult | RepeatCause | "left"): Promise<void> {
     const sequence = await this.noted;
     if (sequence === undefined) return;
-    const told = typeof ending === "string" ? { closed: ending } : await this.#encoded(ending);
-    await write(this.#partition, this.#key.token, { ...this.#note, ...told }, sequence);
+    const fields = typeof ending === "string" ? { closed: ending } : await this.#encoded(ending);
+    await write(this.#partition, this.#key.token, { ...this.#note, ...fields }, sequence);
   }
 
   async #encoded({ record, recorded }: CommandResult): Promise<Pick<Note, "result">> {
@@ -116,7 +116,7 @@ export async function inherit(
   { key, token, version }: NoteKey,
   until: AbortSignal,
 ): Promise<HandoverOutcome | undefined> {
-  const { formers, services } = partition.home;
+  const { formers, services } = partition.host;
   for (let hasEnded = false; ;) {
     const stored = await last(partition, token);
     const note = stored && (decodePayload(stored.data) as Note);
@@ -145,12 +145,12 @@ export async function inherit(
   }
 }
 
-function subjectOf({ home, entity, partition }: HostedPartition, token: string): string {
-  return home.services.runtime.subjects.snapshot(entity, partition, `${token}.u`);
+function subjectOf({ host, entity, partition }: HostedPartition, token: string): string {
+  return host.services.runtime.subjects.snapshot(entity, partition, `${token}.u`);
 }
 
 function last(partition: HostedPartition, token: string): Promise<StoredMessage | undefined> {
-  const { js, store } = partition.home.services;
+  const { js, store } = partition.host.services;
   const subject = subjectOf(partition, token);
   return partition.journal.retryUntilDecided(() => js.last(store.snapshots, subject));
 }
@@ -162,7 +162,7 @@ function write(
   note: Note,
   replaces?: number,
 ): Promise<number> {
-  const { services, closed } = partition.home;
+  const { services, closed } = partition.host;
   const subject = subjectOf(partition, token);
   const bytes = Buffer.from(encodePayload(note));
   const options = replaces === undefined ? {} : { expect: { sequence: replaces, subject } };

@@ -16,7 +16,7 @@ export interface IsolateOptions {
   readonly signal?: AbortSignal;
 }
 
-interface Site {
+interface IsolateContext {
   readonly tasks: TaskRouter;
   readonly entities: Entities;
   requireOpen(): Runtime;
@@ -24,15 +24,15 @@ interface Site {
 
 /** Implements `mesh.isolate`. Checks all preconditions before it changes anything. */
 export async function isolate(
-  site: Site,
+  context: IsolateContext,
   { agents = [], entities = [], signal }: IsolateOptions,
 ): Promise<Moved> {
-  const runtime = site.requireOpen();
+  const runtime = context.requireOpen();
   for (const name of [...agents, ...entities]) token("Agent", name);
-  const shared = site.tasks.services(undefined);
+  const shared = context.tasks.services(undefined);
   const bound: string[] = [];
   for (const name of entities) {
-    const { store } = site.entities.servicesOf(name);
+    const { store } = context.entities.servicesOf(name);
     if (await store.hasShared("journal")) bound.push(name);
     else if (runtime.trust && (await store.hasShared("commands"))) {
       const text = `Commands for ${name} wait in the shared stream, and only their senders may sign them anew. Name ${name} in isolated.except; or send them again, and purge ${runtime.subjects.mesh}.cmd.${name}.* there.`;
@@ -46,15 +46,15 @@ export async function isolate(
   const moving = new Map<string, TaskServices>();
   for (const name of agents) {
     signal?.throwIfAborted();
-    const own = site.tasks.services(name);
+    const own = context.tasks.services(name);
     if (await own.store.isShared()) moving.set(name, own);
     await own.store.create(moving.has(name));
   }
   if (moving.size > 0) await move.tasks(moving);
-  for (const name of agents) await site.tasks.services(name).store.moved();
+  for (const name of agents) await context.tasks.services(name).store.moved();
   for (const name of entities) {
     signal?.throwIfAborted();
-    const { store } = site.entities.servicesOf(name);
+    const { store } = context.entities.servicesOf(name);
     const waiting = await store.hasShared("commands");
     await store.create(waiting);
     if (waiting) await move.commands(name);

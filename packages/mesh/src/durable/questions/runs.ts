@@ -147,8 +147,8 @@ export class Runs {
     if (task && open.length > 0 && (await isAbandoned(this.#mesh, task).catch(() => false))) {
       for (const one of open) one.closed = { state: "withdrawn", at: one.askedAt };
     }
-    const isUntold = found.some(({ tenant }) => tenant === undefined);
-    const ofTask = isUntold ? await this.#tenants.of(task) : undefined;
+    const lacksTenant = found.some(({ tenant }) => tenant === undefined);
+    const ofTask = lacksTenant ? await this.#tenants.of(task) : undefined;
     const place = placeOf(asker, thread);
     const mark = markOf(digest(...place));
     return found.map((one) =>

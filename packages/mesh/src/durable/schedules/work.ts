@@ -50,20 +50,20 @@ export class ScheduledWork implements Work {
 
   async cancel(schedule: Definition, id: string): Promise<void> {
     const reason = `Schedule ${schedule.name} has fired again.`;
-    if ("graph" in schedule.target) await this.#tell(schedule, id, "cancel", { reason });
+    if ("graph" in schedule.target) await this.#command(schedule, id, "cancel", { reason });
     else await this.#session.tasks.open(id, agentOf(schedule)).cancel();
   }
 
   /** Starts a run, and waits until it is recorded. The owner's answer is not enough, as an unrecorded run dies with the owner. */
   async #run(schedule: Definition, thread: string, input: unknown): Promise<string> {
     for (let waitMs = FIRST_WAIT_MS; waitMs < TIMEOUT_MS; waitMs *= 2) {
-      await this.#tell(schedule, thread, "invoke", { input, waitMs });
+      await this.#command(schedule, thread, "invoke", { input, waitMs });
       if (await this.#threads(schedule).summary(thread)) return thread;
     }
     throw new MeshError("TIMEOUT", `The run on thread ${thread} is not recorded yet.`);
   }
 
-  #tell(schedule: Definition, thread: string, verb: string, message: object): Promise<unknown> {
+  #command(schedule: Definition, thread: string, verb: string, message: object): Promise<unknown> {
     const command = this.#session.entities.client(this.#contract(schedule), thread)[verb];
     const options = {
       anyInput: true,

@@ -19,14 +19,14 @@ export function notifyAwaitedByRun(runtime: Runtime, child: string): (() => void
   const parent = /^task@([0-9A-Z]{26})$/.exec(tracing.step()?.thread ?? "")?.[1];
   if (parent === undefined) return undefined;
   let timer: NodeJS.Timeout;
-  const tellLater = (attempt: number): void => {
+  const notifyLater = (attempt: number): void => {
     const pauseMs = backoffMs({ firstMs: FIRST_MS, maxMs: MAX_PAUSE_MS }, attempt);
     timer = setTimeout(() => {
       if (runtime.link.connected) sendTaskControl(runtime, "awaits", parent, child);
-      tellLater(attempt + 1);
+      notifyLater(attempt + 1);
     }, pauseMs).unref();
   };
-  tellLater(1);
+  notifyLater(1);
   return () => clearTimeout(timer);
 }
 
@@ -38,13 +38,13 @@ export function notifyHeldLimits(runtime: Runtime, child: string): (() => void) 
   const [scope, run] = [currentScope(), runningHandler.run()];
   if (!scope?.executesTask && run === undefined) return undefined;
   let timer: NodeJS.Timeout;
-  let told = { labels: "", pauseMs: 0, againMs: 0 };
+  let sent = { labels: "", pauseMs: 0, againMs: 0 };
   const look = (inMs: number): void => {
     const labels = [...new Set([...(scope?.heldLimits() ?? []), ...(run?.heldLimits() ?? [])])];
-    const same = labels.join() === told.labels;
-    if (labels.length > 0 && runtime.link.connected && (!same || nowMs() >= told.againMs)) {
-      const pauseMs = same ? Math.min(2 * told.pauseMs, MAX_REPEAT_MS) : FIRST_LOOK_MS;
-      told = { labels: labels.join(), pauseMs, againMs: nowMs() + pauseMs };
+    const same = labels.join() === sent.labels;
+    if (labels.length > 0 && runtime.link.connected && (!same || nowMs() >= sent.againMs)) {
+      const pauseMs = same ? Math.min(2 * sent.pauseMs, MAX_REPEAT_MS) : FIRST_LOOK_MS;
+      sent = { labels: labels.join(), pauseMs, againMs: nowMs() + pauseMs };
       sendTaskControl(runtime, "holds", child, labels);
     }
     timer = setTimeout(look, inMs, Math.min(2 * inMs, MAX_LOOK_MS)).unref();

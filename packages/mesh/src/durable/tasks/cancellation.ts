@@ -84,8 +84,8 @@ export class Cancellation {
     const { link, log } = services.runtime;
     const untilMs = nowMs() + INSIST_MS;
     for (let attempt = 1; !link.closed; attempt++) {
-      const untie = () => this.#untie(services, id, why, new Set([id]), known);
-      const failures = await runInScope(undefined, untie);
+      const cancelLinked = () => this.#cancelLinked(services, id, why, new Set([id]), known);
+      const failures = await runInScope(undefined, cancelLinked);
       if (failures.length === 0 || link.closed) return;
       if (nowMs() > untilMs || failures.every((one) => isMeshError(one, "UNAUTHORIZED"))) {
         const fields = { err: failures[0], task: id };
@@ -119,13 +119,13 @@ export class Cancellation {
       ({ agent } = addressOf(queued.subject));
     }
     if (seen.has(id)) return "queued" in found;
-    const failures = await this.#untie(services, id, "canceled", seen.add(id));
+    const failures = await this.#cancelLinked(services, id, "canceled", seen.add(id));
     if (failures.length > 0) sendTaskControl(runtime, "untie", id, agent);
     return "queued" in found;
   }
 
   /** Cancels a task's workflow run and the child tasks that must end with it. Resolves with the errors that occurred. */
-  async #untie(
+  async #cancelLinked(
     services: TaskServices,
     id: string,
     why: EarlyEnd,

@@ -116,7 +116,7 @@ export class StoredLetters {
       typeof edit === "object" && "input" in edit
         ? await successorOf(this.#services, letter, edit.input)
         : undefined;
-    const home = next?.blob ? await this.#keep(next.blob, origin) : origin;
+    const queue = next?.blob ? await this.#keep(next.blob, origin) : origin;
     await store.assertCapacity((next?.bytes ?? letter.data).length); // check for room before changing the dead letter
 
     let copied = letter.sequence;
@@ -135,7 +135,7 @@ export class StoredLetters {
     }
     // Step 4: queue the task.
     if (next) {
-      const subject = home.slice(0, -id.length) + next.id;
+      const subject = queue.slice(0, -id.length) + next.id;
       await this.#queue(next.id, subject, next.bytes, headersOf(letter, RETRY), next.blob);
     } else {
       const bytes = Uint8Array.from(firstAttempt(letter));

@@ -181,13 +181,13 @@ export class Handle implements TaskHandle {
     const waitMs = toTimerMs(timeout ?? defaultWaitMs());
     const { services } = this.#owner;
     const { quorum, personalKeys } = services.runtime;
-    void currentScope()?.tie(childLink(services, this.id));
-    const untie = linkToRun(services, this.id);
+    void currentScope()?.addCancelLink(childLink(services, this.id));
+    const unlink = linkToRun(services, this.id);
     // Tell the hosts that this code waits for the task, but only as its submitter, which is sure to have the permission.
-    const stopTelling = this.#capability && notifyAwaitedByRun(services.runtime, this.id);
+    const stopNotifying = this.#capability && notifyAwaitedByRun(services.runtime, this.id);
     // With shared streams, every task host also has permission to tell the hosts about a wait.
-    const mayTell = this.#capability ?? (!services.store.isolated && waitingParent());
-    const stopTracing = mayTell ? notifyHeldLimits(services.runtime, this.id) : undefined;
+    const mayNotify = this.#capability ?? (!services.store.isolated && waitingParent());
+    const stopTracing = mayNotify ? notifyHeldLimits(services.runtime, this.id) : undefined;
     const checking = quorum.watch(waitMs, this.#owner.services.store.tasks);
     const stopRenewing = renewWhileReceiving(services.runtime, this.id);
     const end = (): void => {
@@ -196,13 +196,13 @@ export class Handle implements TaskHandle {
       clearTimeout(timer);
       signal?.removeEventListener("abort", abort);
       unbind?.();
-      stopTelling?.();
+      stopNotifying?.();
       stopTracing?.();
       stop();
     };
     const ended = (clear: Envelope): void => {
       end();
-      untie?.();
+      unlink?.();
       listener.ended(clear);
     };
     const give = (error: MeshError): void => {

@@ -44,14 +44,14 @@ export interface HostReport extends RunReport {
 const ANSWERS_MS = 250; // hosts answer at once, so silence after this time means that they have nothing to report
 
 /**
- * Asks all task hosts what they are running. Resolves when the time for answers is over, or when `heard` calls `end`.
+ * Asks all task hosts what they are running. Resolves when the time for answers is over, or when `onAnswer` calls `end`.
  * @param about selects the tasks to report. It is sent in the payload, because answers need the envelope's id to match the request.
  * @param until ends the time for answers, which is otherwise 250 ms
  */
 export function queryHosts(
   runtime: Runtime,
   about: unknown,
-  heard: (answer: unknown, end: () => void) => void,
+  onAnswer: (answer: unknown, end: () => void) => void,
   until?: Promise<unknown>,
 ): Promise<void> {
   const { inbox, outbox, subjects } = runtime;
@@ -65,7 +65,7 @@ export function queryHosts(
       frame: undefined,
       target: undefined,
       deadlineMs: until ? Infinity : nowMs() + ANSWERS_MS,
-      answer: (envelope) => heard(envelope.value, end),
+      answer: (envelope) => onAnswer(envelope.value, end),
       notDelivered: end,
       lost: end,
       timeout: end,
@@ -96,7 +96,7 @@ export function renewWhileReceiving(runtime: Runtime, task: string): (() => void
   if (!inAwaitedTool() && !(scope && scope.limitMs > scope.deadlineMs)) return undefined;
   const waiters = runningWaiters();
   let round: PromiseWithResolvers<void> | undefined;
-  const heard = (answer: unknown, end: () => void): void => {
+  const onAnswer = (answer: unknown, end: () => void): void => {
     if ((answer as RunReport).receiving) waiters.renew();
     end();
   };
@@ -104,7 +104,7 @@ export function renewWhileReceiving(runtime: Runtime, task: string): (() => void
     round?.resolve();
     round = Promise.withResolvers();
     // Ignore errors: without a broker, the default timeouts simply expire.
-    queryHosts(runtime, task, heard, round.promise).catch(() => undefined);
+    queryHosts(runtime, task, onAnswer, round.promise).catch(() => undefined);
   }, silence.ms / 6).unref();
   return () => {
     clearInterval(timer);

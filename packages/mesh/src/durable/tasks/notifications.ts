@@ -11,7 +11,7 @@ const MAX_HALVES = 8_192; // the most task results that may wait for the broker'
 /** Receives notifications about tasks. */
 export interface NotificationListener {
   /** Called with a progress notification or a recorded result. */
-  told(envelope: Envelope): void;
+  received(envelope: Envelope): void;
   /** Called when the broker has refused a result of this task, because the task already has another result. */
   refused(task: string): void;
 }
@@ -32,7 +32,7 @@ export class TaskNotificationFeed {
     const { link, subjects } = runtime;
     this.#subscriptions = [
       subscribeWithRetry(link, subjects.taskEvents(client), (data) =>
-        visitFrame(runtime, data, (envelope) => listener.told(envelope)),
+        visitFrame(runtime, data, (envelope) => listener.received(envelope)),
       ),
       subscribeWithRetry(link, subjects.taskResults(client), (data) =>
         visitFrame(runtime, data, (envelope) => this.#result(envelope)),
@@ -51,7 +51,7 @@ export class TaskNotificationFeed {
   #result(envelope: Envelope): void {
     const { id, sender, sentAt } = envelope;
     const half = halfOf(processOf(sender), id, sentAt);
-    if (this.#confirmed.delete(half)) this.#listener.told(envelope);
+    if (this.#confirmed.delete(half)) this.#listener.received(envelope);
     else keep(this.#unconfirmed, half, envelope);
   }
 
@@ -59,7 +59,7 @@ export class TaskNotificationFeed {
     const result = this.#unconfirmed.get(half);
     this.#unconfirmed.delete(half);
     if (!stored) this.#listener.refused(task);
-    else if (result) this.#listener.told(result);
+    else if (result) this.#listener.received(result);
     else keep(this.#confirmed, half, true);
   }
 }

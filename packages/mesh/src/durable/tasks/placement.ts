@@ -98,7 +98,7 @@ export class TaskPlacement {
     if (lost.length === 0) return;
     for (const [id] of lost) this.remove(id);
     this.#lost.set(instance, { agent, untilMs: nowMs() + RECORD_MS });
-    this.#tellLost(agent, instance);
+    this.#announceLost(agent, instance);
   }
 
   /** Handles a joining instance: tells a new host which instances are lost, or forgets a lost instance that has returned. */
@@ -106,11 +106,11 @@ export class TaskPlacement {
     if (this.#lost.delete(instance)) return;
     for (const [lost, about] of this.#lost) {
       if (nowMs() > about.untilMs) this.#lost.delete(lost);
-      else if (about.agent === agent) this.#tellLost(agent, lost);
+      else if (about.agent === agent) this.#announceLost(agent, lost);
     }
   }
 
-  #tellLost(agent: string, instance: string): void {
+  #announceLost(agent: string, instance: string): void {
     const runtime = this.#runtime;
     if (runtime.link.connected) sendTaskControl(runtime, "lost", newId(), { agent, instance });
   }

@@ -187,7 +187,10 @@ export class TaskSubmitter implements HandleOwner {
     if (options.cancelWithParent) {
       // Store the parent's links to this task before the task itself, so that a crash between the two leaves no orphan.
       linkToRun(services, id);
-      await Promise.all([parent?.tie(childLink(services, id)), runningHandler.run()?.stored()]);
+      await Promise.all([
+        parent?.addCancelLink(childLink(services, id)),
+        runningHandler.run()?.stored(),
+      ]);
     }
     if (blob) await services.retryUntilDecided(() => blob.keep(), { untilMs });
     let peer = this.#place(contract, name, due, options);
@@ -261,9 +264,9 @@ export class TaskSubmitter implements HandleOwner {
       return submitted(key === undefined ? undefined : { id, result });
     }
     const isOffered = runtime.directory.candidates(contract.name, name).length > 0;
-    if (options.cancelWithParent) await parent?.tie(childLink(services, id)); // link again: the parent may be canceled by now
+    if (options.cancelWithParent) await parent?.addCancelLink(childLink(services, id)); // link again: the parent may be canceled by now
     if (options.cancelWithParent) linkToRun(services, id);
-    if (!isOffered) await this.#unhosted.tell(contract.name, name);
+    if (!isOffered) await this.#unhosted.warn(contract.name, name);
     const waits = blob && tooOldForLarge(runtime, contract.name, name);
     if (waits) runtime.log.warn({ task: id }, waits.message);
     return submitted();

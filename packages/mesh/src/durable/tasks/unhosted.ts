@@ -4,21 +4,21 @@ import type { TaskServices } from "./services.ts";
 /** Warns the submitter of a task that no instance can execute: once per capability, until an instance of its agent joins. */
 export class Unhosted {
   readonly #services: TaskServices;
-  readonly #told = new Map<string, Set<string>>();
+  readonly #warned = new Map<string, Set<string>>();
   readonly #stop: () => void;
 
   constructor(services: TaskServices) {
     this.#services = services;
     this.#stop = services.runtime.directory.watch(({ type, instance }) => {
-      if (type !== "left") this.#told.delete(instance.agent);
+      if (type !== "left") this.#warned.delete(instance.agent);
     });
   }
 
   /** Logs the warning for a stored task whose capability no live instance offers. */
-  async tell(agent: string, capability: string): Promise<void> {
-    const told = this.#told.get(agent) ?? new Set();
-    if (told.has(capability)) return;
-    this.#told.set(agent, told.add(capability));
+  async warn(agent: string, capability: string): Promise<void> {
+    const warned = this.#warned.get(agent) ?? new Set();
+    if (warned.has(capability)) return;
+    this.#warned.set(agent, warned.add(capability));
     const text = await this.#describe(agent, capability);
     this.#services.runtime.log.warn({ agent, capability }, text);
   }

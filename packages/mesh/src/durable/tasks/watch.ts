@@ -191,7 +191,7 @@ export class TaskWatch {
   #follow(client: string): Feed {
     const feed = getOrInsert(this.#feeds, client, () => {
       const news = new TaskNotificationFeed(this.#services.runtime, client, {
-        told: (envelope) => this.#told(unwrapResult(envelope)),
+        received: (envelope) => this.#handleNotification(unwrapResult(envelope)),
         refused: (id) => this.#doubt(id),
       });
       return { news, users: 0 };
@@ -200,7 +200,7 @@ export class TaskWatch {
     return feed;
   }
 
-  #told(envelope: Envelope): void {
+  #handleNotification(envelope: Envelope): void {
     const { id, kind } = envelope;
     const watched = this.#watched.get(id);
     if (kind === KINDS.control) {

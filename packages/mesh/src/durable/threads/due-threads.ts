@@ -44,8 +44,8 @@ export class DueThreads {
 
   /** Starts resuming the due threads, as many as this process has capacity for. */
   resume(): void {
-    const { isOpen, lapsed, entity, home } = this.#partition;
-    const { halts, saturation } = home.services.runtime;
+    const { isOpen, lapsed, entity, host } = this.#partition;
+    const { halts, saturation } = host.services.runtime;
     if (!isOpen || lapsed || halts.of(entity)) return;
     const room = MAX_STARTING - this.#starting.size;
     const due = this.#table.takeDue(Date.now(), saturation.saturated ? Math.min(1, room) : room);
@@ -118,8 +118,8 @@ export class DueThreads {
   }
 
   get #isHalted(): boolean {
-    const { home, entity } = this.#partition;
-    return home.services.runtime.halts.of(entity) !== undefined;
+    const { host, entity } = this.#partition;
+    return host.services.runtime.halts.of(entity) !== undefined;
   }
 
   #postpone(thread: string): void {

@@ -62,7 +62,7 @@ export class ExecutionRight implements ThreadHandover, SlowWork {
     this.#partition = partition;
     this.#holder = holder;
     this.interrupted = interrupted;
-    this.executor = partition.home.work.add(this);
+    this.executor = partition.host.work.add(this);
   }
 
   get doubtful(): boolean {
@@ -70,7 +70,7 @@ export class ExecutionRight implements ThreadHandover, SlowWork {
   }
 
   get afterCrash(): boolean {
-    return nowMs() - this.#partition.home.formers.vanishedMs < AFTER_CRASH_MS;
+    return nowMs() - this.#partition.host.formers.vanishedMs < AFTER_CRASH_MS;
   }
 
   async confirm(): Promise<void> {
@@ -110,20 +110,20 @@ export class ExecutionRight implements ThreadHandover, SlowWork {
    * @param cause why the step did not finish, unless {@link left} was called. Undefined if the next owner need not be told anything.
    */
   end(cause: RepeatCause | undefined): Promise<void> | undefined {
-    const forget = (): void => this.#partition.home.work.delete(this.executor);
+    const forget = (): void => this.#partition.host.work.delete(this.executor);
     if (cause === undefined) {
       forget();
       return undefined;
     }
-    const told = this.#inTurn(async () => {
+    const closing = this.#inTurn(async () => {
       if (this.#tail === undefined) await this.#check();
       await this.#side.close(this.executor, this.#left ?? cause, this.#tail!);
     });
-    return settledWithin(told, FAREWELL_MS).then(forget);
+    return settledWithin(closing, FAREWELL_MS).then(forget);
   }
 
   repeats(repeat: Repeat): void {
-    noteRepeat(this.#partition.home.services.runtime, this.#partition.entity, repeat);
+    noteRepeat(this.#partition.host.services.runtime, this.#partition.entity, repeat);
   }
 
   offer(result: Uint8Array): void {
@@ -140,14 +140,14 @@ export class ExecutionRight implements ThreadHandover, SlowWork {
   }
 
   async #offer(result: Uint8Array): Promise<void> {
-    const { journal, home } = this.#partition;
+    const { journal, host } = this.#partition;
     const { thread, encrypts } = this.#holder;
     const key = encrypts
       ? await journal.personalKey("getOrThrow", recordsSuffix(thread))
       : undefined;
     await this.#side.offer(key ? key.encrypt(result) : result, key !== undefined);
     const executor = (await this.#side.lastRecord())?.executor;
-    if (executor) home.formers.nudge(executor);
+    if (executor) host.formers.nudge(executor);
   }
 
   async #readOffers(): Promise<void> {
@@ -185,18 +185,18 @@ export class ExecutionRight implements ThreadHandover, SlowWork {
   /** Stops executing a thread that was taken over. If its run is still busy, started effects may pass their results to the new owner. */
   #evict(record: SideMessage | undefined): MeshError {
     const reason = moved(this.#partition);
-    if (record?.state === "busy") this.offering = this.#partition.home.closed;
+    if (record?.state === "busy") this.offering = this.#partition.host.closed;
     this.#holder.lose(reason);
     return reason;
   }
 
   get #side(): SideLog {
-    const { home, journal } = this.#partition;
+    const { host, journal } = this.#partition;
     return (this.#sideLog ??= new SideLog(
-      home.services,
+      host.services,
       journal,
       this.#holder.thread,
-      home.closed,
+      host.closed,
     ));
   }
 }

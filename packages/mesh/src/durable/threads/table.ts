@@ -31,7 +31,7 @@ export class ThreadTable {
   readonly #log: PartitionLog;
   readonly #open = new Map<string, number>();
   /** The threads that this process has been told to resume, or is already executing. */
-  readonly #told = new Set<string>();
+  readonly #taken = new Set<string>();
   /** A lower bound for the time at which the next sleeping thread is due. */
   #nextMs = Infinity;
   /** The sequence of the last message that the thread index includes. `#since` is that sequence when the index was last stored. */
@@ -75,14 +75,14 @@ export class ThreadTable {
     const due: string[] = [];
     this.#nextMs = Infinity;
     for (const [thread, at] of this.#open) {
-      if (this.#told.has(thread)) continue;
+      if (this.#taken.has(thread)) continue;
       if (at <= nowMs) {
         if (due.length === most) {
           this.#nextMs = -Infinity; // more threads are due
           break;
         }
         due.push(thread);
-        this.#told.add(thread);
+        this.#taken.add(thread);
       } else this.#nextMs = Math.min(this.#nextMs, at);
     }
     return due;
@@ -95,7 +95,7 @@ export class ThreadTable {
 
   /** Makes a thread that `takeDue` has returned eligible for resuming again. */
   untake(thread: string): void {
-    this.#told.delete(thread);
+    this.#taken.delete(thread);
     this.#nextMs = -Infinity;
   }
 
@@ -104,15 +104,15 @@ export class ThreadTable {
     for (const thread of this.#open.keys()) {
       if (recordsSuffix(thread) !== place) continue;
       this.#open.delete(thread);
-      this.#told.delete(thread);
+      this.#taken.delete(thread);
       this.#tail++;
     }
   }
 
   /** Updates the table after this process has stored a message of the thread. */
   note(thread: string, state: ThreadState, sequence: number, bytes: number): void {
-    if (state === "busy") this.#told.add(thread);
-    else this.#told.delete(thread);
+    if (state === "busy") this.#taken.add(thread);
+    else this.#taken.delete(thread);
     this.#set(thread, state, sequence, bytes);
     // Store the table only if that saves the next owner more reading than the table itself costs.
     const { size } = this.#open;

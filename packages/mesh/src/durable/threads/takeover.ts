@@ -17,7 +17,7 @@ const none = (): boolean => false;
 
 /** The parts of the thread's new partition that a `ThreadTakeover` uses. */
 export interface TakeoverPartition {
-  readonly home: PartitionContext;
+  readonly host: PartitionContext;
   readonly journal: PartitionLog;
   /** Fires when this process stops owning the partition. */
   readonly gone: AbortSignal;
@@ -50,8 +50,8 @@ export class ThreadTakeover {
   constructor(partition: TakeoverPartition, thread: string) {
     this.#partition = partition;
     this.#thread = thread;
-    const { home, journal, gone } = partition;
-    this.#side = new SideLog(home.services, journal, thread, gone);
+    const { host, journal, gone } = partition;
+    this.#side = new SideLog(host.services, journal, thread, gone);
     this.done = this.#begin();
     this.hosted = Promise.race([this.#found.promise, this.done.then(none, none)]);
   }
@@ -68,7 +68,7 @@ export class ThreadTakeover {
   }
 
   async #collect(executor: Executor): Promise<RepeatCause | undefined> {
-    const { home, gone } = this.#partition;
+    const { host, gone } = this.#partition;
     let known = ENDED;
     for (let status: WorkStatus | undefined; ;) {
       const closed = await this.#copy(executor);
@@ -76,10 +76,10 @@ export class ThreadTakeover {
       // The executor is alive but stopped without saying why, so its writes must have failed.
       if (status?.is === "ended") return "store_lost";
       if (status?.is === "lost" && (await this.#side.close(executor, "host_lost", this.#tail))) {
-        home.formers.nudge(executor);
+        host.formers.nudge(executor);
         return "host_lost";
       }
-      status = await home.formers.next(executor, known, gone);
+      status = await host.formers.next(executor, known, gone);
       if (status.is !== "running") continue;
       known = status.progress;
       this.hasFormerOwner = true;

@@ -61,13 +61,13 @@ export class ThreadPartition
   #draining = false;
 
   constructor(
-    home: PartitionContext,
+    host: PartitionContext,
     keeper: ThreadKeeper,
     registry: PartitionTable,
     partition: number,
     epoch: number,
   ) {
-    super(home, partition, epoch);
+    super(host, partition, epoch);
     this.#keeper = keeper;
     this.#registry = registry;
   }
@@ -151,7 +151,7 @@ export class ThreadPartition
       }
       // Once any part of a thread is encrypted, all later writes are too, whatever this owner's contract says.
       const encrypts =
-        this.home.contract.forgettable === true ||
+        this.host.contract.forgettable === true ||
         last.some((message, at) => message && threadCiphertext(message, at === 1));
       if (encrypts) await this.journal.personalKey(last.some(Boolean) ? "find" : "reread", place);
       this.assertOpen();
@@ -235,7 +235,7 @@ export class ThreadPartition
     if (!isMoved(error) || this.phase === "ended") return;
     const { isOpen } = this;
     this.lose();
-    if (isOpen) this.home.failed(this);
+    if (isOpen) this.host.failed(this);
   }
 
   returned(writer: ThreadWriter): void {
@@ -275,7 +275,7 @@ export class ThreadPartition
     void this.#leave();
     onAbort(
       this.#finished.signal,
-      onAbort(this.home.closed, () => this.#loseThreads()),
+      onAbort(this.host.closed, () => this.#loseThreads()),
     );
   }
 
@@ -324,7 +324,7 @@ export class ThreadPartition
     this.phase = "open";
     this.onForgotten(this.#finished.signal, (token) => this.#forget(token));
     this.#registry.add(this);
-    this.home.opened(this);
+    this.host.opened(this);
     this.#due.resume();
   }
 
@@ -338,7 +338,7 @@ export class ThreadPartition
       // If a former owner is still executing the thread, it has received this command too and will answer.
       const takeover = this.#leftBusy(key);
       if (takeover && (await takeover.hosted)) throw moved(this);
-      const { commands } = this.home.contract;
+      const { commands } = this.host.contract;
       const spec = Object.hasOwn(commands, name) ? commands[name] : undefined;
       const handler = this.#keeper.handlers[name];
       if (spec === undefined || handler === undefined) {
@@ -346,14 +346,14 @@ export class ThreadPartition
       }
       const parsed = validate(spec.input, command.input && decodePayload(command.input));
       if (!parsed.success) throw outsideSchema(`${this.entity}.${name}`, parsed.error);
-      const { audit, spans } = this.home.services.runtime;
+      const { audit, spans } = this.host.services.runtime;
       const target = this.entity;
       const call: ThreadCall = {
         thread: key,
         id: command.id,
         signal: canceled.signal,
         owned: this.phase === "ended" ? this.#finished.signal : this.gone,
-        admit: (signal) => this.home.admission.enter(signal),
+        admit: (signal) => this.host.admission.enter(signal),
         audit: audit && ((event) => audit.received(envelope, { ...event, target })),
       };
       // A run's messages belong to the request that started the run, but may outlive that request.
@@ -361,7 +361,7 @@ export class ThreadPartition
       scope.ended = true;
       scope.durable = true;
       scope.agent = this.entity;
-      const traced = spans?.around(handler, scope, "run", this.home.contract, name);
+      const traced = spans?.around(handler, scope, "run", this.host.contract, name);
       const output = await runInScope(scope, traced ?? handler, parsed.data, call);
       // Wait for pending writes before answering, because the caller stops repeating a command once it has an answer.
       await this.#writers.get(key)?.written;

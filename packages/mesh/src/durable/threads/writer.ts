@@ -46,7 +46,7 @@ export interface WriterContext extends HostedPartition {
 export class ThreadWriter implements OwnedThread, RightHolder {
   readonly thread: string;
   readonly handover: ExecutionRight;
-  readonly #home: WriterContext;
+  readonly #partition: WriterContext;
   readonly #lost = new AbortController();
   /** The thread's last record and snapshot messages, cached until this writer's first write. */
   last: LastMessages | undefined;
@@ -69,7 +69,7 @@ export class ThreadWriter implements OwnedThread, RightHolder {
   #group: string | undefined;
 
   constructor(
-    home: WriterContext,
+    partition: WriterContext,
     thread: string,
     last: LastMessages,
     encrypts: boolean,
@@ -78,10 +78,10 @@ export class ThreadWriter implements OwnedThread, RightHolder {
     knownSnapshot?: number,
   ) {
     this.encrypts = encrypts;
-    this.handover = new ExecutionRight(home, this, interrupted);
+    this.handover = new ExecutionRight(partition, this, interrupted);
     const [record, snapshot] = last;
     this.last = knownSnapshot === undefined ? last : undefined;
-    this.#home = home;
+    this.#partition = partition;
     this.thread = thread;
     this.#position = positionOf(record && readThreadMessage(record));
     this.#snapshot = knownSnapshot ?? lastComplete(snapshot);
@@ -116,7 +116,7 @@ export class ThreadWriter implements OwnedThread, RightHolder {
     if (this.busy || !this.handover.isFormerOwner) return;
     // The new owner is waiting for this process, which may itself be waiting for a handler that ignores its signal.
     if (this.#returned === undefined) this.handover.look();
-    throw moved(this.#home);
+    throw moved(this.#partition);
   }
 
   /** Resolves when all pending writes are stored or have failed. */
@@ -145,7 +145,7 @@ export class ThreadWriter implements OwnedThread, RightHolder {
     return this.#begin(async () => {
       const { last } = this;
       const place = groupSuffix(group, this.thread);
-      await this.#write(() => this.#home.journal.write(place, encodePayload(null)));
+      await this.#write(() => this.#partition.journal.write(place, encodePayload(null)));
       this.last = last; // the records are unchanged, so the cache stays valid
     });
   }
@@ -157,8 +157,8 @@ export class ThreadWriter implements OwnedThread, RightHolder {
 
   eraseBefore(position: number): Promise<void> {
     return this.#begin(async () => {
-      if (this.handover.isFormerOwner) throw moved(this.#home);
-      await this.#write(() => eraseBefore(this.#home.journal, this.thread, position));
+      if (this.handover.isFormerOwner) throw moved(this.#partition);
+      await this.#write(() => eraseBefore(this.#partition.journal, this.thread, position));
     });
   }
 
@@ -179,9 +179,9 @@ export class ThreadWriter implements OwnedThread, RightHolder {
 
   async #giveBack(): Promise<void> {
     const isAwaited = (this.#named || this.handover.isFormerOwner) && !this.signal.aborted;
-    const told = this.handover.end(isAwaited ? this.#home.cause : undefined);
-    if (told !== undefined) await told;
-    this.#home.returned(this);
+    const ending = this.handover.end(isAwaited ? this.#partition.cause : undefined);
+    if (ending !== undefined) await ending;
+    this.#partition.returned(this);
     this.#movable?.resolve();
   }
 
@@ -206,14 +206,15 @@ export class ThreadWriter implements OwnedThread, RightHolder {
     this.busy = state === "busy";
     const { thread } = this;
     const base = this.#position;
-    const { maxPayload } = this.#home.journal;
+    const { maxPayload } = this.#partition.journal;
     const groups = groupRecords(records, maxPayload);
     const key = this.encrypts ? await this.#key() : undefined;
     const messages = groups.map((group, index): ThreadMessage => {
       const end = index === groups.length - 1 ? base + records.length : 0;
-      const told = end > 0 && overview && fitsBeside(group, overview, maxPayload) ? [overview] : [];
-      const kept = key ? [group, ...told].map((one) => key.encryptValue(one)) : group;
-      const clear = key ? undefined : told[0];
+      const overviews =
+        end > 0 && overview && fitsBeside(group, overview, maxPayload) ? [overview] : [];
+      const kept = key ? [group, ...overviews].map((one) => key.encryptValue(one)) : group;
+      const clear = key ? undefined : overviews[0];
       return {
         thread,
         base,
@@ -236,7 +237,7 @@ export class ThreadWriter implements OwnedThread, RightHolder {
 
   /** Stores a write in the thread's own records, as the partition's owner. */
   async #store(messages: readonly ThreadMessage[]): Promise<void> {
-    const { journal } = this.#home;
+    const { journal } = this.#partition;
     if (this.#group !== undefined) {
       const place = groupSuffix(this.#group, this.thread);
       await this.#write(() => journal.write(place, encodePayload(null)));
@@ -253,12 +254,12 @@ export class ThreadWriter implements OwnedThread, RightHolder {
     const { end, state } = messages.at(-1)!;
     this.#position = end;
     this.#marks.push({ end, sequence: this.#sequence });
-    this.#home.noted(this.thread, state, this.#sequence, bytes);
+    this.#partition.noted(this.thread, state, this.#sequence, bytes);
     if (this.#named) this.#movable?.resolve();
   }
 
   async #snapshotAt(position: number, parts: readonly Uint8Array[]): Promise<void> {
-    const most = maxPartBytes(this.#home.journal.maxPayload);
+    const most = maxPartBytes(this.#partition.journal.maxPayload);
     if (parts.some(({ length }) => length > most)) {
       throw new MeshError("MESSAGE_TOO_LARGE", `A part of a snapshot has more than ${most} bytes.`);
     }
@@ -270,13 +271,15 @@ export class ThreadWriter implements OwnedThread, RightHolder {
     const stored = key ? parts.map((part) => key.encrypt(part)) : parts;
     const place = snapshotsSuffix(this.thread);
     this.#snapshot = await this.#write(() =>
-      writeParts(this.#home.journal, place, this.#snapshot, meta, stored),
+      writeParts(this.#partition.journal, place, this.#snapshot, meta, stored),
     );
     this.#marks = this.#marks.slice(Math.max(0, mark));
   }
 
   #key(): Promise<PersonalKey> {
-    return this.#write(() => this.#home.journal.personalKey("ensure", recordsSuffix(this.thread)));
+    return this.#write(() =>
+      this.#partition.journal.personalKey("ensure", recordsSuffix(this.thread)),
+    );
   }
 
   async #write<T>(write: () => Promise<T>): Promise<T> {
@@ -285,7 +288,7 @@ export class ThreadWriter implements OwnedThread, RightHolder {
     try {
       return await write();
     } catch (error) {
-      this.#home.lost(error);
+      this.#partition.lost(error);
       throw error;
     }
   }

@@ -29,7 +29,7 @@ interface Holders<Run> {
 /** The names of concurrency limits that waiting handlers have reported for deadlock detection, each with its expiry time. */
 type Labels = Map<string, number>;
 
-const Told = z.array(z.string());
+const LabelList = z.array(z.string());
 const VALID_MS = 2.5 * MAX_REPEAT_MS;
 const INDEX_MS = 200;
 /** How long a wait cycle must last before a second host breaks it, or before an unbreakable cycle is reported. */
@@ -84,8 +84,8 @@ export class DeadlockDetector<Run extends Holder> {
   }
 
   /** Handles a deadlock-detection message, which lists the concurrency limits occupied by a handler or node that waits for `task`. */
-  heard(task: string, told: unknown): void {
-    const labels = Told.parse(told);
+  handleLabels(task: string, payload: unknown): void {
+    const labels = LabelList.parse(payload);
     const { runs, slots, services } = this.#worker;
     const { slot } = runs.get(validateTaskId(task)) ?? {};
     if (slot !== undefined) {

@@ -84,7 +84,7 @@ export interface EndingRun {
   /** When the execution started, in ms on the monotonic clock. */
   readonly startedMs: number;
   announce(): unknown;
-  tell(news: TaskNotification, value: unknown): void;
+  notify(news: TaskNotification, value: unknown): void;
   /** Retries a write until it is stored. While the broker refuses the write, notifies the task's waiters. */
   record<T>(stream: string, write: () => Promise<T>): Promise<T>;
 }
@@ -153,8 +153,8 @@ export class TaskOutcome {
     this.#count(error.code !== "INPUT_REQUIRED", 0);
     this.#run.announce();
     const { code, message } = error; // omit details, so that the notification stays small and cannot fail
-    const told = { code, message: oneLine(message), retryable: true };
-    this.#run.tell("retried", { delayMs: Math.round(following.delayMs), error: told });
+    const encodable = { code, message: oneLine(message), retryable: true };
+    this.#run.notify("retried", { delayMs: Math.round(following.delayMs), error: encodable });
     if (isStored) this.#run.ownership.done();
     else await this.#run.ownership.leaveQueued(following);
   }
@@ -263,14 +263,14 @@ export class TaskOutcome {
     let large = blob === true ? undefined : blob;
     try {
       const { instance, attempt, key } = this.#run;
-      let told: Encodable = outcome;
+      let encodable: Encodable = outcome;
       if (!("error" in outcome)) {
         const encoded = large?.content ?? encodePayload(outcome.value);
         if (blob === true || encoded.length > runtime.link.maxPayload)
           large ??= new NewBlob(services, resultOwner(id), encoded, `The result of ${task.name}`);
-        told = { encoded: large?.reference ?? encoded };
+        encodable = { encoded: large?.reference ?? encoded };
       }
-      fields = resultFields(task, instance, told, attempt, owner.runs.size, key);
+      fields = resultFields(task, instance, encodable, attempt, owner.runs.size, key);
       if (large) fields = wrapResult(fields);
       const trace = this.#task?.trace;
       if (trace !== undefined) fields = { ...fields, trace, parents: this.#task!.parents };

@@ -75,14 +75,14 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
   client = "";
   #scope: TaskScope | undefined;
   #canceled: MeshError | undefined;
-  #ties: LinkedWork | undefined;
+  #linkedWork: LinkedWork | undefined;
   #began = false;
   #announced = false;
   #fraction: number | undefined;
   #note: string | undefined;
   /** The error with which the broker has refused to record this execution's outcome, if any. */
   unrecorded: MeshError | undefined;
-  #toldMs = -Infinity;
+  #progressSentMs = -Infinity;
 
   constructor(owner: RunOwner, delivered: Delivery) {
     this.owner = owner;
@@ -140,7 +140,7 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
     if (this.#announced || this.ownership.released) return true;
     if (!this.#began) return false;
     this.#announced = true;
-    this.tell("started", null);
+    this.notify("started", null);
     return true;
   }
 
@@ -155,8 +155,8 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
   }
 
   /** Created on first use, because most tasks have no children or runs to cancel. */
-  get ties(): LinkedWork {
-    return (this.#ties ??= new LinkedWork(this.owner, this.id));
+  get linkedWork(): LinkedWork {
+    return (this.#linkedWork ??= new LinkedWork(this.owner, this.id));
   }
 
   /** Created on first use, because most tasks end in their first execution. */
@@ -164,19 +164,19 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
     return (this.#requeueTarget ??= new RequeueTarget(this));
   }
 
-  tie(tie: CancelLink): Promise<void> {
-    if (tie.startsWith("run-")) this.owner.slots.followsRuns(this.address.capability);
-    return this.ties.add(tie);
+  addCancelLink(link: CancelLink): Promise<void> {
+    if (link.startsWith("run-")) this.owner.slots.followsRuns(this.address.capability);
+    return this.linkedWork.add(link);
   }
 
   progress(fraction: number, note: string | undefined): void {
     this.#fraction = fraction;
     this.#note = note;
     const now = nowMs();
-    if (now - this.#toldMs < PROGRESS_MS && fraction < 1) return;
-    this.#toldMs = now;
+    if (now - this.#progressSentMs < PROGRESS_MS && fraction < 1) return;
+    this.#progressSentMs = now;
     this.announce();
-    this.tell("progress", { fraction, ...(note === undefined ? {} : { note }) });
+    this.notify("progress", { fraction, ...(note === undefined ? {} : { note }) });
   }
 
   async #run(): Promise<void> {
@@ -237,7 +237,7 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
       if (isMeshError(error, "FORGOTTEN") || error === this.#canceled)
         await ending.record({ error: error as MeshError });
       else await ending.giveUp(toMeshError(error));
-      if (isMeshError(error, "DEADLINE_EXCEEDED")) this.ties.end("late");
+      if (isMeshError(error, "DEADLINE_EXCEEDED")) this.linkedWork.end("late");
       return;
     }
     if (this.repeated && !this.follows) {
@@ -266,7 +266,7 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
     if (this.ownership.released) return;
     await ending.conclude(outcome, envelope, durability.retry);
     if (envelope.deadline !== undefined && "error" in outcome && isLate(outcome.error)) {
-      this.#ties?.end("late");
+      this.#linkedWork?.end("late");
     }
   }
 
@@ -324,7 +324,7 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
     const { capability } = this.address;
     services.runtime.metrics.taskReassigned.with({ agent, capability }).value++;
     this.#announced = true;
-    this.tell("reassigned", null);
+    this.notify("reassigned", null);
   }
 
   acknowledge(): void {
@@ -340,7 +340,7 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
     const refused = ({ code, message }: MeshError): void => {
       const text = `Stream ${stream} refuses the outcome of task ${this.id}; its host keeps trying. ${message}`;
       this.unrecorded = new MeshError(code, text);
-      this.#tell(KINDS.event, UNRECORDED, { error: this.unrecorded });
+      this.#send(KINDS.event, UNRECORDED, { error: this.unrecorded });
     };
     const { services, agent } = this.owner;
     const operation = { agent, what: "record the results of its tasks", part: stream };
@@ -349,11 +349,11 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
     return stream === services.store.effects ? this.ownership.writing(written) : written;
   }
 
-  tell(news: TaskNotification, value: unknown): void {
-    this.#tell(KINDS.control, news, { value });
+  notify(news: TaskNotification, value: unknown): void {
+    this.#send(KINDS.control, news, { value });
   }
 
-  #tell(kind: Kind, name: string, outcome: Outcome): void {
+  #send(kind: Kind, name: string, outcome: Outcome): void {
     const { runtime } = this.owner.services;
     if (this.client === "" || !runtime.link.connected) return;
     const task = { id: this.id, client: this.client, name };

@@ -84,16 +84,20 @@ export class SchemaMatcher {
     const peers = directory.candidates(agent, capability).filter(({ id }) => id !== self);
     if (peers.length === 0) return undefined;
     const all = await Promise.all(peers.map(async ({ id }) => [id, await this.#ask(id)] as const));
-    const told = all.flatMap(([id, said]) => (typeof said === "object" ? [{ id, said }] : []));
+    const descriptions = all.flatMap(([id, said]) =>
+      typeof said === "object" ? [{ id, said }] : [],
+    );
     const own = (this.#own ??= describeAgent(this.#contract));
     const kindOf = ({ version, capabilities }: AgentDescription): string =>
       JSON.stringify([version, capabilities[capability]?.input]);
     // JSON Schema does not show refinements, so a contract that seems to fit may have refused the task already.
     const passes = history.filter(isPassedOn);
-    const tried = told.filter(({ id }) => refused && passes.some((one) => one.instance === id));
+    const tried = descriptions.filter(
+      ({ id }) => refused && passes.some((one) => one.instance === id),
+    );
     const unfit = new Set([own, ...tried.map(({ said }) => said)].map(kindOf));
     const fit: string[] = [];
-    for (const [kind, alike] of Map.groupBy(told, ({ said }) => kindOf(said))) {
+    for (const [kind, alike] of Map.groupBy(descriptions, ({ said }) => kindOf(said))) {
       if (unfit.has(kind) || !(await doesBetter(alike[0]!.said, own, mismatch))) continue;
       fit.push(...alike.map(({ id }) => id));
     }

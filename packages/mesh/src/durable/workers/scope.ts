@@ -14,7 +14,7 @@ export interface Execution extends Recording {
   readonly owner: { readonly chains: { labelsOf(task: string): string[] } };
   /** The task's effect records. A first execution creates them when it runs its first effect. */
   records: EffectRecords | undefined;
-  tie(tie: CancelLink): Promise<void>;
+  addCancelLink(link: CancelLink): Promise<void>;
   progress(fraction: number, note: string | undefined): void;
 }
 
@@ -63,8 +63,8 @@ export class TaskScope extends Scope {
     return !this.#execution.slot.over;
   }
 
-  override tie(tie: CancelLink): Promise<void> {
-    return this.#execution.tie(tie);
+  override addCancelLink(link: CancelLink): Promise<void> {
+    return this.#execution.addCancelLink(link);
   }
 
   override heldLimits(): string[] {

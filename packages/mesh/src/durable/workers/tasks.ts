@@ -190,7 +190,7 @@ export class Tasks {
     const reason = new MeshError("CANCELED", `Task ${id} ${why}.`);
     for (const worker of this.#workers) {
       const run = worker.runs.get(id);
-      if (canceled) run?.ties.end("canceled");
+      if (canceled) run?.linkedWork.end("canceled");
       run?.cancel(reason);
     }
   }
@@ -225,7 +225,7 @@ export class Tasks {
       return;
     }
     if (envelope.name === "holds") {
-      for (const { chains } of this.#workers) chains.heard(envelope.id, envelope.value);
+      for (const { chains } of this.#workers) chains.handleLabels(envelope.id, envelope.value);
       return;
     }
     if (envelope.name === "lost") {
@@ -251,7 +251,7 @@ export class Tasks {
     const id = envelope.value as string | typeof STALLED | null; // null asks about all running tasks
     for (const worker of this.#workers) {
       const { instance, agent } = worker;
-      const tell = (report: HostReport | StalledHost): void => {
+      const respond = (report: HostReport | StalledHost): void => {
         this.#runtime.outbox.add(reply, {
           kind: KINDS.response,
           id: envelope.id,
@@ -263,12 +263,12 @@ export class Tasks {
       };
       if (id !== null && typeof id === "object") {
         const { stalled } = worker;
-        if (stalled) tell({ instance, error: stalled.toJSON() });
+        if (stalled) respond({ instance, error: stalled.toJSON() });
         continue;
       }
       for (const run of id === null ? worker.runs.values() : [worker.runs.get(id)]) {
         if (run && !run.ownership.released)
-          tell({ ...worker.chains.reportOf(run), ...run.report, task: run.id, agent });
+          respond({ ...worker.chains.reportOf(run), ...run.report, task: run.id, agent });
       }
     }
   }

@@ -100,13 +100,13 @@ export class WorkerPeers {
     const found: HostReport[] = [];
     const called = (this.#nextCall ??= this.#callRoll());
     const enough = patient ? called : settledWithin(called, 4 * this.answerMs);
-    const heard = (answer: unknown, end: () => void): void => {
+    const onAnswer = (answer: unknown, end: () => void): void => {
       const other = answer as HostReport;
       if (other.instance === this.#instance) return;
       found.push(other);
       if (decisive(other)) end();
     };
-    await queryHosts(this.#runtime, task, heard, enough);
+    await queryHosts(this.#runtime, task, onAnswer, enough);
     return found;
   }
 

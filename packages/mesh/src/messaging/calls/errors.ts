@@ -32,17 +32,17 @@ export function lostError(
 export function whyUnsent(
   route: Route,
   last: MeshError | undefined,
-  tell: (why: MeshError) => void,
+  report: (why: MeshError) => void,
 ): void {
   const { directory, link, subjects } = route.runtime;
   const why = last ?? noInstance(route);
   const gone = why.code === "NO_AGENT" && directory.departed.has(route.agent);
-  if (last || !(link.refusals.role || gone)) return tell(why);
+  if (last || !(link.refusals.role || gone)) return report(why);
   const subject = subjects.rpcInstance(route.agent, route.name, "none");
   void Promise.all([
     link.refusals.role && lackingRight(link, subject),
     gone ? whyGone(route.runtime, route.agent) : undefined,
-  ]).then(([refusal, obstacle]) => tell(refusal ?? obstacle ?? why));
+  ]).then(([refusal, obstacle]) => report(refusal ?? obstacle ?? why));
 }
 
 /** The error that explains why no instance is available for a call. */

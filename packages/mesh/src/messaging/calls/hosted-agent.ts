@@ -127,7 +127,7 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
     const options = {
       paced: true,
       onRefused: (error: MeshError): void => this.#silenced(error),
-      onRestored: (): void => void this.#heard(),
+      onRestored: (): void => void this.#subscriptionRestored(),
     };
     const { name } = this.contract;
     const receive = (data: Uint8Array, subject: string, reply: string | undefined): void =>
@@ -189,7 +189,7 @@ export class HostedAgent implements AsyncDisposable, CallOwner {
     this.#pausing = this.#presence.pause();
   }
 
-  async #heard(): Promise<void> {
+  async #subscriptionRestored(): Promise<void> {
     if (this.#pausing === undefined || this.refusal !== undefined) return;
     await this.#pausing;
     if (this.entered || this.draining) return;

@@ -66,7 +66,7 @@ export class StreamCall extends Exchange implements MeshStream<unknown, unknown>
   #end: { error: MeshError | undefined } | undefined;
   readonly #idleMs: number;
   readonly #idleByDefault: boolean;
-  #heardFrom: unknown;
+  #lastSender: unknown;
   /** The number of heartbeat intervals since the last sign of life. */
   #missedBeats = 0;
   /** When the last chunk arrived, or the reader last took a buffered chunk. */
@@ -143,7 +143,7 @@ export class StreamCall extends Exchange implements MeshStream<unknown, unknown>
   /** A large chunk stays with the writer until the reader has consumed the earlier chunks. The result does not wait for the reader. */
   override arriving(kind: Kind): boolean {
     super.arriving(kind);
-    this.#heardFrom = this.peer;
+    this.#lastSender = this.peer;
     this.#missedBeats = 0;
     if (this.#buffer.length > 0) return kind !== KINDS.chunk;
     this.#quietSinceMs = nowMs();
@@ -185,7 +185,7 @@ export class StreamCall extends Exchange implements MeshStream<unknown, unknown>
   }
 
   protected part(envelope: Envelope): void {
-    this.#heardFrom = this.peer;
+    this.#lastSender = this.peer;
     this.#missedBeats = 0;
     if (envelope.kind !== KINDS.chunk) {
       const waits = this.#idleByDefault && this.#buffer.length === 0;
@@ -270,8 +270,8 @@ export class StreamCall extends Exchange implements MeshStream<unknown, unknown>
 
   /** Detects a stalled host. It counts beats instead of time, because heartbeats that arrive while this process is paused are unread. */
   #checkStall(): void {
-    if (this.peer !== this.#heardFrom) {
-      this.#heardFrom = this.peer;
+    if (this.peer !== this.#lastSender) {
+      this.#lastSender = this.peer;
       this.#missedBeats = 0;
     } else if (this.peer !== undefined && ++this.#missedBeats > STALLED_AFTER_BEATS) {
       const { agent, name } = this.route;

@@ -36,7 +36,7 @@ const MAX_DEPTH = 100;
 /** A chain starts recording its path this many hops before the limit, for the error message. */
 const NOTED_HOPS = 30;
 const MAX_LOOPS = 100; // distinct loops that are labelled in metrics and logs
-const TELL_AGAIN_MS = 10_000;
+const LOG_AGAIN_MS = 10_000;
 
 /** Passes lineage and budgets from each handled message to the messages that it causes, and stops runaway chains. */
 export class MessageChains implements Chains {
@@ -48,7 +48,7 @@ export class MessageChains implements Chains {
   readonly #longHops: number;
   readonly #longDepth: number;
   /** When each runaway message loop was last logged, by the loop's description. */
-  readonly #told = new Map<string, number>();
+  readonly #loggedMs = new Map<string, number>();
 
   constructor(runtime: Runtime, maxHops: number) {
     this.tally = new MessageCounter(runtime);
@@ -171,19 +171,20 @@ export class MessageChains implements Chains {
       `${chain.at(-1)!} was not sent to: ${why}. ${way}.`,
       { details: { chain, ...(loop === undefined ? {} : { loop }) } },
     );
-    this.#tell(around, error);
+    this.#reportStop(around, error);
     return error;
   }
 
-  /** Counts a stopped chain. Logs each loop at most every `TELL_AGAIN_MS`, because thousands of chains may share it. */
-  #tell(around: string | undefined, error: MeshError): void {
+  /** Counts a stopped chain. Logs each loop at most every `LOG_AGAIN_MS`, because thousands of chains may share it. */
+  #reportStop(around: string | undefined, error: MeshError): void {
     const { metrics, log } = this.#runtime;
-    const known = around === undefined || this.#told.has(around) || this.#told.size < MAX_LOOPS;
+    const known =
+      around === undefined || this.#loggedMs.has(around) || this.#loggedMs.size < MAX_LOOPS;
     const loop = known ? (around ?? "none") : "other";
     metrics.cascades.with({ loop }).value++;
     const now = nowMs();
-    if (now - (this.#told.get(loop) ?? -Infinity) < TELL_AGAIN_MS) return;
-    this.#told.set(loop, now);
+    if (now - (this.#loggedMs.get(loop) ?? -Infinity) < LOG_AGAIN_MS) return;
+    this.#loggedMs.set(loop, now);
     const about = { err: error, loop };
     if (around === undefined) log.warn(about, "a chain of messages was stopped");
     else log.error(about, "a loop of messages was stopped");

@@ -49,7 +49,7 @@ class Heartbeats implements Renewal {
   readonly limitMs: number;
   readonly #runtime: Runtime;
   readonly #request: Requester;
-  #toldMs: number;
+  #sentMs: number;
 
   constructor(
     runtime: Runtime,
@@ -63,14 +63,14 @@ class Heartbeats implements Renewal {
     this.limitMs = limitMs;
     // A call that inherited a short deadline needs its first heartbeat before the usual interval has passed.
     const hurried = deadlineMs < this.limitMs;
-    this.#toldMs = hurried ? Math.min(arrivedMs, deadlineMs - silence.ms) : arrivedMs;
+    this.#sentMs = hurried ? Math.min(arrivedMs, deadlineMs - silence.ms) : arrivedMs;
   }
 
   /** Extends the deadline, at most once per renewal interval, so that a quick handler sends no heartbeat. */
   move(deadlineMs: number, limitMs: number, now: number): number {
     const { id, reply } = this.#request;
-    if (now - this.#toldMs < renewalMs() || reply === undefined) return deadlineMs;
-    this.#toldMs = now;
+    if (now - this.#sentMs < renewalMs() || reply === undefined) return deadlineMs;
+    this.#sentMs = now;
     const runtime = this.#runtime;
     if (runtime.link.connected)
       runtime.outbox.add(reply, controlFields(runtime, "heartbeat", id, RENEWS));

@@ -84,7 +84,7 @@ export class HaltStore {
   }
 
   /** Handles a change in the registry's bucket. Returns false if the change is not about the halt record. */
-  heard(change: RegistryChange): boolean {
+  handleChange(change: RegistryChange): boolean {
     if (change.key !== KEY) return false;
     const record = change.type === "put" ? decodeHalts(change.value) : NOTHING_HALTED;
     if (record === undefined) this.#log.warn({}, "unreadable list of what is halted ignored");

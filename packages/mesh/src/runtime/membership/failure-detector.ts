@@ -138,7 +138,7 @@ export class FailureDetector implements Liveness {
   }
 
   /** Clears the suspicion of an instance that has announced its presence or departure. */
-  heard(instance: string): void {
+  clearSuspicion(instance: string): void {
     this.#suspects.delete(instance);
   }
 

@@ -78,7 +78,7 @@ export class LocalFaults<J extends Judge = Circuit> {
   /** Sets the weight in the instance's registry record. */
   weigh(weight: number): void {
     this.#info = { ...this.#info, weight };
-    this.#tell();
+    this.#publish();
   }
 
   /** The fields for a `describe` answer. Unlike the registry record, they include the last error's message. */
@@ -92,7 +92,7 @@ export class LocalFaults<J extends Judge = Circuit> {
   jammed(jammed: boolean): void {
     if (jammed === (this.#jammedSince !== undefined)) return;
     this.#jammedSince = jammed ? Date.now() : undefined;
-    this.#tell();
+    this.#publish();
   }
 
   /** Records a handler's answer. The answer is checked against the contract periodically, and always after a failure. */
@@ -125,7 +125,7 @@ export class LocalFaults<J extends Judge = Circuit> {
     if (conduct === "fault") own.error = error!;
     if (own.judge.note(conduct === "fault", startedMs, nowMs(), place)) {
       own.since = Date.now();
-      this.#tell();
+      this.#publish();
     } else if (own.judge.sound) this.#own.delete(capability);
   }
 
@@ -147,7 +147,7 @@ export class LocalFaults<J extends Judge = Circuit> {
   }
 
   /** Updates this instance in the directory, from where the registry writes its record. */
-  #tell(): void {
+  #publish(): void {
     const { directory, link } = this.#runtime;
     if (directory.get(this.#info.instance) === undefined) return;
     const failing = this.#failing(() => ({}));

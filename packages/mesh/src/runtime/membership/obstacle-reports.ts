@@ -35,13 +35,13 @@ export function reportObstacles(runtime: Runtime): void {
 /** Updates this process's own instances in the directory, from where the registry writes their records. */
 function publish({ client, directory, link, stalls }: Runtime): void {
   const { obstacles } = link.refusals;
-  const told = new Set<string>();
+  const reported = new Set<string>();
   for (const peer of directory.peers()) {
     if (!peer.id.startsWith(`${client}-`)) continue;
     const { obstacles: _, stalled: _stalled, ...plain } = peer.info;
     // The reply subjects that the broker refuses change with every call, so only one instance per agent reports them.
-    const first = !told.has(plain.agent);
-    told.add(plain.agent);
+    const first = !reported.has(plain.agent);
+    reported.add(plain.agent);
     const own = obstacles.of(plain.agent).filter(({ stops }) => first || stops !== "answers");
     const stalled = stalls.reasons(plain.agent);
     const info = {

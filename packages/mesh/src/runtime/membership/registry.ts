@@ -58,7 +58,7 @@ export class Registry {
   #seen = new WeakMap<Peer, Seen>();
   #stopWatch: (() => void) | undefined;
   #generation = 0;
-  #heardMs = nowMs();
+  #lastChangeMs = nowMs();
   readonly #restoring = singleFlight(() => this.#restore());
   /** True if the connection or the watch broke again during a restoration. */
   #outdated = false;
@@ -261,7 +261,7 @@ export class Registry {
     const { promise: whenSynced, resolve: synced } = Promise.withResolvers<void>();
     const stop = await this.#store.watch({
       change: (change) => {
-        this.#heardMs = nowMs();
+        this.#lastChangeMs = nowMs();
         if (generation === this.#generation) this.#apply(change);
       },
       synced,
@@ -280,7 +280,7 @@ export class Registry {
   }
 
   #apply(change: RegistryChange): void {
-    if (this.#halting.heard(change)) return;
+    if (this.#halting.handleChange(change)) return;
     const dot = change.key.indexOf(".");
     const instance = change.key.slice(dot + 1);
     if (change.type !== "put") {
@@ -292,13 +292,13 @@ export class Registry {
       else if (change.type === "died") this.#detector.died(change.key.slice(0, dot), instance);
       else if (change.type === "expired") this.#detector.suspect(instance);
       else {
-        this.#detector.heard(instance);
+        this.#detector.clearSuspicion(instance);
         this.#directory.remove(instance);
       }
       return;
     }
     this.#unconfirmed.delete(instance);
-    this.#detector.heard(instance);
+    this.#detector.clearSuspicion(instance);
     if (!this.#own.has(change.key)) this.#read(instance, change);
   }
 
@@ -350,8 +350,8 @@ export class Registry {
   /** Restarts a watch that has been silent for a whole ttl. Live instances renew more often than that, so the watch is broken. */
   #checkSilence(now: number): void {
     const anybody = !this.#directory.peers().next().done;
-    if (!anybody || now - this.#heardMs < USUAL_TTL_S * 1_000) return;
-    this.#heardMs = now;
+    if (!anybody || now - this.#lastChangeMs < USUAL_TTL_S * 1_000) return;
+    this.#lastChangeMs = now;
     void this.restore();
   }
 

@@ -108,13 +108,13 @@ class Taking {
     const connection = this.#connection;
     this.#meter.next(stream, streams);
     await connection.info(stream); // wait for a leader, without which the snapshot request gets no answer
-    let told!: Pick<SavedStream, "config" | "state">;
+    let described!: Pick<SavedStream, "config" | "state">;
     const snapshot = await this.#folder.add(stream, "snapshot", async (write) => {
-      told = await takeSnapshot(connection, stream, this.#counted(write));
+      described = await takeSnapshot(connection, stream, this.#counted(write));
     });
-    const taken = { saved: { ...told, snapshot, tails: [] }, last: told.state.last_seq };
+    const taken = { saved: { ...described, snapshot, tails: [] }, last: described.state.last_seq };
     this.#taken.set(stream, taken);
-    if (needsTail(kindOf(connection.mesh, stream), told.config)) await this.#tail(taken);
+    if (needsTail(kindOf(connection.mesh, stream), described.config)) await this.#tail(taken);
   }
 
   async #tail(taken: { saved: SavedStream; last: number }): Promise<void> {

@@ -71,13 +71,13 @@ export class Dialer {
    */
   constructor(options: LinkOptions, failed: (error: Error) => void) {
     const access = withEnvironment(options, options.environment);
-    const told = (error: unknown): void => failed(error as Error);
+    const onError = (error: unknown): void => failed(error as Error);
     this.#options = options;
-    this.#login = prepareLogin(access, told);
+    this.#login = prepareLogin(access, onError);
     this.#files = [access.creds, access.nkey, access.tls?.cert, access.tls?.key].filter(isPath);
     const demanded =
       access.tls !== undefined || options.servers.some((server) => /^tls:/i.test(server));
-    this.#tls = demanded ? prepareTls(access.tls ?? {}, told) : undefined;
+    this.#tls = demanded ? prepareTls(access.tls ?? {}, onError) : undefined;
     this.#handshakeFirst = access.tls?.handshakeFirst === true;
     const tls = demanded ? { handshakeFirst: this.#handshakeFirst } : undefined;
     this.#settings = {

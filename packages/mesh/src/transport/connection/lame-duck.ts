@@ -38,14 +38,14 @@ export class LameDuck {
   }
 
   async #leave(broker: string, name: string): Promise<void> {
-    let told = false;
+    let logged = false;
     for (let attempt = 1; ; attempt++) {
       try {
         return await this.#move(broker);
       } catch (cause) {
         if (this.#at(broker) === undefined) return;
-        if (!told && backoffMs(BACKOFF, attempt) === BACKOFF.maxMs) {
-          told = true;
+        if (!logged && backoffMs(BACKOFF, attempt) === BACKOFF.maxMs) {
+          logged = true;
           const text = `Broker ${name} shuts down, and no other one has taken this process yet (${(cause as Error).message}). Calls that are under way when it closes the connection may fail.`;
           this.#holder.error(new MeshError("NOT_CONNECTED", text, { cause }));
         }

@@ -30,7 +30,7 @@ export type { LinkOptions };
 const PATIENCE_MS = 5_000; // longest wait for a broker that should answer at once
 const NO_PATIENCE_MS = 500; // longest wait after the broker has failed to answer once
 const RETIRE_MS = 6_000; // an old connection stays open this long, so that the NATS client's own requests on it can finish
-const TELL_PERIOD_MS = 60_000;
+const REPORT_PERIOD_MS = 60_000;
 
 /** One connection to the broker: the narrow part of the NATS client that the mesh uses on its hot path. */
 export class Link {
@@ -65,7 +65,7 @@ export class Link {
   #lameDuck: LameDuck | undefined;
   #connected = true;
   #closing = false;
-  #toldMs = -Infinity;
+  #reportedMs = -Infinity;
 
   private constructor(
     connection: NatsConnection,
@@ -139,10 +139,10 @@ export class Link {
   }
 
   /** Reports an error that concerns the whole connection, at most once a minute. */
-  tell(error: MeshError): void {
+  reportError(error: MeshError): void {
     const now = nowMs();
-    if (now < this.#toldMs + TELL_PERIOD_MS) return;
-    this.#toldMs = now;
+    if (now < this.#reportedMs + REPORT_PERIOD_MS) return;
+    this.#reportedMs = now;
     this.#events.error(error);
   }
 
@@ -360,8 +360,8 @@ export class Link {
         if (this.#closing && isTidying(status.error)) continue;
         // While still connected, this is an expiry of the credentials, which the reconnection renews.
         if (!this.#connected && this.#outage.explains(status.error)) continue;
-        const untold = this.refusals.heard(status.error);
-        if (untold) events.error(untold);
+        const unreported = this.refusals.handleError(status.error);
+        if (unreported) events.error(unreported);
       }
     }
     if (connection === this.connection) this.#outage.end();

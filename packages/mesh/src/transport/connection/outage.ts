@@ -16,7 +16,7 @@ export class Outage {
   readonly #dialer: Dialer;
   readonly #listener: Listener;
   #refusal: MeshError | undefined;
-  #toldMs = -Infinity;
+  #reportedMs = -Infinity;
   #timer: NodeJS.Timeout | undefined;
 
   constructor(dialer: Dialer, listener: Listener) {
@@ -53,8 +53,8 @@ export class Outage {
   #refused(refusal: MeshError): void {
     const first = this.#refusal === undefined;
     this.#refusal = refusal;
-    if (nowMs() - this.#toldMs >= REPEAT_MS) {
-      this.#toldMs = nowMs();
+    if (nowMs() - this.#reportedMs >= REPEAT_MS) {
+      this.#reportedMs = nowMs();
       this.#listener.error(refusal);
     }
     if (first) this.#listener.refused?.();

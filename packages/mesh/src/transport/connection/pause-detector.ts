@@ -101,16 +101,18 @@ export class PauseDetector {
       () => true,
       () => false,
     );
-    let heard = connection.stats().inMsgs;
+    let received = connection.stats().inMsgs;
     for (let silent = 1; !(await settledWithin(answered, TICK_MS)); silent++) {
       if (this.#closed || !this.#holder.connected) return false;
-      if (connection.stats().inMsgs !== heard) [heard, silent] = [connection.stats().inMsgs, 0];
+      if (connection.stats().inMsgs !== received)
+        [received, silent] = [connection.stats().inMsgs, 0];
       if (silent < SILENT_TICKS) continue;
       silent = 0;
       // A router that has forgotten the connection drops its packets silently, so test whether a new connection gets through.
       const reachable = (await this.#dialer.obstacle()) === undefined;
       if (!reachable || (await settledWithin(answered, TICK_MS))) continue;
-      if (connection.stats().inMsgs === heard) await connection.reconnect().catch(() => undefined);
+      if (connection.stats().inMsgs === received)
+        await connection.reconnect().catch(() => undefined);
     }
     return answered;
   }

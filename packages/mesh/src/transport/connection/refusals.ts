@@ -28,7 +28,7 @@ interface RefusingLink {
   readonly mesh: string;
   /** Resolves when the broker has seen everything sent so far. */
   flush(): Promise<void>;
-  tell(error: MeshError): void;
+  reportError(error: MeshError): void;
 }
 
 /** The refusal state of one subscription. */
@@ -114,7 +114,7 @@ export class Refusals {
   }
 
   /** Handles a connection error. Returns the error to log, or undefined if a sender was told or the same error was already logged. */
-  heard(error: Error): Error | undefined {
+  handleError(error: Error): Error | undefined {
     if (TOO_MANY.test(error.message)) {
       if (this.#fresh.size === 0) return tooMany(error);
       this.#over++;
@@ -139,9 +139,9 @@ export class Refusals {
     if (denial.operation === "publish") {
       const stopped = tried ? undefined : stoppedBy(denial, this.#link.mesh);
       if (stopped) this.obstacles.note(stopped, refusal);
-      let told = false;
-      for (const listener of this.#listeners) told = listener(sent, refusal) || told;
-      if (told || (this.role && AWAITED.test(denial.subject))) return undefined;
+      let handled = false;
+      for (const listener of this.#listeners) handled = listener(sent, refusal) || handled;
+      if (handled || (this.role && AWAITED.test(denial.subject))) return undefined;
     }
     const rehearsed = denial.operation === "subscribe" && this.#rehearsed.get(denial.subject);
     if (rehearsed) {
@@ -216,7 +216,7 @@ export class Refusals {
     const refused = over === 0 ? [] : [...this.#fresh].slice(-over);
     this.#fresh.clear();
     for (const interest of refused) this.#refuse(interest, tooMany());
-    if (refused.length > 0) this.#link.tell(tooMany()); // some subscribers have no caller to report to
+    if (refused.length > 0) this.#link.reportError(tooMany()); // some subscribers have no caller to report to
   }
 }
 

@@ -48,7 +48,7 @@ export class Renewal {
   /** No renewal is attempted before this monotonic time. */
   #pausedUntilMs = 0;
   #retries = 0;
-  #told = "";
+  #reported = "";
 
   constructor(dialer: Dialer, holder: Holder, events: RenewalEvents) {
     this.#dialer = dialer;
@@ -114,7 +114,7 @@ export class Renewal {
   #beginAnew(): void {
     this.#pausedUntilMs = 0;
     this.#retries = 0;
-    this.#told = "";
+    this.#reported = "";
   }
 
   #plan(endsAt: number): void {
@@ -144,8 +144,8 @@ export class Renewal {
   #failed(cause: Error): void {
     const denial = denialIn(cause);
     const reason = denial ? unauthorized(denial, cause) : cause;
-    if (this.#closed || reason.message === this.#told) return;
-    this.#told = reason.message;
+    if (this.#closed || reason.message === this.#reported) return;
+    this.#reported = reason.message;
     const text = `The credentials were not renewed; this process keeps its connection and tries again. ${reason.message}`;
     this.#holder.error(
       new MeshError(reason instanceof MeshError ? reason.code : "NOT_CONNECTED", text),

@@ -25,7 +25,7 @@ export function subscribeWithRetry(
     if (ended) return;
     timer = setTimeout(() => void again(), backoffMs(BACKOFF, ++attempts)).unref();
   };
-  const told = (error: MeshError): void => {
+  const handleRefusal = (error: MeshError): void => {
     later();
     if (refused) return;
     refused = true;
@@ -33,7 +33,7 @@ export function subscribeWithRetry(
     onRefused?.(error);
   };
   const open = (): LinkSubscription =>
-    link.subscribe(subject, onMessage, { ...options, onRefused: told });
+    link.subscribe(subject, onMessage, { ...options, onRefused: handleRefusal });
   const again = async (): Promise<void> => {
     clearTimeout(timer);
     current.unsubscribe();

@@ -19,8 +19,8 @@ export class BrokerClock {
     this.#measure = singleFlight(async () => {
       const asked = Date.now();
       const { ts } = await js.info(stream);
-      const [told, answered] = [Date.parse(ts!), Date.now()];
-      const aheadMs = told - Math.min(Math.max(told, asked), answered);
+      const [brokerAt, answered] = [Date.parse(ts!), Date.now()];
+      const aheadMs = brokerAt - Math.min(Math.max(brokerAt, asked), answered);
       this.#aheadMs = Math.abs(aheadMs) > TOLERATED_MS ? aheadMs : 0;
       this.#measuredMs = nowMs();
       this.#originMs = answered - this.#measuredMs;

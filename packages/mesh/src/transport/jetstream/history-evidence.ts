@@ -16,7 +16,7 @@ export interface Mark {
 export type Place = { readonly sequence: number } | { readonly time: number | Date };
 
 const ROUNDING_MS = 1; // tolerance for comparing storage times: the broker reports ns, and this process remembers ms
-const HEARD_NS = 2.5e9; // a leader hears from its followers every second
+const REACHABLE_NS = 2.5e9; // a leader hears from its followers every second
 const MOST_AT_ONCE = 64;
 
 /** Asks a stream's leader whether it still has messages that this process has seen. API errors are passed on, even "no such stream". */
@@ -73,8 +73,8 @@ export class HistoryEvidence {
   /** Throws `NOT_CONNECTED` if the answering broker may be a deposed leader, whose answers are stale. */
   async assertMajority(): Promise<void> {
     const followers = (await this.#info()).cluster?.replicas ?? [];
-    const heard = followers.filter(({ active }) => active > 0 && active < HEARD_NS);
-    if (2 * (heard.length + 1) > followers.length + 1) return;
+    const reachable = followers.filter(({ active }) => active > 0 && active < REACHABLE_NS);
+    if (2 * (reachable.length + 1) > followers.length + 1) return;
     throw new MeshError("NOT_CONNECTED", `The leader of ${this.#stream} has no majority.`);
   }
 

@@ -20,7 +20,7 @@ const ofLink = new WeakMap<Link, Histories>();
 export class Histories {
   readonly link: Link;
   /** The API client and logger for lost-write checks. Undefined if nothing on this connection outlives an outage, so no checks run. */
-  site: { readonly broker: BrokerApi; readonly log: Logger } | undefined;
+  checker: { readonly broker: BrokerApi; readonly log: Logger } | undefined;
   readonly #streams = new Map<string, StreamHistory>();
   #warnedMs = -Infinity;
 
@@ -48,7 +48,7 @@ export class Histories {
   report(stream: string): void {
     const known = nowMs() < this.#warnedMs + WARN_PERIOD_MS;
     if (!known) this.#warnedMs = nowMs();
-    this.site?.log[known ? "debug" : "warn"](
+    this.checker?.log[known ? "debug" : "warn"](
       { stream },
       "the broker's store has gone back in time, as after a power cut: confirmed writes are lost. This process reads the store again and continues. To prevent it, set sync_interval: always in the broker, or use three replicas",
     );
@@ -130,9 +130,9 @@ export class StreamHistory {
   }
 
   check(): void {
-    const { site } = this.#all;
-    if (site === undefined || this.#doubted.length === 0) return;
-    this.checking ??= this.#check(new HistoryEvidence(site.broker, this.#stream));
+    const { checker } = this.#all;
+    if (checker === undefined || this.#doubted.length === 0) return;
+    this.checking ??= this.#check(new HistoryEvidence(checker.broker, this.#stream));
   }
 
   /**
@@ -140,9 +140,9 @@ export class StreamHistory {
    * get every new message and none twice. Otherwise returns undefined. Rejects if the broker does not answer.
    */
   async rewoundTo(mark: Mark): Promise<number | undefined> {
-    const { site } = this.#all;
-    if (site === undefined) return undefined;
-    const evidence = new HistoryEvidence(site.broker, this.#stream);
+    const { checker } = this.#all;
+    if (checker === undefined) return undefined;
+    const evidence = new HistoryEvidence(checker.broker, this.#stream);
     if (!(await this.#confirmed(evidence, () => evidence.lost(mark)))) return undefined;
     this.#all.report(this.#stream);
     return Math.min(mark.sequence - 1, (await noneWithoutStream(evidence.keptUpTo(mark))) ?? 0);
@@ -172,7 +172,10 @@ export class StreamHistory {
       lost().catch((error: unknown) => {
         if (isNoStream(error)) return true;
         if (isTransient(error)) throw error;
-        this.#all.site?.log.debug({ err: error, stream: this.#stream }, "a stream is not checked");
+        this.#all.checker?.log.debug(
+          { err: error, stream: this.#stream },
+          "a stream is not checked",
+        );
         return false;
       });
     if (!(await look())) return false;

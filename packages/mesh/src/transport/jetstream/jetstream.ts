@@ -68,9 +68,9 @@ export class JetStream {
       );
     }
     if (this.#requests.isFull) await this.#requests.room();
-    const tell = this.#link.onStoring?.(subject, data);
+    const onStored = this.#link.onStoring?.(subject, data);
     const confirmed = this.#confirmed({ subject, data, headers, witness, timeoutMs }, data.length);
-    if (tell) confirmed.then(tell).catch(() => undefined);
+    if (onStored) confirmed.then(onStored).catch(() => undefined);
     try {
       return await confirmed;
     } catch (error) {
@@ -123,7 +123,7 @@ export class JetStream {
     const last = messages.length - 1;
     let bytes = 0;
     const { onStoring } = this.#link;
-    const tellers = onStoring && messages.map(({ subject, data }) => onStoring(subject, data));
+    const listeners = onStoring && messages.map(({ subject, data }) => onStoring(subject, data));
     let sequence = 0;
     for (const [i, { subject, data, headers }] of messages.entries()) {
       bytes += data.length;
@@ -135,7 +135,7 @@ export class JetStream {
         throw new MeshError("NOT_CONNECTED", `${subject}: not sent, there is no broker.`);
       }
     }
-    for (const tell of tellers ?? []) tell?.();
+    for (const onStored of listeners ?? []) onStored?.();
     return sequence;
   }
 
@@ -331,7 +331,7 @@ export class JetStream {
     if (domain === keeper) return false;
     const where = domain === "" ? "a domain without a name" : `domain ${domain}`;
     const remedy = domain === "" ? "" : ` --js-domain ${domain}`;
-    this.#link.tell(
+    this.#link.reportError(
       new MeshError(
         "INCOMPATIBLE_BROKER",
         `Stream ${stream} in JetStream ${where} stores what mesh ${mesh} keeps in ${keeper || "one without a name"}: tasks may be executed twice. If the mesh belongs in ${where}, restart this process with that PLEXUS_DOMAIN and remove nothing there. Otherwise, once no process uses it and its tasks are saved: nats stream rm ${stream}${remedy}`,

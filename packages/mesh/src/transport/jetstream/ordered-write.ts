@@ -29,7 +29,7 @@ export async function writeInOrder(
 ): Promise<boolean> {
   if (requests.isFull) await requests.room();
   const reply = (number: number, step: number) => `${inbox}.${TERMS}.${number}.${step}.$FI`;
-  const tellers = messages.map(({ subject, data }) => link.onStoring?.(subject, data));
+  const listeners = messages.map(({ subject, data }) => link.onStoring?.(subject, data));
   const last = messages.at(-1)!;
   let bytes = last.data.length;
   for (const [i, { subject, data, headers }] of messages.slice(0, -1).entries()) {
@@ -55,7 +55,7 @@ export async function writeInOrder(
   if (answer === "") throw apiError(subject, answer);
   if (answer.includes('"error":')) return false;
   if (Number(/"count":(\d+)/.exec(answer)?.[1]) !== messages.length) return false;
-  for (const tell of tellers) tell?.();
+  for (const onStored of listeners) onStored?.();
   return true;
 }
 

@@ -60,6 +60,6 @@ export class Quorum {
 function hasMajority({ error, cluster }: Answer): boolean {
   if (error !== undefined) return error.code < 500;
   const followers = cluster?.replicas ?? [];
-  const heard = followers.filter(({ active }) => active < SILENT_NS).length;
-  return Boolean(cluster?.leader) && 2 * heard >= followers.length;
+  const reachable = followers.filter(({ active }) => active < SILENT_NS).length;
+  return Boolean(cluster?.leader) && 2 * reachable >= followers.length;
 }

@@ -181,7 +181,7 @@ export class Requests {
       if (deadlineMs > now) continue;
       const why = `the broker has not confirmed within ${Math.round(timeoutMs)} ms`;
       this.#take(id)?.fail(unanswered(subject, why));
-      if (this.#link.clustered && timeoutMs >= LONG_MS) this.#link.tell(silent(timeoutMs));
+      if (this.#link.clustered && timeoutMs >= LONG_MS) this.#link.reportError(silent(timeoutMs));
     }
     if (this.#underWay.size > 0) return;
     clearInterval(this.#timer);

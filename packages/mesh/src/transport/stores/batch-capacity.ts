@@ -39,7 +39,7 @@ function partly(link: Link): (cause: MeshError) => never {
     if (cause.details !== ACCOUNT_FULL) throw cause;
     const text = `The broker may have stored a part of a journal's batch: read its keys. ${cause.message}`;
     const error = new MeshError("LIMIT_EXCEEDED", text, { cause, details: ACCOUNT_FULL });
-    link.tell(error);
+    link.reportError(error);
     throw error;
   };
 }

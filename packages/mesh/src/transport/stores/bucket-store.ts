@@ -17,16 +17,16 @@ const NS_PER_MS = 1_000_000;
 
 /** The stream of one bucket of the mesh. Its keys are any text, escaped by {@link checkedKey}. */
 export function openBucket(
-  site: StoreContext,
+  context: StoreContext,
   js: JetStream,
   name: string,
   { storage, ttlMs = 0, maxBytes = -1 }: BucketSettings,
 ): KeyValueStream {
-  const bucket = `${site.subjects.mesh}-${name}`;
-  return openValues(site, js, {
+  const bucket = `${context.subjects.mesh}-${name}`;
+  return openValues(context, js, {
     name: `KV_${bucket}`,
     prefix: `$KV.${bucket}.`,
-    told: site.subjects.bucket(name, ""),
+    republishPrefix: context.subjects.bucket(name, ""),
     storage,
     config: {
       description: "Plexus: small values that processes share",

@@ -19,22 +19,22 @@ export class KeyStore {
   readonly #js: JetStream;
   readonly #values: KeyValueStream;
 
-  constructor(site: Pick<StoreContext, "link" | "subjects">, js: JetStream, bucket: string) {
-    const name = `${site.subjects.mesh}-${bucket}`;
+  constructor(context: Pick<StoreContext, "link" | "subjects">, js: JetStream, bucket: string) {
+    const name = `${context.subjects.mesh}-${bucket}`;
     const prefix = `$KV.${name}.`;
-    const told = site.subjects.bucket(bucket, "");
+    const republishPrefix = context.subjects.bucket(bucket, "");
     this.#js = js;
-    this.#values = new KeyValueStream(site.link, js, {
+    this.#values = new KeyValueStream(context.link, js, {
       name: `KV_${name}`,
       prefix,
-      told,
+      republishPrefix,
       storage: "file",
       madeByUse: false,
       config: {
         description: "Plexus: a key for each id; without it, what is stored cannot be read",
         discard_new_per_subject: true,
         deny_delete: false,
-        republish: { src: `${prefix}${GONE}*`, dest: `${told}${GONE}{{wildcard(1)}}` },
+        republish: { src: `${prefix}${GONE}*`, dest: `${republishPrefix}${GONE}{{wildcard(1)}}` },
       },
     });
   }

@@ -25,7 +25,7 @@ export interface KeyValueSettings {
   /** The subject prefix of the keys. */
   readonly prefix: string;
   /** The subject prefix on which the broker republishes accepted writes. Default: writes are not republished. */
-  readonly told?: string;
+  readonly republishPrefix?: string;
   readonly storage: "file" | "memory";
   /** Further settings of the stream. */
   readonly config: Partial<StreamConfig>;
@@ -170,7 +170,7 @@ export class KeyValueStream {
       last = message.sequence;
       listener(this.#valueOf(message));
     };
-    const subject = `${this.#settings.told}${pattern}`;
+    const subject = `${this.#settings.republishPrefix}${pattern}`;
     return options?.onRestored
       ? subscribeWithRetry(this.#link, subject, onMessage, options)
       : this.#link.subscribe(subject, onMessage, options);
@@ -179,7 +179,7 @@ export class KeyValueStream {
   /** Creates the stream unless it exists, and returns its info. An existing stream keeps its settings. */
   async make(storage = this.#settings.storage): Promise<StreamInfo> {
     this.#streams.assertJetStream();
-    const { told, config, validate } = this.#settings;
+    const { republishPrefix, config, validate } = this.#settings;
     const all = this.subject(">");
     const made = await this.#streams.make({
       name: this.name,
@@ -188,9 +188,9 @@ export class KeyValueStream {
       max_msgs_per_subject: 1,
       // Start sequences at the clock, so that revisions keep rising even if the stream is lost and recreated. Overtaking the clock would
       // take a sustained thousand writes a second.
-      ...(told === undefined
+      ...(republishPrefix === undefined
         ? {}
-        : { first_seq: Date.now(), republish: { src: all, dest: `${told}>` } }),
+        : { first_seq: Date.now(), republish: { src: all, dest: `${republishPrefix}>` } }),
       ...(storage === "memory"
         ? { storage: StorageType.Memory, discard: DiscardPolicy.Old, allow_msg_ttl: true }
         : // On nats-server 2.14.0 to 2.14.4, ttls and removals that race with a write can stall a file stream.

@@ -9,7 +9,7 @@ export function openKeyrings(link: Link, js: JetStream, subjects: Subjects): Key
   return new KeyValueStream(link, js, {
     name: `KV_${bucket}`,
     prefix: `$KV.${bucket}.`,
-    told: subjects.bucket(TRUST_BUCKET, ""),
+    republishPrefix: subjects.bucket(TRUST_BUCKET, ""),
     storage: "file",
     config: { description: "Plexus: the signed key directory, for each principal" },
     madeByUse: false,

@@ -101,12 +101,12 @@ export class Leaderless {
 
 /** Opens a key-value stream. An in-memory stream is recreated if its cluster leaves it without a leader. */
 export function openValues(
-  site: StoreContext,
+  context: StoreContext,
   js: JetStream,
   settings: KeyValueSettings,
 ): KeyValueStream {
-  if (settings.storage === "file") return new KeyValueStream(site.link, js, settings);
-  const values = new KeyValueStream(site.link, js, settings, () => leaderless.suspect());
-  const leaderless = new Leaderless(site, js, values.name, () => values.make());
+  if (settings.storage === "file") return new KeyValueStream(context.link, js, settings);
+  const values = new KeyValueStream(context.link, js, settings, () => leaderless.suspect());
+  const leaderless = new Leaderless(context, js, values.name, () => values.make());
   return values;
 }

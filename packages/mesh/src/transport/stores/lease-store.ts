@@ -25,7 +25,7 @@ export class LeaseStore {
     this.#values = new KeyValueStream(link, js, {
       name: `KV_${mesh}-leases`,
       prefix: `$KV.${mesh}-leases.`,
-      told: `${mesh}.lease.`,
+      republishPrefix: `${mesh}.lease.`,
       storage: "file",
       config: { description: "Plexus leases: who holds what. Sequences are fencing tokens." },
       patienceMs: 0,
@@ -60,10 +60,10 @@ export class LeaseStore {
   async assertPermitted(key: string): Promise<void> {
     await this.read(key).catch(ignoring("NOT_CONNECTED")); // a transient failure says nothing about permissions
     await assertCanPublish(this.#link, [this.#link.toBucket(this.#values.subject(key))]);
-    const heard = this.#values.follow(key, () => undefined);
+    const subscription = this.#values.follow(key, () => undefined);
     await this.#link.refusals.settled();
-    heard.unsubscribe();
-    if (heard.refusal) throw heard.refusal;
+    subscription.unsubscribe();
+    if (subscription.refusal) throw subscription.refusal;
   }
 
   /** Reads a key from the bucket's leader, never a replica. Returns undefined if the key was never written. */

@@ -58,8 +58,8 @@ export class RegistryStore {
   /** The revision that a watch has to reach to have every record that the bucket held when it was last opened. */
   #end = 0;
 
-  constructor(site: StoreContext, js: JetStream) {
-    const { link, subjects } = site;
+  constructor(context: StoreContext, js: JetStream) {
+    const { link, subjects } = context;
     const bucket = `${subjects.mesh}-registry`;
     this.#link = link;
     const settings = {
@@ -80,7 +80,7 @@ export class RegistryStore {
       madeByUse: false,
     } as const;
     this.#values = new KeyValueStream(link, js, settings, () => this.#leaderless.suspect());
-    this.#leaderless = new Leaderless(site, js, settings.name, () => this.#make());
+    this.#leaderless = new Leaderless(context, js, settings.name, () => this.#make());
     // Ignore these refusals: another process may be about to create the bucket, and the broker expires an ended watch's consumer.
     const creation = `${link.api}.STREAM.CREATE.${settings.name}`;
     const deletions = `${link.api}.CONSUMER.DELETE.${settings.name}.`;

@@ -27,22 +27,22 @@ const REMOVED_TTL_MS = 600_000; // how long an in-memory state keeps a removal's
 
 /** The stream of one shared state: one message per key, plus one subject to which strong reads write their marker (a barrier). */
 export class StateStore {
-  readonly #site: StoreContext;
+  readonly #context: StoreContext;
   readonly #contract: State;
   readonly #js: JetStream;
   readonly #values: KeyValueStream;
 
-  constructor(site: StoreContext, contract: State) {
-    const { link, subjects, client } = site;
+  constructor(context: StoreContext, contract: State) {
+    const { link, subjects, client } = context;
     const { name, storage } = contract;
-    this.#site = site;
+    this.#context = context;
     this.#contract = contract;
     const inbox = `${subjects.inbox(client)}.st.${name}`;
     this.#js = new JetStream(link, inbox, undefined, READ_TIMEOUT_MS);
-    this.#values = openValues(site, this.#js, {
+    this.#values = openValues(context, this.#js, {
       name: `${subjects.mesh}-state-${name}`,
       prefix: subjects.state(name, ""),
-      told: subjects.stateStored(name, ""),
+      republishPrefix: subjects.stateStored(name, ""),
       storage,
       config: {
         description: `Plexus: shared state ${name}`,
@@ -131,8 +131,8 @@ export class StateStore {
       const record = readState(value, () => unescapeKey(key.slice(KEYS.length)));
       return { record, revision, storedAt };
     } catch (error) {
-      this.#site.metrics.badMessages.with({ code: "BAD_MESSAGE" }).value++;
-      this.#site.log.debug({ err: error, part: key }, "unreadable record of a state");
+      this.#context.metrics.badMessages.with({ code: "BAD_MESSAGE" }).value++;
+      this.#context.log.debug({ err: error, part: key }, "unreadable record of a state");
       return undefined;
     }
   }

@@ -12,7 +12,7 @@ export function openTraceStore({ link, subjects }: StoreContext, js: JetStream):
   return new KeyValueStream(link, js, {
     name: `KV_${bucket}`,
     prefix: `$KV.${bucket}.`,
-    told: subjects.bucket(BUCKET, ""),
+    republishPrefix: subjects.bucket(BUCKET, ""),
     storage: "file",
     config: {
       description: "Plexus: the spans of recent traces",

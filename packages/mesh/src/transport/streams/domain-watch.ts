@@ -20,7 +20,7 @@ export interface DomainWatchContext {
  * store and execute each task, and grant each lease. The processes of one domain form a queue group, of which one answers.
  */
 export class DomainWatch {
-  readonly #site: DomainWatchContext;
+  readonly #context: DomainWatchContext;
   readonly #ignoreRefusals: () => void;
   #others: LinkSubscription | undefined;
   #timer: NodeJS.Timeout | undefined;
@@ -32,12 +32,12 @@ export class DomainWatch {
   #loggedMs = -Infinity;
   #knownMs = -Infinity;
 
-  constructor(site: DomainWatchContext) {
-    this.#site = site;
+  constructor(context: DomainWatchContext) {
+    this.#context = context;
     // Ignore these refusals: a process without the permission is not warned, but does no harm to the others.
-    this.#ignoreRefusals = site.link.refusals.listen((to) => {
+    this.#ignoreRefusals = context.link.refusals.listen((to) => {
       if (to === this.#asker) return true; // answering other processes is optional
-      if (to !== site.subjects.domain) return false;
+      if (to !== context.subjects.domain) return false;
       this.#periodMs = SELDOM_MS; // ask less often, because the server logs each refusal
       return true;
     });
@@ -55,11 +55,11 @@ export class DomainWatch {
    * @returns the reason why the process must not join, or undefined
    */
   async objection(joined: Promise<unknown>): Promise<MeshError | undefined> {
-    const { link } = this.#site;
+    const { link } = this.#context;
     link.keeper = await this.#ownDomain();
     const found = new Set<string>();
     let joining = true;
-    const asked = askDomains(link, this.#site.subjects, (domain) => {
+    const asked = askDomains(link, this.#context.subjects, (domain) => {
       if (!joining) this.#found(domain);
       found.add(domain);
     });
@@ -78,7 +78,7 @@ export class DomainWatch {
 
   /** Called when this process has moved to another server, which may be beyond a leaf node. */
   moved(): void {
-    const { link } = this.#site;
+    const { link } = this.#context;
     link.keeper = link.domain;
     this.again();
   }
@@ -98,7 +98,7 @@ export class DomainWatch {
   }
 
   async #look(): Promise<void> {
-    const { link, subjects } = this.#site;
+    const { link, subjects } = this.#context;
     if (link.keeper === undefined || nowMs() > this.#knownMs + SELDOM_MS) {
       const keeper = await this.#ownDomain();
       if (this.#closed) return;
@@ -118,7 +118,7 @@ export class DomainWatch {
 
   /** Handles an answer from a domain. Returns true if it is not this process's own, which means that the mesh is split. */
   #found(domain: string): boolean {
-    const { link, log, subjects } = this.#site;
+    const { link, log, subjects } = this.#context;
     if (this.#closed || link.keeper === undefined || domain === link.keeper) return false;
     this.#split = splitBetween(subjects.mesh, link.keeper, domain);
     if (nowMs() < this.#loggedMs + SELDOM_MS) return true;
@@ -128,17 +128,17 @@ export class DomainWatch {
   }
 
   #answer(): void {
-    const { link, subjects } = this.#site;
+    const { link, subjects } = this.#context;
     this.#others?.unsubscribe();
     if (this.#closed || link.closed || link.refusals.role) return; // in a mesh with roles, only an admin may answer
     const { keeper } = link;
     if (keeper === undefined) return;
-    const tell = (_data: Uint8Array, _subject: string, reply: string | undefined): void => {
+    const respond = (_data: Uint8Array, _subject: string, reply: string | undefined): void => {
       if (reply === undefined) return;
       this.#asker = reply;
       link.publish(reply, Buffer.from(keeper));
     };
-    this.#others = link.subscribe(subjects.domain, tell, {
+    this.#others = link.subscribe(subjects.domain, respond, {
       queue: `domain-${keeper}`,
       onRefused: () => undefined,
     });
@@ -146,7 +146,7 @@ export class DomainWatch {
 
   /** This process's JetStream domain. Undefined if the broker does not say, in which case confirmations from any domain count. */
   async #ownDomain(): Promise<string | undefined> {
-    const { link } = this.#site;
+    const { link } = this.#context;
     if (link.domain !== undefined) return link.domain;
     try {
       const answer = await link.connection.request(`${link.api}.INFO`, "", { timeout: ANSWER_MS });
@@ -157,8 +157,8 @@ export class DomainWatch {
   }
 
   #parted(other: string): MeshError {
-    const { mesh } = this.#site.subjects;
-    const own = this.#site.link.keeper || "one without a name";
+    const { mesh } = this.#context.subjects;
+    const own = this.#context.link.keeper || "one without a name";
     const [kept, choice] =
       other === ""
         ? ["one without a name", "Give the server there a JetStream domain and choose it"]

@@ -30,19 +30,19 @@ export interface ReplicaRepairContext {
  * waits for a random time. The first to announce itself does the check, and the others hear that and wait again.
  */
 export class ReplicaRepair {
-  readonly #site: ReplicaRepairContext;
+  readonly #context: ReplicaRepairContext;
   readonly #streams: Streams;
   #turns: LinkSubscription | undefined;
   #timer: NodeJS.Timeout | undefined;
   #againMs = AGAIN_MS;
   #looking = false;
   /** True once the warning that the cluster has too few brokers has been logged. */
-  #told = false;
+  #warned = false;
   #ended = false;
 
-  constructor(site: ReplicaRepairContext) {
-    this.#site = site;
-    this.#streams = new Streams(site.link, API_TIMEOUT_MS, 0);
+  constructor(context: ReplicaRepairContext) {
+    this.#context = context;
+    this.#streams = new Streams(context.link, API_TIMEOUT_MS, 0);
     this.#wait(SOON_MS);
     void this.#follow();
   }
@@ -55,14 +55,14 @@ export class ReplicaRepair {
 
   /** Schedules an early check whenever a broker joins the cluster or this process reconnects. */
   async #follow(): Promise<void> {
-    const { connection } = this.#site.link;
+    const { connection } = this.#context.link;
     for await (const status of connection.status()) {
       const grown = status.type === "update" && (status.added?.length ?? 0) > 0;
       if (!grown && status.type !== "reconnect") continue;
       this.#againMs = AGAIN_MS;
       this.#wait(SOON_MS);
     }
-    if (!this.#ended && connection !== this.#site.link.connection) void this.#follow();
+    if (!this.#ended && connection !== this.#context.link.connection) void this.#follow();
   }
 
   #wait(ms: number): void {
@@ -72,15 +72,15 @@ export class ReplicaRepair {
   }
 
   #propose(): void {
-    const { link, subjects, client } = this.#site;
+    const { link, subjects, client } = this.#context;
     this.#wait(PERIOD_MS);
     if (!link.clustered || !link.connected || link.refusals.role) return;
-    this.#turns ??= link.subscribe(subjects.replicas, (data) => this.#heard(data));
+    this.#turns ??= link.subscribe(subjects.replicas, (data) => this.#handleTurn(data));
     link.publish(subjects.replicas, Buffer.from(client));
   }
 
-  #heard(data: Uint8Array): void {
-    if (Buffer.from(data).toString() === this.#site.client) void this.#look();
+  #handleTurn(data: Uint8Array): void {
+    if (Buffer.from(data).toString() === this.#context.client) void this.#look();
     else if (!this.#looking) {
       this.#show([]); // clear this process's gauge, because the process that checks the replicas reports it
       this.#wait(PERIOD_MS);
@@ -106,7 +106,7 @@ export class ReplicaRepair {
   }
 
   async #own(): Promise<StreamInfo[]> {
-    const { mesh } = this.#site.subjects;
+    const { mesh } = this.#context.subjects;
     const found: StreamInfo[] = [];
     for (const subject of [`${mesh}.>`, "$KV.>", "$O.>"])
       found.push(...(await this.#streams.list(subject)));
@@ -119,18 +119,18 @@ export class ReplicaRepair {
       const config = (await this.#streams.info(stream))?.config; // read again, since a prune may have changed the config
       if (config === undefined) return;
       // End a running prune first, or the trail's new replicas would stay empty for a while and still serve readers.
-      if (isBeingPruned(this.#site.subjects.mesh, config))
+      if (isBeingPruned(this.#context.subjects.mesh, config))
         await this.#streams.update(stream, UNCUT);
       await this.#streams.update(stream, replicated(wanted, config.metadata));
-      this.#site.log.info(
+      this.#context.log.info(
         { stream, replicas: wanted },
         "the cluster has enough brokers: replicas raised",
       );
     } catch (error) {
       if (!tooFewNodes((error as Error).cause)) throw error;
-      if (this.#told) return;
-      this.#told = true;
-      this.#site.log.warn(
+      if (this.#warned) return;
+      this.#warned = true;
+      this.#context.log.warn(
         { stream, wanted },
         "streams have too few replicas: until the cluster has more brokers, the loss of one more can lose these streams",
       );
@@ -144,7 +144,7 @@ export class ReplicaRepair {
   }
 
   #failed(error: unknown): void {
-    const { log } = this.#site;
+    const { log } = this.#context;
     if (isMeshError(error, "UNAUTHORIZED")) {
       log.info({ err: error }, "this process may not raise the replicas of streams");
       return this.close(); // other processes may have the permission
@@ -154,7 +154,7 @@ export class ReplicaRepair {
   }
 
   #show(short: readonly ShortStream[]): void {
-    const { missing } = this.#site;
+    const { missing } = this.#context;
     for (const { cell } of missing.cells) cell.value = 0;
     for (const [i, { stream, wanted, current }] of short.entries()) {
       missing.with({ stream: i < MOST_NAMED ? stream : "*" }).value += wanted - current;

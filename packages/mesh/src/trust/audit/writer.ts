@@ -130,14 +130,14 @@ export class AuditWriter {
       this.#opened = true;
     };
     const { signal } = this.#closed;
-    for (let told = false; !signal.aborted; told = true) {
+    for (let logged = false; !signal.aborted; logged = true) {
       try {
         await this.#services.retryUntilDecided(attempt);
         this.#refusal = undefined;
         return true;
       } catch (error) {
         if (signal.aborted) break;
-        if (!told) runtime.log.error({ err: error }, "the audit trail cannot be written");
+        if (!logged) runtime.log.error({ err: error }, "the audit trail cannot be written");
         this.#refusal = isTransientWriteError(error) ? undefined : error;
         this.#fail(error);
         await sleep(REFUSED_PAUSE_MS, signal).catch(() => undefined);

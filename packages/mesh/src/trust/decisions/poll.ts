@@ -61,8 +61,8 @@ export class Poll {
    */
   static of(box: BallotBox, stored: StoredMessage): Poll {
     const motion = recordIn(stored, Motion);
-    const home = motion && `${motion.mesh}.ballot.${keys.motion(motion.topic, motion.id)}`;
-    if (motion && home === stored.subject && box.isDeciders(motion, motion.topic))
+    const expected = motion && `${motion.mesh}.ballot.${keys.motion(motion.topic, motion.id)}`;
+    if (motion && expected === stored.subject && box.isDeciders(motion, motion.topic))
       return new Poll(box, motion);
     throw new MeshError(
       "UNTRUSTED",

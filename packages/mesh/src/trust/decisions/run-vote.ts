@@ -75,12 +75,12 @@ export async function runVote(poll: Poll, asking: Asking): Promise<ClosedDecisio
       if (enough()) resolve();
     }
 
-    async function hear(seat: Seat): Promise<void> {
+    async function ask(seat: Seat): Promise<void> {
       const voter = seat === motion.judge ? options.judge! : options.voters[seat.voter]!;
       if (leftMs <= 0 && !("person" in voter)) return record(seat, SILENT);
       const { rule, choices } = termsFor(motion, seat.voter);
       thinking++;
-      const heard = await askVoter(asking.reach, voter, {
+      const reply = await askVoter(asking.reach, voter, {
         poll,
         question: asking.question,
         form: { rule, choices, schema: options.schema },
@@ -93,8 +93,8 @@ export async function runVote(poll: Poll, asking: Asking): Promise<ClosedDecisio
         return { why: failureText(error), at: Date.now() };
       });
       thinking--;
-      if (heard?.at === undefined) return record(seat, heard);
-      const { at, ...said } = heard;
+      if (reply?.at === undefined) return record(seat, reply);
+      const { at, ...said } = reply;
       return record(seat, said, at);
     }
 
@@ -109,7 +109,7 @@ export async function runVote(poll: Poll, asking: Asking): Promise<ClosedDecisio
       reject(signal.reason);
     });
     try {
-      for (const seat of awaited) hear(seat).catch(reject);
+      for (const seat of awaited) ask(seat).catch(reject);
       await done;
     } finally {
       clearTimeout(timer);

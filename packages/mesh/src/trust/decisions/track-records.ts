@@ -58,11 +58,18 @@ export class TrackRecords {
     const marks = marksOf(decision, answer);
     // Omit an answer that is about a person, because the report remains after that person is forgotten.
     const isPersonal = decision.origin["about"] !== undefined;
-    const told = isPersonal ? null : answer;
+    const storedAnswer = isPersonal ? null : answer;
     for (;;) {
       const { standing: before, sequence } = await this.latest(topic);
       const standing = updateStanding(before, marks);
-      const report = this.#box.sign({ kind: "report", motion, id, answer: told, marks, standing });
+      const report = this.#box.sign({
+        kind: "report",
+        motion,
+        id,
+        answer: storedAnswer,
+        marks,
+        standing,
+      });
       if (await this.#box.put(key, report, { after: { key: keys.report(topic), sequence } }))
         return;
       const stored = await this.#box.read(key);
@@ -79,8 +86,8 @@ export class TrackRecords {
 
   #sound(topic: string, stored: StoredMessage): OutcomeReport | undefined {
     const report = recordIn(stored, OutcomeReport);
-    const atHome =
+    const matchesSubject =
       report && stored.subject === this.#box.store.prefix + keys.report(topic, report.motion);
-    return atHome && this.#box.isDeciders(report, topic) ? report : undefined;
+    return matchesSubject && this.#box.isDeciders(report, topic) ? report : undefined;
   }
 }

@@ -18,17 +18,17 @@ const PAUSE_MS = 200;
 
 /** A process's identity in its mesh. Creating it makes the link seal outgoing messages and open incoming ones. */
 export class Member implements Trust {
-  readonly #site: TrustContext;
+  readonly #context: TrustContext;
   readonly #sealer: Sealer;
   readonly #keyrings: Keyrings;
   readonly #listeners = new Set<(rejected: Rejected) => void>();
   readonly #loggedMs = new Map<string, number>();
 
-  constructor(site: TrustContext, file: IdentityFile) {
-    this.#site = site;
+  constructor(context: TrustContext, file: IdentityFile) {
+    this.#context = context;
     this.#sealer = new Sealer(file.first);
-    this.#keyrings = new Keyrings(site, file, this.#sealer);
-    site.link.guard = new MessageGuard(site, this.#sealer, {
+    this.#keyrings = new Keyrings(context, file, this.#sealer);
+    context.link.guard = new MessageGuard(context, this.#sealer, {
       rejected: (subject, rejection) => this.#rejected(subject, rejection),
       withheld: (subject, rejection) => this.#withheld(subject, rejection),
       askedFor: (version) => this.#keyrings.askedFor(version),
@@ -88,14 +88,14 @@ export class Member implements Trust {
     for (const listener of this.#listeners) listener(rejected);
     if (nowMs() < (this.#loggedMs.get(reason) ?? -Infinity) + LOG_PERIOD_MS) return;
     this.#loggedMs.set(reason, nowMs());
-    this.#site.log.warn({ err: rejected.error }, "a message is not trusted");
+    this.#context.log.warn({ err: rejected.error }, "a message is not trusted");
   }
 
   #withheld(subject: string, rejection: Rejection): void {
-    const { link } = this.#site;
+    const { link } = this.#context;
     const ended = rejection.reason === "expired" || rejection.reason === "revoked";
-    const untold = link.refusals.withheld(subject, ended ? this.#ended(rejection) : undefined);
-    if (untold) link.tell(untold);
+    const unreported = link.refusals.withheld(subject, ended ? this.#ended(rejection) : undefined);
+    if (unreported) link.reportError(unreported);
   }
 
   #ended({ reason }: Rejection): MeshError {

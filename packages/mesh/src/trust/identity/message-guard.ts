@@ -44,12 +44,12 @@ const MAX_ANSWERS = 64; // the most error answers sent for one refused frame
 /** Applies a sealer's decisions to the messages of one link. Empty messages are probes, barriers and removals, and have no seal. */
 export class MessageGuard implements Guard {
   readonly overhead = SEAL_BYTES + 576; // the seal, plus room for the protection scope's name and the headers as JSON
-  readonly #site: TrustContext;
+  readonly #context: TrustContext;
   readonly #sealer: Sealer;
   readonly #on: GuardEvents;
 
-  constructor(site: TrustContext, sealer: Sealer, on: GuardEvents) {
-    this.#site = site;
+  constructor(context: TrustContext, sealer: Sealer, on: GuardEvents) {
+    this.#context = context;
     this.#sealer = sealer;
     this.#on = on;
   }
@@ -159,7 +159,7 @@ export class MessageGuard implements Guard {
     this.#on.rejected(subject, rejection);
     if (kind !== "request" || reply === undefined || requests === undefined) return;
     if (reason === "unsigned" && replyScope(reply) !== undefined) return;
-    const { link, client: sender } = this.#site;
+    const { link, client: sender } = this.#context;
     const payload = encodePayload(rejection.toError("The request").toJSON());
     const answers = new FrameWriter();
     try {

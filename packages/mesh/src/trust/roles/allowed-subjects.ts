@@ -16,7 +16,7 @@ export class AllowedSubjects {
   }
 
   /** The subject root and streams of an agent's or entity's tasks and records. */
-  home(name: string): { root: string; stream: Subjects["stream"] } {
+  subjectsOf(name: string): { root: string; stream: Subjects["stream"] } {
     const shared = createSubjects(this.mesh);
     return isIsolated(this.#isolated, name) ? shared.of(name) : shared;
   }

@@ -114,8 +114,8 @@ function bucketOf(runtime: Runtime, js: JetStream, store: Store): KeyValueStream
 }
 
 function stateOf(runtime: Runtime, { name, storage = "file" }: Store): StateStore {
-  const site = { ...runtime, client: `${runtime.client}.${newId()}` }; // a separate inbox, to avoid a clash with a state that is in use
-  return new StateStore(site, state(name, { schema: z.never(), storage }));
+  const context = { ...runtime, client: `${runtime.client}.${newId()}` }; // a separate inbox, to avoid a clash with a state that is in use
+  return new StateStore(context, state(name, { schema: z.never(), storage }));
 }
 
 async function createAll(

@@ -63,7 +63,7 @@ const RULES: Readonly<Record<Right, Rule>> = {
   commands(allow, grant) {
     call(allow, grant);
     if (grant.only) return; // the subject of a durable command does not name the command
-    allow.publish(`${allow.home(grant.name).root}.cmd.${grant.name}.*`);
+    allow.publish(`${allow.subjectsOf(grant.name).root}.cmd.${grant.name}.*`);
     readRecords(allow, grant);
   },
   runs(allow, grant) {
@@ -133,7 +133,7 @@ const RULES: Readonly<Record<Right, Rule>> = {
   },
   drains: (allow, { name }) => drain(allow, name),
   deadLetters(allow, grant) {
-    const { root, stream } = allow.home(grant.name);
+    const { root, stream } = allow.subjectsOf(grant.name);
     submit(allow, grant);
     allow.request("STREAM.PURGE", stream("dead"), stream("results"));
     allow.publish(`${root}.dead.${grant.name}.>`, `${root}.dead.barrier.*`);
@@ -198,7 +198,7 @@ function answer(allow: AllowedSubjects, { name }: Grant): void {
 }
 
 function readTasks(allow: AllowedSubjects, { name }: Grant): void {
-  const { root, stream } = allow.home(name);
+  const { root, stream } = allow.subjectsOf(name);
   allow.read(stream("tasks"), stream("results"), stream("dead"));
   allow.request("STREAM.INFO", stream("effects"));
   allow.values(name);
@@ -213,7 +213,7 @@ function readTasks(allow: AllowedSubjects, { name }: Grant): void {
 
 function submit(allow: AllowedSubjects, grant: Grant): void {
   const { name, only } = grant;
-  const { root, stream } = allow.home(name);
+  const { root, stream } = allow.subjectsOf(name);
   const queues = (only?.map((one) => `${name}.${one}`) ?? [name]).map(
     (one) => `${root}.task.${one}.>`,
   );
@@ -230,7 +230,7 @@ function submit(allow: AllowedSubjects, grant: Grant): void {
 
 function work(allow: AllowedSubjects, grant: Grant): void {
   const { name } = grant;
-  const { root, stream } = allow.home(name);
+  const { root, stream } = allow.subjectsOf(name);
   submit(allow, grant); // a retry is queued like a new task
   allow.consume(stream("tasks"), `${root}.task.${name}.>`);
   allow.read(stream("effects"));
@@ -253,7 +253,7 @@ function streamsOf({ mesh }: AllowedSubjects, { kind, name }: Grant): string {
 function own(allow: AllowedSubjects, grant: Grant): void {
   const { kind, name } = grant;
   const { mesh } = allow;
-  const { root, stream } = allow.home(name);
+  const { root, stream } = allow.subjectsOf(name);
   allow.lease(`shards.${name}`, `shards.${name}.*`);
   allow.read(stream("journal"), stream("commands"), stream("snapshots"));
   allow.request("STREAM.PURGE", stream("commands"));
@@ -269,7 +269,7 @@ function own(allow: AllowedSubjects, grant: Grant): void {
 }
 
 function readRecords(allow: AllowedSubjects, { name }: Grant): void {
-  const { root, stream } = allow.home(name);
+  const { root, stream } = allow.subjectsOf(name);
   allow.read(stream("journal"));
   allow.publish(`${allow.mesh}.of.${name}.ctl.state.*`);
   allow.request("STREAM.INFO", stream("commands"), stream("snapshots"));
@@ -293,7 +293,7 @@ function read(allow: AllowedSubjects, grant: Grant): void {
   if (kind !== "workspaces") return;
   call(allow, { ...grant, only: WORKSPACE_QUERIES });
   allow.read(`${mesh}-blobs`);
-  allow.subscribe(`${allow.home(name).root}.log.${name}.>`);
+  allow.subscribe(`${allow.subjectsOf(name).root}.log.${name}.>`);
 }
 
 function writableKeys({ name, budgets = "*" }: Grant): string[] {
