@@ -1,4 +1,4 @@
-import { closest, isMeshError, toMs, token, type Duration } from "@plexus/core";
+import { closest, defined, toMs, token, type Duration } from "@plexus/core";
 import {
   DEFAULT_SERVER,
   connect,
@@ -11,7 +11,7 @@ import {
 } from "@plexus/mesh";
 import { Command, InvalidArgumentError, Option } from "commander";
 import { accessOptions, defaultCredentials } from "./access-options.ts";
-import { UsageError } from "../terminal/exit-codes.ts";
+import { asUsage, rethrowInvalid } from "../terminal/exit-codes.ts";
 import { fired, interruptible } from "../terminal/interrupt.ts";
 import { note, oneLine } from "../terminal/output.ts";
 
@@ -56,9 +56,34 @@ export function meshOptions(): Option[] {
   ];
 }
 
+/** An action that needs a mesh. After the mesh, it gets the command's arguments, its options, and a signal that Ctrl-C aborts. */
+type MeshAction = (mesh: Mesh, ...args: never[]) => unknown;
+
+/** A command whose action can run connected to the mesh that its options name. */
+export class MeshCommand extends Command {
+  /** Sets an action that runs inside {@link withMesh}. */
+  meshAction(action: MeshAction): this {
+    return this.#connected(withMesh, action);
+  }
+
+  /** Sets an action that runs inside {@link inspectMesh}. */
+  inspectAction(action: MeshAction): this {
+    return this.#connected(inspectMesh, action);
+  }
+
+  #connected(join: typeof inspectMesh, action: MeshAction): this {
+    return this.action(() =>
+      join(this.opts(), async (mesh, signal) => {
+        const args: unknown[] = [...this.processedArgs, this.opts(), signal];
+        await action(mesh, ...(args as never[]));
+      }),
+    );
+  }
+}
+
 /** A command that has the options of {@link MeshOptions}. */
-export function meshCommand(name: string, description: string): Command {
-  const command = new Command(name).description(description);
+export function meshCommand(name: string, description: string): MeshCommand {
+  const command = new MeshCommand(name).description(description);
   for (const option of meshOptions()) command.addOption(option);
   return command;
 }
@@ -108,6 +133,11 @@ export function countArgument(text: string): number {
   return Number(text);
 }
 
+/** Makes the parser of an option that may be repeated, and whose value is then the list of all that were given. */
+export function repeatable<T>(parse: (text: string) => T): (text: string, before?: T[]) => T[] {
+  return (text, before = []) => [...before, parse(text)];
+}
+
 export function portArgument(text: string): number {
   const port = Number(text);
   if (!/^\d{1,5}$/.test(text) || port > 65_535) throw new InvalidArgumentError("Use 0 to 65535.");
@@ -116,12 +146,10 @@ export function portArgument(text: string): number {
 
 /** Parses the server URLs and any credentials in them. Throws a `UsageError` for an invalid address. */
 export function serverOptions(server: string = DEFAULT_SERVER): ServerOptions {
-  try {
-    const variable = "PLEXUS_SERVERS";
-    return parseServers(server, server === process.env[variable] ? variable : undefined);
-  } catch (error) {
-    throw new UsageError((error as Error).message);
-  }
+  const variable = "PLEXUS_SERVERS";
+  return asUsage(() =>
+    parseServers(server, server === process.env[variable] ? variable : undefined),
+  );
 }
 
 /**
@@ -183,22 +211,15 @@ export async function joinMesh(
   say: (line: string) => void = note,
   absent?: (meshes: readonly string[]) => void,
 ): Promise<Mesh> {
-  try {
-    return await connect({
-      ...serverOptions(server),
-      ...(mesh === undefined ? {} : { mesh }),
-      ...(jsDomain === undefined ? {} : { domain: jsDomain }),
-      ...(timeout === undefined ? {} : { timeout: Math.min(toMs(timeout), 5_000) }),
-      name: "cli",
-      http: httpPort === undefined ? false : { port: httpPort, host: "0.0.0.0" },
-      log: readableLog(say),
-      ...(absent === undefined ? {} : { absent }),
-    });
-  } catch (error) {
-    if (!isMeshError(error, "INVALID_INPUT") && !isMeshError(error, "INVALID_CONTRACT"))
-      throw error;
-    throw new UsageError(error.message, { cause: error }); // the options name a bad file or an invalid name
-  }
+  return connect({
+    ...serverOptions(server),
+    ...defined({ mesh, domain: jsDomain }),
+    ...(timeout === undefined ? {} : { timeout: Math.min(toMs(timeout), 5_000) }),
+    name: "cli",
+    http: httpPort === undefined ? false : { port: httpPort, host: "0.0.0.0" },
+    log: readableLog(say),
+    ...(absent === undefined ? {} : { absent }),
+  }).catch(rethrowInvalid);
 }
 
 /** Connects a long-running service to the mesh, with a service's logging and metrics. */

@@ -1,9 +1,9 @@
+import { existsSync } from "node:fs";
 import { mkdir, writeFile } from "node:fs/promises";
 import { dirname, isAbsolute, join, relative, resolve, sep } from "node:path";
 import { pathToFileURL } from "node:url";
 import { testFileOf } from "@plexus/assistant";
 import type { Command } from "commander";
-import { fileExists } from "../arguments/load-module.ts";
 import {
   countArgument,
   inspectMesh,
@@ -12,7 +12,7 @@ import {
   type MeshOptions,
 } from "../arguments/mesh-options.ts";
 import { UsageError } from "../terminal/exit-codes.ts";
-import { note, print, printJson, shellWord } from "../terminal/output.ts";
+import { note, plural, print, printJson, shellWord } from "../terminal/output.ts";
 
 interface EvalOptions extends MeshOptions {
   readonly as?: string;
@@ -49,7 +49,7 @@ export function evalCommand(): Command {
 
 async function write(assistant: string, id: string, options: EvalOptions): Promise<void> {
   const { as: user, tenant, out, turns, judge } = options;
-  if (!(await fileExists(options.definition))) {
+  if (!existsSync(options.definition)) {
     const text = `There is no file ${options.definition}. Name the module that exports assistant ${assistant} with --definition.`;
     throw new UsageError(text);
   }
@@ -64,7 +64,7 @@ async function write(assistant: string, id: string, options: EvalOptions): Promi
     throw new UsageError(`${file} exists already. Delete it, or name another file with --out.`);
   });
   if (options.json) return printJson({ file, tests, omitted });
-  print(`Wrote ${tests} ${tests === 1 ? "test" : "tests"}. Run: node --test ${shellWord(file)}`);
+  print(`Wrote ${plural(tests, "test")}. Run: node --test ${shellWord(file)}`);
   if (omitted > 0) note(`The first ${omitted} answers have no test: raise --turns.`);
   note("The file holds the customer's words. Remove personal data before you commit it.");
 }

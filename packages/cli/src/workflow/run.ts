@@ -1,9 +1,9 @@
-import { MeshError, createUlid, fromJson, isMeshError } from "@plexus/core";
+import { MeshError, createUlid, defined, fromJson, isMeshError } from "@plexus/core";
 import type { BusyPolicy, DurabilityMode, StateSnapshot } from "@plexus/workflow";
 import { Option, type Command } from "commander";
 import { UsageError } from "../terminal/exit-codes.ts";
 import { withHints } from "../terminal/failure.ts";
-import { meshCommand, withMesh, type MeshOptions } from "../arguments/mesh-options.ts";
+import { meshCommand, repeatable, withMesh, type MeshOptions } from "../arguments/mesh-options.ts";
 import { note, printJson } from "../terminal/output.ts";
 import { readInput } from "../arguments/read-input.ts";
 import { settle } from "./ask.ts";
@@ -25,6 +25,7 @@ interface RunOptions extends MeshOptions {
   readonly interruptAfter?: string[];
 }
 
+const several = repeatable(String);
 const newId = createUlid(Date.now, Math.random);
 
 /** `plexus workflow run` */
@@ -86,12 +87,8 @@ async function run(
       thread,
       mode: SHOWN,
       detach: signal,
-      ...(busy && { busy }),
-      ...(durability && { durability }),
-      ...(interruptBefore && { interruptBefore }),
-      ...(interruptAfter && { interruptAfter }),
       id,
-      ...(timeout !== undefined && { timeout }),
+      ...defined({ busy, durability, interruptBefore, interruptAfter, timeout }),
     });
     const next = nextCommands(command, argument, thread);
     const running = { progress, result: progress.result };
@@ -99,7 +96,7 @@ async function run(
       mesh,
       executed,
       thread,
-      begun: { run: id, ...(busy && { busy }), ...(durability && { durability }) },
+      begun: { run: id, ...defined({ busy, durability }) },
       json: json === true,
       signal,
       next,
@@ -140,10 +137,6 @@ function whatFor({ interrupts, waits, paused = [] }: StateSnapshot): string | un
   const [wait] = waits;
   if (wait?.event !== undefined) return `for event ${wait.event}`;
   return wait?.until === undefined ? undefined : `until ${new Date(wait.until).toISOString()}`;
-}
-
-function several(text: string, before: readonly string[] = []): string[] {
-  return [...before, text];
 }
 
 async function inputOf(text: string | undefined, file: string | undefined): Promise<object> {

@@ -193,6 +193,14 @@ export function isMeshError(error: unknown, code?: ErrorCode): error is MeshErro
   }
 }
 
+/** Creates a `catch` handler that turns the expected errors, given as codes or tests, into undefined, and rethrows all others. */
+export function ignoring(...expected: (ErrorCode | ((error: unknown) => boolean))[]) {
+  return (error: unknown): undefined => {
+    if (!expected.some((one) => (typeof one === "string" ? isMeshError(error, one) : one(error))))
+      throw error;
+  };
+}
+
 /**
  * Turns any thrown value into a {@link MeshError}. An error of another class becomes `AGENT_FAILED`, with that error as its
  * cause.

@@ -1,5 +1,6 @@
 import { type ChildProcess, spawn, type StdioOptions } from "node:child_process";
 import type { Writable } from "node:stream";
+import { defined } from "@plexus/core";
 import { assertPosix } from "./platform.ts";
 
 /*
@@ -74,8 +75,7 @@ export function spawnGuarded(command: string, args: string[], options: GuardOpti
     {
       stdio,
       detached: options.detached ?? true,
-      ...(options.cwd === undefined ? {} : { cwd: options.cwd }),
-      ...(options.env === undefined ? {} : { env: options.env }),
+      ...defined({ cwd: options.cwd, env: options.env }),
     },
   );
   const pipe = child.stdio[3] as (Writable & { unref(): void }) | undefined;

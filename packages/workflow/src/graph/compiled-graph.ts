@@ -91,11 +91,7 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
     const result = this.#run(thread, input, { ...options, listener: stream }).then((run) =>
       this.#result(thread, run),
     );
-    result.then(
-      () => stream.end(),
-      (error: unknown) => stream.end({ error }),
-    );
-    return Object.assign(stream, { result });
+    return stream.until(result);
   }
 
   /**
@@ -176,7 +172,7 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
     graceMs?: number,
     effects?: EffectGrace,
   ): Promise<void> {
-    return this.#sessions.leave(threads, reason, graceMs, effects);
+    return this.#sessions.threads.leave(threads, reason, graceMs, effects);
   }
 
   /** The migrations that convert states of older graph versions to this version. */

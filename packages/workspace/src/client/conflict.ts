@@ -1,7 +1,9 @@
 import {
   MeshError,
-  deciderOf,
   assertStrategy,
+  deciderOf,
+  defined,
+  ignoring,
   isMeshError,
   sleep,
   toMs,
@@ -15,7 +17,7 @@ import {
   type Strategy,
   type StrategyName,
 } from "@plexus/core";
-import { textOf, unifiedDiff } from "../base/text-merge.ts";
+import { textOf } from "../base/text-merge.ts";
 import type { WorkspaceTree } from "../base/files.ts";
 import type { WorkspaceServices } from "../base/services.ts";
 
@@ -77,12 +79,7 @@ export function strategyOf(option: StrategyOption): Strategy {
   const { strategy } = option;
   const { otherwise } = option as { otherwise?: StrategyName };
   const { voters, method } = option as { voters?: number; method?: "borda" | "rankedChoice" };
-  return assertStrategy({
-    strategy,
-    ...(otherwise === undefined ? {} : { otherwise }),
-    ...(voters === undefined ? {} : { voters }),
-    ...(method === undefined ? {} : { method }),
-  });
+  return assertStrategy({ strategy, ...defined({ otherwise, voters, method }) });
 }
 
 /** The operations on a workspace that resolving a conflict needs. */
@@ -175,7 +172,7 @@ async function mergeSemantically(
         if (!isMeshError(error, "INVALID_INPUT")) throw error;
         return decide(mine.map(({ path }) => ({ path, winner: "theirs" }))); // the owner rejects the decisions as invalid by now
       })
-      .catch(unlessDecided);
+      .catch(ignoring("NO_FILE")); // another process has decided the conflict, and the journal has the outcome
     if (answer === undefined || answer.resolved) return answer?.resolved;
     conflict = answer.conflict!;
   }
@@ -185,11 +182,6 @@ async function mergeSemantically(
 function instead({ path, merged, strategy: { otherwise: how } }: Clash): Decision {
   if (how === "lastWriterWins") return { path, winner: "ours" };
   return { path, winner: how === "merge" && merged ? "merged" : "theirs" };
-}
-
-/** Ignores `NO_FILE`, which means that another process has decided the conflict. The journal has the outcome. */
-function unlessDecided(error: unknown): undefined {
-  if (!isMeshError(error, "NO_FILE")) throw error;
 }
 
 async function mergeOne(
@@ -246,11 +238,6 @@ export async function conflictError(
 }
 
 async function diffOf(services: WorkspaceServices, { path, base, theirs }: Clash): Promise<string> {
-  const [before, after] = await Promise.all(
-    [base, theirs].map(async ({ hash, size }) =>
-      hash === undefined ? undefined : services.get({ hash, size }),
-    ),
-  );
-  const diff = unifiedDiff(path, before, after);
+  const diff = await services.diff(path, base, theirs);
   return diff.length <= MAX_DIFF ? diff : `${diff.slice(0, MAX_DIFF)}…\n`;
 }

@@ -1,7 +1,7 @@
-import { didYouMean, quote } from "@plexus/core";
+import { defined, didYouMean, quote } from "@plexus/core";
 import { environmentGroups, resolveGroups, type DeploymentSpec, type GroupSpec } from "@plexus/llm";
 import { findMeshFile, readMeshFile } from "../../dev/mesh-file.ts";
-import { UsageError } from "../../terminal/exit-codes.ts";
+import { UsageError, asUsage } from "../../terminal/exit-codes.ts";
 
 /** Which models the user has named. */
 export interface Choice {
@@ -29,10 +29,12 @@ export async function subjectsOf(choice: Choice): Promise<Subjects> {
     if (meshFile !== undefined) throw new UsageError("--mesh-file needs --group.");
     const env = {
       ...process.env,
-      ...(baseUrl !== undefined && { PLEXUS_LLM_BASE_URL: baseUrl }),
-      ...(model !== undefined && { PLEXUS_LLM_MODEL: model }),
-      ...(provider !== undefined && { PLEXUS_LLM_PROVIDER: provider }),
-      ...(embeddingModel !== undefined && { PLEXUS_LLM_EMBEDDING_MODEL: embeddingModel }),
+      ...defined({
+        PLEXUS_LLM_BASE_URL: baseUrl,
+        PLEXUS_LLM_MODEL: model,
+        PLEXUS_LLM_PROVIDER: provider,
+        PLEXUS_LLM_EMBEDDING_MODEL: embeddingModel,
+      }),
     };
     const groups = asUsage(() => environmentGroups(env));
     return { name: env.PLEXUS_LLM_MODEL!, ...deploymentsOf(groups, "default") };
@@ -59,12 +61,4 @@ function deploymentsOf(groups: Record<string, GroupSpec>, name: string): Omit<Su
     language: name === EMBEDDING ? [] : groups[name]!.deployments,
     embedding: groups[EMBEDDING]?.deployments ?? [],
   };
-}
-
-function asUsage<T>(read: () => T): T {
-  try {
-    return read();
-  } catch (error) {
-    throw new UsageError((error as Error).message);
-  }
 }

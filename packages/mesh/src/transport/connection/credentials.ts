@@ -1,7 +1,7 @@
+import { defined } from "@plexus/core";
 import { ifReadable } from "../../base/expected-errors.ts";
 import {
   OPTION_NAMES,
-  defined,
   type Authenticator,
   type BrokerCredentials,
   type Credentials,
