@@ -1,8 +1,8 @@
-import { sharedForm, type ResolvedDurability } from "@plexus/core";
+import type { ResolvedDurability } from "@plexus/core";
 import { unlessConflict } from "../../base/expected-errors.ts";
 import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
-import { parkedAt } from "../../transport/stores/task-lane.ts";
+import { parkedAt, addressOf } from "../../transport/stores/task-lane.ts";
 import type { Cancellation } from "../tasks/cancellation.ts";
 import { finalState, readResult } from "../tasks/message.ts";
 import { taskId } from "../tasks/negative-ack.ts";
@@ -12,6 +12,7 @@ import { isDueLater } from "../tasks/status.ts";
 import { UNLIMITED, ruleOf } from "./key.ts";
 import type { KeySlots, Rule } from "./slots.ts";
 import { KeyRecord, type KeyAddress } from "./record.ts";
+import { getOrInsert } from "../../base/get-or-insert.ts";
 
 /** The parts of the worker that flow control uses. */
 export interface FlowOwner {
@@ -43,18 +44,16 @@ export class Keys {
   /** Returns a key's record. Use it at once and do not keep it, because idle records are discarded. */
   record(address: KeyAddress): KeyRecord {
     const name = `${address.capability}.${address.key}`;
-    let record = this.#records.get(name);
-    if (record === undefined) {
-      record = new KeyRecord(this.owner.services, address, this.rule(address.capability), {
+    return getOrInsert(this.#records, name, () => {
+      const rule = this.rule(address.capability);
+      return new KeyRecord(this.owner.services, address, rule, {
         follow: ({ called, replaced }) => {
           for (const task of called) void this.inBackground(this.#wake(address, task));
           for (const id of replaced) void this.inBackground(this.cancel(address, id));
         },
         idle: () => this.#records.delete(name),
       });
-      this.#records.set(name, record);
-    }
-    return record;
+    });
   }
 
   change(address: KeyAddress, change: (slots: KeySlots) => void): Promise<void> {
@@ -119,9 +118,7 @@ export class Keys {
   /** Moves a task that flow control has held back into its queue again. Returns false if the task was canceled or moved meanwhile. */
   async #move(task: StoredMessage): Promise<boolean> {
     const { services } = this.owner;
-    const [, , agent = "", capability = "", , tenant = "", id = ""] = sharedForm(
-      task.subject,
-    ).split(".");
+    const { agent, capability, tenant, id } = addressOf(task.subject);
     const { priority } = parkedAt(task.subject)!;
     const lane = services.runtime.subjects.task(agent, capability, priority, tenant, id);
     return unlessConflict(moveQueued(services, task, lane));

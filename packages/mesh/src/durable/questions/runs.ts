@@ -1,5 +1,5 @@
 import { hash, randomUUID } from "node:crypto";
-import { approvalIn, isMeshError, oneAtATime, toMeshError, type InTurn } from "@plexus/core";
+import { approvalIn, oneAtATime, toMeshError, type InTurn } from "@plexus/core";
 import {
   ThreadClient,
   boundsOf,
@@ -12,9 +12,12 @@ import {
 } from "@plexus/workflow/questions";
 import { nowMs } from "../../base/clock.ts";
 import type { Session } from "../../session.ts";
-import { ThreadStore, type ThreadSummary } from "../threads/threads.ts";
+import { ThreadStore } from "../threads/threads.ts";
 import type { Asker } from "./askers.ts";
 import type { TaskTenants } from "./task-tenants.ts";
+import type { ThreadSummary } from "../threads/summary.ts";
+import { ignoring } from "../../base/expected-errors.ts";
+import { getOrInsert } from "../../base/get-or-insert.ts";
 
 /** A question of a workflow or conversation, with its id and the thread that holds it. */
 export interface Located extends ThreadQuestion {
@@ -58,10 +61,6 @@ const UNANSWERED = {
 export const markOf = (id: string): string => id.slice(0, MARK);
 export const digest = (...parts: unknown[]): string =>
   hash("sha256", JSON.stringify(parts)).slice(0, 16);
-
-export function isUnderWay({ state }: ThreadSummary): boolean {
-  return state !== "over" && state !== "failed" && state !== "canceled";
-}
 
 /** Reads the questions of workflows and conversations straight from their threads, so no separate record can be lost or go stale. */
 export class Runs {
@@ -140,18 +139,16 @@ export class Runs {
   ): Promise<Located[]> {
     const isGraph = asker.kind === "graph";
     const read = isGraph ? readQuestions : readConversationQuestions;
-    const found = await read(this.#stored(asker).store, thread, whole).catch((error: unknown) => {
-      if (isMeshError(error, "FORGOTTEN")) return [];
-      throw error;
-    });
+    const { store } = this.#stored(asker);
+    const found = (await read(store, thread, whole).catch(ignoring("FORGOTTEN"))) ?? [];
     const open = found.filter(({ closed }) => !closed);
     const task = isGraph ? taskOf(thread) : undefined;
     // Ignore errors, because a role may read a graph but not its tasks.
     if (task && open.length > 0 && (await isAbandoned(this.#mesh, task).catch(() => false))) {
       for (const one of open) one.closed = { state: "withdrawn", at: one.askedAt };
     }
-    const isUntold = found.some(({ tenant }) => tenant === undefined);
-    const ofTask = isUntold ? await this.#tenants.of(task) : undefined;
+    const lacksTenant = found.some(({ tenant }) => tenant === undefined);
+    const ofTask = lacksTenant ? await this.#tenants.of(task) : undefined;
     const place = placeOf(asker, thread);
     const mark = markOf(digest(...place));
     return found.map((one) =>
@@ -214,11 +211,10 @@ export class Runs {
 
   #stored({ contract }: Asker): Stored {
     const { name } = contract;
-    if (!this.#stores.has(name)) {
+    return getOrInsert(this.#stores, name, () => {
       const store = new ThreadStore(this.#session.entities.servicesOf(name), contract);
-      this.#stores.set(name, { store, threads: new Map(), inTurn: oneAtATime() });
-    }
-    return this.#stores.get(name)!;
+      return { store, threads: new Map(), inTurn: oneAtATime() };
+    });
   }
 }
 

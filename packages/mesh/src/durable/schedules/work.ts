@@ -7,12 +7,12 @@ import { agentOf, inputAt } from "./definition.ts";
 import { withInput } from "./large-input.ts";
 import type { Definition } from "./schedule.ts";
 import type { Work } from "./step.ts";
+import { isFinal } from "../threads/record.ts";
 
 const TIMEOUT_MS = 5_000;
 const LARGE_TIMEOUT_MS = 60_000;
 const FIRST_WAIT_MS = 20;
 const ANYTHING = { input: z.unknown(), output: z.unknown() };
-const ENDED = new Set<unknown>([undefined, "over", "failed", "canceled"]);
 
 /** Starts and cancels the tasks and runs of schedules. Schedule name and firing time form a task's key, or a run's thread and id. */
 export class ScheduledWork implements Work {
@@ -42,27 +42,27 @@ export class ScheduledWork implements Work {
 
   async isOpen(schedule: Definition, id: string): Promise<boolean> {
     if ("graph" in schedule.target)
-      return !ENDED.has((await this.#threads(schedule).summary(id))?.state);
+      return !isFinal((await this.#threads(schedule).summary(id))?.state ?? "over");
     const found = await this.#session.tasks.services(agentOf(schedule)).store.find(id);
     return found !== undefined && "queued" in found;
   }
 
   async cancel(schedule: Definition, id: string): Promise<void> {
     const reason = `Schedule ${schedule.name} has fired again.`;
-    if ("graph" in schedule.target) await this.#tell(schedule, id, "cancel", { reason });
+    if ("graph" in schedule.target) await this.#command(schedule, id, "cancel", { reason });
     else await this.#session.tasks.open(id, agentOf(schedule)).cancel();
   }
 
   /** Starts a run, and waits until it is recorded. The owner's answer is not enough, as an unrecorded run dies with the owner. */
   async #run(schedule: Definition, thread: string, input: unknown): Promise<string> {
     for (let waitMs = FIRST_WAIT_MS; waitMs < TIMEOUT_MS; waitMs *= 2) {
-      await this.#tell(schedule, thread, "invoke", { input, waitMs });
+      await this.#command(schedule, thread, "invoke", { input, waitMs });
       if (await this.#threads(schedule).summary(thread)) return thread;
     }
     throw new MeshError("TIMEOUT", `The run on thread ${thread} is not recorded yet.`);
   }
 
-  #tell(schedule: Definition, thread: string, verb: string, message: object): Promise<unknown> {
+  #command(schedule: Definition, thread: string, verb: string, message: object): Promise<unknown> {
     const command = this.#session.entities.client(this.#contract(schedule), thread)[verb];
     const options = {
       anyInput: true,

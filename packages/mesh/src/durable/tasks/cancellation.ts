@@ -3,21 +3,19 @@ import {
   KINDS,
   MeshError,
   backoffMs,
-  encodePayload,
   isMeshError,
   mapConcurrently,
-  sharedForm,
   type Entity,
   type RunChild,
 } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
-import { controlFields } from "../../runtime/control-message.ts";
+import { sendTaskControl } from "../../runtime/control-message.ts";
 import { runInScope } from "../../runtime/handler-context.ts";
 import { envelopeBytes, readEnvelope, submitterOf } from "../../runtime/stored-envelope.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { dropInput } from "./large-values.ts";
-import { INPUT, START, finalState, readResult, resultFields } from "./message.ts";
+import { INPUT, START, finalState, readResult, resultFields, headersOf } from "./message.ts";
 import type { TaskServices } from "./services.ts";
 import {
   isDetached,
@@ -28,6 +26,7 @@ import {
   type CancelLink,
 } from "./cancel-links.ts";
 import { noTask } from "./watch.ts";
+import { addressOf } from "../../transport/stores/task-lane.ts";
 
 /** Gives access to the child tasks and workflow runs that are canceled with a task. */
 export interface Reach {
@@ -85,8 +84,8 @@ export class Cancellation {
     const { link, log } = services.runtime;
     const untilMs = nowMs() + INSIST_MS;
     for (let attempt = 1; !link.closed; attempt++) {
-      const untie = () => this.#untie(services, id, why, new Set([id]), known);
-      const failures = await runInScope(undefined, untie);
+      const cancelLinked = () => this.#cancelLinked(services, id, why, new Set([id]), known);
+      const failures = await runInScope(undefined, cancelLinked);
       if (failures.length === 0 || link.closed) return;
       if (nowMs() > untilMs || failures.every((one) => isMeshError(one, "UNAUTHORIZED"))) {
         const fields = { err: failures[0], task: id };
@@ -117,19 +116,16 @@ export class Cancellation {
         return false;
       if (!(await recordCanceled(services, id, queued)))
         return this.#cancel(services, id, seen, parent);
-      [, , agent = ""] = sharedForm(queued.subject).split(".");
+      ({ agent } = addressOf(queued.subject));
     }
     if (seen.has(id)) return "queued" in found;
-    const failures = await this.#untie(services, id, "canceled", seen.add(id));
-    if (failures.length > 0) {
-      const control = { ...controlFields(runtime, "untie", id), payload: encodePayload(agent) };
-      runtime.outbox.add(runtime.subjects.taskControl("untie"), control);
-    }
+    const failures = await this.#cancelLinked(services, id, "canceled", seen.add(id));
+    if (failures.length > 0) sendTaskControl(runtime, "untie", id, agent);
     return "queued" in found;
   }
 
   /** Cancels a task's workflow run and the child tasks that must end with it. Resolves with the errors that occurred. */
-  async #untie(
+  async #cancelLinked(
     services: TaskServices,
     id: string,
     why: EarlyEnd,
@@ -180,22 +176,17 @@ async function recordCanceled(
   queued: StoredMessage,
 ): Promise<boolean> {
   const { runtime, js, store } = services;
-  const [, , agent = "", capability = ""] = sharedForm(queued.subject).split(".");
+  const { agent, capability } = addressOf(queued.subject);
   const task = readEnvelope(queued.data);
   const sender = submitterOf(task);
   const about = { id, client: sender ?? "unknown", name: `${agent}.${capability}` };
   const canceled = new MeshError("CANCELED", `Canceled by ${runtime.client}.`);
   const fields = resultFields(about, runtime.client, { error: canceled }, task.seq);
   const bytes = Uint8Array.from(envelopeBytes(fields));
-  const said = [INPUT, START].flatMap((name) =>
-    queued.header(name) ? [[name, queued.header(name)!] as const] : [],
-  );
+  const headers = headersOf(queued, INPUT, START);
   const { subjects } = runtime;
   const subject = store.isolated ? subjects.canceled(id) : subjects.done(id);
-  const options = {
-    ...store.unended(id),
-    ...(said.length > 0 && { headers: Object.fromEntries(said) }),
-  };
+  const options = { ...store.unended(id), ...(Object.keys(headers).length > 0 && { headers }) };
   try {
     await services.retryUntilDecided(() => js.publish(subject, bytes, options), {
       untilMs: nowMs() + CANCEL_MS,

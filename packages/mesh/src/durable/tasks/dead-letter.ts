@@ -29,7 +29,7 @@ import { OWN_LANE } from "./placement.ts";
 import { inWords, keyOf } from "../../runtime/encrypted-task.ts";
 import type { NewBlob } from "../../data/blobs/blob.ts";
 import { isReference } from "../../data/blobs/reference.ts";
-import { priorityOf } from "../../transport/stores/task-lane.ts";
+import { priorityOf, addressOf } from "../../transport/stores/task-lane.ts";
 import { contentOf, inputOwner, taskWithInput } from "./large-values.ts";
 import type { TaskServices } from "./services.ts";
 import { isEncrypted } from "../../base/personal-key.ts";
@@ -90,7 +90,7 @@ export function summarize(message: StoredMessage): DeadLetter {
 /** Builds the full report of a stored dead letter. */
 export function describeLetter(message: StoredMessage): DeadLetterReport {
   const subject = originOf(message);
-  const [, , , , priority = "", tenant = ""] = sharedForm(subject).split(".");
+  const { priority, tenant } = addressOf(subject);
   const stack = ifReadable((): unknown => JSON.parse(message.header(STACK) ?? "null"));
   return {
     ...summarize(message),
@@ -186,10 +186,4 @@ export async function successorOf(
     Uint8Array.from(envelopeBytes({ ...fields, ...kept, payload }));
   const next = { id, name: `${agent}.${capability}`, key };
   return { id, ...taskWithInput(services, next, encodePayload(input), bytesOf) };
-}
-
-/** Returns those of the named headers that the dead letter has, for copying. */
-export function headersOf(letter: StoredMessage, ...names: string[]): Record<string, string> {
-  const known = names.map((name) => [name, letter.header(name)] as const);
-  return Object.fromEntries(known.filter((one): one is [string, string] => one[1] !== undefined));
 }

@@ -1,11 +1,10 @@
-import { MeshError, isMeshError, resolveDurability, sharedForm, sleep } from "@plexus/core";
+import { MeshError, isMeshError, resolveDurability, sleep } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import {
   LETTER,
   clearLetter,
   describeLetter,
   firstAttempt,
-  headersOf,
   originOf,
   successorOf,
   summarize,
@@ -17,11 +16,11 @@ import type { StoredMessage } from "../../transport/jetstream/stored-message.ts"
 import { newest } from "../../transport/jetstream/newest-messages.ts";
 import { newId } from "../../runtime/runtime.ts";
 import type { TaskHandle } from "./handle.ts";
-import { INPUT, RECHECK, RETRY, finalState, readResult } from "./message.ts";
+import { INPUT, RECHECK, RETRY, finalState, readResult, headersOf } from "./message.ts";
 import type { TaskServices } from "./services.ts";
 import { noneWithoutStream } from "../../transport/jetstream/error.ts";
 import type { NewBlob } from "../../data/blobs/blob.ts";
-import { largeLane } from "../../transport/stores/task-lane.ts";
+import { largeLane, addressOf } from "../../transport/stores/task-lane.ts";
 import { dropInput } from "./large-values.ts";
 import { openLane } from "./open-lane.ts";
 import { inWords } from "../../runtime/encrypted-task.ts";
@@ -117,7 +116,7 @@ export class StoredLetters {
       typeof edit === "object" && "input" in edit
         ? await successorOf(this.#services, letter, edit.input)
         : undefined;
-    const home = next?.blob ? await this.#keep(next.blob, origin) : origin;
+    const queue = next?.blob ? await this.#keep(next.blob, origin) : origin;
     await store.assertCapacity((next?.bytes ?? letter.data).length); // check for room before changing the dead letter
 
     let copied = letter.sequence;
@@ -136,7 +135,7 @@ export class StoredLetters {
     }
     // Step 4: queue the task.
     if (next) {
-      const subject = home.slice(0, -id.length) + next.id;
+      const subject = queue.slice(0, -id.length) + next.id;
       await this.#queue(next.id, subject, next.bytes, headersOf(letter, RETRY), next.blob);
     } else {
       const bytes = Uint8Array.from(firstAttempt(letter));
@@ -169,9 +168,8 @@ export class StoredLetters {
   /** Stores a retry's large input as a blob. Resolves with the task's subject `origin`, changed to the queue for large values. */
   async #keep(blob: NewBlob, origin: string): Promise<string> {
     const services = this.#services;
-    const [, , agent = "", capability = "", from = "", tenant = "", id = ""] =
-      sharedForm(origin).split(".");
-    const lane = { agent, capability, priority: largeLane(from), tenant };
+    const { agent, capability, priority, tenant, id } = addressOf(origin);
+    const lane = { agent, capability, priority: largeLane(priority), tenant };
     const patience = { untilMs: nowMs() + QUEUE_MS };
     await services.retryUntilDecided(() => blob.keep(), patience);
     // Use default settings here. The agent's hosts will apply their contract's settings to the lane.
@@ -180,13 +178,9 @@ export class StoredLetters {
     return services.runtime.subjects.task(agent, capability, lane.priority, tenant, id);
   }
 
-  /** Finds the dead letter, or else the copy that a retry has left behind. */
   async #find(id: string): Promise<StoredMessage> {
-    const { runtime, js, store } = this.#services;
     this.#open(id); // validates the id, which rules out wildcards
-    const own = runtime.subjects.dead("*", "*", id);
-    const last = (subject: string) => noneWithoutStream(js.last(store.dead, subject));
-    const letter = (await last(own)) ?? (await last(`${own}.*`));
+    const letter = await findLetter(this.#services, id);
     if (letter) return letter;
     throw noLetter(id);
   }
@@ -228,6 +222,16 @@ export class StoredLetters {
       if (queued === undefined || !Buffer.from(queued.data).equals(bytes)) throw queuedAlready(id);
     }
   }
+}
+
+/** Finds a task's dead letter, or else the copy that a retry has left behind. A letter is kept longer than the task's result. */
+export async function findLetter(
+  { js, store, runtime }: TaskServices,
+  id: string,
+): Promise<StoredMessage | undefined> {
+  const own = runtime.subjects.dead("*", "*", id);
+  const last = (subject: string) => noneWithoutStream(js.last(store.dead, subject));
+  return (await last(own)) ?? last(`${own}.*`);
 }
 
 export function noLetter(id: string): MeshError {

@@ -11,7 +11,6 @@ import {
   type Duration,
   type Capability,
   type TaskState,
-  sharedForm,
   validate,
 } from "@plexus/core";
 import { TaskEvents, type TaskEvent, type TaskListener } from "./events.ts";
@@ -20,7 +19,7 @@ import { notifyAwaitedByRun, notifyHeldLimits } from "./awaited-by.ts";
 import type { Cancellation } from "./cancellation.ts";
 import { readBlob } from "../../data/blobs/blob.ts";
 import { isReference } from "../../data/blobs/reference.ts";
-import { isLargeLane } from "../../transport/stores/task-lane.ts";
+import { isLargeLane, addressOf } from "../../transport/stores/task-lane.ts";
 import { resultOwner, tooOldForLarge } from "./large-values.ts";
 import { childLink, linkToRun } from "./cancel-links.ts";
 import type { StalledHosts } from "./stalled.ts";
@@ -110,7 +109,7 @@ export class Handle implements TaskHandle {
     if ("result" in found) return endedStatus(found.result);
     const { queued } = found;
     if (isDueLater(queued)) return queuedStatus(queued, undefined);
-    const [, , agent = "", capability = "", priority = ""] = sharedForm(queued.subject).split(".");
+    const { agent, capability, priority } = addressOf(queued.subject);
     const tooOld = isLargeLane(priority) ? tooOldForLarge(runtime, agent, capability) : undefined;
     const [run, stalled] = await Promise.all([
       this.#find(),
@@ -182,13 +181,13 @@ export class Handle implements TaskHandle {
     const waitMs = toTimerMs(timeout ?? defaultWaitMs());
     const { services } = this.#owner;
     const { quorum, personalKeys } = services.runtime;
-    void currentScope()?.tie(childLink(services, this.id));
-    const untie = linkToRun(services, this.id);
+    void currentScope()?.addCancelLink(childLink(services, this.id));
+    const unlink = linkToRun(services, this.id);
     // Tell the hosts that this code waits for the task, but only as its submitter, which is sure to have the permission.
-    const stopTelling = this.#capability && notifyAwaitedByRun(services.runtime, this.id);
+    const stopNotifying = this.#capability && notifyAwaitedByRun(services.runtime, this.id);
     // With shared streams, every task host also has permission to tell the hosts about a wait.
-    const mayTell = this.#capability ?? (!services.store.isolated && waitingParent());
-    const stopTracing = mayTell ? notifyHeldLimits(services.runtime, this.id) : undefined;
+    const mayNotify = this.#capability ?? (!services.store.isolated && waitingParent());
+    const stopTracing = mayNotify ? notifyHeldLimits(services.runtime, this.id) : undefined;
     const checking = quorum.watch(waitMs, this.#owner.services.store.tasks);
     const stopRenewing = renewWhileReceiving(services.runtime, this.id);
     const end = (): void => {
@@ -197,13 +196,13 @@ export class Handle implements TaskHandle {
       clearTimeout(timer);
       signal?.removeEventListener("abort", abort);
       unbind?.();
-      stopTelling?.();
+      stopNotifying?.();
       stopTracing?.();
       stop();
     };
     const ended = (clear: Envelope): void => {
       end();
-      untie?.();
+      unlink?.();
       listener.ended(clear);
     };
     const give = (error: MeshError): void => {

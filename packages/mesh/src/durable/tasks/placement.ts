@@ -1,7 +1,7 @@
-import { KINDS, encodePayload, type Agent, type Envelope, type PlacementSpec } from "@plexus/core";
+import type { Agent, Envelope, PlacementSpec } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { InstanceChoice } from "../../messaging/calls/instance-choice.ts";
-import { controlFields } from "../../runtime/control-message.ts";
+import { sendTaskControl } from "../../runtime/control-message.ts";
 import type { Peer } from "../../runtime/directory.ts";
 import { newId, type Runtime } from "../../runtime/runtime.ts";
 
@@ -98,7 +98,7 @@ export class TaskPlacement {
     if (lost.length === 0) return;
     for (const [id] of lost) this.remove(id);
     this.#lost.set(instance, { agent, untilMs: nowMs() + RECORD_MS });
-    this.#tellLost(agent, instance);
+    this.#announceLost(agent, instance);
   }
 
   /** Handles a joining instance: tells a new host which instances are lost, or forgets a lost instance that has returned. */
@@ -106,17 +106,12 @@ export class TaskPlacement {
     if (this.#lost.delete(instance)) return;
     for (const [lost, about] of this.#lost) {
       if (nowMs() > about.untilMs) this.#lost.delete(lost);
-      else if (about.agent === agent) this.#tellLost(agent, lost);
+      else if (about.agent === agent) this.#announceLost(agent, lost);
     }
   }
 
-  #tellLost(agent: string, instance: string): void {
-    const { outbox, subjects, link } = this.#runtime;
-    if (!link.connected) return;
-    outbox.add(subjects.taskControl("lost"), {
-      ...controlFields(this.#runtime, "lost", newId()),
-      kind: KINDS.control,
-      payload: encodePayload({ agent, instance }),
-    });
+  #announceLost(agent: string, instance: string): void {
+    const runtime = this.#runtime;
+    if (runtime.link.connected) sendTaskControl(runtime, "lost", newId(), { agent, instance });
   }
 }

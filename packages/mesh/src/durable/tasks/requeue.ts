@@ -1,14 +1,15 @@
-import { MeshError, allowedUntil, ruleOf, sharedForm } from "@plexus/core";
+import { MeshError, allowedUntil, ruleOf } from "@plexus/core";
 import { unlessConflict } from "../../base/expected-errors.ts";
 import { nowMs } from "../../base/clock.ts";
 import { brokerTime } from "../../transport/jetstream/broker-time.ts";
 import { isDecidedConflict } from "../../transport/jetstream/error.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
-import { RECHECK, carriedHeaders, finalState, readResult } from "./message.ts";
+import { RECHECK, carriedHeaders, finalState, readResult, headersOf } from "./message.ts";
 import { taskId } from "./negative-ack.ts";
 import type { TaskServices } from "./services.ts";
 import { awaitsInput } from "./status.ts";
+import { addressOf } from "../../transport/stores/task-lane.ts";
 
 const WAKE_MS = 30_000;
 
@@ -73,17 +74,14 @@ export async function wake(services: TaskServices, id: string): Promise<boolean>
   const patience = { untilMs: nowMs() + WAKE_MS };
   const queued = await services.retryUntilDecided(() => store.queued(id), patience);
   if (queued === undefined || !awaitsInput(queued)) return false;
-  assertCanServe(runtime, sharedForm(queued.subject).split(".")[2]!);
+  assertCanServe(runtime, addressOf(queued.subject).agent);
   // Use the message's storage time, which is in the past for the broker regardless of this process's clock.
   const due = brokerTime(queued.storedAt);
-  const headers: Record<string, string> = {
+  const headers = {
     ...carriedHeaders(queued),
     "Nats-Schedule": `@at ${due}`,
+    ...headersOf(queued, "Nats-Schedule-Target", RECHECK),
   };
-  for (const name of ["Nats-Schedule-Target", RECHECK]) {
-    const value = queued.header(name);
-    if (value) headers[name] = value;
-  }
   const options = { headers, expect: { sequence: queued.sequence } };
   const write = (): Promise<number> => js.publish(queued.subject, queued.data, options);
   await unlessConflict(services.retryUntilDecided(write, patience)); // a conflict means that the task is already woken or due

@@ -6,7 +6,6 @@ import {
   fromWireError,
   getOrInsert,
   type Envelope,
-  sharedForm,
   isMeshError,
 } from "@plexus/core";
 import { ifReadable } from "../../base/expected-errors.ts";
@@ -24,6 +23,7 @@ import type { InstanceInfo } from "../../runtime/directory.ts";
 import { obstaclesOf } from "../../runtime/stopped-hosts.ts";
 import { visitFrame } from "../../runtime/visit-frame.ts";
 import { subscribeWithRetry } from "../../transport/connection/retrying-subscription.ts";
+import { addressOf } from "../../transport/stores/task-lane.ts";
 
 interface Watched {
   readonly listeners: Set<TaskListener>;
@@ -191,7 +191,7 @@ export class TaskWatch {
   #follow(client: string): Feed {
     const feed = getOrInsert(this.#feeds, client, () => {
       const news = new TaskNotificationFeed(this.#services.runtime, client, {
-        told: (envelope) => this.#told(unwrapResult(envelope)),
+        received: (envelope) => this.#handleNotification(unwrapResult(envelope)),
         refused: (id) => this.#doubt(id),
       });
       return { news, users: 0 };
@@ -200,7 +200,7 @@ export class TaskWatch {
     return feed;
   }
 
-  #told(envelope: Envelope): void {
+  #handleNotification(envelope: Envelope): void {
     const { id, kind } = envelope;
     const watched = this.#watched.get(id);
     if (kind === KINDS.control) {
@@ -274,7 +274,7 @@ export class TaskWatch {
       }
       const { queued } = found;
       watched.untilMs = deadlineOf(readEnvelope(queued.data)) + GRACE_MS;
-      const [, , agent = "", capability = ""] = sharedForm(queued.subject).split(".");
+      const { agent, capability } = addressOf(queued.subject);
       const why = isDueLater(queued)
         ? undefined
         : ((await this.#stalled.reason(agent, capability)) ??

@@ -27,14 +27,15 @@ import {
   parseHistory,
   resultFields,
   taskFields,
+  headersOf,
   type Encodable,
   type FailedAttempt,
   type TaskNotification,
 } from "../tasks/message.ts";
 import { envelopeBytes } from "../../runtime/stored-envelope.ts";
-import { isLargeLane, type TaskLane } from "../../transport/stores/task-lane.ts";
+import { isLargeLane, type TaskLane, type TaskAddress } from "../../transport/stores/task-lane.ts";
 import { openLane } from "../tasks/open-lane.ts";
-import type { Address, RequeueTarget } from "./requeue-target.ts";
+import type { RequeueTarget } from "./requeue-target.ts";
 import { NewBlob, dropBlob } from "../../data/blobs/blob.ts";
 import { wrapResult } from "../tasks/large-result.ts";
 import { dropInput, resultOwner } from "../tasks/large-values.ts";
@@ -45,6 +46,8 @@ import { nextAttempt, submittedPolicy, type NextAttempt, type Refusals } from ".
 import type { Work } from "../../base/activity.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
 import { logFailure, stackHeader, wordsOf } from "./failure.ts";
+import type { TaskOwnership } from "./task-ownership.ts";
+import { unlessConflict } from "../../base/expected-errors.ts";
 
 /** The outcome of an execution: a value or an error. */
 export type Outcome =
@@ -69,9 +72,10 @@ export interface EndingOwner {
 export interface EndingRun {
   readonly owner: EndingOwner;
   readonly instance: string;
-  readonly address: Address;
+  readonly address: TaskAddress;
   readonly delivered: Delivery;
   readonly requeueTarget: RequeueTarget;
+  readonly ownership: Pick<TaskOwnership, "done" | "leaveQueued">;
   readonly attempt: number;
   /** The client that submitted the task, or empty if unknown. */
   readonly client: string;
@@ -80,13 +84,9 @@ export interface EndingRun {
   /** When the execution started, in ms on the monotonic clock. */
   readonly startedMs: number;
   announce(): unknown;
-  tell(news: TaskNotification, value: unknown): void;
+  notify(news: TaskNotification, value: unknown): void;
   /** Retries a write until it is stored. While the broker refuses the write, notifies the task's waiters. */
   record<T>(stream: string, write: () => Promise<T>): Promise<T>;
-  /** Asks the broker to redeliver the same message later, because the queue has no room for a new one. Frees the slot. */
-  leaveQueued(next: NextAttempt): Promise<void>;
-  /** Acknowledges the delivery, once, and frees the slot. */
-  done(): void;
 }
 
 const MAX_TEXT = 300;
@@ -153,10 +153,10 @@ export class TaskOutcome {
     this.#count(error.code !== "INPUT_REQUIRED", 0);
     this.#run.announce();
     const { code, message } = error; // omit details, so that the notification stays small and cannot fail
-    const told = { code, message: oneLine(message), retryable: true };
-    this.#run.tell("retried", { delayMs: Math.round(following.delayMs), error: told });
-    if (isStored) this.#run.done();
-    else await this.#run.leaveQueued(following);
+    const encodable = { code, message: oneLine(message), retryable: true };
+    this.#run.notify("retried", { delayMs: Math.round(following.delayMs), error: encodable });
+    if (isStored) this.#run.ownership.done();
+    else await this.#run.ownership.leaveQueued(following);
   }
 
   /**
@@ -185,8 +185,8 @@ export class TaskOutcome {
     const postponed = before?.instance === this.#run.instance ? before.postponed! + 1 : 1;
     const refusals = { postponed, since: before?.since ?? Date.now() };
     const next = { delayMs: placed ? 0 : PASS_ON_MS * (1 + Math.random()), attempt, refusals };
-    if (await this.#requeue(error, envelope, next, placed)) this.#run.done();
-    else await this.#run.leaveQueued(next);
+    if (await this.#requeue(error, envelope, next, placed)) this.#run.ownership.done();
+    else await this.#run.ownership.leaveQueued(next);
   }
 
   /** Queues the next attempt. Returns false if the queue is full. @param placed the lane of the instance that should get the task */
@@ -213,7 +213,7 @@ export class TaskOutcome {
       [RECHECK]: "1", // the task may be canceled while it is being requeued
       [HISTORY]: formatHistory(this.#historyWith(error, refusals)),
       ...(!refusals && stackHeader(this.#run, error)),
-      ...this.#submitted(RETRY, INPUT),
+      ...headersOf(this.#run.delivered, RETRY, INPUT),
     };
     const message = { subject, data: next, headers };
     let writes = 0;
@@ -237,17 +237,12 @@ export class TaskOutcome {
       ...stackHeader(this.#run, error),
       [HISTORY]: formatHistory(this.#historyWith(error)),
       [ORIGIN]: this.#run.requeueTarget.origin,
-      ...this.#submitted(RETRY, INPUT),
+      ...headersOf(this.#run.delivered, RETRY, INPUT),
     };
     const subject = runtime.subjects.dead(agent, capability, id);
     const { data } = this.#run.delivered;
-    try {
-      await this.#run.record(services.store.dead, () =>
-        js.publish(subject, data, { headers, expect: { sequence: 0 } }),
-      );
-    } catch (failure) {
-      if (!isMeshError(failure, "CONFLICT")) throw failure; // CONFLICT means that the dead letter is already stored
-    }
+    const write = () => js.publish(subject, data, { headers, expect: { sequence: 0 } });
+    await unlessConflict(this.#run.record(services.store.dead, write)); // a conflict means that the dead letter is already stored
     runtime.metrics.deadLetters.with({ agent, capability, reason: error.code }).value++;
     await this.record({ error });
   }
@@ -268,14 +263,14 @@ export class TaskOutcome {
     let large = blob === true ? undefined : blob;
     try {
       const { instance, attempt, key } = this.#run;
-      let told: Encodable = outcome;
+      let encodable: Encodable = outcome;
       if (!("error" in outcome)) {
         const encoded = large?.content ?? encodePayload(outcome.value);
         if (blob === true || encoded.length > runtime.link.maxPayload)
           large ??= new NewBlob(services, resultOwner(id), encoded, `The result of ${task.name}`);
-        told = { encoded: large?.reference ?? encoded };
+        encodable = { encoded: large?.reference ?? encoded };
       }
-      fields = resultFields(task, instance, told, attempt, owner.runs.size, key);
+      fields = resultFields(task, instance, encodable, attempt, owner.runs.size, key);
       if (large) fields = wrapResult(fields);
       const trace = this.#task?.trace;
       if (trace !== undefined) fields = { ...fields, trace, parents: this.#task!.parents };
@@ -323,7 +318,7 @@ export class TaskOutcome {
         runtime.metrics.taskSurplus.with({ agent, capability }).value++;
         // Drop only a blob that this call created. The recorded result may refer to the blob of an earlier try.
         if (large && large !== blob) await dropBlob(services, resultOwner(id), large.reference);
-        this.#run.done();
+        this.#run.ownership.done();
         return;
       }
     }
@@ -345,7 +340,7 @@ export class TaskOutcome {
     // Delete a large input only after success, because a dead letter needs its input.
     if (isLargeLane(this.#run.address.priority) && !("error" in outcome))
       await dropInput(services, this.#run.delivered);
-    this.#run.done();
+    this.#run.ownership.done();
   }
 
   /** Handles an outcome that cannot be encoded or is too large: a value fails the task, and an error loses its details. */
@@ -376,13 +371,6 @@ export class TaskOutcome {
       ...refusals,
     };
     return [...earlier, own];
-  }
-
-  /** Returns the named submission headers, which are copied to every retry and dead letter of the task. */
-  #submitted(...names: string[]): Record<string, string> {
-    const { headers } = this.#run.delivered;
-    const said = names.map((name) => [name, headers?.get(name)] as const);
-    return Object.fromEntries(said.filter((one): one is [string, string] => Boolean(one[1])));
   }
 }
 

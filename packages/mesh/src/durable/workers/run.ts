@@ -8,10 +8,8 @@ import {
   type Envelope,
   type Kind,
   type ResolvedDurability,
-  sharedForm,
 } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import { taskId } from "../tasks/negative-ack.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import type { Served } from "../../messaging/calls/served-call.ts";
 import { Attempt, onlyFollows } from "./attempt.ts";
@@ -22,7 +20,6 @@ import { TaskOwnership, type OwningWorker, type HeldRun } from "./task-ownership
 import { TaskOutcome, type EndingOwner, type EndingRun, type Outcome } from "./outcome.ts";
 import { UNRECORDED, deadlineOf, resultFields, type TaskNotification } from "../tasks/message.ts";
 import { readEnvelope, submitterOf } from "../../runtime/stored-envelope.ts";
-import type { NextAttempt } from "../tasks/retry.ts";
 import type { Execution, TaskScope } from "./scope.ts";
 import type { CancelLink } from "../tasks/cancel-links.ts";
 import { LinkedWork, type LinkedWorkOwner } from "./linked-work.ts";
@@ -33,9 +30,10 @@ import { isEncrypted, labelOf, type PersonalKey } from "../../base/personal-key.
 import { readBlob } from "../../data/blobs/blob.ts";
 import { isReference } from "../../data/blobs/reference.ts";
 import { inputOwner } from "../tasks/large-values.ts";
-import { RequeueTarget, type Address } from "./requeue-target.ts";
+import { RequeueTarget } from "./requeue-target.ts";
 import type { FlowControl } from "../flow/flow-control.ts";
 import { forgotten } from "../../runtime/personal-keys.ts";
+import { addressOf, type TaskAddress } from "../../transport/stores/task-lane.ts";
 
 /** The parts of the worker that a `TaskRun` uses. */
 export interface RunOwner extends EndingOwner, OwningWorker, LinkedWorkOwner {
@@ -59,7 +57,7 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
   readonly id: string;
   readonly instance: string;
   readonly owner: RunOwner;
-  readonly address: Address;
+  readonly address: TaskAddress;
   readonly delivered: Delivery;
   readonly ownership: TaskOwnership;
   readonly slot: Slot;
@@ -71,48 +69,37 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
   readonly #startedAt = Date.now();
   /** When the execution started, in ms on the monotonic clock. */
   readonly startedMs = nowMs();
-  #attempt = 1;
+  attempt = 1;
   /** When the task was submitted, in milliseconds since the epoch. */
   submittedAt = 0;
-  #client = "";
+  client = "";
   #scope: TaskScope | undefined;
   #canceled: MeshError | undefined;
-  #ties: LinkedWork | undefined;
+  #linkedWork: LinkedWork | undefined;
   #began = false;
   #announced = false;
   #fraction: number | undefined;
   #note: string | undefined;
-  #unrecorded: MeshError | undefined;
-  #toldMs = -Infinity;
+  /** The error with which the broker has refused to record this execution's outcome, if any. */
+  unrecorded: MeshError | undefined;
+  #progressSentMs = -Infinity;
 
   constructor(owner: RunOwner, delivered: Delivery) {
     this.owner = owner;
     this.delivered = delivered;
     this.instance = owner.instance;
-    const [, , , capability = "", priority = "", tenant = ""] = sharedForm(delivered.subject).split(
-      ".",
-    );
-    const id = taskId(delivered);
-    this.address = { capability, priority, tenant, id };
-    this.id = id;
-    this.slot = new Slot(owner.slots, capability, delivered.subject);
+    this.address = addressOf(delivered.subject);
+    this.id = this.address.id;
+    this.slot = new Slot(owner.slots, this.address.capability, delivered.subject);
     this.ownership = new TaskOwnership(owner, this);
   }
 
   get repeated(): boolean {
-    return this.ownership.contested || this.#attempt > 1;
-  }
-
-  get attempt(): number {
-    return this.#attempt;
+    return this.ownership.contested || this.attempt > 1;
   }
 
   get lastFailed(): number {
     return this.#ending.history().findLast(({ postponed }) => !postponed)?.attempt ?? 0;
-  }
-
-  get client(): string {
-    return this.#client;
   }
 
   get follows(): boolean {
@@ -120,14 +107,9 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
     return known !== undefined && onlyFollows(known.served);
   }
 
-  /** The error with which the broker has refused to record this execution's outcome, if any. */
-  get unrecorded(): MeshError | undefined {
-    return this.#unrecorded;
-  }
-
   get report(): RunReport {
     const { instance, attempt } = this;
-    const { code, message } = this.#unrecorded ?? {};
+    const { code, message } = this.unrecorded ?? {};
     return {
       instance,
       attempt,
@@ -158,7 +140,7 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
     if (this.#announced || this.ownership.released) return true;
     if (!this.#began) return false;
     this.#announced = true;
-    this.tell("started", null);
+    this.notify("started", null);
     return true;
   }
 
@@ -173,8 +155,8 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
   }
 
   /** Created on first use, because most tasks have no children or runs to cancel. */
-  get ties(): LinkedWork {
-    return (this.#ties ??= new LinkedWork(this.owner, this.id));
+  get linkedWork(): LinkedWork {
+    return (this.#linkedWork ??= new LinkedWork(this.owner, this.id));
   }
 
   /** Created on first use, because most tasks end in their first execution. */
@@ -182,31 +164,19 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
     return (this.#requeueTarget ??= new RequeueTarget(this));
   }
 
-  tie(tie: CancelLink): Promise<void> {
-    if (tie.startsWith("run-")) this.owner.slots.followsRuns(this.address.capability);
-    return this.ties.add(tie);
-  }
-
-  leaveQueued(next: NextAttempt): Promise<void> {
-    return this.ownership.leaveQueued(next);
-  }
-
-  effect<T>(work: () => Promise<T>): Promise<T> {
-    return this.ownership.effect(work);
-  }
-
-  overtaken(): void {
-    this.ownership.doubt();
+  addCancelLink(link: CancelLink): Promise<void> {
+    if (link.startsWith("run-")) this.owner.slots.followsRuns(this.address.capability);
+    return this.linkedWork.add(link);
   }
 
   progress(fraction: number, note: string | undefined): void {
     this.#fraction = fraction;
     this.#note = note;
     const now = nowMs();
-    if (now - this.#toldMs < PROGRESS_MS && fraction < 1) return;
-    this.#toldMs = now;
+    if (now - this.#progressSentMs < PROGRESS_MS && fraction < 1) return;
+    this.#progressSentMs = now;
     this.announce();
-    this.tell("progress", { fraction, ...(note === undefined ? {} : { note }) });
+    this.notify("progress", { fraction, ...(note === undefined ? {} : { note }) });
   }
 
   async #run(): Promise<void> {
@@ -222,15 +192,15 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
       await ending.giveUp(toMeshError(error));
       return;
     }
-    this.#attempt = Math.max(1, envelope.seq);
+    this.attempt = Math.max(1, envelope.seq);
     this.submittedAt = Math.min(envelope.sentAt / 1_000, this.delivered.storedAt);
-    this.#client = submitterOf(envelope) ?? "";
+    this.client = submitterOf(envelope) ?? "";
     const { ownership } = this;
     const isSuspect = mayBeCopy(this.delivered, envelope.sentAt);
     if ((isSuspect || !ownership.takeAtOnce()) && !(await ownership.take(isSuspect))) return;
     const { agent } = this.owner;
     const { lost, failed } = ownership.past;
-    this.#attempt += failed;
+    this.attempt += failed;
     const { capability } = this.address;
     const known = this.owner.served(capability);
     if (known === undefined) {
@@ -267,7 +237,7 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
       if (isMeshError(error, "FORGOTTEN") || error === this.#canceled)
         await ending.record({ error: error as MeshError });
       else await ending.giveUp(toMeshError(error));
-      if (isMeshError(error, "DEADLINE_EXCEEDED")) this.ties.end("late");
+      if (isMeshError(error, "DEADLINE_EXCEEDED")) this.linkedWork.end("late");
       return;
     }
     if (this.repeated && !this.follows) {
@@ -296,7 +266,7 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
     if (this.ownership.released) return;
     await ending.conclude(outcome, envelope, durability.retry);
     if (envelope.deadline !== undefined && "error" in outcome && isLate(outcome.error)) {
-      this.#ties?.end("late");
+      this.#linkedWork?.end("late");
     }
   }
 
@@ -342,7 +312,8 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
       return await readBlob(services, inputOwner(this.id), reference, patience);
     } catch (error) {
       if (services.closed) this.ownership.abandon();
-      else if (await services.retryUntilDecided(() => services.store.result(this.id))) this.done();
+      else if (await services.retryUntilDecided(() => services.store.result(this.id)))
+        this.ownership.done();
       throw this.#canceled ?? error;
     }
   }
@@ -353,11 +324,7 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
     const { capability } = this.address;
     services.runtime.metrics.taskReassigned.with({ agent, capability }).value++;
     this.#announced = true;
-    this.tell("reassigned", null);
-  }
-
-  done(): void {
-    this.ownership.done();
+    this.notify("reassigned", null);
   }
 
   acknowledge(): void {
@@ -372,8 +339,8 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
   record<T>(stream: string, write: () => Promise<T>): Promise<T> {
     const refused = ({ code, message }: MeshError): void => {
       const text = `Stream ${stream} refuses the outcome of task ${this.id}; its host keeps trying. ${message}`;
-      this.#unrecorded = new MeshError(code, text);
-      this.#tell(KINDS.event, UNRECORDED, { error: this.#unrecorded });
+      this.unrecorded = new MeshError(code, text);
+      this.#send(KINDS.event, UNRECORDED, { error: this.unrecorded });
     };
     const { services, agent } = this.owner;
     const operation = { agent, what: "record the results of its tasks", part: stream };
@@ -382,16 +349,16 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
     return stream === services.store.effects ? this.ownership.writing(written) : written;
   }
 
-  tell(news: TaskNotification, value: unknown): void {
-    this.#tell(KINDS.control, news, { value });
+  notify(news: TaskNotification, value: unknown): void {
+    this.#send(KINDS.control, news, { value });
   }
 
-  #tell(kind: Kind, name: string, outcome: Outcome): void {
+  #send(kind: Kind, name: string, outcome: Outcome): void {
     const { runtime } = this.owner.services;
-    if (this.#client === "" || !runtime.link.connected) return;
-    const task = { id: this.id, client: this.#client, name };
-    runtime.outbox.add(runtime.subjects.taskEvents(this.#client), {
-      ...resultFields(task, this.instance, outcome, this.#attempt),
+    if (this.client === "" || !runtime.link.connected) return;
+    const task = { id: this.id, client: this.client, name };
+    runtime.outbox.add(runtime.subjects.taskEvents(this.client), {
+      ...resultFields(task, this.instance, outcome, this.attempt),
       kind,
     });
   }

@@ -14,10 +14,8 @@ export interface Execution extends Recording {
   readonly owner: { readonly chains: { labelsOf(task: string): string[] } };
   /** The task's effect records. A first execution creates them when it runs its first effect. */
   records: EffectRecords | undefined;
-  tie(tie: CancelLink): Promise<void>;
+  addCancelLink(link: CancelLink): Promise<void>;
   progress(fraction: number, note: string | undefined): void;
-  /** Runs an effect, unless the execution must stop first. */
-  effect<T>(work: () => Promise<T>): Promise<T>;
 }
 
 /** The scope of a handler that executes a task. */
@@ -65,8 +63,8 @@ export class TaskScope extends Scope {
     return !this.#execution.slot.over;
   }
 
-  override tie(tie: CancelLink): Promise<void> {
-    return this.#execution.tie(tie);
+  override addCancelLink(link: CancelLink): Promise<void> {
+    return this.#execution.addCancelLink(link);
   }
 
   override heldLimits(): string[] {
@@ -86,6 +84,8 @@ export class TaskScope extends Scope {
     const execution = this.#execution;
     const records = (execution.records ??= new EffectRecords(this.#services, execution, this));
     this.#replay ??= new EffectReplay(records);
-    return this.#replay.effect(name, run, (one) => execution.effect(() => records.carryOut(one)));
+    return this.#replay.effect(name, run, (one) =>
+      execution.ownership.effect(() => records.carryOut(one)),
+    );
   }
 }

@@ -16,10 +16,11 @@ import {
   pastOf,
   type Mark,
 } from "../tasks/negative-ack.ts";
-import type { Address, RequeueTarget } from "./requeue-target.ts";
+import type { RequeueTarget } from "./requeue-target.ts";
 import type { NextAttempt } from "../tasks/retry.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import type { ExecutionRank } from "../tasks/host-query.ts";
+import type { TaskAddress } from "../../transport/stores/task-lane.ts";
 
 /** The parts of the worker that `TaskOwnership` uses. */
 export interface OwningWorker {
@@ -32,7 +33,7 @@ export interface OwningWorker {
 
 /** The parts of a task's execution that `TaskOwnership` uses. */
 export interface HeldRun {
-  readonly address: Address;
+  readonly address: TaskAddress;
   readonly delivered: Delivery;
   readonly requeueTarget: RequeueTarget;
   /** True if the handler only waits for work that is recorded elsewhere. */
@@ -192,6 +193,7 @@ export class TaskOwnership {
     });
   }
 
+  /** Asks the broker to redeliver the same message later, because the queue has no room for a new one. Frees the slot. */
   async leaveQueued(next: NextAttempt): Promise<void> {
     if (!this.#release()) return;
     await leaveQueued(this.#owner.services, this.#run.delivered, next);
@@ -205,7 +207,7 @@ export class TaskOwnership {
     this.#run.ended();
   }
 
-  /** Acknowledges the delivery, once. */
+  /** Acknowledges the delivery, once, and frees the slot. */
   done(): void {
     if (!this.#release()) return;
     this.#run.acknowledge();
