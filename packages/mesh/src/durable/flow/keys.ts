@@ -1,4 +1,4 @@
-import type { ResolvedDurability } from "@plexus/core";
+import { getOrInsert, type ResolvedDurability } from "@plexus/core";
 import { unlessConflict } from "../../base/expected-errors.ts";
 import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
@@ -12,7 +12,6 @@ import { isDueLater } from "../tasks/status.ts";
 import { UNLIMITED, ruleOf } from "./key.ts";
 import type { KeySlots, Rule } from "./slots.ts";
 import { KeyRecord, type KeyAddress } from "./record.ts";
-import { getOrInsert } from "../../base/get-or-insert.ts";
 
 /** The parts of the worker that flow control uses. */
 export interface FlowOwner {

@@ -1,5 +1,5 @@
 import { hash, randomUUID } from "node:crypto";
-import { approvalIn, oneAtATime, toMeshError, type InTurn } from "@plexus/core";
+import { approvalIn, getOrInsert, oneAtATime, toMeshError, type InTurn } from "@plexus/core";
 import {
   ThreadClient,
   boundsOf,
@@ -17,7 +17,6 @@ import type { Asker } from "./askers.ts";
 import type { TaskTenants } from "./task-tenants.ts";
 import type { ThreadSummary } from "../threads/summary.ts";
 import { ignoring } from "../../base/expected-errors.ts";
-import { getOrInsert } from "../../base/get-or-insert.ts";
 
 /** A question of a workflow or conversation, with its id and the thread that holds it. */
 export interface Located extends ThreadQuestion {

@@ -3,6 +3,7 @@ import {
   MeshError,
   awsCronAdvice,
   didYouMean,
+  getOrInsert,
   parseTime,
   quote,
   toMs,
@@ -10,7 +11,6 @@ import {
 } from "@plexus/core";
 import { Cron } from "croner";
 import type { ScheduleTimes, Timing } from "./schedule.ts";
-import { getOrInsert } from "../../base/get-or-insert.ts";
 
 const SECOND_MS = 1_000;
 const MAX_PARSED = 2_048;
