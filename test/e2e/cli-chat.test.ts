@@ -37,9 +37,9 @@ function start(kind: "pipe" | "terminal", ...args: string[]) {
   const line = `exec ${words.map((word) => `'${word}'`).join(" ")}`;
   const command = kind === "pipe" ? words : ["script", "-qefc", line, "/dev/null"];
   const env = { ...process.env, ...neutral, NO_COLOR: "1", TERM: "xterm" };
-  const chat = startProcess(command, { env });
-  const { output: seen, stdin, result } = chat;
-  onTestFinished(() => void chat.kill());
+  const started = startProcess(command, { env });
+  const { output: seen, stdin, result } = started;
+  onTestFinished(() => void started.kill());
   return {
     seen,
     stdin,

@@ -123,7 +123,8 @@ function describe(cause: unknown, budget: Budget, depth: number): WireCause | un
   if (budget.links === 0 || budget.text <= 0) return undefined;
   budget.links--;
   if (typeof cause !== "object" && typeof cause !== "function") {
-    return { message: take(budget, String(cause as string | number | symbol), MAX_TEXT) };
+    // oxlint-disable-next-line no-base-to-string -- only primitives get here, including symbols
+    return { message: take(budget, String(cause), MAX_TEXT) };
   }
   if (budget.seen.has(cause)) return undefined;
   budget.seen.add(cause);

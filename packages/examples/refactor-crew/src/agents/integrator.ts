@@ -6,6 +6,8 @@ import { openSearch, type Searcher } from "./search.ts";
 import { takeAllBack, takeBack, undoId } from "./take-back.ts";
 import type { Seat } from "./seat.ts";
 
+const test: Searcher["test"] = (tree, files, until) => testTree(tree, until, files);
+
 /** Maximum number of bisections. After that the integrator delivers the project as it is and reports the failing tests. */
 const MAX_SEARCHES = 30;
 /** Number of commits between two test runs, unless all agents are idle. */
@@ -23,7 +25,6 @@ export async function integrate(seat: Seat): Promise<void> {
   let searches = 0;
   await tellUndone();
   const { history } = place;
-  const test: Searcher["test"] = (tree, files, until) => testTree(tree, until, files);
   await using search = mesh && history && (await openSearch(mesh, { history, test, settle }));
   await search?.finish();
   for (;;) {
