@@ -396,3 +396,16 @@ export { PartList } from "./conversations/parts.ts";
 export type { NativeReply } from "./base/native-reply.ts";
 export type { PartPiece, ReplyPart, SourcePart, ToolLabels } from "./conversations/parts.ts";
 export type { DataPart, WrittenPart } from "./conversations/written-part.ts";
+
+/** @deprecated The names of version 0.3.0. */
+export {
+  isSegment as isStretch,
+  markSegments as markStretches,
+  oncePerSegment as oncePerStretch,
+  sameSegment as sameStretch,
+} from "./loop/segments.ts";
+/** @deprecated The names of version 0.3.0. */
+export {
+  isHandoffLock as isSeat,
+  handoffLockThread as seatThread,
+} from "./conversations/address.ts";

@@ -120,9 +120,14 @@ export { taskOf, taskThread } from "./remote/task-thread.ts";
 
 // For assistants, whose conversations are threads, too. Not public.
 export { ThreadClient, boundsOf } from "./remote/thread-client.ts";
-export { Takeover, offerResult } from "./threads/takeover.ts";
+export { Takeover, encodeOffer, offerResult } from "./threads/takeover.ts";
 export { asStep } from "./runner/traced-step.ts";
 export { decodeEvents, decodeParts, encodeParts, type Recorded } from "./storage/record.ts";
 export { OpenThreads } from "./threads/open-threads.ts";
 export { RunLog, acquireThread, type LogWeight } from "./threads/run-log.ts";
 export { readFromSnapshot } from "./storage/thread.ts";
+
+/** @deprecated Use `Takeover`. */
+export { Takeover as Succession } from "./threads/takeover.ts";
+/** @deprecated Use `readFromSnapshot`. */
+export { readFromSnapshot as readStretch } from "./storage/thread.ts";

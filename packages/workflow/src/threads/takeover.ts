@@ -52,6 +52,10 @@ export function offerResult(
   key: string,
   value: unknown,
 ): void {
-  if (!handover?.offering) return;
-  handover.offer(Buffer.from(encodePayload(value === undefined ? [key] : [key, value])));
+  if (handover?.offering) handover.offer(encodeOffer(key, value));
+}
+
+/** Encodes an effect's result for the thread's next owner. Throws `UNENCODABLE`. */
+export function encodeOffer(key: string, value: unknown): Uint8Array {
+  return Buffer.from(encodePayload(value === undefined ? [key] : [key, value]));
 }

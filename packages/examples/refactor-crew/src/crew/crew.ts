@@ -1,4 +1,3 @@
-import { MAX_TIMER_MS } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import { git } from "@plexus/workspace";
 import { rm, writeFile } from "node:fs/promises";
@@ -89,11 +88,15 @@ export async function conduct(options: ConductOptions): Promise<CrewOutcome> {
   const stalled = new AbortController();
   const ended = new AbortController();
   const signal = AbortSignal.any([options.signal, stalled.signal, ended.signal]);
-  const stall = () => stalled.abort(new Error(`Nothing has happened for ${patienceMs / 1_000} s`));
-  const watchdog = setTimeout(stall, Math.min(patienceMs, MAX_TIMER_MS));
+  let heardAt = performance.now();
+  const watchdog = setInterval(() => {
+    if (performance.now() - heardAt > patienceMs) {
+      stalled.abort(new Error(`Nothing has happened for ${patienceMs / 1_000} s`));
+    }
+  }, 500);
   const follow = async (): Promise<void> => {
     for await (const action of place.actions(signal)) {
-      watchdog.refresh();
+      heardAt = performance.now();
       if (!board.take(action)) continue;
       actions.push(action);
       onAction(action);
@@ -120,7 +123,7 @@ export async function conduct(options: ConductOptions): Promise<CrewOutcome> {
     const tests = await testTree(tree, signal);
     return { plan, actions, score: score(plan, actions, tree), tests, commits, missing, elapsedMs };
   } finally {
-    clearTimeout(watchdog);
+    clearInterval(watchdog);
     ended.abort(new Error("the run is over"));
     await following.catch(() => undefined);
   }
