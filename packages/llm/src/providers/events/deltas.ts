@@ -4,7 +4,7 @@ import { parse } from "../../base/error-body.ts";
 import type { Fields } from "../../base/fields.ts";
 
 /** An event that only adds a piece to a model's text or thought. */
-interface Delta {
+export interface Delta {
   readonly event: string | undefined;
   readonly body: Fields;
   /** The object within `body` whose `field` holds the piece of text. */
@@ -13,6 +13,13 @@ interface Delta {
   /** The rest of the event, serialized for comparison, without the fields that change with every event. */
   readonly rest: string;
   piece: string;
+}
+
+/** A sequence of events after adjacent deltas have been merged. */
+export interface Joined {
+  readonly before: EventSourceMessage[];
+  /** The last event, if it is a delta. More deltas are then likely to follow. */
+  readonly last: Delta | undefined;
 }
 
 const CHAT_FIELDS = new Set(["content", "reasoning_content", "reasoning"]);
@@ -27,25 +34,26 @@ const RESPONSES_TYPES = new Set<unknown>([
 
 /**
  * Merges each run of server-sent events that differ only in the text that they add. Supports the deltas of OpenAI's two formats and of
- * Anthropic's. All other events pass unchanged. If the events end in a delta, more deltas are likely to follow.
+ * Anthropic's. All other events pass unchanged.
  */
-export function joinDeltas(events: readonly EventSourceMessage[]): {
-  readonly joined: EventSourceMessage[];
-  readonly endsInDelta: boolean;
-} {
-  const joined: EventSourceMessage[] = [];
+export function joinDeltas(events: readonly EventSourceMessage[]): Joined {
+  const before: EventSourceMessage[] = [];
   let run: Delta | undefined;
   for (const event of events) {
     const delta = deltaOf(event);
     if (delta && delta.rest === run?.rest) run.piece += delta.piece;
     else {
-      if (run) joined.push(eventOf(run));
-      if (!delta) joined.push(event);
+      if (run) before.push(eventOf(run));
+      if (!delta) before.push(event);
       run = delta;
     }
   }
-  if (run) joined.push(eventOf(run));
-  return { joined, endsInDelta: run !== undefined };
+  return { before, last: run };
+}
+
+/** Returns all the merged events, with the last delta serialized again. */
+export function eventsOf({ before, last }: Joined): EventSourceMessage[] {
+  return last ? [...before, eventOf(last)] : before;
 }
 
 function eventOf({ event, body, holder, field, piece }: Delta): EventSourceMessage {

@@ -1,9 +1,10 @@
 import type { EventSourceMessage } from "eventsource-parser";
 import type { Listener } from "../../base/silence-watch.ts";
 import { CallArguments } from "./call-arguments.ts";
-import { joinDeltas } from "./deltas.ts";
+import { eventsOf, joinDeltas } from "./deltas.ts";
 import { EventParser, eventText, isEndMarker } from "./event-parser.ts";
 import { countUntil, pauseMs, restUntil } from "./pace.ts";
+import { shortcutOf } from "./shortcut.ts";
 
 /** A socket read of this size may have left more data waiting, so the next read follows without the usual batching pause. */
 const FULL_BYTES = 16 * 1024;
@@ -30,38 +31,48 @@ export function eventBody(
   const reader = body.getReader();
   const parser = new EventParser();
   const calls = new CallArguments();
+  const shortcut = shortcutOf(signal);
   const longestPauseMs = (listener?.patienceMs ?? Infinity) * OF_PATIENCE;
   let isCounted = false;
   let nextReadMs = 0;
   if (signal) marked.set(signal, false);
 
-  /** Returns the events to pass to the provider's library. */
+  /** Returns the events to pass to the provider's library. Returns none if they were text deltas that have bypassed the library. */
   const gathered = (events: EventSourceMessage[], bytes: number): EventSourceMessage[] => {
     const restMs = Math.min(pauseMs(), longestPauseMs);
-    if (isCounted && restMs === 0) return events;
-    const { joined, endsInDelta } = joinDeltas(events);
-    if (endsInDelta && !isCounted) {
+    const joined = isCounted && restMs === 0 ? undefined : joinDeltas(events);
+    if (joined?.last && !isCounted) {
       isCounted = true;
       countUntil(reader.closed);
     }
-    if (restMs === 0) return events;
-    if (endsInDelta && bytes < FULL_BYTES) nextReadMs = performance.now() + restMs;
-    return joined;
+    if (joined === undefined || restMs === 0) {
+      shortcut?.passing(undefined);
+      return events;
+    }
+    const { before, last } = joined;
+    if (last && bytes < FULL_BYTES) nextReadMs = performance.now() + restMs;
+    if (last && before.length === 0 && shortcut?.take(last)) return [];
+    shortcut?.passing(last);
+    return eventsOf(joined);
   };
 
   return new ReadableStream(
     {
       async pull(controller) {
-        await restUntil(nextReadMs);
-        const { done, value } = await reader.read();
-        if (!done) listener?.heard();
-        const events = done ? parser.end() : gathered(parser.read(value), value.length);
-        if (signal && events.some(isEndMarker)) marked.set(signal, true);
-        const texts = events.map(({ event, data }) =>
-          eventText({ event, data: calls.inEvent(data) }),
-        );
-        controller.enqueue(Buffer.from(texts.join("")));
-        if (done) controller.close();
+        for (;;) {
+          await restUntil(nextReadMs);
+          const { done, value } = await reader.read();
+          if (!done) listener?.heard();
+          const events = done ? parser.end() : gathered(parser.read(value), value.length);
+          if (!done && events.length === 0) continue;
+          if (signal && events.some(isEndMarker)) marked.set(signal, true);
+          const texts = events.map(({ event, data }) =>
+            eventText({ event, data: calls.inEvent(data) }),
+          );
+          controller.enqueue(Buffer.from(texts.join("")));
+          if (done) controller.close();
+          return;
+        }
       },
       cancel: (reason) => reader.cancel(reason),
     },
