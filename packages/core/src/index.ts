@@ -6,7 +6,9 @@ export type {
   AgentDescription,
   Capability,
   CapabilityDescription,
+  Listener,
 } from "./contracts/agent.ts";
+export { checkFrom, type From, type Listening } from "./contracts/listener.ts";
 export { commandTimeoutMs, describeEntity, entity } from "./contracts/entity.ts";
 export type { Command, Entity, Folds } from "./contracts/entity.ts";
 export { journal } from "./contracts/journal.ts";

@@ -9,6 +9,8 @@ import { assertKeyFields } from "./flow.ts";
 import { resolveDurability, type Durability } from "./task.ts";
 import { token } from "../base/token.ts";
 import { forgettableOf, type Forgettable } from "./forgettable.ts";
+import { resolveListener, type Listening } from "./listener.ts";
+import type { Topic } from "./topic.ts";
 
 /** One operation of an agent: the schemas of its input and output, and its options. */
 export interface Capability {
@@ -32,7 +34,34 @@ export interface Capability {
   readonly price?: number;
   /** Lets callers submit the capability as a task: the broker queues it, failed attempts are retried, and the result is recorded once. */
   readonly durable?: true | Durability;
+  /** Present on a capability that listens to a topic. */
+  readonly on?: Listening;
 }
+
+/** A capability that listens to a durable topic. Each event runs as a task. Events of one key run in order, and keys run side by side. */
+export interface Listener extends Omit<Capability, "on" | "input" | "output" | "stream"> {
+  /** The topic, whose schema is the capability's input. */
+  readonly on: Topic | Listening;
+  /** The schema of the task's result. Default: any value. */
+  readonly output?: z.ZodType;
+}
+
+/** A declared capability, with the parts that a listener derives from its topic. */
+type Completed<C> = C extends { readonly on: infer T extends Topic }
+  ? ListenerOf<C, T>
+  : C extends { readonly on: { readonly topic: infer T extends Topic } }
+    ? ListenerOf<C, T>
+    : Extract<C, Capability>;
+
+type ListenerOf<C, T extends Topic> = Omit<Capability, "input" | "output" | "stream"> & {
+  readonly on: Listening<T>;
+  readonly input: T["schema"];
+  readonly output: C extends { readonly output: infer O extends z.ZodType } ? O : z.ZodUnknown;
+  readonly durable: true | Durability;
+};
+
+type AgentSpec<Capabilities> = Protected &
+  Forgettable & { description?: string; version?: string; capabilities: Capabilities };
 
 /** An agent's contract: the value that callers and hosts share. It holds no implementation. */
 export interface Agent<Capabilities extends Record<string, Capability> = Record<string, Capability>>
@@ -65,9 +94,14 @@ export interface Agent<Capabilities extends Record<string, Capability> = Record<
  */
 export function agent<const Capabilities extends Record<string, Capability>>(
   name: string,
-  spec: Protected &
-    Forgettable & { description?: string; version?: string; capabilities: Capabilities },
-): Agent<Capabilities> {
+  spec: AgentSpec<Capabilities>,
+): Agent<Capabilities>;
+/** Declares an agent with capabilities that listen to topics: `{ sort: { on: Tickets } }`. */
+export function agent<const Capabilities extends Record<string, Capability | Listener>>(
+  name: string,
+  spec: AgentSpec<Capabilities>,
+): Agent<{ readonly [K in keyof Capabilities]: Completed<Capabilities[K]> }>;
+export function agent(name: string, spec: AgentSpec<Record<string, Capability | Listener>>): Agent {
   token("Agent name", name);
   assertParts(`Agent ${name}`, spec, ["capabilities"]);
   const version = spec.version ?? "0.0.0";
@@ -80,7 +114,8 @@ export function agent<const Capabilities extends Record<string, Capability>>(
   if (Object.keys(spec.capabilities).length === 0) {
     throw new MeshError("INVALID_CONTRACT", `Agent ${name} has no capability.`);
   }
-  for (const [key, capability] of Object.entries(spec.capabilities)) {
+  const capabilities = completed(name, spec.capabilities);
+  for (const [key, capability] of Object.entries(capabilities)) {
     token(`Agent ${name}: capability name`, key);
     if (key === "then") {
       throw new MeshError(
@@ -114,10 +149,21 @@ export function agent<const Capabilities extends Record<string, Capability>>(
     name,
     description: spec.description ?? "",
     version,
-    capabilities: spec.capabilities,
+    capabilities,
     ...forgettableOf(`Agent ${name}`, spec),
     ...protectionIn(`Agent ${name}`, spec),
   };
+}
+
+/** Completes the capabilities that listen. Returns the same object if none does. */
+function completed(name: string, all: Record<string, Capability | Listener>) {
+  const listeners = Object.entries(all).flatMap(([key, one]) =>
+    one && "on" in one && (one.on !== undefined || !("input" in one))
+      ? [[key, resolveListener(`${name}.${key}`, one as Listener)] as const]
+      : [],
+  );
+  const whole = listeners.length === 0 ? all : { ...all, ...Object.fromEntries(listeners) };
+  return whole as Record<string, Capability>;
 }
 
 /** The JSON description of a capability. Discovery, MCP tools and A2A skills are built from it. */
@@ -131,6 +177,8 @@ export interface CapabilityDescription extends Pick<
   /** True if the input schema is `z.void()`, which JSON Schema cannot distinguish from `z.unknown()`. */
   readonly noInput?: boolean;
   readonly durable: boolean;
+  /** The name of the topic that the capability listens to. */
+  readonly on?: string;
   /** The cost of one execution in US dollars, if the contract sets a price. */
   readonly price?: number;
   /** JSON Schema (draft 2020-12) of the input a caller sends. */
@@ -167,6 +215,7 @@ export function describeAgent(contract: Agent): AgentDescription {
       ...(capability.openWorld !== undefined && { openWorld: capability.openWorld }),
       streaming: capability.stream !== undefined,
       durable: capability.durable !== undefined,
+      ...(capability.on && { on: capability.on.topic.name }),
       ...(capability.price === undefined ? {} : { price: capability.price }),
       input: jsonSchema(capability.input, "input"),
       ...(["void", "undefined"].includes(capability.input.def.type) && { noInput: true }),

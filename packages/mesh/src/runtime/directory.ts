@@ -11,6 +11,8 @@ export interface InstanceInfo {
   readonly name: string;
   readonly version: string;
   readonly capabilities: readonly string[];
+  /** For each capability that listens, the name of its topic and a hash of the topic's schema. */
+  readonly listens?: Readonly<Record<string, { readonly topic: string; readonly schema: string }>>;
   readonly weight: number;
   readonly concurrency: number;
   /** The hostname of the instance's operating system or container. */

@@ -1,4 +1,5 @@
 import {
+  checkFrom,
   ChurnSet,
   MeshError,
   Semaphore,
@@ -21,7 +22,6 @@ import type { From } from "../../transport/stores/cursor-store.ts";
 import { noteBadMessage, type Runtime } from "../../runtime/runtime.ts";
 import {
   StoredEvent,
-  checkFrom,
   readStored,
   type NamedSubscribeOptions,
   type StoredEventContext,

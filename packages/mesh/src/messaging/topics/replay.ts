@@ -1,4 +1,5 @@
 import {
+  checkFrom,
   ChurnSet,
   MeshError,
   Semaphore,
@@ -15,7 +16,6 @@ import { noteBadMessage, type Runtime } from "../../runtime/runtime.ts";
 import { StreamCursor } from "../../runtime/stream-cursor.ts";
 import {
   StoredEvent,
-  checkFrom,
   readStored,
   type ReplayOptions,
   type StoredEventContext,

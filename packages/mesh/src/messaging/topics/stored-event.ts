@@ -154,16 +154,3 @@ export function readStored({ data }: Pick<Delivery, "data">): Envelope {
   if (envelope?.kind === KINDS.event) return envelope;
   throw new MeshError("BAD_MESSAGE", "Not an event.");
 }
-
-/** Throws `INVALID_CONTRACT` if `from` is not a valid starting point. */
-export function checkFrom(from: From): void {
-  if (from === "new" || from === "all") return;
-  if (typeof from === "object" && from !== null) {
-    if ("sequence" in from && Number.isSafeInteger(from.sequence) && from.sequence >= 1) return;
-    if ("time" in from && !Number.isNaN(new Date(from.time).getTime())) return;
-  }
-  throw new MeshError(
-    "INVALID_CONTRACT",
-    'from is "new", "all", { sequence } from 1 or { time } as a Date or milliseconds since the epoch.',
-  );
-}

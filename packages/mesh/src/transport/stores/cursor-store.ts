@@ -1,6 +1,6 @@
 import { randomBytes } from "node:crypto";
 import { AckPolicy, DeliverPolicy, type ConsumerConfig } from "@nats-io/jetstream";
-import { MeshError } from "@plexus/core";
+import { MeshError, type From } from "@plexus/core";
 import type { Link } from "../connection/link.ts";
 import { brokerTime } from "../jetstream/broker-time.ts";
 import type { Mark, Place } from "../jetstream/history-evidence.ts";
@@ -8,13 +8,7 @@ import type { ConsumerAddress } from "../jetstream/pull-requests.ts";
 import { restoresIn } from "../streams/restore-mark.ts";
 import { Streams } from "../streams/streams.ts";
 
-/** Where reading a stream begins. */
-export type From =
-  | "new"
-  | "all"
-  | { readonly sequence: number }
-  /** A time in milliseconds since the epoch, by the broker's clock. */
-  | { readonly time: number | Date };
+export type { From };
 
 /** A stream's state, as its leader reports it. */
 interface Extent {

@@ -23,10 +23,22 @@ export interface TopicInfo {
   readonly consumers: number;
 }
 
-/** The progress of a named subscription. */
+/** The progress of a named subscription or of a listening capability. */
 export interface TopicLag {
   readonly topic: string;
+  /** The subscription's name. A listening capability has the name `agent.capability`. */
   readonly subscription: string;
+  /** The agent of a listening capability. */
+  readonly agent?: string;
+  /** The named subscription whose position a listening capability has taken over. */
+  readonly replaces?: string;
+  /** Events that are running or could run now: at most one for each key, or for each partition of a named subscription. */
+  readonly runnable: number;
+  /** The age of the oldest event that has not been handled, or 0 if there is none. */
+  readonly oldestMs: number;
+  /** Events that the topic deleted before they were handled. */
+  readonly expired: number;
+  readonly paused: boolean;
   readonly partitions: number;
   /** Events that were not delivered yet. */
   readonly pending: number;
