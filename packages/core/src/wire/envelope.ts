@@ -44,7 +44,7 @@ export function kindName(kind: number): KindName | undefined {
  *  1 kind        uint, see {@link KINDS}
  *  2 id          str, a ULID; a response, chunk, error or control carries the id of the request it belongs to
  *  3 sender      str, the instance or client that sent it
- *  4 recipient   str or nil, the agent or instance it is meant for
+ *  4 recipient   str or nil, the agent or instance it is meant for; event: the key that it was published with
  *  5 name        str, capability, topic or control verb
  *  6 sentAt      uint 64, microseconds since the epoch, sender's clock
  *  7 deadline    uint 64 or nil, microseconds since the epoch, sender's clock: deadline − sentAt is the time left

@@ -1,5 +1,6 @@
 import {
   MeshError,
+  escapeKey,
   partitionSubject,
   toMeshError,
   toMs,
@@ -20,6 +21,7 @@ import type { TopicServices } from "./services.ts";
 import type { TopicWriter } from "./writer.ts";
 
 const ID = /^[!-~]{1,255}$/;
+const MAX_KEY = 1_024;
 const DEFAULT_TIMEOUT_MS = 30_000;
 
 /** Publishes to one durable topic: encodes each value and hands it to the topic's writer. */
@@ -69,7 +71,7 @@ export class DurablePublisher {
       const partition = topicPartition(topic, value, part, key);
       const subject = this.#runtime.subjects.event(partitionSubject(topic, part, partition));
       const seq = this.#writer.nextNumber(subject);
-      const data = envelopeBytes({ ...fields, payload, seq });
+      const data = envelopeBytes({ ...fields, payload, seq, recipient: storedKey(key) });
       this.#writer.assertCapacity(data);
       const timeoutMs = timeout === undefined ? DEFAULT_TIMEOUT_MS : toMs(timeout);
       // A write may be retried only within the broker's deduplication window.
@@ -81,4 +83,10 @@ export class DurablePublisher {
       throw toMeshError(error);
     }
   }
+}
+
+/** The `key` option as it is stored with the event. A very long key is replaced by its hash. */
+function storedKey(key: string | undefined): string | undefined {
+  if (typeof key !== "string") return undefined;
+  return key.length > MAX_KEY ? escapeKey(key) : key;
 }

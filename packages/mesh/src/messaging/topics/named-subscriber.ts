@@ -22,11 +22,11 @@ import type { From } from "../../transport/stores/cursor-store.ts";
 import { noteBadMessage, type Runtime } from "../../runtime/runtime.ts";
 import {
   StoredEvent,
-  readStored,
   type NamedSubscribeOptions,
   type StoredEventContext,
 } from "./stored-event.ts";
 import { ACK, Lane, NAK, type LaneOwner } from "./lane.ts";
+import { readStored } from "./read-stored.ts";
 import type { TopicServices } from "./services.ts";
 import { READY } from "./publisher.ts";
 
@@ -147,7 +147,7 @@ export class NamedSubscriber implements Subscription, LaneOwner {
     if (delivery.deliveries > 1) this.#redeliveredCell.value++;
     const place = { subject: delivery.subject.slice(this.#prefix), partition };
     const { log } = this.#runtime;
-    return new StoredEvent(readStored(delivery), delivery, place, log, (event) =>
+    return new StoredEvent(readStored(this.#topic, delivery), delivery, place, log, (event) =>
       this.#start(event),
     );
   }

@@ -6,7 +6,6 @@ import {
   settledWithin,
   toMeshError,
   toTimerMs,
-  topicPattern,
   type Topic,
 } from "@plexus/core";
 import { isThenable, runInScope } from "../../runtime/handler-context.ts";
@@ -14,12 +13,8 @@ import { eventValue, type Subscription } from "./subscriber.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import { noteBadMessage, type Runtime } from "../../runtime/runtime.ts";
 import { StreamCursor } from "../../runtime/stream-cursor.ts";
-import {
-  StoredEvent,
-  readStored,
-  type ReplayOptions,
-  type StoredEventContext,
-} from "./stored-event.ts";
+import { StoredEvent, type ReplayOptions, type StoredEventContext } from "./stored-event.ts";
+import { eventSubject, readStored } from "./read-stored.ts";
 import type { TopicServices } from "./services.ts";
 
 const WINDOW = 512; // the most events that are requested or waiting for the handler
@@ -38,7 +33,6 @@ export class Replay implements Subscription {
   readonly #gate = new Semaphore(1);
   readonly #onEnd: () => void;
   readonly #running = new ChurnSet<StoredEvent>();
-  readonly #prefix: number;
   readonly #ignoreHalts: () => void;
   /** The next event, held back while this process is halted. */
   #halted: StoredEvent | undefined;
@@ -64,13 +58,11 @@ export class Replay implements Subscription {
     this.#drainTimeoutMs = toTimerMs(options.drainTimeout ?? "30s");
     this.#onEnd = onEnd;
     const { store } = services;
-    const { subjects, log } = this.#runtime;
+    const { log } = this.#runtime;
     const { from, where = {} } = options;
-    this.#prefix = subjects.event("").length;
     const source = {
       open: () => store.open(topic),
-      stream: store.stream(topic.name),
-      subject: subjects.event(topicPattern(topic, where)),
+      ...store.source(topic, where),
     };
     const events = {
       caughtUp: () => this.#await(this.#inHand),
@@ -109,13 +101,13 @@ export class Replay implements Subscription {
 
   #take(delivery: Delivery): void {
     this.#inHand++;
-    const subject = delivery.subject.slice(this.#prefix);
+    const subject = eventSubject(this.#topic, delivery.subject);
     const last = subject.slice(subject.lastIndexOf(".p") + 2);
     const several = (this.#topic.durable?.partitions ?? 1) > 1;
     const place = { subject, partition: several ? Number(last) : 0 };
     const { log } = this.#runtime;
     try {
-      const envelope = readStored(delivery);
+      const envelope = readStored(this.#topic, delivery);
       this.#gate.admit(
         new StoredEvent(envelope, delivery, place, log, (event) => this.#start(event)),
       );

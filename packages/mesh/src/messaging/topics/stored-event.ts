@@ -1,12 +1,4 @@
-import {
-  KINDS,
-  MeshError,
-  readFrame,
-  type Duration,
-  type Envelope,
-  type Topic,
-  type Waiting,
-} from "@plexus/core";
+import { type Duration, type Envelope, type Topic, type Waiting } from "@plexus/core";
 import type { z } from "zod";
 import { Scope } from "../../runtime/handler-context.ts";
 import type { EventContext, SubscribeOptions } from "./subscriber.ts";
@@ -140,17 +132,4 @@ export class StoredEvent extends Scope implements StoredEventContext, Waiting {
   start(): void {
     this.#begin(this);
   }
-}
-
-/** The envelope of a stored event. Throws `BAD_MESSAGE`. */
-export function readStored({ data }: Pick<Delivery, "data">): Envelope {
-  const envelopes: Envelope[] = [];
-  readFrame(data, (envelope) => envelopes.push(envelope));
-  const [envelope] = envelopes;
-  if (envelopes.length > 1) {
-    const why = "a publisher whose contract is not durable has sent a frame of several events.";
-    throw new MeshError("BAD_MESSAGE", `Not an event of a durable topic: ${why}`);
-  }
-  if (envelope?.kind === KINDS.event) return envelope;
-  throw new MeshError("BAD_MESSAGE", "Not an event.");
 }

@@ -1,11 +1,4 @@
-import {
-  MeshError,
-  getOrInsert,
-  topic,
-  topicPattern,
-  type Restore,
-  type Topic,
-} from "@plexus/core";
+import { MeshError, getOrInsert, topic, type Restore, type Topic } from "@plexus/core";
 import { restoresOf } from "../../transport/stores/stream-restores.ts";
 import { z } from "zod";
 import { eventValue, type Subscription } from "./subscriber.ts";
@@ -18,7 +11,6 @@ import { Replay } from "./replay.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import {
   isNamed,
-  readStored,
   type NamedSubscribeOptions,
   type ReplayOptions,
   type StoredEventContext,
@@ -26,6 +18,7 @@ import {
 } from "./stored-event.ts";
 import { DurablePublisher } from "./durable-publisher.ts";
 import { StoreClient } from "../../runtime/store-client.ts";
+import { readStored } from "./read-stored.ts";
 import type { TopicServices } from "./services.ts";
 import { TopicWriter } from "./writer.ts";
 
@@ -98,14 +91,14 @@ export class Topics {
     where: Readonly<Record<string, string | number | undefined>>,
   ): Promise<StoredEventValue | undefined> {
     this.#declare(contract);
-    const { runtime, store, js } = this.#services;
-    const subject = runtime.subjects.event(topicPattern(contract, where));
+    const { store, js } = this.#services;
+    const { stream, subject } = store.source(contract, where);
     const found = await this.#services.retryUntilDecided(async () => {
       await store.open(contract);
-      return js.last(store.stream(contract.name), subject);
+      return js.last(stream, subject);
     });
     if (found === undefined) return undefined;
-    const envelope = readStored(found);
+    const envelope = readStored(contract, found);
     return {
       value: eventValue(contract, envelope),
       eventId: found.header("Nats-Msg-Id") ?? envelope.id,

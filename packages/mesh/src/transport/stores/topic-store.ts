@@ -53,6 +53,17 @@ export class TopicStore extends CursorStore {
     return `${this.#subjects.mesh}-evt-${oneToken(topic)}`;
   }
 
+  /** The stream that holds a topic's events, and the subject filter for those of all partitions that match `where`. */
+  source(
+    topic: Topic,
+    where?: Readonly<Record<string, string | number | undefined>>,
+  ): { stream: string; subject: string } {
+    return {
+      stream: this.stream(topic.name),
+      subject: this.#subjects.event(topicPattern(topic, where)),
+    };
+  }
+
   /** The subject that records the events that a subscription has given up. */
   skipped(topic: string, subscription: string): string {
     return this.#subjects.skipped(oneToken(topic), subscription);

@@ -1,0 +1,46 @@
+import { KINDS, MeshError, readFrame, type Envelope, type Topic } from "@plexus/core";
+import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
+
+/** An event as its stream returns it: a `Delivery` or a `StoredMessage`. */
+type Stored = Omit<StoredMessage, "time">;
+
+/** The envelope of a stored event. Its value is not validated yet. Throws `BAD_MESSAGE`. */
+export function readStored(_topic: Topic, { data }: Stored): Envelope {
+  const envelopes: Envelope[] = [];
+  readFrame(data, (envelope) => envelopes.push(envelope));
+  const [envelope] = envelopes;
+  if (envelopes.length > 1) {
+    const why = "a publisher whose contract is not durable has sent a frame of several events.";
+    throw new MeshError("BAD_MESSAGE", `Not an event of a durable topic: ${why}`);
+  }
+  if (envelope?.kind === KINDS.event) return envelope;
+  throw new MeshError("BAD_MESSAGE", "Not an event.");
+}
+
+/**
+ * The key within which a stored event keeps its order: the `key` that it was published with, else the contract's, else the values of the
+ * parameters, else its partition. Throws `INVALID_INPUT`, or whatever the contract's `key` throws.
+ * @param value the envelope's value, which is the schema's input
+ * @param envelope saves reading the message again
+ */
+export function keyOfEvent(
+  topic: Topic,
+  message: Stored,
+  value: unknown,
+  envelope: Envelope = readStored(topic, message),
+): string {
+  const given = envelope.recipient;
+  if (given !== undefined) return given;
+  if (topic.key) {
+    const key: unknown = topic.key(value as never);
+    if (typeof key === "string") return key;
+    throw new MeshError("INVALID_INPUT", `Topic ${topic.name}: an event's key must be a string.`);
+  }
+  if (topic.parameters.length === 0) return eventSubject(topic, message.subject);
+  return topic.parameters.map((name) => (value as Record<string, string>)[name]).join("/");
+}
+
+/** The subject of an event as its handler sees it: without `<mesh>.evt.`. */
+export function eventSubject(_topic: Topic, subject: string): string {
+  return subject.slice(subject.indexOf(".") + ".evt.".length);
+}
