@@ -47,6 +47,7 @@ export type {
   StoredEventHandler, StoredEventValue, StreamOptions, SubmitOptions, SubscribeOptions,
   Subscription, TappedMessage, TaskContext, TaskEvent, TaskFilter, TaskHandle, TaskOptions,
   TaskOrigin, TaskQuery, TaskReport, TaskSchedule, TaskStatus, ThreadStore, ThreadSummary,
+  StuckKey,
   TlsOptions, TokenSession, TopicInfo, TopicLag, Trace, TraceFilter, TraceOptions, TraceSummary,
   TransferOptions, TransferProgress, VerifyAuditOptions, VersionFigures, VoterWeight,
   WaitForOptions, WaitOptions, Wanted, WeightChange, WorkFigures, WorkKind, WorkspaceOptions,

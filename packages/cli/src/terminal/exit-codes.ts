@@ -24,6 +24,7 @@ const EXIT_OF: Record<ErrorCode, ExitCode> = {
   NO_RUN: EXIT.notFound,
   NO_SCHEDULE: EXIT.notFound,
   NO_VALUE: EXIT.notFound,
+  NO_SUBSCRIPTION: EXIT.notFound,
   NO_TOPIC: EXIT.notFound,
   NO_TRACE: EXIT.notFound,
   NO_JOURNAL: EXIT.notFound,

@@ -13,6 +13,10 @@ export const ERROR_CODES = {
   NO_AGENT: { retryable: true, meaning: "No live instance of the agent is in the mesh." },
   NO_TASK: { retryable: false, meaning: "No such task: never submitted, or no longer kept." },
   NO_TOPIC: { retryable: false, meaning: "No such durable topic: nothing was ever stored there." },
+  NO_SUBSCRIPTION: {
+    retryable: false,
+    meaning: "No such subscription: never started, or removed.",
+  },
   NO_TRACE: {
     retryable: false,
     meaning: "No such trace: it was not sampled, or is no longer kept.",

@@ -8,6 +8,7 @@ const CODES: Readonly<Record<number, readonly ErrorCode[]>> = {
     "NO_CAPABILITY",
     "NO_TASK",
     "NO_TOPIC",
+    "NO_SUBSCRIPTION",
     "NO_TRACE",
     "NO_SCHEDULE",
     "NO_JOURNAL",

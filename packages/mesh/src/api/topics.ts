@@ -1,8 +1,17 @@
-import type { Restore, Topic } from "@plexus/core";
+import {
+  MeshError,
+  checkFrom,
+  didYouMean,
+  quote,
+  type From,
+  type Restore,
+  type Topic,
+} from "@plexus/core";
 import type { z } from "zod";
 import type { TopicInfo, TopicLag } from "../transport/stores/topic-status.ts";
 import type { Session } from "../session.ts";
 import type { StoredEventValue } from "../messaging/topics/stored-event.ts";
+import type { StuckKey, SubscriptionControl } from "../messaging/topics/subscription-control.ts";
 
 /** The durable topics of a mesh. */
 export interface MeshTopics {
@@ -22,18 +31,76 @@ export interface MeshTopics {
   ): Promise<StoredEventValue<z.output<T["schema"]>> | undefined>;
   /** @internal Lists the times that a durable topic was restored from a backup. */
   restores(topic: Topic): Promise<readonly Restore[]>;
-  /** Reports the lag of each named subscription of a topic. Rejects with `NO_TOPIC`. */
+  /** Reports the lag of each named subscription and listening capability of a topic. Rejects with `NO_TOPIC`. */
   lag(topic: Topic | string): Promise<TopicLag[]>;
+  /** Lists a subscription's stuck keys, the oldest event first, up to `limit` (default 100). Rejects with `NO_TOPIC` or `NO_SUBSCRIPTION`, as do the methods below. */
+  stuck(
+    topic: Topic | string,
+    subscription: string,
+    options?: { readonly limit?: number },
+  ): Promise<StuckKey[]>;
+  /** Stops a subscription from starting events, in all processes, until it is resumed. Running handlers finish. */
+  pause(topic: Topic | string, subscription: string): Promise<void>;
+  /** Ends a subscription's pause. */
+  resume(topic: Topic | string, subscription: string): Promise<void>;
+  /** Makes a subscription handle the events from `to` on again. It never skips an event that has not been handled. */
+  rewind(topic: Topic | string, subscription: string, to: Exclude<From, "new">): Promise<void>;
+  /** Deletes a subscription's position. The topic keeps its events. Rejects with `CONFLICT` while a process runs the subscription. */
+  remove(topic: Topic | string, subscription: string): Promise<void>;
 }
 
-export function createTopics({ topics }: Session): MeshTopics {
+export function createTopics(session: Session): MeshTopics {
+  const { topics } = session;
+  const controlOf = (_subscription: string): SubscriptionControl => topics.named;
+  const lag = async (topic: Topic | string): Promise<TopicLag[]> => topics.named.lag(nameOf(topic));
+
+  /** Returns the control of a subscription that exists. */
+  async function find(topic: string, subscription: string): Promise<SubscriptionControl> {
+    const names = (await lag(topic)).map((one) => one.subscription);
+    if (names.includes(subscription)) return controlOf(subscription);
+    const text = `Topic ${topic} has no subscription ${quote(subscription)}.${didYouMean(subscription, names)}`;
+    throw new MeshError("NO_SUBSCRIPTION", text);
+  }
+
+  const change =
+    (verb: "pause" | "resume" | "remove") => async (of: Topic | string, subscription: string) => {
+      const topic = nameOf(of);
+      await (await find(topic, subscription))[verb](topic, subscription);
+      session.audit?.record({
+        action: `subscription.${verb}`,
+        target: topic,
+        details: { subscription },
+      });
+    };
+
   const list = (): Promise<TopicInfo[]> => topics.list();
   return Object.assign(() => list(), {
     list,
     get: (name: string) => topics.find(name),
     last: (async (topic, { where = {} } = {}) => topics.last(topic, where)) as MeshTopics["last"],
     restores: (topic: Topic) => topics.restores(topic),
-    lag: async (topic: Topic | string) =>
-      topics.lag(typeof topic === "string" ? topic : topic.name),
+    lag,
+    async stuck(of: Topic | string, subscription: string, { limit = 100 } = {}) {
+      if (!Number.isSafeInteger(limit) || limit < 1)
+        throw new MeshError("INVALID_INPUT", "limit must be a whole number from 1.");
+      const topic = nameOf(of);
+      return (await find(topic, subscription)).stuck(topic, subscription, limit);
+    },
+    pause: change("pause"),
+    resume: change("resume"),
+    remove: change("remove"),
+    async rewind(of: Topic | string, subscription: string, to: From) {
+      if (to === "new")
+        throw new MeshError("INVALID_INPUT", 'A rewind skips no events, so it cannot go to "new".');
+      checkFrom(to);
+      const topic = nameOf(of);
+      await (await find(topic, subscription)).rewind(topic, subscription, to);
+      const details = { subscription, to: JSON.stringify(to) };
+      session.audit?.record({ action: "subscription.rewind", target: topic, details });
+    },
   });
+}
+
+function nameOf(topic: Topic | string): string {
+  return typeof topic === "string" ? topic : topic.name;
 }

@@ -4,8 +4,9 @@ import { z } from "zod";
 import { eventValue, type Subscription } from "./subscriber.ts";
 import { orderedAnswers } from "../../transport/jetstream/ordered-write.ts";
 import { JetStream } from "../../transport/jetstream/jetstream.ts";
-import { TopicStatus, type TopicInfo, type TopicLag } from "../../transport/stores/topic-status.ts";
+import { TopicStatus, type TopicInfo } from "../../transport/stores/topic-status.ts";
 import { TopicStore } from "../../transport/stores/topic-store.ts";
+import { NamedControl } from "./named-control.ts";
 import { NamedSubscriber } from "./named-subscriber.ts";
 import { Replay } from "./replay.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
@@ -26,6 +27,7 @@ const PATIENCE_MS = 30_000; // how long to retry while the broker is unreachable
 
 /** One process's access to durable topics: publishing, subscribing and status queries. */
 export class Topics {
+  readonly named: NamedControl;
   readonly #services: TopicServices;
   readonly #status: TopicStatus;
   /** One writer per topic, shared by all contracts of that name, so that this process's events stay in order. */
@@ -45,7 +47,8 @@ export class Topics {
       patienceMs: PATIENCE_MS,
       overlapping: true,
     });
-    this.#status = new TopicStatus(link, subjects, store);
+    this.#status = new TopicStatus(link, subjects, store, js);
+    this.named = new NamedControl(this.#services, this.#status);
   }
 
   publisher(contract: Topic): DurablePublisher {
@@ -134,10 +137,6 @@ export class Topics {
         ...(maxBytes === undefined ? {} : { maxBytes }),
       },
     });
-  }
-
-  lag(name: string): Promise<TopicLag[]> {
-    return this.#ask(() => this.#status.lag(name));
   }
 
   connectionLost(): void {

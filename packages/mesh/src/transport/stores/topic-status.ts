@@ -1,6 +1,7 @@
 import type { ConsumerInfo, StreamInfo } from "@nats-io/jetstream";
 import { MeshError, type Subjects } from "@plexus/core";
 import type { Link } from "../connection/link.ts";
+import type { JetStream } from "../jetstream/jetstream.ts";
 import { Streams } from "../streams/streams.ts";
 import { PARTITIONS, SUBSCRIPTION, TOPIC, type TopicStore } from "./topic-store.ts";
 
@@ -62,7 +63,10 @@ export class TopicStatus {
   readonly #subjects: Subjects;
   readonly #store: TopicStore;
 
-  constructor(link: Link, subjects: Subjects, store: TopicStore) {
+  readonly #js: JetStream;
+
+  constructor(link: Link, subjects: Subjects, store: TopicStore, js: JetStream) {
+    this.#js = js;
     this.#link = link;
     this.#streams = new Streams(link, API_TIMEOUT_MS);
     this.#subjects = subjects;
@@ -92,19 +96,46 @@ export class TopicStatus {
       await this.#streams.consumers(info.config.name),
       ({ config }) => config.metadata?.[SUBSCRIPTION],
     );
-    return [...bySubscription]
+    const rows = [...bySubscription]
       .filter((entry): entry is [string, ConsumerInfo[]] => entry[0] !== undefined)
-      .map(([subscription, consumers]) => ({
+      .map(async ([subscription, consumers]) => ({
         topic: name,
         subscription,
+        runnable: sum(consumers, (one) =>
+          Number(!one.paused && one.num_pending + one.num_ack_pending > 0),
+        ),
+        oldestMs: Math.max(
+          0,
+          ...(await Promise.all(consumers.map((one) => this.oldest(one)))).map((event) =>
+            event ? Date.now() - event.storedAt : 0,
+          ),
+        ),
+        expired: 0,
+        paused: consumers.some((one) => one.paused),
         partitions: consumers.length,
         pending: sum(consumers, (consumer) => consumer.num_pending),
         ackPending: sum(consumers, (consumer) => consumer.num_ack_pending),
         redelivered: sum(consumers, (consumer) => consumer.num_redelivered),
         givenUp: info.state.subjects?.[this.#store.skipped(name, subscription)] ?? 0,
         lastActive: lastActive(consumers),
-      }))
-      .toSorted((a, b) => (a.subscription < b.subscription ? -1 : 1));
+      }));
+    return (await Promise.all(rows)).toSorted((a, b) => (a.subscription < b.subscription ? -1 : 1));
+  }
+
+  /** The consumers of a named subscription. */
+  async consumers(topic: string, subscription: string): Promise<ConsumerInfo[]> {
+    const all = await this.#streams.consumers((await this.#info(topic)).config.name);
+    return all.filter(({ config }) => config.metadata?.[SUBSCRIPTION] === subscription);
+  }
+
+  /** The oldest event that a consumer has not handled. */
+  async oldest(one: ConsumerInfo) {
+    if (one.num_pending + one.num_ack_pending === 0) return undefined;
+    return this.#js.next(
+      one.stream_name,
+      one.config.filter_subject!,
+      one.delivered.stream_seq + 1 - one.num_ack_pending,
+    );
   }
 
   async #info(topic: string): Promise<StreamInfo> {
