@@ -24,6 +24,7 @@ export {
   topicSubject,
 } from "./contracts/topic.ts";
 export type { Topic, TopicSpec } from "./contracts/topic.ts";
+export { statedLimits, withLimitsOf } from "./contracts/durable-topic.ts";
 export type { DurableTopic, ResolvedDurableTopic } from "./contracts/durable-topic.ts";
 export { state } from "./contracts/state.ts";
 export type { State, StateSpec } from "./contracts/state.ts";

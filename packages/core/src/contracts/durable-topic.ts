@@ -1,7 +1,7 @@
 import { toMs, type Duration } from "../base/duration.ts";
 import { asserterFor } from "./declaration.ts";
 
-/** How a durable topic's events are stored. */
+/** How a durable topic's events are stored. Defaults apply to a new topic. An existing one keeps each limit that is left out. */
 export interface DurableTopic {
   /**
    * The number of partitions. A named subscription handles one event of each partition at a time. Default 1. The number cannot be changed
@@ -10,7 +10,7 @@ export interface DurableTopic {
   readonly partitions?: number;
   /** How long an event is kept, whether or not it has been read. Default 7 d. */
   readonly keep?: Duration;
-  /** The most bytes to store. The oldest events are deleted to make room. Default: no limit. */
+  /** The most bytes to store. The oldest events are deleted to make room. Default: `Infinity`. */
   readonly maxBytes?: number;
   /** How long an event's id is remembered, so that a second event of the same id is not stored. Default 2 min. */
   readonly dedupe?: Duration;
@@ -22,8 +22,14 @@ export interface ResolvedDurableTopic {
   readonly keepMs: number;
   readonly maxBytes: number | undefined;
   readonly dedupeMs: number;
+  /** @internal The limits that the contract states. If absent, as in roles that 0.4.0 stored, they are those that differ from the defaults. */
+  readonly stated?: readonly Limit[];
 }
 
+const LIMITS = ["keepMs", "maxBytes", "dedupeMs"] as const;
+type Limit = (typeof LIMITS)[number];
+const KEEP_MS = 7 * 86_400_000;
+const DEDUPE_MS = 120_000;
 const MAX_PARTITIONS = 256; // each partition costs one broker consumer per subscription
 const MIN_KEEP_MS = 1_000;
 const MIN_DEDUPE_MS = 100; // nats-server's own bound
@@ -38,23 +44,60 @@ export function resolveDurableTopic(
     durable === true || (typeof durable === "object" && durable !== null),
     "use true or options",
   );
-  const { partitions = 1, keep = "7d", maxBytes, dedupe } = durable === true ? {} : durable;
-  const keepMs = toMs(keep);
-  const dedupeMs = dedupe === undefined ? Math.min(toMs("2m"), keepMs) : toMs(dedupe);
+  const { partitions = 1, keep, maxBytes, dedupe } = durable === true ? {} : durable;
+  const keepMs = keep === undefined ? KEEP_MS : toMs(keep);
+  const dedupeMs = dedupe === undefined ? Math.min(DEDUPE_MS, keepMs) : toMs(dedupe);
   assert(
     Number.isInteger(partitions) && partitions >= 1 && partitions <= MAX_PARTITIONS,
     `partitions must be 1 to ${MAX_PARTITIONS}`,
   );
   assert(keepMs >= MIN_KEEP_MS, `keep must be at least ${MIN_KEEP_MS} ms`);
   assert(
-    maxBytes === undefined || (Number.isSafeInteger(maxBytes) && maxBytes >= 1),
+    maxBytes === undefined ||
+      maxBytes === Infinity ||
+      (Number.isSafeInteger(maxBytes) && maxBytes >= 1),
     "maxBytes must be a whole number from 1",
   );
   assert(
     dedupeMs >= MIN_DEDUPE_MS && dedupeMs <= keepMs,
     `dedupe must be ${MIN_DEDUPE_MS} ms to ${keepMs} ms, which is how long events are kept`,
   );
-  return { partitions, keepMs, maxBytes, dedupeMs };
+  const resolved = {
+    partitions,
+    keepMs,
+    maxBytes: maxBytes === Infinity ? undefined : maxBytes,
+    dedupeMs,
+  };
+  const given = { keepMs: keep, maxBytes, dedupeMs: dedupe };
+  const stated = LIMITS.filter((limit) => given[limit] !== undefined);
+  return stated.length === statedLimits(resolved).length ? resolved : { ...resolved, stated };
+}
+
+/** The limits that a contract states. Only these may change a topic that exists. */
+export function statedLimits(durable: ResolvedDurableTopic): readonly Limit[] {
+  const defaults = {
+    keepMs: KEEP_MS,
+    maxBytes: undefined,
+    dedupeMs: Math.min(DEDUPE_MS, durable.keepMs),
+  };
+  return durable.stated ?? LIMITS.filter((limit) => durable[limit] !== defaults[limit]);
+}
+
+/** Returns `own` with the limits that only `other`, a contract of the same topic, states. */
+export function withLimitsOf(
+  own: ResolvedDurableTopic,
+  other: ResolvedDurableTopic,
+): ResolvedDurableTopic {
+  const source = (limit: Limit) => [own, other].find((one) => statedLimits(one).includes(limit));
+  const keepMs = source("keepMs")?.keepMs ?? KEEP_MS;
+  const dedupeMs = Math.min(source("dedupeMs")?.dedupeMs ?? DEDUPE_MS, keepMs);
+  return {
+    ...own,
+    keepMs,
+    maxBytes: source("maxBytes")?.maxBytes,
+    dedupeMs,
+    stated: LIMITS.filter(source),
+  };
 }
 
 /** The last token of the subjects of one partition, when there are several. */

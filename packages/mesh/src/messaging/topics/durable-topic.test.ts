@@ -126,6 +126,22 @@ describe("publishing on a durable topic", () => {
       { events: 2, keepMs: 30 * 86_400_000, maxBytes: 1e6 },
     ]);
   });
+
+  test("changes only the limits that a contract states, even if it states the default", async () => {
+    const [day, hour] = [86_400_000, 3_600_000];
+    for (const [durable, keepMs, maxBytes, dedupeMs] of [
+      [{ keep: "30d", maxBytes: 1e6, dedupe: "1h" }, 30 * day, 1e6, hour],
+      [true, 30 * day, 1e6, hour],
+      [{ keep: "7d" }, 7 * day, 1e6, hour],
+      [{ keep: "1m" }, 60_000, 1e6, 60_000],
+      [{ maxBytes: Infinity }, 60_000, undefined, 60_000],
+      [{ keep: "1d" }, day, undefined, 120_000],
+    ] as const) {
+      const mesh = await meshes.join();
+      await mesh.publish(topic("numbers", { schema: z.number(), durable }), 1);
+      expect(await mesh.topics()).toMatchObject([{ keepMs, maxBytes, dedupeMs }]);
+    }
+  });
 });
 
 describe("a named subscription", () => {

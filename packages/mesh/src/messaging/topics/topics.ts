@@ -1,4 +1,11 @@
-import { MeshError, getOrInsert, topic, type Restore, type Topic } from "@plexus/core";
+import {
+  MeshError,
+  getOrInsert,
+  statedLimits,
+  topic,
+  type Restore,
+  type Topic,
+} from "@plexus/core";
 import { restoresOf } from "../../transport/stores/stream-restores.ts";
 import { z } from "zod";
 import { eventValue, type Subscription } from "./subscriber.ts";
@@ -161,12 +168,8 @@ export class Topics {
   /** Warns if two contracts of one topic differ. A connection sets up each stream once, so the second contract has no effect. */
   #declare({ name, durable }: Topic): void {
     const before = this.#declared.get(name);
-    this.#declared.set(name, durable);
-    if (
-      before &&
-      durable &&
-      (["keepMs", "maxBytes", "dedupeMs"] as const).some((one) => before[one] !== durable[one])
-    )
+    if (!before || (durable && statedLimits(durable).length > 0)) this.#declared.set(name, durable);
+    if (before && durable && statedLimits(durable).some((one) => before[one] !== durable[one]))
       this.#services.runtime.log.warn(
         { topic: name },
         `two contracts of topic ${name} differ in keep, maxBytes or dedupe: the first one counts`,

@@ -12,6 +12,7 @@ import {
   isMeshError,
   parameterPattern,
   partitionSubject,
+  statedLimits,
   topicPattern,
   type ResolvedDurableTopic,
   type Subjects,
@@ -203,14 +204,17 @@ export class TopicStore extends CursorStore {
     }
     this.#ordered.set(name, info.config.allow_batched === true && info.config.num_replicas === 1);
     this.#dedupeMs.set(name, info.config.duplicate_window / NS_PER_MS);
-    // A topic without `maxBytes` must not remove a size limit that the process or the account has set.
-    const isGiven =
-      this.#link.streamBytes !== undefined || info.config.discard === DiscardPolicy.New;
-    const sized = durable.maxBytes !== undefined || !isGiven;
-    const { max_bytes: _own, ...others } = limits;
-    const wanted = sized ? limits : others;
-    const names = Object.keys(wanted) as (keyof typeof limits)[];
-    if (names.some((limit) => info.config[limit] !== limits[limit])) {
+    const wanted = changedLimits(durable, info.config);
+    if (
+      statedLimits(durable).includes("dedupeMs") &&
+      wanted.max_age > 0 &&
+      wanted.max_age < limits.duplicate_window
+    )
+      this.#warn(
+        `topic ${name} keeps events, and so their ids, for less than its dedupe: state a longer keep`,
+      );
+    const names = Object.keys(wanted) as (keyof typeof wanted)[];
+    if (names.some((limit) => info.config[limit] !== wanted[limit])) {
       await this.#change(stream, wanted, info.config);
     }
   }
@@ -256,6 +260,21 @@ export class TopicStore extends CursorStore {
       }
     }
   }
+}
+
+/** The limits of an existing stream, changed only where the contract states one. */
+function changedLimits(durable: ResolvedDurableTopic, config: StreamConfig) {
+  const stated = statedLimits(durable);
+  const max_age = stated.includes("keepMs") ? durable.keepMs * NS_PER_MS : config.max_age;
+  const dedupeNs = durable.dedupeMs * NS_PER_MS;
+  let window = config.duplicate_window;
+  if (stated.includes("dedupeMs")) window = dedupeNs;
+  else if (window === config.max_age) window = Math.max(window, dedupeNs); // a short keep had cut the default
+  return {
+    max_age,
+    max_bytes: stated.includes("maxBytes") ? (durable.maxBytes ?? -1) : config.max_bytes,
+    duplicate_window: Math.min(window, max_age || Infinity),
+  };
 }
 
 /** A topic's name as one token of a subject or of a stream's name. */

@@ -3,6 +3,7 @@ import {
   MeshError,
   SCHEDULE_BUCKET,
   keyBucket,
+  withLimitsOf,
   withTeamRights,
   type Grant,
   type Role,
@@ -40,9 +41,14 @@ export function storesOf(roles: readonly Role[]): Store[] {
   const stores = withTeamRights(roles).flatMap(({ grants }) =>
     grants.flatMap(needs).concat(grants.flatMap(keysOf)),
   );
-  for (const store of stores) {
+  for (let store of stores) {
     const what = `${store.kind} ${store.name}`;
-    const known = found.get(what);
+    let known = found.get(what);
+    if (known?.durable && store.durable) {
+      const durable = withLimitsOf(store.durable, known.durable);
+      known = { ...known, durable: withLimitsOf(known.durable, store.durable) };
+      store = { ...store, durable };
+    }
     const other = SETTINGS.find(
       (key) => known?.[key] && store[key] && !isDeepStrictEqual(known[key], store[key]),
     );
