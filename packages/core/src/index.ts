@@ -23,6 +23,7 @@ export {
   topicPattern,
   topicSubject,
 } from "./contracts/topic.ts";
+export { brokerSubject, outsideToken, type OutsideTopic } from "./contracts/outside-topic.ts";
 export type { Topic, TopicSpec } from "./contracts/topic.ts";
 export { statedLimits, withLimitsOf } from "./contracts/durable-topic.ts";
 export type { DurableTopic, ResolvedDurableTopic } from "./contracts/durable-topic.ts";

@@ -251,3 +251,4 @@ export type {
 } from "./durable/questions/question.ts";
 export { choicesOf, type QuestionChoice } from "./durable/questions/choices.ts";
 export { localPerson } from "./durable/questions/local-person.ts";
+export { eventFromJson } from "./messaging/topics/json-event.ts";

@@ -5,7 +5,8 @@ import {
   type DurableTopic,
   type ResolvedDurableTopic,
 } from "./durable-topic.ts";
-import { assertParts } from "./declaration.ts";
+import { assertParts, asserterFor } from "./declaration.ts";
+import { outsideIn, outsideToken, type OutsideTopic } from "./outside-topic.ts";
 import { protectionIn, type Protected } from "./protection.ts";
 import { MeshError } from "../base/errors.ts";
 import { partitionOf } from "../placement/partition.ts";
@@ -22,10 +23,8 @@ export type TopicSchema<Name extends string> = [ParameterOf<Name>] extends [neve
   : z.ZodType<{ [P in ParameterOf<Name>]: string | number }>;
 
 /** A topic's contract: its name and the schema of its events. */
-export interface Topic<
-  Schema extends z.ZodType = z.ZodType,
-  Parameter extends string = string,
-> extends Protected {
+export interface Topic<Schema extends z.ZodType = z.ZodType, Parameter extends string = string>
+  extends Protected, OutsideTopic {
   readonly kind: "topic";
   /** The name as declared, with parameters in braces: `bars.{symbol}`. */
   readonly name: string;
@@ -41,7 +40,7 @@ export interface Topic<
 }
 
 /** The options of `topic()`. */
-export interface TopicSpec<Schema extends z.ZodType> extends Protected {
+export interface TopicSpec<Schema extends z.ZodType> extends Protected, OutsideTopic {
   readonly schema: Schema;
   readonly description?: string;
   /** Events are stored by the broker before `publish` resolves, and named subscriptions miss none. */
@@ -83,7 +82,24 @@ export function topic<const Name extends string, Schema extends TopicSchema<Name
     throw new MeshError("INVALID_CONTRACT", `Topic ${name}: schema ${notSchema(spec.schema)}.`);
   }
   const { key } = spec;
-  const durable = spec.durable === undefined ? undefined : resolveDurableTopic(name, spec.durable);
+  const outside = outsideIn(name, spec);
+  const stored = spec.durable ?? (outside.stream === undefined ? undefined : true);
+  const durable = stored === undefined ? undefined : resolveDurableTopic(name, stored);
+  if (outside.subject !== undefined) {
+    const assert = asserterFor(`Topic ${name}:`);
+    assert(
+      (spec.protection ?? "none") === "none",
+      "plain JSON on a subject cannot be signed or confidential",
+    );
+    assert(
+      !outside.stream || stored === true,
+      "an existing stream keeps its own settings, so durable takes no options",
+    );
+    assert(
+      (durable?.partitions ?? 1) === 1,
+      "a subject has no partitions. A capability that listens runs its keys side by side without them",
+    );
+  }
   if (key !== undefined && (typeof key !== "function" || durable === undefined)) {
     throw new MeshError(
       "INVALID_CONTRACT",
@@ -98,16 +114,22 @@ export function topic<const Name extends string, Schema extends TopicSchema<Name
     parameters: parameters as ParameterOf<Name>[],
     ...(durable === undefined ? {} : { durable }),
     ...(key === undefined ? {} : { key }),
+    ...outside,
     ...protectionIn(`Topic ${name}`, spec),
   };
 }
 
 /** The subject part for publishing `value`: every parameter replaced by the escaped field of that name. */
 export function topicSubject(contract: Topic, value: unknown): string {
-  if (contract.parameters.length === 0) return contract.name;
+  const { subject } = contract;
+  if (subject !== undefined && /[*>]/.test(subject)) {
+    const text = `Topic ${contract.name} can only be read: its subject ${subject} has a wildcard.`;
+    throw new MeshError("INVALID_CONTRACT", text);
+  }
+  if (contract.parameters.length === 0) return subject ?? contract.name;
   return fill(contract, (parameter) => {
     const field: unknown = (value as Record<string, unknown> | null)?.[parameter];
-    if (typeof field === "string" || typeof field === "number") return escapeKey(String(field));
+    if (typeof field === "string" || typeof field === "number") return tokenOf(contract, field);
     throw new MeshError(
       "INVALID_INPUT",
       `Topic ${contract.name}: the value's ${parameter} must be a string or number.`,
@@ -164,11 +186,15 @@ export function parameterPattern(
   }
   return fill(contract, (parameter) => {
     const wanted = Object.hasOwn(where, parameter) ? where[parameter] : undefined;
-    return wanted === undefined ? "*" : escapeKey(String(wanted));
+    return wanted === undefined ? "*" : tokenOf(contract, wanted);
   });
 }
 
+function tokenOf({ subject }: Topic, value: string | number): string {
+  return subject === undefined ? escapeKey(String(value)) : outsideToken(String(value));
+}
+
 function fill(contract: Topic, value: (parameter: string) => string): string {
-  const parts = contract.name.split(".");
+  const parts = (contract.subject ?? contract.name).split(".");
   return parts.map((part) => (part.startsWith("{") ? value(part.slice(1, -1)) : part)).join(".");
 }

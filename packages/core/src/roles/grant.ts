@@ -1,3 +1,4 @@
+import type { OutsideTopic } from "../contracts/outside-topic.ts";
 import type { ResolvedDurableTopic } from "../contracts/durable-topic.ts";
 import type { Protection } from "../contracts/protection.ts";
 import { assistantOf } from "../conversations/contract.ts";
@@ -45,7 +46,7 @@ export const RIGHTS = {
 export type Right = keyof typeof RIGHTS;
 
 /** The properties of a contract or name from which permissions, keys and streams are derived. */
-export interface Resource {
+export interface Resource extends OutsideTopic {
   readonly kind: (typeof RIGHTS)[Right][number];
   /** The name as it appears in subjects. A graph or an assistant has the name of its entity. */
   readonly name: string;

@@ -5,6 +5,7 @@ import { token } from "../base/token.ts";
 import type { Agent } from "../contracts/agent.ts";
 import type { Entity } from "../contracts/entity.ts";
 import type { Journal } from "../contracts/journal.ts";
+import { outsideIn } from "../contracts/outside-topic.ts";
 import { protectionIn, type Protected } from "../contracts/protection.ts";
 import type { StateMachine } from "../contracts/state-machine.ts";
 import type { State } from "../contracts/state.ts";
@@ -164,7 +165,13 @@ function contractOf(
     }
     case "topic": {
       const { name, durable } = contract;
-      return { kind: "topic", name, pattern: topicPattern(contract), ...(durable && { durable }) };
+      return {
+        kind: "topic",
+        name,
+        pattern: topicPattern(contract),
+        ...(durable && { durable }),
+        ...outsideIn(name, contract),
+      };
     }
     case "journal":
       return { kind: "journal", name: contract.name };

@@ -7,6 +7,7 @@ import { assertParts } from "../contracts/declaration.ts";
 import type { Entity } from "../contracts/entity.ts";
 import type { Journal } from "../contracts/journal.ts";
 import type { StateMachine } from "../contracts/state-machine.ts";
+import { outsideProblem } from "../contracts/outside-topic.ts";
 import { protectionIn, type Protected } from "../contracts/protection.ts";
 import type { State } from "../contracts/state.ts";
 import type { Topic } from "../contracts/topic.ts";
@@ -193,7 +194,9 @@ function isGrant(grant: Grant | null): boolean {
   if (kind === "lock" || kind === "lease") return name !== "";
   if (kind === "operation") return OPERATIONS.includes(name as Operation);
   if (kind !== "topic") return isToken(name) && (right !== "follows" || isToken(follower));
-  return /^[\w.{}$-]+$/.test(name) && typeof pattern === "string" && /^[\w.*=-]+$/.test(pattern);
+  if (!/^[\w.{}$-]+$/.test(name) || typeof pattern !== "string") return false;
+  if (outsideProblem(name, grant.subject, grant.stream)) return false;
+  return grant.subject ? !outsideProblem("", pattern, undefined) : /^[\w.*=-]+$/.test(pattern);
 }
 
 function takes(right: Right, { kind }: Resource): boolean {

@@ -114,7 +114,7 @@ function needs(grant: Grant): Scopes {
       [SCHEDULES_OF + name]: "read",
     };
   const access = ACCESS[right];
-  if (access === undefined) return {};
+  if (access === undefined || grant.subject !== undefined) return {}; // plain JSON needs no keys
   const scopes = { [scopeOfResource(grant)]: access };
   // This scope is only a marker: it tells a process in which agents' streams it may look for a task.
   if (reachesTasks(grant)) scopes[`tasks:${name}`] = "read";

@@ -66,7 +66,13 @@ function grantsFor(grant: Grant, write: boolean): Grant[] {
       return as(write ? "writes" : "reads");
     case "topic":
       return grant.durable
-        ? [{ ...whole, right: "subscribes", pattern: grant.name.replaceAll(/\{.*?\}/g, "*") }]
+        ? [
+            {
+              ...whole,
+              right: "subscribes",
+              pattern: (grant.subject ?? grant.name).replaceAll(/\{.*?\}/g, "*"),
+            },
+          ]
         : [];
     case "journal":
     case "state":

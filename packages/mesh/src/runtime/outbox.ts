@@ -8,6 +8,7 @@ import {
 } from "@plexus/core";
 import { atTurnEnd, soon } from "../base/turn-end.ts";
 import type { Link } from "../transport/connection/link.ts";
+import { headerBytes, type Outgoing } from "../transport/jetstream/jetstream.ts";
 
 // Batches of calls are small, so that both sides work in parallel. Events flow one way, and larger batches save the broker work.
 const MAX_CALLS_IN_FRAME = 16;
@@ -148,6 +149,15 @@ export class Outbox {
     writer.append(envelope);
     this.#held += envelope.length;
     if (writer.count >= this.#mostCalls || writer.length >= MAX_FRAME_BYTES) this.#send(slot);
+  }
+
+  /** Sends a message that is not a frame, at once. It counts toward the backpressure. Throws `MESSAGE_TOO_LARGE`. */
+  sendAlone({ subject, data, headers }: Outgoing): void {
+    const { maxPayload } = this.#link;
+    const bytes = data.length + headerBytes(headers);
+    if (bytes > maxPayload) throw doesNotFit({ name: subject, payload: data }, maxPayload);
+    this.#link.publish(subject, data, undefined, headers);
+    this.#unflushed += bytes + MESSAGE_BYTES;
   }
 
   /** Sends all batches of this event loop turn now, without waiting for the turn to end. */

@@ -1,5 +1,6 @@
 import {
   MeshError,
+  brokerSubject,
   escapeKey,
   partitionSubject,
   toMeshError,
@@ -17,6 +18,7 @@ import type { Cell } from "../../base/histogram.ts";
 import type { TopicStore } from "../../transport/stores/topic-store.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { envelopeBytes } from "../../runtime/stored-envelope.ts";
+import { jsonMessage } from "./json-event.ts";
 import type { TopicServices } from "./services.ts";
 import type { TopicWriter } from "./writer.ts";
 
@@ -69,14 +71,22 @@ export class DurablePublisher {
       if (allowed !== undefined) await allowed;
       const part = topicSubject(topic, value);
       const partition = topicPartition(topic, value, part, key);
-      const subject = this.#runtime.subjects.event(partitionSubject(topic, part, partition));
+      const subject = brokerSubject(
+        this.#runtime.subjects.mesh,
+        topic,
+        partitionSubject(topic, part, partition),
+      );
       const seq = this.#writer.nextNumber(subject);
-      const data = envelopeBytes({ ...fields, payload, seq, recipient: storedKey(key) });
-      this.#writer.assertCapacity(data);
+      const whole = { ...fields, payload, seq, recipient: storedKey(key) };
+      const message =
+        topic.subject === undefined
+          ? { subject, data: envelopeBytes(whole), headers: {} }
+          : jsonMessage(topic, subject, whole);
+      this.#writer.assertCapacity(message);
       const timeoutMs = timeout === undefined ? DEFAULT_TIMEOUT_MS : toMs(timeout);
       // A write may be retried only within the broker's deduplication window.
       const deadlineMs = nowMs() + Math.min(timeoutMs, this.#store.dedupeMs(topic));
-      await this.#writer.add(subject, data, id ?? fields.id, deadlineMs);
+      await this.#writer.add(message, id ?? fields.id, deadlineMs);
       this.#published.value++;
       this.#runtime.figures.topics.published(topic.name, currentScope()?.agent);
     } catch (error) {

@@ -91,7 +91,7 @@ export class NamedSubscriber implements Subscription, LaneOwner {
     this.#failures = new EventFailures(services, topic, options);
     this.#drainTimeoutMs = toTimerMs(options.drainTimeout ?? "30s");
     this.#gate = new Semaphore(concurrency);
-    this.#prefix = this.#runtime.subjects.event("").length;
+    this.#prefix = topic.subject ? 0 : this.#runtime.subjects.event("").length;
     this.#onEnd = onEnd;
     const { received, redelivered } = this.#runtime.metrics;
     this.#receivedCell = received.with({ topic: topic.name });

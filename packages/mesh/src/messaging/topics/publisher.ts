@@ -1,5 +1,5 @@
 import { setImmediate as turn } from "node:timers/promises";
-import { BoundedMap, KINDS, settledWithin, withRight, validate } from "@plexus/core";
+import { BoundedMap, KINDS, brokerSubject, settledWithin, withRight, validate } from "@plexus/core";
 import { MeshError } from "@plexus/core";
 import { encodeChecked } from "@plexus/core";
 import { topicSubject } from "@plexus/core";
@@ -16,6 +16,7 @@ import { newId } from "../../runtime/runtime.ts";
 import { type Runtime } from "../../runtime/runtime.ts";
 import { outsideSchema } from "../../base/schema-issues.ts";
 import { askForbidden } from "../../transport/connection/forbidden-subjects.ts";
+import { jsonMessage } from "./json-event.ts";
 
 /** Options for publishing an event. `id` and `key` apply only to durable topics. */
 export interface PublishOptions {
@@ -62,7 +63,7 @@ export class Publisher {
     this.#runtime = runtime;
     this.#topic = topic;
     this.#published = runtime.metrics.published.with({ topic: topic.name });
-    const prefix = runtime.subjects.event("").length;
+    const prefix = topic.subject ? 0 : runtime.subjects.event("").length;
     runtime.link.refusals.listen((subject, error) => {
       if (!this.#subjects.has(subject.slice(prefix))) return false;
       this.#noteRefused(subject, error);
@@ -104,7 +105,8 @@ export class Publisher {
       throw link.refusal ?? new MeshError("NOT_CONNECTED", text);
     }
     const pressure = outbox.pressure();
-    outbox.add(subject, fields, undefined, !this.#topic.unnumbered);
+    if (this.#topic.subject) outbox.sendAlone(jsonMessage(this.#topic, subject, fields));
+    else outbox.add(subject, fields, undefined, !this.#topic.unnumbered);
     this.#published.value++;
     this.#runtime.figures.topics.published(this.#topic.name, currentScope()?.agent);
     const proven =
@@ -159,7 +161,7 @@ export class Publisher {
         this.#subjects.clear();
         this.#forbidden.clear();
       }
-      subject = this.#runtime.subjects.event(part);
+      subject = brokerSubject(this.#runtime.subjects.mesh, this.#topic, part);
       this.#subjects.set(part, subject);
       if (this.#isForbidden?.(subject)) this.#forbidden.add(subject);
     }

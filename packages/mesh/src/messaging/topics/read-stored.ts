@@ -1,11 +1,19 @@
-import { KINDS, MeshError, readFrame, type Envelope, type Topic } from "@plexus/core";
+import { hash } from "node:crypto";
+import { KINDS, MeshError, hexToUlid, readFrame, type Envelope, type Topic } from "@plexus/core";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
+import { jsonEnvelope } from "./json-event.ts";
 
 /** An event as its stream returns it: a `Delivery` or a `StoredMessage`. */
 type Stored = Omit<StoredMessage, "time">;
 
 /** The envelope of a stored event. Its value is not validated yet. Throws `BAD_MESSAGE`. */
-export function readStored(_topic: Topic, { data }: Stored): Envelope {
+export function readStored(topic: Topic, message: Stored): Envelope {
+  const { data, sequence, storedAt } = message;
+  if (topic.subject !== undefined) {
+    const hex =
+      storedAt.toString(16).padStart(12, "0") + hash("sha256", `${topic.name} ${sequence}`);
+    return jsonEnvelope(topic, message, hexToUlid(hex), storedAt * 1_000);
+  }
   const envelopes: Envelope[] = [];
   readFrame(data, (envelope) => envelopes.push(envelope));
   const [envelope] = envelopes;
@@ -41,6 +49,7 @@ export function keyOfEvent(
 }
 
 /** The subject of an event as its handler sees it: without `<mesh>.evt.`. */
-export function eventSubject(_topic: Topic, subject: string): string {
+export function eventSubject(topic: Topic, subject: string): string {
+  if (topic.subject !== undefined) return subject;
   return subject.slice(subject.indexOf(".") + ".evt.".length);
 }

@@ -1,10 +1,12 @@
 import { READY } from "./publisher.ts";
 
 import {
+  BoundedMap,
   ChurnSet,
   KINDS,
   MeshError,
   Semaphore,
+  brokerSubject,
   settledWithin,
   toTimerMs,
   token,
@@ -22,14 +24,15 @@ import { explain } from "../../base/schema-issues.ts";
 import type { Cell, HistogramCell } from "../../base/histogram.ts";
 import { askWithheld } from "../../transport/connection/forbidden-subjects.ts";
 import { subscribeWithRetry } from "../../transport/connection/retrying-subscription.ts";
-import type { LinkSubscription } from "../../transport/connection/link.ts";
+import type { Headers, LinkSubscription } from "../../transport/connection/link.ts";
 
-import { noteBadMessage, type Runtime } from "../../runtime/runtime.ts";
+import { newId, noteBadMessage, type Runtime } from "../../runtime/runtime.ts";
 import { visitFrame } from "../../runtime/visit-frame.ts";
+import { jsonEnvelope } from "./json-event.ts";
 
 /** The context argument of an event handler. */
 export interface EventContext extends Context {
-  /** The part of the event's NATS subject after `<mesh>.evt.`. */
+  /** The part of the event's NATS subject after `<mesh>.evt.`, or the whole subject if the topic has its own. */
   readonly subject: string;
   /** When the event was published, in microseconds since the epoch by the publisher's clock. */
   readonly sentAt: number;
@@ -116,6 +119,8 @@ export class Subscriber implements Subscription {
   readonly #numbers = new Map<string, Map<string, LastNumber>>();
   /** For durable topics, the id of each publisher's last event. Used to drop the duplicates that a publisher's retries cause. */
   readonly #latest = new Map<string, string>();
+  /** For durable JSON topics, when each recent `Nats-Msg-Id` first arrived. The stream stores no repeat of it either. */
+  readonly #seenUs = new BoundedMap<string, number>(10_000);
   readonly #receivedCell: Cell;
   readonly #latency: HistogramCell;
   readonly #drainTimeoutMs: number;
@@ -151,24 +156,25 @@ export class Subscriber implements Subscription {
     this.#onEnd = onEnd;
     this.#gate = new Semaphore(concurrency, queue);
     this.#grouped = group !== undefined;
-    this.#prefix = runtime.subjects.event("").length;
+    const subject = brokerSubject(runtime.subjects.mesh, topic, topicPattern(topic, options.where));
+    this.#prefix = topic.subject ? 0 : runtime.subjects.event("").length;
     this.#receivedCell = runtime.metrics.received.with({ topic: topic.name });
     this.#latency = runtime.metrics.eventLatency;
     this.#ignoreHalts = runtime.halts.watch(() => {
       const reason = runtime.halts.stopProcess();
       if (reason) for (const delivery of this.#running) delivery.cancel(reason);
     });
-    const subject = runtime.subjects.event(topicPattern(topic, options.where));
     const about = { topic: topic.name };
     this.#subscription = subscribeWithRetry(
       runtime.link,
       subject,
-      (data, from) => {
+      (data, from, _reply, headers) => {
         this.#subject = from;
         this.#topicSubject = from.slice(this.#prefix);
         this.#arrivedUs = nowUs();
         this.#number = undefined;
-        visitFrame(runtime, data, this.#visit, from);
+        if (topic.subject) this.#arriveAsJson(data, headers);
+        else visitFrame(runtime, data, this.#visit, from);
       },
       {
         ...(group === undefined ? {} : { queue: token("Group", group) }),
@@ -265,6 +271,25 @@ export class Subscriber implements Subscription {
     this.#latency.observe(Math.max(0, this.#arrivedUs - envelope.sentAt) / 1e6);
     if (this.#topic.durable && this.#isRepeated(envelope)) return;
     if (!this.#grouped && envelope.seq > 0 && !this.#takeNumber(envelope)) return;
+    this.#admit(envelope);
+  }
+
+  #arriveAsJson(data: Uint8Array, headers: Headers | undefined): void {
+    const [topic, subject, now] = [this.#topic, this.#subject, this.#arrivedUs];
+    const header = (name: string): string | undefined => headers?.get(name);
+    const id = header("Nats-Msg-Id");
+    if (id && topic.durable) {
+      if (now - (this.#seenUs.get(id) ?? 0) < topic.durable.dedupeMs * 1_000) return;
+      this.#seenUs.set(id, now);
+    }
+    try {
+      this.#admit(jsonEnvelope(topic, { subject, data, header }, newId(), now));
+    } catch (error) {
+      noteBadMessage(this.#runtime, error, subject);
+    }
+  }
+
+  #admit(envelope: Envelope): void {
     const delivery = new Delivery(this, this.#runtime, envelope, this.#topicSubject);
     if (!this.#gate.admit(delivery)) this.#lose(1, "slow_consumer");
   }

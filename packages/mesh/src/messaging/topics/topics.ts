@@ -1,5 +1,6 @@
 import {
   MeshError,
+  defined,
   getOrInsert,
   statedLimits,
   topic,
@@ -60,7 +61,7 @@ export class Topics {
 
   publisher(contract: Topic): DurablePublisher {
     const { name, durable } = contract;
-    const key = `${name} ${durable?.partitions}`; // so that a contract with the wrong partition count does not block the right one
+    const key = `${name} ${durable?.partitions} ${contract.subject} ${contract.stream}`; // so that a contract with the wrong partitions or place does not block the right one
     const writer = getOrInsert(this.#writers, key, () => new TopicWriter(this.#services, contract));
     this.#declare(contract);
     return new DurablePublisher(this.#services, contract, writer);
@@ -122,7 +123,7 @@ export class Topics {
     const { store } = this.#services;
     return this.#services.retryUntilDecided(async () => {
       await store.open(contract);
-      return restoresOf(this.#services, store.stream(contract.name));
+      return restoresOf(this.#services, store.source(contract).stream);
     });
   }
 
@@ -132,12 +133,13 @@ export class Topics {
 
   /** Builds a contract for a durable topic from the broker's description, for processes that lack the real contract. */
   async find(name: string): Promise<Topic> {
-    const { partitions, keepMs, maxBytes, dedupeMs } = await this.#ask(() =>
+    const { partitions, keepMs, maxBytes, dedupeMs, subject, stream } = await this.#ask(() =>
       this.#status.topic(name),
     );
     return topic(name as "any", {
       schema: z.any(),
-      durable: {
+      ...defined({ subject, stream }),
+      durable: stream !== undefined || {
         partitions,
         keep: keepMs,
         dedupe: dedupeMs,

@@ -1,6 +1,6 @@
 import { ChurnSet, MeshError, backoffMs, overloaded, toMeshError, type Topic } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import type { Outgoing } from "../../transport/jetstream/jetstream.ts";
+import { headerBytes, type Outgoing } from "../../transport/jetstream/jetstream.ts";
 import { newId } from "../../runtime/runtime.ts";
 import {
   isTransientWriteError,
@@ -24,7 +24,7 @@ interface Entry extends Outgoing {
   doubtful: boolean;
 }
 
-const HEADER_BYTES = 512; // an upper bound for the headers that are added to an event
+const HEADER_BYTES = 500; // an upper bound for the headers that are added to an event
 const MAX_BATCH = 500; // the broker allows 1,000
 const MAX_BATCH_BYTES = 1024 * 1024;
 const MAX_QUEUED_BYTES = 64 * 1024 * 1024;
@@ -55,11 +55,11 @@ export class TopicWriter {
   }
 
   /** Checks that an event can be queued. Throws `MESSAGE_TOO_LARGE`, `OVERLOADED`, or `NOT_CONNECTED` after closing. */
-  assertCapacity(data: Uint8Array): void {
+  assertCapacity({ data, headers }: Outgoing): void {
     if (this.#services.closed) throw closedError();
     const { name } = this.topic;
     const { maxPayload } = this.#services.runtime.link;
-    if (data.length + HEADER_BYTES > maxPayload) {
+    if (data.length + headerBytes(headers) + HEADER_BYTES > maxPayload) {
       throw new MeshError(
         "MESSAGE_TOO_LARGE",
         `Topic ${name}: ${data.length} bytes do not fit the broker's limit of ${maxPayload}. Send a reference, or raise max_payload.`,
@@ -77,11 +77,11 @@ export class TopicWriter {
   }
 
   /** Queues an event, and resolves when it is stored. */
-  add(subject: string, data: Uint8Array, id: string, deadlineMs: number): Promise<void> {
+  add({ subject, data, headers: given }: Outgoing, id: string, deadlineMs: number): Promise<void> {
     if (this.#numbers.size > MAX_NUMBERED) this.#numbers.clear();
     this.#numbers.set(subject, this.nextNumber(subject));
     return new Promise((resolve, reject) => {
-      const headers = { "Nats-Msg-Id": id };
+      const headers = { ...given, "Nats-Msg-Id": id };
       const state = { settled: false, failure: undefined, writing: false, doubtful: false };
       const entry: Entry = { subject, data, headers, deadlineMs, resolve, reject, ...state };
       this.#queue.push(entry);
@@ -125,7 +125,7 @@ export class TopicWriter {
 
   /** Returns when each of these events is stored, refused, or out of time. */
   async #persist(batch: readonly Entry[]): Promise<void> {
-    let singly = false;
+    let singly = this.topic.stream !== undefined; // an existing stream may allow no batches
     for (let attempt = 1; ; attempt++) {
       const left = batch.filter((entry) => !entry.settled);
       if (left.length === 0) return;
@@ -163,6 +163,7 @@ export class TopicWriter {
     const { runtime, store } = this.#services;
     if (runtime.link.connected) await unlessReconnected(runtime, store.open(this.topic));
     else throw new MeshError("NOT_CONNECTED", "there is no broker.");
+    store.assertWritable(this.topic);
   }
 
   async #storeTogether(entries: readonly Entry[]): Promise<void> {

@@ -121,12 +121,17 @@ function createdBy(subject: string): string | undefined {
 
 function missingRight({ operation, subject }: Denial, mesh: string): MissingRight | undefined {
   const tokens = subject.replace(API, "").split(".");
-  const [first, second = ""] = tokens;
+  const [first = "", second = ""] = tokens;
   const own = `${mesh}-`;
   if (first === "$KV")
     return second.startsWith(own)
       ? rightToKey(second.slice(own.length), tokens.slice(2))
       : undefined;
+  if (!API.test(subject) && first !== mesh && isOutside(first, second))
+    return {
+      lines: [`${operation === "publish" ? "publishes" : "subscribes"}: [<the topic>]`],
+      meaning: `${operation} ${operation === "publish" ? "on" : "to"} ${subject}`,
+    };
   if (!API.test(subject))
     return first === mesh ? rightToSubject(operation === "publish", tokens.slice(1)) : undefined;
   if (second === "LIST" || second === "NAMES") return toOperate("inspect");
@@ -143,6 +148,11 @@ function isInbox(first: string, second: string): boolean {
   return (
     !first.startsWith("$") && !OF_ONE_NAME.has(second) && !OF_ALL.has(second) && second !== "evt"
   );
+}
+
+/** True if a subject may be that of a JSON topic. */
+function isOutside(first: string, second: string): boolean {
+  return isInbox(first, second) && !first.startsWith("_");
 }
 
 /** The subject pattern to permit, so that similar messages pass too. */
@@ -178,6 +188,10 @@ export function meaningOf({ operation, subject }: Denial): string {
   if (second === "drain") return `${operation === "publish" ? "drain" : "host"} ${name}`;
   if (second === "pbft") return `take part in machine ${name}`;
   if (second === "ballot") return `decide or vote in topic ${name}`;
+  if (isOutside(first, second))
+    return operation === "publish"
+      ? "answer calls or publish events there"
+      : "receive answers or events there";
   if (isInbox(first, second)) return operation === "publish" ? "answer calls" : "receive answers";
   if (first === "$JS") return `acknowledge what stream ${name} delivers`;
   if (first === "$KV") return meaningOfKey(second, name, [part, third]);

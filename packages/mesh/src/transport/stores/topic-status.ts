@@ -1,12 +1,13 @@
 import type { ConsumerInfo, StreamInfo } from "@nats-io/jetstream";
-import { MeshError, type Subjects } from "@plexus/core";
+import { MeshError, type OutsideTopic, type Subjects } from "@plexus/core";
 import type { Link } from "../connection/link.ts";
 import type { JetStream } from "../jetstream/jetstream.ts";
 import { Streams } from "../streams/streams.ts";
+import { placeOf } from "./topic-place.ts";
 import { PARTITIONS, SUBSCRIPTION, TOPIC, type TopicStore } from "./topic-store.ts";
 
-/** A durable topic as the broker describes it. */
-export interface TopicInfo {
+/** A durable topic as the broker describes it. For a topic over an existing stream, the figures are those of that whole stream. */
+export interface TopicInfo extends OutsideTopic {
   readonly topic: string;
   readonly partitions: number;
   /** The number of stored events, and their size in bytes. */
@@ -76,7 +77,7 @@ export class TopicStatus {
   /** The durable topics of the mesh, by name. */
   async topics(): Promise<TopicInfo[]> {
     this.#assertBroker();
-    const found = await this.#streams.list(this.#subjects.event(">"));
+    const found = await this.#streams.list(this.#subjects.skipped("*", "*"));
     const own = found.filter(
       ({ config }) => config.name === this.#store.stream(topicOf(config) ?? ""),
     );
@@ -86,14 +87,18 @@ export class TopicStatus {
 
   /** One durable topic. Throws `NO_TOPIC`. */
   async topic(name: string): Promise<TopicInfo> {
-    return describeTopic(await this.#info(name));
+    const own = await this.#info(name);
+    const place = placeOf(own.config);
+    const existing =
+      place.stream === undefined ? undefined : await this.#streams.info(place.stream);
+    return { ...describeTopic(existing ?? own), topic: name, ...place };
   }
 
   /** The progress of each named subscription of a topic. Throws `NO_TOPIC`. */
   async lag(name: string): Promise<TopicLag[]> {
     const info = await this.#info(name);
     const bySubscription = Map.groupBy(
-      await this.#streams.consumers(info.config.name),
+      await this.#consumersOf(info),
       ({ config }) => config.metadata?.[SUBSCRIPTION],
     );
     const rows = [...bySubscription]
@@ -124,7 +129,7 @@ export class TopicStatus {
 
   /** The consumers of a named subscription. */
   async consumers(topic: string, subscription: string): Promise<ConsumerInfo[]> {
-    const all = await this.#streams.consumers((await this.#info(topic)).config.name);
+    const all = await this.#consumersOf(await this.#info(topic));
     return all.filter(({ config }) => config.metadata?.[SUBSCRIPTION] === subscription);
   }
 
@@ -136,6 +141,14 @@ export class TopicStatus {
       one.config.filter_subject!,
       one.delivered.stream_seq + 1 - one.num_ack_pending,
     );
+  }
+
+  /** The consumers of a topic, on the stream that holds its events. */
+  async #consumersOf({ config }: StreamInfo): Promise<ConsumerInfo[]> {
+    const { stream = config.name } = placeOf(config);
+    if (stream !== config.name && !(await this.#streams.info(stream))) return []; // its owner has deleted it
+    const prefix = this.#store.consumerPrefix(topicOf(config)!, stream);
+    return (await this.#streams.consumers(stream)).filter(({ name }) => name.startsWith(prefix));
   }
 
   async #info(topic: string): Promise<StreamInfo> {

@@ -9,6 +9,7 @@ import {
 } from "@nats-io/jetstream";
 import {
   MeshError,
+  brokerSubject,
   isMeshError,
   parameterPattern,
   partitionSubject,
@@ -21,6 +22,13 @@ import {
 import type { Link } from "../connection/link.ts";
 import type { ConsumerAddress } from "../jetstream/pull-requests.ts";
 import { CursorStore, NS_PER_MS, type From } from "./cursor-store.ts";
+import {
+  assertPlace,
+  existingStream,
+  overlapError,
+  placeMetadata,
+  placeOf,
+} from "./topic-place.ts";
 
 const OVERLAP = 10_065;
 /** The metadata key for the topic's name, on its stream and its consumers. */
@@ -36,10 +44,10 @@ export class TopicStore extends CursorStore {
   readonly #link: Link;
   readonly #subjects: Subjects;
   readonly #opened = new Map<string, Promise<void>>();
-  /** The number of partitions of each topic that this process has used. */
-  readonly #partitions = new Map<string, number>();
-  readonly #dedupeMs = new Map<string, number>();
-  readonly #ordered = new Map<string, boolean>();
+  /** The first contract of each topic that this process has used. */
+  readonly #used = new Map<string, Topic>();
+  /** The settings of the stream that holds each open topic's events. */
+  readonly #configs = new Map<string, StreamConfig>();
 
   readonly #warn: (text: string) => void;
 
@@ -50,6 +58,7 @@ export class TopicStore extends CursorStore {
     this.#subjects = subjects;
   }
 
+  /** The mesh's own stream of a topic. If the topic lies over an existing stream, it holds only the records of subscriptions. */
   stream(topic: string): string {
     return `${this.#subjects.mesh}-evt-${oneToken(topic)}`;
   }
@@ -60,9 +69,15 @@ export class TopicStore extends CursorStore {
     where?: Readonly<Record<string, string | number | undefined>>,
   ): { stream: string; subject: string } {
     return {
-      stream: this.stream(topic.name),
-      subject: this.#subjects.event(topicPattern(topic, where)),
+      stream: topic.stream ?? this.stream(topic.name),
+      subject: brokerSubject(this.#subjects.mesh, topic, topicPattern(topic, where)),
     };
+  }
+
+  /** What the names of a topic's consumers begin with. Other topics, meshes and programs may have consumers on an existing stream. */
+  consumerPrefix(topic: string, stream: string): string {
+    const own = this.stream(topic);
+    return stream === own ? "" : `${own}~`;
   }
 
   /** The subject that records the events that a subscription has given up. */
@@ -78,28 +93,42 @@ export class TopicStore extends CursorStore {
     if (opened === undefined) {
       opened = this.#open(topic, requireDurable(topic));
       this.#opened.set(name, opened);
-      opened.catch(() => this.forget(name));
+      opened.catch((error: unknown) => {
+        this.forget(name);
+        if (isMeshError(error, "INVALID_CONTRACT")) this.#used.delete(name);
+      });
     }
     return opened;
   }
 
-  /** Throws `INVALID_CONTRACT` if this process has used the topic with other partitions. */
+  /** Throws `INVALID_CONTRACT` if this process has used the topic with other partitions, or another subject or stream. */
   assertPartitions(topic: Topic): void {
     const { name } = topic;
     const { partitions } = requireDurable(topic);
-    const known = this.#partitions.get(name);
-    if (known === undefined) this.#partitions.set(name, partitions);
-    else if (known !== partitions) throw otherPartitions(name, known, partitions);
+    const used = this.#used.get(name);
+    if (used === undefined) return void this.#used.set(name, topic);
+    const known = used.durable!.partitions;
+    if (known !== partitions) throw otherPartitions(name, known, partitions);
+    assertPlace(topic, used);
   }
 
   /** How long the broker remembers the ids of a topic's events: less than was declared, if the server has a limit. */
   dedupeMs(topic: Topic): number {
-    return this.#dedupeMs.get(topic.name) ?? topic.durable?.dedupeMs ?? Infinity;
+    const windowNs = this.#configs.get(topic.name)?.duplicate_window;
+    return windowNs ? windowNs / NS_PER_MS : (topic.durable?.dedupeMs ?? Infinity);
   }
 
   /** Whether to use ordered writes. A single-replica stream stages each atomic batch in separate files, which takes milliseconds. */
   prefersOrdered(topic: Topic): boolean {
-    return this.#ordered.get(topic.name) === true;
+    const config = this.#configs.get(topic.name);
+    return config?.allow_batched === true && config.num_replicas === 1;
+  }
+
+  /** Throws `INVALID_CONTRACT` if an open topic's stream confirms no write. */
+  assertWritable({ name, stream }: Topic): void {
+    if (!this.#configs.get(name)?.no_ack) return;
+    const text = `Topic ${name} can only be read: stream ${stream} has no_ack, and confirms no event.`;
+    throw new MeshError("INVALID_CONTRACT", text);
   }
 
   /** Makes the next `open()` check this topic's stream, or all streams, again, because the broker may have lost them. */
@@ -119,13 +148,17 @@ export class TopicStore extends CursorStore {
     where: Readonly<Record<string, string | number | undefined>>,
     ackWaitMs: number,
   ): Promise<ConsumerAddress[]> {
-    const stream = this.stream(topic.name);
+    const { stream } = this.source(topic);
     const { partitions } = requireDurable(topic);
     const pattern = parameterPattern(topic, where);
     const make = async (i: number, start: Partial<ConsumerConfig>): Promise<ConsumerInfo> => {
       const config = {
-        durable_name: `${name}+p${i}`,
-        filter_subject: this.#subjects.event(partitionSubject(topic, pattern, i)),
+        durable_name: `${this.consumerPrefix(topic.name, stream)}${name}+p${i}`,
+        filter_subject: brokerSubject(
+          this.#subjects.mesh,
+          topic,
+          partitionSubject(topic, pattern, i),
+        ),
         ack_policy: AckPolicy.Explicit,
         ack_wait: ackWaitMs * NS_PER_MS,
         max_deliver: -1, // subscribers count deliveries themselves, so that they can report giving up
@@ -170,17 +203,24 @@ export class TopicStore extends CursorStore {
       max_bytes: durable.maxBytes ?? -1,
       duplicate_window: durable.dedupeMs * NS_PER_MS,
     };
+    const { subject } = this.source(topic);
+    const existing =
+      topic.stream === undefined ? undefined : await existingStream(this.streams, topic);
     let info: StreamInfo;
     try {
       info = await this.streams.make(
         {
           name: stream,
-          subjects: [this.#subjects.event(topicPattern(topic)), this.skipped(name, "*")],
+          subjects: [...(existing ? [] : [subject]), this.skipped(name, "*")],
           retention: RetentionPolicy.Limits,
           discard: DiscardPolicy.Old,
           allow_atomic: true,
           allow_batched: true,
-          metadata: { [TOPIC]: name, [PARTITIONS]: String(durable.partitions) },
+          metadata: {
+            [TOPIC]: name,
+            [PARTITIONS]: String(durable.partitions),
+            ...placeMetadata(topic),
+          },
           ...limits,
         },
         durable.maxBytes !== undefined,
@@ -191,19 +231,14 @@ export class TopicStore extends CursorStore {
         throw new MeshError(error.code, text, { cause: error, details: error.details });
       }
       if (!isMeshError(error) || error.details !== OVERLAP) throw error;
-      throw new MeshError(
-        "INVALID_CONTRACT",
-        `Topic ${name} cannot be durable: its subjects overlap with those of another durable topic.`,
-        { cause: error },
-      );
+      throw await overlapError(this.streams, topic, error);
     }
     const there = info.config.metadata?.[PARTITIONS];
     if (there !== undefined && there !== String(durable.partitions)) {
-      this.#partitions.delete(name);
       throw otherPartitions(name, Number(there), durable.partitions);
     }
-    this.#ordered.set(name, info.config.allow_batched === true && info.config.num_replicas === 1);
-    this.#dedupeMs.set(name, info.config.duplicate_window / NS_PER_MS);
+    assertPlace(topic, placeOf(info.config));
+    this.#configs.set(name, (existing ?? info).config);
     const wanted = changedLimits(durable, info.config);
     if (
       statedLimits(durable).includes("dedupeMs") &&

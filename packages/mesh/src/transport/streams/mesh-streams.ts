@@ -1,5 +1,8 @@
 import type { StreamInfo } from "@nats-io/jetstream";
 
+/** The stream metadata key for the subject of a JSON topic, which lies outside the mesh's own subjects. */
+export const OUTSIDE_SUBJECT = "plexus-subject";
+
 /**
  * The object store bucket for the large values of the shared streams, or of an isolated agent. Every separator that a bucket name allows
  * may also occur in mesh and agent names, so the length of the mesh's name is appended to keep the result unambiguous.
@@ -28,5 +31,7 @@ export function belongsTo(mesh: string, { config }: Pick<StreamInfo, "config">):
     return republish?.dest.startsWith(`${mesh}.`) ?? name === `KV_${mesh}-registry`;
   }
   if (!name.startsWith(`${mesh}-`) || subjects.length === 0) return false;
+  if (config.metadata?.[OUTSIDE_SUBJECT])
+    return subjects.some((one) => one.startsWith(`${mesh}.skip.`));
   return subjects.every((subject) => subject.startsWith(`${mesh}.`));
 }

@@ -101,7 +101,8 @@ export class MessageGuard implements Guard {
       return rejection.toError(`A stored message on ${asked[0]}`);
     }
     const channel = data.length === 0 ? undefined : this.#sealer.channels.of(subject);
-    if (channel === undefined) return message;
+    // No answer is ever stored: such a subject is that of a JSON topic, and only looks like an inbox.
+    if (channel === undefined || channel.kind === "answer") return message;
     const scheduled = channel.kind === "task" && Boolean(message.header("Nats-Scheduler"));
     const storedAt = firstStoredAt(this.#sealer.identity, message, message.header(FIRST_STORED));
     const opened = this.#sealer.open(channel, data, { sequence, storedAt, scheduled });

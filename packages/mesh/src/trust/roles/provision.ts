@@ -1,5 +1,6 @@
 import {
   MeshError,
+  defined,
   demandRole,
   isMeshError,
   raceSignal,
@@ -166,7 +167,7 @@ function create(session: Session, js: JetStream, store: Store): Promise<unknown>
       return openTraceStore(runtime, js).make();
     case "topic":
       return new TopicStore(link, subjects).open({
-        ...topic(name, { schema }),
+        ...topic(name, { schema, ...defined({ subject: store.subject, stream: store.stream }) }),
         durable: store.durable!,
       });
     case "journal":

@@ -3,6 +3,7 @@ import {
   OBSERVED_BUCKETS,
   SCHEDULES_OF,
   SCHEDULE_BUCKET,
+  brokerSubject,
   budgetKeys,
   escapeKey,
   keyBucket,
@@ -79,15 +80,17 @@ const RULES: Readonly<Record<Right, Rule>> = {
     allow.lease(escapeKey(SCHEDULES_OF + grant.name));
   },
   publishes(allow, grant) {
-    allow.publish(`${allow.mesh}.evt.${grant.pattern}`);
+    allow.publish(brokerSubject(allow.mesh, grant, grant.pattern!));
+    if (grant.stream) allow.request("STREAM.INFO", grant.stream);
     if (grant.durable) allow.request("STREAM.INFO", `${allow.mesh}-evt-${oneToken(grant)}`);
   },
   subscribes(allow, grant) {
-    const events = `${allow.mesh}.evt.${grant.pattern}`;
+    const events = brokerSubject(allow.mesh, grant, grant.pattern!);
     allow.subscribe(events);
     if (!grant.durable) return;
-    const stream = `${allow.mesh}-evt-${oneToken(grant)}`;
-    allow.read(stream);
+    const own = `${allow.mesh}-evt-${oneToken(grant)}`;
+    const { stream = own } = grant;
+    allow.read(own, stream);
     allow.consume(stream, events);
     allow.request("CONSUMER.LIST", stream);
     allow.publish(`$JS.ACK.${stream}.>`, `${allow.mesh}.skip.${oneToken(grant)}.*`);

@@ -9,7 +9,7 @@ import {
   type Role,
 } from "@plexus/core";
 
-const SETTINGS = ["storage", "ttlMs", "maxBytes", "durable"] as const;
+const SETTINGS = ["storage", "ttlMs", "maxBytes", "durable", "subject", "stream"] as const;
 
 /** A stream, or the streams that are created together. */
 export interface Store extends Pick<Grant, "name" | (typeof SETTINGS)[number]> {
