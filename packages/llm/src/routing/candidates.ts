@@ -109,12 +109,15 @@ export class Candidates {
     this.#ended = true;
   }
 
-  /** Builds the error for the whole call, including each deployment's failure. */
-  error(group: string): MeshError {
-    const told = this.#failureToReport();
+  /**
+   * Builds the error for the whole call, including each deployment's failure.
+   * @param outageMs when to retry, if the reported failure is part of an outage
+   */
+  error(group: string, outageMs?: number): MeshError {
+    const told = this.failureToReport();
     if (told !== undefined) {
       const { deployment, failure } = told;
-      const waitMs = failure.busy ? this.#waitMs(deployment, failure) : undefined;
+      const waitMs = failure.busy ? this.#waitMs(deployment, failure) : outageMs;
       return failure.toMeshError(deployment.id, this.#others(deployment), waitMs);
     }
     const reasons = [...this.#skipped];
@@ -137,7 +140,7 @@ export class Candidates {
   }
 
   /** The failure to report: the last one, unless an earlier deployment's failure is retryable and the last is not. */
-  #failureToReport(): { deployment: Deployment; failure: Failure } | undefined {
+  failureToReport(): { deployment: Deployment; failure: Failure } | undefined {
     if (this.#last === undefined || this.#ended || this.#last.failure.rule.retryable)
       return this.#last;
     for (const [deployment, { last }] of this.#failures) {

@@ -6,6 +6,7 @@ import { Failure, TO_MEND } from "../base/failure.ts";
 import { chain, type Group } from "./group.ts";
 import type { Health } from "./health.ts";
 import { Candidates, type NextDeployment } from "./candidates.ts";
+import { probed } from "./probe.ts";
 import type { Log } from "../base/log.ts";
 import {
   DeploymentUnavailable,
@@ -67,7 +68,7 @@ export class Route {
         if (request.relay?.once) candidates.end();
       }
     }
-    throw candidates.error(group);
+    throw await this.#error(group, candidates, call, false);
   }
 
   /** Like `generate`, for a stream. A failure before the first text is retried elsewhere; a later failure is thrown. */
@@ -100,7 +101,33 @@ export class Route {
         if (shown) throw candidates.error(group);
       }
     }
-    throw candidates.error(group);
+    throw await this.#error(group, candidates, call, true);
+  }
+
+  /**
+   * Builds the error of a failed call. An outage must not use up a task's attempts, so its error names a time to wait. A few tasks
+   * alone may never open the breaker, so a probe then tells an outage from a request that makes the provider fail.
+   */
+  async #error(group: string, candidates: Candidates, call: Call, streams: boolean) {
+    const reported = call.time.postponable && candidates.failureToReport();
+    if (!reported) return candidates.error(group);
+    const { deployment, failure } = reported;
+    if (failure.rule.breaker !== "failure" || failure.busy || failure.ofRequest)
+      return candidates.error(group);
+    const { meter } = this.#parts;
+    const { idempotencyKey: _, ...own } = call; // the key belongs to the caller's request
+    const send = (probe: ModelRequest) =>
+      streams
+        ? Array.fromAsync(meter.stream(deployment, probe, own))
+        : meter.generate(deployment, probe, own);
+    const isOutage =
+      failure.general ||
+      deployment.unavailable === "open" ||
+      (await probed(failure, candidates.request, send).then(
+        ({ general }) => general,
+        (error: unknown) => isRefusal(error) || error instanceof DeploymentUnavailable,
+      ));
+    return candidates.error(group, isOutage ? deployment.breaker.resetMs : undefined);
   }
 
   #candidates(group: string, request: ModelRequest, { time }: Call): Candidates {

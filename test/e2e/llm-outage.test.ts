@@ -1,0 +1,66 @@
+import { agent } from "@plexus/core";
+import { expect, test } from "vitest";
+import { z } from "zod";
+import { useMeshes } from "../support/mesh.ts";
+import { deployment, useModels } from "../support/models.ts";
+
+const meshes = useMeshes();
+const models = useModels();
+const PATIENTLY = { timeout: 30_000 };
+const durable = { retry: { attempts: 2, first: "10ms", max: "10ms" } } as const;
+const Desk = agent("desk", {
+  capabilities: { ask: { input: z.string(), output: z.void(), durable } },
+});
+
+/** Tasks that ask a model. The provider fails the prompt "poison", and all prompts while it is down. */
+async function setUp(streams = false) {
+  const server = await models.server();
+  const provider = { isDown: false };
+  server.always(({ messages }) =>
+    provider.isDown || JSON.stringify(messages).includes("poison")
+      ? { kind: "status", status: 500 }
+      : undefined,
+  );
+  const deployments = [deployment(server, { breaker: { reset: "10ms" } })];
+  const llm = await models.open({ groups: { default: { deployments } } });
+  const mesh = await meshes.join();
+  /** The attempt of each failed execution. */
+  const failures: number[] = [];
+  await mesh.host(Desk, {
+    async ask(prompt, { attempt }) {
+      try {
+        await (streams ? llm.stream("desk", prompt).answer : llm.generate("desk", prompt));
+      } catch (error) {
+        failures.push(attempt);
+        throw error;
+      }
+    },
+  });
+  const ask = async (prompt: string) => (await mesh.submit(Desk, "ask", prompt)).result();
+  return { provider, llm, failures, ask };
+}
+
+test.each([
+  ["a lone task", ["a"], 0, false],
+  ["a lone task that streams", ["a"], 0, true],
+  ["tasks that make the breaker's trials", ["a", "b", "c"], 0, false],
+  ["a task behind a breaker that earlier answers keep closed", ["a"], 30, false],
+])("an outage uses up no attempt of %s", async (_, prompts, answered, streams) => {
+  const desk = await setUp(streams);
+  for (let i = 0; i < answered; i++) await desk.llm.generate("desk", `earlier ${i}`);
+  desk.provider.isDown = true;
+  const done = Promise.all(prompts.map(desk.ask));
+  await Promise.race([
+    done,
+    expect.poll(() => desk.failures.length, PATIENTLY).toBeGreaterThan(3 * prompts.length),
+  ]);
+  expect(new Set(desk.failures)).toEqual(new Set([1]));
+  desk.provider.isDown = false;
+  await done;
+});
+
+test("tasks whose own prompts make the provider fail use up their attempts", async () => {
+  const desk = await setUp();
+  const ends = await Promise.allSettled(["poison 1", "poison 2"].map(desk.ask));
+  for (const end of ends) expect(end).toMatchObject({ reason: { code: "MODEL_FAILED" } });
+}, 90_000);
