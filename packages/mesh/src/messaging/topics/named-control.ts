@@ -1,79 +1,168 @@
 import type { ConsumerInfo } from "@nats-io/jetstream";
-import { MeshError, type From } from "@plexus/core";
+import { MeshError, settledWithin, unescapeKey, type From } from "@plexus/core";
+import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
+import { getMessage } from "../../transport/jetstream/broker-api.ts";
 import { brokerTime } from "../../transport/jetstream/broker-time.ts";
+import { NS_PER_MS } from "../../transport/stores/cursor-store.ts";
 import type { TopicLag, TopicStatus } from "../../transport/stores/topic-status.ts";
+import {
+  isComplete,
+  isWorking,
+  subscriptionsIn,
+  timeOf,
+  type Named,
+} from "./operating/consumers.ts";
+import { tallyEveryMs } from "./operating/expiry.ts";
+import { NamedLag } from "./operating/named-lag.ts";
+import { deleteConsumer, finishRewind, planRewind } from "./operating/rewind.ts";
 import type { TopicServices } from "./services.ts";
 import type { StuckKey, SubscriptionControl } from "./subscription-control.ts";
+
+const SLOW_MS = 60_000;
+const FIRST_LOOK_MS = 2_000; // a cluster that has lost a node takes longer to list consumers, which must not delay a subscriber
+const ABANDONED_MS = 30_000; // by then the operator of a rewind has stopped retrying
 
 /** An operator's access to named subscriptions, each of which has one broker consumer per partition. */
 export class NamedControl implements SubscriptionControl {
   readonly #services: TopicServices;
   readonly #status: TopicStatus;
+  readonly #lag: NamedLag;
 
   constructor(services: TopicServices, status: TopicStatus) {
     this.#services = services;
     this.#status = status;
+    this.#lag = new NamedLag(services);
   }
 
   lag(topic: string): Promise<TopicLag[]> {
-    return this.#ask(() => this.#status.lag(topic));
+    return this.#ask(async () =>
+      Promise.all((await this.#list(topic)).map((named) => this.#lag.read(named))),
+    );
   }
 
   async stuck(topic: string, subscription: string, limit: number): Promise<StuckKey[]> {
     const stuck: StuckKey[] = [];
-    for (const one of await this.#consumers(topic, subscription)) {
-      const event = one.num_redelivered > 0 && (await this.#status.oldest(one));
+    for (const one of (await this.#ask(() => this.#find(topic, subscription))).consumers) {
+      const event = one.num_ack_pending > 0 && (await this.#ask(() => this.#lag.oldest(one)));
       if (!event) continue;
-      const { subject: key, sequence, storedAt } = event;
+      const now = timeOf(one.ts);
+      const since = Math.max(...[event.time, one.created, one.ack_floor.last_active].map(timeOf));
+      if (one.num_redelivered === 0 && now - since < SLOW_MS) continue;
       stuck.push({
-        key,
-        sequence,
-        ageMs: Date.now() - storedAt,
+        key: keyOf(one, event.subject),
+        sequence: event.seq,
+        ageMs: now - timeOf(event.time),
         waiting: one.num_pending,
-        state: "retrying",
+        state: one.num_redelivered > 0 ? "retrying" : "slow",
       });
     }
     return stuck.toSorted((a, b) => a.sequence - b.sequence).slice(0, limit);
   }
 
-  async pause(topic: string, subscription: string): Promise<void> {
-    for (const one of await this.#consumers(topic, subscription))
-      await this.#request("PAUSE", one, { pause_until: brokerTime(Infinity) });
+  pause(topic: string, subscription: string): Promise<void> {
+    return this.#setPause(topic, subscription, { pause_until: brokerTime(Infinity) });
   }
 
-  async resume(topic: string, subscription: string): Promise<void> {
-    for (const one of await this.#consumers(topic, subscription)) await this.#request("PAUSE", one);
+  resume(topic: string, subscription: string): Promise<void> {
+    return this.#setPause(topic, subscription, {});
   }
 
   async rewind(topic: string, subscription: string, to: Exclude<From, "new">): Promise<void> {
-    for (const one of await this.#consumers(topic, subscription)) {
-      const place =
-        to === "all"
-          ? { sequence: 1 }
-          : "sequence" in to
-            ? to
-            : await this.#services.js.since(one.stream_name, ">", new Date(to.time));
-      if (place && place.sequence <= one.ack_floor.stream_seq)
-        await this.#request("RESET", one, { seq: place.sequence });
-    }
+    const { js } = this.#services;
+    const plan = await this.#ask(async () => {
+      const named = await this.#settled(topic, subscription);
+      const { config, state } = named.stream;
+      let sequence = to !== "all" && "sequence" in to ? to.sequence : 1;
+      if (to !== "all" && "time" in to) {
+        const query = { start_time: brokerTime(new Date(to.time)), next_by_subj: ">" };
+        sequence = (await getMessage(js, config.name, query))?.seq ?? Infinity;
+      }
+      if (sequence > state.last_seq) return undefined;
+      return planRewind(js, named, sequence, (await this.#lag.read(named)).expired);
+    });
+    if (!plan) return;
+    await this.#ask(() => finishRewind(js, plan));
+    await this.#ask(async () => this.#lag.record(await this.#find(topic, subscription)));
   }
 
   async remove(topic: string, subscription: string): Promise<void> {
-    const consumers = await this.#consumers(topic, subscription);
-    if (consumers.some((one) => one.num_waiting > 0))
+    const { stream, consumers, plan } = await this.#ask(() => this.#find(topic, subscription));
+    if (consumers.some((one) => one.num_waiting > 0 || (isWorking(one) && !one.paused)))
       throw new MeshError(
         "CONFLICT",
-        `A process runs subscription ${subscription}. Stop it first.`,
+        `A process runs subscription ${subscription}, and would create it again. Stop that process first.`,
       );
-    for (const one of consumers) await this.#request("DELETE", one);
+    for (const { name } of plan ? [plan, ...consumers] : consumers)
+      await this.#ask(() => deleteConsumer(this.#services.js, stream.config.name, name));
   }
 
-  #consumers(topic: string, subscription: string): Promise<ConsumerInfo[]> {
-    return this.#ask(() => this.#status.consumers(topic, subscription));
+  /** For as long as a member runs, counts and logs the events that expire, and finishes a rewind whose operator has died. */
+  async watch(topic: string, subscription: string, runs: () => boolean): Promise<void> {
+    const {
+      js,
+      store,
+      runtime: { log },
+    } = this.#services;
+    let keepMs = 0;
+    const look = async (isFirst: boolean): Promise<void> => {
+      const named = await this.#find(topic, subscription);
+      const { plan, stream } = named;
+      keepMs = stream.config.max_age / NS_PER_MS;
+      if (plan && (isFirst || timeOf(plan.ts) - timeOf(plan.created) > ABANDONED_MS))
+        await finishRewind(js, plan);
+      const expired = await this.#lag.record(named);
+      if (expired > 0)
+        log.warn(
+          { topic, subscription, expired },
+          `topic ${topic} deleted ${expired} events before subscription ${subscription} had handled them`,
+        );
+    };
+    const repeat = async (isFirst: boolean): Promise<void> => {
+      if (!runs() || this.#services.closed) return;
+      await this.#lag
+        .ifAllowed(`CONSUMER.LIST.${store.stream(topic)}`, () => look(isFirst))
+        .catch((err: unknown) =>
+          logBackgroundFailure(
+            log,
+            { err, topic, subscription },
+            "expired events could not be counted",
+          ),
+        );
+      setTimeout(() => void repeat(false), tallyEveryMs(keepMs)).unref();
+    };
+    await settledWithin(repeat(true), FIRST_LOOK_MS);
   }
 
-  #request(verb: string, { stream_name, name }: ConsumerInfo, body = {}): Promise<unknown> {
-    return this.#ask(() => this.#services.js.api(`CONSUMER.${verb}.${stream_name}.${name}`, body));
+  #setPause(topic: string, subscription: string, body: object): Promise<void> {
+    return this.#ask(async () => {
+      const { consumers } = await this.#settled(topic, subscription);
+      await Promise.all(
+        consumers.map(({ stream_name, name }) =>
+          this.#services.js.api(`CONSUMER.PAUSE.${stream_name}.${name}`, body),
+        ),
+      );
+    });
+  }
+
+  async #list(topic: string): Promise<Named[]> {
+    return subscriptionsIn(topic, ...(await this.#status.consumers(topic)));
+  }
+
+  async #find(topic: string, subscription: string): Promise<Named> {
+    const found = (await this.#list(topic)).find((one) => one.subscription === subscription);
+    if (found) return found;
+    throw new MeshError("NO_SUBSCRIPTION", `Topic ${topic} has no subscription ${subscription}.`);
+  }
+
+  /** The subscription with all its consumers, after finishing an earlier rewind. Until then it throws an error that `#ask` retries. */
+  async #settled(topic: string, subscription: string): Promise<Named> {
+    const named = await this.#find(topic, subscription);
+    if (isComplete(named)) return named;
+    if (named.plan) await finishRewind(this.#services.js, named.plan);
+    throw new MeshError(
+      "NOT_CONNECTED",
+      `The broker reports only ${named.consumers.length} partitions of subscription ${subscription}.`,
+    );
   }
 
   /** Retries a request while a cluster that has just lost a node does not answer, but fails without a connection. */
@@ -81,4 +170,14 @@ export class NamedControl implements SubscriptionControl {
     const { link } = this.#services.runtime;
     return this.#services.retryUntilDecided(request, { unneeded: () => !link.connected });
   }
+}
+
+/** Names an event by the topic's parameters, or else by its partition. An operator lacks the contract's `key` function. */
+function keyOf({ name, config }: ConsumerInfo, subject: string): string {
+  const filter = config.filter_subject!.split(".");
+  const values = subject.split(".").filter((_, at) => filter[at] === "*");
+  return (
+    values.map((value) => unescapeKey(value) ?? value).join(".") ||
+    `partition ${name.split("+p").at(-1)}`
+  );
 }

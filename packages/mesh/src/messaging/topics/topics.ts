@@ -55,7 +55,7 @@ export class Topics {
       patienceMs: PATIENCE_MS,
       overlapping: true,
     });
-    this.#status = new TopicStatus(link, subjects, store, js);
+    this.#status = new TopicStatus(link, subjects, store);
     this.named = new NamedControl(this.#services, this.#status);
   }
 
@@ -93,6 +93,7 @@ export class Topics {
     });
     await subscriber.open();
     this.#subscribers.add(subscriber);
+    await this.named.watch(contract.name, options.name, () => this.#subscribers.has(subscriber));
     return subscriber;
   }
 

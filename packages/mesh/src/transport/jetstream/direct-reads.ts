@@ -9,6 +9,8 @@ export interface Batch {
   readonly messages: StoredMessage[];
   /** True if the broker truncated the answer, so that more messages match. */
   readonly more: boolean;
+  /** The number of matching messages after these, if the broker has told. */
+  readonly left?: number;
   /** The last sequence that the replica had stored. Known only for `multi_last` with at least one message, otherwise 0. */
   readonly upTo: number;
 }
@@ -47,8 +49,8 @@ export function collectBatch(
       // After some messages, 404 means that the next one was removed while the broker was answering.
       if (headers.code === NOT_FOUND)
         return resolve({ messages, more: messages.length > 0, upTo: 0 });
-      const more = Number(headers.last("Nats-Num-Pending")) > 0;
-      resolve({ messages, more, upTo: Number(headers.last("Nats-UpTo-Sequence")) });
+      const left = Number(headers.last("Nats-Num-Pending"));
+      resolve({ messages, more: left > 0, left, upTo: Number(headers.last("Nats-UpTo-Sequence")) });
     },
     fail: reject,
   };

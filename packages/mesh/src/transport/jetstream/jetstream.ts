@@ -196,6 +196,13 @@ export class JetStream {
     return this.#several(stream, query, [subject]).then(({ messages }) => messages);
   }
 
+  /** The number of messages on a subject, wildcards allowed, from a sequence on, as any replica knows it. */
+  async count(stream: string, subject: string, from: number): Promise<number> {
+    const query = { seq: from, next_by_subj: subject, batch: 1 };
+    const { messages, left = 0 } = await this.#several(stream, query, [subject]);
+    return messages.length + left;
+  }
+
   /** Like {@link batch}, but empty only if the stream's leader has no more either. */
   async page(stream: string, subject: string, from: number, count: number) {
     const batch = await this.batch(stream, subject, from, count);

@@ -1,10 +1,9 @@
 import type { ConsumerInfo, StreamInfo } from "@nats-io/jetstream";
 import { MeshError, type OutsideTopic, type Subjects } from "@plexus/core";
 import type { Link } from "../connection/link.ts";
-import type { JetStream } from "../jetstream/jetstream.ts";
 import { Streams } from "../streams/streams.ts";
 import { placeOf } from "./topic-place.ts";
-import { PARTITIONS, SUBSCRIPTION, TOPIC, type TopicStore } from "./topic-store.ts";
+import { PARTITIONS, TOPIC, type TopicStore } from "./topic-store.ts";
 
 /** A durable topic as the broker describes it. For a topic over an existing stream, the figures are those of that whole stream. */
 export interface TopicInfo extends OutsideTopic {
@@ -34,6 +33,8 @@ export interface TopicLag {
   readonly agent?: string;
   /** The named subscription whose position a listening capability has taken over. */
   readonly replaces?: string;
+  /** The listening capability that has taken over this named subscription, which then has no runnable, oldest or expired events. */
+  readonly replacedBy?: string;
   /** Events that are running or could run now: at most one for each key, or for each partition of a named subscription. */
   readonly runnable: number;
   /** The age of the oldest event that has not been handled, or 0 if there is none. */
@@ -64,10 +65,7 @@ export class TopicStatus {
   readonly #subjects: Subjects;
   readonly #store: TopicStore;
 
-  readonly #js: JetStream;
-
-  constructor(link: Link, subjects: Subjects, store: TopicStore, js: JetStream) {
-    this.#js = js;
+  constructor(link: Link, subjects: Subjects, store: TopicStore) {
     this.#link = link;
     this.#streams = new Streams(link, API_TIMEOUT_MS);
     this.#subjects = subjects;
@@ -94,61 +92,18 @@ export class TopicStatus {
     return { ...describeTopic(existing ?? own), topic: name, ...place };
   }
 
-  /** The progress of each named subscription of a topic. Throws `NO_TOPIC`. */
-  async lag(name: string): Promise<TopicLag[]> {
-    const info = await this.#info(name);
-    const bySubscription = Map.groupBy(
-      await this.#consumersOf(info),
-      ({ config }) => config.metadata?.[SUBSCRIPTION],
-    );
-    const rows = [...bySubscription]
-      .filter((entry): entry is [string, ConsumerInfo[]] => entry[0] !== undefined)
-      .map(async ([subscription, consumers]) => ({
-        topic: name,
-        subscription,
-        runnable: sum(consumers, (one) =>
-          Number(!one.paused && one.num_pending + one.num_ack_pending > 0),
-        ),
-        oldestMs: Math.max(
-          0,
-          ...(await Promise.all(consumers.map((one) => this.oldest(one)))).map((event) =>
-            event ? Date.now() - event.storedAt : 0,
-          ),
-        ),
-        expired: 0,
-        paused: consumers.some((one) => one.paused),
-        partitions: consumers.length,
-        pending: sum(consumers, (consumer) => consumer.num_pending),
-        ackPending: sum(consumers, (consumer) => consumer.num_ack_pending),
-        redelivered: sum(consumers, (consumer) => consumer.num_redelivered),
-        givenUp: info.state.subjects?.[this.#store.skipped(name, subscription)] ?? 0,
-        lastActive: lastActive(consumers),
-      }));
-    return (await Promise.all(rows)).toSorted((a, b) => (a.subscription < b.subscription ? -1 : 1));
-  }
-
-  /** The consumers of a named subscription. */
-  async consumers(topic: string, subscription: string): Promise<ConsumerInfo[]> {
-    const all = await this.#consumersOf(await this.#info(topic));
-    return all.filter(({ config }) => config.metadata?.[SUBSCRIPTION] === subscription);
-  }
-
-  /** The oldest event that a consumer has not handled. */
-  async oldest(one: ConsumerInfo) {
-    if (one.num_pending + one.num_ack_pending === 0) return undefined;
-    return this.#js.next(
-      one.stream_name,
-      one.config.filter_subject!,
-      one.delivered.stream_seq + 1 - one.num_ack_pending,
-    );
-  }
-
-  /** The consumers of a topic, on the stream that holds its events. */
-  async #consumersOf({ config }: StreamInfo): Promise<ConsumerInfo[]> {
-    const { stream = config.name } = placeOf(config);
-    if (stream !== config.name && !(await this.#streams.info(stream))) return []; // its owner has deleted it
-    const prefix = this.#store.consumerPrefix(topicOf(config)!, stream);
-    return (await this.#streams.consumers(stream)).filter(({ name }) => name.startsWith(prefix));
+  /** The stream that holds a topic's events and, read after it, the topic's consumers. Throws `NO_TOPIC`. */
+  async consumers(topic: string): Promise<[StreamInfo, ConsumerInfo[]]> {
+    const own = await this.#info(topic);
+    const { stream = own.config.name } = placeOf(own.config);
+    const info = stream === own.config.name ? own : await this.#streams.info(stream);
+    if (!info) return [own, []]; // its owner has deleted it
+    info.state.subjects = own.state.subjects ?? {}; // given-up events are always noted in the topic's own stream
+    const prefix = this.#store.consumerPrefix(topic, stream);
+    return [
+      info,
+      (await this.#streams.consumers(stream)).filter(({ name }) => name.startsWith(prefix)),
+    ];
   }
 
   async #info(topic: string): Promise<StreamInfo> {
@@ -176,7 +131,7 @@ function topicOf({ metadata }: { metadata?: Record<string, string> }): string | 
 }
 
 function describeTopic({ config, state }: StreamInfo): TopicInfo {
-  const skipped = sum(Object.values(state.subjects ?? {}), (count) => count);
+  const skipped = Object.values(state.subjects ?? {}).reduce((sum, count) => sum + count, 0);
   const events = state.messages - skipped;
   return {
     topic: topicOf(config) ?? "",
@@ -192,15 +147,4 @@ function describeTopic({ config, state }: StreamInfo): TopicInfo {
     dedupeMs: config.duplicate_window / NS_PER_MS,
     consumers: state.consumer_count,
   };
-}
-
-function lastActive(consumers: readonly ConsumerInfo[]): number | undefined {
-  const times = consumers
-    .flatMap(({ delivered, ack_floor: floor }) => [delivered.last_active, floor.last_active])
-    .flatMap((time) => (time === undefined ? [] : [Date.parse(String(time))]));
-  return times.length === 0 ? undefined : Math.max(...times);
-}
-
-function sum<T>(items: readonly T[], number: (item: T) => number): number {
-  return items.reduce((total, item) => total + number(item), 0);
 }

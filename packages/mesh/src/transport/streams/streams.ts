@@ -28,7 +28,8 @@ export const TOO_FEW_NODES = new Set([10_005, 10_023, 10_074]);
 const TOO_MANY_STREAMS = 10_027;
 const STREAM_EXISTS = 10_058;
 const STREAM_NOT_FOUND = 10_059;
-const CONSUMER_EXISTS = new Set([10_013, 10_148]);
+export const CONSUMER_MISSING = new Set([10_014, 10_149]);
+export const CONSUMER_EXISTS = new Set([10_013, 10_148]);
 
 /**
  * Creates and manages streams and consumers. If the broker times out or its cluster has no leader, a request is retried for half a minute
@@ -174,6 +175,12 @@ export class Streams {
         manager.consumers.update(stream, name, fit),
       );
     } catch (cause) {
+      // A rewind may have just deleted the consumer. The caller's retry finds the new one.
+      if (CONSUMER_MISSING.has(codeOf(cause)))
+        throw new MeshError("NOT_CONNECTED", `Consumer ${name} is gone.`, {
+          cause,
+          details: codeOf(cause),
+        });
       throw this.refused(`consumer ${name}`, cause);
     }
   }

@@ -93,6 +93,7 @@ const RULES: Readonly<Record<Right, Rule>> = {
     allow.read(own, stream);
     allow.consume(stream, events);
     allow.request("CONSUMER.LIST", stream);
+    allow.request("CONSUMER.PAUSE", `${stream}.*`);
     allow.publish(`$JS.ACK.${stream}.>`, `${allow.mesh}.skip.${oneToken(grant)}.*`);
   },
   reads: read,

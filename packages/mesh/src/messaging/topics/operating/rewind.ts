@@ -1,0 +1,96 @@
+import { DeliverPolicy, type ConsumerConfig, type ConsumerInfo } from "@nats-io/jetstream";
+import { MeshError, isMeshError } from "@plexus/core";
+import { ignoring } from "../../../base/expected-errors.ts";
+import { newId } from "../../../runtime/runtime.ts";
+import type { BrokerApi } from "../../../transport/jetstream/broker-api.ts";
+import { SUBSCRIPTION, TOPIC } from "../../../transport/stores/topic-store.ts";
+import { CONSUMER_EXISTS, CONSUMER_MISSING } from "../../../transport/streams/streams.ts";
+import { REWINDS, openFrom, putConsumer, type Named } from "./consumers.ts";
+import { EXPIRED } from "./named-lag.ts";
+
+// A rewind replaces the consumers, because the broker's reset refuses a sequence before a consumer's start, and members do not notice it.
+// The new positions are first stored in an extra consumer, the plan. So any process can finish a rewind whose operator has died.
+
+const EPOCH = "plexus-epoch";
+const STARTS = "plexus-starts";
+type Start = [name: string, filter: string, sequence: number];
+
+/** Stores the plan of a rewind to a sequence. A partition that has not got that far keeps its position. */
+export function planRewind(
+  js: BrokerApi,
+  named: Named,
+  to: number,
+  expired: number,
+): Promise<ConsumerInfo> {
+  const { topic, subscription, consumers, stream } = named;
+  const { opt_start_time: _, ...config } = (consumers.find((one) => one.paused) ?? consumers[0]!)
+    .config;
+  const starts = consumers.map((one): Start => [
+    one.name,
+    one.config.filter_subject!,
+    Math.min(to, openFrom(one)),
+  ]);
+  const name = consumers[0]!.name.replace(/p0$/, "rewind");
+  return putConsumer(js, "create", stream.config.name, {
+    ...config,
+    name,
+    durable_name: name,
+    deliver_policy: DeliverPolicy.StartSequence,
+    opt_start_seq: to,
+    metadata: {
+      [TOPIC]: topic,
+      [REWINDS]: subscription,
+      [EPOCH]: newId(),
+      [EXPIRED]: String(expired),
+      [STARTS]: JSON.stringify(starts),
+    },
+  }).catch((cause: unknown) => {
+    if (!exists(cause)) throw cause;
+    throw new MeshError("CONFLICT", `Another process is rewinding subscription ${subscription}.`, {
+      cause,
+    });
+  });
+}
+
+/** Carries out a plan, and deletes it. A repeat leaves alone the consumers that are already replaced. */
+export async function finishRewind(js: BrokerApi, plan: ConsumerInfo): Promise<void> {
+  const { stream_name: stream } = plan;
+  const { [STARTS]: starts, [REWINDS]: subscription, ...kept } = plan.config.metadata!;
+  const metadata = { ...kept, [SUBSCRIPTION]: subscription! };
+  const replace = async ([name, filter_subject, opt_start_seq]: Start): Promise<void> => {
+    const config: ConsumerConfig = {
+      ...plan.config,
+      name,
+      durable_name: name,
+      filter_subject,
+      opt_start_seq,
+      metadata,
+    };
+    // A running member may recreate the consumer first, at a position of its own.
+    for (;;) {
+      const found = await js
+        .api<ConsumerInfo>(`CONSUMER.INFO.${stream}.${name}`, {})
+        .catch(ignoring(isMissing));
+      if (
+        found?.config.metadata?.[EPOCH] === kept[EPOCH] &&
+        found?.config.opt_start_seq === opt_start_seq
+      )
+        return;
+      if (found) await deleteConsumer(js, stream, name);
+      if (await putConsumer(js, "create", stream, config).catch(ignoring(exists))) return;
+    }
+  };
+  const outcomes = await Promise.allSettled((JSON.parse(starts!) as Start[]).map(replace));
+  for (const outcome of outcomes) if (outcome.status === "rejected") throw outcome.reason;
+  await deleteConsumer(js, stream, plan.name);
+}
+
+/** Deletes a consumer if it exists, and reports every other failure. */
+export async function deleteConsumer(js: BrokerApi, stream: string, name: string): Promise<void> {
+  await js.api(`CONSUMER.DELETE.${stream}.${name}`, {}).catch(ignoring(isMissing));
+}
+
+const exists = (error: unknown): boolean =>
+  isMeshError(error) && CONSUMER_EXISTS.has(error.details as number);
+const isMissing = (error: unknown): boolean =>
+  isMeshError(error) && CONSUMER_MISSING.has(error.details as number);
