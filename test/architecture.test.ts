@@ -156,6 +156,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
   mesh: {
     api: [
       ".",
+      "durable/listeners",
       "trust/audit",
       "trust/decisions",
       "messaging/calls",
@@ -219,7 +220,10 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
       "runtime/membership",
       ...MESH_BASE,
     ],
+    "durable/listeners": ["durable/tasks", "messaging/topics", "transport/streams", ...MESH_BASE],
     hosting: [
+      "durable/listeners",
+      "messaging/topics",
       "durable/isolation",
       "messaging/calls",
       "durable/workers",

@@ -252,3 +252,4 @@ export type {
 export { choicesOf, type QuestionChoice } from "./durable/questions/choices.ts";
 export { localPerson } from "./durable/questions/local-person.ts";
 export { eventFromJson } from "./messaging/topics/json-event.ts";
+export type { HandledEvent, ListenerContext } from "./runtime/listener-context.ts";

@@ -1,7 +1,7 @@
 import { z } from "zod";
 import { toMs, type Duration } from "../base/duration.ts";
 import { assertParts } from "./declaration.ts";
-import { protectionIn, type Protected } from "./protection.ts";
+import { protectionIn, stronger, type Protected } from "./protection.ts";
 import { MeshError } from "../base/errors.ts";
 import { toJsonSchema } from "../json/json-schema.ts";
 import { isSchema, notSchema } from "./schema.ts";
@@ -144,6 +144,10 @@ export function agent(name: string, spec: AgentSpec<Record<string, Capability | 
     const { flow } = resolveDurability(capability.durable);
     if (flow) assertKeyFields(flow, capability.input, `${name}.${key}`);
   }
+  // The task of an event holds a copy of the event, so the agent needs at least its topics' protection.
+  let { protection } = protectionIn(`Agent ${name}`, spec);
+  for (const { on } of Object.values(capabilities))
+    if (on?.topic.protection) protection = stronger(protection ?? "none", on.topic.protection);
   return {
     kind: "agent",
     name,
@@ -151,7 +155,7 @@ export function agent(name: string, spec: AgentSpec<Record<string, Capability | 
     version,
     capabilities,
     ...forgettableOf(`Agent ${name}`, spec),
-    ...protectionIn(`Agent ${name}`, spec),
+    ...(protection && { protection }),
   };
 }
 

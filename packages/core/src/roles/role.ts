@@ -51,7 +51,7 @@ type Writable = Journal | State | BucketReference | "workspaces";
 /** The options of `role()`. The broker refuses everything that is not listed. */
 export interface RoleSpec {
   readonly description?: string;
-  /** The agents, entities, graphs and assistants that the role may host. An assistant's definition adds the rights for what it uses. */
+  /** The agents, entities, graphs and assistants that the role may host. Includes listeners' topics and what an assistant uses. */
   readonly hosts?: readonly Hostable[];
   readonly calls?: readonly (Agent | Only<Agent>)[];
   /** The agents whose tasks the role may submit, list and cancel, and whose results it may read. */
@@ -138,7 +138,7 @@ export function role(name: string, spec: RoleSpec): Role {
     if (!Array.isArray(entries)) throw invalid(`${of}: ${right} is a list: write ${right}: [ … ].`);
     for (const entry of entries) grants.push({ right, ...read(`${of}: ${right}`, right, entry) });
   }
-  grants.push(...modelGrants(of, models));
+  grants.push(...(spec.hosts ?? []).flatMap(listenerGrants), ...modelGrants(of, models));
   if (typeof strict !== "boolean") throw invalid(`${of}: strict is true or false.`);
   const all = strict ? strictly(of, grants) : grants;
   const distinct = new Set(all.map((grant) => JSON.stringify(grant)));
@@ -150,6 +150,14 @@ export function role(name: string, spec: RoleSpec): Role {
   };
   if (!grants.some(({ right, kind }) => right === "hosts" && kind === "assistant")) return declared;
   return withTeamRights([{ ...declared, team: teamLinksOf(spec.hosts!) }])[0]!;
+}
+
+/** The rights to the topics that a hosted agent's capabilities listen to. */
+function listenerGrants(hosted: Hostable): Grant[] {
+  if ((hosted as Agent).kind !== "agent") return [];
+  return Object.values((hosted as Agent).capabilities).flatMap(({ on }) =>
+    on ? [{ right: "subscribes" as const, ...resourceOf(on.topic)! }] : [],
+  );
 }
 
 /** Marks the `submits` grants that use `only()` as strict. Throws `INVALID_CONTRACT` if that would have no effect. */

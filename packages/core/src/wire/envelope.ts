@@ -184,7 +184,7 @@ export class Envelope implements EnvelopeFields {
 
   /** The principal that sent the envelope, if a signature has proven the sender. */
   get principal(): string | undefined {
-    return proven.has(this.#bytes) ? principalNameOf(this.sender) : undefined;
+    return (proven.has(this.#bytes) && principalNameOf(this.sender)) || undefined;
   }
 
   get recipient(): string | undefined {

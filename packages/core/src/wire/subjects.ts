@@ -56,6 +56,8 @@ export interface Subjects {
   lane(agent: string, lane: string): string;
   /** The flow control record of one key, which lists the tasks that hold a slot. */
   flow(agent: string, capability: string, key: string): string;
+  /** The log of a listening capability's position in its topic; `topic` is one token. */
+  position(agent: string, capability: string, topic: string): string;
   /** The subject of a dead letter: a task that has failed for good. */
   dead(agent: string, capability: string, task: string): string;
   /** The recorded value of one effect of a task. */
@@ -159,6 +161,7 @@ function subjectsOf(mesh: string, inboxPrefix: string, owner: string | undefined
     canceled: (task) => `${root}.canceled.${task}`,
     lane: (agent, lane) => `${root}.task.${agent}.lane.${lane}`,
     flow: (agent, capability, key) => `${root}.task.${agent}.${capability}.flow.${key}`,
+    position: (agent, capability, topic) => `${root}.task.${agent}.${capability}.on.${topic}`,
     dead: (agent, capability, task) => `${root}.dead.${agent}.${capability}.${task}`,
     effect: (task, effect) => `${root}.effect.${task}.${effect}`,
     taskEvents: (client) => `${root}.ctl.tasks.${client}`,

@@ -26,7 +26,11 @@ import type { Registry } from "../runtime/membership/registry.ts";
 import type { Runtime } from "../runtime/runtime.ts";
 import { TaskWorker } from "../durable/workers/worker.ts";
 import type { TaskRouter } from "../durable/isolation/task-router.ts";
+import { assertProtection } from "../runtime/trust.ts";
 import { assertSameIsolation } from "../runtime/isolation.ts";
+import { Listener } from "../durable/listeners/listener.ts";
+import { listensInfo } from "../durable/listeners/subscription.ts";
+import type { Topics } from "../messaging/topics/topics.ts";
 import { watchUnmovedWork } from "../durable/isolation/unmoved-work.ts";
 
 /** The part of a session that `Hosting` uses. */
@@ -38,6 +42,7 @@ export interface HostingContext {
   readonly registry: Registry;
   readonly lifelines: Lifelines;
   readonly tasks: TaskRouter;
+  readonly topics: Topics;
   readonly entities: Entities;
   /** Entities hosted so far. */
   readonly hostedEntities: Iterable<HostedEntity>;
@@ -92,7 +97,11 @@ export class Hosting {
       throw new MeshError("INVALID_CONTRACT", text);
     }
     const place = await this.#place(contract.name);
-    const info = { ...instanceInfo(runtime, contract, options, place), ...canaryInfo(options) };
+    const info = {
+      ...instanceInfo(runtime, contract, options, place),
+      ...canaryInfo(options),
+      ...listensInfo(contract),
+    };
     await assertCanSubscribe(
       runtime.link,
       info.capabilities.map((one) => runtime.subjects.rpcInstance(info.agent, one, info.instance)),
@@ -100,9 +109,11 @@ export class Hosting {
     context.requireNotClosing();
     assertRecordFits(info, runtime.link.maxPayload);
     if (TaskWorker.needed({ contract })) assertSameIsolation(runtime, contract.name);
+    const listeners = this.#listeners(contract, info);
     const host = new HostedAgent(runtime, contract, handlers, options, info, {
       leave: async () => {
         options.onDrain?.();
+        for (const listener of listeners) listener.close();
         await context.registry.leave(info);
         this.#micro.remove(host);
       },
@@ -136,8 +147,20 @@ export class Hosting {
       if (tasks === undefined) return;
       host.tasks = await tasks.work({ ...work, held: context.lifelines.tasksOf(info.instance) });
       if (host.draining) await host.tasks.drain(); // a drain that began meanwhile has missed this worker
+      for (const listener of listeners) await listener.open();
     };
     return this.#entered(info, host, drain, begin, tasks !== undefined);
+  }
+
+  #listeners(contract: Agent, { agent, instance }: InstanceInfo): Listener[] {
+    return Object.entries(contract.capabilities).flatMap(([capability, { on }]) => {
+      if (on === undefined) return [];
+      const { tasks, topics } = this.#context;
+      assertProtection(this.#context.requireNotClosing(), on.topic);
+      const stores = { tasks: tasks.of(agent).services, topics: topics.services };
+      const name = `${agent}.${capability}`;
+      return new Listener({ contract, capability, name, on, ...stores }, instance);
+    });
   }
 
   /** Hosts an instance of an entity. */

@@ -4,6 +4,7 @@ import { isToken } from "@plexus/core";
 import { readFrame } from "@plexus/core";
 import { type Envelope } from "@plexus/core";
 import { type EnvelopeFields } from "@plexus/core";
+import { dispatcherOf, isEventTask } from "../base/event-task-id.ts";
 
 const writer = new FrameWriter();
 
@@ -24,6 +25,8 @@ export function readEnvelope(data: Uint8Array): Envelope {
 }
 
 /** The client id of a task's submitter. Undefined if the sender is not a valid token, since another program may have written it. */
-export function submitterOf({ sender }: Envelope): string | undefined {
+export function submitterOf(task: Envelope): string | undefined {
+  if (isEventTask(task.id)) return dispatcherOf(task.recipient ?? "", task.name);
+  const { sender } = task;
   return isToken(sender) ? sender : undefined;
 }

@@ -14,6 +14,7 @@ import {
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import { LETTER, originOf } from "../tasks/dead-letter.ts";
 import {
+  EVENT,
   HISTORY,
   INPUT,
   ORIGIN,
@@ -89,6 +90,7 @@ export class Move {
         await belongings(own, task.subject.split(".")[6]!);
         await this.#task(agent, own, task);
       }
+      await this.#positions(agent);
       await this.#ask(() => js.purge(store.tasks, subjects.flow(agent, "*", "*")));
       for (const lane of await this.#ask(() => store.lanes(agent))) {
         await js.api(`CONSUMER.DELETE.${store.tasks}.${laneName(lane)}`, {});
@@ -106,12 +108,23 @@ export class Move {
     }
   }
 
+  /** Moves the logs of an agent's listeners. Each is deleted only when it is copied whole, and its first entry overrides an earlier copy. */
+  async #positions(agent: string): Promise<void> {
+    const { js, store, runtime } = this.#shared;
+    const all = runtime.subjects.position(agent, "*", "*");
+    await this.#ask(async () => {
+      for await (const { subject, data } of this.#each("tasks", all))
+        await js.publish(this.#own(agent, subject), data);
+    });
+    await this.#ask(() => js.purge(store.tasks, all));
+  }
+
   async #task(agent: string, own: TaskServices, task: StoredMessage): Promise<void> {
     const id = task.subject.split(".")[6]!;
     // Requeue a task that flow control is holding back, so that it asks to start again in the new stream.
     const unparked = parkedAt(task.subject) && task.header(TARGET);
     const schedule = unparked ? [] : ["Nats-Schedule", TARGET];
-    const headers = headersOf(task, HISTORY, STACK, RETRY, INPUT, START, ...schedule);
+    const headers = headersOf(task, HISTORY, STACK, RETRY, INPUT, EVENT, START, ...schedule);
     headers[RECHECK] = "1";
     if (headers[TARGET]) headers[TARGET] = await this.#queueOf(own, headers[TARGET]);
     const expect = { sequence: 0, subject: own.runtime.subjects.task(agent, "*", "*", "*", id) };

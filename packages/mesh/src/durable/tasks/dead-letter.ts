@@ -11,6 +11,7 @@ import {
 import { ifReadable } from "../../base/expected-errors.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import {
+  EVENT,
   HISTORY,
   INPUT,
   MESSAGE,
@@ -35,7 +36,7 @@ import type { TaskServices } from "./services.ts";
 import { isEncrypted } from "../../base/personal-key.ts";
 
 /** The headers of a dead letter. */
-export const LETTER = [REASON, MESSAGE, HISTORY, STACK, ORIGIN, RETRY, INPUT];
+export const LETTER = [REASON, MESSAGE, HISTORY, STACK, ORIGIN, RETRY, INPUT, EVENT];
 
 /** A task that has failed for good. */
 export interface DeadLetter {
@@ -169,6 +170,12 @@ function lastingLineage({ lineage }: Envelope): Uint8Array | undefined {
   return packLineage({ hops: 0, trail, limits: { accounts }, tenant });
 }
 
+/** The id of the task that replaces a dead letter with another input. It is deterministic, so that repeating the retry is idempotent. */
+export function successorId(letter: StoredMessage): string {
+  const { id, agent, capability, at } = summarize(letter);
+  return keyedId(agent, capability, `\n${id}\n${at}`);
+}
+
 /** Builds a new task that replaces a dead letter with another input. An encrypted task's successor uses the same personal key. */
 export async function successorOf(
   services: TaskServices,
@@ -176,10 +183,10 @@ export async function successorOf(
   input: unknown,
 ): Promise<{ readonly id: string; readonly bytes: Uint8Array; readonly blob?: NewBlob }> {
   const keys = services.runtime.personalKeys;
-  const { id: failed, agent, capability, at } = summarize(letter);
+  const { id: failed, agent, capability } = summarize(letter);
   const task = readEnvelope(Uint8Array.from(firstAttempt(letter)));
   const key = isEncrypted(task.payload) ? await keyOf(keys, agent, task.payload) : undefined;
-  const id = keyedId(agent, capability, `\n${failed}\n${at}`); // deterministic, so that repeating the retry is idempotent
+  const id = successorId(letter);
   const fields = { ...taskFields(task), id, parents: [failed], sentAt: nowUs(), seq: 1 };
   const kept = { lineage: task.lineage, contentType: undefined }; // the content type lists unknown fields of the old input
   const bytesOf = (payload: Uint8Array) =>

@@ -16,7 +16,7 @@ import type { StoredMessage } from "../../transport/jetstream/stored-message.ts"
 import { newest } from "../../transport/jetstream/newest-messages.ts";
 import { newId } from "../../runtime/runtime.ts";
 import type { TaskHandle } from "./handle.ts";
-import { INPUT, RECHECK, RETRY, finalState, readResult, headersOf } from "./message.ts";
+import { EVENT, INPUT, RECHECK, RETRY, finalState, readResult, headersOf } from "./message.ts";
 import type { TaskServices } from "./services.ts";
 import { noneWithoutStream } from "../../transport/jetstream/error.ts";
 import type { NewBlob } from "../../data/blobs/blob.ts";
@@ -136,10 +136,10 @@ export class StoredLetters {
     // Step 4: queue the task.
     if (next) {
       const subject = queue.slice(0, -id.length) + next.id;
-      await this.#queue(next.id, subject, next.bytes, headersOf(letter, RETRY), next.blob);
+      await this.#queue(next.id, subject, next.bytes, headersOf(letter, RETRY, EVENT), next.blob);
     } else {
       const bytes = Uint8Array.from(firstAttempt(letter));
-      await this.#queue(id, origin, bytes, headersOf(letter, RETRY, INPUT));
+      await this.#queue(id, origin, bytes, headersOf(letter, RETRY, INPUT, EVENT));
     }
     runtime.audit?.record({
       action: "task.retry",

@@ -15,6 +15,7 @@ import { nowMs, nowUs } from "../../base/clock.ts";
 import { envelopeBytes, readEnvelope } from "../../runtime/stored-envelope.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
 import { encryptOutcome } from "../../runtime/encrypted-task.ts";
+import type { HandledEvent } from "../../runtime/listener-context.ts";
 import { unwrapResult } from "./large-result.ts";
 
 // NATS headers of the messages in the task streams.
@@ -24,6 +25,8 @@ export const RETRY = "Plexus-Retry"; // JSON of a retry policy that replaces the
 export const INPUT = "Plexus-Input"; // the fingerprint of the input, for a task with a key
 export const START = "Plexus-Start"; // the submitted `delay` or `at`, for a task with a key
 export const FLOW = "Plexus-Flow"; // the flow key and arrival time of a task that flow control has held back
+export const EVENT = "Plexus-Event"; // JSON of the event that the task handles
+export const UNREADABLE = "Plexus-Unreadable"; // why the task's event cannot be read; a retry of its dead letter drops this
 export { RECHECK } from "../../transport/stores/task-lane.ts";
 export const REASON = "Plexus-Reason"; // the error code of a dead letter
 export const MESSAGE = "Plexus-Message"; // the error message of a dead letter
@@ -45,7 +48,13 @@ export function headersOf(
 
 /** Returns the headers to copy when a task is requeued as the same attempt. */
 export function carriedHeaders(task: Pick<StoredMessage, "header">): Record<string, string> {
-  return headersOf(task, HISTORY, STACK, RETRY, INPUT, START, FLOW);
+  return headersOf(task, HISTORY, STACK, RETRY, INPUT, EVENT, UNREADABLE, START, FLOW);
+}
+
+/** The event that a queued task or a dead letter handles, if any. */
+export function eventOf(task: Pick<StoredMessage, "header">): HandledEvent | undefined {
+  const text = task.header(EVENT);
+  return text ? ifReadable(() => JSON.parse(text) as HandledEvent) : undefined;
 }
 
 /** The notifications that a host sends to a task's submitter before the result. */

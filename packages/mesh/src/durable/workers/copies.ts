@@ -1,6 +1,6 @@
 import { CONFIRM_MS } from "../../transport/jetstream/conditions.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
-import { FLOW, HISTORY, INPUT, RECHECK } from "../tasks/message.ts";
+import { EVENT, FLOW, HISTORY, INPUT, RECHECK } from "../tasks/message.ts";
 import { taskId } from "../tasks/negative-ack.ts";
 import type { TaskServices } from "../tasks/services.ts";
 
@@ -19,8 +19,9 @@ export type Copy = "earlier" | "superseded" | undefined;
  */
 export function mayBeCopy(delivered: Delivery, sentAt: number): boolean {
   if (delivered.header(FLOW) !== undefined) return false;
-  // A submission with an input fingerprint has a key, so all its writes are conditional and cannot create a duplicate.
-  if (delivered.header(RECHECK) !== undefined && delivered.header(INPUT) === undefined) return true;
+  // All writes of an event's task, or of a task with a key and so an input fingerprint, are conditional and cannot create a duplicate.
+  const isConditional = delivered.header(INPUT) ?? delivered.header(EVENT);
+  if (delivered.header(RECHECK) !== undefined && !isConditional) return true;
   if (delivered.header(HISTORY) !== undefined) return true;
   return delivered.storedAt - sentAt / 1_000 >= CONFIRM_MS;
 }

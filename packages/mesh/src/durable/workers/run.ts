@@ -18,7 +18,13 @@ import { EffectRecords } from "./effect-records.ts";
 import type { RunReport } from "../tasks/host-query.ts";
 import { TaskOwnership, type OwningWorker, type HeldRun } from "./task-ownership.ts";
 import { TaskOutcome, type EndingOwner, type EndingRun, type Outcome } from "./outcome.ts";
-import { UNRECORDED, deadlineOf, resultFields, type TaskNotification } from "../tasks/message.ts";
+import {
+  UNREADABLE,
+  UNRECORDED,
+  deadlineOf,
+  resultFields,
+  type TaskNotification,
+} from "../tasks/message.ts";
 import { readEnvelope, submitterOf } from "../../runtime/stored-envelope.ts";
 import type { Execution, TaskScope } from "./scope.ts";
 import type { CancelLink } from "../tasks/cancel-links.ts";
@@ -212,6 +218,8 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
     ending.begin(envelope);
     let input: unknown;
     try {
+      const unreadable = this.delivered.header(UNREADABLE);
+      if (unreadable) throw new MeshError("BAD_MESSAGE", unreadable);
       if (isEncrypted(envelope.payload)) await this.#fetchKey(envelope);
       if (lost >= durability.deliveries && !this.follows) {
         const text = `It was delivered ${lost + 1} times, and each time its instance was lost or fell silent.`;

@@ -3,6 +3,9 @@ import { Scope } from "../../runtime/handler-context.ts";
 import type { Logger } from "../../base/log.ts";
 import type { CancelLink } from "../tasks/cancel-links.ts";
 import { EffectRecords, type Recording } from "./effect-records.ts";
+import type { HandledEvent } from "../../runtime/listener-context.ts";
+import type { Delivery } from "../../transport/jetstream/delivery.ts";
+import { eventOf } from "../tasks/message.ts";
 import type { Slot } from "./slot.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { tenantOfTask } from "../tasks/tenant.ts";
@@ -10,6 +13,7 @@ import { tenantOfTask } from "../tasks/tenant.ts";
 /** The parts of an execution that a `TaskScope` uses. */
 export interface Execution extends Recording {
   readonly address: { readonly tenant: string };
+  readonly delivered: Delivery;
   readonly slot: Slot;
   readonly owner: { readonly chains: { labelsOf(task: string): string[] } };
   /** The task's effect records. A first execution creates them when it runs its first effect. */
@@ -41,6 +45,10 @@ export class TaskScope extends Scope {
 
   override get tenant(): string | undefined {
     return this.#tenant;
+  }
+
+  get event(): HandledEvent | undefined {
+    return eventOf(this.#execution.delivered);
   }
 
   override get about(): string | undefined {

@@ -1,6 +1,7 @@
 import type { Agent, Capability, Duration, Entity } from "@plexus/core";
 import type { z } from "zod";
 import type { Context, TaskContext } from "../../runtime/handler-context.ts";
+import type { ListenerContext } from "../../runtime/listener-context.ts";
 
 /** The handler of one capability: a function, or an async generator for a streaming one. */
 export type Handler<C extends Capability> = C extends { readonly stream: infer S extends z.ZodType }
@@ -10,7 +11,11 @@ export type Handler<C extends Capability> = C extends { readonly stream: infer S
     ) => AsyncGenerator<z.input<S>, z.input<C["output"]> | void, unknown>
   : (
       input: z.output<C["input"]>,
-      context: C extends { readonly durable: object | true } ? TaskContext : Context,
+      context: C extends { readonly on: object }
+        ? ListenerContext
+        : C extends { readonly durable: object | true }
+          ? TaskContext
+          : Context,
     ) => z.input<C["output"]> | Promise<z.input<C["output"]>>;
 
 /** One handler per capability of the contract. */

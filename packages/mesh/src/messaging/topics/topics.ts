@@ -59,6 +59,10 @@ export class Topics {
     this.named = new NamedControl(this.#services, this.#status);
   }
 
+  get services(): TopicServices {
+    return this.#services;
+  }
+
   publisher(contract: Topic): DurablePublisher {
     const { name, durable } = contract;
     const key = `${name} ${durable?.partitions} ${contract.subject} ${contract.stream}`; // so that a contract with the wrong partitions or place does not block the right one

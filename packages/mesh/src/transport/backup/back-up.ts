@@ -2,7 +2,7 @@ import { StorageType, type StreamInfo } from "@nats-io/jetstream";
 import { MeshError } from "@plexus/core";
 import { assertRestored } from "../streams/restore-mark.ts";
 import { NewFolder, type Manifest, type SavedStream, type Write } from "./folder.ts";
-import { LATE, inOrder, kindOf, needsTail, type Kind } from "./order.ts";
+import { LATE, inOrder, isOfListener, kindOf, needsTail, type Kind } from "./order.ts";
 import {
   Meter,
   summaryOf,
@@ -85,7 +85,8 @@ class Taking {
     await this.#assertUncompacted();
     for (const { saved } of this.#ofKind("commands"))
       saved.reach = (await connection.info(saved.config.name)).state.last_seq;
-    for (const kind of LATE) for (const taken of this.#ofKind(kind)) await this.#tail(taken);
+    for (const kind of LATE)
+      for (const taken of this.#ofKind(kind)) await this.#tail(taken, isOfListener);
     for (const { saved, last } of this.#ofKind("tasks")) saved.reach = last;
     const rest = this.#missing(await connection.own()); // the key buckets, and streams created during the backup
     const streams = this.#taken.size + rest.length;
@@ -117,12 +118,21 @@ class Taking {
     if (needsTail(kindOf(connection.mesh, stream), described.config)) await this.#tail(taken);
   }
 
-  async #tail(taken: { saved: SavedStream; last: number }): Promise<void> {
+  async #tail(
+    taken: { saved: SavedStream; last: number },
+    omits?: (subject: string) => boolean,
+  ): Promise<void> {
     const { config, tails } = taken.saved;
     if (!(await this.#connection.message(config.name, { seq: taken.last + 1, next_by_subj: ">" })))
       return;
     const tail = await this.#folder.add(config.name, "tail", async (write) => {
-      taken.last = await readTail(this.#connection, config, taken.last, this.#counted(write));
+      taken.last = await readTail(
+        this.#connection,
+        config,
+        taken.last,
+        this.#counted(write),
+        omits,
+      );
     });
     tails.push(tail);
   }

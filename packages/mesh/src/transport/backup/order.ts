@@ -1,5 +1,6 @@
 import type { StreamConfig } from "@nats-io/jetstream";
-import { SCHEDULE_BUCKET, TRUST_BUCKET } from "@plexus/core";
+import { SCHEDULE_BUCKET, TRUST_BUCKET, sharedForm } from "@plexus/core";
+import { isEventTask } from "../../base/event-task-id.ts";
 
 /**
  * The order in which streams are copied. Causes are copied before their effects, so that work done during the backup is repeated after a
@@ -25,6 +26,15 @@ export type Kind = (typeof ORDER)[number];
 
 /** The stream kinds whose new messages are copied again when the backup ends, in this order, as a record may name a task begun since. */
 export const LATE: readonly Kind[] = ["tasks", "results", "dead", "values"];
+
+/**
+ * True for the subjects of listeners' positions and of their events' tasks. The late copy leaves these out, so that a position is never
+ * ahead of its topic, or of the streams that its handlers write to.
+ */
+export function isOfListener(subject: string): boolean {
+  const tokens = sharedForm(subject).split(".");
+  return (tokens[1] === "task" && tokens[4] === "on") || tokens.some(isEventTask);
+}
 
 const OWN_KIND = /^(tasks|results|effects|dead|commands|journal|blobs)(?:~.+)?$/;
 

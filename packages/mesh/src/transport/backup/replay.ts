@@ -1,5 +1,6 @@
 import { MsgHdrsImpl, headers as newHeaders } from "@nats-io/transport-node";
 import { FIRST_STORED, isMeshError, isSealed } from "@plexus/core";
+import { isEventTask } from "../../base/event-task-id.ts";
 import { apiAnswer } from "../jetstream/error.ts";
 import { RECHECK } from "../stores/task-lane.ts";
 import { readTailFile, type SavedStream, type TailMessage } from "./folder.ts";
@@ -122,7 +123,9 @@ export class Replay {
     if (queued.size === 0) return;
     const { name } = queue.config;
     const recorded = await this.#subjects(effects, `${root}.effect.*.*`);
-    for (const id of new Set(recorded.map((subject) => subject.split(".").at(-2)!))) {
+    const begun = recorded.map((subject) => subject.split(".").at(-2)!);
+    // Mark the tasks of events too: one may have ended during the snapshot, and its key's next event may be queued.
+    for (const id of new Set([...begun, ...queued.keys().filter(isEventTask)])) {
       if (!queued.has(id)) continue;
       const found = await this.#connection.message(name, { last_by_subj: queued.get(id) });
       if (!found?.data || isSealed(Buffer.from(found.data, "base64"))) continue;

@@ -24,12 +24,14 @@ const NO_MORE = new Set([404, 408]);
 /**
  * Writes a stream's messages after a sequence, until an instant at which the stream had no more. A message that was replaced is therefore
  * saved in at least one version. Resolves with the last sequence.
+ * @param omits selects messages to leave out, by their subject
  */
 export async function readTail(
   backup: BackupConnection,
   config: StreamConfig,
   after: number,
   write: Write,
+  omits?: (subject: string) => boolean,
 ): Promise<number> {
   const { name } = config;
   const read = config.retention === RetentionPolicy.Workqueue ? directly : byConsumer;
@@ -38,7 +40,8 @@ export async function readTail(
     const { last_seq: known } = (await backup.info(name)).state;
     const { messages, atEnd } = await read(backup, name, last + 1);
     if (messages.length === 0) continue;
-    await write(Buffer.from(messages.map((one) => `${JSON.stringify(one)}\n`).join("")));
+    const saved = messages.filter(({ subject }) => !omits?.(subject));
+    await write(Buffer.from(saved.map((one) => `${JSON.stringify(one)}\n`).join("")));
     [last, movedMs] = [messages.at(-1)!.sequence, nowMs()];
     // A busy stream's leader always has more, so accept a replica's end if it has reached the leader's earlier last sequence.
     if (atEnd && last >= known) return last;

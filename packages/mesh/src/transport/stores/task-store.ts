@@ -17,6 +17,7 @@ import type { StoredMessage } from "../jetstream/stored-message.ts";
 import type { Link } from "../connection/link.ts";
 import { GroupCommit, allowBatches } from "../streams/group-commit.ts";
 import { QueueCapacity, type Queued } from "../streams/queue-capacity.ts";
+import { tryUpdate } from "../streams/streams.ts";
 import { laneConfig, laneName, laneOf, type TaskLane } from "./task-lane.ts";
 import { ObjectBucket } from "./object-bucket.ts";
 import { LazyStore, unlessUnprovided } from "./lazy-store.ts";
@@ -60,6 +61,8 @@ export class TaskStore extends LazyStore {
   readonly effectWrites: GroupCommit;
   /** How long the broker keeps results. 0 means forever, or not known yet. */
   resultsMs = 0;
+  /** False if the queue is from an earlier release, and this user may not allow atomic batches on it. */
+  takesBatches = true;
   readonly #link: Link;
   readonly #js: JetStream;
   readonly #subjects: Subjects;
@@ -277,6 +280,11 @@ export class TaskStore extends LazyStore {
     return this.#room?.assertCapacity(bytes);
   }
 
+  /** The bytes that a batch of events' tasks may take now. */
+  spareBytes(): Promise<number> | number {
+    return this.#room?.spareBytes() ?? Infinity;
+  }
+
   /** Takes a task off the queue. */
   async dequeue(task: string): Promise<void> {
     await this.#js.purge(this.tasks, this.#queuedAt(task));
@@ -350,6 +358,8 @@ export class TaskStore extends LazyStore {
       }),
     ]);
     await allowBatches(this.#link, effects.config);
+    this.takesBatches =
+      config.allow_atomic || (await tryUpdate(this.#link, this.tasks, { allow_atomic: true }));
     this.resultsMs = await this.#retention.settle({ results, effects, deadLetters: dead });
     this.objects.followRetention(this.resultsMs);
     const { max_bytes: limit } = config;
@@ -377,6 +387,7 @@ export function queueConfig(subjects: Subjects): Partial<StreamConfig> & { name:
     subjects: [`${subjects.root}.task.>`],
     retention: RetentionPolicy.Workqueue,
     allow_msg_schedules: true,
+    allow_atomic: true, // listeners store their tasks and their position together
     ...(subjects.owner === undefined ? {} : { allow_msg_ttl: true }),
   };
 }

@@ -86,6 +86,12 @@ export class QueueCapacity {
     if (!fits(sight, bytes + OVERHEAD, "task")) throw this.#refusal(sight, bytes + OVERHEAD);
   }
 
+  /** The bytes that one batch of events' tasks may take now. They fill only half of the queue, so that their handlers can submit tasks. */
+  async spareBytes(): Promise<number> {
+    const { marks, bytes } = await this.#see();
+    return (marks.task / 2 - bytes) / 8;
+  }
+
   /** Resolves with undefined once the message is stored, or with the check that showed that there is no room. */
   async #add(message: Queued, kind: Kind): Promise<FillLevel | undefined> {
     const askedMs = nowMs();

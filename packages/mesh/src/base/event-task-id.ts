@@ -1,0 +1,21 @@
+import { hash } from "node:crypto";
+import { hexToUlid } from "@plexus/core";
+
+// The id of an event's task has a mark, so that a backup can recognize the task by its subject even if the message is encrypted.
+const MARK = "EVENT0";
+const MARK_AT = 10;
+
+/** Derives the id of an event's task from a text that identifies the subscription and the event. */
+export function eventTaskId(identity: string): string {
+  const id = hexToUlid(hash("sha256", identity, "hex").slice(0, 32));
+  return id.slice(0, MARK_AT) + MARK + id.slice(MARK_AT + MARK.length);
+}
+
+export function isEventTask(id: string): boolean {
+  return id.startsWith(MARK, MARK_AT);
+}
+
+/** The client id that gets the notifications of a capability's event tasks. The host that dispatches the events subscribes to it. */
+export function dispatcherOf(agent: string, capability: string): string {
+  return `events-${hash("sha256", `${agent}.${capability}`, "hex").slice(0, 16)}`;
+}

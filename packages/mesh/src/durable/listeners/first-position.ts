@@ -1,0 +1,112 @@
+import { sleep, type From } from "@plexus/core";
+import type { TopicServices } from "../../messaging/topics/services.ts";
+import { newId } from "../../runtime/runtime.ts";
+import type { Delivery } from "../../transport/jetstream/delivery.ts";
+import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";
+import { PullRequests, type ConsumerAddress } from "../../transport/jetstream/pull-requests.ts";
+import { SUBSCRIPTION } from "../../transport/stores/topic-store.ts";
+import { Streams } from "../../transport/streams/streams.ts";
+import type { Origin, Progress } from "./position.ts";
+import type { ListenerSubscription } from "./subscription.ts";
+
+const LOOK_MS = 250;
+const FOREVER = { pause_until: "2200-01-01T00:00:00Z" };
+
+type ConsumerState = Awaited<ReturnType<Streams["consumers"]>>[number];
+
+/** The sequence after which the events from `from` on lie, within those that the stream still has. */
+export async function sequenceBefore({ js }: TopicServices, stream: string, from: From) {
+  const { first_seq: first, last_seq: last } = (await js.info(stream)).state;
+  const oldest = Math.max(0, first - 1);
+  if (from === "new") return last;
+  if (from === "all") return oldest;
+  if ("sequence" in from) return Math.max(oldest, from.sequence - 1);
+  const found = await new HistoryEvidence(js, stream).first(">", from);
+  return found ? found.sequence - 1 : last;
+}
+
+/** The stream and the filter that a subscription's contract names today. */
+export async function originOf({ topics, on }: ListenerSubscription): Promise<Origin> {
+  await topics.store.open(on.topic);
+  const { stream, subject } = topics.store.source(on.topic, on.where);
+  const { subjects = [] } = (await topics.js.info(stream)).config;
+  const notes = topics.store.skipped(on.topic.name, "*");
+  const filtered = subjects.filter((one) => one !== notes).join(" ") !== subject;
+  return { stream, subject, filtered };
+}
+
+/** The consumers of the named subscription that a capability replaces. */
+export async function replacedConsumers({
+  topics,
+  on,
+}: ListenerSubscription): Promise<ConsumerAddress[]> {
+  if (on.replaces === undefined) return [];
+  const { stream } = topics.store.source(on.topic);
+  return (await new Streams(topics.runtime.link).consumers(stream))
+    .filter(({ config }) => config.metadata?.[SUBSCRIPTION] === on.replaces)
+    .map(({ name, config }) => ({ stream, consumer: name, filter: config.filter_subject! }));
+}
+
+/**
+ * Finds where a new subscription begins: at `from`, or where the named subscription that it replaces has stopped.
+ * @param assertNeeded ends the wait for the named subscription's running handlers by throwing
+ */
+export async function firstProgress(
+  subscription: ListenerSubscription,
+  origin: Origin,
+  assertNeeded: () => Promise<void>,
+): Promise<Progress> {
+  const { topics, on, name } = subscription;
+  const { replaces, from = "new" } = on;
+  const fresh = { ...origin, epoch: newId(), readAt: 0, expired: 0 };
+  const consumers = await replacedConsumers(subscription);
+  if (replaces === undefined || consumers.length === 0) {
+    const text = `${name} replaces ${replaces}, but topic ${on.topic.name} has no such subscription. It starts from ${JSON.stringify(from)}`;
+    if (replaces !== undefined) topics.runtime.log.warn({ subscription: name }, text);
+    return { ...fresh, read: await sequenceBefore(topics, origin.stream, from) };
+  }
+  const end = await sequenceBefore(topics, origin.stream, "new");
+  const stopping = consumers.map(
+    async (one) => [one.filter, await stop(topics, one, end, assertNeeded)] as const,
+  );
+  await Promise.allSettled(stopping);
+  const handled = await Promise.all(stopping);
+  const sequence = Math.min(...handled.map(([, upTo]) => upTo)) + 1;
+  const read = await sequenceBefore(topics, origin.stream, { sequence });
+  return { ...fresh, read, replaces, handled };
+}
+
+/**
+ * Pauses a partition of a named subscription between two events, and returns the sequence up to which it has handled all. The broker does
+ * not say whether the member that has an event is alive. So this process pulls as a member, until it has the open event itself.
+ * @param end a sequence that the stream had reached before this call
+ */
+async function stop(
+  topics: TopicServices,
+  address: ConsumerAddress,
+  end: number,
+  assertNeeded: () => Promise<void>,
+): Promise<number> {
+  const ask = (verb: string, body = {}) =>
+    topics.js.api<ConsumerState>(`CONSUMER.${verb}.${address.stream}.${address.consumer}`, body);
+  let held: Delivery | undefined;
+  const pull = new PullRequests(topics.runtime.link, topics.nextInbox("evt"), address, {
+    take: (delivery) => (held = delivery),
+    ended: () => undefined,
+    failed: () => undefined,
+  });
+  try {
+    for (;;) {
+      await ask("PAUSE", FOREVER);
+      const { num_ack_pending: open, num_pending: pending, delivered } = await ask("INFO");
+      if (open === 0) return Math.max(delivered.stream_seq, pending === 0 ? end : 0);
+      if (held?.consumerSequence === delivered.consumer_seq) return held.sequence - 1;
+      await assertNeeded();
+      await ask("PAUSE"); // a pause without a time resumes
+      if (pull.asked === 0) pull.ask(1, `"expires":${30e9}`);
+      await sleep(LOOK_MS);
+    }
+  } finally {
+    pull.end();
+  }
+}

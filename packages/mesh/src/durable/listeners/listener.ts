@@ -1,0 +1,162 @@
+import {
+  MeshError,
+  backoffMs,
+  buildRing,
+  isMeshError,
+  needing,
+  resolveDurability,
+  sleep,
+} from "@plexus/core";
+import { unlessConflict } from "../../base/expected-errors.ts";
+import { runInScope } from "../../runtime/handler-context.ts";
+import { isTransientWriteError } from "../../runtime/retry-until-decided.ts";
+import { assertCanFetch } from "../../transport/connection/permission-probe.ts";
+import { Dispatcher } from "./dispatcher.ts";
+import { firstProgress, originOf, replacedConsumers } from "./first-position.ts";
+import { PositionLog } from "./position-log.ts";
+import { Position, type Change } from "./position.ts";
+import { listeningHosts, positionSubject, type ListenerSubscription } from "./subscription.ts";
+
+const BACKOFF = { firstMs: 50, maxMs: 2_000 };
+const WATCHERS = 3; // this many successors on the ring ping the host that dispatches
+
+/**
+ * One instance's part in a listening capability. The consistent hash picks one of the live instances to dispatch the events. That needs no
+ * lease, because the position's log refuses the writes of a former dispatcher.
+ */
+export class Listener {
+  readonly #subscription: ListenerSubscription;
+  readonly #instance: string;
+  #term: AbortController | undefined;
+  #dispatching: Promise<unknown> = Promise.resolve();
+  /** The dispatching instance, if this one pings it. */
+  #watched: string | undefined;
+  #unwatch: (() => void) | undefined;
+  #isClosed = false;
+
+  constructor(subscription: ListenerSubscription, instance: string) {
+    this.#subscription = subscription;
+    this.#instance = instance;
+  }
+
+  /** Creates the subscription unless it exists, so that it gets every later event. */
+  async open(): Promise<void> {
+    const { tasks, topics, on, name, contract } = this.#subscription;
+    const { link, log, directory } = tasks.runtime;
+    const { topic } = on;
+    await topics
+      .retryUntilDecided(async () => {
+        await topics.store.open(topic);
+        await assertCanFetch(link, [{ ...topics.store.source(topic), consumer: "none" }]);
+      })
+      .catch(needing({ right: "hosts", kind: "agent", name: contract.name }));
+    await topics.retryUntilDecided(async () => {
+      await tasks.store.open();
+      if (!tasks.store.takesBatches) {
+        tasks.store.forget();
+        const text = `${name} needs allow_atomic on stream ${tasks.store.tasks}, which this user cannot set. An admin does it with plexus auth push, or plexus auth provision.`;
+        throw new MeshError("UNAUTHORIZED", text);
+      }
+      const positionLog = this.#newLog();
+      // A replaced subscription keeps the events until the dispatcher has taken its position over.
+      if ((await positionLog.hasChanged()) || (await replacedConsumers(this.#subscription))[0])
+        return;
+      await unlessConflict(this.#position(positionLog));
+    });
+    if (!topic.key && topic.parameters.length === 0) {
+      const text = `${name} handles events without a key one at a time. To run them side by side, give topic ${topic.name} a key`;
+      log.warn({ subscription: name }, text);
+    }
+    if (this.#isClosed) return;
+    this.#unwatch ??= directory.watch(({ type, instance }) => {
+      if (type !== "changed" && instance.agent === contract.name) this.#review();
+    });
+    this.#review();
+  }
+
+  /** Stops dispatching. The instance's running tasks are not affected. */
+  close(): void {
+    this.#unwatch?.();
+    this.#isClosed = true;
+    this.#review();
+  }
+
+  #review(): void {
+    const { tasks, contract, capability, on, name } = this.#subscription;
+    const { runtime } = tasks;
+    const hosts = this.#isClosed
+      ? []
+      : listeningHosts(runtime, contract.name, capability, on.topic.name);
+    const ring = buildRing(hosts.map(({ id }) => ({ id, weight: 0.1 })));
+    const [owner, ...successors] = Array.from(ring.successors(name), ({ id }) => id);
+    if (this.#watched) runtime.liveness.unwatch(this.#watched);
+    this.#watched = successors.slice(0, WATCHERS).includes(this.#instance) ? owner : undefined;
+    const { ackWaitMs } = resolveDurability(contract.capabilities[capability]!.durable!);
+    if (this.#watched) runtime.liveness.watch(this.#watched, ackWaitMs);
+    if (owner !== this.#instance) {
+      this.#term?.abort();
+      this.#term = undefined;
+    } else if (this.#term === undefined) {
+      const { signal } = (this.#term = new AbortController());
+      const dispatch = () => runInScope(undefined, () => this.#dispatch(signal));
+      this.#dispatching = this.#dispatching.then(dispatch);
+    }
+  }
+
+  async #dispatch(signal: AbortSignal): Promise<void> {
+    const { tasks, topics, contract, name, on } = this.#subscription;
+    const { stalls, log } = tasks.runtime;
+    const operation = { agent: contract.name, what: `dispatch the events of ${on.topic.name}` };
+    let failures = 0;
+    const progressed = (): void => {
+      failures = 0;
+      stalls.succeeded(operation);
+    };
+    while (!signal.aborted && !tasks.closed) {
+      try {
+        await tasks.store.open();
+        const positionLog = this.#newLog();
+        const position = await this.#position(positionLog, signal);
+        if (signal.aborted) return;
+        await new Dispatcher(this.#subscription, positionLog, position).run(signal, progressed);
+      } catch (err) {
+        if (signal.aborted) return;
+        const isConflict = isMeshError(err, "CONFLICT");
+        const level = failures > 0 || isConflict || isTransientWriteError(err) ? "debug" : "warn";
+        log[level]({ err, subscription: name }, "events are not dispatched, and wait in the topic");
+        if (!isConflict) {
+          stalls.failed(operation, err);
+          // The broker may have lost a stream.
+          tasks.store.forget();
+          topics.store.forget(on.topic.name);
+        }
+        await sleep(backoffMs(BACKOFF, ++failures), signal).catch(() => undefined);
+      }
+    }
+  }
+
+  /** Reads the stored position, and creates it or adapts it to this host's contract. */
+  async #position(log: PositionLog, signal?: AbortSignal): Promise<Position> {
+    const origin = await originOf(this.#subscription);
+    const stored = await log.read();
+    if (stored?.progress.stream !== origin.stream) {
+      const progress = await firstProgress(this.#subscription, origin, async () => {
+        signal?.throwIfAborted();
+        if (await log.hasChanged()) throw new MeshError("CONFLICT", "Another host was faster.");
+      });
+      await log.commit([["begin", progress]]);
+      return new Position(progress);
+    }
+    if (stored.progress.subject !== origin.subject) {
+      const change: Change = ["progress", origin];
+      await log.commit([change]);
+      stored.apply(change);
+    }
+    return stored;
+  }
+
+  #newLog(): PositionLog {
+    const { tasks, contract, capability, on } = this.#subscription;
+    return new PositionLog(tasks, positionSubject(tasks, contract.name, capability, on.topic.name));
+  }
+}

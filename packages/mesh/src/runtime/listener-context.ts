@@ -1,0 +1,19 @@
+import type { TaskContext } from "./handler-context.ts";
+
+/** The event that a listening capability handles. */
+export interface HandledEvent {
+  /** The `id` that the event was published with, or else a generated id. */
+  readonly id: string;
+  /** The key within which the event keeps its order, cut to 255 characters. */
+  readonly key: string;
+  /** The event's sequence in the topic's stream. */
+  readonly sequence: number;
+  /** When the event was stored, in milliseconds since the epoch by the broker's clock. */
+  readonly storedAt: number;
+}
+
+/** The context argument of a listening capability's handler. */
+export interface ListenerContext extends TaskContext {
+  /** Undefined if the capability was called, or its task was submitted, without an event. */
+  readonly event?: HandledEvent | undefined;
+}
