@@ -45,7 +45,8 @@ export type {
   RolePermissions, RoleScope, Schedule, ScheduleTimes, SendOptions, SentCommandHandle, ShardInfo,
   SharedState, SpanOptions, SpanRecord, StateChange, StateEntry, StoredEventContext,
   StoredEventHandler, StoredEventValue, StreamOptions, SubmitOptions, SubscribeOptions,
-  Subscription, TappedMessage, TaskContext, TaskEvent, TaskFilter, TaskHandle, TaskOptions,
+  Subscription, TappedMessage, TaskContext, HandledEvent, ListenerContext,
+  TaskEvent, TaskFilter, TaskHandle, TaskOptions,
   TaskOrigin, TaskQuery, TaskReport, TaskSchedule, TaskStatus, ThreadStore, ThreadSummary,
   StuckKey,
   TlsOptions, TokenSession, TopicInfo, TopicLag, Trace, TraceFilter, TraceOptions, TraceSummary,
@@ -57,7 +58,7 @@ export type {
 export type {
   Agent, AgentDescription, ApprovalAnswer, ApprovalRequest, AssistantReference,
   AuditCheckpoint, AuditEntry,
-  AuditEvent, AuditProblem, AuditReport, BucketReference, Canary, Capability,
+  AuditEvent, AuditProblem, AuditReport, BucketReference, Canary, Capability, Listener, Listening,
   CapabilityDescription, ClosedDecision, Command, DecideOptions, Decider, DecisionCheck,
   DecisionProof, DecisionRecord, DecisionVote, Durability, DurableTopic, Duration, Entity,
   EnvelopeFields, ErrorCode, EventSchemas, EventSpec, Flow, Folds, Forgettable, Grant, GraphReference,

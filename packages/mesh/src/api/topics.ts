@@ -12,6 +12,7 @@ import type { TopicInfo, TopicLag } from "../transport/stores/topic-status.ts";
 import type { Session } from "../session.ts";
 import type { StoredEventValue } from "../messaging/topics/stored-event.ts";
 import type { StuckKey, SubscriptionControl } from "../messaging/topics/subscription-control.ts";
+import { ListenerControl } from "./listeners.ts";
 
 /** The durable topics of a mesh. */
 export interface MeshTopics {
@@ -51,8 +52,12 @@ export interface MeshTopics {
 
 export function createTopics(session: Session): MeshTopics {
   const { topics } = session;
-  const controlOf = (_subscription: string): SubscriptionControl => topics.named;
-  const lag = async (topic: Topic | string): Promise<TopicLag[]> => topics.named.lag(nameOf(topic));
+  const listeners = new ListenerControl(session);
+  const controlOf = (name: string) => (name.includes(".") ? listeners : topics.named);
+  const lag = async (topic: Topic | string): Promise<TopicLag[]> => [
+    ...(await topics.named.lag(nameOf(topic))),
+    ...(await listeners.lag(nameOf(topic))),
+  ];
 
   /** Returns the control of a subscription that exists. */
   async function find(topic: string, subscription: string): Promise<SubscriptionControl> {

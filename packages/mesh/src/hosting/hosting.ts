@@ -26,7 +26,7 @@ import type { Registry } from "../runtime/membership/registry.ts";
 import type { Runtime } from "../runtime/runtime.ts";
 import { TaskWorker } from "../durable/workers/worker.ts";
 import type { TaskRouter } from "../durable/isolation/task-router.ts";
-import { assertProtection } from "../runtime/trust.ts";
+import { assertProtection, type Trust } from "../runtime/trust.ts";
 import { assertSameIsolation } from "../runtime/isolation.ts";
 import { Listener } from "../durable/listeners/listener.ts";
 import { listensInfo } from "../durable/listeners/subscription.ts";
@@ -43,6 +43,7 @@ export interface HostingContext {
   readonly lifelines: Lifelines;
   readonly tasks: TaskRouter;
   readonly topics: Topics;
+  readonly trust: Trust | undefined;
   readonly entities: Entities;
   /** Entities hosted so far. */
   readonly hostedEntities: Iterable<HostedEntity>;
@@ -156,7 +157,7 @@ export class Hosting {
     return Object.entries(contract.capabilities).flatMap(([capability, { on }]) => {
       if (on === undefined) return [];
       const { tasks, topics } = this.#context;
-      assertProtection(this.#context.requireNotClosing(), on.topic);
+      assertProtection(this.#context, on.topic);
       const stores = { tasks: tasks.of(agent).services, topics: topics.services };
       const name = `${agent}.${capability}`;
       return new Listener({ contract, capability, name, on, ...stores }, instance);

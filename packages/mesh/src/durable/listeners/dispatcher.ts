@@ -38,7 +38,7 @@ export class Dispatcher {
   readonly #cursor: StreamCursor;
   readonly #cache = new BoundedMap<number, Kept>(MAX_CACHED);
   /** The cursor's deliveries that the position does not list yet. */
-  #unread = new Fifo<Delivery>();
+  readonly #unread = new Fifo<Delivery>();
   #changes: Change[] = [];
   /** Events up to this sequence may have results that a restore or a power cut has left ahead of the position. */
   #recheckUpTo = 0;
@@ -192,7 +192,7 @@ export class Dispatcher {
     const batch: Outgoing[] = [];
     if (ready.size === 0) return batch;
     const most = Math.min(MAX_BATCH, Math.ceil(js.mostInBatch / 2)); // leave room for the log's entries
-    const due = [...ready.values().take(most)];
+    const due = [...ready].slice(0, most);
     let room = Math.min(MAX_BATCH_BYTES, await store.spareBytes());
     while (due.length > 0 && room > 0) {
       const some = due.splice(0, FETCHES_AT_ONCE);

@@ -1,6 +1,7 @@
 import { sleep, type From } from "@plexus/core";
 import type { TopicServices } from "../../messaging/topics/services.ts";
 import { newId } from "../../runtime/runtime.ts";
+import { brokerTime } from "../../transport/jetstream/broker-time.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";
 import { PullRequests, type ConsumerAddress } from "../../transport/jetstream/pull-requests.ts";
@@ -10,7 +11,7 @@ import type { Origin, Progress } from "./position.ts";
 import type { ListenerSubscription } from "./subscription.ts";
 
 const LOOK_MS = 250;
-const FOREVER = { pause_until: "2200-01-01T00:00:00Z" };
+const FOREVER = { pause_until: brokerTime(Infinity) };
 
 type ConsumerState = Awaited<ReturnType<Streams["consumers"]>>[number];
 

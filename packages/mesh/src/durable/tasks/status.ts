@@ -72,7 +72,7 @@ export async function clearStatus(keys: PersonalKeys, status: TaskStatus): Promi
 }
 
 /** True if a queued message is scheduled for later, or is parked by flow control. */
-export function isDueLater({ subject }: StoredMessage): boolean {
+export function isDueLater({ subject }: Pick<StoredMessage, "subject">): boolean {
   return addressOf(subject).priority === "retry" || parkedAt(subject) !== undefined;
 }
 

@@ -125,7 +125,7 @@ export class Replay {
     const recorded = await this.#subjects(effects, `${root}.effect.*.*`);
     const begun = recorded.map((subject) => subject.split(".").at(-2)!);
     // Mark the tasks of events too: one may have ended during the snapshot, and its key's next event may be queued.
-    for (const id of new Set([...begun, ...queued.keys().filter(isEventTask)])) {
+    for (const id of new Set([...begun, ...[...queued.keys()].filter(isEventTask)])) {
       if (!queued.has(id)) continue;
       const found = await this.#connection.message(name, { last_by_subj: queued.get(id) });
       if (!found?.data || isSealed(Buffer.from(found.data, "base64"))) continue;

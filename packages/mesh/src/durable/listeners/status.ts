@@ -1,0 +1,136 @@
+import { mapConcurrently } from "@plexus/core";
+import { ignoring } from "../../base/expected-errors.ts";
+import type { TopicServices } from "../../messaging/topics/services.ts";
+import type { StuckKey } from "../../messaging/topics/subscription-control.ts";
+import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";
+import type { TopicLag } from "../../transport/stores/topic-status.ts";
+import { summarize } from "../tasks/dead-letter.ts";
+import { findLetter } from "../tasks/dead-letters.ts";
+import { runningTasks } from "../tasks/host-query.ts";
+import { HISTORY, eventOf, parseHistory } from "../tasks/message.ts";
+import type { TaskServices } from "../tasks/services.ts";
+import { isDueLater, queuedStatus } from "../tasks/status.ts";
+import type { PositionLog } from "./position-log.ts";
+import type { Position } from "./position.ts";
+import { deadTasks, queuedTasks } from "./task-ends.ts";
+
+/** A listening capability's subscription, as a process without the contract finds it at the broker. */
+export interface StoredSubscription {
+  readonly agent: string;
+  readonly capability: string;
+  readonly topic: string;
+  readonly tasks: TaskServices;
+  readonly topics: TopicServices;
+  readonly log: PositionLog;
+  readonly position: Position;
+}
+
+const SLOW_MS = 60_000; // a key counts as stuck once its handler has run for this long
+const READS_AT_ONCE = 16;
+
+/** Compares a position's keys with the queue. A task may have ended since the position was stored, or while no host dispatched. */
+async function openKeys({ tasks, agent, capability, position }: StoredSubscription) {
+  const queued = await queuedTasks(tasks, agent, capability);
+  const dead = await deadTasks(tasks, agent, capability);
+  const keys = [...position.keys.values()].flatMap(({ events, task }) => {
+    const subject = task && queued.get(task.id);
+    const isOpen = subject !== undefined || (task?.successor !== undefined && dead.has(task.id));
+    const ended = task && !isOpen ? 1 : 0;
+    if (events.length === ended) return [];
+    const isRunnable = subject ? !isDueLater({ subject }) : !isOpen;
+    const waiting = events.slice(task ? 1 : 0);
+    return { task: isOpen ? task : undefined, sequence: events[ended]!, waiting, isRunnable };
+  });
+  return { keys: keys.toSorted((a, b) => a.sequence - b.sequence), deadLetters: dead.size };
+}
+
+export async function lagOf(
+  subscription: StoredSubscription,
+  partitions: number,
+): Promise<TopicLag> {
+  const { agent, capability, topic, topics, position, log } = subscription;
+  const { stream, subject, read, expired, replaces, filtered } = position.progress;
+  const { keys, deadLetters } = await openKeys(subscription);
+  const { state, ts } = await topics.js.info(stream);
+  const waiting = keys.flatMap((key) => key.waiting);
+  const kept = waiting.filter((sequence) => sequence >= state.first_seq);
+  let unread = Math.max(0, state.last_seq - Math.max(read, state.first_seq - 1));
+  if (unread > 0 && filtered) unread = (await countFrom(subscription, read + 1)) ?? unread;
+  const started = keys.filter(({ task }) => task);
+  let oldestAt = keys[0]?.task?.storedAt;
+  if (oldestAt === undefined && keys.length + unread > 0) {
+    const sequence = keys[0]?.sequence ?? read + 1;
+    const oldest = new HistoryEvidence(topics.js, stream).first(subject, { sequence });
+    oldestAt =
+      (await oldest.catch(ignoring("UNAUTHORIZED")))?.storedAt ?? Date.parse(state.last_ts);
+  }
+  const paused = topics.runtime.halts.holdsTasks(agent, capability);
+  const runnable = keys.filter(({ isRunnable }) => isRunnable).length;
+  return {
+    topic,
+    subscription: `${agent}.${capability}`,
+    agent,
+    ...(replaces !== undefined && { replaces }),
+    // The keys of unread events are unknown. They count as one, so that an autoscaler starts a host that reads them.
+    runnable: paused ? 0 : runnable || Math.min(1, unread),
+    oldestMs: oldestAt === undefined ? 0 : Math.max(0, Date.parse(ts!) - oldestAt),
+    expired: expired + waiting.length - kept.length + Math.max(0, state.first_seq - read - 1),
+    paused,
+    partitions,
+    pending: kept.length + unread,
+    ackPending: started.length,
+    redelivered: keys.length - runnable,
+    givenUp: deadLetters,
+    lastActive: log.changedAt,
+  };
+}
+
+/** Counts the events that match a subscription's filter from a sequence on. Returns undefined if this user may not read the topic. */
+async function countFrom({ topics: { store }, position }: StoredSubscription, sequence: number) {
+  const { stream, subject } = position.progress;
+  const cursor = await store.cursor(stream, subject, { sequence }).catch(ignoring("UNAUTHORIZED"));
+  if (cursor) await store.endCursor(cursor);
+  return cursor?.pending;
+}
+
+export async function stuckOf(
+  subscription: StoredSubscription,
+  limit: number,
+): Promise<StuckKey[]> {
+  const { tasks } = subscription;
+  const running = await runningTasks(tasks.runtime);
+  const { keys } = await openKeys(subscription);
+  const now = await tasks.store.clock.now();
+  const stuck = keys.filter(({ task, isRunnable }) => {
+    const run = task && running.get(task.id);
+    return !isRunnable || (run && (run.attempt > 1 || Date.now() - run.startedAt > SLOW_MS));
+  });
+  const found = await mapConcurrently(stuck.slice(0, limit), READS_AT_ONCE, async (key) => {
+    const { id, storedAt } = key.task!;
+    const cause = await causeOf(tasks, id);
+    const place = { sequence: key.sequence, ageMs: Math.max(0, now - storedAt) };
+    return cause ? [{ ...cause, ...place, waiting: key.waiting.length, task: id }] : [];
+  });
+  return found.flat();
+}
+
+/** Reads why a task has not ended. Returns undefined if it has ended meanwhile. */
+async function causeOf(
+  tasks: TaskServices,
+  id: string,
+): Promise<Pick<StuckKey, "key" | "state" | "reason"> | undefined> {
+  const queued = await tasks.store.queued(id);
+  const message = queued ?? (await findLetter(tasks, id));
+  if (message === undefined) return undefined;
+  const key = eventOf(message)?.key ?? "";
+  if (queued === undefined) {
+    const letter = summarize(message);
+    return { key, state: "dead_letter", reason: { code: letter.reason, message: letter.message } };
+  }
+  const last = parseHistory(queued.header(HISTORY)).at(-1);
+  const { code, message: text = "" } = queuedStatus(queued, undefined).waitsFor ?? last ?? {};
+  if (code === undefined) return { key, state: "slow" };
+  const reason = { code, message: text };
+  if (code === "INPUT_REQUIRED") return { key, state: "input_required", reason };
+  return { key, state: last && !last.postponed ? "retrying" : "postponed", reason };
+}
