@@ -17,6 +17,7 @@ const PAGES = {
   "guides/deploying": 1,
   "guides/agreement": 3,
   "security/tokens": 1,
+  "guides/outside-events": 1,
   "guides/topics": 1,
   "guides/testing-assistants": 2,
   "guides/skills": 1,

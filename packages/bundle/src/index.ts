@@ -62,7 +62,7 @@ export type {
   CapabilityDescription, ClosedDecision, Command, DecideOptions, Decider, DecisionCheck,
   DecisionProof, DecisionRecord, DecisionVote, Durability, DurableTopic, Duration, Entity,
   EnvelopeFields, ErrorCode, EventSchemas, EventSpec, Flow, Folds, Forgettable, Grant, GraphReference,
-  Heritage, Isolation, Journal, Kind, Locality, MeshErrorOptions, Only, OpenSpan, Operation,
+  Heritage, Isolation, Journal, Kind, Locality, MeshErrorOptions, Only, OpenSpan, Operation, OutsideTopic,
   PlacementName, PlacementSpec, Principal, Priority, Protected, Protection, RecordedEvent, Repeat,
   RepeatCause, ResolvedDurableTopic, RetryPolicy, Right, ModelsRight, Role, RoleSpec, SpanAttributes, SpanStart,
   State, StateSpec, TaskState, TimedEvent, Topic, TopicPart, TopicSpec, VersionedEvent, Voter,

@@ -78,6 +78,7 @@ function contradiction({
   callers,
   tls,
   topics,
+  publishes,
   synadia,
   http,
   models,
@@ -106,9 +107,15 @@ function contradiction({
     entries.some((one) => one?.console && (one.tenant ?? ("tenantClaim" in one && one.tenantClaim)))
   )
     return "gateway.callers: the console shows all tenants, so a caller with a tenant cannot have it.";
+  if (publishes.length > 0 && !http)
+    return "gateway.publishes takes events by POST, which http: false switches off.";
+  return namedTwice("topics", topics) ?? namedTwice("publishes", publishes);
+}
+
+function namedTwice(option: string, topics: CheckedOptions["topics"]): string | undefined {
   const names = topics.map(publicName);
   const twice = names.find((name, at) => names.indexOf(name) !== at);
   return twice === undefined
     ? undefined
-    : `gateway.topics: two are named ${twice} without their parameters.`;
+    : `gateway.${option}: two are named ${twice} without their parameters.`;
 }

@@ -11,7 +11,7 @@ import { webhookNeeds } from "./webhooks/options.ts";
 
 /** The permissions that each part of the gateway needs for itself. */
 const NEEDS: readonly ((options: CheckedOptions) => RoleSpec | false | undefined)[] = [
-  ({ topics, states }) => ({ subscribes: topics, reads: states }),
+  ({ topics, publishes, states }) => ({ publishes, subscribes: topics, reads: states }),
   () => ({
     publishes: [TaskRecords],
     subscribes: [TaskRecords],

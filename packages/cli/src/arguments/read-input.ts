@@ -14,16 +14,23 @@ export async function readInput(argument: string | undefined): Promise<TypedInpu
     what = argument.slice(1);
     text = await readTextFile(what);
   }
+  return parseInput(what, text, `Text is JSON in double quotes: '"text"'.`);
+}
+
+/** Parses JSON that a user wrote. Throws a usage error that begins with `what`, and ends with `advice` unless it knows better. */
+export function parseInput(what: string, text: string, advice: string): TypedInput {
   if (text.trim() === "") throw new UsageError(`${what} is empty: there is no JSON in it.`);
   if (isDeeperJson(text)) throw new UsageError(tooDeep(what).message);
   try {
     return { json: parseJson(text) };
   } catch (error) {
-    throw new UsageError(`${what} is no JSON (${(error as Error).message}). ${remedy(text)}`);
+    throw new UsageError(
+      `${what} is no JSON (${(error as Error).message}). ${remedy(text, advice)}`,
+    );
   }
 }
 
-function remedy(text: string): string {
+function remedy(text: string, advice: string): string {
   if (/[\u201C-\u201F]/.test(text)) return 'Its quotes are typographic: JSON has straight ones, ".';
-  return `Text is JSON in double quotes: '"text"'.`;
+  return advice;
 }

@@ -1,6 +1,6 @@
 import { constants, createReadStream } from "node:fs";
 import { access, stat } from "node:fs/promises";
-import type { Readable } from "node:stream";
+import { addAbortSignal, type Readable } from "node:stream";
 import { MAX_TEXT_BYTES, PieceDecoder, longerThanLimit, splitLines } from "@plexus/core";
 import { UsageError } from "../terminal/exit-codes.ts";
 
@@ -66,9 +66,15 @@ export function linesOf(
   return splitLines(piecesOf(path), (line) => tooLong(`Line ${line} of ${path}`, most), most);
 }
 
-async function* piecesOf(path: string): AsyncGenerator<string, void, undefined> {
+/** The lines on standard input, as they arrive. */
+export function standardInputLines(signal: AbortSignal): AsyncGenerator<string, void, undefined> {
+  const pieces = piecesOf("Standard input", addAbortSignal(signal, process.stdin));
+  return splitLines(pieces, (line) => tooLong(`Line ${line}`, MAX_TEXT_BYTES), MAX_TEXT_BYTES);
+}
+
+async function* piecesOf(path: string, input?: Readable): AsyncGenerator<string, void, undefined> {
   const decoder = new PieceDecoder(path, usage);
-  for await (const bytes of createReadStream(path, { highWaterMark: PIECE })) {
+  for await (const bytes of input ?? createReadStream(path, { highWaterMark: PIECE })) {
     yield decoder.take(bytes as Uint8Array);
   }
   yield decoder.end();

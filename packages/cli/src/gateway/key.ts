@@ -7,6 +7,7 @@ import { print, printJson } from "../terminal/output.ts";
 
 interface KeyOptions {
   readonly agents?: string[];
+  readonly publishes?: string[];
   readonly models?: string[];
   readonly usd?: number;
   readonly tokens?: number;
@@ -25,6 +26,11 @@ export function keyCommand(): Command {
     .option(
       "--agents <list>",
       'what it may call, comma separated: "desk", "desk.quote" or "*"',
+      list,
+    )
+    .option(
+      "--publishes <list>",
+      'the topics on which it may publish, without their parameters, or "*"',
       list,
     )
     .option("--models <list>", 'the groups of models that it may ask at /v1, or "*"', list)
@@ -47,22 +53,27 @@ export function keyCommand(): Command {
 }
 
 async function makeKey(name: string, options: KeyOptions): Promise<void> {
-  const { agents, models, usd, tokens, per, console } = options;
-  if ((agents ?? models ?? console) === undefined)
+  const { agents, publishes, models, usd, tokens, per, console } = options;
+  if ((agents ?? publishes ?? models ?? console) === undefined)
     throw new UsageError(
-      "Say what the key is for: --agents <list>, --models <list>, --console <right>, or several.",
+      "Say what the key is for: --agents <list>, --models <list>, --console <right>, --publishes <list>, or several.",
     );
   const limited = (usd ?? tokens) !== undefined;
   if (limited ? !models : per)
     throw new UsageError("A budget needs --models, and --usd or --tokens.");
   if (models?.includes(""))
     throw new UsageError("--models takes names of groups, with commas between them.");
+  if (publishes?.some((one) => !/^(\*|[\w.-]+)$/.test(one)))
+    throw new UsageError(
+      "--publishes takes topics without their parameters: bars for bars.{symbol}.",
+    );
   const { checkGatewayOptions, createApiKey } = await import("@plexus/gateway");
   const { key, hash } = createApiKey();
   const modelBudget = defined({ usd, tokens, per });
   const entry = {
     name,
     agents: agents ?? [],
+    ...(publishes && { publishes }),
     ...(models && { models }),
     ...(limited && { modelBudget }),
     ...(console && { console }),

@@ -48,6 +48,10 @@ export const rights = z.strictObject({
   agents,
   /** The topics that the caller may read, named without their parameters, or `"*"`. Default: none. */
   topics: z.array(z.string()).default([]),
+  /** The topics of the gateway's `publishes` on which the caller may publish, named in the same way. Default: none. */
+  publishes: z
+    .array(z.string().regex(/^(\*|[\w.-]+)$/, 'expected a topic without its parameters, or "*"'))
+    .optional(),
   states: z.array(z.string()).default([]),
   /** The groups of `models` that the caller may use at `/v1`, or `"*"`. Default: none. */
   models: z.array(z.string().min(1)).optional(),
@@ -158,6 +162,8 @@ export const settings = z.strictObject({
   /** The agents that the gateway offers. `"*"`, the default, means all agents and assistants; entities and graphs must be named. */
   agents: agents.default(["*"]),
   topics: z.array(contract<Topic>("topic")).default([]),
+  /** The topics on which callers may publish by POST. Default: none. */
+  publishes: z.array(contract<Topic>("topic")).default([]),
   states: z.array(contract<State>("state")).default([]),
   /** Named sets of agents, each served at its own URL. */
   views: z.record(name, agents).default({}),

@@ -80,6 +80,13 @@ export class Authorizer {
     return (list.includes("*") || list.includes(name)) && this.#inScope(`${kind}:${name}`);
   }
 
+  mayPublish(topic: string): boolean {
+    const { publishes = [] } = this.identity;
+    return (
+      (publishes.includes("*") || publishes.includes(topic)) && this.#inScope(`publish:${topic}`)
+    );
+  }
+
   /** The part of an agent that the caller may use, or undefined if there is none. */
   sees(offer: Offer | undefined): OfferedAgent | undefined {
     if (offer === undefined) return undefined;

@@ -13,6 +13,7 @@ export const LOCAL: Identity = {
   principal: "local",
   agents: ["*"],
   topics: ["*"],
+  publishes: ["*"],
   states: ["*"],
   models: ["*"],
   questions: { from: ["*"], may: ["answer", "relay", "manage"], tenants: ["*"] },

@@ -1,7 +1,17 @@
-import { MeshError, onAbort, quote, toJson, toJsonSchema, type Topic } from "@plexus/core";
+import {
+  MeshError,
+  defined,
+  onAbort,
+  quote,
+  runningHandler,
+  toJson,
+  toJsonSchema,
+  type Topic,
+} from "@plexus/core";
+import { eventFromJson } from "@plexus/mesh";
 import type { EventListener, Where } from "./feeds.ts";
 import { TopicPositions } from "./topic-positions.ts";
-import type { Authorizer } from "./authorizer.ts";
+import { endingWith, type Authorizer } from "./authorizer.ts";
 
 export interface OfferedTopic {
   /** The topic's name without its parameters: `bars` for `bars.{symbol}`. */
@@ -19,6 +29,15 @@ export interface FollowOptions {
   readonly signal?: AbortSignal | undefined;
 }
 
+/** An event that a caller wants to publish. */
+export interface PostedEvent {
+  readonly json: unknown;
+  /** The caller's idempotency key. */
+  readonly key?: string | undefined;
+  /** The source and id of a CloudEvent, which serve as the key if there is none and the topic is durable. */
+  readonly origin?: readonly [source: string, id: string];
+}
+
 /** The name by which outside callers know a topic. */
 export function publicName({ name }: Topic): string {
   return name
@@ -27,7 +46,7 @@ export function publicName({ name }: Topic): string {
     .join(".");
 }
 
-/** The topics that one caller may read. */
+/** The topics that one caller may read or publish on. */
 export class CallerTopics {
   readonly #authorizer: Authorizer;
   #listed: OfferedTopic[] | undefined;
@@ -87,6 +106,41 @@ export class CallerTopics {
         ? feeds.resume(topic, where, after, listener)
         : feeds.follow(topic, where, listener),
     );
+  }
+
+  publishable(): Topic[] {
+    return this.#authorizer.shared.settings.publishes.filter((one) =>
+      this.#authorizer.mayPublish(publicName(one)),
+    );
+  }
+
+  /** Publishes an event, and resolves to whether it is stored. Rejects with `NO_TOPIC` unless the caller may publish there. */
+  async publish(name: string, { json, key, origin }: PostedEvent): Promise<boolean> {
+    const authorizer = this.#authorizer;
+    const { mesh, settings } = authorizer.shared;
+    const topic = this.publishable().find((one) => publicName(one) === name);
+    if (!topic) {
+      if (settings.publishes.some((one) => publicName(one) === name))
+        authorizer.audit("publish", name, "refused");
+      throw new MeshError(
+        "NO_TOPIC",
+        `No topic ${quote(name)} takes events from you. The gateway's operator can list it in publishes.`,
+      );
+    }
+    if (key !== undefined && !topic.durable)
+      throw new MeshError(
+        "INVALID_INPUT",
+        `Topic ${name} is not durable, so it remembers no idempotency key. Send none.`,
+      );
+    const given = topic.durable && (key ?? origin);
+    const id = given && authorizer.ownKey(JSON.stringify([name, given]));
+    const { tenant, budget } = authorizer.identity;
+    await endingWith(authorizer.begin("publish", name), () =>
+      runningHandler.forTenant(tenant, () =>
+        mesh.publish(topic, eventFromJson(topic, json), defined({ id, budget })),
+      ),
+    );
+    return topic.durable !== undefined;
   }
 
   #allowed(): Topic[] {

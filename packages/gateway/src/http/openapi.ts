@@ -1,6 +1,7 @@
 import { toJsonSchema } from "@plexus/core";
 import { Components, reference } from "../base/components.ts";
 import type { Caller } from "../facade/caller.ts";
+import { publicName } from "../facade/topics.ts";
 import type { Edge } from "../server/edge.ts";
 import { sendJson } from "../server/exchange.ts";
 import { webhooksOf } from "../webhooks/webhooks.ts";
@@ -38,6 +39,7 @@ const header = (name: string, description: string) => ({
 const query = (name: string, schema = TEXT) => ({ name, in: "query", schema });
 
 const TASK = reference("Task");
+const KEY = header("Idempotency-Key", "Makes the request safe to repeat.");
 const WAIT = "`wait=30`: how many seconds to wait at most.";
 const SCHEMAS = {
   Error: object({ code: TEXT, message: TEXT, retryable: { type: "boolean" } }, { details: {} }),
@@ -84,6 +86,7 @@ function documentFor(edge: Edge, caller: Caller): object {
     ...ofAssistants(caller),
     ...ofTasks(components),
     ...(caller.inbox.may("read") ? ofInbox(components) : []),
+    ...ofPublishing(caller, components),
     ...ofReading(caller, components),
     ...(webhooksOf(edge) ? ofWebhooks(caller, components) : []),
   ];
@@ -137,7 +140,7 @@ function* ofAgents(caller: Caller, components: Components): Operations {
           summary: description || id,
           parameters: [
             header("Prefer", durable ? `${WAIT} \`respond-async\`: answer with a task.` : WAIT),
-            ...(keyed ? [header("Idempotency-Key", "Makes the request safe to repeat.")] : []),
+            ...(keyed ? [KEY] : []),
           ],
           body: components.refer(`${id}.input`, input),
           responses: {
@@ -281,6 +284,22 @@ function* ofAssistants({ assistants }: Caller): Operations {
     });
     const remove = { id: "delete", summary: "Deletes a conversation", responses: done("deleted") };
     yield route("delete", "/{id}", remove);
+  }
+}
+
+function* ofPublishing({ topics }: Caller, components: Components): Operations {
+  for (const topic of topics.publishable()) {
+    const name = publicName(topic);
+    yield [
+      `post /topics/${name}/events`,
+      {
+        id: `topics.${name}.publish`,
+        summary: "Publishes an event, which may also be the data of a CloudEvent",
+        parameters: topic.durable ? [KEY] : [],
+        body: components.refer(`topics.${name}.input`, toJsonSchema(topic.schema, "input")),
+        responses: ok(json(object({ stored: { type: "boolean" } })), 202),
+      },
+    ];
   }
 }
 

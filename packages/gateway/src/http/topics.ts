@@ -5,6 +5,7 @@ import { TopicPositions } from "../facade/topic-positions.ts";
 import type { Edge } from "../server/edge.ts";
 import { frame, type EventStream } from "../server/event-stream.ts";
 import { sendJson } from "../server/exchange.ts";
+import { postedEvent } from "./posted-event.ts";
 import { wholeNumber } from "./request.ts";
 import type { Subscribe } from "./subscriptions.ts";
 
@@ -31,6 +32,15 @@ export function mountTopics(edge: Edge, subscribe: Subscribe): void {
     const last = await (await edge.caller(c)).topics.last(name, c.req.query() as Where);
     if (last) return sendJson(c, 200, last);
     throw new Refusal(404, "INVALID_INPUT", `Topic ${name} has stored no such event.`);
+  });
+  app.post("/topics/:name/events", async (c) => {
+    const { topics } = await edge.caller(c);
+    if (Object.keys(c.req.query()).length > 0)
+      throw new MeshError(
+        "INVALID_INPUT",
+        "An event's parameters belong in its body, not in the URL.",
+      );
+    return sendJson(c, 202, { stored: await topics.publish(c.req.param("name"), postedEvent(c)) });
   });
   app.get("/topics/:name/events", async (c) => {
     const { topics } = await edge.caller(c);
