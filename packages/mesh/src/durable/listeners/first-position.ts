@@ -44,6 +44,7 @@ export async function replacedConsumers({
   if (on.replaces === undefined) return [];
   const { stream } = topics.store.source(on.topic);
   return (await new Streams(topics.runtime.link).consumers(stream))
+    .filter(({ name }) => name.startsWith(topics.store.consumerPrefix(on.topic.name, stream)))
     .filter(({ config }) => config.metadata?.[SUBSCRIPTION] === on.replaces)
     .map(({ name, config }) => ({ stream, consumer: name, filter: config.filter_subject! }));
 }

@@ -146,7 +146,7 @@ test("topics share an existing stream, whose settings and messages outlast the m
   expect(await mesh.topics.lag(All)).toMatchObject([{ partitions: 1 }]);
   await expect(mesh.publish(All, 1)).rejects.toThrow(/can only be read/);
   await mesh.close();
-  await eraseMesh(meshes.name, { servers: [meshes.broker.url] });
+  await eraseMesh(meshes.name, { servers: [meshes.broker.url], timeoutMs: 30_000 });
   expect(await streams.info(shop())).toMatchObject({ config: made.config, state: { messages: 2 } });
 });
 
