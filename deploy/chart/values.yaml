@@ -23,7 +23,7 @@ brokers: ""
 #     replicas: 2        # ignored with one of the next three
 #     autoscaled: true   # by `plexus autoscale`, with the policy of the mesh file in the image
 #     hpa: { min: 1, max: 8, cpu: 70 }
-#     keda: { min: 0, max: 8, backlog: 20, agents: [triage] }
+#     keda: { min: 0, max: 8, backlog: 20, agents: [triage], subscriptions: [ledger] }
 agents: {}
 
 # For all pods but the brokers. The `pod` of a workload is merged into it; lists are replaced.

@@ -33,6 +33,13 @@ const PANELS: Record<string, readonly Panel[]> = {
     ["Questions that wait", "short", max("plexus_questions_waiting", "job")],
     ["Oldest question", "s", max("plexus_question_oldest_age_seconds", "job")],
     ["Lag of subscriptions", "short", max("plexus_subscription_lag", "topic, subscription")],
+    ["Runnable events", "short", max("plexus_subscription_runnable", "topic, subscription")],
+    [
+      "Oldest open event",
+      "s",
+      max("plexus_subscription_oldest_age_seconds", "topic, subscription"),
+    ],
+    ["Expired events", "short", max("plexus_subscription_expired", "topic, subscription")],
     ["Schedules", "short", max("plexus_schedules", "state")],
     ["Lateness of schedules", "s", max("plexus_schedule_late_seconds", "state")],
     ["Firings", "ops", rate("plexus_schedule_firings_total", "outcome")],

@@ -164,6 +164,30 @@ tests:
           - { labels: '{alertname="PlexusScheduleLate"}', value: 1 }
           - { labels: '{alertname="PlexusScheduleBroken",state="unattended"}', value: 1 }
 
+  - name: events that expire or soon will, and not an old loss or the lag of a pause
+    interval: 1m
+    input_series:
+      - { series: 'plexus_subscription_expired{subscription="old"}', values: 5+0x70 }
+      - { series: 'plexus_subscription_expired{subscription="more"}', values: 5+0x25 6+0x40 }
+      - { series: 'plexus_subscription_expired{subscription="first"}', values: _x25 2+0x40 }
+      - { series: 'plexus_subscription_lag{subscription="held"}', values: 2000+1x70 }
+      - { series: 'plexus_subscription_paused{subscription="held"}', values: 1+0x70 }
+      - { series: 'plexus_subscription_oldest_age_seconds{subscription="held"}', values: 0+60x70 }
+      - { series: 'plexus_subscription_keep_seconds{subscription="held"}', values: 3000+0x70 }
+      - { series: 'plexus_subscription_oldest_age_seconds{subscription="kept"}', values: 0+60x70 }
+      - { series: 'plexus_subscription_keep_seconds{subscription="kept"}', values: 0+0x70 }
+      - { series: "plexus_monitor_up", values: 1+0x70 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{alertname="PlexusEventsExpired",subscription="more"}', value: 1 }
+          - { labels: '{alertname="PlexusEventsExpired",subscription="first"}', value: 1 }
+          - { labels: '{alertname="PlexusEventsNearExpiry",subscription="held"}', value: 1 }
+
   - name: a broker that stays away, and not a restart
     interval: 1m
     input_series:

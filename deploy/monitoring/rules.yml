@@ -22,6 +22,9 @@ groups:
       - record: subscription:plexus_subscription_lag:max
         expr: |
           max by (mesh, topic, subscription) (plexus_subscription_lag)
+      - record: subscription:plexus_subscription_expired:max
+        expr: |
+          max by (mesh, topic, subscription) (plexus_subscription_expired)
       # Errors that are not the caller's own, as the worse of the two sides saw them.
       - record: agent:plexus_request_errors:ratio_5m
         expr: |
@@ -272,11 +275,30 @@ groups:
         expr: |
           subscription:plexus_subscription_lag:max > 1000
           and deriv(subscription:plexus_subscription_lag:max[10m]) >= 0
+          unless on (mesh, topic, subscription) plexus_subscription_paused == 1
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: "Subscription {{ $labels.subscription }} of {{ $labels.topic }} is {{ $value }} events behind, and does not catch up."
           action: "Run `plexus topic lag`. Start subscribers before the topic drops its oldest events."
+
+      - alert: PlexusEventsNearExpiry
+        expr: |
+          max by (mesh, topic, subscription) (plexus_subscription_oldest_age_seconds / (plexus_subscription_keep_seconds > 0)) > 0.5
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: "An event has waited for {{ $labels.subscription }} for over half of the time that {{ $labels.topic }} keeps it."
+          action: "Run `plexus topic lag` and `plexus topic stuck`. Start or resume the subscription, or lengthen the topic's keep."
+
+      - alert: PlexusEventsExpired
+        expr: |
+          subscription:plexus_subscription_expired:max > min_over_time(subscription:plexus_subscription_expired:max[1h])
+          or (subscription:plexus_subscription_expired:max > 0 unless last_over_time(subscription:plexus_subscription_expired:max[1h] offset 15m))
+        labels: { severity: critical }
+        annotations:
+          summary: "Topic {{ $labels.topic }} has deleted events that {{ $labels.subscription }} had not handled, {{ $value }} so far."
+          action: "Run `plexus topic lag`. Raise the topic's keep or maxBytes. If the subscription is retired, run `plexus topic remove`."
 
       - alert: PlexusEventsLost
         expr: |

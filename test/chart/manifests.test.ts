@@ -32,7 +32,15 @@ const EVERYTHING = {
       image: "shop:2",
       pod: { resources: { limits: { memory: "1Gi" } } },
     },
-    graphs: { keda: { min: 0, max: 3, backlog: 2.5, agents: ["clerk", "packer"] } },
+    graphs: {
+      keda: {
+        min: 0,
+        max: 3,
+        backlog: 2.5,
+        agents: ["clerk", "packer"],
+        subscriptions: ["ledger"],
+      },
+    },
     feed: { replicas: 0, pod: { env: { PLEXUS_ZONE: "a" }, serviceAccountName: "feed" } },
   },
   pod: {
@@ -282,6 +290,23 @@ describe.skipIf(noHelm)("the chart", () => {
     ];
     const tests = [
       { interval: "1m", input_series, promql_expr_test: [at("0m", 0), at("1m", 7), at("2m")] },
+      // A listener without a host, with its events queued as tasks, and paused; and a named subscription.
+      {
+        interval: "1m",
+        input_series: [
+          series("task_backlog", 'agent="clerk"', "0 4 4"),
+          series("task_runnable", 'agent="clerk"', "0 4 0"),
+          series("subscription_runnable", 'agent="clerk",subscription="clerk.file"', "3 4 0"),
+          series("subscription_runnable", 'subscription="ledger",pod="a"', "6"),
+          series("subscription_runnable", 'subscription="ledger",pod="b"', "6"),
+        ],
+        promql_expr_test: [
+          at("0m", 3),
+          at("1m", 4),
+          at("2m", 0),
+          { ...at("0m", 6), expr: spec.triggers[1]!.metadata["query"] },
+        ],
+      },
     ];
     const file = project.write("query.test.yml", JSON.stringify({ tests }));
     expect(

@@ -61,7 +61,7 @@ describe("plexus topic lag", () => {
     await publish(3, 4);
     const { code, stdout } = await run("lag");
     expect(code).toBe(0);
-    expect(stdout).toMatch(/^ticks\.\{symbol\} +ledger +4 +0 +0 +0 +\d+s ago$/m);
+    expect(stdout).toMatch(/^ticks\.\{symbol\} +ledger +4( +0)+ +\d+s ago +[12] +\d+s +0 +-$/m);
     const lag = { subscription: "ledger", partitions: 2, pending: 4, givenUp: 0 };
     expect(await json<TopicLag[]>("lag", Ticks.name)).toMatchObject([lag]);
   });
@@ -71,6 +71,30 @@ describe("plexus topic lag", () => {
     expect(code).toBe(3);
     expect(stderr).toMatch(/^plexus topic lag: NO_TOPIC: .*nothing.*`plexus topic ls`.*\n$/);
   });
+});
+
+it("plexus topic shows a stuck key, and pauses, rewinds, resumes and removes its subscription", async () => {
+  const which = [Ticks.name, "ledger"];
+  await publish(0, 2);
+  const member = await mesh.subscribe(Ticks, () => Promise.reject(new Error("no books")), {
+    name: "ledger",
+    maxDeliveries: 99,
+  });
+  await publish(2, 1);
+  await expect
+    .poll(async () => (await run("stuck", ...which)).stdout)
+    .toMatch(/^even +3 +\d+s +0 +retrying/m);
+  expect(await json("pause", ...which)).toMatchObject({ paused: true });
+  expect((await run("lag")).stdout).toMatch(/paused$/m);
+  await member.unsubscribe();
+  expect((await run("rewind", ...which)).code).toBe(2);
+  expect((await run("rewind", ...which, "--from", "1h")).stdout).toContain(
+    "3 open events, and is still paused",
+  );
+  await run("resume", ...which);
+  expect(await json("lag")).toMatchObject([{ paused: false }]);
+  expect(await json("remove", ...which)).toMatchObject({ removed: true });
+  expect((await run("pause", ...which)).code).toBe(3);
 });
 
 describe("plexus topic replay", () => {

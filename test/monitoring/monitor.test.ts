@@ -54,6 +54,10 @@ test("plexus monitor shows what waits for an agent that no process has ever host
     "tasks_delayed{agent=jobs}": 1,
     "task_hosts{agent=jobs}": 0,
     "subscription_lag{topic=news,subscription=reader}": 1,
+    "subscription_runnable{topic=news,subscription=reader}": 1,
+    "subscription_keep_seconds{topic=news,subscription=reader}": 604_800,
+    "subscription_expired{topic=news,subscription=reader}": 0,
+    "task_runnable{agent=jobs}": 2,
     questions_waiting: 1,
     "schedules{state=unattended}": 1,
     [`stream_copies_wanted{stream=${meshes.name}-tasks}`]: 1,
@@ -64,6 +68,25 @@ test("plexus monitor shows what waits for an agent that no process has ever host
   );
   expect(values["schedule_late_seconds{state=unattended}"]).toBeGreaterThan(30);
   await monitor.kill("SIGINT");
+});
+
+test("paused tasks and events wait, and are not runnable", async () => {
+  const mesh = await meshes.join();
+  await mesh.submit(Jobs, "run", 1);
+  await mesh.subscribe(News, () => undefined, { name: "reader" });
+  await mesh.queues.pause("jobs.run");
+  await mesh.topics.pause(News, "reader");
+  await mesh.publish(News, 1);
+  monitorMesh(mesh);
+  await expect
+    .poll(() => scrape(mesh))
+    .toMatchObject({
+      "task_backlog{agent=jobs}": 1,
+      "task_runnable{agent=jobs}": 0,
+      "subscription_lag{topic=news,subscription=reader}": 1,
+      "subscription_runnable{topic=news,subscription=reader}": 0,
+      "subscription_paused{topic=news,subscription=reader}": 1,
+    });
 });
 
 test("plexus monitor says what to do about a port that is taken", async () => {

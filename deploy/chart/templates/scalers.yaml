@@ -35,6 +35,8 @@ spec:
   maxReplicaCount: {{ int .max }}
   pollingInterval: 15
   cooldownPeriod: {{ $downAfter }}
+  {{- /* A listener has no lag that could wake it until its first replica has run. */}}
+  initialCooldownPeriod: {{ max 300 $downAfter }}
   {{- /* Without Prometheus the agent keeps its replicas. KEDA's default would set it to this number, however busy it is. */}}
   fallback: { failureThreshold: 3, replicas: {{ max 1 .min }}, behavior: currentReplicasIfHigher }
   advanced:
@@ -44,13 +46,28 @@ spec:
       behavior:
         scaleDown: { stabilizationWindowSeconds: {{ $downAfter }} }
   triggers:
+    {{- if or .agents (not .subscriptions) }}
     - type: prometheus
       metricType: AverageValue
       metadata:
         serverAddress: {{ quote $.Values.keda.prometheus }}
         {{- /* No queue yet reads as 0. A monitor that is gone or blind reads as nothing, which is an error. */}}
-        query: {{ printf "sum(max by (agent) (plexus_task_backlog{%s,agent=~%q})) or 0 * max(plexus_monitor_up{%s,source=\"queues\"} == 1)" $mesh $agents $mesh | quote }}
+        {{- /* A listener's runnable events are tasks once it has a host, so the greater figure counts and not their sum. */}}
+        {{- $own := printf "{%s,agent=~%q}" $mesh $agents }}
+        {{- $events := printf "sum by (agent) (max by (agent, topic, subscription) (plexus_subscription_runnable%s))" $own }}
+        query: {{ printf "sum(max by (agent) (plexus_task_runnable%s or plexus_task_backlog%s or %s)) or 0 * max(plexus_monitor_up{%s,source=\"queues\"} == 1)" $own $own $events $mesh | quote }}
         threshold: {{ toJson .backlog | quote }}
         ignoreNullValues: "false"
+    {{- end }}
+    {{- if .subscriptions }}
+    - type: prometheus
+      metricType: AverageValue
+      metadata:
+        serverAddress: {{ quote $.Values.keda.prometheus }}
+        {{- /* A subscription that does not exist yet reads as nothing, so the fallback starts a replica that creates it. */}}
+        query: {{ printf "sum(max by (topic, subscription) (plexus_subscription_runnable{%s,subscription=~%q}))" $mesh (join "|" .subscriptions) | quote }}
+        threshold: {{ toJson .backlog | quote }}
+        ignoreNullValues: "false"
+    {{- end }}
 {{- end }}
 {{- end }}

@@ -65,7 +65,7 @@ function environment({ notes }: Draft, name: string, { env }: Entry): Record<str
 
 function scaling(draft: Draft, name: string, policy: Policy, scaler: Scaler): object {
   if (scaler === "plexus") return { autoscaled: true };
-  const { min, max, target, stabilize } = policy;
+  const { min, max, target, stabilize, subscriptions } = policy;
   const agents = agentsOf(name, draft.definition.agents[name]!);
   const downAfterSeconds = Math.min(Math.ceil(stabilize.down / 1_000), MAX_WINDOW_SECONDS);
   if (scaler === "hpa") {
@@ -81,9 +81,16 @@ function scaling(draft: Draft, name: string, policy: Policy, scaler: Scaler): ob
       `KEDA goes by the backlog. Add agents.${name}.scale.target.backlog, or choose another --scaler.`,
     );
   draft.notes.push(
-    `${name}: KEDA takes only min, max, agents, target.backlog and stabilize.down. Set keda.prometheus in your values.`,
+    `${name}: KEDA takes only min, max, agents, subscriptions, target.backlog and stabilize.down. Set keda.prometheus in your values.`,
   );
   return {
-    keda: { min, max, backlog: target.backlog, agents, downAfterSeconds },
+    keda: {
+      min,
+      max,
+      backlog: target.backlog,
+      ...(agents.length > 0 && { agents }),
+      ...(subscriptions && { subscriptions }),
+      downAfterSeconds,
+    },
   };
 }

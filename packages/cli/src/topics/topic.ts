@@ -3,13 +3,16 @@ import { topicLagCommand } from "./lag.ts";
 import { topicListCommand } from "./list.ts";
 import { topicPublishCommand } from "./publish.ts";
 import { topicReplayCommand } from "./replay.ts";
+import { subscriptionCommands } from "./subscriptions.ts";
 
-/** `plexus topic ls|lag|replay` */
+/** `plexus topic` */
 export function topicCommand(): Command {
-  return new Command("topic")
-    .description("see the durable topics of a mesh, and what is stored on them")
+  const command = new Command("topic")
+    .description("work with the durable topics of a mesh, and with their subscriptions")
     .addCommand(topicListCommand())
     .addCommand(topicLagCommand())
     .addCommand(topicPublishCommand())
     .addCommand(topicReplayCommand());
+  for (const one of subscriptionCommands()) command.addCommand(one);
+  return command;
 }

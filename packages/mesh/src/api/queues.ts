@@ -42,6 +42,9 @@ export class MeshQueues {
         agent,
         backlog: parts.reduce((sum, { backlog }) => sum + backlog, 0),
         delayed: parts.reduce((sum, { delayed }) => sum + delayed, 0),
+        ...(parts.some(({ paused }) => paused) && {
+          paused: parts.reduce((sum, { paused = 0 }) => sum + paused, 0),
+        }),
         oldestMs: Math.max(...parts.map(({ oldestMs }) => oldestMs)),
         instances: instances.get(agent) ?? 0,
         pauses: this.pauses().filter((pause) => (pause.agent ?? agent) === agent),

@@ -159,6 +159,7 @@ function absenceOf(
   const sinceMs = before?.replicas === replicas ? before.sinceMs : nowMs;
   if (nowMs - sinceMs < START_MS) return { replicas, sinceMs };
   const cause =
+    short.missing ??
     unmatched(short) ??
     "they fail to start, are drained, or host it under another name than scale.agents has";
   const warning = `${replicas - short.ready} of ${replicas} replicas run no ${short.agent}: ${cause}`;
@@ -183,7 +184,14 @@ function greatestNeed({ policy, replicas, loads }: Situation, trends: Memory["tr
     const { agent, ready } = load;
     if (load.held) return [{ replicas, why: `${agent} is paused or halted` }];
     if (ready === 0 && load.queueless && replicas > 0)
-      return [{ replicas, why: `no agent, assistant or graph ${agent} has joined` }];
+      return [
+        {
+          replicas,
+          why: load.missing
+            ? `${agent} does not exist`
+            : `no agent, assistant or graph ${agent} has joined`,
+        },
+      ];
     if (!hasWork(load)) return [];
     // Adding replicas would not help while none of them can start.
     if (ready === 0 && replicas > 0) return [{ replicas, why: "no replica is ready yet" }];

@@ -52,11 +52,7 @@ export class LeaderLoop {
         const loads = agentsOf(name).map((agent) =>
           typeof seen === "string" ? seen : seen.get(agent)!,
         );
-        return this.#situation(
-          name,
-          policy,
-          loads.find((one) => typeof one === "string") ?? (loads as Load[]),
-        );
+        return this.#situation(name, policy, loads);
       }),
     );
     this.#signal.throwIfAborted();
@@ -65,7 +61,11 @@ export class LeaderLoop {
     );
   }
 
-  async #situation(name: string, policy: Policy, loads: Situation["loads"]): Promise<Situation> {
+  async #situation(
+    name: string,
+    policy: Policy,
+    ofAgents: readonly (Load | string)[],
+  ): Promise<Situation> {
     const known = this.#known.get(name) ?? { replicas: 0 };
     this.#known.set(name, known);
     known.problem = undefined;
@@ -73,6 +73,11 @@ export class LeaderLoop {
       known.problem = error.message;
       return { replicas: known.replicas, why: error.message };
     });
+    const ofSubscriptions = (policy.subscriptions ?? []).map((one) =>
+      this.#observer.subscriptions.load(one, known.replicas).catch((error: Error) => error.message),
+    );
+    const all = [...ofAgents, ...(await Promise.all(ofSubscriptions))];
+    const loads = all.find((one) => typeof one === "string") ?? (all as Load[]);
     return { name, policy, loads, fixed, replicas: known.replicas, memory: known.memory };
   }
 

@@ -21,6 +21,8 @@ export interface Load {
   readonly turns?: number;
   /** Set if no instance or queue has ever had this name: the names of the agents that are live instead. */
   readonly others?: readonly string[];
+  /** Set for a named subscription that does not exist: the words that say so. */
+  readonly missing?: string;
   /** True if an operator has paused or halted all or part of the agent. */
   readonly held?: boolean;
   /** True if the agent has delayed tasks, or a schedule that needs a host. */

@@ -2,6 +2,7 @@ import { assistantOf, hash32, ignoring, isMeshError } from "@plexus/core";
 import type { InstanceInfo, InstanceReport, Mesh } from "@plexus/mesh";
 import type { Load } from "./load.ts";
 import { agentsNamed } from "./names.ts";
+import { Subscriptions } from "./subscriptions.ts";
 
 /** The maximum number of instances to query. For a larger agent, the load is extrapolated from this sample. */
 const MAX_ASKED = 32;
@@ -21,6 +22,7 @@ const sum = <T>(list: readonly T[], of: (one: T) => number): number =>
 
 /** Reads the load of agents: their queues from the broker, the rest from their instances. */
 export class Observer {
+  readonly subscriptions: Subscriptions;
   readonly #mesh: Mesh;
   #totals = new Map<string, Totals>();
   /** For each agent, the arrival time of the oldest task that may start before the next sample, in monotonic ms. */
@@ -31,6 +33,7 @@ export class Observer {
 
   constructor(mesh: Mesh) {
     this.#mesh = mesh;
+    this.subscriptions = new Subscriptions(mesh);
   }
 
   /** Resolves with the load for each name of a policy, or with a text that says why it is unknown. */
@@ -50,6 +53,16 @@ export class Observer {
       this.#withSchedules(),
       ...agents.map((agent) => this.#work(live.get(agent) ?? [], before)),
     ]);
+    // A host queues the events that can run as tasks. So only an agent without hosts and tasks has events that its backlog lacks.
+    const unqueued = await Promise.all(
+      agents.map(async (agent) =>
+        live.has(agent) || queues.get(agent)?.backlog
+          ? 0
+          : this.subscriptions
+              .runnableFor(agent)
+              .catch((error: Error) => (isMeshError(error, "UNAUTHORIZED") ? 0 : error.message)),
+      ),
+    );
     const stops = [...mesh.halts(), ...mesh.queues.pauses()];
     const earliest = this.#earliest;
     this.#earliest = new Map(
@@ -58,12 +71,14 @@ export class Observer {
     const loadOf = (name: string, at: number): Load | string => {
       const [agent, counted] = [agents[at]!, work[at]!];
       if (typeof counted === "string") return counted;
+      const events = unqueued[at]!;
+      if (typeof events === "string") return events;
       const { runs, ...done } = counted;
       const { backlog = 0, oldestMs = 0, delayed = 0 } = queues.get(agent) ?? {};
       if (done.running > 0 && !queues.has(agent)) return `this role needs reads: [${agent}]`;
       return {
         agent,
-        backlog,
+        backlog: backlog + events,
         oldestMs,
         ...done,
         ...(assistantOf(agent) !== undefined && !queues.has(agent) && { turns: runs }),

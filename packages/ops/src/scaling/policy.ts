@@ -9,6 +9,8 @@ export interface ScalePolicy {
   readonly max: number;
   /** The names of the agents, entities, assistants and graphs whose load counts. Default: the process's name in the mesh file. */
   readonly agents?: readonly string[];
+  /** The named subscriptions whose runnable events count toward `target.backlog`. With this option, `agents` has no default. */
+  readonly subscriptions?: readonly string[];
   /** The load targets. The target that needs the most replicas wins. Default, without a schedule: `{ utilization: 0.7 }`. */
   readonly target?: {
     /** The number of tasks per replica, including running tasks. For an assistant, the number of running turns. */
@@ -58,6 +60,17 @@ export const policySchema = z
     min: z.int().min(0).default(1),
     max: count,
     agents: z.array(z.string().refine(isToken, "must be an agent's name")).min(1).optional(),
+    subscriptions: z
+      .array(
+        z
+          .string()
+          .refine(
+            isToken,
+            "must be a subscription's name; for a capability that listens, name its agent in agents",
+          ),
+      )
+      .min(1)
+      .optional(),
     target: z
       .strictObject({
         backlog: z.number().positive().optional(),
@@ -95,6 +108,10 @@ export const policySchema = z
     path: ["schedule"],
     error: "has a min above max",
   })
+  .refine(({ subscriptions, target }) => !subscriptions || target.backlog, {
+    path: ["subscriptions"],
+    error: "needs target.backlog, the number of events for each replica",
+  })
   .overwrite((policy) =>
     policy.schedule.length > 0 || Object.values(policy.target).some(Boolean)
       ? policy
@@ -114,7 +131,7 @@ interface Entry {
 
 /** The agents whose load determines the number of replicas of a process in the mesh file. */
 export function agentsOf(name: string, { scale, graphs }: Entry): string[] {
-  return scale?.agents ?? [graphs ? GRAPH_PREFIX + name : name];
+  return scale?.agents ?? (scale?.subscriptions ? [] : [graphs ? GRAPH_PREFIX + name : name]);
 }
 
 /** The scaling policies and the budget from a mesh file. */

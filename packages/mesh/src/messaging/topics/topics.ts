@@ -141,7 +141,7 @@ export class Topics {
     const { partitions, keepMs, maxBytes, dedupeMs, subject, stream } = await this.#ask(() =>
       this.#status.topic(name),
     );
-    return topic(name as "any", {
+    const found = topic(name as "any", {
       schema: z.any(),
       ...defined({ subject, stream }),
       durable: stream !== undefined || {
@@ -151,6 +151,8 @@ export class Topics {
         ...(maxBytes === undefined ? {} : { maxBytes }),
       },
     });
+    // State no limits, so that this copy never undoes a later change of them.
+    return { ...found, durable: { ...found.durable!, stated: [] } };
   }
 
   connectionLost(): void {

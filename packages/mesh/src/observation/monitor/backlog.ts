@@ -12,6 +12,8 @@ export interface Backlog {
   readonly backlog: number;
   /** The number of tasks that wait for their start time, their next attempt, a person, or a limit on their key. */
   readonly delayed: number;
+  /** How many tasks of the backlog are under a pause. Absent if none are. */
+  readonly paused?: number;
   /** How long the oldest task in the backlog has been due. */
   readonly oldestMs: number;
 }
@@ -60,16 +62,26 @@ async function backlogOf(services: TaskServices, agent: string): Promise<Backlog
   // No subject filter matches only the tasks that flow control holds back, so derive their number from the total.
   const keys = await countOf(services, services.runtime.subjects.flow(agent, "*", "*"));
   const all = keys.total === 0 ? 0 : (await count(services, agent, "*")).total;
+  const pauses = services.runtime.halts.pauses.filter((pause) => (pause.agent ?? agent) === agent);
+  const held = await Promise.all(
+    pauses.flatMap(({ capability }) =>
+      priorities.map((priority) => count(services, agent, priority, capability)),
+    ),
+  );
   return {
     agent,
     backlog,
+    paused: Math.min(
+      backlog,
+      held.reduce((sum, { total }) => sum + total, 0),
+    ),
     delayed: Math.max(later.total, all - backlog),
     oldestMs: Math.max(0, ...lanes.map(({ ageMs }) => ageMs)),
   };
 }
 
-function count(services: TaskServices, agent: string, priority: string) {
-  return countOf(services, services.runtime.subjects.task(agent, "*", priority, "*", "*"));
+function count(services: TaskServices, agent: string, priority: string, capability = "*") {
+  return countOf(services, services.runtime.subjects.task(agent, capability, priority, "*", "*"));
 }
 
 async function countOf({ js, store }: TaskServices, filter: string) {

@@ -32,6 +32,7 @@ export function sourcesOf(mesh: Mesh): Readonly<Record<string, Source>> {
   );
   return {
     ...STATELESS,
+    subscriptions: subscriptionSource(),
     agents: {
       labels: ["agent"],
       gauges: [
@@ -75,6 +76,61 @@ export function sourcesOf(mesh: Mesh): Readonly<Record<string, Source>> {
   };
 }
 
+/** Also logs the events that expire, because a subscription may have no process that could. */
+function subscriptionSource(): Source {
+  const logged = new Map<string, number>();
+  return {
+    labels: ["topic", "subscription", "agent"],
+    gauges: [
+      ["plexus_subscription_lag", "Stored events that a subscription has not handled"],
+      ["plexus_subscription_runnable", "Those of them that are running or could run now"],
+      ["plexus_subscription_oldest_age_seconds", "The age of the oldest of them"],
+      [
+        "plexus_subscription_keep_seconds",
+        "The age at which the topic deletes events; 0 without a limit",
+      ],
+      ["plexus_subscription_expired", "Events that the topic deleted before they were handled"],
+      ["plexus_subscription_paused", "1 while a subscription is paused"],
+    ],
+    async read({ topics, log }) {
+      const rows = (await topics.list()).map(async ({ topic, keepMs }) =>
+        (await topics.lag(topic))
+          .filter((lag) => !lag.replacedBy)
+          .map((lag) => {
+            const {
+              subscription,
+              agent,
+              pending,
+              ackPending,
+              runnable,
+              oldestMs,
+              expired,
+              paused,
+            } = lag;
+            const labels = { topic, subscription, ...(agent && { agent }) };
+            const key = `${topic} ${subscription}`;
+            if (expired > (logged.get(key) ?? 0))
+              log.warn(
+                { ...labels, expired },
+                `topic ${topic} has so far deleted ${expired} events that ${subscription} had not handled`,
+              );
+            logged.set(key, expired);
+            return [
+              labels,
+              pending + ackPending,
+              paused ? 0 : runnable,
+              oldestMs / 1_000,
+              keepMs / 1_000,
+              expired,
+              Number(paused),
+            ] as const;
+          }),
+      );
+      return (await Promise.all(rows)).flat();
+    },
+  };
+}
+
 const STATELESS: Readonly<Record<string, Source>> = {
   queues: {
     labels: ["agent"],
@@ -84,28 +140,24 @@ const STATELESS: Readonly<Record<string, Source>> = {
       ["plexus_tasks_delayed", "Tasks that wait for their time, their next attempt or a person"],
       ["plexus_task_hosts", "Live instances of an agent that has a queue"],
       ["plexus_task_queue_paused", "1 while all or some of the queue is paused or halted"],
+      ["plexus_task_runnable", "The backlog without the tasks that a pause holds"],
     ],
     read: async (mesh) =>
-      (await mesh.queues.list()).map(({ agent, backlog, oldestMs, delayed, instances, pauses }) => {
-        const held =
-          pauses.length > 0 || mesh.halts().some((halt) => (halt.agent ?? agent) === agent);
-        return [{ agent }, backlog, oldestMs / 1_000, delayed, instances, Number(held)];
-      }),
-  },
-  subscriptions: {
-    labels: ["topic", "subscription"],
-    gauges: [
-      ["plexus_subscription_lag", "Stored events that a named subscription has not handled"],
-    ],
-    async read({ topics }) {
-      const lags = await Promise.all((await topics.list()).map(({ topic }) => topics.lag(topic)));
-      return lags
-        .flat()
-        .map(({ topic, subscription, pending, ackPending }) => [
-          { topic, subscription },
-          pending + ackPending,
-        ]);
-    },
+      (await mesh.queues.list()).map(
+        ({ agent, backlog, oldestMs, delayed, instances, pauses, paused = 0 }) => {
+          const held =
+            pauses.length > 0 || mesh.halts().some((halt) => (halt.agent ?? agent) === agent);
+          return [
+            { agent },
+            backlog,
+            oldestMs / 1_000,
+            delayed,
+            instances,
+            Number(held),
+            backlog - paused,
+          ];
+        },
+      ),
   },
   streams: {
     labels: ["stream"],
