@@ -14,6 +14,7 @@ import {
   tracing,
 } from "@plexus/core";
 import { nowMs, nowUs } from "../base/clock.ts";
+import type { Once } from "../base/follow-up.ts";
 import type { Logger } from "../base/log.ts";
 import { UNDECIDED, isSampled, traceIdOf } from "../base/traceparent.ts";
 
@@ -92,6 +93,8 @@ export class Scope implements TaskContext {
   durable = false;
   /** The agent that the handler belongs to. Undefined for a subscriber's handler. */
   agent: string | undefined;
+  /** Set in the task of a listener, whose events, tasks and commands take effect once. */
+  declare once?: Once | undefined;
   #canceled: MeshError | undefined;
   #controller: AbortController | undefined;
   #listeners: Set<(reason: MeshError) => void> | undefined;

@@ -1,6 +1,9 @@
 import {
+  ASSISTANT_PREFIX,
+  GRAPH_PREFIX,
   KINDS,
   MeshError,
+  Workspaces,
   escapeKey,
   fingerprint,
   isMeshError,
@@ -15,8 +18,10 @@ import {
   type Entity,
   type Heritage,
 } from "@plexus/core";
-import type { z } from "zod";
+import { z } from "zod";
 import { nowMs, nowUs } from "../../base/clock.ts";
+import type { Once } from "../../base/follow-up.ts";
+import { outsideSchema } from "../../base/schema-issues.ts";
 import { currentScope, outgoingTrace } from "../../runtime/handler-context.ts";
 import { EntityCall } from "./command-call.ts";
 import type { CommandOptions, EntityRoute } from "./command-route.ts";
@@ -73,8 +78,14 @@ interface Called {
   readonly print: string | undefined;
 }
 
+const UNPARSED = z.unknown();
 const SEND_TIMEOUT_MS = 30_000;
 const MAX_SENDING = 65_536; // the most durable commands that may be waiting to be stored
+
+/** The options of a follow-up. Inputs are compared only under an id that the handler has given, and not with its own earlier input. */
+function withId(options: CommandOptions | undefined, id: string, changed: boolean): CommandOptions {
+  return { ...options, id, ...((options?.id === undefined || changed) && { anyInput: true }) };
+}
 
 /** Sends the commands of one entity from this process. */
 export class EntityCaller {
@@ -112,17 +123,60 @@ export class EntityCaller {
     validateKey(key);
     const client: Record<string, unknown> = { ...pastOf(this.#services, this.#entity, key) };
     for (const name of this.#routes.keys()) {
-      const call = async (input: unknown, options?: CommandOptions): Promise<unknown> =>
-        this.#call(
-          { name, key, input: encodeInput(input), print: this.#print(name, input, options) },
-          this.#lastSent(this.#partition(key)),
-          options,
+      const call = async (input: unknown, options?: CommandOptions): Promise<unknown> => {
+        const once = this.#once();
+        if (once === undefined) return this.#execute(name, key, input, options);
+        // Record the output as it has arrived, because its schema may transform it.
+        const route = this.#routes.get(name)!;
+        const output = await once({
+          name: `command ${route.entity}.${name}`,
+          target: key,
+          value: input,
+          id: options?.id,
+          personal: this.#entity.forgettable,
+          send: (id, value, changed) =>
+            this.#execute(name, key, value, withId(options, id, changed), {
+              ...route,
+              output: UNPARSED,
+            }),
+        });
+        const parsed = validate(route.output, output);
+        if (parsed.success) return parsed.data;
+        throw outsideSchema(
+          `The output of ${route.entity}.${name}`,
+          parsed.error,
+          "INVALID_OUTPUT",
         );
+      };
       call.send = (input: unknown, options?: SendOptions): Promise<SentCommandHandle<unknown>> =>
         this.#send(name, key, input, options);
       client[name] = call;
     }
     return client;
+  }
+
+  /** The clients of graphs, assistants and workspaces poll with commands and keep their own ids, so their commands are no follow-ups. */
+  #once(): Once | undefined {
+    const once = currentScope()?.once;
+    const { name } = this.#entity;
+    if (once === undefined || this.#entity === Workspaces) return undefined;
+    return name.startsWith(GRAPH_PREFIX) || name.startsWith(ASSISTANT_PREFIX) ? undefined : once;
+  }
+
+  #execute(
+    name: string,
+    key: string,
+    input: unknown,
+    options?: CommandOptions,
+    route?: EntityRoute,
+  ): Promise<unknown> {
+    const called = {
+      name,
+      key,
+      input: encodeInput(input),
+      print: this.#print(name, input, options),
+    };
+    return this.#call(called, this.#lastSent(this.#partition(key)), options, route);
   }
 
   /** Returns the sequence that a direct command must wait for. Resets after a rollback, so that none waits for a lost command. */
@@ -148,8 +202,8 @@ export class EntityCaller {
     { name, key, ...given }: Called,
     after = 0,
     options: CommandOptions = {},
+    route = this.#routes.get(name)!,
   ): Promise<unknown> {
-    const route = this.#routes.get(name)!;
     const { id = newId(), signal } = options;
     const command = { id: validateCommandId(id), after, ...given };
     return new EntityCall(route, this.#partition(key), key, command, options).run(signal);
@@ -172,6 +226,28 @@ export class EntityCaller {
     input: unknown,
     options: SendOptions = {},
   ): Promise<SentCommandHandle<unknown>> {
+    const once = this.#once();
+    const { id, print, sequence } = await (once?.({
+      name: `send ${this.#entity.name}.${name}`,
+      target: key,
+      value: input,
+      id: options.id,
+      send: (own, value, changed) => this.#enqueue(name, key, value, withId(options, own, changed)),
+    }) ?? this.#enqueue(name, key, input, options));
+    if (once) this.#noteSent(this.#partition(key), sequence); // another process may have sent it
+    return {
+      id,
+      result: (waiting = {}) => this.#outcome({ name, key, print }, sequence, { ...waiting, id }),
+    };
+  }
+
+  #noteSent(partition: number, sequence: number): void {
+    const { js, store } = this.#services;
+    this.#sent.set(partition, Math.max(sequence, this.#lastSent(partition)));
+    js.history(store.commands).saw({ sequence });
+  }
+
+  async #enqueue(name: string, key: string, input: unknown, options: SendOptions) {
     const { id = newId(), timeout = SEND_TIMEOUT_MS } = options;
     const untilMs = nowMs() + toMs(timeout);
     const print = this.#print(name, input, options);
@@ -186,17 +262,12 @@ export class EntityCaller {
     const storing = this.#store(fields, key, id, untilMs, this.#storing.get(key));
     this.#storing.set(key, storing);
     this.#sending++;
-    let sequence: number;
     try {
-      sequence = await storing;
+      return { id, print, sequence: await storing };
     } finally {
       this.#sending--;
       if (this.#storing.get(key) === storing) this.#storing.delete(key);
     }
-    return {
-      id,
-      result: (waiting = {}) => this.#outcome({ name, key, print }, sequence, { ...waiting, id }),
-    };
   }
 
   /** Stores a command after the key's previous command has been stored or has failed. */
@@ -245,8 +316,7 @@ export class EntityCaller {
         return js.publish(subject, bytes, { headers });
       };
       const sequence = await this.#services.retryUntilDecided(publish, { untilMs });
-      this.#sent.set(partition, Math.max(sequence, this.#lastSent(partition)));
-      js.history(store.commands).saw({ sequence });
+      this.#noteSent(partition, sequence);
       return sequence;
     } catch (cause) {
       if (!isMeshError(cause, "TIMEOUT")) throw cause;

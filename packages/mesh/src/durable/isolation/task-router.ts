@@ -34,6 +34,7 @@ import { Offers, type Wanted } from "../tasks/offers.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import type { TaskStatus } from "../tasks/status.ts";
 import type { SubmitOptions } from "../tasks/submit-options.ts";
+import { submitOnce } from "./submit-once.ts";
 import { durableCapability } from "../tasks/submitter.ts";
 import { Tasks, type TaskOptions } from "../workers/tasks.ts";
 import { wake } from "../tasks/requeue.ts";
@@ -106,10 +107,26 @@ export class TaskRouter {
   }
 
   submit(contract: Agent, name: string, input: unknown, options: SubmitOptions): Promise<Handle> {
-    return this.of(contract.name).submit(contract, name, input, options);
+    const tasks = this.of(contract.name);
+    return submitOnce(`${contract.name}.${name}`, input, options, {
+      submit: (...given) => tasks.submit(contract, name, ...given),
+      open: (id) => tasks.open(id, contract.capabilities[name]),
+    });
   }
 
-  async submitByName(...submission: Parameters<Tasks["submitByName"]>): Promise<Handle> {
+  submitByName(
+    agent: string,
+    name: string,
+    input: unknown,
+    options: SubmitOptions,
+  ): Promise<Handle> {
+    return submitOnce(`${agent}.${name}`, input, options, {
+      submit: (...given) => this.#submitByName(agent, name, ...given),
+      open: (id) => this.of(agent).open(id),
+    });
+  }
+
+  async #submitByName(...submission: Parameters<Tasks["submitByName"]>): Promise<Handle> {
     const [agent, , , { timeout = OPEN_MS }] = submission;
     const owner = ownerOf(this.#runtime, agent);
     if (owner !== undefined && !this.#tasks.has(owner)) {
@@ -125,7 +142,14 @@ export class TaskRouter {
   }
 
   /** Submits a task to the best agent that offers the capability. */
-  async submitWanted(wanted: Wanted, input: unknown, options: SubmitOptions = {}): Promise<Handle> {
+  submitWanted(wanted: Wanted, input: unknown, options: SubmitOptions = {}): Promise<TaskHandle> {
+    return submitOnce<TaskHandle>(wanted.capability, input, options, {
+      submit: (...given) => this.#submitWanted(wanted, ...given),
+      open: (id) => this.open(id),
+    });
+  }
+
+  async #submitWanted(wanted: Wanted, input: unknown, options: SubmitOptions): Promise<Handle> {
     const { capability, otherwise } = wanted;
     if (typeof otherwise?.agent === "object") {
       durableCapability(otherwise.agent, otherwise.capability);
@@ -140,13 +164,13 @@ export class TaskRouter {
     const earlier = id === undefined ? undefined : await this.#earlier(id);
     if (earlier) {
       const given = earlier.capability === capability ? input : asked;
-      return this.submitByName(earlier.agent, earlier.capability, given, options, asked);
+      return this.#submitByName(earlier.agent, earlier.capability, given, options, asked);
     }
     const agent = await this.#offers.pick(wanted, lot);
-    if (agent !== undefined) return this.submitByName(agent, capability, input, options, asked);
+    if (agent !== undefined) return this.#submitByName(agent, capability, input, options, asked);
     const { agent: other, capability: any } = otherwise!;
     const name = typeof other === "string" ? other : other.name;
-    return this.submitByName(name, any, asked, options, asked);
+    return this.#submitByName(name, any, asked, options, asked);
   }
 
   /** Returns the handle of any task, whoever submitted it. */

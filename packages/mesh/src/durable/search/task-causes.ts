@@ -1,4 +1,5 @@
 import { decodeRecorded, isReservation, ulidToHex } from "@plexus/core";
+import { FOLLOW_UP } from "../../base/follow-up.ts";
 import { isTraceparent, traceIdOf } from "../../base/traceparent.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import { assertTaskWithinLimits, limitsOf } from "./capability-limits.ts";
@@ -58,9 +59,9 @@ export async function effectsOf(
   return Promise.all(
     stored
       .filter(({ subject }) => !subject.startsWith(notes))
-      .filter(({ data }) => !isReservation(readEnvelope(data).name))
-      .map(async ({ data, storedAt: at }) => {
-        const { name, payload } = readEnvelope(data);
+      .map(({ data, storedAt }) => [readEnvelope(data), storedAt] as const)
+      .filter(([{ name }]) => !isReservation(name) && !name.startsWith(FOLLOW_UP))
+      .map(async ([{ name, payload }, at]) => {
         const clear = await contentOf(services, agent, effectOwner(id, name), payload);
         return { name, at, value: decodeRecorded(clear) };
       }),

@@ -56,16 +56,19 @@ export class Attempt {
       const leftMs = Math.min(scope.deadlineMs - nowMs(), MAX_TIMER_MS);
       timer = setTimeout(() => scope.cancel(this.#late()), leftMs);
     }
+    const handler: Served["handler"] = served.capability.on
+      ? (...given) => scope.withFollowUps(() => served.handler(...given))
+      : served.handler;
     try {
       const traced = services.runtime.spans?.around(
-        served.handler,
+        handler,
         scope,
         "task",
         { name: agent, forgettable: this.#forgettable },
         served.name,
         this.#owner.metrics(served.name).duration,
       );
-      const result = startReplayed(() => runInScope(scope, traced ?? served.handler, input, scope));
+      const result = startReplayed(() => runInScope(scope, traced ?? handler, input, scope));
       this.handling = result;
       const value: unknown = isThenable(result) ? await orCanceled(scope, result) : result;
       return scope.broken ? { error: scope.broken } : accepted(served, value);

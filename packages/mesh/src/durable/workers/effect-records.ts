@@ -48,6 +48,10 @@ interface Task {
   readonly sender: string;
 }
 
+type Recordable = Pick<NewEffect, "id" | "prepare" | "run" | "owns"> & {
+  finished(): EffectOrigin | undefined;
+};
+
 const BATCH = 256;
 /** An effect that predates the submission by this share of the results' retention time is stale. The margin allows for clock skew. */
 const EXPIRED_SHARE = 0.9;
@@ -90,8 +94,14 @@ export class EffectRecords {
     await this.#store(name, this.#encode(name, encodePayload(value)));
   }
 
+  /** Records a value that has no place in the order of a replay. Resolves with the first value that any execution has recorded. */
+  keepFirst(id: string, value: unknown): Promise<unknown> {
+    const unordered = { prepare: () => undefined, finished: () => undefined, owns: () => true };
+    return this.carryOut({ ...unordered, id, run: async () => value });
+  }
+
   /** Runs the effect and records its result. Resolves with the first result that any execution has recorded. */
-  async carryOut(effect: NewEffect): Promise<unknown> {
+  async carryOut(effect: Recordable): Promise<unknown> {
     const { js, store } = this.#services;
     const { id } = effect;
     if (this.#execution.repeated) {
@@ -123,7 +133,7 @@ export class EffectRecords {
   }
 
   async #storeLarge(
-    effect: NewEffect,
+    effect: Recordable,
     encoded: Uint8Array,
     origin: EffectOrigin | undefined,
   ): Promise<unknown> {
@@ -145,7 +155,7 @@ export class EffectRecords {
     return this.#adopt(effect, first);
   }
 
-  async #adopt(effect: NewEffect, data: Uint8Array): Promise<unknown> {
+  async #adopt(effect: Recordable, data: Uint8Array): Promise<unknown> {
     const record = await this.#read(data);
     if (effect.owns(record.origin)) return record.value();
     const text = `Another execution of the task has recorded the effect ${quote(effect.id)} for another branch.`;

@@ -6,6 +6,7 @@ import { EffectRecords, type Recording } from "./effect-records.ts";
 import type { HandledEvent } from "../../runtime/listener-context.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import { eventOf } from "../tasks/message.ts";
+import { FollowUps } from "./follow-ups.ts";
 import type { Slot } from "./slot.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { tenantOfTask } from "../tasks/tenant.ts";
@@ -28,6 +29,7 @@ export class TaskScope extends Scope {
   readonly #execution: Execution;
   readonly #tenant: string | undefined;
   #replay: EffectReplay | undefined;
+  #followUps: FollowUps | undefined;
 
   constructor(
     services: TaskServices,
@@ -85,14 +87,24 @@ export class TaskScope extends Scope {
 
   /** The error that makes a replay impossible. The execution fails with this error even if the handler catches it. */
   get broken(): MeshError | undefined {
-    return this.#replay?.broken;
+    return this.#replay?.broken ?? this.#followUps?.broken;
+  }
+
+  /** Runs a listener's handler, so that what it publishes, submits or commands takes effect once. */
+  withFollowUps(handler: () => unknown): Promise<unknown> {
+    return (this.#followUps = new FollowUps(this, () => this.#records)).handle(handler);
+  }
+
+  get #records(): EffectRecords {
+    return (this.#execution.records ??= new EffectRecords(this.#services, this.#execution, this));
   }
 
   override effect<T>(name: string, run: (key: string) => T | Promise<T>): Promise<T> {
     const execution = this.#execution;
-    const records = (execution.records ??= new EffectRecords(this.#services, execution, this));
+    const [records, followUps] = [this.#records, this.#followUps];
+    const work: typeof run = followUps ? (key) => followUps.inside(key, () => run(key)) : run;
     this.#replay ??= new EffectReplay(records);
-    return this.#replay.effect(name, run, (one) =>
+    return this.#replay.effect(name, work, (one) =>
       execution.ownership.effect(() => records.carryOut(one)),
     );
   }

@@ -5,6 +5,7 @@ import {
   agent as makeContract,
   encodePayload,
   type Agent,
+  type Capability,
   type Duration,
   type Envelope,
 } from "@plexus/core";
@@ -118,8 +119,8 @@ export class Tasks {
   }
 
   /** Returns the handle of any task, whoever submitted it. */
-  open(id: string): Handle {
-    return new Handle(this.#submitter, validateTaskId(id), false);
+  open(id: string, capability?: Capability): Handle {
+    return new Handle(this.#submitter, validateTaskId(id), false, capability);
   }
 
   /** Subscribes to the control messages for all task hosts. Call it before the instance is registered. */

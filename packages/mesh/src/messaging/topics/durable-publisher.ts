@@ -12,6 +12,7 @@ import {
 } from "@plexus/core";
 import { refusal, unheard } from "../../runtime/chains/chain-rules.ts";
 import { nowMs } from "../../base/clock.ts";
+import { eventFollowUp } from "./publish-once.ts";
 import { eventFields, type PublishOptions } from "./publisher.ts";
 import { currentScope } from "../../runtime/handler-context.ts";
 import type { Cell } from "../../base/histogram.ts";
@@ -28,13 +29,15 @@ const DEFAULT_TIMEOUT_MS = 30_000;
 
 /** Publishes to one durable topic: encodes each value and hands it to the topic's writer. */
 export class DurablePublisher {
+  readonly #services: TopicServices;
   readonly #runtime: Runtime;
   readonly #store: TopicStore;
   readonly #topic: Topic;
   readonly #writer: TopicWriter;
   readonly #published: Cell;
 
-  constructor({ runtime, store }: TopicServices, topic: Topic, writer: TopicWriter) {
+  constructor(services: TopicServices, topic: Topic, writer: TopicWriter) {
+    const { runtime, store } = (this.#services = services);
     this.#runtime = runtime;
     this.#store = store;
     this.#topic = topic;
@@ -46,11 +49,21 @@ export class DurablePublisher {
     try {
       this.#store.assertPartitions(this.#topic);
       const fields = eventFields(this.#runtime, this.#topic, value, options);
-      const published = this.#publish(value, fields, options);
+      const once = currentScope()?.once;
+      const published = once
+        ? once(this.#followUp(value, fields, options))
+        : this.#publish(value, fields, options);
       return typeof fields.lineage === "object" ? unheard(published) : published;
     } catch (error) {
       return refusal(error);
     }
+  }
+
+  #followUp(value: unknown, fields: EnvelopeFields, options: PublishOptions) {
+    const kept = { ...fields, payload: Uint8Array.from(fields.payload) };
+    return eventFollowUp(this.#services, this.#topic, value, options, (id, copy) =>
+      this.#publish(copy, kept, { ...options, id }),
+    );
   }
 
   async #publish(
