@@ -1,16 +1,21 @@
-import { role, topic } from "@plexus/core";
+import { agent, role, topic } from "@plexus/core";
 import { connect, type Mesh } from "@plexus/mesh";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { z } from "zod";
 import { startSecured } from "../../packages/cli/src/demo/secured.ts";
 import { LeaderLoop } from "../../packages/ops/src/scaling/leader-loop.ts";
 import { planOf, policySchema, type ScalePolicy } from "../../packages/ops/src/scaling/policy.ts";
-import { inTurn, silent, upTo } from "../support/mesh.ts";
+import { gate, inTurn, silent, upTo } from "../support/mesh.ts";
 
 const schema = z.object({ account: z.string() });
 const Fills = topic("fills.{account}", { schema, durable: { partitions: 4 } });
+const Clerk = agent("clerk", { capabilities: { file: { on: Fills } } });
 const roles = [
-  role("scaler", { operates: ["inspect", "observe"], writes: [{ bucket: "autoscaler" }] }),
+  role("scaler", {
+    operates: ["inspect", "observe"],
+    reads: [Clerk],
+    writes: [{ bucket: "autoscaler" }],
+  }),
   role("books", { subscribes: [Fills] }),
 ];
 const stack = new AsyncDisposableStack();
@@ -63,6 +68,18 @@ test("a named subscription scales by its partitions with open events, and its ro
     "subscription.rewind",
     "subscription.remove",
   ]);
+});
+
+test("an event wakes a listener from zero, and each busy key then counts once", async () => {
+  const decide = () => decision({ agents: ["clerk"] });
+  await (await admin.host(Clerk, { file: () => undefined })).drain();
+  await expect.poll(decide).toMatchObject({ to: 0, problem: undefined });
+  await inTurn(upTo(30), (n) => admin.publish(Fills, { account: `a${n % 3}` }));
+  expect(await decide()).toMatchObject({ to: 1 });
+  const busy = gate();
+  stack.defer(() => busy.open());
+  await admin.host(Clerk, { file: () => busy.opened });
+  await expect.poll(decide).toMatchObject({ need: 3, loads: [{ ready: 1, running: 3 }] });
 });
 
 test("a policy for subscriptions needs a backlog as its target", async () => {

@@ -53,16 +53,30 @@ export interface MeshTopics {
 export function createTopics(session: Session): MeshTopics {
   const { topics } = session;
   const listeners = new ListenerControl(session);
-  const controlOf = (name: string) => (name.includes(".") ? listeners : topics.named);
-  const lag = async (topic: Topic | string): Promise<TopicLag[]> => [
-    ...(await topics.named.lag(nameOf(topic))),
-    ...(await listeners.lag(nameOf(topic))),
-  ];
+  const controlOf = (name: string): SubscriptionControl =>
+    name.includes(".") ? listeners : topics.named;
 
-  /** Returns the control of a subscription that exists. */
-  async function find(topic: string, subscription: string): Promise<SubscriptionControl> {
-    const names = (await lag(topic)).map((one) => one.subscription);
-    if (names.includes(subscription)) return controlOf(subscription);
+  async function lag(topic: Topic | string): Promise<TopicLag[]> {
+    const all = [
+      ...(await topics.named.lag(nameOf(topic))),
+      ...(await listeners.lag(nameOf(topic))),
+    ];
+    return all.map((one) => {
+      const heir = one.paused && all.find(({ replaces }) => replaces === one.subscription);
+      return heir ? { ...one, replacedBy: heir.subscription, oldestMs: 0, expired: 0 } : one;
+    });
+  }
+
+  /** Returns the lag of a subscription that exists. @param toRun true if it is to get events, which a replaced one must not */
+  async function find(topic: string, subscription: string, toRun = false): Promise<TopicLag> {
+    const all = await lag(topic);
+    const found = all.find((one) => one.subscription === subscription);
+    if (found?.replacedBy && toRun) {
+      const text = `${found.replacedBy} has replaced ${subscription}, so both would handle each event. To go back, remove ${found.replacedBy} first.`;
+      throw new MeshError("CONFLICT", text);
+    }
+    if (found) return found;
+    const names = all.map((one) => one.subscription);
     const text = `Topic ${topic} has no subscription ${quote(subscription)}.${didYouMean(subscription, names)}`;
     throw new MeshError("NO_SUBSCRIPTION", text);
   }
@@ -70,7 +84,8 @@ export function createTopics(session: Session): MeshTopics {
   const change =
     (verb: "pause" | "resume" | "remove") => async (of: Topic | string, subscription: string) => {
       const topic = nameOf(of);
-      await (await find(topic, subscription))[verb](topic, subscription);
+      const { replacedBy } = await find(topic, subscription, verb === "resume");
+      await controlOf(subscription)[verb](topic, subscription, replacedBy !== undefined);
       session.audit?.record({
         action: `subscription.${verb}`,
         target: topic,
@@ -89,7 +104,8 @@ export function createTopics(session: Session): MeshTopics {
       if (!Number.isSafeInteger(limit) || limit < 1)
         throw new MeshError("INVALID_INPUT", "limit must be a whole number from 1.");
       const topic = nameOf(of);
-      return (await find(topic, subscription)).stuck(topic, subscription, limit);
+      const { replacedBy } = await find(topic, subscription);
+      return replacedBy ? [] : controlOf(subscription).stuck(topic, subscription, limit);
     },
     pause: change("pause"),
     resume: change("resume"),
@@ -99,7 +115,8 @@ export function createTopics(session: Session): MeshTopics {
         throw new MeshError("INVALID_INPUT", 'A rewind skips no events, so it cannot go to "new".');
       checkFrom(to);
       const topic = nameOf(of);
-      await (await find(topic, subscription)).rewind(topic, subscription, to);
+      await find(topic, subscription, true);
+      await controlOf(subscription).rewind(topic, subscription, to);
       const details = { subscription, to: JSON.stringify(to) };
       session.audit?.record({ action: "subscription.rewind", target: topic, details });
     },

@@ -1,13 +1,13 @@
 import { jetstreamManager } from "@nats-io/jetstream";
-import { topic, type Topic } from "@plexus/core";
+import { agent, topic, type Topic } from "@plexus/core";
 import { describe, expect, test } from "vitest";
 import { z } from "zod";
 import { gate, inTurn, silent, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
 import type { Mesh } from "../../mesh.ts";
 import { sessionOf } from "../../session-of.ts";
 import { JetStream } from "../../transport/jetstream/jetstream.ts";
-import { subscriptionsIn } from "./operating/consumers.ts";
-import { planRewind } from "./operating/rewind.ts";
+import { subscriptionsIn } from "./consumers.ts";
+import { planRewind } from "./rewind.ts";
 
 const meshes = useMeshes();
 const schema = z.object({ account: z.string(), n: z.number() });
@@ -66,6 +66,43 @@ test("a subscription is removed only when no member runs, and a wrong name gets 
   await stop();
   await mesh.topics.remove(Fills, name);
   expect(await mesh.topics()).toMatchObject([{ consumers: 0 }]);
+});
+
+test("a replaced subscription says so, cannot be resumed, and is removed despite its open delivery", async () => {
+  const mesh = await meshes.join();
+  const failing = await mesh.subscribe(Fills, () => Promise.reject(new Error("no")), {
+    name,
+    maxDeliveries: 99,
+  });
+  await publish(mesh, 2);
+  await expect.poll(() => lagOf(mesh)).toMatchObject({ redelivered: 1 });
+  await failing.unsubscribe();
+  const Books = agent("books", {
+    capabilities: { post: { on: { topic: Fills, replaces: name } } },
+  });
+  await mesh.host(Books, { post: () => undefined });
+  await expect
+    .poll(() => lagOf(mesh))
+    .toMatchObject({ replacedBy: "books.post", ackPending: 1, runnable: 0, oldestMs: 0 });
+  await expect(mesh.topics.resume(Fills, name)).rejects.toMatchObject({ code: "CONFLICT" });
+  await mesh.topics.remove(Fills, name);
+  expect(await mesh.topics.lag(Fills)).toMatchObject([{ subscription: "books.post" }]);
+});
+
+test("a paused subscription is not removed under a member whose slots are full", async () => {
+  const mesh = await meshes.join();
+  const [started, ended] = [gate(), gate()];
+  const handle = () => {
+    started.open();
+    return ended.opened;
+  };
+  await mesh.subscribe(Fills, handle, { name, concurrency: 1 });
+  await publish(mesh, 1);
+  await started.opened;
+  await mesh.topics.pause(Fills, name);
+  await expect(mesh.topics.remove(Fills, name).finally(() => ended.open())).rejects.toMatchObject({
+    code: "CONFLICT",
+  });
 });
 
 describe("a rewind", () => {

@@ -1,20 +1,13 @@
-import type { ConsumerInfo } from "@nats-io/jetstream";
 import { MeshError, settledWithin, unescapeKey, type From } from "@plexus/core";
 import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
-import { getMessage } from "../../transport/jetstream/broker-api.ts";
+import { getMessage, type ConsumerInfo } from "../../transport/jetstream/broker-api.ts";
 import { brokerTime } from "../../transport/jetstream/broker-time.ts";
 import { NS_PER_MS } from "../../transport/stores/cursor-store.ts";
 import type { TopicLag, TopicStatus } from "../../transport/stores/topic-status.ts";
-import {
-  isComplete,
-  isWorking,
-  subscriptionsIn,
-  timeOf,
-  type Named,
-} from "./operating/consumers.ts";
-import { tallyEveryMs } from "./operating/expiry.ts";
-import { NamedLag } from "./operating/named-lag.ts";
-import { deleteConsumer, finishRewind, planRewind } from "./operating/rewind.ts";
+import { isComplete, isWorking, subscriptionsIn, timeOf, type Named } from "./consumers.ts";
+import { tallyEveryMs } from "./expiry.ts";
+import { NamedLag } from "./named-lag.ts";
+import { deleteConsumer, finishRewind, planRewind } from "./rewind.ts";
 import type { TopicServices } from "./services.ts";
 import type { StuckKey, SubscriptionControl } from "./subscription-control.ts";
 
@@ -85,9 +78,9 @@ export class NamedControl implements SubscriptionControl {
     await this.#ask(async () => this.#lag.record(await this.#find(topic, subscription)));
   }
 
-  async remove(topic: string, subscription: string): Promise<void> {
+  async remove(topic: string, subscription: string, isReplaced = false): Promise<void> {
     const { stream, consumers, plan } = await this.#ask(() => this.#find(topic, subscription));
-    if (consumers.some((one) => one.num_waiting > 0 || (isWorking(one) && !one.paused)))
+    if (consumers.some((one) => one.num_waiting > 0 || (isWorking(one) && !isReplaced)))
       throw new MeshError(
         "CONFLICT",
         `A process runs subscription ${subscription}, and would create it again. Stop that process first.`,

@@ -27,6 +27,9 @@ export interface SubscriptionControl {
   resume(topic: string, subscription: string): Promise<void>;
   /** Handles the events from `to` on again. It never skips an open event. */
   rewind(topic: string, subscription: string, to: Exclude<From, "new">): Promise<void>;
-  /** Deletes the subscription's position. Rejects with `CONFLICT` while a process runs the subscription. */
-  remove(topic: string, subscription: string): Promise<void>;
+  /**
+   * Deletes the subscription's position. Rejects with `CONFLICT` while a process runs the subscription.
+   * @param isReplaced true if a listener has taken over, which leaves a delivery open that no process works on
+   */
+  remove(topic: string, subscription: string, isReplaced?: boolean): Promise<void>;
 }

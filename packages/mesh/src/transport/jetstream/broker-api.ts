@@ -2,6 +2,8 @@ import { ignoring } from "../../base/expected-errors.ts";
 import { isNoMessage } from "./error.ts";
 import type { ApiMessage } from "./stored-message.ts";
 
+export type { ConsumerConfig, ConsumerInfo, StreamInfo } from "@nats-io/jetstream";
+
 /** Sends requests to the JetStream API. `name` is the subject after `$JS.API.`. */
 export interface BrokerApi {
   api<Answer>(name: string, body: object): Promise<Answer>;

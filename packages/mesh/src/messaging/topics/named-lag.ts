@@ -1,12 +1,15 @@
-import type { ConsumerInfo, StreamInfo } from "@nats-io/jetstream";
 import { isMeshError } from "@plexus/core";
-import { nowMs } from "../../../base/clock.ts";
-import { ifReadable } from "../../../base/expected-errors.ts";
-import { getMessage } from "../../../transport/jetstream/broker-api.ts";
-import { NS_PER_MS } from "../../../transport/stores/cursor-store.ts";
-import type { TopicLag } from "../../../transport/stores/topic-status.ts";
-import { TOPIC } from "../../../transport/stores/topic-store.ts";
-import type { TopicServices } from "../services.ts";
+import { nowMs } from "../../base/clock.ts";
+import { ifReadable } from "../../base/expected-errors.ts";
+import {
+  getMessage,
+  type ConsumerInfo,
+  type StreamInfo,
+} from "../../transport/jetstream/broker-api.ts";
+import { NS_PER_MS } from "../../transport/stores/cursor-store.ts";
+import type { TopicLag } from "../../transport/stores/topic-status.ts";
+import { TOPIC } from "../../transport/stores/topic-store.ts";
+import type { TopicServices } from "./services.ts";
 import {
   hasOpen,
   isComplete,

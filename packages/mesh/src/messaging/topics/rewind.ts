@@ -1,10 +1,13 @@
-import { DeliverPolicy, type ConsumerConfig, type ConsumerInfo } from "@nats-io/jetstream";
 import { MeshError, isMeshError } from "@plexus/core";
-import { ignoring } from "../../../base/expected-errors.ts";
-import { newId } from "../../../runtime/runtime.ts";
-import type { BrokerApi } from "../../../transport/jetstream/broker-api.ts";
-import { SUBSCRIPTION, TOPIC } from "../../../transport/stores/topic-store.ts";
-import { CONSUMER_EXISTS, CONSUMER_MISSING } from "../../../transport/streams/streams.ts";
+import { ignoring } from "../../base/expected-errors.ts";
+import { newId } from "../../runtime/runtime.ts";
+import type {
+  BrokerApi,
+  ConsumerConfig,
+  ConsumerInfo,
+} from "../../transport/jetstream/broker-api.ts";
+import { SUBSCRIPTION, TOPIC } from "../../transport/stores/topic-store.ts";
+import { CONSUMER_EXISTS, CONSUMER_MISSING } from "../../transport/streams/streams.ts";
 import { REWINDS, openFrom, putConsumer, type Named } from "./consumers.ts";
 import { EXPIRED } from "./named-lag.ts";
 
@@ -35,7 +38,7 @@ export function planRewind(
     ...config,
     name,
     durable_name: name,
-    deliver_policy: DeliverPolicy.StartSequence,
+    deliver_policy: "by_start_sequence",
     opt_start_seq: to,
     metadata: {
       [TOPIC]: topic,

@@ -1,7 +1,11 @@
-import type { ConsumerConfig, ConsumerInfo, StreamInfo } from "@nats-io/jetstream";
-import type { BrokerApi } from "../../../transport/jetstream/broker-api.ts";
-import { NS_PER_MS } from "../../../transport/stores/cursor-store.ts";
-import { PARTITIONS, SUBSCRIPTION, TOPIC } from "../../../transport/stores/topic-store.ts";
+import type {
+  BrokerApi,
+  ConsumerConfig,
+  ConsumerInfo,
+  StreamInfo,
+} from "../../transport/jetstream/broker-api.ts";
+import { NS_PER_MS } from "../../transport/stores/cursor-store.ts";
+import { PARTITIONS, SUBSCRIPTION, TOPIC } from "../../transport/stores/topic-store.ts";
 
 /** A named subscription as the broker holds it. */
 export interface Named {
