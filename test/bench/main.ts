@@ -8,6 +8,7 @@ import { consolePages } from "./console.ts";
 import { conversations } from "./conversations.ts";
 import { decide } from "./decide.ts";
 import { DURABLE_CONTENDERS, durable } from "./durable.ts";
+import { events } from "./events.ts";
 import { fairness } from "./fairness.ts";
 import { fanOut } from "./fan-out.ts";
 import { files } from "./files.ts";
@@ -30,6 +31,7 @@ import { workspace } from "./workspace.ts";
 const benches: Record<string, Bench> = {
   rpc,
   trading,
+  events,
   files,
   fleet,
   fairness,

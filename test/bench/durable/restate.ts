@@ -11,6 +11,7 @@ export interface Context {
 }
 interface Sdk {
   readonly service: (definition: object) => object;
+  readonly object: (definition: object) => object;
   readonly createEndpointHandler: (options: {
     services: object[];
   }) => (request: Http2ServerRequest, response: Http2ServerResponse) => void;
