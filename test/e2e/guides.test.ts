@@ -18,6 +18,7 @@ const PAGES = {
   "guides/agreement": 3,
   "security/tokens": 1,
   "guides/outside-events": 1,
+  "guides/listeners": 1,
   "guides/topics": 1,
   "guides/testing-assistants": 2,
   "guides/skills": 1,

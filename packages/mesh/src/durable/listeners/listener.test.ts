@@ -275,3 +275,32 @@ test("the position moves with an agent that is isolated", async () => {
   await idle(isolated);
   expect(seen).toEqual(all(["a", "b"], 2));
 });
+
+test("a key that waits for a person holds no slot, says so, and asks once across a deploy", async () => {
+  const [old, mesh] = [await meshes.join(), await meshes.join()];
+  const { seen, sort } = ledger();
+  const host = (on: Mesh) =>
+    on.host(
+      triage(),
+      {
+        async sort(one, { signal }) {
+          if (one.customer === "a" && one.n === 0) await on.questions.ask("Refund?", { signal });
+          sort(one);
+        },
+      },
+      { taskConcurrency: 1, drainTimeout: 1 },
+    );
+  const asks = () =>
+    expect.poll(() => mesh.topics.stuck(Tickets, SORT)).toMatchObject([{ key: "a", state: "input_required", waiting: 1 }]);
+  await publish(mesh, ["a", "b"], 2);
+  const first = await host(old);
+  await expect.poll(() => seen).toEqual({ b: [0, 1] });
+  await asks();
+  await expect.poll(() => lag(mesh)).toMatchObject({ runnable: 0 });
+  const [question] = (await mesh.questions.list()).questions;
+  await first.drain();
+  await host(mesh);
+  await asks();
+  await mesh.questions.answer(question!.id, true);
+  await expect.poll(() => seen).toEqual(all(["a", "b"], 2));
+});

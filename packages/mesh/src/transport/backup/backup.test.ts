@@ -5,12 +5,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { jetstreamManager } from "@nats-io/jetstream";
 import { connect, headers } from "@nats-io/transport-node";
-import { agent, state, topic } from "@plexus/core";
+import { agent, sleep, state, topic } from "@plexus/core";
 import { startBroker } from "@plexus/testing";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { z } from "zod";
 import { plexus } from "../../../../../test/support/cli.ts";
-import { useMeshes } from "../../../../../test/support/mesh.ts";
+import { upTo, useMeshes } from "../../../../../test/support/mesh.ts";
 import { eraseMesh } from "../streams/erase-mesh.ts";
 import { backUpMesh } from "./back-up.ts";
 import { NewFolder, readManifest } from "./folder.ts";
@@ -325,4 +325,31 @@ test("a backup takes only its own mesh, overwrites nothing, and leaves no file i
   expect(made.inMemory).toContain(`KV_${t.name}-quick`);
   await expect(backUp()).rejects.toThrow("is not empty");
   expect(await verifyBackup(folder())).toEqual(made);
+});
+
+test("a listener that works during the backup continues after the restore, and repeats no event that had ended before", async () => {
+  const Numbers = topic("numbers", { schema: z.number(), durable: true, key: () => "one" });
+  const Counter = agent("counter", { capabilities: { count: { on: Numbers } } });
+  const [before, after]: [number[], number[]] = [[], []];
+  const mesh = await t.join();
+  await mesh.host(Counter, { count: (n) => sleep(20).then(() => before.push(n)) });
+  await Promise.all(upTo(100).map((n) => mesh.publish(Numbers, n)));
+  await expect.poll(() => before.length).toBeGreaterThan(5);
+  let reached: number | undefined;
+  await backUp({
+    onProgress({ stream }: BackupProgress) {
+      if (stream?.includes("-evt-")) reached ??= before.length;
+    },
+  });
+  await mesh.close();
+  await erase();
+  await restore();
+  await (await manager()).streams.purge(`${t.name}-results`); // as if the backup were older than the results are kept
+  const restored = await t.join();
+  await restored.publish(Numbers, 100);
+  await restored.host(Counter, { count: (n) => after.push(n) }, { taskConcurrency: 1 });
+  await expect.poll(() => after.at(-1), { timeout: 60_000 }).toBe(100);
+  expect(Math.min(...after)).toBeGreaterThanOrEqual(5);
+  expect(after).toEqual(expect.arrayContaining(upTo(101).slice(reached)));
+  expect(new Set(after).size).toBe(after.length);
 });
