@@ -21,7 +21,11 @@ test("hosting an agent is all that its listeners need, and a handler learns only
     role("web", { publishes: [Tickets, Notes], subscribes: [Tickets] }),
     role("operator", { submits: [Triage], operates: ["inspect"] }),
     role("stale", {
-      hosts: [agent("triage", { capabilities: { sort: { input: schema, output: schema, durable: true } } })],
+      hosts: [
+        agent("triage", {
+          capabilities: { sort: { input: schema, output: schema, durable: true } },
+        }),
+      ],
     }),
   ];
   const options = { log: silent, protection: "none", cluster: sized(false, true) } as const;

@@ -12,7 +12,10 @@ test("a listener is durable, and takes its input and its protection from the top
   expectTypeOf(Triage.capabilities.sort.input).toEqualTypeOf(schema);
   expectTypeOf(Triage.capabilities.count.output).toEqualTypeOf<z.ZodNumber>();
   expect(Triage.protection).toBe("confidential");
-  expect(describeAgent(Triage).capabilities["sort"]).toMatchObject({ on: Tickets.name, durable: true });
+  expect(describeAgent(Triage).capabilities["sort"]).toMatchObject({
+    on: Tickets.name,
+    durable: true,
+  });
   expect(agent("triage", Triage)).toEqual(Triage);
 });
 

@@ -17,6 +17,8 @@ import type {
   QuestionList,
   QuestionRule,
 } from "../durable/questions/question.ts";
+import { currentScope } from "../runtime/handler-context.ts";
+import { awaitingAnswer } from "../runtime/listener-context.ts";
 import type { Session } from "../session.ts";
 
 type Abortable = Pick<AskOptions, "signal">;
@@ -46,15 +48,23 @@ export class MeshQuestions {
     try {
       return await this.wait(id, options);
     } catch (error) {
-      if (options.key === undefined && options.signal?.aborted)
-        await this.withdraw(id).catch(() => undefined);
+      const scope = currentScope();
+      const isAskedAgain = options.key !== undefined || (scope?.once && scope.canceled);
+      if (!isAskedAgain && options.signal?.aborted) await this.withdraw(id).catch(() => undefined);
       throw error;
     }
   }
 
   /** Posts a question without waiting for the answer. Resolves when the broker has stored the question. */
   post(question: unknown, options: AskOptions = {}): Promise<Question> {
-    return this.#use(options, ({ asking }) => asking.post(question, options));
+    const post = (keyed: AskOptions) =>
+      this.#use(options, ({ asking }) => asking.post(question, keyed));
+    const once = currentScope()?.once;
+    if (once === undefined || options.key !== undefined) return post(options);
+    // The content is part of the target, so that an answer never counts for a question with other words.
+    const target = fingerprint([question, options.to]);
+    const send = (key: string) => post({ ...options, key });
+    return once({ name: "ask", target, value: null, id: undefined, personal: true, send });
   }
 
   /** Waits for the answer to a posted question, as {@link ask} does. Any process may wait. */
@@ -62,7 +72,12 @@ export class MeshQuestions {
     id: string,
     options: Pick<AskOptions<A>, "schema" | "signal"> = {},
   ): Promise<QuestionAnswer<A>> {
-    return this.#use(options, ({ asking }) => asking.wait(id, options));
+    const wait = (signal = options.signal) =>
+      this.#use(options, ({ asking }) => asking.wait(id, { ...options, signal }));
+    const scope = currentScope();
+    if (scope?.once === undefined) return wait();
+    const signal = AbortSignal.any([scope.signal, options.signal ?? scope.signal]);
+    return awaitingAnswer(scope, id, wait(signal));
   }
 
   /** Returns an `onApproval` callback for tool loops outside workflows. Denies the tool call after `expires` (default: one day). */

@@ -291,7 +291,9 @@ test("a key that waits for a person holds no slot, says so, and asks once across
       { taskConcurrency: 1, drainTimeout: 1 },
     );
   const asks = () =>
-    expect.poll(() => mesh.topics.stuck(Tickets, SORT)).toMatchObject([{ key: "a", state: "input_required", waiting: 1 }]);
+    expect
+      .poll(() => mesh.topics.stuck(Tickets, SORT))
+      .toMatchObject([{ key: "a", state: "input_required", waiting: 1 }]);
   await publish(mesh, ["a", "b"], 2);
   const first = await host(old);
   await expect.poll(() => seen).toEqual({ b: [0, 1] });

@@ -6,7 +6,7 @@ import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";
 import type { TopicLag } from "../../transport/stores/topic-status.ts";
 import { summarize } from "../tasks/dead-letter.ts";
 import { findLetter } from "../tasks/dead-letters.ts";
-import { runningTasks } from "../tasks/host-query.ts";
+import { ASKING, runningTasks, type RunReport } from "../tasks/host-query.ts";
 import { HISTORY, eventOf, parseHistory } from "../tasks/message.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { isDueLater, queuedStatus } from "../tasks/status.ts";
@@ -65,7 +65,10 @@ export async function lagOf(
       (await oldest.catch(ignoring("UNAUTHORIZED")))?.storedAt ?? Date.parse(state.last_ts);
   }
   const paused = topics.runtime.halts.holdsTasks(agent, capability);
-  const runnable = keys.filter(({ isRunnable }) => isRunnable).length;
+  const due = keys.filter(({ isRunnable }) => isRunnable);
+  const mayAsk = !paused && due.some(({ task }) => task);
+  const asking = mayAsk ? await runningTasks(subscription.tasks.runtime, ASKING) : undefined;
+  const runnable = due.filter(({ task }) => !(task && asking?.has(task.id))).length;
   return {
     topic,
     subscription: `${agent}.${capability}`,
@@ -79,7 +82,7 @@ export async function lagOf(
     partitions,
     pending: kept.length + unread,
     ackPending: started.length,
-    redelivered: keys.length - runnable,
+    redelivered: keys.length - due.length,
     givenUp: deadLetters,
     lastActive: log.changedAt,
   };
@@ -103,11 +106,14 @@ export async function stuckOf(
   const now = await tasks.store.clock.now();
   const stuck = keys.filter(({ task, isRunnable }) => {
     const run = task && running.get(task.id);
-    return !isRunnable || (run && (run.attempt > 1 || Date.now() - run.startedAt > SLOW_MS));
+    return (
+      !isRunnable ||
+      (run && (run.waitsFor || run.attempt > 1 || Date.now() - run.startedAt > SLOW_MS))
+    );
   });
   const found = await mapConcurrently(stuck.slice(0, limit), READS_AT_ONCE, async (key) => {
     const { id, storedAt } = key.task!;
-    const cause = await causeOf(tasks, id);
+    const cause = await causeOf(tasks, id, running.get(id));
     const place = { sequence: key.sequence, ageMs: Math.max(0, now - storedAt) };
     return cause ? [{ ...cause, ...place, waiting: key.waiting.length, task: id }] : [];
   });
@@ -118,6 +124,7 @@ export async function stuckOf(
 async function causeOf(
   tasks: TaskServices,
   id: string,
+  run: RunReport | undefined,
 ): Promise<Pick<StuckKey, "key" | "state" | "reason"> | undefined> {
   const queued = await tasks.store.queued(id);
   const message = queued ?? (await findLetter(tasks, id));
@@ -128,7 +135,7 @@ async function causeOf(
     return { key, state: "dead_letter", reason: { code: letter.reason, message: letter.message } };
   }
   const last = parseHistory(queued.header(HISTORY)).at(-1);
-  const { code, message: text = "" } = queuedStatus(queued, undefined).waitsFor ?? last ?? {};
+  const { code, message: text = "" } = queuedStatus(queued, run).waitsFor ?? last ?? {};
   if (code === undefined) return { key, state: "slow" };
   const reason = { code, message: text };
   if (code === "INPUT_REQUIRED") return { key, state: "input_required", reason };

@@ -27,7 +27,7 @@ export interface RunReport {
   readonly startedAt: number;
   readonly fraction: number | undefined;
   readonly note: string | undefined;
-  /** The reason why the broker refuses to record the task's outcome. */
+  /** The reason why the broker refuses to record the task's outcome, or the question that a listener's handler has asked. */
   readonly waitsFor?: Pick<WireError, "code" | "message">;
   /** The data by which duplicate executions of the task decide which one continues. Absent in the reports of earlier releases. */
   readonly standing?: ExecutionRank;
@@ -80,10 +80,16 @@ export function queryHosts(
   });
 }
 
+/** Selects the running tasks that wait for a person. Earlier releases take it for the id of a task that they do not have. */
+export const ASKING = "asking";
+
 /** Asks all task hosts for their running tasks. Returns the reports by task id. */
-export async function runningTasks(runtime: Runtime): Promise<Map<string, HostReport>> {
+export async function runningTasks(
+  runtime: Runtime,
+  only: typeof ASKING | null = null,
+): Promise<Map<string, HostReport>> {
   const runs = new Map<string, HostReport>();
-  await queryHosts(runtime, null, (run) => runs.set((run as HostReport).task, run as HostReport));
+  await queryHosts(runtime, only, (run) => runs.set((run as HostReport).task, run as HostReport));
   return runs;
 }
 

@@ -38,6 +38,7 @@ import { isReference } from "../../data/blobs/reference.ts";
 import { inputOwner } from "../tasks/large-values.ts";
 import { RequeueTarget } from "./requeue-target.ts";
 import type { FlowControl } from "../flow/flow-control.ts";
+import { awaitedQuestion } from "../../runtime/listener-context.ts";
 import { forgotten } from "../../runtime/personal-keys.ts";
 import { addressOf, type TaskAddress } from "../../transport/stores/task-lane.ts";
 
@@ -115,7 +116,12 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
 
   get report(): RunReport {
     const { instance, attempt } = this;
-    const { code, message } = this.unrecorded ?? {};
+    const { question } = this;
+    const asks = {
+      code: "INPUT_REQUIRED",
+      message: `Question ${question} has no answer yet.`,
+    } as const;
+    const { code, message } = this.unrecorded ?? (question ? asks : {});
     return {
       instance,
       attempt,
@@ -148,6 +154,11 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
     this.#announced = true;
     this.notify("started", null);
     return true;
+  }
+
+  /** The id of the question whose answer a listener's handler is waiting for. */
+  get question(): string | undefined {
+    return this.#scope && awaitedQuestion(this.#scope);
   }
 
   /** True while the handler is waiting for a model. */

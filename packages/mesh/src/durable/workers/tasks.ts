@@ -21,7 +21,7 @@ import { TaskStore } from "../../transport/stores/task-store.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { Handle, validateTaskId } from "../tasks/handle.ts";
 import type { Cancellation } from "../tasks/cancellation.ts";
-import type { HostReport } from "../tasks/host-query.ts";
+import { ASKING, type HostReport } from "../tasks/host-query.ts";
 import { finalState, readResult } from "../tasks/message.ts";
 import { StoreClient } from "../../runtime/store-client.ts";
 import type { TaskServices } from "../tasks/services.ts";
@@ -267,8 +267,10 @@ export class Tasks {
         if (stalled) respond({ instance, error: stalled.toJSON() });
         continue;
       }
-      for (const run of id === null ? worker.runs.values() : [worker.runs.get(id)]) {
-        if (run && !run.ownership.released)
+      for (const run of id === null || id === ASKING
+        ? worker.runs.values()
+        : [worker.runs.get(id)]) {
+        if (run && !run.ownership.released && (id !== ASKING || run.question))
           respond({ ...worker.chains.reportOf(run), ...run.report, task: run.id, agent });
       }
     }
