@@ -187,7 +187,13 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
       "transport/streams",
       ...MESH_BASE,
     ],
-    "trust/roles": [".", "transport/streams", "transport/diagnosis", ...MESH_BASE],
+    "trust/roles": [
+      ".",
+      "durable/isolation",
+      "transport/streams",
+      "transport/diagnosis",
+      ...MESH_BASE,
+    ],
     "durable/values": ["durable/tasks", "data/blobs", ...MESH_BASE],
     "durable/search": ["durable/tasks", "runtime/membership", ...MESH_BASE],
     "durable/schedules": [
@@ -255,6 +261,13 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     "durable/threads": ["data/partitions", ...MESH_BASE],
     "data/journals": ["data/partitions", "data/leases", "data/state", ...MESH_BASE],
     "messaging/topics": ["runtime/chains", "transport/diagnosis", ...MESH_BASE],
+    "durable/subscriptions": [
+      "durable/workers",
+      "durable/tasks",
+      "messaging/topics",
+      "runtime/chains",
+      ...MESH_BASE,
+    ],
     "durable/flow": ["durable/tasks", ...MESH_BASE],
     "durable/workers": [
       "durable/flow",

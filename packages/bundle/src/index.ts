@@ -44,6 +44,7 @@ export type {
   ReadStateOptions, RecordedEffect, RecordedEntityEvent, ReplayOptions, RightCheck, RoleCheck,
   RolePermissions, RoleScope, Schedule, ScheduleTimes, SendOptions, SentCommandHandle, ShardInfo,
   SharedState, SpanOptions, SpanRecord, StateChange, StateEntry, StoredEventContext,
+  DeadEvent, NamedEventContext, NamedEventHandler,
   StoredEventHandler, StoredEventValue, StreamOptions, SubmitOptions, SubscribeOptions,
   Subscription, TappedMessage, TaskContext, HandledEvent, ListenerContext,
   TaskEvent, TaskFilter, TaskHandle, TaskOptions,

@@ -11,6 +11,7 @@ export type {
 export { checkFrom, type From, type Listening } from "./contracts/listener.ts";
 export { commandTimeoutMs, describeEntity, entity } from "./contracts/entity.ts";
 export type { Command, Entity, Folds } from "./contracts/entity.ts";
+export { isTopicAgent, topicAgent } from "./contracts/topic-agent.ts";
 export { journal } from "./contracts/journal.ts";
 export type { EventSchemas, Journal } from "./contracts/journal.ts";
 export { EventTypes, packEvent, unpackEvent } from "./contracts/versioned-event.ts";
@@ -289,6 +290,7 @@ export {
   MODEL_BUCKETS,
   RIGHTS,
   lineOf,
+  subscriptionRecords,
 } from "./roles/grant.ts";
 export type { Grant, Operation, Right } from "./roles/grant.ts";
 export {

@@ -3,7 +3,6 @@ import { z } from "zod";
 import { createClient, createRoute, type ClientOptions } from "./messaging/calls/client.ts";
 import {
   Subscriber,
-  type EventHandler,
   type SubscribeOptions,
   type Subscription,
 } from "./messaging/topics/subscriber.ts";
@@ -15,7 +14,7 @@ import {
   readsStore,
   type NamedSubscribeOptions,
   type ReplayOptions,
-  type StoredEventHandler,
+  type NamedEventHandler,
 } from "./messaging/topics/stored-event.ts";
 import type { DurablePublisher } from "./messaging/topics/durable-publisher.ts";
 
@@ -68,12 +67,13 @@ export class Access {
   /** See `mesh.subscribe()`. */
   async subscribe(
     topic: Topic,
-    handler: StoredEventHandler<Topic> | EventHandler<Topic>,
+    handler: NamedEventHandler<Topic>,
     options: NamedSubscribeOptions | ReplayOptions | SubscribeOptions,
   ): Promise<Subscription> {
     const runtime = this.#session.requireNotClosing();
     assertProtection(this.#session, topic);
     const { subscriptions } = this.#session;
+    this.#session.hosting.serveSubscriber();
     if (readsStore(options)) {
       const stored = await this.#session.topics
         .subscribe(topic, handler, options, (ended) => subscriptions.delete(ended))

@@ -8,6 +8,7 @@ import { Locks } from "./data/leases/locks.ts";
 import { States } from "./data/state/states.ts";
 import { TaskRouter } from "./durable/isolation/task-router.ts";
 import type { TaskOptions } from "./durable/workers/tasks.ts";
+import { Subscriptions } from "./durable/subscriptions/subscriptions.ts";
 import { Topics } from "./messaging/topics/topics.ts";
 import { WorkspaceStore } from "./data/workspace/workspace-store.ts";
 import type { KeyCache } from "./trust/forgetting/key-cache.ts";
@@ -28,6 +29,7 @@ export abstract class Features {
   readonly #taskOptions: TaskOptions;
   #tasks: TaskRouter | undefined;
   #topics: Topics | undefined;
+  #named: Subscriptions | undefined;
   #entities: Entities | undefined;
   #buckets: Buckets | undefined;
   #journals: Journals | undefined;
@@ -55,7 +57,8 @@ export abstract class Features {
 
   get topics(): Topics {
     const runtime = this.requireOpen();
-    return (this.#topics ??= new Topics(runtime));
+    this.#named ??= new Subscriptions(runtime, this.#taskOptions);
+    return (this.#topics ??= new Topics(runtime, this.#named));
   }
 
   get entities(): Entities {
@@ -117,6 +120,7 @@ export abstract class Features {
     const parts = [
       this.#tasks,
       this.#topics,
+      this.#named,
       this.#entities,
       this.#buckets,
       this.#journals,

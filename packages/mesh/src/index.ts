@@ -100,6 +100,7 @@ export type { IsolateOptions } from "./durable/isolation/isolate.ts";
 export type { Moved } from "./durable/isolation/move.ts";
 export type { LargeValue, LargeValues } from "./durable/values/stored-values.ts";
 export type { DeadLetters } from "./durable/tasks/dead-letters.ts";
+export type { DeadEvent } from "./durable/tasks/event-letter.ts";
 export type { DeadLetter, DeadLetterReport } from "./durable/tasks/dead-letter.ts";
 export type { ListOptions } from "./durable/tasks/list-options.ts";
 export type { FailedAttempt } from "./durable/tasks/message.ts";
@@ -130,6 +131,8 @@ export type {
   ReplayOptions,
   StoredEventContext,
   StoredEventHandler,
+  NamedEventContext,
+  NamedEventHandler,
   StoredEventValue,
 } from "./messaging/topics/stored-event.ts";
 export type { From } from "./transport/stores/cursor-store.ts";

@@ -64,6 +64,7 @@ import { Session } from "./session.ts";
 import { type ConnectOptions } from "./connect-options.ts";
 import type { SharedState } from "./data/state/shared-state.ts";
 import type {
+  NamedEventHandler,
   NamedSubscribeOptions,
   ReplayOptions,
   StoredEventHandler,
@@ -314,6 +315,11 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
    */
   subscribe<T extends Topic>(
     topic: T,
+    handler: NamedEventHandler<T>,
+    options: NamedSubscribeOptions<T["parameters"][number]>,
+  ): Promise<Subscription>;
+  subscribe<T extends Topic>(
+    topic: T,
     handler: StoredEventHandler<T>,
     options:
       | NamedSubscribeOptions<T["parameters"][number]>
@@ -326,7 +332,7 @@ export class Mesh extends EarlierNames implements AsyncDisposable {
   ): Promise<Subscription>;
   async subscribe(
     topic: Topic,
-    handler: StoredEventHandler<Topic> | EventHandler<Topic>,
+    handler: NamedEventHandler<Topic>,
     options: NamedSubscribeOptions | ReplayOptions | SubscribeOptions = {},
   ): Promise<Subscription> {
     return this.#access.subscribe(topic, handler, options);

@@ -23,6 +23,7 @@ export function dlqRetryCommand(): Command {
 }
 
 async function editOf(mesh: Mesh, id: string, typed: string, options: MeshOptions) {
-  const { agent, capability } = await mesh.tasks.deadLetters.get(id);
+  const { agent, capability, event } = await mesh.tasks.deadLetters.get(id);
+  if (event) return { input: (await readInput(typed)).json }; // only the subscriber knows the schema
   return prepareCall(mesh, agent, capability, await readInput(typed), options);
 }

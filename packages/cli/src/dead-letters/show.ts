@@ -19,12 +19,19 @@ export function dlqShowCommand(): Command {
 }
 
 function show(letter: DeadLetterReport): void {
-  const { agent, capability, priority, tenant, submittedAt, client } = letter;
+  const { agent, capability, priority, tenant, submittedAt, client, event } = letter;
   print(
     `${paint("bold", letter.id)}  ${agent}.${capability}  priority ${priority}, tenant ${tenant}`,
   );
   print(`${paint("red", letter.reason)}: ${escapeControls(letter.message)}`);
-  if (submittedAt !== undefined) {
+  if (event) {
+    const { sequence, topic, subscription, storedAt } = event;
+    print(
+      escapeControls(
+        `event ${sequence} of topic ${topic}, stored ${new Date(storedAt).toISOString()}, given up by ${subscription}`,
+      ),
+    );
+  } else if (submittedAt !== undefined) {
     print(`submitted ${new Date(submittedAt).toISOString()} by ${client ?? "an unknown client"}`);
   }
   print("");
@@ -32,6 +39,7 @@ function show(letter: DeadLetterReport): void {
   printStack(letter.stack);
   print("");
   if (letter.readable) print(`input ${toText(letter.input)}`);
+  else if (event) print(`bytes ${escapeControls(Buffer.from(letter.data).toString())}`);
   else print(`The input cannot be read: ${letter.data.length} bytes.`);
 }
 

@@ -1,3 +1,4 @@
+import { topicAgent } from "../contracts/topic-agent.ts";
 import type { OutsideTopic } from "../contracts/outside-topic.ts";
 import type { ResolvedDurableTopic } from "../contracts/durable-topic.ts";
 import type { Protection } from "../contracts/protection.ts";
@@ -112,6 +113,19 @@ export const OBSERVED_BUCKETS = [
 /** True for a grant that includes reading the tasks of an agent. */
 export function reachesTasks({ right, tasks }: Grant): boolean {
   return tasks === true && right !== "calls" && right !== "drains";
+}
+
+/** The agent whose task streams keep the effects and dead letters of a topic's named subscriptions. They have the topic's protection. */
+export function recordsOfTopic({ name, protection }: Resource): Resource {
+  return { kind: "agent", name: topicAgent(name), tasks: true, ...(protection && { protection }) };
+}
+
+/** The records that a grant lets named subscriptions keep, if any. A grant with `tasks: false` only reads its topic. */
+export function subscriptionRecords(grant: Grant): Resource | undefined {
+  const { right, durable, derived, tasks } = grant;
+  return right === "subscribes" && durable && !derived && tasks !== false
+    ? recordsOfTopic(grant)
+    : undefined;
 }
 
 /** Formats a grant as a line of a role declaration, with names in place of contracts: `calls: [risk]`. */

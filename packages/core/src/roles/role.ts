@@ -17,6 +17,7 @@ import {
   RIGHTS,
   lineOf,
   reachesTasks,
+  recordsOfTopic,
   type Grant,
   type Operation,
   type Resource,
@@ -92,8 +93,8 @@ export interface RoleSpec {
    */
   readonly models?: boolean | ModelsRight;
   readonly drains?: readonly Hostable[];
-  /** The agents whose dead letters the role may list, retry and purge. Includes submitting. */
-  readonly deadLetters?: readonly Agent[];
+  /** The agents and durable topics whose dead letters the role may list, retry and purge. Includes submitting. */
+  readonly deadLetters?: readonly (Agent | Topic)[];
   /** Rights of an operator over the whole mesh. */
   readonly operates?: readonly Operation[];
 }
@@ -254,6 +255,8 @@ function readContract(where: string, right: Right, entry: unknown): Resource {
     throw invalid(`${where} takes contracts (${RIGHTS[right].join(", ")}), not ${quote(entry)}.`);
   }
   const { kind, name } = found;
+  if (right === "deadLetters" && kind === "topic" && found.durable && !found.where)
+    return recordsOfTopic(found);
   if (!takes(right, found)) {
     const fitting = NAMES.filter((other) => takes(other, found)).join(", ");
     throw invalid(`${where} does not take ${kind} ${name}. List it under one of: ${fitting}.`);

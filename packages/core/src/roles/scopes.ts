@@ -6,6 +6,7 @@ import {
   OBSERVED_BUCKETS,
   SCHEDULES_OF,
   reachesTasks,
+  subscriptionRecords,
   type Grant,
   type Operation,
   type Resource,
@@ -93,7 +94,7 @@ export function protectionsOf(roles: readonly Role[]): Record<string, Protection
   return highest(
     PROTECTIONS,
     asking.flatMap((grant) =>
-      [scopeOfResource(grant), ...framesOf(grant), ...quoting].map(
+      [scopeOfResource(grant), ...framesOf(grant), ...recordsOf(grant), ...quoting].map(
         (scope): [string, Protection] => [scope, grant.protection!],
       ),
     ),
@@ -103,6 +104,12 @@ export function protectionsOf(roles: readonly Role[]): Record<string, Protection
 /** Returns the scope of an assistant's topic, which carries the whole conversation to readers and so needs the same protection. */
 function framesOf({ kind, name }: Grant): string[] {
   return kind === "assistant" ? [`topic:${name}.*`] : [];
+}
+
+/** Returns the scope of the effects and dead letters of a topic's named subscriptions. */
+function recordsOf(grant: Grant): string[] {
+  const records = subscriptionRecords(grant);
+  return records ? [scopeOfResource(records)] : [];
 }
 
 function needs(grant: Grant): Scopes {
@@ -116,6 +123,7 @@ function needs(grant: Grant): Scopes {
   const access = ACCESS[right];
   if (access === undefined || grant.subject !== undefined) return {}; // plain JSON needs no keys
   const scopes = { [scopeOfResource(grant)]: access };
+  for (const scope of recordsOf(grant)) scopes[scope] = "serve";
   // This scope is only a marker: it tells a process in which agents' streams it may look for a task.
   if (reachesTasks(grant)) scopes[`tasks:${name}`] = "read";
   if (kind === "graph" && right === "hosts") scopes[`topic:${GRAPH_STREAMS}`] = "write";

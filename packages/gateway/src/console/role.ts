@@ -1,4 +1,4 @@
-import { demandRole, role, type Grant, type Role } from "@plexus/core";
+import { demandRole, role, subscriptionRecords, type Grant, type Role } from "@plexus/core";
 
 /** The buckets that the console's pages write to. */
 const STEERED = new Set(["breakers", "cooldowns", "budgets"]);
@@ -36,6 +36,8 @@ export function consoleRole(
     operates: write ? ["inspect", "observe", "questions", "drain", "halt"] : ["inspect", "observe"],
   });
   const derived = roles.flatMap(({ grants }) => grants).flatMap((grant) => grantsFor(grant, write));
+  for (const records of roles.flatMap(({ grants }) => grants).map(subscriptionRecords))
+    if (records) derived.push({ ...records, right: write ? "deadLetters" : "reads" });
   const grants = [...own.grants, ...derived, ...(gateway?.grants ?? [])];
   return { ...own, grants: [...new Map(grants.map((one) => [JSON.stringify(one), one])).values()] };
 }
@@ -70,6 +72,7 @@ function grantsFor(grant: Grant, write: boolean): Grant[] {
             {
               ...whole,
               right: "subscribes",
+              tasks: false,
               pattern: (grant.subject ?? grant.name).replaceAll(/\{.*?\}/g, "*"),
             },
           ]

@@ -47,6 +47,7 @@ export interface HostingContext {
   readonly entities: Entities;
   /** Entities hosted so far. */
   readonly hostedEntities: Iterable<HostedEntity>;
+  readonly subscriptions: ReadonlySet<unknown>;
   /** Throws `NOT_CONNECTED` if the connection is about to close. */
   requireNotClosing(): Runtime;
   /** Resolves when the broker knows the subscriptions made so far. */
@@ -62,6 +63,8 @@ export interface Hosted extends AsyncDisposable {
 
 const ANSWER_MS = 1_000;
 const NO_PARTITION = -1;
+/** The connections of this process that serve a port only because they subscribe. Each leaves its port to a connection that hosts. */
+const subscribersByPort = new Map<number | undefined, Hosting>();
 
 /** Manages the instances that one mesh connection hosts, and the HTTP server for their metrics and probes. */
 export class Hosting {
@@ -240,7 +243,10 @@ export class Hosting {
   }
 
   async close(): Promise<void> {
-    await this.#server?.then(
+    for (const [port, one] of subscribersByPort) if (one === this) subscribersByPort.delete(port);
+    const served = this.#server;
+    this.#server = undefined;
+    await served?.then(
       (server) => server.close(),
       () => undefined,
     );
@@ -322,7 +328,23 @@ export class Hosting {
 
   /** Starts the server for metrics and probes, if needed, and returns its URL. Returns undefined if `http` is false. */
   async observable(): Promise<string | undefined> {
-    return this.#http === false ? undefined : (await this.#serve(this.#http)).url;
+    if (this.#http === false) return undefined;
+    const subscriber = subscribersByPort.get(this.#http.port);
+    subscribersByPort.delete(this.#http.port);
+    if (subscriber && subscriber !== this) await subscriber.close();
+    return (await this.#serve(this.#http)).url;
+  }
+
+  /** Starts the server for a process that subscribes, if a port is set. No registry record would show a port that was picked freely. */
+  serveSubscriber(): void {
+    const http = this.#http;
+    if (!http || !http.port || this.#server || subscribersByPort.has(http.port)) return;
+    const { log } = this.#context.requireNotClosing();
+    subscribersByPort.set(http.port, this);
+    this.#serve(http).catch((err: unknown) => {
+      this.#server = undefined;
+      log.warn({ err }, "this subscriber serves no metrics and no probes");
+    });
   }
 
   #serve(options: HttpOptions): Promise<ObservabilityServer> {
@@ -330,7 +352,7 @@ export class Hosting {
     return (this.#server ??= serveObservability(options, context.metrics.registry, () => {
       const hosts = this.#hosts();
       const draining = context.closing || hosts.some((host) => host.draining);
-      const registered = hosts.length > 0;
+      const registered = this.#count > 0 ? hosts.length > 0 : context.subscriptions.size > 0;
       const { connected } = context;
       const stalled = this.#stalls.reasons();
       const ready = connected && registered && !draining && stalled.length === 0;

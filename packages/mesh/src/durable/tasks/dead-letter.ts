@@ -2,6 +2,7 @@ import {
   DEFAULT_TENANT,
   decodePayload,
   encodePayload,
+  isTopicAgent,
   packLineage,
   readLineage,
   type Envelope,
@@ -25,6 +26,7 @@ import {
 } from "./message.ts";
 import { envelopeBytes, readEnvelope } from "../../runtime/stored-envelope.ts";
 import { nowUs } from "../../base/clock.ts";
+import type { DeadEvent, EventLetter } from "./event-letter.ts";
 import { keyedId } from "./keyed-task.ts";
 import { OWN_LANE } from "./placement.ts";
 import { inWords, keyOf } from "../../runtime/encrypted-task.ts";
@@ -69,8 +71,10 @@ export interface DeadLetterReport extends DeadLetter {
   readonly submittedAt?: number;
   /** The subject on which a retry will queue the task. */
   readonly subject: string;
-  /** The task's message, exactly as it was queued. */
+  /** The task's message, exactly as it was queued, or the bytes of the event. */
   readonly data: Uint8Array;
+  /** Present if a named subscription has given an event up. `input` is then the event's value. */
+  readonly event?: DeadEvent;
 }
 
 /** Summarizes a stored dead letter from its subject and headers, without decoding its body. */
@@ -121,6 +125,14 @@ export async function clearLetter(
     ...(stack && { stack: (await inWords(keys, agent, { message: stack })).message }),
     ...(input && { readable: true, input: decodePayload(input) }),
   };
+}
+
+/** Shows the event that a named subscription's dead letter holds. Returns any other report unchanged. */
+export function withEvent(letter: DeadLetterReport): DeadLetterReport {
+  const { input, ...rest } = letter;
+  if (!isTopicAgent(letter.agent) || !input) return letter;
+  const { event, data, decoded } = input as EventLetter;
+  return { ...rest, event, data, readable: decoded !== undefined, ...decoded };
 }
 
 /** Returns the subject for a retry: the task's original subject, but on the shared lane if the task was placed on an instance. */
@@ -191,6 +203,10 @@ export async function successorOf(
   const kept = { lineage: task.lineage, contentType: undefined }; // the content type lists unknown fields of the old input
   const bytesOf = (payload: Uint8Array) =>
     Uint8Array.from(envelopeBytes({ ...fields, ...kept, payload }));
+  if (isTopicAgent(agent)) {
+    const old = decodePayload(await contentOf(services, agent, inputOwner(failed), task.payload));
+    input = { ...(old as EventLetter), decoded: { input }, edited: true } satisfies EventLetter;
+  }
   const next = { id, name: `${agent}.${capability}`, key };
   return { id, ...taskWithInput(services, next, encodePayload(input), bytesOf) };
 }

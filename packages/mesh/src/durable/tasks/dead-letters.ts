@@ -1,4 +1,4 @@
-import { MeshError, isMeshError, resolveDurability, sleep } from "@plexus/core";
+import { MeshError, isMeshError, isTopicAgent, resolveDurability, sleep } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import {
   LETTER,
@@ -8,6 +8,7 @@ import {
   originOf,
   successorOf,
   summarize,
+  withEvent,
   type DeadLetter,
   type DeadLetterReport,
 } from "./dead-letter.ts";
@@ -69,7 +70,7 @@ export class StoredLetters {
 
   /** Returns a dead letter with its input and history. Rejects with `NO_TASK` if no dead letter has this id. */
   async get(id: string): Promise<DeadLetterReport> {
-    return clearLetter(this.#services, describeLetter(await this.#find(id)));
+    return withEvent(await clearLetter(this.#services, describeLetter(await this.#find(id))));
   }
 
   /**
@@ -116,7 +117,8 @@ export class StoredLetters {
       typeof edit === "object" && "input" in edit
         ? await successorOf(this.#services, letter, edit.input)
         : undefined;
-    const queue = next?.blob ? await this.#keep(next.blob, origin) : origin;
+    // A named subscription has one queue for retries of all sizes.
+    const queue = next?.blob && !isTopicAgent(agent) ? await this.#keep(next.blob, origin) : origin;
     await store.assertCapacity((next?.bytes ?? letter.data).length); // check for room before changing the dead letter
 
     let copied = letter.sequence;
@@ -187,11 +189,12 @@ export class StoredLetters {
 
   /** Whether the task is still queued. If the task has a result, waits briefly, since its host is about to acknowledge it. */
   async #stillQueued(id: string): Promise<boolean> {
-    const { store } = this.#services;
+    const { js, store } = this.#services;
     const untilMs = nowMs() + ACKNOWLEDGED_MS;
     // Poll until the task leaves the queue, turns out to have no result, or the time is up.
-    while (await store.queued(id)) {
-      if (nowMs() > untilMs || !(await store.result(id))) return true;
+    for (let queued; (queued = await store.queued(id));) {
+      if (queued.data.length === 0) await js.purge(store.tasks, queued.subject); // the mark of an event that was open
+      else if (nowMs() > untilMs || !(await store.result(id))) return true;
       await sleep(LOOK_AGAIN_MS);
     }
     return false;

@@ -37,8 +37,9 @@ export interface Recording {
   readonly repeated: boolean;
   /** The encryption key of the person whom the task is about. */
   readonly key: PersonalKey | undefined;
-  readonly requeueTarget: RequeueTarget;
-  readonly ownership: Pick<TaskOwnership, "doubt" | "effect">;
+  /** This and `ownership` are absent for an event of a named subscription, which is in no task queue. */
+  readonly requeueTarget?: RequeueTarget;
+  readonly ownership?: Pick<TaskOwnership, "doubt" | "effect">;
   /** Retries a write until it is stored. While the broker refuses the write, notifies the task's waiters. */
   record<T>(stream: string, write: () => Promise<T>): Promise<T>;
 }
@@ -128,7 +129,7 @@ export class EffectRecords {
       return this.#storeLarge(effect, this.#clear(readEnvelope(bytes)), origin);
     }
     if (first === undefined) return decodeRecorded(this.#clear(readEnvelope(bytes)));
-    this.#execution.ownership.doubt(); // another execution has recorded the effect first
+    this.#execution.ownership?.doubt(); // another execution has recorded the effect first
     return this.#adopt(effect, first);
   }
 
@@ -144,13 +145,13 @@ export class EffectRecords {
     const bytes = this.#encode(id, blob.reference, origin);
     await execution.record(this.#services.store.objects.stream, async () => {
       await blob.keep();
-      await execution.requeueTarget.holdsLarge();
+      await execution.requeueTarget?.holdsLarge();
     });
     const first = await this.#store(id, bytes, blob);
-    execution.requeueTarget.evadeEarlierHosts();
+    execution.requeueTarget?.evadeEarlierHosts();
     if (first === undefined || Buffer.compare(first, bytes) === 0)
       return decodeRecorded(blob.content);
-    execution.ownership.doubt(); // another execution has recorded the effect first
+    execution.ownership?.doubt(); // another execution has recorded the effect first
     await dropBlob(this.#services, owner, blob.reference);
     return this.#adopt(effect, first);
   }
@@ -238,7 +239,7 @@ export class EffectRecords {
       return { ...record, value: () => decodeRecorded(clear ?? this.#clear(result)) };
     const services = this.#services;
     try {
-      await services.retryUntilDecided(() => this.#execution.requeueTarget.holdsLarge());
+      await services.retryUntilDecided(async () => this.#execution.requeueTarget?.holdsLarge());
       const owner = effectOwner(this.#task.id, name);
       const content = await readBlob(services, owner, clear, { untilMs: Infinity });
       return { ...record, value: () => decodeRecorded(content) };

@@ -25,7 +25,10 @@ export function wordsOf({ key }: FailedRun, error: MeshError): string {
 }
 
 /** Builds the header with a failed attempt's stack and causes, shortened to fit into the task's message. */
-export function stackHeader(run: FailedRun, error: MeshError): Record<string, string> {
+export function stackHeader(
+  run: Pick<FailedRun, "key" | "owner" | "delivered">,
+  error: MeshError,
+): Record<string, string> {
   const { key, owner, delivered } = run;
   const room = owner.services.runtime.link.maxPayload - delivered.data.length - OTHER_HEADERS;
   for (let most = MAX_STACK; most >= 250; most /= 2) {

@@ -12,7 +12,7 @@ import type { TaskServices } from "../tasks/services.ts";
 import { tenantOfTask } from "../tasks/tenant.ts";
 
 /** The parts of an execution that a `TaskScope` uses. */
-export interface Execution extends Recording {
+export interface Execution extends Required<Recording> {
   readonly address: { readonly tenant: string };
   readonly delivered: Delivery;
   readonly slot: Slot;

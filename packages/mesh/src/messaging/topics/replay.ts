@@ -108,9 +108,8 @@ export class Replay implements Subscription {
     const { log } = this.#runtime;
     try {
       const envelope = readStored(this.#topic, delivery);
-      this.#gate.admit(
-        new StoredEvent(envelope, delivery, place, log, (event) => this.#start(event)),
-      );
+      const event = new StoredEvent(envelope, delivery, place, log);
+      this.#gate.admit({ start: () => this.#start(event) });
     } catch (error) {
       noteBadMessage(this.#runtime, error, delivery.subject);
       this.#handled(delivery);

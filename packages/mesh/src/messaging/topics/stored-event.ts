@@ -1,6 +1,6 @@
-import { type Duration, type Envelope, type Topic, type Waiting } from "@plexus/core";
+import { type Duration, type Envelope, type Topic } from "@plexus/core";
 import type { z } from "zod";
-import { Scope } from "../../runtime/handler-context.ts";
+import { Scope, type TaskContext } from "../../runtime/handler-context.ts";
 import type { EventContext, SubscribeOptions } from "./subscriber.ts";
 import type { Logger } from "../../base/log.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
@@ -15,7 +15,7 @@ export interface StoredEventContext extends EventContext {
   /** When the event was stored, in milliseconds since the epoch by the broker's clock. */
   readonly storedAt: number;
   readonly partition: number;
-  /** How many times the event has been delivered, including this delivery. */
+  /** How many times the event has been delivered, including this delivery. Only deliveries that count against `maxDeliveries` count. */
   readonly deliveries: number;
 }
 
@@ -23,6 +23,15 @@ export interface StoredEventContext extends EventContext {
 export type StoredEventHandler<T extends Topic> = (
   value: z.output<T["schema"]>,
   context: StoredEventContext,
+) => unknown;
+
+/** The context argument of a handler in a named subscription. `effect` records its result for this event and this subscription. */
+export interface NamedEventContext extends StoredEventContext, Pick<TaskContext, "effect"> {}
+
+/** A handler of a named subscription. */
+export type NamedEventHandler<T extends Topic> = (
+  value: z.output<T["schema"]>,
+  context: NamedEventContext,
 ) => unknown;
 
 /** Options of a subscription that resumes where it stopped. */
@@ -36,7 +45,7 @@ export interface NamedSubscribeOptions<Parameter extends string = string> extend
   readonly from?: From;
   /** Partitions that this process works on at a time. Default: all. */
   readonly concurrency?: number;
-  /** How many times an event is delivered, across all members, before it is given up. Default 10. */
+  /** How many times an event is delivered, across all members, before it becomes a dead letter. A postponement uses no delivery. Default 10. */
   readonly maxDeliveries?: number;
   /** How long the broker waits for a sign of life before it gives an event to another member. Default 5 s. */
   readonly ackWait?: Duration;
@@ -71,28 +80,31 @@ export function readsStore(options: object): options is NamedSubscribeOptions | 
   return isNamed(options) || (options as Partial<ReplayOptions>).from !== undefined;
 }
 
-/** A stored event that is queued or being handled. It is also the context that the handler receives. */
-export class StoredEvent extends Scope implements StoredEventContext, Waiting {
+/** The parts of an event's message that its context shows. */
+export type EventMessage = Pick<Delivery, "sequence" | "storedAt" | "header">;
+
+/** The context that the handler of a stored event receives. */
+export class StoredEvent<Message extends EventMessage = Delivery>
+  extends Scope
+  implements StoredEventContext
+{
   readonly envelope: Envelope;
   readonly subject: string;
   readonly partition: number;
-  #delivery: Delivery;
-  readonly #begin: (event: StoredEvent) => void;
+  readonly delivery: Message;
 
   constructor(
     envelope: Envelope,
-    delivery: Delivery,
+    delivery: Message,
     place: { readonly subject: string; readonly partition: number },
     log: Logger,
-    begin: (event: StoredEvent) => void,
   ) {
     super(envelope, Infinity, log);
     this.durable = true;
     this.envelope = envelope;
     this.subject = place.subject;
     this.partition = place.partition;
-    this.#delivery = delivery;
-    this.#begin = begin;
+    this.delivery = delivery;
   }
 
   get sentAt(): number {
@@ -104,32 +116,18 @@ export class StoredEvent extends Scope implements StoredEventContext, Waiting {
   }
 
   get eventId(): string {
-    return this.#delivery.headers?.get("Nats-Msg-Id") || this.id;
+    return this.delivery.header("Nats-Msg-Id") ?? this.id;
   }
 
   get sequence(): number {
-    return this.#delivery.sequence;
+    return this.delivery.sequence;
   }
 
   get storedAt(): number {
-    return this.#delivery.storedAt;
+    return this.delivery.storedAt;
   }
 
   get deliveries(): number {
-    return this.#delivery.deliveries;
-  }
-
-  /** The event's most recent delivery. */
-  get delivery(): Delivery {
-    return this.#delivery;
-  }
-
-  /** Switches to a redelivery of this event, so that the newest delivery is the one acknowledged. */
-  adopt(delivery: Delivery): void {
-    this.#delivery = delivery;
-  }
-
-  start(): void {
-    this.#begin(this);
+    return 1;
   }
 }

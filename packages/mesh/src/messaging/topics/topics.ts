@@ -15,20 +15,20 @@ import { JetStream } from "../../transport/jetstream/jetstream.ts";
 import { TopicStatus, type TopicInfo } from "../../transport/stores/topic-status.ts";
 import { TopicStore } from "../../transport/stores/topic-store.ts";
 import { NamedControl } from "./named-control.ts";
-import { NamedSubscriber } from "./named-subscriber.ts";
+import type { NamedSubscriptions, NamedMember, TopicServices } from "./services.ts";
 import { Replay } from "./replay.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import {
   isNamed,
   type NamedSubscribeOptions,
   type ReplayOptions,
-  type StoredEventContext,
+  type NamedEventHandler,
+  type StoredEventHandler,
   type StoredEventValue,
 } from "./stored-event.ts";
 import { DurablePublisher } from "./durable-publisher.ts";
 import { StoreClient } from "../../runtime/store-client.ts";
 import { readStored } from "./read-stored.ts";
-import type { TopicServices } from "./services.ts";
 import { TopicWriter } from "./writer.ts";
 
 const PATIENCE_MS = 30_000; // how long to retry while the broker is unreachable or the cluster has no leader
@@ -43,9 +43,11 @@ export class Topics {
   /** The `durable` settings of the most recently used contract of each name. */
   readonly #declared = new Map<string, Topic["durable"]>();
   /** The named subscriptions, which acknowledge their events. */
-  readonly #subscribers = new Set<NamedSubscriber>();
+  readonly #subscribers = new Set<NamedMember>();
+  readonly #subscriptions: NamedSubscriptions;
 
-  constructor(runtime: Runtime) {
+  constructor(runtime: Runtime, subscriptions: NamedSubscriptions) {
+    this.#subscriptions = subscriptions;
     const { link, subjects, client } = runtime;
     const inbox = `${subjects.inbox(client)}.evtjs`;
     const js = new JetStream(link, inbox, orderedAnswers(inbox));
@@ -73,7 +75,7 @@ export class Topics {
 
   async subscribe(
     contract: Topic,
-    handler: (value: unknown, context: StoredEventContext) => unknown,
+    handler: NamedEventHandler<Topic>,
     options: NamedSubscribeOptions | ReplayOptions,
     onEnd: (subscription: Subscription) => void,
   ): Promise<Subscription> {
@@ -85,16 +87,26 @@ export class Topics {
     }
     this.#declare(contract);
     if (!isNamed(options)) {
-      const replay: Replay = new Replay(this.#services, contract, handler, options, () =>
-        onEnd(replay),
+      const replay: Replay = new Replay(
+        this.#services,
+        contract,
+        handler as StoredEventHandler<Topic>,
+        options,
+        () => onEnd(replay),
       );
       await replay.open();
       return replay;
     }
-    const subscriber = new NamedSubscriber(this.#services, contract, handler, options, () => {
-      this.#subscribers.delete(subscriber);
-      onEnd(subscriber);
-    });
+    const subscriber = this.#subscriptions.member(
+      this.#services,
+      contract,
+      handler,
+      options,
+      () => {
+        this.#subscribers.delete(subscriber);
+        onEnd(subscriber);
+      },
+    );
     await subscriber.open();
     this.#subscribers.add(subscriber);
     await this.named.watch(contract.name, options.name, () => this.#subscribers.has(subscriber));

@@ -1,3 +1,4 @@
+import { randomUUID } from "node:crypto";
 import {
   AckPolicy,
   DiscardPolicy,
@@ -37,6 +38,8 @@ export const TOPIC = "plexus-topic";
 export const PARTITIONS = "plexus-partitions";
 /** The consumer metadata key for the name of a subscription. */
 export const SUBSCRIPTION = "plexus-subscription";
+/** The consumer metadata key for a value that is new after each rewind. Recorded effects count only within one epoch. */
+export const EPOCH = "plexus-epoch";
 const MAX_WAITING = 8_192; // in effect, the most members that a subscription can have
 
 /** The file-backed streams of durable topics, one per topic, and the consumers of named subscriptions. */
@@ -147,11 +150,15 @@ export class TopicStore extends CursorStore {
     from: From,
     where: Readonly<Record<string, string | number | undefined>>,
     ackWaitMs: number,
-  ): Promise<ConsumerAddress[]> {
+  ): Promise<(ConsumerAddress & { epoch: string | undefined })[]> {
     const { stream } = this.source(topic);
     const { partitions } = requireDurable(topic);
     const pattern = parameterPattern(topic, where);
-    const make = async (i: number, start: Partial<ConsumerConfig>): Promise<ConsumerInfo> => {
+    const make = async (
+      i: number,
+      start: Partial<ConsumerConfig>,
+      epoch?: string,
+    ): Promise<ConsumerInfo> => {
       const config = {
         durable_name: `${this.consumerPrefix(topic.name, stream)}${name}+p${i}`,
         filter_subject: brokerSubject(
@@ -164,7 +171,7 @@ export class TopicStore extends CursorStore {
         max_deliver: -1, // subscribers count deliveries themselves, so that they can report giving up
         max_ack_pending: 1, // one event at a time, which keeps the order across members
         max_waiting: MAX_WAITING,
-        metadata: { [TOPIC]: topic.name, [SUBSCRIPTION]: name },
+        metadata: { [TOPIC]: topic.name, [SUBSCRIPTION]: name, ...(epoch && { [EPOCH]: epoch }) },
         ...start,
       };
       const made =
@@ -178,19 +185,23 @@ export class TopicStore extends CursorStore {
         `Subscription ${name} to topic ${topic.name} exists with another "where".`,
       );
     };
-    const first = await make(0, await this.start(stream, from));
+    // A subscription that is removed and created again must not find the effects of the removed one.
+    const first = await make(0, await this.start(stream, from), randomUUID());
     const { deliver_policy, opt_start_seq, opt_start_time } = first.config;
     const start = {
       deliver_policy,
       ...(opt_start_seq === undefined ? {} : { opt_start_seq }),
       ...(opt_start_time === undefined ? {} : { opt_start_time }),
     };
-    const others = Array.from({ length: partitions - 1 }, (_, i) => make(i + 1, start));
+    const others = Array.from({ length: partitions - 1 }, (_, i) =>
+      make(i + 1, start, first.config.metadata?.[EPOCH]),
+    );
     const all = [first, ...(await Promise.all(others))];
     return all.map((info) => ({
       stream,
       consumer: info.name,
       filter: info.config.filter_subject!,
+      epoch: info.config.metadata?.[EPOCH],
     }));
   }
 

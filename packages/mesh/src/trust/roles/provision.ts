@@ -3,12 +3,14 @@ import {
   defined,
   demandRole,
   isMeshError,
+  isIsolated,
   raceSignal,
   state,
   topic,
   type Role,
 } from "@plexus/core";
 import { z } from "zod";
+import { isolate } from "../../durable/isolation/isolate.ts";
 import type { Mesh } from "../../mesh.ts";
 import { sessionOf } from "../../session-of.ts";
 import { JetStream } from "../../transport/jetstream/jetstream.ts";
@@ -135,8 +137,27 @@ async function createAll(
       signal.throwIfAborted();
       if (kind === "tasks") await createValues(session, name);
     }
+    for (const { kind, name } of stores) {
+      signal.throwIfAborted();
+      if (kind === "subscriptions") await createEventRecords(session, name);
+    }
   } finally {
     js.close();
+  }
+}
+
+/** Creates the task streams of a topic's named subscriptions, which also work without them. */
+async function createEventRecords(session: Session, agent: string): Promise<void> {
+  if (!isIsolated(session.requireOpen().isolated, agent)) return;
+  try {
+    await isolate(session, { agents: [agent] });
+    await createValues(session, agent);
+  } catch (err) {
+    if (!isMeshError(err, "LIMIT_EXCEEDED")) throw err;
+    session.log.warn(
+      { err, agent },
+      "named subscriptions cannot record effects or dead letters: their streams have no room",
+    );
   }
 }
 

@@ -7,6 +7,7 @@ import {
   budgetKeys,
   escapeKey,
   keyBucket,
+  subscriptionRecords,
   type Grant,
   type Operation,
   type Right,
@@ -35,6 +36,8 @@ export function join(allow: AllowedSubjects, principal: string): void {
 /** Allows the subjects that a right needs. */
 export function permit(allow: AllowedSubjects, grant: Grant): void {
   RULES[grant.right](allow, grant);
+  const records = subscriptionRecords(grant);
+  if (records) recordEvents(allow, records.name);
   const { right, kind, name, forgettable, only } = grant;
   const onlyAsks = right === "calls" || right === "drains" || (only && right !== "submits");
   if (!forgettable || onlyAsks) return;
@@ -247,6 +250,23 @@ function work(allow: AllowedSubjects, grant: Grant): void {
     `${root}.dead.barrier.*`,
   );
   allow.subscribe(`${root}.ctl.task.*`);
+}
+
+/** Lets named subscriptions keep effects and dead letters, but not in the shared streams, which hold the tasks of all agents. */
+function recordEvents(allow: AllowedSubjects, name: string): void {
+  const { root, stream } = allow.subjectsOf(name);
+  if (root === allow.mesh) return;
+  allow.read(stream("tasks"), stream("results"), stream("effects"), stream("dead"));
+  allow.values(name, true);
+  allow.request("STREAM.PURGE", stream("tasks"), stream("effects"));
+  allow.consume(stream("tasks"), `${root}.task.${name}.>`);
+  allow.subscribe(`${root}.task.${name}.>`);
+  allow.publish(
+    `$JS.ACK.${stream("tasks")}.>`,
+    `${root}.task.${name}.*.open.>`,
+    `${root}.task.barrier.*`,
+  );
+  allow.publish(`${root}.done.*`, `${root}.effect.>`, `${root}.dead.>`);
 }
 
 /** The subjects on which the hosts of a graph or an assistant stream their progress. */

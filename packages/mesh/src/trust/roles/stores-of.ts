@@ -2,7 +2,9 @@ import { isDeepStrictEqual } from "node:util";
 import {
   MeshError,
   SCHEDULE_BUCKET,
+  isTopicAgent,
   keyBucket,
+  subscriptionRecords,
   withLimitsOf,
   withTeamRights,
   type Grant,
@@ -22,6 +24,7 @@ export interface Store extends Pick<Grant, "name" | (typeof SETTINGS)[number]> {
     | "audit"
     | "traces"
     | "topic"
+    | "subscriptions"
     | "journal"
     | "bucket"
     | "keys"
@@ -39,7 +42,7 @@ const LOCKS: Store = { kind: "bucket", name: "locks", storage: "memory" };
 export function storesOf(roles: readonly Role[]): Store[] {
   const found = new Map<string, Store>();
   const stores = withTeamRights(roles).flatMap(({ grants }) =>
-    grants.flatMap(needs).concat(grants.flatMap(keysOf)),
+    grants.flatMap(needs).concat(grants.flatMap(keysOf), grants.flatMap(recordsOf)),
   );
   for (let store of stores) {
     const what = `${store.kind} ${store.name}`;
@@ -67,6 +70,11 @@ function keysOf({ kind, name, forgettable }: Grant): Store[] {
   return forgettable ? [{ kind: "keys", name: keyBucket(kind, name) }] : [];
 }
 
+function recordsOf(grant: Grant): Store[] {
+  const records = subscriptionRecords(grant);
+  return records ? [{ kind: "subscriptions", name: records.name }] : [];
+}
+
 function needs(grant: Grant): Store[] {
   const { right, kind, name } = grant;
   if (right === "calls" || right === "drains") return [];
@@ -74,7 +82,7 @@ function needs(grant: Grant): Store[] {
     return [{ kind: "bucket", name: SCHEDULE_BUCKET }, ...needs({ ...grant, right: "hosts" })];
   switch (kind) {
     case "agent":
-      return grant.tasks ? [{ kind: "tasks", name }] : [];
+      return grant.tasks ? [{ kind: isTopicAgent(name) ? "subscriptions" : "tasks", name }] : [];
     case "entity":
       return [
         { kind: "records", name },

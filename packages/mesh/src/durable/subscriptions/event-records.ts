@@ -1,0 +1,193 @@
+import { isMeshError, token, topicAgent } from "@plexus/core";
+import { nowMs } from "../../base/clock.ts";
+import { ifReadable, ignoring, unlessConflict } from "../../base/expected-errors.ts";
+import type { StuckKey } from "../../messaging/topics/subscription-control.ts";
+import { isRefusal } from "../../runtime/retry-until-decided.ts";
+import { assertCanPublish } from "../../transport/connection/permission-probe.ts";
+import { noneWithoutStream } from "../../transport/jetstream/error.ts";
+import { keyedId } from "../tasks/keyed-task.ts";
+import { formatHistory, parseHistory, type FailedAttempt } from "../tasks/message.ts";
+import { NOTE, taskId } from "../tasks/negative-ack.ts";
+import type { TaskServices } from "../tasks/services.ts";
+
+/** What the members of a subscription pass on to each other about an open event. */
+export interface EventNote {
+  /** The sequence of the delivered message: the event, or the retry of its dead letter. */
+  readonly sequence: number;
+  /** The deliveries that members returned without a failure. They do not count against `maxDeliveries`. */
+  readonly returned: number;
+  readonly history: readonly FailedAttempt[];
+}
+
+const NOTHING = new Uint8Array(0);
+const EVENT_NOTE = `${NOTE}event-`;
+const UNMARK_MS = 1_000; // one purge removes all marks that a partition has finished with in this time
+const ASK_AGAIN_MS = 60_000; // how long a refusal of the streams is remembered
+
+/**
+ * The records of one named subscription, which are kept in the task streams under a task id for each event. An open event that has records
+ * also has a mark: an empty message in the task queue that no consumer delivers. Sweeps, also those of earlier releases, take the mark for
+ * a queued task and keep the records.
+ */
+export class EventRecords {
+  readonly agent: string;
+  readonly subscription: string;
+  readonly services: TaskServices;
+  readonly #sweep: () => void;
+  readonly #topic: string;
+  /** For each partition, the sequence up to which its marks are no longer needed. */
+  readonly #finished = new Map<number, number>();
+  #unmarking: NodeJS.Timeout | undefined;
+  #opened: Promise<boolean> | undefined;
+  #refusedUntilMs = -Infinity;
+
+  /** @param sweep makes this process delete the records that are no longer needed, from then on */
+  constructor(services: TaskServices, topic: string, subscription: string, sweep: () => void) {
+    this.agent = topicAgent(topic);
+    this.subscription = token("Subscription", subscription);
+    this.#sweep = sweep;
+    this.services = services;
+    this.#topic = topic;
+  }
+
+  /** The task id of an event. The time is needed because a broker that has lost the end of its stream reuses sequences. */
+  idOf(epoch: string, { sequence, storedAt }: { sequence: number; storedAt: number }): string {
+    return keyedId(this.agent, this.subscription, `${epoch} ${sequence} ${storedAt}`);
+  }
+
+  /** Creates the streams on first use. Resolves false, after a warning, if the broker does not let this process keep records. */
+  async open(): Promise<boolean> {
+    if (nowMs() < this.#refusedUntilMs) return false;
+    return (this.#opened ??= this.#open());
+  }
+
+  async #open(): Promise<boolean> {
+    const { store, runtime } = this.services;
+    const { link, subjects, log } = runtime;
+    const { agent, subscription } = this;
+    const written = [
+      this.#mark(0, "none"),
+      subjects.effect("none", "none"),
+      subjects.dead(agent, subscription, "none"),
+    ];
+    try {
+      await assertCanPublish(link, written);
+      await this.services.retryUntilDecided(() => store.open());
+      this.#sweep();
+      return true;
+    } catch (err) {
+      this.#opened = undefined;
+      if (!isRefusal(err) && !isMeshError(err, "INVALID_CONTRACT")) throw err;
+      this.#refusedUntilMs = nowMs() + ASK_AGAIN_MS;
+      const remedy = isMeshError(err, "UNAUTHORIZED")
+        ? "An admin allows it with plexus auth push, in a mesh with isolated streams."
+        : err.message;
+      const text = `Subscription ${subscription} cannot record effects or dead letters: a repeated event repeats its effects, and an event that is given up is only logged. ${remedy}`;
+      log.warn({ err, topic: this.#topic, subscription }, text);
+      return false;
+    }
+  }
+
+  /** Reads without creating the streams. Resolves with undefined if they do not exist, or if this process may not read them. */
+  async look<T>(read: () => Promise<T>, unneeded: () => boolean): Promise<T | undefined> {
+    const { trust } = this.services.runtime;
+    const scopes = trust?.directory.roles[trust.principal.role];
+    // A refusal would add a line to the broker's log, so do not ask if the key directory shows that the role lacks the right.
+    if (scopes && !scopes["*"] && !scopes[`agent:${this.agent}`]) return undefined;
+    return this.services
+      .retryUntilDecided(() => noneWithoutStream(read()), { unneeded })
+      .catch(ignoring("UNAUTHORIZED"));
+  }
+
+  /** Retries a write until it is stored, also while the stream is full, because it records something that has already happened. */
+  write<T>(write: () => Promise<T>, unneeded: () => boolean): Promise<T> {
+    return this.services.retryUntilDecided(write, { unneeded, refused: () => undefined });
+  }
+
+  /** Keeps an event's records from being swept. Resolves with the sequence for {@link unmark}. */
+  mark(partition: number, id: string): Promise<number> {
+    return this.services.js.publish(this.#mark(partition, id), NOTHING);
+  }
+
+  /** Soon removes a finished event's mark, and all earlier ones of its partition, which lost members may have left behind. */
+  unmark(partition: number, sequence: number): void {
+    this.#finished.set(partition, sequence);
+    this.#unmarking ??= setTimeout(() => void this.flush(), UNMARK_MS).unref();
+  }
+
+  /** Removes the marks of finished events now. Never rejects, because the partition's next purge removes what this one leaves. */
+  async flush(): Promise<void> {
+    const { js, store } = this.services;
+    const finished = [...this.#finished];
+    this.#finished.clear();
+    clearTimeout(this.#unmarking);
+    this.#unmarking = undefined;
+    await Promise.allSettled(
+      finished.map(([partition, upTo]) => js.purge(store.tasks, this.#mark(partition, "*"), upTo)),
+    );
+  }
+
+  /** Releases the records of a removed subscription's open events to the sweep. */
+  async remove(partitions: number): Promise<void> {
+    const { js, store } = this.services;
+    const purge = (_: unknown, i: number) => js.purge(store.tasks, this.#mark(i, "*"));
+    const purgeAll = () => Promise.all(Array.from({ length: partitions }, purge));
+    await this.look(purgeAll, () => true);
+  }
+
+  /** Reads an event's latest note, and whether the event has recorded effects. */
+  async read(id: string): Promise<{ note: EventNote | undefined; hasEffects: boolean }> {
+    const { js, store } = this.services;
+    const { notes, hasEffects } = await this.#list(id);
+    const last = notes.length > 0 && (await js.last(store.effects, this.#note(id, notes[0]!)));
+    const parse = (data: Uint8Array) => JSON.parse(Buffer.from(data).toString()) as EventNote;
+    return { note: last ? ifReadable(() => parse(last.data)) : undefined, hasEffects };
+  }
+
+  /** Replaces an event's note. A subject of the effects stream takes only one message, so each note has the next number. */
+  async note(id: string, note: EventNote): Promise<void> {
+    const { js, store } = this.services;
+    const { notes } = await this.#list(id);
+    const history = parseHistory(formatHistory(note.history)); // keeps only the latest failures
+    const data = Buffer.from(JSON.stringify({ ...note, history }));
+    await unlessConflict(js.publish(this.#note(id, (notes[0] ?? 0) + 1), data));
+    for (const old of notes) await js.purge(store.effects, this.#note(id, old));
+  }
+
+  /** Tells any process why a partition's open event waits. Undefined if the event has not failed, or the process may not read that. */
+  async whyWaiting(
+    partition: number,
+    sequence: number,
+  ): Promise<Pick<StuckKey, "state" | "reason"> | undefined> {
+    const { js, store, runtime } = this.services;
+    const find = async () => {
+      const mark = await js.last(store.tasks, this.#mark(partition, "*"));
+      return mark && (await this.read(taskId(mark))).note;
+    };
+    const note = await this.look(find, () => !runtime.link.connected);
+    const last = note?.sequence === sequence ? note.history.at(-1) : undefined;
+    if (last === undefined) return undefined;
+    const { code, message, postponed } = last;
+    return { state: postponed ? "postponed" : "retrying", reason: { code, message } };
+  }
+
+  /** Lists the numbers of an event's notes, the latest first. */
+  async #list(id: string): Promise<{ notes: number[]; hasEffects: boolean }> {
+    const { js, store, runtime } = this.services;
+    const all = await js.subjects(store.effects, runtime.subjects.effect(id, "*"));
+    const prefix = this.#note(id, "");
+    const notes = all
+      .filter((subject) => subject.startsWith(prefix))
+      .map((subject) => Number(subject.slice(prefix.length)));
+    return { notes: notes.toSorted((a, b) => b - a), hasEffects: all.length > notes.length };
+  }
+
+  #note(id: string, number: number | ""): string {
+    return this.services.runtime.subjects.effect(id, EVENT_NOTE + number);
+  }
+
+  #mark(partition: number, id: string): string {
+    const { subjects } = this.services.runtime;
+    return subjects.task(this.agent, this.subscription, "open", `p${partition}`, id);
+  }
+}

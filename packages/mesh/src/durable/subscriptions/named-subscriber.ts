@@ -1,0 +1,312 @@
+import {
+  checkFrom,
+  MeshError,
+  Semaphore,
+  isMeshError,
+  settledWithin,
+  toTimerMs,
+  type Topic,
+} from "@plexus/core";
+import { drainLimits, watchForBroker, type DrainLimits } from "../../base/drain-limits.ts";
+import type { Cell } from "../../base/histogram.ts";
+import { READY } from "../../messaging/topics/publisher.ts";
+import type { TopicServices } from "../../messaging/topics/services.ts";
+import type {
+  NamedEventHandler,
+  NamedSubscribeOptions,
+} from "../../messaging/topics/stored-event.ts";
+import type { Subscription } from "../../messaging/topics/subscriber.ts";
+import type { Runtime } from "../../runtime/runtime.ts";
+import { assertCanFetch } from "../../transport/connection/permission-probe.ts";
+import type { Delivery } from "../../transport/jetstream/delivery.ts";
+import type { ConsumerAddress } from "../../transport/jetstream/pull-requests.ts";
+import type { From } from "../../transport/stores/cursor-store.ts";
+import { EventLetters } from "./event-letters.ts";
+import type { EventRecords } from "./event-records.ts";
+import { Executions } from "./executions.ts";
+import { Intake } from "./intake.ts";
+import { ACK, Lane, NAK, type LaneOwner } from "./lane.ts";
+import { OpenEvent, RETRIES } from "./open-event.ts";
+
+const MIN_ACK_WAIT_MS = 300;
+const HAND_BACK_MS = 500; // time allowed for canceled handlers to end
+const QUEUED_MS = 1_000; // how long an event waits for a slot before the member returns it to the broker
+
+/** One member of a durable, named subscription. It handles one event per partition at a time. */
+export class NamedSubscriber implements Subscription, LaneOwner {
+  readonly caughtUp = READY;
+  readonly #services: TopicServices;
+  readonly #runtime: Runtime;
+  readonly #topic: Topic;
+  readonly #name: string;
+  readonly #from: From;
+  readonly #where: NamedSubscribeOptions["where"];
+  readonly #records: EventRecords;
+  readonly #letters: EventLetters;
+  readonly #executions: Executions;
+  readonly #ackWaitMs: number;
+  readonly #drainLimits: DrainLimits;
+  readonly #gate: Semaphore;
+  readonly #onEnd: () => void;
+  readonly #redeliveredCell: Cell;
+  /** The lanes by partition. The lane of retried dead letters comes last, once there is one. */
+  #lanes: Lane[] = [];
+  /** Undefined if the member has a slot for each partition. */
+  #intake: Intake | undefined;
+  #ignoreHalts: (() => void) | undefined;
+  #beats: NodeJS.Timeout | undefined;
+  #hasRetries = false;
+  #recovering = false;
+  #ended: Promise<void> | undefined;
+  #onIdle: (() => void) | undefined;
+
+  constructor(
+    records: EventRecords,
+    services: TopicServices,
+    topic: Topic,
+    handler: NamedEventHandler<Topic>,
+    options: NamedSubscribeOptions,
+    onEnd: () => void,
+  ) {
+    const { name, from = "new", where, ackWait = "5s" } = options;
+    const { concurrency = (topic.durable?.partitions ?? 1) + 1 } = options; // one more for retried dead letters
+    const ensure = (condition: boolean, text: string): void => {
+      if (!condition) throw new MeshError("INVALID_CONTRACT", `Subscription ${name}: ${text}.`);
+    };
+    checkFrom(from);
+    ensure(!("group" in options), "members of a name are a group already");
+    ensure(Number.isInteger(concurrency) && concurrency >= 1, "concurrency must be 1 or more");
+    this.#ackWaitMs = toTimerMs(ackWait);
+    ensure(this.#ackWaitMs >= MIN_ACK_WAIT_MS, `ackWait must be at least ${MIN_ACK_WAIT_MS} ms`);
+    this.#services = services;
+    this.#runtime = services.runtime;
+    this.#topic = topic;
+    this.#name = name;
+    this.#from = from;
+    this.#where = where;
+    this.#records = records;
+    this.#letters = new EventLetters(services, records, topic);
+    this.#executions = new Executions(services, this.#letters, topic, handler, options, {
+      conclude: (event, answer) => this.#conclude(event, answer),
+      postpone: (event, ms) => this.#postpone(event, ms),
+      handBack: (event) => void this.#handBack(event),
+    });
+    this.#drainLimits = drainLimits(options.drainTimeout);
+    this.#gate = new Semaphore(concurrency);
+    this.#onEnd = onEnd;
+    const { redelivered } = this.#runtime.metrics;
+    this.#redeliveredCell = redelivered.with({ topic: topic.name, subscription: name });
+  }
+
+  get received(): number {
+    return this.#executions.received;
+  }
+
+  /** Events given up by this member. */
+  get lost(): number {
+    return this.#executions.failures.givenUp;
+  }
+
+  /** Starts the subscription. Every event that is published after this resolves will be delivered. */
+  async open(): Promise<void> {
+    const addresses = await this.#services.retryUntilDecided(() => this.#make());
+    this.#lanes = addresses.map((address, i) => new Lane(this, this.#services, address, i));
+    if (this.#gate.capacity >= addresses.length) for (const lane of this.#lanes) lane.open();
+    else this.#intake = new Intake(this.#lanes, this.#gate, this.#runtime.link);
+    this.#intake?.update();
+    this.#beats = setInterval(() => this.#beat(), this.#ackWaitMs / 3);
+    this.#ignoreHalts = this.#runtime.halts.watch(() => this.#executions.obeyHalts());
+    const refusals = await Promise.all(this.#lanes.map((lane) => lane.refusal()));
+    const refusal = refusals.find((one) => one !== undefined);
+    if (refusal === undefined) return this.#watchRetries();
+    await this.unsubscribe();
+    throw refusal;
+  }
+
+  restored(): void {
+    for (const lane of this.#lanes) lane.restored();
+    this.#watchRetries();
+  }
+
+  unsubscribe(): Promise<void> {
+    return (this.#ended ??= this.#end());
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.unsubscribe();
+  }
+
+  event(delivery: Delivery, lane: Lane): OpenEvent {
+    if (delivery.deliveries > 1) this.#redeliveredCell.value++;
+    return new OpenEvent(delivery, lane, this.#records, this.#start);
+  }
+
+  admit(event: OpenEvent): void {
+    if (this.#ended) return void this.#handBack(event);
+    event.state = "queued";
+    if (this.#gate.isFull())
+      event.timer = setTimeout(() => void this.#passOn(event).catch(() => undefined), QUEUED_MS);
+    this.#gate.admit(event);
+    this.#intake?.update();
+  }
+
+  failed(why: string): void {
+    void this.#recover(why);
+  }
+
+  /** Called when an event has a slot. */
+  readonly #start = (event: OpenEvent): void => {
+    if (event.state !== "queued") return this.#gate.release(); // the event was returned while it waited
+    clearTimeout(event.timer);
+    event.state = "running";
+    this.#executions.start(event);
+  };
+
+  /** Moves an event to a state without a slot. */
+  #leave(event: OpenEvent, state: "postponed" | "leaving" | "ended"): void {
+    const hadSlot = event.state === "running";
+    event.state = state;
+    clearTimeout(event.timer);
+    if (hadSlot) this.#gate.release();
+    this.#intake?.update();
+  }
+
+  #conclude(event: OpenEvent, answer: Uint8Array | undefined): void {
+    if (event.ended) return;
+    if (answer === ACK) event.unmark();
+    this.#lanes.at(event.partition)!.done(event, answer);
+    this.#leave(event, "ended");
+    if (this.#ended && this.#idle) this.#onIdle?.();
+  }
+
+  /** Keeps an event for later. Heartbeats continue, so the broker counts no delivery, and members of earlier releases see none. */
+  #postpone(event: OpenEvent, ms: number): void {
+    if (this.#ended) return void this.#handBack(event);
+    this.#leave(event, "postponed");
+    const wake = async (): Promise<void> => {
+      await this.#dropIfRewound(event);
+      if (event.state === "postponed") this.admit(event);
+    };
+    event.timer = setTimeout(() => void wake(), ms);
+  }
+
+  async #dropIfRewound(event: OpenEvent): Promise<void> {
+    if ((await event.isRewound()) && event.state === "postponed") this.#conclude(event, undefined);
+  }
+
+  #beat(): void {
+    for (const lane of this.#lanes) {
+      lane.beat();
+      const [first, next] = lane.events;
+      if (next && first?.state === "postponed") void this.#dropIfRewound(first);
+    }
+  }
+
+  /** Leaves an event that has found no slot to the other members, unless that would use up one of its deliveries. */
+  async #passOn(event: OpenEvent): Promise<void> {
+    if ((await this.#records.open()) && event.state === "queued") await this.#handBack(event);
+  }
+
+  /** Returns an event to the broker, with a note that this delivery does not count. */
+  async #handBack(event: OpenEvent): Promise<void> {
+    if (event.ended || event.state === "leaving") return;
+    this.#leave(event, "leaving");
+    if (this.#runtime.link.connected) await event.note(1);
+    this.#conclude(event, NAK);
+  }
+
+  #watchRetries(): void {
+    void this.#letters.watch(() => void this.#openRetries());
+  }
+
+  async #openRetries(): Promise<void> {
+    if (this.#hasRetries) return;
+    this.#hasRetries = true;
+    try {
+      const make = () => this.#letters.consumer(this.#ackWaitMs);
+      const address = await this.#services.resume(make, () => this.#ended !== undefined);
+      if (this.#ended) return;
+      const lane = new Lane(this, this.#services, address, RETRIES);
+      this.#lanes.push(lane);
+      if (this.#intake) this.#intake.add(lane);
+      else lane.open();
+    } catch (err) {
+      this.#hasRetries = false;
+      const about = { err, topic: this.#topic.name, subscription: this.#name };
+      if (!this.#ended) this.#runtime.log.error(about, "retried dead letters cannot be fetched");
+    }
+  }
+
+  /** Creates the subscription's consumers, unless they exist. */
+  async #make(): Promise<ConsumerAddress[]> {
+    const { store } = this.#services;
+    await store.open(this.#topic);
+    const addresses = await store.subscription(
+      this.#topic,
+      this.#name,
+      this.#from,
+      this.#where ?? {},
+      this.#ackWaitMs,
+    );
+    await assertCanFetch(this.#runtime.link, addresses, true);
+    if (this.#hasRetries) await this.#letters.consumer(this.#ackWaitMs);
+    return addresses;
+  }
+
+  /** Recovers from a consumer that does not answer: recreates missing consumers, and pulls again. */
+  async #recover(why: string): Promise<void> {
+    if (this.#ended || this.#recovering) return;
+    this.#recovering = true;
+    const { log } = this.#runtime;
+    const about = { topic: this.#topic.name, subscription: this.#name, why };
+    try {
+      await this.#services.resume(
+        () => this.#make(),
+        () => this.#ended !== undefined,
+      );
+      log.debug(about, "asking for events again");
+      for (const lane of this.#lanes) lane.resume(why.includes("Leadership")); // a new leader may lack recent acks
+    } catch (error) {
+      if (this.#ended || isMeshError(error, "CANCELED")) return;
+      log.error({ err: error, ...about }, "a subscription gets no events any more");
+    } finally {
+      this.#recovering = false;
+    }
+  }
+
+  get #idle(): boolean {
+    return this.#lanes.every((lane) => lane.idle);
+  }
+
+  /** Stops pulling, waits for running handlers and then for their model calls and effects, and returns the other events. */
+  async #end(): Promise<void> {
+    this.#letters.close();
+    await Promise.all(this.#lanes.map((lane) => lane.stop()));
+    this.#ignoreHalts?.();
+    this.#executions.drain();
+    const events = () => this.#lanes.flatMap((lane) => lane.events);
+    for (const event of events()) if (event.state === "postponed") void this.#handBack(event);
+    const { workMs, effectsMs } = this.#drainLimits;
+    const reached = watchForBroker(this.#runtime.link, this.#idle ? 0 : workMs);
+    if (!(await this.#idleWithin(workMs))) {
+      for (const event of events()) if (event.state === "queued") void this.#handBack(event);
+      if (effectsMs > workMs && reached()) {
+        this.#executions.handOn();
+        await this.#idleWithin(effectsMs - workMs);
+      }
+      const canceled = this.#executions.cancel();
+      await Promise.all(events().map((event) => this.#handBack(event)));
+      await Promise.all([settledWithin(canceled, HAND_BACK_MS), this.#idleWithin(HAND_BACK_MS)]);
+    }
+    clearInterval(this.#beats);
+    await this.#runtime.link.settle(); // make sure that the broker has received every acknowledgement
+    await settledWithin(this.#records.flush(), HAND_BACK_MS);
+    this.#onEnd();
+  }
+
+  /** Resolves true once no event is being handled, or false after `ms`. */
+  #idleWithin(ms: number): Promise<boolean> {
+    if (this.#idle) return Promise.resolve(true);
+    return settledWithin(new Promise<void>((idle) => (this.#onIdle = idle)), ms);
+  }
+}

@@ -1,0 +1,136 @@
+import { settledWithin, type Waiting } from "@plexus/core";
+import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
+import type { Delivery } from "../../transport/jetstream/delivery.ts";
+import type { FailedAttempt } from "../tasks/message.ts";
+import { taskId } from "../tasks/negative-ack.ts";
+import type { EventRecords } from "./event-records.ts";
+
+/** The partition number of the lane that delivers retried dead letters, which is the last of a member's lanes. */
+export const RETRIES = -1;
+const NOTE_MS = 5_000; // how long an event waits for its note to be stored
+
+/** The parts of its lane that an event uses. */
+interface Source {
+  readonly partition: number;
+  epoch(): Promise<string>;
+}
+
+/** An event that the broker has delivered to this member, until the member answers. Its handler may run several times meanwhile. */
+export class OpenEvent implements Waiting {
+  /** The most recent delivery, which is the one to acknowledge. */
+  delivery: Delivery;
+  readonly partition: number;
+  /** Only a `running` event holds one of the member's slots. A `leaving` event is about to return to the broker. */
+  state: "queued" | "running" | "postponed" | "leaving" | "ended" = "queued";
+  /** Ends the wait of a queued or postponed event. */
+  timer: NodeJS.Timeout | undefined;
+  /** The deliveries that members returned without a failure. */
+  returned = 0;
+  history: readonly FailedAttempt[] = [];
+  /** True if an execution may have recorded effects. */
+  hasEffects = false;
+  readonly records: EventRecords;
+  readonly #source: Source;
+  readonly #begin: (event: OpenEvent) => void;
+  #epoch: Promise<string> | undefined;
+  #loaded: Promise<void> | undefined;
+  #mark: Promise<number> | undefined;
+
+  constructor(
+    delivery: Delivery,
+    source: Source,
+    records: EventRecords,
+    begin: (event: OpenEvent) => void,
+  ) {
+    this.delivery = delivery;
+    this.partition = source.partition;
+    this.records = records;
+    this.#source = source;
+    this.#begin = begin;
+  }
+
+  /** The deliveries that count against `maxDeliveries`, this one included. */
+  get attempt(): number {
+    return Math.max(1, this.delivery.deliveries - this.returned);
+  }
+
+  get ended(): boolean {
+    return this.state === "ended";
+  }
+
+  /** True if the handler may have run for this event before. */
+  get repeated(): boolean {
+    return this.delivery.deliveries > 1 || this.partition === RETRIES || this.hasEffects;
+  }
+
+  start(): void {
+    this.#begin(this);
+  }
+
+  /** The task id under which the event's records are kept. */
+  async id(): Promise<string> {
+    if (this.partition === RETRIES) return taskId(this.delivery);
+    return this.records.idOf(await (this.#epoch ??= this.#source.epoch()), this.delivery);
+  }
+
+  /** True if the subscription has been rewound since the event got its id. The broker then delivers the event anew. */
+  async isRewound(): Promise<boolean> {
+    return this.#epoch !== undefined && (await this.#epoch) !== (await this.#source.epoch());
+  }
+
+  /** Reads, once, what earlier deliveries have recorded. */
+  load(): Promise<void> {
+    return (this.#loaded ??= this.#load());
+  }
+
+  async #load(): Promise<void> {
+    if (this.delivery.deliveries === 1 && this.partition !== RETRIES) return;
+    const read = async () => this.records.read(await this.id());
+    const { note, hasEffects = false } = (await this.records.look(read, () => this.ended)) ?? {};
+    this.hasEffects ||= hasEffects;
+    if (note || hasEffects) this.mark(); // removing this mark also removes that of the earlier delivery
+    if (note?.sequence !== this.delivery.sequence || this.delivery.deliveries === 1) return;
+    this.returned = note.returned;
+    this.history = note.history;
+  }
+
+  /** Keeps the event's records until {@link unmark}. Nothing waits for the write, because a sweep deletes only old records. */
+  mark(): void {
+    if (this.partition === RETRIES || this.#mark) return; // a retry is a queued task, which needs no mark
+    this.#mark = this.write(async () => this.records.mark(this.partition, await this.id()));
+    this.#mark.catch(() => undefined);
+  }
+
+  unmark(): void {
+    this.#mark?.then((at) => this.records.unmark(this.partition, at)).catch(() => undefined);
+  }
+
+  /** Retries a write for as long as this member has the event. */
+  write<T>(write: () => Promise<T>): Promise<T> {
+    return this.records.write(write, () => this.ended);
+  }
+
+  /**
+   * Stores the event's failures, for other members and for operators. Never rejects: the event goes on without the note.
+   * @param returning 1 if this delivery is not to count
+   */
+  async note(returning = 0): Promise<void> {
+    const { records } = this;
+    const store = async (): Promise<void> => {
+      const [id] = await Promise.all([this.id(), this.load()]);
+      if (!(await records.open())) return;
+      this.mark();
+      const { delivery, returned, history } = this;
+      await records.note(id, {
+        sequence: delivery.sequence,
+        returned: returned + returning,
+        history,
+      });
+    };
+    const { log } = records.services.runtime;
+    const storing = records.services
+      .retryUntilDecided(store, { unneeded: () => this.ended })
+      .catch((err: unknown) => logBackgroundFailure(log, { err }, "an event's note is not stored"));
+    await settledWithin(storing, NOTE_MS);
+  }
+}

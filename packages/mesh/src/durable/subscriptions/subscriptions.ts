@@ -1,0 +1,55 @@
+import { getOrInsert, topicAgent } from "@plexus/core";
+import type { NamedSubscriptions } from "../../messaging/topics/services.ts";
+import { ownerOf, runtimeOf } from "../../runtime/isolation.ts";
+import type { Runtime } from "../../runtime/runtime.ts";
+import { JetStream } from "../../transport/jetstream/jetstream.ts";
+import type { TaskServices } from "../tasks/services.ts";
+import { Sweeper } from "../values/sweeper.ts";
+import { taskServices, type TaskOptions } from "../workers/tasks.ts";
+import { EventRecords } from "./event-records.ts";
+import { NamedSubscriber } from "./named-subscriber.ts";
+
+/**
+ * Creates one connection's members of named subscriptions. It has its own clients for the task streams, because those of `Tasks` subscribe
+ * to control subjects that a subscriber's role may not hear.
+ */
+export class Subscriptions implements NamedSubscriptions {
+  readonly #runtime: Runtime;
+  readonly #options: TaskOptions;
+  readonly #services = new Map<string | undefined, TaskServices>();
+  readonly #sweepers = new Map<TaskServices, Sweeper>();
+  #js: JetStream | undefined;
+
+  constructor(runtime: Runtime, options: TaskOptions) {
+    this.#runtime = runtime;
+    this.#options = options;
+  }
+
+  member(...given: Parameters<NamedSubscriptions["member"]>): NamedSubscriber {
+    const [, topic, , { name }] = given;
+    return new NamedSubscriber(this.records(topic.name, name), ...given);
+  }
+
+  records(topic: string, subscription: string): EventRecords {
+    const { link, subjects, client } = this.#runtime;
+    const js = (this.#js ??= new JetStream(link, `${subjects.inbox(client)}.subjs`));
+    const owner = ownerOf(this.#runtime, topicAgent(topic));
+    const services = getOrInsert(this.#services, owner, () =>
+      taskServices(runtimeOf(this.#runtime, owner), js, this.#options),
+    );
+    const sweep = () => void getOrInsert(this.#sweepers, services, () => new Sweeper(services));
+    return new EventRecords(services, topic, subscription, sweep);
+  }
+
+  connectionLost(): void {
+    this.#js?.connectionLost();
+  }
+
+  connectionRestored(): void {
+    for (const { store } of this.#services.values()) store.forget();
+  }
+
+  close(): void {
+    for (const one of [...this.#sweepers.values(), ...this.#services.values()]) one.close();
+  }
+}
