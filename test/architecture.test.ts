@@ -262,6 +262,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     "data/journals": ["data/partitions", "data/leases", "data/state", ...MESH_BASE],
     "messaging/topics": ["runtime/chains", "transport/diagnosis", ...MESH_BASE],
     "durable/subscriptions": [
+      "durable/values",
       "durable/workers",
       "durable/tasks",
       "messaging/topics",

@@ -5,7 +5,7 @@ import { z } from "zod";
 import { silent } from "../support/mesh.ts";
 import { startSecured, type SecuredMesh } from "../support/secured.ts";
 
-const Claims = topic("claims", { schema: z.number(), durable: true, protection: "encrypted" });
+const Claims = topic("claims", { schema: z.number(), durable: true, protection: "confidential" });
 const Other = topic("other", { schema: z.number(), durable: true });
 const Desk = agent("desk", {
   capabilities: { work: { input: z.void(), output: z.void(), durable: true } },

@@ -128,11 +128,13 @@ export class EventRecords {
   }
 
   /** Releases the records of a removed subscription's open events to the sweep. */
-  async remove(partitions: number): Promise<void> {
-    const { js, store } = this.services;
-    const purge = (_: unknown, i: number) => js.purge(store.tasks, this.#mark(i, "*"));
-    const purgeAll = () => Promise.all(Array.from({ length: partitions }, purge));
-    await this.look(purgeAll, () => true);
+  async remove(): Promise<void> {
+    const { js, store, runtime } = this.services;
+    const marks = runtime.subjects.task(this.agent, this.subscription, "open", "*", "*");
+    await this.look(
+      () => js.purge(store.tasks, marks),
+      () => !runtime.link.connected,
+    );
   }
 
   /** Reads an event's latest note, and whether the event has recorded effects. */

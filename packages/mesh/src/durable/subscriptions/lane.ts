@@ -1,4 +1,3 @@
-import type { ConsumerInfo } from "@nats-io/jetstream";
 import type { MeshError } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import type { TopicServices } from "../../messaging/topics/services.ts";
@@ -94,7 +93,10 @@ export class Lane {
     if (nowMs() < this.#epochUntilMs) return this.#epoch;
     const { stream, consumer } = this.#address;
     const ask = () =>
-      this.#services.js.api<ConsumerInfo>(`CONSUMER.INFO.${stream}.${consumer}`, {});
+      this.#services.js.api<{ config: { metadata?: Record<string, string> } }>(
+        `CONSUMER.INFO.${stream}.${consumer}`,
+        {},
+      );
     const asking = this.#services.retryUntilDecided(ask, { unneeded: () => this.#stopped });
     const info = await asking.catch(() => undefined);
     if (info === undefined) return this.#epoch;

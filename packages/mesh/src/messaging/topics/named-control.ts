@@ -8,7 +8,7 @@ import { isComplete, isWorking, subscriptionsIn, timeOf, type Named } from "./co
 import { tallyEveryMs } from "./expiry.ts";
 import { NamedLag } from "./named-lag.ts";
 import { deleteConsumer, finishRewind, planRewind } from "./rewind.ts";
-import type { TopicServices } from "./services.ts";
+import type { NamedSubscriptions, TopicServices } from "./services.ts";
 import type { StuckKey, SubscriptionControl } from "./subscription-control.ts";
 
 const SLOW_MS = 60_000;
@@ -19,9 +19,11 @@ const ABANDONED_MS = 30_000; // by then the operator of a rewind has stopped ret
 export class NamedControl implements SubscriptionControl {
   readonly #services: TopicServices;
   readonly #status: TopicStatus;
+  readonly #subscriptions: NamedSubscriptions;
   readonly #lag: NamedLag;
 
-  constructor(services: TopicServices, status: TopicStatus) {
+  constructor(services: TopicServices, status: TopicStatus, subscriptions: NamedSubscriptions) {
+    this.#subscriptions = subscriptions;
     this.#services = services;
     this.#status = status;
     this.#lag = new NamedLag(services);
@@ -40,13 +42,18 @@ export class NamedControl implements SubscriptionControl {
       if (!event) continue;
       const now = timeOf(one.ts);
       const since = Math.max(...[event.time, one.created, one.ack_floor.last_active].map(timeOf));
-      if (one.num_redelivered === 0 && now - since < SLOW_MS) continue;
+      const partition = Number(one.name.split("+p").at(-1));
+      const why = await this.#subscriptions
+        .records(topic, subscription)
+        .whyWaiting(partition, event.seq);
+      if (!why && one.num_redelivered === 0 && now - since < SLOW_MS) continue;
       stuck.push({
         key: keyOf(one, event.subject),
         sequence: event.seq,
         ageMs: now - timeOf(event.time),
         waiting: one.num_pending,
         state: one.num_redelivered > 0 ? "retrying" : "slow",
+        ...why,
       });
     }
     return stuck.toSorted((a, b) => a.sequence - b.sequence).slice(0, limit);
@@ -87,6 +94,7 @@ export class NamedControl implements SubscriptionControl {
       );
     for (const { name } of plan ? [plan, ...consumers] : consumers)
       await this.#ask(() => deleteConsumer(this.#services.js, stream.config.name, name));
+    await this.#subscriptions.records(topic, subscription).remove();
   }
 
   /** For as long as a member runs, counts and logs the events that expire, and finishes a rewind whose operator has died. */

@@ -6,7 +6,7 @@ import type {
   ConsumerConfig,
   ConsumerInfo,
 } from "../../transport/jetstream/broker-api.ts";
-import { SUBSCRIPTION, TOPIC } from "../../transport/stores/topic-store.ts";
+import { EPOCH, SUBSCRIPTION, TOPIC } from "../../transport/stores/topic-store.ts";
 import { CONSUMER_EXISTS, CONSUMER_MISSING } from "../../transport/streams/streams.ts";
 import { REWINDS, openFrom, putConsumer, type Named } from "./consumers.ts";
 import { EXPIRED } from "./named-lag.ts";
@@ -14,7 +14,6 @@ import { EXPIRED } from "./named-lag.ts";
 // A rewind replaces the consumers, because the broker's reset refuses a sequence before a consumer's start, and members do not notice it.
 // The new positions are first stored in an extra consumer, the plan. So any process can finish a rewind whose operator has died.
 
-const EPOCH = "plexus-epoch";
 const STARTS = "plexus-starts";
 type Start = [name: string, filter: string, sequence: number];
 

@@ -32,6 +32,6 @@ export interface NamedSubscriptions {
       partition: number,
       sequence: number,
     ): Promise<Pick<StuckKey, "state" | "reason"> | undefined>;
-    remove(partitions: number): Promise<void>;
+    remove(): Promise<void>;
   };
 }

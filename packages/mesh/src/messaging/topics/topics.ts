@@ -58,7 +58,7 @@ export class Topics {
       overlapping: true,
     });
     this.#status = new TopicStatus(link, subjects, store);
-    this.named = new NamedControl(this.#services, this.#status);
+    this.named = new NamedControl(this.#services, this.#status, subscriptions);
   }
 
   get services(): TopicServices {
