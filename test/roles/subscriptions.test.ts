@@ -15,7 +15,7 @@ const ROLES = [
   role("clerk", { subscribes: [Claims] }),
   role("feed", { publishes: [Claims, Other], subscribes: [Other], hosts: [Desk] }),
   role("operator", { deadLetters: [Claims] }),
-  { ...Earlier, grants: [{ ...Earlier.grants[0]!, tasks: false }] }, // the rights that `subscribes` gave in 0.4.0
+  { ...Earlier, grants: [{ ...Earlier.grants[0]!, unnamed: true as const }] }, // the rights that `subscribes` gave in 0.4.0
 ];
 
 let site: SecuredMesh;

@@ -59,6 +59,8 @@ export interface Resource extends OutsideTopic {
   readonly strict?: true;
   /** The agent has durable capabilities. */
   readonly tasks?: true;
+  /** @internal For a durable topic: the role runs no named subscription, so it needs no streams for their effects and dead letters. */
+  readonly unnamed?: true;
   /** The subject pattern of a topic. */
   readonly pattern?: string;
   /** The values that a topic's parameters are limited to. */
@@ -120,12 +122,10 @@ export function recordsOfTopic({ name, protection }: Resource): Resource {
   return { kind: "agent", name: topicAgent(name), tasks: true, ...(protection && { protection }) };
 }
 
-/** The records that a grant lets named subscriptions keep, if any. A grant with `tasks: false` only reads its topic. */
+/** The records that a grant lets named subscriptions keep, if any. */
 export function subscriptionRecords(grant: Grant): Resource | undefined {
-  const { right, durable, derived, tasks } = grant;
-  return right === "subscribes" && durable && !derived && tasks !== false
-    ? recordsOfTopic(grant)
-    : undefined;
+  const { right, durable, unnamed } = grant;
+  return right === "subscribes" && durable && !unnamed ? recordsOfTopic(grant) : undefined;
 }
 
 /** Formats a grant as a line of a role declaration, with names in place of contracts: `calls: [risk]`. */

@@ -157,7 +157,7 @@ export function role(name: string, spec: RoleSpec): Role {
 function listenerGrants(hosted: Hostable): Grant[] {
   if ((hosted as Agent).kind !== "agent") return [];
   return Object.values((hosted as Agent).capabilities).flatMap(({ on }) =>
-    on ? [{ right: "subscribes" as const, ...resourceOf(on.topic)! }] : [],
+    on ? [{ right: "subscribes" as const, ...resourceOf(on.topic)!, unnamed: true as const }] : [],
   );
 }
 

@@ -72,7 +72,7 @@ function grantsFor(grant: Grant, write: boolean): Grant[] {
             {
               ...whole,
               right: "subscribes",
-              tasks: false,
+              unnamed: true,
               pattern: (grant.subject ?? grant.name).replaceAll(/\{.*?\}/g, "*"),
             },
           ]

@@ -79,9 +79,10 @@ export class EventRecords {
       this.#opened = undefined;
       if (!isRefusal(err) && !isMeshError(err, "INVALID_CONTRACT")) throw err;
       this.#refusedUntilMs = nowMs() + ASK_AGAIN_MS;
-      const remedy = isMeshError(err, "UNAUTHORIZED")
-        ? "An admin allows it with plexus auth push, in a mesh with isolated streams."
-        : err.message;
+      const remedy =
+        err.code === "UNAUTHORIZED"
+          ? "An admin allows it with plexus auth push, in a mesh with isolated streams."
+          : err.message;
       const text = `Subscription ${subscription} cannot record effects or dead letters: a repeated event repeats its effects, and an event that is given up is only logged. ${remedy}`;
       log.warn({ err, topic: this.#topic, subscription }, text);
       return false;

@@ -36,6 +36,7 @@ const LAG_MS = 100; // time for the end of a halt to reach other processes
 export class Executions {
   readonly failures: EventFailures;
   received = 0;
+  draining = false;
   readonly #runtime: Runtime;
   readonly #letters: EventLetters;
   readonly #topic: Topic;
@@ -45,7 +46,6 @@ export class Executions {
   readonly #running = new ChurnSet<Execution>();
   /** Events whose turn has come, held back until a halt ends. */
   readonly #halted: OpenEvent[] = [];
-  #draining = false;
 
   constructor(
     services: TopicServices,
@@ -78,7 +78,7 @@ export class Executions {
 
   /** Hands back the events that a halt holds, now and from now on. */
   drain(): void {
-    this.#draining = true;
+    this.draining = true;
     for (const event of this.#halted.splice(0)) this.#outcomes.handBack(event);
   }
 
@@ -193,7 +193,7 @@ export class Executions {
 
   /** Holds an event during a halt. Heartbeats continue, so the halt uses up no deliveries. */
   #hold(event: OpenEvent): void {
-    if (this.#draining) this.#outcomes.handBack(event);
+    if (this.draining) this.#outcomes.handBack(event);
     else this.#halted.push(event);
   }
 

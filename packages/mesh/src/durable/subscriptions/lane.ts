@@ -125,7 +125,9 @@ export class Lane {
   }
 
   #accept(delivery: Delivery): void {
-    const running = this.events.find((event) => isSame(event.delivery, delivery));
+    const same = this.events.findLast((event) => isSame(event.delivery, delivery));
+    // A first delivery of a postponed event comes from a rewind, which starts the event anew.
+    const running = same?.state === "postponed" && delivery.deliveries === 1 ? undefined : same;
     if (running || this.#isDone(delivery)) {
       // A redelivery after a disconnection or a missed heartbeat: this process is handling the event, or has finished it.
       if (running) running.delivery = delivery;

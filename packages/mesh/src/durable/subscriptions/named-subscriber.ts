@@ -142,7 +142,7 @@ export class NamedSubscriber implements Subscription, LaneOwner {
   }
 
   admit(event: OpenEvent): void {
-    if (this.#ended) return void this.#handBack(event);
+    if (this.#executions.draining) return void this.#handBack(event);
     event.state = "queued";
     if (this.#gate.isFull())
       event.timer = setTimeout(() => void this.#passOn(event).catch(() => undefined), QUEUED_MS);
