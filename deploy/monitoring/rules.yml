@@ -307,7 +307,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Events of {{ $labels.topic }} were not handled."
-          action: "Read the subscribers' logs: they fail or are too slow. `plexus topic replay` shows the events of a durable topic."
+          action: "Read the subscribers' logs: they fail or are too slow. `plexus dlq ls` shows the events that a named subscription gave up."
 
       - alert: PlexusQuestionWaits
         expr: |

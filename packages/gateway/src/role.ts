@@ -51,7 +51,11 @@ export function gatewayRole(name: string, spec: RoleSpec, options: GatewayOption
   const declared = role(name, spec);
   const grants = [
     ...declared.grants,
-    ...NEEDS.flatMap((needs) => role(name, needs(checked) || {}).grants),
+    ...NEEDS.flatMap((needs) => role(name, needs(checked) || {}).grants).map((grant) =>
+      grant.right === "subscribes" && grant.durable
+        ? Object.assign(grant, { unnamed: true as const })
+        : grant,
+    ),
   ];
   return {
     ...declared,

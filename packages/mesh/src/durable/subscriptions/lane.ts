@@ -1,6 +1,7 @@
 import type { MeshError } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import type { TopicServices } from "../../messaging/topics/services.ts";
+import type { ConsumerInfo } from "../../transport/jetstream/broker-api.ts";
 import { ContinuousPull } from "../../transport/jetstream/continuous-pull.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import type { ConsumerAddress } from "../../transport/jetstream/pull-requests.ts";
@@ -93,10 +94,7 @@ export class Lane {
     if (nowMs() < this.#epochUntilMs) return this.#epoch;
     const { stream, consumer } = this.#address;
     const ask = () =>
-      this.#services.js.api<{ config: { metadata?: Record<string, string> } }>(
-        `CONSUMER.INFO.${stream}.${consumer}`,
-        {},
-      );
+      this.#services.js.api<ConsumerInfo>(`CONSUMER.INFO.${stream}.${consumer}`, {});
     const asking = this.#services.retryUntilDecided(ask, { unneeded: () => this.#stopped });
     const info = await asking.catch(() => undefined);
     if (info === undefined) return this.#epoch;
