@@ -7,7 +7,7 @@ import type {
   ConsumerInfo,
 } from "../../transport/jetstream/broker-api.ts";
 import { EPOCH, SUBSCRIPTION, TOPIC } from "../../transport/stores/topic-store.ts";
-import { CONSUMER_EXISTS, CONSUMER_MISSING } from "../../transport/streams/streams.ts";
+import { CONSUMER_EXISTS, CONSUMER_MISSING } from "../../transport/jetstream/error.ts";
 import { REWINDS, openFrom, putConsumer, type Named } from "./consumers.ts";
 import { EXPIRED } from "./named-lag.ts";
 

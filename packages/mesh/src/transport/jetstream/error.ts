@@ -10,6 +10,8 @@ const NO_META_LEADER = 10_008;
 export const LEADER_REMEDY =
   "A cluster needs more than half of its servers for one, and a new cluster all of them once. A server that has just returned counts once it has caught up.";
 const NO_MESSAGE = 10_037;
+export const CONSUMER_EXISTS = new Set([10_013, 10_148]);
+export const CONSUMER_MISSING = new Set([10_014, 10_149]);
 const IN_PROCESS = 10_158; // in a cluster: a message was sent twice, and the first copy is not stored yet
 const STREAM_NOT_FOUND = 10_059;
 const UNDECIDED = 10_164; // another conditional write to the subject is in flight, or just was

@@ -10,7 +10,13 @@ import {
 import { MeshError, isMeshError, sleep } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { streamCount } from "./account.ts";
-import { mayBeTransient, refusalIn, requestError } from "../jetstream/error.ts";
+import {
+  CONSUMER_EXISTS,
+  CONSUMER_MISSING,
+  mayBeTransient,
+  refusalIn,
+  requestError,
+} from "../jetstream/error.ts";
 import { denialIn } from "../connection/denial.ts";
 import type { Link } from "../connection/link.ts";
 import { adjustConsumerConfig, adjustStreamConfig, refusing } from "./adjust-config.ts";
@@ -28,8 +34,6 @@ export const TOO_FEW_NODES = new Set([10_005, 10_023, 10_074]);
 const TOO_MANY_STREAMS = 10_027;
 const STREAM_EXISTS = 10_058;
 const STREAM_NOT_FOUND = 10_059;
-export const CONSUMER_MISSING = new Set([10_014, 10_149]);
-export const CONSUMER_EXISTS = new Set([10_013, 10_148]);
 
 /**
  * Creates and manages streams and consumers. If the broker times out or its cluster has no leader, a request is retried for half a minute
