@@ -31,7 +31,7 @@ test("the console is off unless it is configured, and then only reads", async ()
   ]);
 });
 
-test("all that a browser loads is at most 90 KB gzip, and may be neither framed nor extended", async () => {
+test("all that a browser loads is at most 93 KB gzip, and may be neither framed nor extended", async () => {
   const { url } = await t.gateway(guarded);
   let size = 0;
   for (const file of ["", "app.js", "app.css", "icon.svg"]) {
@@ -42,7 +42,7 @@ test("all that a browser loads is at most 90 KB gzip, and may be neither framed 
     );
     size += gzipSync(await answer.text()).length;
   }
-  expect(size).toBeLessThanOrEqual(90_000);
+  expect(size).toBeLessThanOrEqual(93_000);
 });
 
 test("keys and tokens get what they are admitted to, and the audit trail says who acted", async () => {

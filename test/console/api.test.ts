@@ -16,7 +16,8 @@ import { askConsole } from "./support.ts";
 
 const LISTS = Object.entries({
   attention: "partitions subscriptions conflicts halts",
-  data: "topics journals states workspaces",
+  topics: "list",
+  data: "journals states workspaces",
   models: "calls usage budgets breakers",
   questions: "list rules",
   runs: "list repeating",

@@ -8,6 +8,7 @@ import { inboxPages } from "./pages/inbox.ts";
 import { jobsPage } from "./pages/jobs.ts";
 import { runsPages } from "./pages/runs.ts";
 import { schedulesPage } from "./pages/schedules.ts";
+import { topicsPage } from "./pages/topics.ts";
 import { tracesPage } from "./pages/traces.ts";
 import { launchChromium, noBrowser, openConsole, type OpenConsole } from "./support.ts";
 
@@ -41,6 +42,9 @@ describe.skipIf(noBrowser)("the console", () => {
   });
   describe("the page Schedules", () => {
     schedulesPage(open);
+  });
+  describe("the page Topics", () => {
+    topicsPage(open);
   });
   describe("the page Traces", () => {
     tracesPage(open);

@@ -3,7 +3,7 @@ import type { PageEntry } from "./frame/router.ts";
 import { Attention } from "./attention/attention.tsx";
 import { Conflict } from "./data/conflict.tsx";
 import { Data } from "./data/data.tsx";
-import { Journal, State, Topic } from "./data/records.tsx";
+import { Journal, State } from "./data/records.tsx";
 import { Workspace, WorkspaceDiff, WorkspaceFile } from "./data/workspace.tsx";
 // The pages "Runs" and "Tasks"
 import { Run } from "./runs/run.tsx";
@@ -34,11 +34,14 @@ import { AskWhy, Why } from "./traces/why.tsx";
 import { Schedule } from "./schedules/schedule.tsx";
 import { Schedules } from "./schedules/schedules.tsx";
 
+// The pages under "Topics"
+import { Subscription } from "./topics/subscription.tsx";
+import { Topic, Topics } from "./topics/topics.tsx";
+
 /** The routes of the console. The first page whose path matches is shown, with the path's `:parameters` as its props. */
 export const PAGES: readonly PageEntry[] = [
   ["/", Attention],
   ["/data", Data],
-  ["/data/topics/:name", Topic],
   ["/data/journals/:name", Journal],
   ["/data/states/:name", State],
   ["/data/workspaces/:name", Workspace],
@@ -68,4 +71,9 @@ export const PAGES: readonly PageEntry[] = [
 
   ["/schedules", Schedules],
   ["/schedules/:name", Schedule],
+
+  ["/topics", Topics],
+  ["/topics/:topic", Topic],
+  ["/topics/:topic/:subscription", Subscription],
+  ["/data/topics/:topic", Topic], // for links that were saved with version 0.4 or earlier
 ];

@@ -4,6 +4,7 @@ import {
   didYouMean,
   escapeKey,
   isMeshError,
+  principalNameOf,
   quote,
   state,
   token,
@@ -14,8 +15,12 @@ import { archivedEvents, type ArchivedEvent } from "./data/journals/archive.ts";
 import { readRecords, type Range } from "./data/journals/record-reader.ts";
 import type { Mesh } from "./mesh.ts";
 import { ciphertextIn, type StateRecord } from "./transport/stores/state-record.ts";
+import { connectionOf } from "./observation/figures/readings.ts";
+import type { TopicInfo } from "./transport/stores/topic-status.ts";
 import { Streams } from "./transport/streams/streams.ts";
 import { sessionOf } from "./session-of.ts";
+
+const SAMPLED_EVENTS = 50;
 
 /** The stored value of one key of a shared state. */
 export interface StoredEntry {
@@ -36,6 +41,8 @@ export interface StoredData {
   /** Reads the appends to an existing journal, oldest first. */
   appends(journal: string, key: string | undefined, range: Range): AsyncIterable<ArchivedEvent[]>;
   workspaces(): Promise<string[]>;
+  /** Names the processes that have published a topic's newest events. Leaves out live hosts, whose figures name the publishing agent. */
+  publishers(topic: TopicInfo): Promise<string[]>;
 }
 
 export function storedDataOf(mesh: Mesh): StoredData {
@@ -85,6 +92,16 @@ export function storedDataOf(mesh: Mesh): StoredData {
         open: () => Promise.resolve(),
       };
       for await (const record of readRecords(services, source, range)) yield archivedEvents(record);
+    },
+    async publishers({ topic, lastSequence }) {
+      const from = Math.max(1, lastSequence - SAMPLED_EVENTS + 1);
+      const senders = await session.topics.senders(
+        await mesh.topics.get(topic),
+        from,
+        SAMPLED_EVENTS,
+      );
+      const hosts = new Set(mesh.agents.list().map(connectionOf));
+      return [...new Set(senders.filter((one) => !hosts.has(one)).map(principalNameOf))];
     },
     async workspaces() {
       const { store, runtime } = session.entities.servicesOf(Workspaces.name);

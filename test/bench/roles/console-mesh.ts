@@ -101,6 +101,7 @@ const consoleMesh = {
 
   async data(size: number) {
     const [ledger, flags] = [mesh.journal(Ledger), mesh.state(Flags)];
+    await (await mesh.subscribe(Orders, () => {}, { name: "billing" })).unsubscribe();
     await each(0, size, async (n) => {
       await mesh.publish(Orders, { n });
       await ledger.append(`account-${n}`, { type: "moved", data: n });

@@ -19,7 +19,8 @@ export function dataPage(openConsole: OpenConsole): void {
       expect(
         (await jsonOf(askConsole(t.url, `data/${kind}`, { name: "a.>" }))).error.message,
       ).toContain("There is no");
-      expect(await jsonOf(askConsole(t.url, `data/${kind}s`))).toMatchObject({ total: 0 });
+      const list = kind === "topic" ? "topics/list" : `data/${kind}s`;
+      expect(await jsonOf(askConsole(t.url, list))).toMatchObject({ total: 0 });
     }
   });
 
@@ -30,7 +31,7 @@ export function dataPage(openConsole: OpenConsole): void {
     });
     for (let n = 1; n <= 28; n++)
       await t.mesh.publish(Orders, { shop: "north", note: `<b>${n}</b>`.repeat(n * 4) });
-    await t.visit("/data");
+    await t.visit("/topics");
     await open("orders.{shop}");
     await expect.poll(async () => (await rows("Events"))[0]).toContain("<b>28</b>");
     await t.page.getByRole("button", { name: "Next" }).click();

@@ -30,7 +30,7 @@ export function Agents() {
       <LastHour />
       <FigureFilters placeholder="Name or state" />
       <Loaded of={list}>
-        {({ agents, map, pairs, reading }) =>
+        {({ agents, map, pairs, reading, problem }) =>
           agents.total === 0 ? (
             <Card>
               {param("q") ? (
@@ -43,7 +43,7 @@ export function Agents() {
             </Card>
           ) : (
             <>
-              <AgentMap map={map} reading={reading} />
+              <AgentMap map={map} reading={reading} problem={problem} />
               <Tabs label="Figures" tabs={{ agents: "By agent", pairs: "Delays between them" }} />
               {param("tab") === "pairs" ? (
                 <Pairs pairs={pairs} />

@@ -6,11 +6,13 @@ import { plural, rate, type Listing } from "./figures.tsx";
 export function AgentMap({
   map: { nodes, edges, leftOut },
   reading,
-}: Pick<Listing, "map" | "reading">) {
+  problem,
+  title = "Who talks to whom",
+}: Pick<Listing, "map" | "reading" | "problem"> & { title?: string }) {
   const linked = new Set(edges.flatMap(({ from, to }) => [from, to]));
-  const drawn = nodes.map(({ id, label, kind, search, instances, troubled }) =>
-    kind === "process" || kind === "topic"
-      ? { id, label, note: kind, round: true }
+  const drawn = nodes.map(({ id, label, kind, search, page, instances, troubled }) =>
+    kind !== "agent" && kind !== "group"
+      ? { id, label, note: kind, round: true, href: page && href(page) }
       : {
           id,
           label,
@@ -21,7 +23,7 @@ export function AgentMap({
   );
   const apart = drawn.filter((node) => node.href && !linked.has(node.id));
   return (
-    <Card title="Who talks to whom">
+    <Card title={title}>
       {edges.length > 0 ? (
         <Diagram
           label="Map of the agents"
@@ -29,8 +31,8 @@ export function AgentMap({
           edges={edges.map(({ from, to, perSecond }) => ({
             from,
             to,
-            label: rate(perSecond),
-            active: perSecond > 0,
+            label: perSecond === undefined ? undefined : rate(perSecond),
+            active: !!perSecond,
             dashed: perSecond === 0,
           }))}
         />
@@ -41,7 +43,12 @@ export function AgentMap({
             : "No calls, tasks, commands or events yet. Open an agent, and send one from its playground."}
         </p>
       )}
-      {!reading && <p class="muted">Arrows are calls, tasks, commands and events.</p>}
+      {!reading && (
+        <p class="muted">
+          Arrows are calls, tasks, commands and events. They show a rate where a host counts it.
+        </p>
+      )}
+      {problem && <p class="muted">Publishers or subscriptions may be missing: {problem}</p>}
       {apart.length > 0 && (
         <div class="row">
           {apart.map((node) => (

@@ -2,7 +2,7 @@ import type { ComponentChildren } from "preact";
 import type { Data } from "../frame/use-data.ts";
 import { BreakerTable } from "../models/breakers.tsx";
 import { BudgetTable } from "../models/budgets.tsx";
-import { Action, Table, Time, call, count, href, useData } from "../ui/index.ts";
+import { Action, Badge, Table, Time, call, count, href, useData } from "../ui/index.ts";
 import { pausedName, queueButton } from "../schedules/queues.tsx";
 
 const SHOWN = 8;
@@ -194,9 +194,9 @@ export function useConcerns(questions: Data<Rows<unknown>>) {
           columns={[
             {
               title: "Subscription",
-              cell: ({ subscription, topic }) => (
+              cell: ({ subscription, topic, paused }) => (
                 <>
-                  <strong>{subscription}</strong> of {topic}
+                  <strong>{subscription}</strong> of {topic} {paused && <Badge>paused</Badge>}
                 </>
               ),
             },
@@ -205,7 +205,8 @@ export function useConcerns(questions: Data<Rows<unknown>>) {
             {
               title: "Next",
               number: true,
-              cell: ({ topic }) => button("Open the topic", "data", "topics", topic),
+              cell: ({ topic, subscription }) =>
+                button("Open the subscription", "topics", topic, subscription),
             },
           ]}
         />

@@ -10,14 +10,12 @@ import {
   Time,
   bytes,
   count,
-  duration,
   href,
   param,
   useData,
 } from "../ui/index.ts";
 
 const KINDS = [
-  ["topics", "plexus topic ls", Topics],
   ["journals", "plexus journal ls", Journals],
   ["states", "plexus state", States],
   ["workspaces", "plexus workspace ls <workspace>", Workspaces],
@@ -38,7 +36,6 @@ export function Data() {
       <Tabs
         label="Kinds of data"
         tabs={{
-          topics: "Topics",
           journals: "Journals",
           states: "States",
           workspaces: "Workspaces",
@@ -49,27 +46,6 @@ export function Data() {
       </Filters>
       <List />
     </Page>
-  );
-}
-
-function Topics() {
-  return (
-    <Loaded of={useData("data/topics", filter())}>
-      {(rows) => (
-        <Table
-          label="Topics"
-          rows={rows}
-          empty={none("durable topics", "Declare a topic with durable: {}, and publish to it.")}
-          columns={[
-            { title: "Topic", cell: (one) => link("topics", one.topic) },
-            { title: "Events", number: true, cell: (one) => count(one.events) },
-            { title: "Size", number: true, cell: (one) => bytes(one.bytes) },
-            { title: "Kept for", number: true, wide: true, cell: (one) => duration(one.keepMs) },
-            { title: "Newest", number: true, cell: (one) => <Time at={one.lastAt} /> },
-          ]}
-        />
-      )}
-    </Loaded>
   );
 }
 

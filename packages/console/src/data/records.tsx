@@ -8,12 +8,8 @@ import {
   Page,
   Pager,
   Search,
-  Stats,
   Table,
   Time,
-  bytes,
-  count,
-  duration,
   href,
   param,
   shellWord,
@@ -40,52 +36,27 @@ function Value({ value }: { value: unknown }) {
   );
 }
 
-export function Topic({ name }: { name: string }) {
+export function TopicEvents({ name }: { name: string }) {
   return (
-    <Page
-      title={name}
-      back={["Topics", href(["data"])]}
-      command={`plexus topic replay ${shellWord(name)}`}
-    >
-      <Loaded of={useData("data/topic", wanted(name), EVERY_MS)}>
-        {({ info, lags, events }) => (
-          <>
-            <Stats
-              of={{
-                Events: count(info.events),
-                Size: bytes(info.bytes),
-                Partitions: info.partitions,
-                "Kept for": duration(info.keepMs),
-              }}
-            />
-            <Table
-              label="Subscriptions"
-              rows={lags}
-              columns={[
-                { title: "Subscription", cell: (one) => <strong>{one.subscription}</strong> },
-                { title: "Pending", number: true, cell: (one) => count(one.pending) },
-                { title: "In hand", number: true, cell: (one) => count(one.ackPending) },
-                { title: "Given up", number: true, cell: (one) => count(one.givenUp) },
-                { title: "Active", number: true, cell: (one) => <Time at={one.lastActive} /> },
-              ]}
-            />
-            <Table
-              label="Events"
-              rows={events.rows}
-              rowKey={(one) => one.sequence}
-              empty={<Empty title="No events">Publish one, and it appears here.</Empty>}
-              columns={[
-                { title: "Sequence", cell: (one) => one.sequence },
-                { title: "Subject", cell: (one) => one.subject },
-                { title: "Value", cell: (one) => <Value value={one.value} /> },
-                { title: "Stored", number: true, cell: (one) => <Time at={one.at} /> },
-              ]}
-            />
-            <Pager of={events} />
-          </>
-        )}
-      </Loaded>
-    </Page>
+    <Loaded of={useData("data/topic", wanted(name), EVERY_MS)}>
+      {({ events }) => (
+        <>
+          <Table
+            label="Events"
+            rows={events.rows}
+            rowKey={(one) => one.sequence}
+            empty={<Empty title="No events">Publish one, and it appears here.</Empty>}
+            columns={[
+              { title: "Sequence", cell: (one) => one.sequence },
+              { title: "Subject", cell: (one) => one.subject },
+              { title: "Value", cell: (one) => <Value value={one.value} /> },
+              { title: "Stored", number: true, cell: (one) => <Time at={one.at} /> },
+            ]}
+          />
+          <Pager of={events} />
+        </>
+      )}
+    </Loaded>
   );
 }
 

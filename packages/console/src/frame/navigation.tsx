@@ -9,6 +9,7 @@ const SECTIONS = [
   ["assistants", "Assistants", "M4 5h16v11H10l-6 4zM8 9h8M8 12h5"],
   ["runs", "Runs", "M3 4h7v6H3zM14 14h7v6h-7zM6.5 10v7H14"],
   ["tasks", "Tasks", "M3 7l2 2 4-4M3 17l2 2 4-4M13 7h8M13 17h8"],
+  ["topics", "Topics", "M3 12h18M8 12l6-7h7M8 12l6 7h7"],
   ["agents", "Agents", "M4 8h16v12H4zM12 8V4M9 13v2M15 13v2"],
   ["models", "Models", "M12 3l3 6 6 3-6 3-3 6-3-6-6-3 6-3z"],
   ["traces", "Traces", "M3 6h12M7 12h14M11 18h6"],

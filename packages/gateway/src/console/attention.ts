@@ -23,7 +23,7 @@ export const attentionRoutes = ({ mesh }: Backend) => ({
       .filter(({ ownerless }) => ownerless > 0),
   ),
   "attention/subscriptions": read(nothing, async () => {
-    const topics = (await mesh.topics()).filter(({ consumers }) => consumers > 0);
+    const topics = await mesh.topics();
     const all = await Promise.all(topics.map(({ topic }) => mesh.topics.lag(topic)));
     return all
       .flat()
@@ -53,6 +53,7 @@ export const attentionRoutes = ({ mesh }: Backend) => ({
   ),
 });
 
-function lags({ pending, lastActive = 0 }: TopicLag): boolean {
+function lags({ pending, lastActive = 0, replacedBy }: TopicLag): boolean {
+  if (replacedBy) return false;
   return pending >= LAG_EVENTS || (pending > 0 && Date.now() - lastActive > LAG_MS);
 }

@@ -24,6 +24,9 @@ import { traceRoutes } from "./traces.ts";
 // Routes of the page "Schedules"
 import { scheduleRoutes } from "./schedules.ts";
 
+// Routes of the page "Topics"
+import { topicRoutes } from "./topics.ts";
+
 /** The console's API. The browser's code takes its types from here. */
 export const routes = (backend: Backend, notice?: () => string | undefined) => ({
   notice: read(z.object({}), () => ({ text: notice?.() })),
@@ -43,4 +46,6 @@ export const routes = (backend: Backend, notice?: () => string | undefined) => (
   ...traceRoutes(backend),
 
   ...scheduleRoutes(backend),
+
+  ...topicRoutes(backend),
 });

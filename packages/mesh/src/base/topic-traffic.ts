@@ -1,11 +1,11 @@
 import { ASSISTANT_PREFIX, GRAPH_STREAMS } from "@plexus/core";
 import { Tally, type FigurePeriod } from "./tally.ts";
 
-/** A topic's event count, as sent to other processes. `agent` is empty for received events and those published outside a handler. */
+/** A topic's event count, as sent to other processes. `agent` is the agent that publishes or listens, or else empty. */
 export type TopicCount = readonly [topic: string, publishes: boolean, agent: string, count: number];
 
 const MAX_TOPICS = 64;
-const RECEIVED = "<"; // stands in for the publishing agent in counts of received events; no agent has this name
+const RECEIVED = "<"; // precedes the agent in counts of received events; no agent's name has it
 /** Prefixes of the internal topics that stream the tokens of runs and conversations. These topics are not counted. */
 const OWN = [GRAPH_STREAMS.slice(0, GRAPH_STREAMS.indexOf("*")), ASSISTANT_PREFIX];
 
@@ -17,8 +17,8 @@ export class TopicTraffic {
     this.#count(topic, agent);
   }
 
-  received(topic: string): void {
-    this.#count(topic, RECEIVED);
+  received(topic: string, agent = ""): void {
+    this.#count(topic, RECEIVED + agent);
   }
 
   turn(): void {
@@ -32,8 +32,8 @@ export class TopicTraffic {
   report(period: FigurePeriod): TopicCount[] {
     return [...this.#topics].flatMap(([topic, parties]) =>
       [...parties].map(([party, tally]): TopicCount => {
-        const publishes = party !== RECEIVED;
-        return [topic, publishes, publishes ? party : "", tally.over(period)[0]];
+        const publishes = !party.startsWith(RECEIVED);
+        return [topic, publishes, publishes ? party : party.slice(1), tally.over(period)[0]];
       }),
     );
   }

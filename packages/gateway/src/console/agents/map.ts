@@ -1,17 +1,21 @@
-import type { PairFigures, TopicFigures } from "@plexus/mesh";
+import type { PairFigures } from "@plexus/mesh";
 import type { AgentRow } from "./rows.ts";
+import type { TopicLink } from "./topic-links.ts";
 
 const MAX_AGENTS = 16;
 const MAX_PROCESSES = 4;
 const MAX_TOPICS = 8;
+const MAX_SUBSCRIPTIONS = 8;
 const MAX_EDGES = 24;
 const REST = "other";
 
-/** A node in the console's traffic map: an agent, a process that sends or subscribes, a topic, or a group of one kind. */
+/** A node in the console's traffic map: an agent, a process that sends or subscribes, a topic, a named subscription, or a group of one kind. */
 export interface MapNode {
   readonly id: string;
   readonly label: string;
-  readonly kind: "agent" | "group" | "process" | "topic";
+  readonly kind: "agent" | "group" | "process" | "topic" | "subscription";
+  /** The path of the page of a durable topic or a subscription. */
+  readonly page?: readonly string[] | undefined;
   /** For a node that stands for several agents, processes or topics: the search text that lists them. */
   readonly search?: string;
   readonly instances: number;
@@ -33,12 +37,14 @@ function fold(names: readonly string[], limit: number): [stem: string, members: 
 /**
  * Builds the map of who talks to whom, small enough to be readable.
  * @param shown the agents to draw, together with their partners
+ * @param durable the topics that have a page to link to
  */
 export function mapOf(
   all: readonly AgentRow[],
   shown: readonly AgentRow[],
   pairs: readonly PairFigures[],
-  events: readonly TopicFigures[],
+  events: readonly TopicLink[],
+  durable: readonly string[],
 ) {
   const rows = new Map(all.map((row) => [row.name, row]));
   const busiest = pairs.toSorted((a, b) => b.count - a.count);
@@ -47,9 +53,13 @@ export function mapOf(
     fromKind === "agent" || rows.has(from) ? from : from.replace(/-\d+$/, "");
   const isAgent = (pair: PairFigures) =>
     pair.fromKind === "agent" || (senderOf(pair) !== pair.to && rows.has(senderOf(pair)));
-  const links = events.toSorted((a, b) => b.count - a.count);
-  const agentOf = ({ name, kind }: TopicFigures) =>
-    kind === "agent" ? name : [name, name.replace(/-\d+$/, "")].find((one) => rows.has(one));
+  const links = events.toSorted(byRate);
+  const agentOf = ({ name, kind }: TopicLink) => {
+    if (kind === "process") return [name, name.replace(/-\d+$/, "")].find((one) => rows.has(one));
+    return kind === "agent" ? name : undefined;
+  };
+  const partyOf = (link: TopicLink) =>
+    agentOf(link) ?? `${link.kind === "process" ? ":" : "@"}${link.name}`;
   const agents = new Set([
     ...busiest.flatMap((pair) => (isAgent(pair) ? [pair.to, senderOf(pair)] : [pair.to])),
     ...links.flatMap((link) => agentOf(link) ?? []),
@@ -57,7 +67,7 @@ export function mapOf(
   ]);
   const processes = new Set([
     ...busiest.filter((pair) => !isAgent(pair)).map(({ from }) => from),
-    ...links.filter((link) => !agentOf(link)).map(({ name }) => name),
+    ...links.filter((link) => link.kind === "process" && !agentOf(link)).map(({ name }) => name),
   ]);
   const nodes: MapNode[] = [];
   const ids = new Map<string, string>();
@@ -86,7 +96,21 @@ export function mapOf(
     const id = `#${members.length === 1 ? members[0]! : `${stem}*`}`;
     for (const name of members) ids.set(`#${name}`, id);
     const label = members.length === 1 ? members[0]! : `${members.length} ${stem || REST} topics`;
-    nodes.push({ id, label, kind: "topic", instances: 0, troubled: false });
+    const page = durable.includes(label) ? ["topics", label] : undefined;
+    nodes.push({ id, label, kind: "topic", page, instances: 0, troubled: false });
+  }
+  const named = links.filter(({ kind }) => kind === "subscription");
+  for (const [stem, members] of fold(
+    [...new Set(named.map(({ name }) => name))],
+    MAX_SUBSCRIPTIONS,
+  )) {
+    const id = `@${stem}`;
+    for (const name of members) ids.set(`@${name}`, id);
+    const label =
+      members.length === 1 ? members[0]! : `${members.length} ${stem || REST} subscriptions`;
+    const own = named.filter(({ name }) => name === label);
+    const page = own.length === 1 ? ["topics", own[0]!.topic, label] : ["topics"];
+    nodes.push({ id, label, kind: "subscription", page, instances: 0, troubled: false });
   }
 
   const ends = (pair: PairFigures) => ({
@@ -96,19 +120,18 @@ export function mapOf(
   const arrows = [
     ...busiest.map((pair) => Object.assign(ends(pair), { perSecond: pair.perSecond })),
     ...links.map((link) => {
-      const [party, topic] = [
-        ids.get(agentOf(link) ?? `:${link.name}`)!,
-        ids.get(`#${link.topic}`)!,
-      ];
+      const [party, topic] = [ids.get(partyOf(link))!, ids.get(`#${link.topic}`)!];
       const [from, to] = link.role === "publishes" ? [party, topic] : [topic, party];
       return { from, to, perSecond: link.perSecond };
     }),
   ];
   const edges = [...Map.groupBy(arrows, ({ from, to }) => `${from} ${to}`)]
-    .map(([id, same]) =>
-      Object.assign(same[0]!, { id, perSecond: total(same, (one) => one.perSecond) }),
-    )
-    .toSorted((a, b) => b.perSecond - a.perSecond);
+    .map(([id, same]) => {
+      const rates = same.flatMap(({ perSecond }) => perSecond ?? []);
+      const { from, to } = same[0]!;
+      return { id, from, to, perSecond: rates.length > 0 ? total(rates, Number) : undefined };
+    })
+    .toSorted(byRate);
   // Sort by id rather than by traffic, or the drawing would jump around.
   return {
     nodes: nodes.toSorted(byId),
@@ -117,4 +140,6 @@ export function mapOf(
   };
 }
 
+type Rated = Pick<TopicLink, "perSecond">;
+const byRate = (a: Rated, b: Rated): number => (b.perSecond ?? 0) - (a.perSecond ?? 0);
 const byId = (a: { id: string }, b: { id: string }): number => (a.id < b.id ? -1 : 1);

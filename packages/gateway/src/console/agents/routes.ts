@@ -8,7 +8,22 @@ import { lastHour } from "./hour.ts";
 import { mapOf } from "./map.ts";
 import { trial, runPlaygroundCall } from "./playground.ts";
 import { agentRows, stateOf, type AgentRow } from "./rows.ts";
-import { AgentStatsCache } from "./stats-cache.ts";
+import { PollCache } from "./poll-cache.ts";
+import { listenerLinks, storedLinks, type TopicLink } from "./topic-links.ts";
+
+const FRESH_MS = 1_500;
+/** The polling interval grows by this much per instance, so that the gateway's load does not grow with the mesh. */
+const MS_PER_INSTANCE = 10;
+/** The broker's links are reused for ten times as long as they took to read, within these bounds. */
+const LINKS_MS = { least: 3_000, most: 30_000 };
+
+/** What the mesh knows about its traffic. */
+interface Known {
+  readonly figures: MeshFigures | undefined;
+  readonly links: readonly TopicLink[];
+  readonly durable: readonly string[];
+  readonly problem: string | undefined;
+}
 
 const named = z.object({ name: z.string().refine(isToken, "this is no agent's name") });
 const halted = z.object({ target: z.string() });
@@ -33,43 +48,79 @@ const holds = (q: string, ...texts: string[]): boolean =>
 function trafficOf(
   all: readonly AgentRow[],
   shown: readonly AgentRow[],
-  figures: MeshFigures | undefined,
+  { figures, links, durable, problem }: Known,
   page: number,
 ) {
   const names = new Set(shown.map(({ name }) => name));
   const pairs = figures?.pairs.filter(({ from, to }) => names.has(to) || names.has(from)) ?? [];
-  const links = figures?.topics ?? [];
   const used = new Set(links.filter(({ name }) => names.has(name)).map(({ topic }) => topic));
   const topics = links.filter(({ topic }) => used.has(topic) || shown.length === all.length);
-  return { map: mapOf(all, shown, pairs, topics), pairs: paged(pairs, page), reading: !figures };
+  return {
+    map: mapOf(all, shown, pairs, topics, durable),
+    problem,
+    pairs: paged(pairs, page),
+    reading: !figures,
+  };
 }
 
 export function agentsRoutes({ mesh }: Backend) {
-  const [minute, lifetime] = [
-    new AgentStatsCache(mesh, "minute"),
-    new AgentStatsCache(mesh, "lifetime"),
-  ];
-  const figuresOf = (period?: string) => (period === "lifetime" ? lifetime : minute).latest();
+  const figuresOver = (period: MeshFigures["period"]) =>
+    new PollCache(
+      () => mesh.agents.figures(undefined, { period }),
+      () => Math.max(FRESH_MS, mesh.agents.list().length * MS_PER_INSTANCE),
+    );
+  const [minute, lifetime] = [figuresOver("minute"), figuresOver("lifetime")];
+  const stored = new PollCache(
+    () => storedLinks(mesh),
+    (tookMs) => Math.min(LINKS_MS.most, Math.max(LINKS_MS.least, 10 * tookMs)),
+  );
+
+  /** @param only limits the links to one topic */
+  async function survey(period?: string, only?: string): Promise<Known> {
+    const [figures, found] = await Promise.all([
+      (period === "lifetime" ? lifetime : minute).latest(),
+      stored.latest(),
+    ]);
+    const links = [...(figures?.topics ?? []), ...listenerLinks(mesh), ...(found?.links ?? [])];
+    const wanted = ({ topic }: { topic: string | undefined }) =>
+      only === undefined || (topic ?? only) === only;
+    return {
+      figures,
+      links: links.filter(wanted),
+      durable: found?.durable ?? [],
+      problem: found?.problems.find(wanted)?.message,
+    };
+  }
+
   return {
     "agents/list": read(filter, async ({ q, sort, period, page }) => {
-      const figures = await figuresOf(period);
-      const all = agentRows(mesh, figures);
+      const traffic = await survey(period);
+      const all = agentRows(mesh, traffic.figures);
       const shown = all.filter(({ name, state }) => holds(q, name, state));
       return {
         agents: paged(greatestFirst(shown, sort), page),
         instances: shown.reduce((sum, { instances }) => sum + instances, 0),
         halts: mesh.halts(),
-        ...trafficOf(all, shown, figures, page),
+        ...trafficOf(all, shown, traffic, page),
+      };
+    }),
+
+    "topics/map": read(z.object({ topic: z.string() }), async ({ topic }) => {
+      const { figures, links, problem } = await survey("minute", topic);
+      return {
+        map: mapOf(agentRows(mesh, figures), [], [], links, []),
+        problem,
+        reading: !figures,
       };
     }),
 
     "agents/hour": read(z.object({}), () => lastHour(mesh)),
 
     "agents/show": read(filter.extend(named.shape), async ({ name, q, sort, period, page }) => {
-      const figures = await figuresOf(period);
-      const all = agentRows(mesh, figures);
+      const traffic = await survey(period);
+      const all = agentRows(mesh, traffic.figures);
       const shown = all.filter((row) => row.name === name);
-      const own = figures?.agents.find(({ agent }) => agent === name);
+      const own = traffic.figures?.agents.find(({ agent }) => agent === name);
       const known = new Map(own?.instances.map((one) => [one.instance, one]));
       const halts = mesh.halts().filter(({ agent = name }) => agent === name);
       const instances = mesh.agents
@@ -84,7 +135,7 @@ export function agentsRoutes({ mesh }: Backend) {
         capabilities: own?.capabilities ?? [],
         instances: paged(greatestFirst(instances, sort), page),
         halts,
-        ...trafficOf(all, shown, figures, page),
+        ...trafficOf(all, shown, traffic, page),
       };
     }),
 

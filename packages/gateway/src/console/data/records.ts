@@ -16,7 +16,6 @@ const one = z.object({ name: z.string(), key: z.string().optional(), page: pageN
 export function recordRoutes({ mesh }: Backend) {
   const stored = storedDataOf(mesh);
   return {
-    "data/topics": listOf("topic", () => mesh.topics()),
     "data/journals": listOf("journal", () => mesh.journals.list()),
     "data/states": listOf("state", () => stored.states()),
     "data/topic": read(one, async ({ name, page }, { signal }) => {
@@ -34,7 +33,7 @@ export function recordRoutes({ mesh }: Backend) {
         { from: { sequence: from } },
       );
       await raceSignal(Promise.race([enough.promise, replay.caughtUp]), signal);
-      return { info, lags: await mesh.topics.lag(name), events: { ...place, rows } };
+      return { events: { ...place, rows } };
     }),
 
     "data/journal": read(one, async ({ name, key, page }, { signal }) => {

@@ -214,7 +214,10 @@ export class Dispatcher {
         this.#apply(["task", key, task]);
         this.#ends.watch(key, task);
         batch.push(built);
-        runtime.figures.topics.received(this.#subscription.on.topic.name);
+        runtime.figures.topics.received(
+          this.#subscription.on.topic.name,
+          this.#subscription.contract.name,
+        );
       }
     }
     runtime.metrics.received.with({ topic: this.#subscription.on.topic.name }).value +=

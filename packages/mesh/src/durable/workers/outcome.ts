@@ -111,6 +111,7 @@ export class TaskOutcome {
     this.#bytesIn = envelope.payloadBytes;
     if (attempt > 1 || delivered.deliveries > 1 || delivered.header(HISTORY)) return;
     if (delivered.header(FLOW)) return; // counted before flow control held it back
+    if (delivered.header(EVENT)) return; // counted as traffic of its topic
     const dueMs = delivered.header("Nats-Scheduler") ? delivered.storedAt : envelope.sentAt / 1_000;
     owner.work.arrived(envelope, nowUs() / 1_000 - dueMs);
   }

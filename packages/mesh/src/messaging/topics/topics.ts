@@ -135,6 +135,19 @@ export class Topics {
     };
   }
 
+  /** The connections that have published a topic's events, among at most `count` events from a sequence on. */
+  async senders(contract: Topic, from: number, count: number): Promise<string[]> {
+    const { store, js } = this.#services;
+    const { stream, subject } = store.source(contract);
+    return (await js.batch(stream, subject, from, count)).flatMap((message) => {
+      try {
+        return readStored(contract, message).sender;
+      } catch {
+        return []; // not an event, which the topic's subscribers report
+      }
+    });
+  }
+
   async restores(contract: Topic): Promise<readonly Restore[]> {
     this.#declare(contract);
     const { store } = this.#services;

@@ -72,7 +72,7 @@ export interface TopicFigures {
   /** The name of the topic's contract. */
   readonly topic: string;
   readonly role: "publishes" | "receives";
-  /** The agent whose handler publishes, or the process's only agent, or else the name of the process. */
+  /** The agent whose handler publishes or listens, or the process's only agent, or else the name of the process. */
   readonly name: string;
   readonly kind: "agent" | "process";
   readonly count: number;

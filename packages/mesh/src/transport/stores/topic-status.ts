@@ -108,10 +108,10 @@ export class TopicStatus {
 
   async #info(topic: string): Promise<StreamInfo> {
     this.#assertBroker();
-    const info = await this.#streams.info(
-      this.#store.stream(topic),
-      this.#store.skipped(topic, "*"),
-    );
+    // The name becomes part of a subject, in which a space or a line break would corrupt the request.
+    const info =
+      /^[\w.{}$-]{1,255}$/.test(topic) &&
+      (await this.#streams.info(this.#store.stream(topic), this.#store.skipped(topic, "*")));
     if (info) return info;
     throw new MeshError(
       "NO_TOPIC",
