@@ -119,6 +119,7 @@ describe("a rewind", () => {
     await caughtUp(mesh);
     await mesh.topics.rewind(Fills, name, { time: 0 });
     await expect.poll(() => got).toEqual([3, 1, 2, 3]);
+    await caughtUp(mesh);
     await mesh.topics.rewind(Fills, name, "all");
     await expect.poll(() => got).toEqual([3, 1, 2, 3, 1, 2, 3]);
   });

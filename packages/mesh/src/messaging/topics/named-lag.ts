@@ -8,7 +8,7 @@ import {
 } from "../../transport/jetstream/broker-api.ts";
 import { NS_PER_MS } from "../../transport/stores/cursor-store.ts";
 import type { TopicLag } from "../../transport/stores/topic-status.ts";
-import { TOPIC } from "../../transport/stores/topic-store.ts";
+import { EPOCH, TOPIC } from "../../transport/stores/topic-store.ts";
 import type { TopicServices } from "./services.ts";
 import {
   hasOpen,
@@ -36,7 +36,7 @@ interface Count {
 export class NamedLag {
   readonly #services: TopicServices;
   /** This process's last count of each subscription. Only members store theirs at the broker. */
-  readonly #counts = new Map<string, Count & { readonly created: string }>();
+  readonly #counts = new Map<string, Count & { readonly origin: string }>();
   readonly #refusedUntil = new Map<string, number>();
 
   constructor(services: TopicServices) {
@@ -75,12 +75,19 @@ export class NamedLag {
   async record(named: Named): Promise<number> {
     const { expired, tally } = await this.#count(named);
     if (!tally) return 0;
-    const { config, stream_name } = named.consumers[0]!;
     const stored = storedCount(named);
     const isSame = (["last", "pending", "deliveries"] as const).every(
       (key) => stored.tally?.[key] === tally[key],
     );
     if (isSame && expired === stored.expired) return 0;
+    // The broker has no conditional update, so read the consumer again, to keep what a rewind has written meanwhile.
+    const { stream_name, name } = named.consumers[0]!;
+    const current = await this.#services.js.api<ConsumerInfo>(
+      `CONSUMER.INFO.${stream_name}.${name}`,
+      {},
+    );
+    if (originOf(current) !== originOf(named.consumers[0]!)) return 0;
+    const { config } = current;
     const metadata = {
       ...config.metadata,
       [EXPIRED]: String(expired),
@@ -135,8 +142,8 @@ export class NamedLag {
     const known = this.#counts.get(key);
     if (!isComplete(named) || timeOf(consumers[0]!.config.opt_start_time) > timeOf(stream.ts))
       return { expired: Math.max(stored.expired, known?.expired ?? 0), tally: undefined };
-    const { created } = consumers[0]!;
-    const own = known?.created === created ? known : stored;
+    const origin = originOf(consumers[0]!);
+    const own = known?.origin === origin ? known : stored;
     const { tally: before, expired: earlier } =
       (own.tally?.at ?? 0) > (stored.tally?.at ?? 0) ? own : stored;
     let expired = Math.max(own.expired, stored.expired);
@@ -149,7 +156,7 @@ export class NamedLag {
         earlier + expiredBetween(before, tally, arrived, stream.config.max_age / NS_PER_MS),
       );
     }
-    this.#counts.set(key, { expired, tally, created });
+    this.#counts.set(key, { expired, tally, origin });
     return { expired, tally };
   }
 
@@ -177,6 +184,11 @@ export class NamedLag {
     if (!takesAll) return kept ?? 0;
     return Math.max(all - notes, (kept ?? 0) + Math.min(all, Math.max(0, first - 1 - after)));
   }
+}
+
+/** A value that changes whenever a consumer's counters start again. */
+function originOf({ created, config }: ConsumerInfo): string {
+  return `${Date.parse(created)} ${config.metadata?.[EPOCH]}`;
 }
 
 function storedCount({ plan, consumers }: Named): Count {

@@ -11,10 +11,12 @@ import { CONSUMER_EXISTS, CONSUMER_MISSING } from "../../transport/jetstream/err
 import { REWINDS, openFrom, putConsumer, type Named } from "./consumers.ts";
 import { EXPIRED } from "./named-lag.ts";
 
-// A rewind replaces the consumers, because the broker's reset refuses a sequence before a consumer's start, and members do not notice it.
+// A rewind resets each consumer. The broker refuses that for a sequence before the consumer's start, so such a consumer is replaced.
 // The new positions are first stored in an extra consumer, the plan. So any process can finish a rewind whose operator has died.
 
 const STARTS = "plexus-starts";
+/** The consumer metadata key for the epoch whose rewind has reached this consumer. */
+const REWOUND = "plexus-rewound";
 type Start = [name: string, filter: string, sequence: number];
 
 /** Stores the plan of a rewind to a sequence. A partition that has not got that far keeps its position. */
@@ -30,7 +32,7 @@ export function planRewind(
   const starts = consumers.map((one): Start => [
     one.name,
     one.config.filter_subject!,
-    Math.min(to, openFrom(one)),
+    Math.max(stream.state.first_seq, Math.min(to, openFrom(one))),
   ]);
   const name = consumers[0]!.name.replace(/p0$/, "rewind");
   return putConsumer(js, "create", stream.config.name, {
@@ -54,35 +56,46 @@ export function planRewind(
   });
 }
 
-/** Carries out a plan, and deletes it. A repeat leaves alone the consumers that are already replaced. */
+/** Carries out a plan, and deletes it. A repeat leaves alone the consumers that are already rewound. */
 export async function finishRewind(js: BrokerApi, plan: ConsumerInfo): Promise<void> {
   const { stream_name: stream } = plan;
   const { [STARTS]: starts, [REWINDS]: subscription, ...kept } = plan.config.metadata!;
   const metadata = { ...kept, [SUBSCRIPTION]: subscription! };
-  const replace = async ([name, filter_subject, opt_start_seq]: Start): Promise<void> => {
+  const rewound = { ...metadata, [REWOUND]: kept[EPOCH]! };
+  /** Resolves with false if the broker refuses. The epoch changes first, because a member reads it when an event comes again. */
+  const reset = async ({ name, config }: ConsumerInfo, seq: number): Promise<boolean> => {
+    if (seq < (config.opt_start_seq ?? Infinity) || config.pause_until !== plan.config.pause_until)
+      return false;
+    await putConsumer(js, "update", stream, { ...config, metadata });
+    // Credentials of 0.4.0 allow only the replacement.
+    if (
+      !(await js.api(`CONSUMER.RESET.${stream}.${name}`, { seq }).catch(ignoring("UNAUTHORIZED")))
+    )
+      return false;
+    await putConsumer(js, "update", stream, { ...config, metadata: rewound });
+    return true;
+  };
+  const rewind = async ([name, filter_subject, opt_start_seq]: Start): Promise<void> => {
     const config: ConsumerConfig = {
       ...plan.config,
       name,
       durable_name: name,
       filter_subject,
       opt_start_seq,
-      metadata,
+      metadata: rewound,
     };
     // A running member may recreate the consumer first, at a position of its own.
     for (;;) {
       const found = await js
         .api<ConsumerInfo>(`CONSUMER.INFO.${stream}.${name}`, {})
         .catch(ignoring(isMissing));
-      if (
-        found?.config.metadata?.[EPOCH] === kept[EPOCH] &&
-        found?.config.opt_start_seq === opt_start_seq
-      )
-        return;
+      if (found?.config.metadata?.[REWOUND] === kept[EPOCH]) return;
+      if (found && (await reset(found, opt_start_seq))) return;
       if (found) await deleteConsumer(js, stream, name);
       if (await putConsumer(js, "create", stream, config).catch(ignoring(exists))) return;
     }
   };
-  const outcomes = await Promise.allSettled((JSON.parse(starts!) as Start[]).map(replace));
+  const outcomes = await Promise.allSettled((JSON.parse(starts!) as Start[]).map(rewind));
   for (const outcome of outcomes) if (outcome.status === "rejected") throw outcome.reason;
   await deleteConsumer(js, stream, plan.name);
 }

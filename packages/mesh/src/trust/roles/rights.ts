@@ -96,7 +96,7 @@ const RULES: Readonly<Record<Right, Rule>> = {
     allow.read(own, stream);
     allow.consume(stream, events);
     allow.request("CONSUMER.LIST", stream);
-    allow.request("CONSUMER.PAUSE", `${stream}.*`);
+    for (const verb of ["PAUSE", "RESET"]) allow.request(`CONSUMER.${verb}`, `${stream}.*`);
     allow.publish(`$JS.ACK.${stream}.>`, `${allow.mesh}.skip.${oneToken(grant)}.*`);
   },
   reads: read,
