@@ -2,6 +2,7 @@ import { MeshError, settledWithin, unescapeKey, type From } from "@plexus/core";
 import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import { getMessage, type ConsumerInfo } from "../../transport/jetstream/broker-api.ts";
 import { brokerTime } from "../../transport/jetstream/broker-time.ts";
+import { pullSubject } from "../../transport/jetstream/pull-requests.ts";
 import { NS_PER_MS } from "../../transport/stores/cursor-store.ts";
 import type { TopicLag, TopicStatus } from "../../transport/stores/topic-status.ts";
 import { isComplete, isWorking, subscriptionsIn, timeOf, type Named } from "./consumers.ts";
@@ -59,12 +60,20 @@ export class NamedControl implements SubscriptionControl {
     return stuck.toSorted((a, b) => a.sequence - b.sequence).slice(0, limit);
   }
 
-  pause(topic: string, subscription: string): Promise<void> {
-    return this.#setPause(topic, subscription, { pause_until: brokerTime(Infinity) });
+  async pause(topic: string, subscription: string): Promise<void> {
+    await this.#setPause(topic, subscription, { pause_until: brokerTime(Infinity) });
   }
 
-  resume(topic: string, subscription: string): Promise<void> {
-    return this.#setPause(topic, subscription, {});
+  async resume(topic: string, subscription: string): Promise<void> {
+    const { link } = this.#services.runtime;
+    // A resumed consumer sleeps until its next pull request, which members send only every 10 s. This one expires before it gets an event.
+    const wake = Buffer.from('{"batch":1,"expires":1}');
+    for (const { stream_name: stream, name: consumer } of await this.#setPause(
+      topic,
+      subscription,
+      {},
+    ))
+      link.publish(pullSubject(link, { stream, consumer }), wake, this.#services.nextInbox("evt"));
   }
 
   async rewind(topic: string, subscription: string, to: Exclude<From, "new">): Promise<void> {
@@ -134,7 +143,7 @@ export class NamedControl implements SubscriptionControl {
     await settledWithin(repeat(true), FIRST_LOOK_MS);
   }
 
-  #setPause(topic: string, subscription: string, body: object): Promise<void> {
+  #setPause(topic: string, subscription: string, body: object): Promise<readonly ConsumerInfo[]> {
     return this.#ask(async () => {
       const { consumers } = await this.#settled(topic, subscription);
       await Promise.all(
@@ -142,6 +151,7 @@ export class NamedControl implements SubscriptionControl {
           this.#services.js.api(`CONSUMER.PAUSE.${stream_name}.${name}`, body),
         ),
       );
+      return consumers;
     });
   }
 
