@@ -64,7 +64,7 @@ export class EventFailures {
     const [code, message] = [error.code, withRootCause(error)];
     const isPostponedAgain = next?.refusals && history.at(-1)?.postponed;
     const entry = { attempt, at: Date.now(), instance, code, message, ...next?.refusals };
-    event.history = isPostponedAgain ? history.with(-1, entry) : [...history, entry];
+    event.history = [...(isPostponedAgain ? history.slice(0, -1) : history), entry];
     if (next) {
       const text = next.refusals
         ? "the event is postponed, which uses up no delivery"

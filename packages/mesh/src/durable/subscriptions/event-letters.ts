@@ -17,7 +17,7 @@ import type { LinkSubscription } from "../../transport/connection/link.ts";
 import { noneWithoutStream } from "../../transport/jetstream/error.ts";
 import type { ConsumerAddress } from "../../transport/jetstream/pull-requests.ts";
 import { laneName, type TaskLane } from "../../transport/stores/task-lane.ts";
-import type { EventLetter } from "../tasks/event-letter.ts";
+import type { EventLetter } from "../tasks/dead-letter.ts";
 import { contentOf, inputOwner, taskWithInput } from "../tasks/large-values.ts";
 import {
   HISTORY,

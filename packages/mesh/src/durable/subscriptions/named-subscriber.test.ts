@@ -95,7 +95,7 @@ describe("effects", () => {
     const [steps, slow] = [[] as string[], gate()];
     const handler = (member: string) => async (n: number, context: NamedEventContext) => {
       // The drain cancels this handler when its first limit has passed.
-      if (n === 2) return member === "old" && fired(context.signal).then(slow.open);
+      if (n === 2) return member === "old" && fired(context.signal).then(() => slow.open());
       await context.effect("slow", () => (steps.push(`slow ${member}`), slow.opened));
       return context.effect("next", () => steps.push(`next ${member}`));
     };

@@ -26,7 +26,6 @@ import {
 } from "./message.ts";
 import { envelopeBytes, readEnvelope } from "../../runtime/stored-envelope.ts";
 import { nowUs } from "../../base/clock.ts";
-import type { DeadEvent, EventLetter } from "./event-letter.ts";
 import { keyedId } from "./keyed-task.ts";
 import { OWN_LANE } from "./placement.ts";
 import { inWords, keyOf } from "../../runtime/encrypted-task.ts";
@@ -75,6 +74,29 @@ export interface DeadLetterReport extends DeadLetter {
   readonly data: Uint8Array;
   /** Present if a named subscription has given an event up. `input` is then the event's value. */
   readonly event?: DeadEvent;
+}
+
+/** The event that a dead letter of a named subscription holds. */
+export interface DeadEvent {
+  readonly topic: string;
+  readonly subscription: string;
+  /** The NATS subject on which the event is stored. */
+  readonly subject: string;
+  readonly sequence: number;
+  readonly partition: number;
+  /** When the topic stored the event, in milliseconds since the epoch. */
+  readonly storedAt: number;
+}
+
+/** The input of the task that stands for an event in the dead letters. It is complete, because the topic may delete the event first. */
+export interface EventLetter {
+  readonly event: DeadEvent;
+  readonly data: Uint8Array;
+  readonly headers: Readonly<Record<string, string>>;
+  /** The event's value, for people to read. Absent if the bytes cannot be decoded. */
+  readonly decoded?: { readonly input: unknown };
+  /** True if an operator has replaced `decoded`, which the handler then gets in place of the bytes. */
+  readonly edited?: true;
 }
 
 /** Summarizes a stored dead letter from its subject and headers, without decoding its body. */
