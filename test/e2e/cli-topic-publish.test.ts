@@ -61,6 +61,7 @@ test("a bad line is named: a file publishes nothing, and standard input what cam
     code: 2,
     stderr: expect.stringContaining("Line 3 of"),
   });
+  expect((await publish(["notes", ...file("[1,2]")])).stderr).toContain("is a list");
   expect(await stored()).toEqual([]);
   expect((await publish(["notes", "--file", "-"], { input })).stderr).toMatch(
     /publishing 1 event[^]*Line 3 of standard input/,

@@ -123,7 +123,7 @@ async function exportedTopic(path: string, name: string): Promise<Topic> {
 async function* eventsIn(
   topic: Topic,
   file: string,
-  { id, idField }: PublishCommandOptions,
+  { id, idField, contract }: PublishCommandOptions,
   signal: AbortSignal,
 ): AsyncGenerator<InputEvent> {
   let number = 0;
@@ -132,6 +132,10 @@ async function* eventsIn(
     const text = line.trim();
     if (text === "") continue;
     const { json } = parseInput(place, text, "Write each event on one line.");
+    if (Array.isArray(json) && contract === undefined)
+      throw new UsageError(
+        `${place} is a list. Write each event on a line of its own, or give --contract if an event is a list.`,
+      );
     yield {
       ...eventOf(topic, place, json, defined({ id: id && `${id}-${number}`, idField })),
       size: text.length,

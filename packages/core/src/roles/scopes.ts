@@ -121,7 +121,7 @@ function needs(grant: Grant): Scopes {
       [SCHEDULES_OF + name]: "read",
     };
   const access = ACCESS[right];
-  if (access === undefined || grant.subject !== undefined) return {}; // plain JSON needs no keys
+  if (access === undefined) return {};
   const scopes = { [scopeOfResource(grant)]: access };
   for (const scope of recordsOf(grant)) scopes[scope] = "serve";
   // This scope is only a marker: it tells a process in which agents' streams it may look for a task.

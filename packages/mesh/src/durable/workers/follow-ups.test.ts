@@ -280,3 +280,20 @@ test.each([
     expect(warned.includes("may be stored twice")).toBe(subscribes.length === 0);
   },
 );
+
+test("after the dedupe window, an unconfirmed publish is found in an existing stream without direct reads", async () => {
+  const { streams } = await jetstreamManager(await meshes.nats());
+  await streams.add({ name: "THEIRS", subjects: ["theirs"], duplicate_window: 2e9 });
+  const Theirs = topic("theirs", { schema: z.unknown(), subject: "theirs", stream: "THEIRS" });
+  await using way = await startLossyWay(meshes.broker.url);
+  await using mesh = await meshes.join({ servers: way.url });
+  await run(mesh, async (n) => {
+    if (n === 1) way.loseAnswerTo("theirs");
+    await mesh.publish(Theirs, "unconfirmed").catch(async (error: unknown) => {
+      await way.reconnect();
+      await sleep(1_000);
+      throw new Error("unconfirmed", { cause: error });
+    });
+  });
+  expect(await stored(mesh, Theirs)).toEqual(["unconfirmed"]);
+});

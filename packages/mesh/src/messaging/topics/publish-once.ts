@@ -7,6 +7,7 @@ import {
   type Topic,
 } from "@plexus/core";
 import type { FollowUp } from "../../base/follow-up.ts";
+import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import type { PublishOptions } from "./publisher.ts";
 import type { TopicServices } from "./services.ts";
 
@@ -34,7 +35,10 @@ export function eventFollowUp(
     let from = (await js.since(stream, subject, new Date(since - SKEW_MS)))?.sequence;
     const end = (await js.last(stream, subject))?.sequence ?? 0;
     while (from !== undefined && from <= end) {
-      const page = await js.page(stream, subject, from, PAGE);
+      // An existing stream may allow no direct reads, which pages need.
+      const page: StoredMessage[] = topic.stream
+        ? [await js.next(stream, subject, from)].filter((one) => one !== undefined)
+        : await js.page(stream, subject, from, PAGE);
       if (page.some((one) => one.header("Nats-Msg-Id") === wanted)) return true;
       from = (page.at(-1)?.sequence ?? end) + 1;
     }

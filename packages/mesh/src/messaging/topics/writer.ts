@@ -12,7 +12,7 @@ import type { TopicServices } from "./services.ts";
 
 /** One event that waits to be stored. */
 interface Entry extends Outgoing {
-  readonly deadlineMs: number;
+  deadlineMs: number;
   resolve(): void;
   reject(error: MeshError): void;
   settled: boolean;
@@ -137,7 +137,12 @@ export class TopicWriter {
         else await this.#failed(left, error, backoffMs(BACKOFF, attempt));
         continue;
       }
-      for (const entry of left) entry.writing = true;
+      // The stream's deduplication window may be shorter than was assumed before it was open.
+      const windowEndMs = nowMs() + this.#services.store.dedupeMs(this.topic);
+      for (const entry of left) {
+        entry.writing = true;
+        entry.deadlineMs = Math.min(entry.deadlineMs, windowEndMs);
+      }
       try {
         if (singly || left.length === 1) await this.#storeSingly(left);
         else await this.#storeTogether(left);
