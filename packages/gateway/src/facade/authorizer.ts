@@ -210,8 +210,11 @@ export class Authorizer {
 
   #partOf(described: OfferedAgent): OfferedAgent | undefined {
     const { name, kind, capabilities } = described;
-    const allowed = Object.entries(capabilities).filter(([one]) =>
-      this.#mayUse(name, one, kind === "agent"),
+    // A call of a listener bypasses its topic's order and the right to publish, so the operator must offer it by its full name.
+    const allowed = Object.entries(capabilities).filter(
+      ([one, { on }]) =>
+        (!on || this.shared.settings.agents.includes(`${name}.${one}`)) &&
+        this.#mayUse(name, one, kind === "agent"),
     );
     return allowed.length === 0
       ? undefined

@@ -1,4 +1,4 @@
-import { topic } from "@plexus/core";
+import { agent, topic } from "@plexus/core";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { testKey, useGateways } from "../../../../test/support/gateway.ts";
@@ -40,6 +40,19 @@ test("JSON is stored once for each caller's idempotency key, at any gateway", as
     { ...ticket(0), at },
     { ...ticket(1), at },
   ]);
+});
+
+test("a listener can be called only where the operator offers it by its full name", async () => {
+  const count = { input: z.unknown(), output: z.number() };
+  const Triage = agent("triage", { capabilities: { sort: { on: Tickets }, count } });
+  await (await meshes.join()).host(Triage, { sort: () => 1, count: () => 0 });
+  const statuses = async (agents: string[]) => {
+    const { post } = await meshes.gateway({ agents });
+    const answers = ["count", "sort"].map((one) => post(`/agents/triage/${one}`, ticket(1)));
+    return (await Promise.all(answers)).map(({ status }) => status);
+  };
+  expect(await statuses(["*", "triage"])).toEqual([200, 404]);
+  expect(await statuses(["*", "triage.sort"])).toEqual([200, 200]);
 });
 
 test("a CloudEvent is stored once for its source and id, in either mode", async () => {
