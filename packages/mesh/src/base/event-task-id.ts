@@ -11,6 +11,11 @@ export function eventTaskId(identity: string): string {
   return id.slice(0, MARK_AT) + MARK + id.slice(MARK_AT + MARK.length);
 }
 
+/** The id of the task that retries an event's dead letter with another input. A dispatcher can derive it after the letter is gone. */
+export function editedTaskId(id: string): string {
+  return eventTaskId(`${id} edited`);
+}
+
 export function isEventTask(id: string): boolean {
   return id.startsWith(MARK, MARK_AT);
 }

@@ -175,7 +175,11 @@ export class Dispatcher {
   /** The number of events that may be read now, if each has a new key. */
   #room(): number {
     const { keys, open } = this.#position;
-    const room = Math.min(MOST.keys - keys.size, MOST.events - open);
+    const room = Math.min(
+      MOST.keys - keys.size,
+      MOST.events - open,
+      this.#log.room(this.#position),
+    );
     if (room <= 0 && !this.#hasWarned) {
       this.#hasWarned = true;
       const { topics, name } = this.#subscription;
@@ -194,6 +198,8 @@ export class Dispatcher {
     const most = Math.min(MAX_BATCH, Math.ceil(js.mostInBatch / 2)); // leave room for the log's entries
     const due = [...ready].slice(0, most);
     let room = Math.min(MAX_BATCH_BYTES, await store.spareBytes());
+    // Keep one task going even if others fill the listeners' half of a sized queue.
+    if (keys.size === ready.size + this.#ends.parked.size) room = Math.max(room, 1);
     while (due.length > 0 && room > 0) {
       const some = due.splice(0, FETCHES_AT_ONCE);
       const found = await Promise.all(some.map((key) => this.#fetch(keys.get(key)!.events[0]!)));

@@ -89,8 +89,12 @@ export class EventTasks implements Disposable {
       seq: 1,
     };
     const input = envelope?.payload ?? encodePayload(message.data);
-    const { bytes, blob } = taskWithInput(tasks, { id, name, key: undefined }, input, (payload) =>
-      envelopeBytes({ ...fields, payload }),
+    const { bytes, blob } = taskWithInput(
+      tasks,
+      { id, name, key: undefined },
+      input,
+      (payload) => envelopeBytes({ ...fields, payload }),
+      tasks.store.capacity / 4, // a sized queue would never take a much larger task
     );
     await blob?.keep();
     const priority = isMalformed(terms.key) ? "high" : "normal";

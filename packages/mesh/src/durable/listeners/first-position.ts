@@ -60,12 +60,17 @@ export async function firstProgress(
 ): Promise<Progress> {
   const { topics, on, name } = subscription;
   const { replaces, from = "new" } = on;
-  const fresh = { ...origin, epoch: newId(), readAt: 0, expired: 0 };
+  const startingAt = async (start: From): Promise<Progress> => {
+    const read = await sequenceBefore(topics, origin.stream, start);
+    const { last_seq: last, last_ts: time } = (await topics.js.info(origin.stream)).state;
+    const readAt = read > 0 && read === last ? Math.max(0, Date.parse(time)) : 0;
+    return { ...origin, epoch: newId(), read, readAt, expired: 0 };
+  };
   const consumers = await replacedConsumers(subscription);
   if (replaces === undefined || consumers.length === 0) {
     const text = `${name} replaces ${replaces}, but topic ${on.topic.name} has no such subscription. It starts from ${JSON.stringify(from)}`;
     if (replaces !== undefined) topics.runtime.log.warn({ subscription: name }, text);
-    return { ...fresh, read: await sequenceBefore(topics, origin.stream, from) };
+    return startingAt(from);
   }
   const end = await sequenceBefore(topics, origin.stream, "new");
   const stopping = consumers.map(
@@ -74,8 +79,7 @@ export async function firstProgress(
   await Promise.allSettled(stopping);
   const handled = await Promise.all(stopping);
   const sequence = Math.min(...handled.map(([, upTo]) => upTo)) + 1;
-  const read = await sequenceBefore(topics, origin.stream, { sequence });
-  return { ...fresh, read, replaces, handled };
+  return { ...(await startingAt({ sequence })), replaces, handled };
 }
 
 /**

@@ -67,6 +67,10 @@ export class Listener {
       const text = `${name} handles events without a key one at a time. To run them side by side, give topic ${topic.name} a key`;
       log.warn({ subscription: name }, text);
     }
+    if (contract.forgettable) {
+      const text = `${contract.name} is forgettable, but plexus forget does not erase the events of ${name} or their tasks. Publish ids, and keep personal data in a forgettable store`;
+      log.warn({ subscription: name }, text);
+    }
     if (this.#isClosed) return;
     this.#unwatch ??= directory.watch(({ type, instance }) => {
       if (type !== "changed" && instance.agent === contract.name) this.#review();

@@ -10,6 +10,7 @@ const HEADER_BYTES = 512; // an upper bound for the subject and headers of an en
 const SLACK_BYTES = 128 * 1024; // a log may exceed twice the size of its snapshot by this much
 const KEY_BYTES = 90; // the sizes of a key and of an event in a snapshot
 const EVENT_BYTES = 5;
+const QUEUE_SHARE = 1 / 16; // the share of a sized queue that a snapshot may take, and the slack too
 
 /**
  * The stored form of a position: a log of changes on one subject of the agent's task stream. Changes and the tasks that they start are
@@ -65,17 +66,24 @@ export class PositionLog {
       return { subject: this.#subject, data, headers: at === 0 ? condition : {} };
     });
     const all = [...tasks, ...entries];
-    await store.assertCapacity(all.reduce((sum, { data }) => sum + data.length + HEADER_BYTES, 0));
+    const bytes = all.reduce((sum, { data }) => sum + data.length + HEADER_BYTES, 0);
+    await store.assertCapacity(0, bytes);
     this.#revision = await (all.length === 1
       ? js.publish(this.#subject, all[0]!.data, { headers: condition })
       : js.publishBatch(newId(), all));
   }
 
+  /** The number of events with new keys that the position may gain, before its log would crowd the tasks out of a sized queue. */
+  room(position: Position): number {
+    const spare = this.#services.store.capacity * QUEUE_SHARE - snapshotBytes(position);
+    return Math.ceil(spare / (KEY_BYTES + EVENT_BYTES));
+  }
+
   /** Replaces a long log by a snapshot. Readers skip the older entries, so a crash before the purge does no harm. */
   async compact(position: Position): Promise<void> {
     const { js, store } = this.#services;
-    const snapshotBytes = position.keys.size * KEY_BYTES + position.open * EVENT_BYTES;
-    if (this.#bytes < 2 * snapshotBytes + SLACK_BYTES) return;
+    const slack = Math.min(SLACK_BYTES, store.capacity * QUEUE_SHARE);
+    if (this.#bytes < 2 * snapshotBytes(position) + slack) return;
     const replaced = this.#revision;
     this.#bytes = 0;
     await this.commit([...position.snapshot()]);
@@ -102,6 +110,10 @@ export class PositionLog {
     const half = changes.length >> 1;
     return [...this.#encode(changes.slice(0, half)), ...this.#encode(changes.slice(half))];
   }
+}
+
+function snapshotBytes({ keys, open }: Position): number {
+  return keys.size * KEY_BYTES + open * EVENT_BYTES;
 }
 
 function endsBatch(entry: { header(name: string): string | undefined }): boolean {

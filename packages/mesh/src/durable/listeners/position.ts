@@ -26,7 +26,7 @@ export interface OpenTask {
   readonly id: string;
   /** When the event was stored. */
   readonly storedAt: number;
-  /** Set once the key waits for the task's dead letter: the id that a retry with an edited input would have. */
+  /** Set once the key waits for the task's dead letter: the id that a retry with an edited input has if release 0.4.0 makes it. */
   readonly successor?: string;
 }
 

@@ -1,5 +1,6 @@
 import { KINDS, mapConcurrently, type Envelope } from "@plexus/core";
-import { dispatcherOf } from "../../base/event-task-id.ts";
+import { dispatcherOf, editedTaskId } from "../../base/event-task-id.ts";
+import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";
 import { addressOf } from "../../transport/stores/task-lane.ts";
 import { successorId } from "../tasks/dead-letter.ts";
 import { findLetter } from "../tasks/dead-letters.ts";
@@ -104,12 +105,17 @@ export class TaskEnds implements Disposable {
     if (letter === undefined) {
       const found = await tasks.store.find(id);
       if (found && "queued" in found) return;
+      if (holds && tasks.runtime.link.clustered)
+        await new HistoryEvidence(tasks.js, tasks.store.dead).assertMajority();
       letter = holds ? await findLetter(tasks, id) : undefined;
     }
     if (letter) return this.#replace(id, { ...task, successor: successorId(letter) });
     const { successor, storedAt } = task;
-    const isEdited = successor !== undefined && (await tasks.store.find(successor)) !== undefined;
-    this.#replace(id, isEdited ? { id: successor, storedAt } : undefined);
+    for (const edited of [holds && editedTaskId(id), successor]) {
+      if (edited && (await tasks.store.find(edited)))
+        return this.#replace(id, { id: edited, storedAt });
+    }
+    this.#replace(id, undefined);
   }
 
   /** Ends the event of a task, or lets its key wait for `next`. */

@@ -9,6 +9,7 @@ import {
   unescapeKey,
   sharedForm,
 } from "@plexus/core";
+import { editedTaskId, isEventTask } from "../../base/event-task-id.ts";
 import { ifReadable } from "../../base/expected-errors.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import {
@@ -220,7 +221,7 @@ export async function successorOf(
   const { id: failed, agent, capability } = summarize(letter);
   const task = readEnvelope(Uint8Array.from(firstAttempt(letter)));
   const key = isEncrypted(task.payload) ? await keyOf(keys, agent, task.payload) : undefined;
-  const id = successorId(letter);
+  const id = isEventTask(failed) ? editedTaskId(failed) : successorId(letter);
   const fields = { ...taskFields(task), id, parents: [failed], sentAt: nowUs(), seq: 1 };
   const kept = { lineage: task.lineage, contentType: undefined }; // the content type lists unknown fields of the old input
   const bytesOf = (payload: Uint8Array) =>

@@ -32,16 +32,18 @@ export function scheduleOwner(agent: string, schedule: string): string {
 /**
  * Builds a task's message, with the input inline if it fits. Otherwise the message refers to a blob, which the caller must store.
  * @param bytesOf encodes the task's message with the given payload
+ * @param most the largest message that the caller wants to queue
  */
 export function taskWithInput(
   services: TaskServices,
   { id, name, key }: { id: string; name: string; key: PersonalKey | undefined },
   input: Uint8Array,
   bytesOf: (payload: Uint8Array) => Uint8Array,
+  most = Infinity,
 ): { bytes: Uint8Array; blob?: NewBlob } {
   const limit = services.runtime.link.maxPayload - HEADER_ROOM;
   const whole = input.length <= limit ? bytesOf(key ? key.encrypt(input) : input) : undefined;
-  if (whole && whole.length <= limit) return { bytes: whole };
+  if (whole && whole.length <= Math.min(limit, most)) return { bytes: whole };
   const blob = new NewBlob(services, inputOwner(id), input, `The input of ${name}`);
   const bytes = bytesOf(key ? key.encrypt(blob.reference) : blob.reference);
   if (bytes.length <= limit) return { bytes, blob };

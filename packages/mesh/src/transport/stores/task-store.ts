@@ -16,7 +16,7 @@ import type { Expectation, JetStream } from "../jetstream/jetstream.ts";
 import type { StoredMessage } from "../jetstream/stored-message.ts";
 import type { Link } from "../connection/link.ts";
 import { GroupCommit, allowBatches } from "../streams/group-commit.ts";
-import { QueueCapacity, type Queued } from "../streams/queue-capacity.ts";
+import { QueueCapacity, watermarksOf, type Queued } from "../streams/queue-capacity.ts";
 import { tryUpdate } from "../streams/streams.ts";
 import { laneConfig, laneName, laneOf, type TaskLane } from "./task-lane.ts";
 import { ObjectBucket } from "./object-bucket.ts";
@@ -63,6 +63,8 @@ export class TaskStore extends LazyStore {
   resultsMs = 0;
   /** False if the queue is from an earlier release, and this user may not allow atomic batches on it. */
   takesBatches = true;
+  /** The bytes of the queue that new tasks may fill. */
+  capacity = Infinity;
   readonly #link: Link;
   readonly #js: JetStream;
   readonly #subjects: Subjects;
@@ -275,9 +277,9 @@ export class TaskStore extends LazyStore {
     return this.#room?.addAttempt(attempt) ?? this.enqueue(attempt).then(() => true);
   }
 
-  /** Throws `LIMIT_EXCEEDED` if {@link enqueue} would currently refuse a task of this size. */
-  assertCapacity(bytes: number): Promise<void> | undefined {
-    return this.#room?.assertCapacity(bytes);
+  /** Throws `LIMIT_EXCEEDED` if {@link enqueue} would currently refuse a task of this size, after `added` other bytes. */
+  assertCapacity(bytes: number, added?: number): Promise<void> | undefined {
+    return this.#room?.assertCapacity(bytes, added);
   }
 
   /** The bytes that a batch of events' tasks may take now. */
@@ -363,6 +365,7 @@ export class TaskStore extends LazyStore {
     this.resultsMs = await this.#retention.settle({ results, effects, deadLetters: dead });
     this.objects.followRetention(this.resultsMs);
     const { max_bytes: limit } = config;
+    this.capacity = watermarksOf(limit, this.#link.maxPayload).task;
     this.#room =
       limit > 0 ? new QueueCapacity(this.#js, this.tasks, this.#link.maxPayload) : undefined;
   }

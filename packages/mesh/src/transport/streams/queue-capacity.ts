@@ -80,9 +80,9 @@ export class QueueCapacity {
     return (await this.#add(message, "attempt")) === undefined;
   }
 
-  /** Throws `LIMIT_EXCEEDED` if a task of this size would be refused now. */
-  async assertCapacity(bytes: number): Promise<void> {
-    const sight = await this.#see();
+  /** Throws `LIMIT_EXCEEDED` if a task of this size would be refused now. @param added the bytes of the rest of its batch */
+  async assertCapacity(bytes: number, added = 0): Promise<void> {
+    const sight = { ...(await this.#see()), added };
     if (!fits(sight, bytes + OVERHEAD, "task")) throw this.#refusal(sight, bytes + OVERHEAD);
   }
 
