@@ -20,11 +20,11 @@ const roles = [
 ];
 const stack = new AsyncDisposableStack();
 const complaints: unknown[] = [];
+const complain = (...said: unknown[]) => void complaints.push(said);
 let admin: Mesh, scaler: Mesh, books: Mesh;
 
 beforeAll(async () => {
   const secured = stack.use(await startSecured(roles));
-  const complain = (...said: unknown[]) => void complaints.push(said);
   const log = { ...silent, warn: complain, error: complain };
   const join = async (name: string) => {
     const creds = await secured.issue(name, name);
@@ -36,15 +36,15 @@ beforeAll(async () => {
 afterAll(() => stack.disposeAsync());
 
 /** The decision of a new autoscaler that finds no replica. */
-async function decision(policy: Partial<ScalePolicy>) {
+const deciding = (policy: Partial<ScalePolicy>) => async () => {
   const scale = policySchema.parse({ min: 0, max: 9, target: { backlog: 1 }, ...policy });
   const driver = { read: async () => ({ count: 0 }), set: async () => 0 };
   const loop = new LeaderLoop(scaler, driver, true, new AbortController().signal);
   return (await loop.round(planOf({ agents: { entry: { scale } } })))[0];
-}
+};
 
 test("a named subscription scales by its partitions with open events, and its role may operate it", async () => {
-  const decide = () => decision({ subscriptions: ["ledger"] });
+  const decide = deciding({ subscriptions: ["ledger"] });
   expect(await decide()).toMatchObject({ to: 1 }); // that replica creates the subscription
   await (await books.subscribe(Fills, () => undefined, { name: "ledger" })).unsubscribe();
   expect(await decide()).toMatchObject({ to: 0, problem: undefined });
@@ -71,7 +71,7 @@ test("a named subscription scales by its partitions with open events, and its ro
 });
 
 test("an event wakes a listener from zero, and each busy key then counts once", async () => {
-  const decide = () => decision({ agents: ["clerk"] });
+  const decide = deciding({ agents: ["clerk"] });
   await (await admin.host(Clerk, { file: () => undefined })).drain();
   await expect.poll(decide).toMatchObject({ to: 0, problem: undefined });
   await inTurn(upTo(30), (n) => admin.publish(Fills, { account: `a${n % 3}` }));
@@ -83,7 +83,7 @@ test("an event wakes a listener from zero, and each busy key then counts once", 
 });
 
 test("a policy for subscriptions needs a backlog as its target", async () => {
-  await expect(decision({ subscriptions: ["ledger"], target: {} })).rejects.toThrow(
+  await expect(deciding({ subscriptions: ["ledger"], target: {} })()).rejects.toThrow(
     "needs target.backlog",
   );
 });

@@ -63,7 +63,9 @@ export function createTopics(session: Session): MeshTopics {
     ];
     return all.map((one) => {
       const heir = one.paused && all.find(({ replaces }) => replaces === one.subscription);
-      return heir ? { ...one, replacedBy: heir.subscription, oldestMs: 0, expired: 0 } : one;
+      return heir
+        ? Object.assign(one, { replacedBy: heir.subscription, oldestMs: 0, expired: 0 })
+        : one;
     });
   }
 

@@ -44,7 +44,6 @@ const MAX_WAITING = 8_192; // in effect, the most members that a subscription ca
 
 /** The file-backed streams of durable topics, one per topic, and the consumers of named subscriptions. */
 export class TopicStore extends CursorStore {
-  readonly #link: Link;
   readonly #subjects: Subjects;
   readonly #opened = new Map<string, Promise<void>>();
   /** The first contract of each topic that this process has used. */
@@ -57,7 +56,6 @@ export class TopicStore extends CursorStore {
   constructor(link: Link, subjects: Subjects, warn: (text: string) => void = () => undefined) {
     super(link);
     this.#warn = warn;
-    this.#link = link;
     this.#subjects = subjects;
   }
 
