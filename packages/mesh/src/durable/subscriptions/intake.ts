@@ -16,6 +16,8 @@ export class Intake {
   readonly #open: Lane[] = [];
   #closing: NodeJS.Timeout | undefined;
   #opening = false;
+  /** The slots that were freed, and taken again at once, since `#closing` was set. */
+  #turnover = 0;
 
   constructor(lanes: readonly Lane[], gate: Semaphore, link: { settle(): Promise<boolean> }) {
     const first = Math.floor(Math.random() * lanes.length); // so that members do not try the same partitions
@@ -30,29 +32,41 @@ export class Intake {
   }
 
   /** Call it whenever a slot is taken or freed. */
-  update(): void {
+  update(freed = false): void {
     if (this.#gate.isFull()) {
-      if (this.#open.length > 0) this.#closing ??= setTimeout(() => this.#close(), FULL_MS).unref();
+      if (freed) this.#turnover++;
+      if (this.#open.length > 0)
+        this.#closing ??= setTimeout(() => this.#stayedFull(), FULL_MS).unref();
       return;
     }
+    this.#turnover = 0;
     clearTimeout(this.#closing);
     this.#closing = undefined;
     if (!this.#opening && this.#closed.length > 0) void this.#openMore();
   }
 
-  #close(): void {
+  /** Stops pulling, unless the handlers are so quick that an event of every partition would have had its turn meanwhile. */
+  #stayedFull(): void {
     this.#closing = undefined;
-    for (const lane of this.#open) lane.close();
-    this.#closed.push(...this.#open.splice(0));
+    if (this.#turnover >= this.#open.length + this.#closed.length) this.#openNext(Infinity);
+    else {
+      for (const lane of this.#open) lane.close();
+      this.#closed.push(...this.#open.splice(0));
+    }
+    this.#turnover = 0;
     this.update();
+  }
+
+  #openNext(count: number): void {
+    const more = this.#closed.splice(0, count);
+    for (const lane of more) lane.open();
+    this.#open.push(...more);
   }
 
   async #openMore(): Promise<void> {
     // The more partitions have turned out empty, the more are tried at once.
     const empty = this.#open.filter((lane) => lane.idle).length;
-    const more = this.#closed.splice(0, this.#gate.capacity - this.#gate.running + (empty >> 2));
-    for (const lane of more) lane.open();
-    this.#open.push(...more);
+    this.#openNext(this.#gate.capacity - this.#gate.running + (empty >> 2));
     this.#opening = true;
     await this.#link.settle().catch(() => false);
     setTimeout(() => {

@@ -168,7 +168,7 @@ export class NamedSubscriber implements Subscription, LaneOwner {
     event.state = state;
     clearTimeout(event.timer);
     if (hadSlot) this.#gate.release();
-    this.#intake?.update();
+    this.#intake?.update(hadSlot);
   }
 
   #conclude(event: OpenEvent, answer: Uint8Array | undefined): void {
