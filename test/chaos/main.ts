@@ -2,6 +2,7 @@ import { parseArgs } from "node:util";
 import { autoscaleCampaign } from "./autoscale/campaign.ts";
 import type { Campaign } from "./campaign.ts";
 import { crewCampaign } from "./crew/campaign.ts";
+import { eventCampaign } from "./events/campaign.ts";
 import { failingCampaign } from "./failing.ts";
 import { fullTests } from "./full-tests.ts";
 import { graphCampaign } from "./graphs.ts";
@@ -25,6 +26,7 @@ const campaigns: Record<string, Campaign> = {
   tasks: taskCampaign("single"),
   "tasks-cluster": taskCampaign("cluster"),
   "stalled-callers": stalledCallerCampaign,
+  events: eventCampaign,
   recovery: recoveryCampaign,
   schedules: scheduleCampaign,
   autoscale: autoscaleCampaign,
@@ -54,6 +56,7 @@ ${Object.entries(campaigns)
 
 All of them unless some are named; --scale 0.1 runs a tenth of each. Exits 1 when a promise does not hold.
 --faults chooses kinds of fault for agents: ${agentCampaign.faults?.join(", ")};
+for events: ${eventCampaign.faults?.join(", ")};
 for living-hosts: ${livingHostCampaign.faults?.join(", ")};
 and for stalled-callers: ${stalledCallerCampaign.faults?.join(", ")}.`;
 

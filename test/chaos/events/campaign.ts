@@ -1,0 +1,69 @@
+import type { Campaign } from "../campaign.ts";
+import { measureMemory, runBlockedKeys } from "./backlog.ts";
+import { FAULTS, runFaults, type Fault } from "./faults.ts";
+
+/** The first kill hits the only host, which therefore also reads the topic. */
+const COURSE: readonly Fault[] = [
+  "kill",
+  "scale-out",
+  "kill",
+  "broker",
+  "kill",
+  "deploy",
+  "outage",
+  "kill",
+  "scale-in",
+];
+const FEW = 10_000; // not scaled, because a host's bounded caches are still filling below this
+const MAX_GROWTH = 1.1; // memory counts as flat if ten times the events need at most a tenth more
+const EXAMPLES = 5;
+
+const megabytes = (bytes: number): string => `${(bytes / 1e6).toFixed(1)} MB`;
+
+/** A listening capability under faults, and with long backlogs. */
+export const eventCampaign: Campaign = {
+  summary:
+    "20,000 events of 2,000 keys on three brokers and 1 → 4 → 1 hosts: kills, a deploy, an outage; backlogs of 100,000",
+  faults: [...FAULTS, "backlog"],
+  async run({ seed, scale, faults: chosen, log }) {
+    const [keys, backlog] = [Math.ceil(2_000 * scale), FEW + Math.ceil(90_000 * scale)];
+    const [lines, broken, figures] = [[] as string[], [] as string[], {}];
+    const faults = COURSE.filter((one) => chosen?.includes(one) ?? true);
+    if (faults.length > 0) {
+      const outageMs = Math.max(3_000, 30_000 * scale);
+      const report = await runFaults(
+        { seed, brokers: "cluster", keys, hosts: 4, outageMs, faults },
+        log,
+      );
+      const { lost, doubled, outOfOrder, paidWithoutDeath } = report.broken;
+      lines.push(
+        `events     ${report.events} of ${keys} keys in ${report.seconds} s, ${outOfOrder.length} out of order; the longest drain took ${report.longestDrainMs} ms`,
+        `follow-ups ${report.followUps} stored, ${lost.length} lost, ${doubled.length} doubled`,
+        `model      ${report.paidAgain} calls paid again after ${report.kills} kills, ${paidWithoutDeath.length} of them not in flight at a death; ${report.refused} refused in the outage`,
+      );
+      for (const [kind, all] of Object.entries(report.broken))
+        broken.push(...all.slice(0, EXAMPLES).map((one) => `${kind}: ${one}`));
+      Object.assign(figures, report);
+    }
+    if (chosen?.includes("backlog") ?? true) {
+      log(`backlogs of ${backlog} events`);
+      const blocked = await runBlockedKeys("cluster", backlog);
+      lines.push(
+        `keys       ${blocked.others} others took ${blocked.othersMs} ms behind a key with ${backlog} events and one that waits for a person`,
+      );
+      broken.push(...blocked.broken);
+      const memory = [];
+      for (const among of [1, keys, backlog]) {
+        const [few = 0, many = 0] = await measureMemory("cluster", among, [FEW, backlog]);
+        const where = among === 1 ? "behind one key" : `of up to ${among} keys`;
+        lines.push(
+          `memory     ${megabytes(few)} with ${FEW} and ${megabytes(many)} with ${backlog} waiting events ${where}`,
+        );
+        if (many > few * MAX_GROWTH) broken.push(`memory grows with the events ${where}`);
+        memory.push({ keys: among, few, many });
+      }
+      Object.assign(figures, { blocked, memory });
+    }
+    return { ok: broken.length === 0, lines: [...lines, ...broken], figures };
+  },
+};

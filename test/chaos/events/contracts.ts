@@ -1,0 +1,38 @@
+import { agent, entity, topic } from "@plexus/core";
+import { z } from "zod";
+
+/** A customer's nth ticket, from 0. */
+export const Ticket = z.object({ customer: z.string(), n: z.int() });
+export type Ticket = z.infer<typeof Ticket>;
+export const nameOf = ({ customer, n }: Ticket): string => `${customer}/${n}`;
+
+/** `label` is the model's answer, and `nonce` differs in each execution of the handler. */
+const Labeled = Ticket.extend({ label: z.string(), nonce: z.number() });
+export type Labeled = z.infer<typeof Labeled>;
+
+export const Tickets = topic("tickets.{customer}", { schema: Ticket, durable: true });
+export const Sorted = topic("sorted.{customer}", { schema: Labeled, durable: true });
+export const Triage = agent("triage", { capabilities: { sort: { on: Tickets } } });
+
+export const Mailer = agent("mailer", {
+  capabilities: { reply: { input: Labeled, output: z.void(), durable: true } },
+});
+
+export const Customer = entity("customer", {
+  partitions: 4,
+  state: z.array(z.int()),
+  initial: [],
+  events: { noted: z.int() },
+  fold: { noted: (state, n) => [...state, n] },
+  commands: {
+    note: { input: Labeled, output: z.void() },
+    noted: { input: z.null(), output: z.array(z.int()) },
+  },
+});
+
+/** What a ticket's handler does after it has published. */
+export const secondStep = ({ n }: Ticket) =>
+  (["nothing", "submit", "command", "send", "nothing"] as const)[n % 5]!;
+
+/** The events that one host handles at a time. */
+export const SLOTS = 32;
