@@ -85,8 +85,11 @@ class Taking {
     await this.#assertUncompacted();
     for (const { saved } of this.#ofKind("commands"))
       saved.reach = (await connection.info(saved.config.name)).state.last_seq;
-    for (const kind of LATE)
-      for (const taken of this.#ofKind(kind)) await this.#tail(taken, isOfListener);
+    for (const kind of LATE) {
+      // Dead letters and values were copied before the positions, so they need all their later messages.
+      const omits = kind === "tasks" || kind === "results" ? isOfListener : undefined;
+      for (const taken of this.#ofKind(kind)) await this.#tail(taken, omits);
+    }
     for (const { saved, last } of this.#ofKind("tasks")) saved.reach = last;
     const rest = this.#missing(await connection.own()); // the key buckets, and streams created during the backup
     const streams = this.#taken.size + rest.length;

@@ -5,12 +5,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { jetstreamManager } from "@nats-io/jetstream";
 import { connect, headers } from "@nats-io/transport-node";
-import { agent, sleep, state, topic } from "@plexus/core";
+import { MeshError, agent, sleep, state, topic } from "@plexus/core";
 import { startBroker } from "@plexus/testing";
 import { afterAll, beforeAll, expect, test } from "vitest";
 import { z } from "zod";
 import { plexus } from "../../../../../test/support/cli.ts";
-import { upTo, useMeshes } from "../../../../../test/support/mesh.ts";
+import { gate, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
 import { eraseMesh } from "../streams/erase-mesh.ts";
 import { backUpMesh } from "./back-up.ts";
 import { NewFolder, readManifest } from "./folder.ts";
@@ -352,4 +352,26 @@ test("a listener that works during the backup continues after the restore, and r
   expect(Math.min(...after)).toBeGreaterThanOrEqual(5);
   expect(after).toEqual(expect.arrayContaining(upTo(101).slice(reached)));
   expect(new Set(after).size).toBe(after.length);
+});
+
+test("an event that fails for good during the backup keeps its dead letter", async () => {
+  const Numbers = topic("numbers", { schema: z.number(), durable: true });
+  const Counter = agent("counter", { capabilities: { count: { on: Numbers } } });
+  const [mesh, started, failure] = [await t.join(), gate(), gate()];
+  const count = async () => {
+    started.open();
+    await failure.opened;
+    throw new MeshError("INVALID_INPUT", "Closed.");
+  };
+  await mesh.host(Counter, { count });
+  await mesh.publish(Numbers, 1);
+  await started.opened;
+  await pad((n) => `${t.name}.task.pad.${n}`);
+  await backUp({ onProgress: during("backup", `${t.name}-tasks`, () => failure.open()) });
+  await mesh.close();
+  await erase();
+  await restore();
+  const restored = await t.join();
+  await restored.host(Counter, { count });
+  await expect.poll(() => restored.tasks.deadLetters.list()).toHaveLength(1);
 });
