@@ -37,8 +37,9 @@ export class MeshQueues {
     );
     const instances = new Map(directory.counts());
     // An agent that is being isolated has tasks in two streams, so add both up.
-    return [...Map.groupBy(found, ({ agent }) => agent)]
-      .map(([agent, parts]) => ({
+    return Array.from(
+      Map.groupBy(found, ({ agent }) => agent),
+      ([agent, parts]) => ({
         agent,
         backlog: parts.reduce((sum, { backlog }) => sum + backlog, 0),
         delayed: parts.reduce((sum, { delayed }) => sum + delayed, 0),
@@ -48,8 +49,8 @@ export class MeshQueues {
         oldestMs: Math.max(...parts.map(({ oldestMs }) => oldestMs)),
         instances: instances.get(agent) ?? 0,
         pauses: this.pauses().filter((pause) => (pause.agent ?? agent) === agent),
-      }))
-      .toSorted((a, b) => (a.agent < b.agent ? -1 : 1));
+      }),
+    ).toSorted((a, b) => (a.agent < b.agent ? -1 : 1));
   }
 
   /**

@@ -17,6 +17,7 @@ const name = "ledger";
 const publish = (mesh: Mesh, count: number, account = "acme", to: Topic = Fills) =>
   inTurn(upTo(count), (n) => mesh.publish(to, { account, n }));
 const lagOf = async (mesh: Mesh) => (await mesh.topics.lag(Fills))[0]!;
+const stored = async (mesh: Mesh) => (await mesh.topics())[0]!.events;
 const caughtUp = (mesh: Mesh) =>
   expect.poll(() => lagOf(mesh)).toMatchObject({ pending: 0, ackPending: 0 });
 
@@ -153,14 +154,10 @@ describe("a rewind", () => {
       await planRewind(js, subscriptionsIn(Fills.name, await streams.info(stream), all)[0]!, 2, 0);
       js.close();
       await inTurn(all, (one) => consumers.delete(stream, one.name));
-      if (next === "member") {
-        const { got } = await member(mesh);
-        await expect.poll(() => got).toEqual([1, 2, 3]);
-      } else await mesh.topics.resume(Fills, name);
-      expect(await lagOf(mesh)).toMatchObject({
-        partitions: 4,
-        pending: next === "member" ? 0 : 3,
-      });
+      if (next === "operator") await mesh.topics.resume(Fills, name);
+      expect(await lagOf(mesh)).toMatchObject({ partitions: next === "operator" ? 4 : 0 });
+      const { got } = await member(mesh);
+      await expect.poll(() => got).toEqual([1, 2, 3]);
     },
   );
 });
@@ -168,7 +165,6 @@ describe("a rewind", () => {
 describe("events that expire unhandled", () => {
   const Brief = topic("fills.{account}", { schema, durable: { partitions: 4, keep: "1s" } });
   const Small = topic("fills.{account}", { schema, durable: { partitions: 4, maxBytes: 2_000 } });
-  const stored = async (mesh: Mesh) => (await mesh.topics())[0]!.events;
 
   test("are counted while no process looks, logged by the next member, and remembered after a rewind", async () => {
     const warnings: unknown[] = [];
