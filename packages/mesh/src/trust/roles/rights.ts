@@ -91,9 +91,9 @@ const RULES: Readonly<Record<Right, Rule>> = {
     const events = brokerSubject(allow.mesh, grant, grant.pattern!);
     allow.subscribe(events);
     if (!grant.durable) return;
-    const own = `${allow.mesh}-evt-${oneToken(grant)}`;
-    const { stream = own } = grant;
-    allow.read(own, stream);
+    const ofMesh = `${allow.mesh}-evt-${oneToken(grant)}`;
+    const { stream = ofMesh } = grant;
+    allow.read(ofMesh, stream);
     allow.consume(stream, events);
     allow.request("CONSUMER.LIST", stream);
     for (const verb of ["PAUSE", "RESET"]) allow.request(`CONSUMER.${verb}`, `${stream}.*`);
