@@ -226,7 +226,13 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
       "runtime/membership",
       ...MESH_BASE,
     ],
-    "durable/listeners": ["durable/tasks", "messaging/topics", "transport/streams", ...MESH_BASE],
+    "durable/listeners": [
+      "messaging/calls",
+      "durable/tasks",
+      "messaging/topics",
+      "transport/streams",
+      ...MESH_BASE,
+    ],
     hosting: [
       "durable/listeners",
       "messaging/topics",

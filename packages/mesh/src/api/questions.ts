@@ -18,7 +18,7 @@ import type {
   QuestionRule,
 } from "../durable/questions/question.ts";
 import { currentScope } from "../runtime/handler-context.ts";
-import { awaitingAnswer } from "../runtime/listener-context.ts";
+import { awaitingAnswer } from "../messaging/calls/listener-context.ts";
 import type { Session } from "../session.ts";
 
 type Abortable = Pick<AskOptions, "signal">;

@@ -76,8 +76,6 @@ export class Dispatcher {
    * @param progressed is called after each stored step
    */
   async run(signal: AbortSignal, progressed: () => void): Promise<void> {
-    using _tasks = this.#tasks;
-    using _ends = this.#ends;
     const ignore = onAbort(signal, () => this.#woken.resolve());
     const timer = setInterval(() => {
       this.#isTickDue = true;
@@ -108,6 +106,8 @@ export class Dispatcher {
     } finally {
       ignore();
       clearInterval(timer);
+      this.#tasks.close();
+      this.#ends.close();
       await this.#cursor.end();
     }
   }

@@ -8,19 +8,27 @@ import {
   ulidToTraceparent,
   validate,
   type Envelope,
+  type ResolvedDurability,
 } from "@plexus/core";
 import { nowUs } from "../../base/clock.ts";
 import { eventTaskId } from "../../base/event-task-id.ts";
 import { keyOfEvent, readStored } from "../../messaging/topics/read-stored.ts";
-import type { HandledEvent } from "../../runtime/listener-context.ts";
+import type { HandledEvent } from "../../messaging/calls/listener-context.ts";
 import { envelopeBytes } from "../../runtime/stored-envelope.ts";
 import type { Kept } from "../../transport/connection/guard.ts";
 import type { Outgoing } from "../../transport/jetstream/jetstream.ts";
-import { largeLane, type TaskLane } from "../../transport/stores/task-lane.ts";
+import {
+  isLargeLane,
+  laneTenant,
+  largeLane,
+  type LanePriority,
+  type TaskLane,
+} from "../../transport/stores/task-lane.ts";
 import { taskWithInput } from "../tasks/large-values.ts";
 import { EVENT, RECHECK, UNREADABLE } from "../tasks/message.ts";
 import { openLane } from "../tasks/open-lane.ts";
 import { OWN_LANE, TaskPlacement } from "../tasks/placement.ts";
+import { tenantOfTask } from "../tasks/tenant.ts";
 import { typeWithUnknownFields } from "../tasks/unknown-fields.ts";
 import { listeningHosts, type ListenerSubscription } from "./subscription.ts";
 
@@ -41,12 +49,15 @@ export function isMalformed(key: number): boolean {
 }
 
 /** Finds the keys of a subscription's events, and builds their tasks. */
-export class EventTasks implements Disposable {
+export class EventTasks {
   readonly #subscription: ListenerSubscription;
   readonly #placement: TaskPlacement;
+  readonly #durability: ResolvedDurability;
 
   constructor(subscription: ListenerSubscription) {
+    const { contract, capability } = subscription;
     this.#subscription = subscription;
+    this.#durability = resolveDurability(contract.capabilities[capability]!.durable!);
     this.#placement = new TaskPlacement(subscription.tasks.runtime);
   }
 
@@ -98,15 +109,7 @@ export class EventTasks implements Disposable {
     );
     await blob?.keep();
     const priority = isMalformed(terms.key) ? "high" : "normal";
-    const canary = this.#placement.pickForShare(contract, capability, key);
-    const lane: TaskLane = {
-      agent: contract.name,
-      capability,
-      priority: blob ? largeLane(priority) : priority,
-      tenant: canary ? OWN_LANE + canary.id : DEFAULT_TENANT,
-    };
-    if (blob || canary)
-      await openLane(tasks, lane, resolveDurability(contract.capabilities[capability]!.durable!));
+    const lane = await this.#lane(blob ? largeLane(priority) : priority, key, envelope);
     const event: HandledEvent = {
       id: (message.header("Nats-Msg-Id") || (envelope?.id ?? id)).slice(0, MAX_TEXT),
       key: key.slice(0, MAX_TEXT),
@@ -122,8 +125,22 @@ export class EventTasks implements Disposable {
     return { id, subject, data: bytes, headers };
   }
 
-  [Symbol.dispose](): void {
+  close(): void {
     this.#placement.close();
+  }
+
+  /** Opens the queue for an event's task: its tenant's if the contract limits tenants, or a canary's, or else the shared one. */
+  async #lane(priority: LanePriority, key: string, event?: Envelope): Promise<TaskLane> {
+    const { contract, capability, tasks } = this.#subscription;
+    const durability = this.#durability;
+    const lane = { agent: contract.name, capability, priority, tenant: DEFAULT_TENANT };
+    const tenant =
+      durability.tenantConcurrency < Infinity && event && tenantOfTask(event, DEFAULT_TENANT);
+    const canary = this.#placement.pickForShare(contract, capability, key);
+    if (tenant) lane.tenant = laneTenant(lane, tenant);
+    else if (canary) lane.tenant = OWN_LANE + canary.id;
+    if (tenant || canary || isLargeLane(priority)) await openLane(tasks, lane, durability);
+    return lane;
   }
 
   #decode(message: Kept): Decoded {

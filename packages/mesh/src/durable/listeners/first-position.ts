@@ -1,19 +1,19 @@
-import { sleep, type From } from "@plexus/core";
+import { MeshError, sleep, type From } from "@plexus/core";
+import { isComplete, subscriptionsIn } from "../../messaging/topics/consumers.ts";
+import type { ConsumerInfo } from "../../transport/jetstream/broker-api.ts";
 import type { TopicServices } from "../../messaging/topics/services.ts";
 import { newId } from "../../runtime/runtime.ts";
 import { brokerTime } from "../../transport/jetstream/broker-time.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";
 import { PullRequests, type ConsumerAddress } from "../../transport/jetstream/pull-requests.ts";
-import { SUBSCRIPTION } from "../../transport/stores/topic-store.ts";
 import { Streams } from "../../transport/streams/streams.ts";
 import type { Origin, Progress } from "./position.ts";
 import type { ListenerSubscription } from "./subscription.ts";
 
 const LOOK_MS = 250;
+const PULL_NS = 30e9;
 const FOREVER = { pause_until: brokerTime(Infinity) };
-
-type ConsumerState = Awaited<ReturnType<Streams["consumers"]>>[number];
 
 /** The sequence after which the events from `from` on lie, within those that the stream still has. */
 export async function sequenceBefore({ js }: TopicServices, stream: string, from: From) {
@@ -30,9 +30,9 @@ export async function sequenceBefore({ js }: TopicServices, stream: string, from
 export async function originOf({ topics, on }: ListenerSubscription): Promise<Origin> {
   await topics.store.open(on.topic);
   const { stream, subject } = topics.store.source(on.topic, on.where);
-  const { subjects = [] } = (await topics.js.info(stream)).config;
+  const { subjects }: { subjects?: string[] } = (await topics.js.info(stream)).config; // a mirror has none
   const notes = topics.store.skipped(on.topic.name, "*");
-  const filtered = subjects.filter((one) => one !== notes).join(" ") !== subject;
+  const filtered = subjects?.filter((one) => one !== notes).join(" ") !== subject;
   return { stream, subject, filtered };
 }
 
@@ -43,10 +43,20 @@ export async function replacedConsumers({
 }: ListenerSubscription): Promise<ConsumerAddress[]> {
   if (on.replaces === undefined) return [];
   const { stream } = topics.store.source(on.topic);
-  return (await new Streams(topics.runtime.link).consumers(stream))
-    .filter(({ name }) => name.startsWith(topics.store.consumerPrefix(on.topic.name, stream)))
-    .filter(({ config }) => config.metadata?.[SUBSCRIPTION] === on.replaces)
-    .map(({ name, config }) => ({ stream, consumer: name, filter: config.filter_subject! }));
+  const all = await new Streams(topics.runtime.link).consumers(stream);
+  const info = await topics.js.info(stream);
+  const named = subscriptionsIn(on.topic.name, info, all).find(
+    (one) => one.subscription === on.replaces,
+  );
+  if (named ? !isComplete(named) : all.length < info.state.consumer_count) {
+    const text = `Subscription ${on.replaces} is being rewound, or the broker does not report all of it.`;
+    throw new MeshError("NOT_CONNECTED", text);
+  }
+  return (named?.consumers ?? []).map(({ name, config }) => ({
+    stream,
+    consumer: name,
+    filter: config.filter_subject!,
+  }));
 }
 
 /**
@@ -94,7 +104,7 @@ async function stop(
   assertNeeded: () => Promise<void>,
 ): Promise<number> {
   const ask = (verb: string, body = {}) =>
-    topics.js.api<ConsumerState>(`CONSUMER.${verb}.${address.stream}.${address.consumer}`, body);
+    topics.js.api<ConsumerInfo>(`CONSUMER.${verb}.${address.stream}.${address.consumer}`, body);
   let held: Delivery | undefined;
   const pull = new PullRequests(topics.runtime.link, topics.nextInbox("evt"), address, {
     take: (delivery) => (held = delivery),
@@ -109,7 +119,7 @@ async function stop(
       if (held?.consumerSequence === delivered.consumer_seq) return held.sequence - 1;
       await assertNeeded();
       await ask("PAUSE"); // a pause without a time resumes
-      if (pull.asked === 0) pull.ask(1, `"expires":${30e9}`);
+      if (pull.asked === 0) pull.ask(1, `"expires":${PULL_NS}`);
       await sleep(LOOK_MS);
     }
   } finally {

@@ -1,4 +1,4 @@
-import { MeshError, agent, sleep, topic, type Listening } from "@plexus/core";
+import { MeshError, agent, runningHandler, sleep, topic, type Listening } from "@plexus/core";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { gate, inTurn, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
@@ -305,4 +305,19 @@ test("a key that waits for a person holds no slot, says so, and asks once across
   await asks();
   await mesh.questions.answer(question!.id, true);
   await expect.poll(() => seen).toEqual(all(["a", "b"], 2));
+});
+
+test("tenantConcurrency limits the events of each publishing tenant", async () => {
+  const mesh = await meshes.join();
+  const Triage = agent("triage", {
+    capabilities: { sort: { on: Tickets, durable: { tenantConcurrency: 1 } } },
+  });
+  const [running, release] = [[] as unknown[], gate()];
+  await mesh.host(Triage, { sort: () => (running.push(runningHandler.tenant()), release.opened) });
+  await runningHandler.forTenant("big", () => publish(mesh, ["a", "b", "c"], 1));
+  await expect.poll(() => running).toEqual(["big"]);
+  await runningHandler.forTenant("small", () => publish(mesh, ["d"], 1));
+  await expect.poll(() => running).toEqual(["big", "small"]);
+  release.open();
+  await expect.poll(() => running).toHaveLength(4);
 });

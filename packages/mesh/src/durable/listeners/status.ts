@@ -1,5 +1,5 @@
 import { mapConcurrently } from "@plexus/core";
-import { ignoring } from "../../base/expected-errors.ts";
+import { ifAllowed } from "../../messaging/topics/if-allowed.ts";
 import type { TopicServices } from "../../messaging/topics/services.ts";
 import type { StuckKey } from "../../messaging/topics/subscription-control.ts";
 import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";
@@ -51,19 +51,26 @@ export async function lagOf(
   const { agent, capability, topic, topics, position, log } = subscription;
   const { stream, subject, read, expired, replaces, filtered } = position.progress;
   const { keys, deadLetters } = await openKeys(subscription);
-  const { state, ts } = await topics.js.info(stream);
+  const { config, state, ts } = await topics.js.info(stream);
   const waiting = keys.flatMap((key) => key.waiting);
-  const kept = waiting.filter((sequence) => sequence >= state.first_seq);
+  const kept = waiting.filter((one) => one >= state.first_seq);
   let unread = Math.max(0, state.last_seq - Math.max(read, state.first_seq - 1));
-  if (unread > 0 && filtered) unread = (await countFrom(subscription, read + 1)) ?? unread;
+  const sequence = keys[0]?.sequence ?? read + 1;
+  const first = async (from: number) => {
+    const ask = async () =>
+      (await new HistoryEvidence(topics.js, stream).first(subject, { sequence: from })) ?? null;
+    return ifAllowed(topics, `STREAM.MSG.GET.${stream}`, ask);
+  };
+  if (unread > 0 && filtered) {
+    const count = () => topics.js.count(stream, subject, read + 1);
+    if (config.allow_direct)
+      unread = (await ifAllowed(topics, `DIRECT.GET.${stream}`, count)) ?? unread;
+    else if ((await first(read + 1)) === null) unread = 0;
+  }
   const started = keys.filter(({ task }) => task);
   let oldestAt = keys[0]?.task?.storedAt;
-  if (oldestAt === undefined && keys.length + unread > 0) {
-    const sequence = keys[0]?.sequence ?? read + 1;
-    const oldest = new HistoryEvidence(topics.js, stream).first(subject, { sequence });
-    oldestAt =
-      (await oldest.catch(ignoring("UNAUTHORIZED")))?.storedAt ?? Date.parse(state.last_ts);
-  }
+  if (keys.length + unread > 0)
+    oldestAt ??= (await first(sequence))?.storedAt ?? Date.parse(state.last_ts);
   const paused = topics.runtime.halts.holdsTasks(agent, capability);
   const due = keys.filter(({ isRunnable }) => isRunnable);
   const mayAsk = !paused && due.some(({ task }) => task);
@@ -86,14 +93,6 @@ export async function lagOf(
     givenUp: deadLetters,
     lastActive: log.changedAt,
   };
-}
-
-/** Counts the events that match a subscription's filter from a sequence on. Returns undefined if this user may not read the topic. */
-async function countFrom({ topics: { store }, position }: StoredSubscription, sequence: number) {
-  const { stream, subject } = position.progress;
-  const cursor = await store.cursor(stream, subject, { sequence }).catch(ignoring("UNAUTHORIZED"));
-  if (cursor) await store.endCursor(cursor);
-  return cursor?.pending;
 }
 
 export async function stuckOf(

@@ -29,7 +29,7 @@ export async function deadTasks(tasks: TaskServices, agent: string, capability: 
 }
 
 /** Finds out when the tasks of a subscription's events end. Hosts push their results, and a sweep of the queue finds the missed ones. */
-export class TaskEnds implements Disposable {
+export class TaskEnds {
   /** The ids of the tasks that wait for a person, or whose key waits for their dead letter. */
   readonly parked = new Set<string>();
   readonly #subscription: ListenerSubscription;
@@ -73,7 +73,7 @@ export class TaskEnds implements Disposable {
     await mapConcurrently(gone, CHECKS_AT_ONCE, ({ id }) => this.#check(id));
   }
 
-  [Symbol.dispose](): void {
+  close(): void {
     this.#feed.unsubscribe();
     this.#watched.clear();
   }

@@ -15,7 +15,7 @@ import { nowMs, nowUs } from "../../base/clock.ts";
 import { envelopeBytes, readEnvelope } from "../../runtime/stored-envelope.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
 import { encryptOutcome } from "../../runtime/encrypted-task.ts";
-import type { HandledEvent } from "../../runtime/listener-context.ts";
+import type { HandledEvent } from "../../messaging/calls/listener-context.ts";
 import { unwrapResult } from "./large-result.ts";
 
 // NATS headers of the messages in the task streams.

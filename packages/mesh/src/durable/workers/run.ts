@@ -38,7 +38,7 @@ import { isReference } from "../../data/blobs/reference.ts";
 import { inputOwner } from "../tasks/large-values.ts";
 import { RequeueTarget } from "./requeue-target.ts";
 import type { FlowControl } from "../flow/flow-control.ts";
-import { awaitedQuestion } from "../../runtime/listener-context.ts";
+import { awaitedQuestion } from "../../messaging/calls/listener-context.ts";
 import { forgotten } from "../../runtime/personal-keys.ts";
 import { addressOf, type TaskAddress } from "../../transport/stores/task-lane.ts";
 

@@ -3,7 +3,7 @@ import { Scope } from "../../runtime/handler-context.ts";
 import type { Logger } from "../../base/log.ts";
 import type { CancelLink } from "../tasks/cancel-links.ts";
 import { EffectRecords, type Recording } from "./effect-records.ts";
-import type { HandledEvent } from "../../runtime/listener-context.ts";
+import type { HandledEvent } from "../../messaging/calls/listener-context.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import { eventOf } from "../tasks/message.ts";
 import { FollowUps } from "./follow-ups.ts";

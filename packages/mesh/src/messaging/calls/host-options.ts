@@ -1,7 +1,7 @@
 import type { Agent, Capability, Duration, Entity } from "@plexus/core";
 import type { z } from "zod";
 import type { Context, TaskContext } from "../../runtime/handler-context.ts";
-import type { ListenerContext } from "../../runtime/listener-context.ts";
+import type { ListenerContext } from "./listener-context.ts";
 
 /** The handler of one capability: a function, or an async generator for a streaming one. */
 export type Handler<C extends Capability> = C extends { readonly stream: infer S extends z.ZodType }

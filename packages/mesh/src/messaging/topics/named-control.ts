@@ -7,6 +7,7 @@ import { NS_PER_MS } from "../../transport/stores/cursor-store.ts";
 import type { TopicLag, TopicStatus } from "../../transport/stores/topic-status.ts";
 import { isComplete, isWorking, subscriptionsIn, timeOf, type Named } from "./consumers.ts";
 import { tallyEveryMs } from "./expiry.ts";
+import { ifAllowed } from "./if-allowed.ts";
 import { NamedLag } from "./named-lag.ts";
 import { deleteConsumer, finishRewind, planRewind } from "./rewind.ts";
 import type { NamedSubscriptions, TopicServices } from "./services.ts";
@@ -129,15 +130,15 @@ export class NamedControl implements SubscriptionControl {
     };
     const repeat = async (isFirst: boolean): Promise<void> => {
       if (!runs() || this.#services.closed) return;
-      await this.#lag
-        .ifAllowed(`CONSUMER.LIST.${store.stream(topic)}`, () => look(isFirst))
-        .catch((err: unknown) =>
-          logBackgroundFailure(
-            log,
-            { err, topic, subscription },
-            "expired events could not be counted",
-          ),
-        );
+      await ifAllowed(this.#services, `CONSUMER.LIST.${store.stream(topic)}`, () =>
+        look(isFirst),
+      ).catch((err: unknown) =>
+        logBackgroundFailure(
+          log,
+          { err, topic, subscription },
+          "expired events could not be counted",
+        ),
+      );
       setTimeout(() => void repeat(false), tallyEveryMs(keepMs)).unref();
     };
     await settledWithin(repeat(true), FIRST_LOOK_MS);

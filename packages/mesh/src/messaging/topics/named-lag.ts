@@ -1,5 +1,3 @@
-import { isMeshError } from "@plexus/core";
-import { nowMs } from "../../base/clock.ts";
 import { ifReadable } from "../../base/expected-errors.ts";
 import {
   getMessage,
@@ -21,11 +19,11 @@ import {
   type Named,
 } from "./consumers.ts";
 import { expiredBetween, mayHaveExpired, type Tally } from "./expiry.ts";
+import { ifAllowed } from "./if-allowed.ts";
 
 /** The metadata keys, on the consumer of partition 0, for the number of expired events and for the tally up to which they are counted. */
 export const EXPIRED = "plexus-expired";
 const TALLY = "plexus-tally";
-const REFUSED_MS = 600_000; // the broker logs each refusal, so a refused request is not repeated for this long
 
 interface Count {
   readonly expired: number;
@@ -37,7 +35,6 @@ export class NamedLag {
   readonly #services: TopicServices;
   /** This process's last count of each subscription. Only members store theirs at the broker. */
   readonly #counts = new Map<string, Count & { readonly origin: string }>();
-  readonly #refusedUntil = new Map<string, number>();
 
   constructor(services: TopicServices) {
     this.#services = services;
@@ -97,24 +94,6 @@ export class NamedLag {
     return expired - stored.expired;
   }
 
-  /** Runs a request that this user may lack the right for. A refusal yields undefined, and is neither logged nor audited. */
-  async ifAllowed<T>(name: string, request: () => Promise<T>): Promise<T | undefined> {
-    if (nowMs() < (this.#refusedUntil.get(name) ?? 0)) return undefined;
-    const { refusals, api } = this.#services.runtime.link;
-    const subject = `${api}.${name}`;
-    const ignore = refusals.listen((refused) => refused === subject);
-    try {
-      return await refusals.trying([subject], request);
-    } catch (error) {
-      if (!isMeshError(error, "UNAUTHORIZED")) throw error;
-      this.#refusedUntil.set(name, nowMs() + REFUSED_MS);
-      await refusals.settled();
-      return undefined;
-    } finally {
-      ignore();
-    }
-  }
-
   async #oldestMs({ stream: { config, state, ts }, consumers }: Named): Promise<number> {
     const open = consumers.filter(hasOpen).toSorted((a, b) => openFrom(a) - openFrom(b));
     if (open.length === 0 || state.messages === 0) return 0;
@@ -122,7 +101,7 @@ export class NamedLag {
     for (const one of open) {
       if (openFrom(one) >= oldest.seq) break;
       const read = async () => (await this.oldest(one)) ?? oldest;
-      const event = await this.ifAllowed(`STREAM.MSG.GET.${config.name}`, read);
+      const event = await ifAllowed(this.#services, `STREAM.MSG.GET.${config.name}`, read);
       // No open event is younger than the topic's newest, unless it has arrived since the stream was read.
       if (!event)
         return Math.max(
@@ -179,7 +158,7 @@ export class NamedLag {
     const from = (sequence: number) => this.#services.js.count(config.name, filter, sequence + 1);
     const read = async () => Math.max(0, (await from(after)) - (await from(state.last_seq)));
     const kept = config.allow_direct
-      ? await this.ifAllowed(`DIRECT.GET.${config.name}`, read)
+      ? await ifAllowed(this.#services, `DIRECT.GET.${config.name}`, read)
       : undefined;
     if (!takesAll) return kept ?? 0;
     return Math.max(all - notes, (kept ?? 0) + Math.min(all, Math.max(0, first - 1 - after)));

@@ -1,5 +1,5 @@
 import { getOrInsert } from "@plexus/core";
-import type { Scope, TaskContext } from "./handler-context.ts";
+import type { Scope, TaskContext } from "../../runtime/handler-context.ts";
 
 /** The event that a listening capability handles. */
 export interface HandledEvent {
