@@ -135,6 +135,20 @@ test("a client finds the issuer, whose JWTs must have signature, time, audience,
   expect(provider.asked.filter((path) => path === "/keys")).toHaveLength(1);
 });
 
+test("a JWT may publish where both its issuer's entry and its scopes allow it", async () => {
+  await using provider = await startIssuer();
+  const { issuer, sign } = provider;
+  const { post, url } = await t.gateway({
+    publishes: ["bars", "fills"].map((name) => topic(name, { schema: z.number() })),
+    callers: { issuers: [{ issuer, agents: [], publishes: ["bars"], scoped: true }] },
+  });
+  const status = async (name: string, scope: string) =>
+    (await post(`/topics/${name}/events`, 1, bearer(await sign({ aud: url, scope })))).status;
+  expect(await status("bars", "publish:bars")).toBe(202);
+  expect(await status("bars", "topic:bars")).toBe(404);
+  expect(await status("fills", "publish:fills")).toBe(404);
+});
+
 test("without its issuer's keys a JWT gets 503, and the issuer is not asked each time", async () => {
   await using provider = await startIssuer();
   const { issuer, sign, asked } = provider;

@@ -96,6 +96,7 @@ export class Issuer {
         questions,
         rate,
         budget,
+        publishes: this.options.publishes,
         models: this.options.models,
         modelBudget: this.options.modelBudget,
         ...(scoped && { scopes }),
