@@ -1,6 +1,6 @@
 import { agent, role, topic } from "@plexus/core";
-import { consoleRole, startGateway } from "@plexus/gateway";
-import type { Mesh } from "@plexus/mesh";
+import { consoleRole, gatewayRole, startGateway } from "@plexus/gateway";
+import { permissionsOf, type Mesh } from "@plexus/mesh";
 import { expect, onTestFinished, test } from "vitest";
 import { z } from "zod";
 import { jsonOf } from "../support/http.ts";
@@ -145,4 +145,24 @@ test("the console's role shows the subscriptions of a confidential mesh, and ste
     }
   }
   expect((await operator("topics/show", { topic: "orders" })).subscriptions).toEqual([]);
+});
+
+test("a role that only reads a topic may not pause or reset its consumers", () => {
+  const hosting = (on: { replaces?: string }) =>
+    role("depot", {
+      hosts: [agent("packer", { capabilities: { pack: { on: { topic: Orders, ...on } } } })],
+    });
+  const heir = hosting({ replaces: "billing" });
+  const steers = (one: typeof heir) =>
+    /CONSUMER\.(PAUSE|RESET)/.test(permissionsOf(one, { principal: "p" }).publish.join());
+  const readers = [
+    hosting({}),
+    consoleRole("viewer", [heir]),
+    gatewayRole("edge", {}, { topics: [Orders] }),
+  ];
+  expect(readers.map(steers)).toEqual([false, false, false]);
+  expect([heir, consoleRole("operator", [heir], { write: true })].map(steers)).toEqual([
+    true,
+    true,
+  ]);
 });

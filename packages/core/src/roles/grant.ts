@@ -61,6 +61,8 @@ export interface Resource extends OutsideTopic {
   readonly tasks?: true;
   /** @internal For a durable topic: the role runs no named subscription, so it needs no streams for their effects and dead letters. */
   readonly unnamed?: true;
+  /** @internal With `unnamed`: the role may still pause and rewind the named subscriptions of others. */
+  readonly steers?: true;
   /** The subject pattern of a topic. */
   readonly pattern?: string;
   /** The values that a topic's parameters are limited to. */

@@ -156,8 +156,17 @@ export function role(name: string, spec: RoleSpec): Role {
 /** The rights to the topics that a hosted agent's capabilities listen to. */
 function listenerGrants(hosted: Hostable): Grant[] {
   if ((hosted as Agent).kind !== "agent") return [];
-  return Object.values((hosted as Agent).capabilities).flatMap(({ on }) =>
-    on ? [{ right: "subscribes" as const, ...resourceOf(on.topic)!, unnamed: true as const }] : [],
+  return Object.values((hosted as Agent).capabilities).flatMap(({ on }): Grant[] =>
+    on
+      ? [
+          {
+            right: "subscribes",
+            ...resourceOf(on.topic)!,
+            unnamed: true,
+            ...(on.replaces && { steers: true }),
+          },
+        ]
+      : [],
   );
 }
 

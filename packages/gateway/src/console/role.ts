@@ -50,6 +50,7 @@ function grantsFor(grant: Grant, write: boolean): Grant[] {
     follower: _f,
     budgets: _b,
     derived: _d,
+    steers: _t,
     ...whole
   } = grant;
   const as = (...rights: Grant["right"][]) =>
@@ -73,6 +74,7 @@ function grantsFor(grant: Grant, write: boolean): Grant[] {
               ...whole,
               right: "subscribes",
               unnamed: true,
+              ...(write && { steers: true }),
               pattern: (grant.subject ?? grant.name).replaceAll(/\{.*?\}/g, "*"),
             },
           ]

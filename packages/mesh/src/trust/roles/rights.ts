@@ -96,7 +96,8 @@ const RULES: Readonly<Record<Right, Rule>> = {
     allow.read(ofMesh, stream);
     allow.consume(stream, events);
     allow.request("CONSUMER.LIST", stream);
-    for (const verb of ["PAUSE", "RESET"]) allow.request(`CONSUMER.${verb}`, `${stream}.*`);
+    if (!grant.unnamed || grant.steers)
+      for (const verb of ["PAUSE", "RESET"]) allow.request(`CONSUMER.${verb}`, `${stream}.*`);
     allow.publish(`$JS.ACK.${stream}.>`, `${allow.mesh}.skip.${oneToken(grant)}.*`);
   },
   reads: read,
