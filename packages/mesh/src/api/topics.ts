@@ -9,6 +9,7 @@ import {
 } from "@plexus/core";
 import type { z } from "zod";
 import type { TopicInfo, TopicLag } from "../transport/stores/topic-status.ts";
+import { nameOf as targetName } from "../runtime/halts/requests.ts";
 import type { Session } from "../session.ts";
 import type { StoredEventValue } from "../messaging/topics/stored-event.ts";
 import type { StuckKey, SubscriptionControl } from "../messaging/topics/subscription-control.ts";
@@ -42,7 +43,7 @@ export interface MeshTopics {
   ): Promise<StuckKey[]>;
   /** Stops a subscription from starting events, in all processes, until it is resumed. Running handlers finish. */
   pause(topic: Topic | string, subscription: string): Promise<void>;
-  /** Ends a subscription's pause. */
+  /** Ends a subscription's own pause. Then rejects with `CONFLICT` if a halt or a wider pause still holds it. */
   resume(topic: Topic | string, subscription: string): Promise<void>;
   /** Makes a subscription handle the events from `to` on again. It never skips an event that has not been handled. */
   rewind(topic: Topic | string, subscription: string, to: Exclude<From, "new">): Promise<void>;
@@ -93,6 +94,7 @@ export function createTopics(session: Session): MeshTopics {
         target: topic,
         details: { subscription },
       });
+      if (verb === "resume") assertNotHeld(session, subscription);
     };
 
   const list = (): Promise<TopicInfo[]> => topics.list();
@@ -123,6 +125,20 @@ export function createTopics(session: Session): MeshTopics {
       session.audit?.record({ action: "subscription.rewind", target: topic, details });
     },
   });
+}
+
+/** Throws `CONFLICT` if a halt, or the pause of a whole agent or of the mesh, keeps a subscription from starting events. */
+function assertNotHeld(session: Session, subscription: string): void {
+  const { halts } = session.requireOpen();
+  // A named subscription has no agent and no queue, so only a halt of the mesh is known to hold it.
+  const [agent = "", capability] = subscription.includes(".") ? subscription.split(".") : [];
+  const halt = halts.of(agent, capability);
+  const hold =
+    halt ?? halts.pauses.find((one) => agent && !one.capability && (one.agent ?? agent) === agent);
+  if (!hold) return;
+  const [what, command] = halt ? ["a halt", "resume"] : ["a wider pause", "queue resume"];
+  const text = `${subscription} now has no pause of its own, but ${what} still holds it. End that with: plexus ${command} "${targetName(hold)}"`;
+  throw new MeshError("CONFLICT", text, { retryable: false });
 }
 
 function nameOf(topic: Topic | string): string {

@@ -59,6 +59,22 @@ test("a pause outlasts a new member and a rewind", async () => {
   await expect.poll(() => got).toEqual([2, 3]);
 });
 
+test("a resume names the halt or the wider pause that still holds the subscription", async () => {
+  const mesh = await meshes.join();
+  await member(mesh);
+  await mesh.host(agent("books", { capabilities: { post: { on: Fills } } }), { post() {} });
+  await mesh.topics.pause(Fills, "books.post");
+  await mesh.queues.pause("*");
+  await expect(mesh.topics.resume(Fills, "books.post")).rejects.toThrow('plexus queue resume "*"');
+  await mesh.topics.resume(Fills, name);
+  await mesh.queues.resume("*");
+  expect(mesh.queues.pauses()).toEqual([]);
+  await mesh.halt("books");
+  await expect(mesh.topics.resume(Fills, "books.post")).rejects.toThrow('plexus resume "books"');
+  await mesh.halt("*");
+  await expect(mesh.topics.resume(Fills, name)).rejects.toMatchObject({ code: "CONFLICT" });
+});
+
 test("a subscription is removed only when no member runs, and a wrong name gets a suggestion", async () => {
   const mesh = await meshes.join();
   const { stop } = await member(mesh);
