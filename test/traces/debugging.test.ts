@@ -318,6 +318,7 @@ test("the console knows the last hour by minute, and who publishes and receives 
   await expect
     .poll(edges, LONG)
     .toEqual([
+      "#orders @books",
       "#orders ledger",
       "#prices.{symbol} ledger",
       "feed #orders",
