@@ -70,7 +70,7 @@ test("a named subscription scales by its partitions with open events, and its ro
   ]);
 });
 
-test("an event wakes a listener from zero, and each busy key then counts once", async () => {
+test("an event wakes a listener from zero, and each busy key then counts once, until it waits for a person", async () => {
   const decide = deciding({ agents: ["clerk"] });
   await (await admin.host(Clerk, { file: () => undefined })).drain();
   await expect.poll(decide).toMatchObject({ to: 0, problem: undefined });
@@ -78,8 +78,16 @@ test("an event wakes a listener from zero, and each busy key then counts once", 
   expect(await decide()).toMatchObject({ to: 1 });
   const busy = gate();
   stack.defer(() => busy.open());
-  await admin.host(Clerk, { file: () => busy.opened });
+  await admin.host(
+    Clerk,
+    {
+      file: (_, { signal }) => busy.opened.then(() => admin.questions.ask("File it?", { signal })),
+    },
+    { drainTimeout: 1 },
+  );
   await expect.poll(decide).toMatchObject({ need: 3, loads: [{ ready: 1, running: 3 }] });
+  busy.open();
+  await expect.poll(decide).toMatchObject({ need: 0, to: 1 });
 });
 
 test("a policy for subscriptions needs a backlog as its target", async () => {

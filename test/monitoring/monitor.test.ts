@@ -89,6 +89,39 @@ test("paused tasks and events wait, and are not runnable", async () => {
     });
 });
 
+test("halted tasks and events are not runnable", async () => {
+  const mesh = await meshes.join();
+  await mesh.submit(Jobs, "run", 1);
+  await (await mesh.subscribe(News, () => undefined, { name: "reader" })).unsubscribe();
+  await mesh.publish(News, 1);
+  await mesh.halt("*");
+  monitorMesh(mesh);
+  await expect
+    .poll(() => scrape(mesh))
+    .toMatchObject({
+      "task_runnable{agent=jobs}": 0,
+      "subscription_runnable{topic=news,subscription=reader}": 0,
+    });
+});
+
+test("events that wait for a person keep one host, and do not age the backlog", async () => {
+  const mesh = await meshes.join();
+  await mesh.host(
+    agent("editor", { capabilities: { check: { on: News } } }),
+    { check: (_, { signal }) => mesh.questions.ask("Print it?", { signal }) },
+    { drainTimeout: 1 },
+  );
+  for (const key of ["a", "b", "c"]) await mesh.publish(News, 1, { key });
+  monitorMesh(mesh);
+  await expect
+    .poll(() => scrape(mesh))
+    .toMatchObject({
+      "task_backlog{agent=editor}": 3,
+      "task_runnable{agent=editor}": 1,
+      "task_oldest_age_seconds{agent=editor}": 0,
+    });
+});
+
 test("plexus monitor says what to do about a port that is taken", async () => {
   const { url } = meshes.broker;
   const args = ["monitor", "--server", url, "--port", new URL(url).port];

@@ -74,11 +74,11 @@ export class Observer {
       const events = unqueued[at]!;
       if (typeof events === "string") return events;
       const { runs, ...done } = counted;
-      const { backlog = 0, oldestMs = 0, delayed = 0 } = queues.get(agent) ?? {};
+      const { backlog = 0, oldestMs = 0, delayed = 0, asking = 0 } = queues.get(agent) ?? {};
       if (done.running > 0 && !queues.has(agent)) return `this role needs reads: [${agent}]`;
       return {
         agent,
-        backlog: backlog + events,
+        backlog: backlog - asking + events,
         oldestMs,
         ...done,
         ...(assistantOf(agent) !== undefined && !queues.has(agent) && { turns: runs }),
@@ -89,7 +89,7 @@ export class Observer {
           Math.ceil(performance.now() - (earliest.get(agent) ?? askedMs)),
         ),
         held: stops.some((stop) => (stop.agent ?? agent) === agent),
-        expecting: delayed > 0 || scheduled.has(agent),
+        expecting: delayed + asking > 0 || scheduled.has(agent),
         queueless: !queues.has(agent) || done.partitions > 0,
       };
     };

@@ -46,6 +46,7 @@ export class NamedLag {
       delivered.last_active,
       floor.last_active,
     ]);
+    const isHalted = this.#services.runtime.halts.list.some(({ agent }) => agent === undefined);
     return {
       topic,
       subscription,
@@ -55,7 +56,7 @@ export class NamedLag {
       redelivered: sum(consumers, (one) => one.num_redelivered),
       givenUp: stream.state.subjects?.[this.#services.store.skipped(topic, subscription)] ?? 0,
       lastActive: Math.max(0, ...times.map(timeOf)) || undefined,
-      runnable: consumers.filter((one) => hasOpen(one) && !one.paused).length,
+      runnable: isHalted ? 0 : consumers.filter((one) => hasOpen(one) && !one.paused).length,
       expired: (await this.#count(named)).expired,
       oldestMs: await this.#oldestMs(named),
       paused: consumers.some((one) => one.paused),

@@ -3,6 +3,7 @@ import { getMessage } from "../../transport/jetstream/broker-api.ts";
 import { nowMs } from "../../base/clock.ts";
 import { noneWithoutStream } from "../../transport/jetstream/error.ts";
 import { largeLane, addressOf } from "../../transport/stores/task-lane.ts";
+import { ASKING, runningTasks, type HostReport } from "../../durable/tasks/host-query.ts";
 import type { TaskServices } from "../../durable/tasks/services.ts";
 
 /** The tasks of an agent that have not ended. */
@@ -12,9 +13,11 @@ export interface Backlog {
   readonly backlog: number;
   /** The number of tasks that wait for their start time, their next attempt, a person, or a limit on their key. */
   readonly delayed: number;
-  /** How many tasks of the backlog are under a pause. Absent if none are. */
+  /** How many tasks of the backlog are under a pause or a halt. Absent if none are. */
   readonly paused?: number;
-  /** How long the oldest task in the backlog has been due. */
+  /** How many tasks of the backlog are events whose handlers wait for a person, without a slot. Absent if none are. */
+  readonly asking?: number;
+  /** How long the oldest task in the backlog has been due, apart from those that are `asking`. */
   readonly oldestMs: number;
 }
 
@@ -33,7 +36,17 @@ export class Backlogs {
     const { owner } = services.runtime.subjects;
     const agents = owner === undefined ? await this.#sharing(services, all.total) : [owner];
     const backlogs: Backlog[] = [];
-    for (const agent of agents) backlogs.push(await backlogOf(services, agent));
+    const asking = all.total > 0 ? await askingOf(services, new Set(agents)) : [];
+    for (const agent of agents) {
+      const own = asking.filter((run) => run.agent === agent);
+      backlogs.push(
+        await backlogOf(
+          services,
+          agent,
+          own.map((run) => run.standing!.sequence),
+        ),
+      );
+    }
     return backlogs;
   }
 
@@ -51,20 +64,37 @@ export class Backlogs {
   }
 }
 
-async function backlogOf(services: TaskServices, agent: string): Promise<Backlog> {
+/** Asks the hosts which handlers wait for a person, because the broker takes their tasks for running ones. */
+async function askingOf({ runtime }: TaskServices, agents: Set<string>): Promise<HostReport[]> {
+  const listens = [...runtime.directory.peers()].some(
+    ({ info }) => info.listens && agents.has(info.agent),
+  );
+  return listens ? [...(await runningTasks(runtime, ASKING)).values()] : [];
+}
+
+/** @param asking the sequences of the agent's tasks whose handlers wait for a person */
+async function backlogOf(
+  services: TaskServices,
+  agent: string,
+  asking: number[],
+): Promise<Backlog> {
   const priorities = Object.keys(PRIORITIES).flatMap((one) => [one, largeLane(one)]);
   const due = priorities.map(async (priority) => {
     const { total, now, filter } = await count(services, agent, priority);
-    return { total, ageMs: total === 0 ? 0 : now - (await firstStoredAt(services, filter)) };
+    return {
+      total,
+      ageMs: total === 0 ? 0 : now - (await firstStoredAt(services, filter, asking)),
+    };
   });
   const [later, ...lanes] = await Promise.all([count(services, agent, "retry"), ...due]);
   const backlog = lanes.reduce((sum, { total }) => sum + total, 0);
   // No subject filter matches only the tasks that flow control holds back, so derive their number from the total.
   const keys = await countOf(services, services.runtime.subjects.flow(agent, "*", "*"));
   const all = keys.total === 0 ? 0 : (await count(services, agent, "*")).total;
-  const pauses = services.runtime.halts.pauses.filter((pause) => (pause.agent ?? agent) === agent);
+  const { pauses, list: halts } = services.runtime.halts;
+  const stops = [...pauses, ...halts].filter((stop) => (stop.agent ?? agent) === agent);
   const held = await Promise.all(
-    pauses.flatMap(({ capability }) =>
+    [...new Set(stops.map(({ capability }) => capability))].flatMap((capability) =>
       priorities.map((priority) => count(services, agent, priority, capability)),
     ),
   );
@@ -75,6 +105,7 @@ async function backlogOf(services: TaskServices, agent: string): Promise<Backlog
       backlog,
       held.reduce((sum, { total }) => sum + total, 0),
     ),
+    asking: Math.min(backlog, asking.length),
     delayed: Math.max(later.total, all - backlog),
     oldestMs: Math.max(0, ...lanes.map(({ ageMs }) => ageMs)),
   };
@@ -90,7 +121,15 @@ async function countOf({ js, store }: TaskServices, filter: string) {
 }
 
 /** When the oldest matching task was stored. This reads only the metadata, and neither verifies nor decrypts the task. */
-async function firstStoredAt({ js, store }: TaskServices, filter: string): Promise<number> {
-  const message = await getMessage(js, store.tasks, { seq: 1, next_by_subj: filter });
+async function firstStoredAt(
+  { js, store }: TaskServices,
+  filter: string,
+  asking: number[],
+): Promise<number> {
+  const from = (seq: number) => getMessage(js, store.tasks, { seq, next_by_subj: filter });
+  let message = await from(1);
+  // Tasks start roughly in order, so those that wait for a slot come after the last one that asks.
+  if (message && asking.includes(message.seq))
+    message = await from(asking.reduce((a, b) => Math.max(a, b)) + 1);
   return message ? Date.parse(message.time) : Infinity;
 }

@@ -140,11 +140,14 @@ const STATELESS: Readonly<Record<string, Source>> = {
       ["plexus_tasks_delayed", "Tasks that wait for their time, their next attempt or a person"],
       ["plexus_task_hosts", "Live instances of an agent that has a queue"],
       ["plexus_task_queue_paused", "1 while all or some of the queue is paused or halted"],
-      ["plexus_task_runnable", "The backlog without the tasks that a pause holds"],
+      [
+        "plexus_task_runnable",
+        "The backlog without the tasks that are paused, halted or wait for a person",
+      ],
     ],
     read: async (mesh) =>
       (await mesh.queues.list()).map(
-        ({ agent, backlog, oldestMs, delayed, instances, pauses, paused = 0 }) => {
+        ({ agent, backlog, oldestMs, delayed, instances, pauses, paused = 0, asking = 0 }) => {
           const held =
             pauses.length > 0 || mesh.halts().some((halt) => (halt.agent ?? agent) === agent);
           return [
@@ -154,7 +157,8 @@ const STATELESS: Readonly<Record<string, Source>> = {
             delayed,
             instances,
             Number(held),
-            backlog - paused,
+            // Without any host, the tasks that ask would be runnable again, so together they keep one.
+            Math.max(backlog - paused - asking, Math.min(1, asking)),
           ];
         },
       ),
