@@ -137,7 +137,7 @@ function assertNotHeld(session: Session, subscription: string): void {
     halt ?? halts.pauses.find((one) => agent && !one.capability && (one.agent ?? agent) === agent);
   if (!hold) return;
   const [what, command] = halt ? ["a halt", "resume"] : ["a wider pause", "queue resume"];
-  const text = `${subscription} now has no pause of its own, but ${what} still holds it. End that with: plexus ${command} "${targetName(hold)}"`;
+  const text = `${subscription} now has no pause of its own, but ${what} still holds it. End that with: plexus ${command} ${hold.agent ? targetName(hold) : "--all"}`;
   throw new MeshError("CONFLICT", text, { retryable: false });
 }
 

@@ -65,12 +65,14 @@ test("a resume names the halt or the wider pause that still holds the subscripti
   await mesh.host(agent("books", { capabilities: { post: { on: Fills } } }), { post() {} });
   await mesh.topics.pause(Fills, "books.post");
   await mesh.queues.pause("*");
-  await expect(mesh.topics.resume(Fills, "books.post")).rejects.toThrow('plexus queue resume "*"');
+  await expect(mesh.topics.resume(Fills, "books.post")).rejects.toThrow(
+    "plexus queue resume --all",
+  );
   await mesh.topics.resume(Fills, name);
   await mesh.queues.resume("*");
   expect(mesh.queues.pauses()).toEqual([]);
   await mesh.halt("books");
-  await expect(mesh.topics.resume(Fills, "books.post")).rejects.toThrow('plexus resume "books"');
+  await expect(mesh.topics.resume(Fills, "books.post")).rejects.toThrow("plexus resume books");
   await mesh.halt("*");
   await expect(mesh.topics.resume(Fills, name)).rejects.toMatchObject({ code: "CONFLICT" });
 });
