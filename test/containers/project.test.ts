@@ -70,7 +70,7 @@ describe.skipIf(!images || !tool || !hasPrometheus)("a project of plexus init", 
         ?.value[1];
     };
     const patiently = { timeout: 90_000, interval: 250 };
-    await expect.poll(() => query("sum(plexus_connected)"), patiently).toBe("3");
+    await expect.poll(() => query("sum(plexus_connected)"), patiently).toBe("4"); // with the monitor
     const submit = ["task", "submit", "desk", "resolve", '{"text":"refund 20"}', "--wait"];
     const server = `--server=nats://127.0.0.1:${nats}`;
     expect(await project.run("node_modules/.bin/plexus", ...submit, server)).toContain(

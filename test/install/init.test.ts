@@ -9,7 +9,7 @@ import { Project, root } from "./project.ts";
 import { followTutorial } from "./tutorial.ts";
 
 const SLOW = 300_000;
-const OTHERS = ["minimal", "pipeline", "research"];
+const OTHERS = ["minimal", "pipeline", "research", "tickets"];
 const tsc = join(root, "node_modules", ".bin", "tsc");
 /** For what takes processes to start, however long a busy machine needs for that. */
 const PATIENTLY = { timeout: 90_000, interval: 250 };
@@ -187,6 +187,7 @@ describe("plexus init", { timeout: SLOW }, () => {
     ],
     ["pipeline", ["entity", "history", "book", "ACME"], "traded"],
     ["research", ["call", "library", "search", '{"query":"tea history"}'], "China"],
+    ["tickets", ["task", "ls", "--agent", "replies"], "completed"],
   ])("the roles of template %s suffice under dev --secure", async (template, args, said) => {
     const project = await projectOf(template);
     await using dev = spawnNode(bin, {
@@ -195,6 +196,7 @@ describe("plexus init", { timeout: SLOW }, () => {
       env: { ...NO_MODEL, STAND_IN_WORD_MS: "1" },
     });
     await dev.waitForLine("ready as", SLOW);
+    if (template === "tickets") await project.run("node", "publish.ts", "1");
     await expect.poll(() => project.run("node", bin, ...args), PATIENTLY).toContain(said);
     if (template === "desk") {
       await using chat = await openChat(dev);

@@ -4,7 +4,7 @@ x-agent: &agent
   stop_grace_period: 6m # a drain waits up to 5 min for model calls; with a drainTimeout, a minute more than that
   depends_on: [nats]
   networks: { default: { aliases: [agents] } }
-  environment:
+  environment: &environment
     PLEXUS_SERVERS: nats://nats:4222
     # As they are in your shell.
     PLEXUS_LLM_PROVIDER:
@@ -37,6 +37,12 @@ services:
     networks: [default]
     environment: { PLEXUS_SERVERS: "nats://nats:4222" } # without the keys of models
     command: [node_modules/.bin/plexus, prune, --yes, --every, 1h]
+
+  monitor: # serves the metrics of the whole mesh, such as backlogs
+    <<: *agent
+    profiles: [metrics]
+    environment: { PLEXUS_SERVERS: "nats://nats:4222" }
+    command: [node_modules/.bin/plexus, monitor]
 
   prometheus:
     image: prom/prometheus

@@ -7,6 +7,7 @@ export const TEMPLATES = {
   minimal: "one agent that answers",
   pipeline: "prices on a topic, a strategy, positions as entities",
   research: "a lead that sends researchers out, chats meanwhile, and reports with sources",
+  tickets: "agents that subscribe to tickets, ask a model, and outlast kills and outages",
 };
 
 /** The packages of the chat page. Its server bundles it when it starts, so production needs them too. */
@@ -34,7 +35,7 @@ export function hasPage(files: ReadonlyMap<string, string>): boolean {
 
 const NEEDS_MODEL = "profiles: [chat] # the assistant needs PLEXUS_LLM_MODEL and a key";
 
-/** Extra lines for some agents' services in compose.yaml. */
+/** Extra lines for some agents' services in compose.yaml, by `agent` or `template/agent`. */
 const SETTINGS: Readonly<Record<string, readonly string[]>> = {
   support: [NEEDS_MODEL],
   team: [NEEDS_MODEL],
@@ -42,6 +43,11 @@ const SETTINGS: Readonly<Record<string, readonly string[]>> = {
     NEEDS_MODEL,
     'environment: { PLEXUS_SERVERS: "nats://nats:4222", CHAT_HOST: 0.0.0.0, CHAT_PORT: "4300" }',
     'ports: ["127.0.0.1:${CHAT_PORT:-4300}:4300"] # it asks for no login: publish it no further',
+  ],
+  "tickets/customer": ["deploy: { replicas: 2 }"],
+  "tickets/triage": [
+    "deploy: { replicas: 3 }",
+    'environment: { <<: *environment, ALLOW_STAND_IN: "1" } # remove this line in production',
   ],
 };
 
@@ -53,7 +59,7 @@ export function templateFiles(templates: string, name: string): Map<string, stri
     ...read(join(templates, name)),
   ]);
   const agents = [...files.keys()].filter((path) => dirname(path) === "agents").toSorted();
-  const services = agents.map((path) => serviceOf(basename(path)));
+  const services = agents.map((path) => serviceOf(name, basename(path)));
   return files.set("compose.yaml", files.get("compose.yaml") + services.join(""));
 }
 
@@ -70,9 +76,10 @@ function chatOfDesk(templates: string): [string, string][] {
     ]);
 }
 
-function serviceOf(file: string): string {
+function serviceOf(template: string, file: string): string {
   const name = file.replace(".ts", "");
-  const lines = ["<<: *agent", `command: [agents/${file}]`, ...(SETTINGS[name] ?? [])];
+  const settings = SETTINGS[`${template}/${name}`] ?? SETTINGS[name] ?? [];
+  const lines = ["<<: *agent", `command: [agents/${file}]`, ...settings];
   return `\n  ${name}:\n${lines.map((line) => `    ${line}\n`).join("")}`;
 }
 

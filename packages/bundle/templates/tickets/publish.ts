@@ -1,0 +1,18 @@
+// Publishes synthetic tickets of up to 100 customers.
+import { connect } from "plexus";
+import { Tickets } from "./contracts.ts";
+
+const TEXTS = ["Please refund order", "I need to change order", "Can I book a seat for order"];
+
+const count = Number(process.argv[2]);
+if (!Number.isInteger(count) || count < 1) {
+  console.error("Usage: npx node publish.ts <number of tickets>");
+  process.exit(2);
+}
+
+const mesh = await connect({ name: "publisher" });
+for (let n = 0; n < count; n++) {
+  await mesh.publish(Tickets, { customer: `c${n % 100}`, text: `${TEXTS[n % TEXTS.length]} ${n}` });
+}
+console.log(`Synthetic tickets published: ${count}`);
+await mesh.close();
