@@ -80,7 +80,8 @@ async function describe(mesh: Mesh, replicas: readonly InstanceInfo[]): Promise<
   // Suggest one command for the first ordinary capability, and one for the first durable capability.
   const ways = Map.groupBy(Object.entries(description.capabilities), ([, { durable }]) => durable);
   const commands = [...ways.values()].map(([first]) => {
-    const [name, { input, durable, streaming }] = first!;
+    const [name, { input, durable, streaming, on }] = first!;
+    if (on !== undefined) return ["topic", "publish", on].concat(typed(input));
     const what = [agent, name, ...typed(input)];
     if (shards) return ["call"].concat(what, "--key", "first");
     return durable
