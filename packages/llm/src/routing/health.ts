@@ -65,7 +65,11 @@ export class Health {
     };
     this.#shared.set(deployment.sharedKey, shared);
     deployment.breaker.onChange((state) => {
-      if (state !== "half-open") log.warn({ deployment: deployment.id, state }, "breaker");
+      if (state !== "half-open")
+        log.warn(
+          { deployment: deployment.id, state },
+          `the breaker of ${deployment.id} is ${state}`,
+        );
       if (shared.applying || state === "half-open") return;
       const { only } = deployment.breaker;
       void this.#enqueueWrite(shared, {
