@@ -11,8 +11,12 @@ if (!Number.isInteger(count) || count < 1) {
 }
 
 const mesh = await connect({ name: "publisher" });
+const confirmations = [];
 for (let n = 0; n < count; n++) {
-  await mesh.publish(Tickets, { customer: `c${n % 100}`, text: `${TEXTS[n % TEXTS.length]} ${n}` });
+  const ticket = { customer: `c${n % 100}`, text: `${TEXTS[n % TEXTS.length]} ${n}` };
+  confirmations.push(mesh.publish(Tickets, ticket));
+  if (confirmations.length === 100) await Promise.all(confirmations.splice(0));
 }
+await Promise.all(confirmations);
 console.log(`Synthetic tickets published: ${count}`);
 await mesh.close();
