@@ -37,7 +37,7 @@ async function setUp(streams = false) {
     },
   });
   const ask = async (prompt: string) => (await mesh.submit(Desk, "ask", prompt)).result();
-  return { provider, llm, failures, ask };
+  return { server, provider, llm, failures, ask };
 }
 
 test.each([
@@ -64,3 +64,10 @@ test("tasks whose own prompts make the provider fail use up their attempts", asy
   const ends = await Promise.allSettled(["poison 1", "poison 2"].map(desk.ask));
   for (const end of ends) expect(end).toMatchObject({ reason: { code: "MODEL_FAILED" } });
 }, 90_000);
+
+test("a task whose answers all break off after billed reasoning uses up its attempts", async () => {
+  const desk = await setUp(true);
+  const events = [{ choices: [{ index: 0, delta: { reasoning_content: "Let me think." } }] }];
+  desk.server.always(() => ({ kind: "exact", events }));
+  await expect(desk.ask("a")).rejects.toMatchObject({ details: { kind: "stream" } });
+});

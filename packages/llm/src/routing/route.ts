@@ -112,7 +112,9 @@ export class Route {
     const reported = call.time.postponable && candidates.failureToReport();
     if (!reported) return candidates.error(group);
     const { deployment, failure } = reported;
-    if (failure.rule.breaker !== "failure" || failure.busy || failure.ofRequest)
+    // The provider bills an answer that it has begun, so the task's attempts must limit those.
+    const isBilled = failure.begun || failure.kind === "stream" || failure.kind === "stall";
+    if (failure.rule.breaker !== "failure" || failure.busy || failure.ofRequest || isBilled)
       return candidates.error(group);
     const { meter } = this.#parts;
     const { idempotencyKey: _, ...own } = call; // the key belongs to the caller's request
