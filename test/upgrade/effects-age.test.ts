@@ -13,7 +13,8 @@ const Shop = agent("shop", {
 
 beforeAll(buildReleases, 600_000);
 
-test.skipIf(!hasRelease).each(RELEASES)(
+// Only the first three releases gave effects an age.
+test.skipIf(!hasRelease).each(RELEASES.slice(0, 3))(
   "a dead letter of %s keeps its effects beyond its result, also when that release connects again",
   async (release) => {
     const fail = async () => {

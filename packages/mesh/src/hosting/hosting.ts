@@ -62,6 +62,7 @@ export interface Hosted extends AsyncDisposable {
 }
 
 const ANSWER_MS = 1_000;
+const OWN_SERVER_MS = 3_000; // the time in which a program that subscribes can take its port for a server of its own
 const NO_PARTITION = -1;
 /** The connections of this process that serve a port only because they subscribe. Each leaves its port to a connection that hosts. */
 const subscribersByPort = new Map<number | undefined, Hosting>();
@@ -341,10 +342,13 @@ export class Hosting {
     if (!http || !http.port || this.#server || subscribersByPort.has(http.port)) return;
     const { log } = this.#context.requireNotClosing();
     subscribersByPort.set(http.port, this);
-    this.#serve(http).catch((err: unknown) => {
-      this.#server = undefined;
-      log.warn({ err }, "this subscriber serves no metrics and no probes");
-    });
+    setTimeout(() => {
+      if (subscribersByPort.get(http.port) !== this) return;
+      this.#serve(http).catch((err: unknown) => {
+        this.#server = undefined;
+        log.warn({ err }, "this subscriber serves no metrics and no probes");
+      });
+    }, OWN_SERVER_MS).unref();
   }
 
   #serve(options: HttpOptions): Promise<ObservabilityServer> {

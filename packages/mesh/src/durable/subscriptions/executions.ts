@@ -120,7 +120,7 @@ export class Executions {
     this.#run(execution);
   }
 
-  /** Decodes and validates an event. If that fails, makes the event a dead letter and returns undefined. */
+  /** Decodes and validates an event. If that fails, fails the event and returns undefined. */
   #parse(event: OpenEvent, read?: ReadEvent): Execution | undefined {
     const { delivery: message, partition } = event;
     const topic = this.#topic;
@@ -134,7 +134,9 @@ export class Executions {
       return { event, value: eventValue(topic, read.envelope), scope: new EventScope(event, read) };
     } catch (error) {
       if (read === undefined) noteBadMessage(this.#runtime, toMeshError(error), message.subject);
-      void this.#fail(event, error, true);
+      // A Plexus publisher has validated the value, so during a deploy another member may know its schema.
+      const mayFitOthers = read && topic.subject === undefined && partition !== RETRIES;
+      void this.#fail(event, error, !mayFitOthers);
       return undefined;
     }
   }

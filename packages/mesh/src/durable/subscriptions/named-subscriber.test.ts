@@ -191,12 +191,30 @@ describe("a dead letter", () => {
   });
 });
 
+test("an event that only the next deploy's schema accepts waits for that deploy, in order", async () => {
+  const mesh = await meshes.join();
+  const Wider = topic("numbers", { schema: z.number().nullable(), durable: true });
+  const got: unknown[] = [];
+  const options = { name: "a", maxDeliveries: 1_000 };
+  const old = await mesh.subscribe(Numbers, (n) => void got.push(n), options);
+  for (const n of [null, 2]) await mesh.publish(Wider, n);
+  await expect
+    .poll(() => mesh.topics.stuck(Numbers, "a"))
+    .toMatchObject([{ reason: { code: "INVALID_INPUT" } }]);
+  await old.unsubscribe();
+  await mesh.subscribe(Wider, (n) => void got.push(n), options);
+  await expect.poll(() => got).toEqual([null, 2]);
+});
+
 describe("a member with few slots", () => {
   test("leaves to the others what it cannot start, which uses no delivery", async () => {
     const mesh = await meshes.join();
     const [end, got] = [gate(), new Set<number>()];
-    const handler = (n: number) => (got.add(n), end.opened);
-    const options = { name: "a", concurrency: 2, maxDeliveries: 1 };
+    const handler = (n: number, { deliveries }: NamedEventContext) => (
+      deliveries === 1 && got.add(n),
+      end.opened
+    );
+    const options = { name: "a", concurrency: 2 };
     const members = [await mesh.subscribe(Spread, handler, options)];
     const { consumers } = await jetstreamManager(await meshes.nats());
     const pulled = async () =>
@@ -249,4 +267,15 @@ test("a subscriber serves probes, starts although its port is taken, and leaves 
   const Echo = agent("echo", { capabilities: { say: { input: z.void(), output: z.void() } } });
   await (await meshes.join({ http })).host(Echo, { say() {} });
   await expect.poll(async () => (await get("readyz")).status).toBe(200);
+});
+
+test("a program that subscribes and then serves its own probes keeps its port", async () => {
+  await using own = createServer().listen(0, "127.0.0.1");
+  await once(own, "listening");
+  const { port } = own.address() as AddressInfo;
+  await once(own.close(), "close");
+  const mesh = await meshes.join({ http: { port } });
+  await mesh.subscribe(Numbers, () => undefined);
+  await once(own.listen(port, "127.0.0.1"), "listening");
+  expect(own.listening).toBe(true);
 });

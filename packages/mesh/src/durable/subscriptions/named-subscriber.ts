@@ -204,6 +204,8 @@ export class NamedSubscriber implements Subscription, LaneOwner {
 
   /** Leaves an event that has found no slot to the other members, unless that would use up one of its deliveries. */
   async #passOn(event: OpenEvent): Promise<void> {
+    // Members of 0.4.0 count returned deliveries too, and skip an event that has none left.
+    if (event.delivery.deliveries >= this.#executions.failures.maxDeliveries) return;
     if ((await this.#records.open()) && event.state === "queued") await this.#handBack(event);
   }
 
