@@ -50,10 +50,8 @@ test.each([
   for (let i = 0; i < answered; i++) await desk.llm.generate("desk", `earlier ${i}`);
   desk.provider.isDown = true;
   const done = Promise.all(prompts.map(desk.ask));
-  await Promise.race([
-    done,
-    expect.poll(() => desk.failures.length, PATIENTLY).toBeGreaterThan(3 * prompts.length),
-  ]);
+  done.catch(() => undefined); // awaited below
+  await expect.poll(() => desk.failures.length, PATIENTLY).toBeGreaterThan(3 * prompts.length);
   expect(new Set(desk.failures)).toEqual(new Set([1]));
   desk.provider.isDown = false;
   await done;
