@@ -10,7 +10,7 @@ import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";
 import type { Outgoing } from "../../transport/jetstream/jetstream.ts";
 import { EventTasks } from "./event-tasks.ts";
 import type { PositionLog } from "./position-log.ts";
-import { MAX_ADDED, type Change, type Position } from "./position.ts";
+import { MAX_ADDED, deletedUnread, type Change, type Position } from "./position.ts";
 import type { ListenerSubscription } from "./subscription.ts";
 import { TaskEnds } from "./task-ends.ts";
 
@@ -142,25 +142,25 @@ export class Dispatcher {
     if (await evidence.first(subject, { sequence: read + 1 })) return;
     if (topics.runtime.link.clustered) await evidence.assertMajority();
     if (this.#unread.size > 0) return;
-    this.#expire(state.first_seq - read - 1);
+    this.#expire(deletedUnread(this.#position.progress, state));
     const readAt = Math.max(0, Date.parse(state.last_ts));
     this.#apply(["progress", { read: state.last_seq, readAt }]);
   }
 
   /** Lists the delivered events under their keys, as far as the limits allow. */
   async #read(): Promise<void> {
-    const { handled = [], read: before } = this.#position.progress;
+    const { handled = [], read: before, filtered } = this.#position.progress;
     const added = new Map<number, number[]>();
     let [read, readAt] = [before, 0];
-    let oldest: number | undefined;
+    let state;
     for (let room = Math.min(MAX_ADDED, this.#room()); room > 0 && this.#unread.size > 0; room--) {
       const event = this.#unread.shift()!;
       const { sequence, subject } = event;
       this.#cursor.release(event);
       if (sequence <= read) continue;
       if (sequence > read + 1) {
-        oldest ??= (await this.#topicState()).first_seq;
-        this.#expire(Math.min(oldest, sequence) - read - 1);
+        state ??= await this.#topicState();
+        this.#expire(deletedUnread({ read, filtered }, state, sequence));
       }
       [read, readAt] = [sequence, event.storedAt];
       if (handled.some(([filter, upTo]) => sequence <= upTo && subjectMatches(filter, subject)))

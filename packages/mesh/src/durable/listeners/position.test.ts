@@ -1,6 +1,6 @@
 import * as fc from "fast-check";
 import { expect, test } from "vitest";
-import { Position, type Change } from "./position.ts";
+import { Position, deletedUnread, type Change } from "./position.ts";
 
 const origin = { stream: "s", subject: "s.*", filtered: false };
 const BEGIN: Change = ["begin", { ...origin, epoch: "a", read: 9, readAt: 5, expired: 0 }];
@@ -43,4 +43,12 @@ test("a snapshot folds to the same position, whatever is left of the log before 
     expect(Position.of([...changes, ...position.snapshot()])).toEqual(position);
   });
   fc.assert(holds, { numRuns: 40 });
+});
+
+test("deleted messages count against a filtered subscription only if it is behind", () => {
+  const stream = { first_seq: 101, last_seq: 200 };
+  const counts = (filtered: boolean) =>
+    [105, 200, undefined].map((next) => deletedUnread({ read: 60, filtered }, stream, next));
+  expect(counts(false)).toEqual([40, 40, 40]);
+  expect(counts(true)).toEqual([40, 0, 0]);
 });

@@ -49,6 +49,20 @@ export type Change =
 /** The most sequences in one change, so that any change fits into a message. */
 export const MAX_ADDED = 1_000;
 
+/**
+ * Counts the messages that the stream deleted before they were read. The broker does not say whether they matched a filter. So with a
+ * filter, they count only if the subscription is evidently behind: its next event is in the older half of the stream.
+ * @param next the sequence of the subscription's next event
+ */
+export function deletedUnread(
+  { read, filtered }: Pick<Progress, "read" | "filtered">,
+  { first_seq: first, last_seq: last }: Record<"first_seq" | "last_seq", number>,
+  next = Infinity,
+): number {
+  if (filtered && next >= (first + last) / 2) return 0;
+  return Math.max(0, Math.min(first, next) - read - 1);
+}
+
 /** A listening capability's position in its topic: how far it has read, and which events of each key are open. It does no I/O. */
 export class Position {
   progress: Progress;

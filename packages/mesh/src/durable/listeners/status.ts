@@ -11,7 +11,7 @@ import { HISTORY, eventOf, parseHistory } from "../tasks/message.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import { isDueLater, queuedStatus } from "../tasks/status.ts";
 import type { PositionLog } from "./position-log.ts";
-import type { Position } from "./position.ts";
+import { deletedUnread, type Position } from "./position.ts";
 import { deadTasks, queuedTasks } from "./task-ends.ts";
 
 /** A listening capability's subscription, as a process without the contract finds it at the broker. */
@@ -61,11 +61,11 @@ export async function lagOf(
       (await new HistoryEvidence(topics.js, stream).first(subject, { sequence: from })) ?? null;
     return ifAllowed(topics, `STREAM.MSG.GET.${stream}`, ask);
   };
-  if (unread > 0 && filtered) {
+  const next = unread > 0 && filtered ? await first(read + 1) : undefined;
+  if (next === null) unread = 0;
+  else if (next && config.allow_direct) {
     const count = () => topics.js.count(stream, subject, read + 1);
-    if (config.allow_direct)
-      unread = (await ifAllowed(topics, `DIRECT.GET.${stream}`, count)) ?? unread;
-    else if ((await first(read + 1)) === null) unread = 0;
+    unread = (await ifAllowed(topics, `DIRECT.GET.${stream}`, count)) ?? unread;
   }
   const started = keys.filter(({ task }) => task);
   let oldestAt = keys[0]?.task?.storedAt;
@@ -84,7 +84,11 @@ export async function lagOf(
     // The keys of unread events are unknown. They count as one, so that an autoscaler starts a host that reads them.
     runnable: paused ? 0 : runnable || Math.min(1, unread),
     oldestMs: oldestAt === undefined ? 0 : Math.max(0, Date.parse(ts!) - oldestAt),
-    expired: expired + waiting.length - kept.length + Math.max(0, state.first_seq - read - 1),
+    expired:
+      expired +
+      waiting.length -
+      kept.length +
+      deletedUnread(position.progress, state, next?.sequence),
     paused,
     partitions,
     pending: kept.length + unread,
