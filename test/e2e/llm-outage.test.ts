@@ -1,4 +1,4 @@
-import { agent } from "@plexus/core";
+import { agent, topic } from "@plexus/core";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { useMeshes } from "../support/mesh.ts";
@@ -8,11 +8,12 @@ const meshes = useMeshes();
 const models = useModels();
 const PATIENTLY = { timeout: 30_000 };
 const durable = { retry: { attempts: 2, first: "10ms", max: "10ms" } } as const;
+const Prompts = topic("prompts", { schema: z.string(), durable: true });
 const Desk = agent("desk", {
-  capabilities: { ask: { input: z.string(), output: z.void(), durable } },
+  capabilities: { ask: { on: Prompts, output: z.void(), durable } },
 });
 
-/** Tasks that ask a model. The provider fails the prompt "poison", and all prompts while it is down. */
+/** Tasks of a listener that ask a model. The provider fails the prompt "poison", and all prompts while it is down. */
 async function setUp(streams = false) {
   const server = await models.server();
   const provider = { isDown: false };

@@ -25,6 +25,7 @@ export interface Allowance {
   readonly chain: readonly string[];
 }
 
+runningHandler.inSubscription = () => currentScope()?.inSubscription === true;
 runningHandler.inTask = () => currentScope()?.durable === true;
 runningHandler.hasModelBudget = () => allowancesOf(currentScope()).length > 0;
 runningHandler.modelBudgets = () =>
