@@ -78,3 +78,13 @@ test("an event on a forbidden subject fails alone, wherever it stands", async ()
   }
   expect((await stored(mesh)).join("")).toBe("ababab");
 });
+
+test("a burst to a broker that flushes each write is stored in order, and repeated ids once", async () => {
+  await using broker = await startBroker({ config: { jetstream: { sync_interval: "always" } } });
+  await using mesh = await connect({ servers: broker.url, log: silent });
+  const texts = upTo(1_400).map(String);
+  const publish = (text: string) => mesh.publish(Notes, { to: "a", text }, { id: text });
+  await Promise.all(texts.slice(0, 1_300).map(publish));
+  await Promise.all(texts.slice(1_200).map(publish));
+  expect(await stored(mesh)).toEqual(texts);
+});

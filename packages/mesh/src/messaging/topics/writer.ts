@@ -1,3 +1,4 @@
+import { performance } from "node:perf_hooks";
 import { ChurnSet, MeshError, backoffMs, overloaded, toMeshError, type Topic } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { headerBytes, type Outgoing } from "../../transport/jetstream/jetstream.ts";
@@ -29,6 +30,9 @@ const MAX_BATCH = 500; // the broker allows 1,000
 const MAX_BATCH_BYTES = 1024 * 1024;
 const MAX_QUEUED_BYTES = 64 * 1024 * 1024;
 const MAX_NUMBERED = 65_536; // the most subjects whose event numbers are tracked; beyond that, numbering restarts
+const LARGE_BATCH = 128;
+const FLUSH_MS = 0.1; // a broker that takes longer for each event of a large batch flushes each separately
+const ATOMIC_MS = 5_000; // after this time, the writer measures an ordered write again
 const SWEEP_MS = 50;
 const BACKOFF = { firstMs: 50, maxMs: 1_000 };
 
@@ -47,6 +51,8 @@ export class TopicWriter {
   readonly #unsettled = new ChurnSet<Entry>();
   #writing: Promise<void> | undefined;
   #sweeping: NodeJS.Timeout | undefined;
+  /** Until this time, large batches are atomic, so that their events share one flush. */
+  #atomicUntilMs = 0;
 
   /** @param topic the contract from which the stream is created, if several have the same name */
   constructor(services: TopicServices, topic: Topic) {
@@ -173,11 +179,15 @@ export class TopicWriter {
 
   async #storeTogether(entries: readonly Entry[]): Promise<void> {
     const { js, store } = this.#services;
-    if (!store.prefersOrdered(this.topic)) await js.publishBatch(newId(), entries);
+    const isLarge = entries.length >= LARGE_BATCH;
+    const { idleTime } = performance.nodeTiming;
+    if (!store.prefersOrdered(this.topic, isLarge && nowMs() < this.#atomicUntilMs))
+      await js.publishBatch(newId(), entries);
     else if (!(await js.publishInOrder(newId(), entries))) {
       for (const entry of entries) entry.doubtful = true;
       return this.#storeSingly(entries);
-    }
+    } else if (isLarge && performance.nodeTiming.idleTime - idleTime > entries.length * FLUSH_MS)
+      this.#atomicUntilMs = nowMs() + ATOMIC_MS;
     for (const entry of entries) this.#settle(entry);
   }
 

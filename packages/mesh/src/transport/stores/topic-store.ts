@@ -120,8 +120,9 @@ export class TopicStore extends CursorStore {
   }
 
   /** Whether to use ordered writes. A single-replica stream stages each atomic batch in separate files, which takes milliseconds. */
-  prefersOrdered(topic: Topic): boolean {
+  prefersOrdered(topic: Topic, areSlow: boolean): boolean {
     const config = this.#configs.get(topic.name);
+    if (areSlow && config?.allow_atomic) return false;
     return config?.allow_batched === true && config.num_replicas === 1;
   }
 
