@@ -18,6 +18,7 @@ const TABLES: Record<string, readonly [bench: string, rows: (record: Medians) =>
   "## Idle conversations": ["conversations", idle],
   "## Long conversations": ["conversations", long],
   "## The trading demo": ["trading", trading],
+  "## Events by key": ["events", ratiosOf],
   "## Calls": ["rpc", calls],
 };
 
