@@ -4,6 +4,8 @@ import { sequenceBefore } from "../durable/listeners/first-position.ts";
 import { PositionLog } from "../durable/listeners/position-log.ts";
 import { lagOf, stuckOf, type StoredSubscription } from "../durable/listeners/status.ts";
 import { listeningHosts, positionSubject } from "../durable/listeners/subscription.ts";
+import { queuedTasks } from "../durable/listeners/task-ends.ts";
+import { runningTasks } from "../durable/tasks/host-query.ts";
 import type { StuckKey, SubscriptionControl } from "../messaging/topics/subscription-control.ts";
 import { newId } from "../runtime/runtime.ts";
 import type { Session } from "../session.ts";
@@ -54,14 +56,22 @@ export class ListenerControl implements SubscriptionControl {
     await new MeshQueues(this.#session).resume(name);
   }
 
+  /** Cancels the waiting tasks of the events that will be read again, which would otherwise run twice, and first out of order. */
   async rewind(topic: string, name: string, to: From): Promise<void> {
-    const { topics, position, log } = await this.#read(topic, name);
-    const change = [
-      "rewind",
-      await sequenceBefore(topics, position.progress.stream, to),
-      newId(),
-    ] as const;
+    const { agent, capability, tasks, topics, position, log } = await this.#read(topic, name);
+    const { stream, subject } = position.progress;
+    const before = await sequenceBefore(topics, stream, to);
+    const change = ["rewind", before, newId()] as const;
     await topics.retryUntilDecided(() => log.append(change));
+    const queued = await queuedTasks(tasks, agent, capability);
+    const running = await runningTasks(tasks.runtime);
+    await mapConcurrently([...position.keys.values()], CANCELS_AT_ONCE, async (key) => {
+      const [task, sequence] = [key.task, key.events[0]!];
+      if (!task || sequence <= before || !queued.has(task.id) || running.has(task.id)) return;
+      // The task is the only copy of an event that the topic has deleted.
+      const event = await topics.js.next(stream, subject, sequence);
+      if (event?.sequence === sequence) await this.#cancel(agent, task.id);
+    });
   }
 
   /** Also cancels the tasks of the subscription's open events. Its dead letters stay. */
@@ -73,10 +83,12 @@ export class ListenerControl implements SubscriptionControl {
       throw new MeshError("CONFLICT", text, { retryable: false });
     }
     const open = [...position.keys.values()].flatMap(({ task }) => task?.id ?? []);
-    await mapConcurrently(open, CANCELS_AT_ONCE, (id) =>
-      this.#session.tasks.open(id, agent).cancel().catch(ignoring("NO_TASK")),
-    );
+    await mapConcurrently(open, CANCELS_AT_ONCE, (id) => this.#cancel(agent, id));
     await log.remove();
+  }
+
+  async #cancel(agent: string, id: string): Promise<void> {
+    await this.#session.tasks.open(id, agent).cancel().catch(ignoring("NO_TASK"));
   }
 
   async #read(topic: string, name: string): Promise<StoredSubscription> {

@@ -2,6 +2,7 @@ import { mapConcurrently } from "@plexus/core";
 import { ifAllowed } from "../../messaging/topics/if-allowed.ts";
 import type { TopicServices } from "../../messaging/topics/services.ts";
 import type { StuckKey } from "../../messaging/topics/subscription-control.ts";
+import { noneWithoutStream } from "../../transport/jetstream/error.ts";
 import { HistoryEvidence } from "../../transport/jetstream/history-evidence.ts";
 import type { TopicLag } from "../../transport/stores/topic-status.ts";
 import { summarize } from "../tasks/dead-letter.ts";
@@ -51,7 +52,10 @@ export async function lagOf(
   const { agent, capability, topic, topics, position, log } = subscription;
   const { stream, subject, read, expired, replaces, filtered } = position.progress;
   const { keys, deadLetters } = await openKeys(subscription);
-  const { config, state, ts } = await topics.js.info(stream);
+  // The owner of an existing stream may have deleted it, and a restore does not bring it back.
+  const info = await noneWithoutStream(topics.js.info(stream));
+  const ts = info?.ts ?? new Date().toISOString();
+  const state = info?.state ?? { first_seq: read + 1, last_seq: read, last_ts: ts };
   const waiting = keys.flatMap((key) => key.waiting);
   const kept = waiting.filter((one) => one >= state.first_seq);
   let unread = Math.max(0, state.last_seq - Math.max(read, state.first_seq - 1));
@@ -63,13 +67,13 @@ export async function lagOf(
   };
   const next = unread > 0 && filtered ? await first(read + 1) : undefined;
   if (next === null) unread = 0;
-  else if (next && config.allow_direct) {
+  else if (next && info?.config.allow_direct) {
     const count = () => topics.js.count(stream, subject, read + 1);
     unread = (await ifAllowed(topics, `DIRECT.GET.${stream}`, count)) ?? unread;
   }
   const started = keys.filter(({ task }) => task);
   let oldestAt = keys[0]?.task?.storedAt;
-  if (keys.length + unread > 0)
+  if (info && keys.length + unread > 0)
     oldestAt ??= (await first(sequence))?.storedAt ?? Date.parse(state.last_ts);
   const paused = topics.runtime.halts.holdsTasks(agent, capability);
   const due = keys.filter(({ isRunnable }) => isRunnable);
@@ -83,7 +87,7 @@ export async function lagOf(
     ...(replaces !== undefined && { replaces }),
     // The keys of unread events are unknown. They count as one, so that an autoscaler starts a host that reads them.
     runnable: paused ? 0 : runnable || Math.min(1, unread),
-    oldestMs: oldestAt === undefined ? 0 : Math.max(0, Date.parse(ts!) - oldestAt),
+    oldestMs: oldestAt === undefined ? 0 : Math.max(0, Date.parse(ts) - oldestAt),
     expired:
       expired +
       waiting.length -
