@@ -36,15 +36,13 @@ export async function storedLinks(mesh: Mesh) {
 
 /** The agents that listen to topics, according to the registry. Their figures add the rates. */
 export function listenerLinks(mesh: Mesh): TopicLink[] {
-  return mesh.agents
-    .list()
-    .flatMap(({ agent: name, listens = {} }) =>
-      Object.values(listens).map(({ topic }): TopicLink => ({
-        topic,
-        role: "receives",
-        kind: "agent",
-        name,
-        perSecond: 0,
-      })),
-    );
+  return mesh.agents.list().flatMap(({ agent: name, listens = {} }) =>
+    Object.values(listens).map(({ topic }): TopicLink => ({
+      topic,
+      role: "receives",
+      kind: "agent",
+      name,
+      perSecond: 0,
+    })),
+  );
 }

@@ -14,6 +14,7 @@ import {
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import { LETTER, originOf } from "../tasks/dead-letter.ts";
 import {
+  UNREADABLE,
   EVENT,
   HISTORY,
   INPUT,
@@ -124,7 +125,17 @@ export class Move {
     // Requeue a task that flow control is holding back, so that it asks to start again in the new stream.
     const unparked = parkedAt(task.subject) && task.header(TARGET);
     const schedule = unparked ? [] : ["Nats-Schedule", TARGET];
-    const headers = headersOf(task, HISTORY, STACK, RETRY, INPUT, EVENT, START, ...schedule);
+    const headers = headersOf(
+      task,
+      HISTORY,
+      STACK,
+      RETRY,
+      INPUT,
+      EVENT,
+      UNREADABLE,
+      START,
+      ...schedule,
+    );
     headers[RECHECK] = "1";
     if (headers[TARGET]) headers[TARGET] = await this.#queueOf(own, headers[TARGET]);
     const expect = { sequence: 0, subject: own.runtime.subjects.task(agent, "*", "*", "*", id) };

@@ -178,6 +178,8 @@ test("an event that does not parse is a dead letter at once, even behind a busy 
     INVALID_INPUT: { customer: "a", n: "one" },
     BAD_MESSAGE: new TextEncoder().encode("not an event"),
   });
+  const retried = await deadLetters.retry(letters.find((one) => one.reason === "BAD_MESSAGE")!.id);
+  await expect(retried.result()).rejects.toMatchObject({ code: "BAD_MESSAGE" });
   release.open();
   await idle(mesh);
 });

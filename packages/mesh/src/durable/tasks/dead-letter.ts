@@ -13,6 +13,7 @@ import { editedTaskId, isEventTask } from "../../base/event-task-id.ts";
 import { ifReadable } from "../../base/expected-errors.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import {
+  UNREADABLE,
   EVENT,
   HISTORY,
   INPUT,
@@ -38,7 +39,7 @@ import type { TaskServices } from "./services.ts";
 import { isEncrypted } from "../../base/personal-key.ts";
 
 /** The headers of a dead letter. */
-export const LETTER = [REASON, MESSAGE, HISTORY, STACK, ORIGIN, RETRY, INPUT, EVENT];
+export const LETTER = [REASON, MESSAGE, HISTORY, STACK, ORIGIN, RETRY, INPUT, EVENT, UNREADABLE];
 
 /** A task that has failed for good. */
 export interface DeadLetter {

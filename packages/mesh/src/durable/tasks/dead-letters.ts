@@ -17,7 +17,16 @@ import type { StoredMessage } from "../../transport/jetstream/stored-message.ts"
 import { newest } from "../../transport/jetstream/newest-messages.ts";
 import { newId } from "../../runtime/runtime.ts";
 import type { TaskHandle } from "./handle.ts";
-import { EVENT, INPUT, RECHECK, RETRY, finalState, readResult, headersOf } from "./message.ts";
+import {
+  UNREADABLE,
+  EVENT,
+  INPUT,
+  RECHECK,
+  RETRY,
+  finalState,
+  readResult,
+  headersOf,
+} from "./message.ts";
 import type { TaskServices } from "./services.ts";
 import { noneWithoutStream } from "../../transport/jetstream/error.ts";
 import type { NewBlob } from "../../data/blobs/blob.ts";
@@ -141,7 +150,7 @@ export class StoredLetters {
       await this.#queue(next.id, subject, next.bytes, headersOf(letter, RETRY, EVENT), next.blob);
     } else {
       const bytes = Uint8Array.from(firstAttempt(letter));
-      await this.#queue(id, origin, bytes, headersOf(letter, RETRY, INPUT, EVENT));
+      await this.#queue(id, origin, bytes, headersOf(letter, RETRY, INPUT, EVENT, UNREADABLE));
     }
     runtime.audit?.record({
       action: "task.retry",

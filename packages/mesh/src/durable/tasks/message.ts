@@ -26,7 +26,7 @@ export const INPUT = "Plexus-Input"; // the fingerprint of the input, for a task
 export const START = "Plexus-Start"; // the submitted `delay` or `at`, for a task with a key
 export const FLOW = "Plexus-Flow"; // the flow key and arrival time of a task that flow control has held back
 export const EVENT = "Plexus-Event"; // JSON of the event that the task handles
-export const UNREADABLE = "Plexus-Unreadable"; // why the task's event cannot be read; a retry of its dead letter drops this
+export const UNREADABLE = "Plexus-Unreadable"; // why the task's event cannot be read; only a retry with another input drops this
 export { RECHECK } from "../../transport/stores/task-lane.ts";
 export const REASON = "Plexus-Reason"; // the error code of a dead letter
 export const MESSAGE = "Plexus-Message"; // the error message of a dead letter

@@ -14,6 +14,7 @@ import { nowMs, nowUs } from "../../base/clock.ts";
 import { brokerTime } from "../../transport/jetstream/broker-time.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import {
+  UNREADABLE,
   EVENT,
   FLOW,
   HISTORY,
@@ -215,7 +216,7 @@ export class TaskOutcome {
       [RECHECK]: "1", // the task may be canceled while it is being requeued
       [HISTORY]: formatHistory(this.#historyWith(error, refusals)),
       ...(!refusals && stackHeader(this.#run, error)),
-      ...headersOf(this.#run.delivered, RETRY, INPUT, EVENT),
+      ...headersOf(this.#run.delivered, RETRY, INPUT, EVENT, UNREADABLE),
     };
     const message = { subject, data: next, headers };
     let writes = 0;
@@ -239,7 +240,7 @@ export class TaskOutcome {
       ...stackHeader(this.#run, error),
       [HISTORY]: formatHistory(this.#historyWith(error)),
       [ORIGIN]: this.#run.requeueTarget.origin,
-      ...headersOf(this.#run.delivered, RETRY, INPUT, EVENT),
+      ...headersOf(this.#run.delivered, RETRY, INPUT, EVENT, UNREADABLE),
     };
     const subject = runtime.subjects.dead(agent, capability, id);
     const { data } = this.#run.delivered;
