@@ -102,7 +102,7 @@ export const GROUPS: Readonly<Record<string, Readonly<Record<string, Entry>>>> =
       async () => (await import("./mesh/entity.ts")).entityCommand(),
     ],
     topic: [
-      "list and replay durable topics",
+      "publish events, and operate subscriptions",
       async () => (await import("./topics/topic.ts")).topicCommand(),
     ],
     journal: [

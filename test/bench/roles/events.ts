@@ -51,9 +51,11 @@ const events = {
   /** Serves a virtual object for each customer, on a port that the hosts share. */
   async restate(port: number) {
     const { object, createEndpointHandler } = loadRestate();
-    const sort = (context: Context, ticket: Ticket) =>
-      handle(ticket, (name, run) => context.run(name, run));
-    const services = [object({ name: "worker", handlers: { sort } })];
+    const handlers = {
+      sort: (context: Context, ticket: Ticket) =>
+        handle(ticket, (name, run) => context.run(name, run)),
+    };
+    const services = [object({ name: "worker", handlers })];
     const server = createServer(createEndpointHandler({ services }));
     await once(server.listen({ port, host: "127.0.0.1", reusePort: true }), "listening");
   },
