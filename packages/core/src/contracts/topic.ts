@@ -83,7 +83,7 @@ export function topic<const Name extends string, Schema extends TopicSchema<Name
   }
   const { key } = spec;
   const outside = outsideIn(name, spec);
-  const stored = spec.durable ?? (outside.stream === undefined ? undefined : true);
+  const { durable: stored = outside.stream === undefined ? undefined : true } = spec;
   const durable = stored === undefined ? undefined : resolveDurableTopic(name, stored);
   if (outside.subject !== undefined) {
     const assert = asserterFor(`Topic ${name}:`);
