@@ -24,7 +24,7 @@ export function outsideIn(name: string, { subject, stream }: OutsideTopic): Outs
   return { ...(subject && { subject }), ...(stream && { stream }) };
 }
 
-/** What is wrong with a topic's `subject` and `stream`, if anything is. */
+/** Returns the problem with a topic's `subject` and `stream`, if there is one. */
 export function outsideProblem(
   name: string,
   subject: unknown,

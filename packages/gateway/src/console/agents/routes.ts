@@ -17,7 +17,7 @@ const MS_PER_INSTANCE = 10;
 /** The broker's links are reused for ten times as long as they took to read, within these bounds. */
 const LINKS_MS = { least: 3_000, most: 30_000 };
 
-/** What the mesh knows about its traffic. */
+/** The mesh's data on its traffic. */
 interface Known {
   readonly figures: MeshFigures | undefined;
   readonly links: readonly TopicLink[];

@@ -10,7 +10,7 @@ import { formatHistory, parseHistory, type FailedAttempt } from "../tasks/messag
 import { NOTE, taskId } from "../tasks/negative-ack.ts";
 import type { TaskServices } from "../tasks/services.ts";
 
-/** What the members of a subscription pass on to each other about an open event. */
+/** The record of an open event that the members of a subscription share. */
 export interface EventNote {
   /** The sequence of the delivered message: the event, or the retry of its dead letter. */
   readonly sequence: number;

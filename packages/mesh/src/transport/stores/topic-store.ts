@@ -75,7 +75,7 @@ export class TopicStore extends CursorStore {
     };
   }
 
-  /** What the names of a topic's consumers begin with. Other topics, meshes and programs may have consumers on an existing stream. */
+  /** The name prefix of a topic's consumers. Other topics, meshes and programs may have consumers on an existing stream. */
   consumerPrefix(topic: string, stream: string): string {
     const own = this.stream(topic);
     return stream === own ? "" : `${own}~`;
