@@ -5,9 +5,9 @@ import { type Seat, Station } from "./station.ts";
 const seat: Seat = { role: "order", index: 0, of: 1 };
 const nothing = (): void => undefined;
 
-function stationAfter(before: Station | undefined): Station {
+function stationAfter(before: Station | undefined, role = seat.role): Station {
   const options = { before: before?.status(), announce: nothing, failed: nothing };
-  return new Station({} as Mesh, seat, options); // no counter of a station needs a mesh
+  return new Station({} as Mesh, { ...seat, role }, options); // no counter of a station needs a mesh
 }
 
 test("totals do not go back while a process that restarts folds again what its predecessor had", () => {
@@ -49,4 +49,13 @@ test("a failure is told once, a phase never goes back", () => {
   expect(failures).toEqual(["one"]);
   expect(announced).toBe(1);
   expect(station.status().phase).toBe("done");
+});
+
+test("a month that the word list has read before a restart, and the model after it, counts once", () => {
+  const first = stationAfter(undefined, "sentiment");
+  first.count("read:lexicon").value += 1;
+  const second = stationAfter(first, "sentiment");
+  second.count("read:model").value += 1;
+  second.enter("done");
+  expect(second.status().counts).toEqual({ "read:model": 1 });
 });

@@ -111,6 +111,9 @@ export class Station {
   status(): SeatStatus {
     const { user, system } = process.cpuUsage();
     const before = this.#before;
+    // A model may answer a question that it failed before the restart, so a finished replay overrides the earlier counts.
+    const isRecounted =
+      this.#phase === "done" && ["sentiment", "commentary"].includes(this.seat.role);
     return {
       seat: this.name,
       role: this.seat.role,
@@ -121,7 +124,7 @@ export class Station {
       received: totals(this.#received, before?.received),
       duplicates: Math.max(this.duplicates.value, before?.duplicates ?? 0),
       missing: Math.max(this.missing.value, before?.missing ?? 0),
-      counts: totals(this.#counts, before?.counts),
+      counts: totals(this.#counts, isRecounted ? {} : before?.counts),
       latency: Object.fromEntries(
         [...this.#latencies].map(([hop, latency]) => [hop, latency.counts()]),
       ),
