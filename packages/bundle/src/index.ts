@@ -28,7 +28,7 @@ export type {
   EntityHistory, EntityHostOptions, EntityState, Entry, EventContext, EventHandler, EventId,
   Expected, FailedAttempt, FiguresOptions, FileOption, FindDecisionOptions, Firing, FollowOptions,
   ForgetOptions, ForgetPlace, ForgetReport, FoundTask, FoundTasks, From, GraphSchedule, Halt,
-  HaltOptions, HaltSubject, Handler, Handlers, Hosted, HostOptions, HttpOptions, InstanceFigures,
+  HaltOptions, HaltSubject, Handler, Handlers, Hosted, HostFeature, HostOptions, HttpOptions, InstanceFigures,
   InstanceInfo, InstanceLoad, InstanceReport, IsolateOptions, IssuedToken, IssueTokenOptions,
   JournalCatalog, JournalClient, JournalEvent, JournalInfo, JournalSubscription, LaneLoad,
   LargeValue, LargeValues, Leader,

@@ -255,3 +255,4 @@ export { choicesOf, type QuestionChoice } from "./durable/questions/choices.ts";
 export { localPerson } from "./durable/questions/local-person.ts";
 export { eventFromJson } from "./messaging/topics/json-event.ts";
 export type { HandledEvent, ListenerContext } from "./messaging/calls/listener-context.ts";
+export type { HostFeature } from "./base/host-features.ts";

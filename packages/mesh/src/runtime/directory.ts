@@ -1,4 +1,5 @@
 import { peakEwma, type Located, type MeshError, type Locality } from "@plexus/core";
+import type { HostFeature } from "../base/host-features.ts";
 import type { Obstacle } from "../transport/connection/active-refusals.ts";
 import type { CapabilityBreakers } from "./capability-breakers.ts";
 
@@ -26,6 +27,8 @@ export interface InstanceInfo {
   readonly startedAt: number;
   /** Base URL of the process's /metrics, /livez and /readyz, if it serves them. */
   readonly http?: string;
+  /** The stored forms and requests that the instance understands. Instances before version 0.5.0 announce none. */
+  readonly features?: readonly HostFeature[];
   /** Set if the instance obeys `plexus halt`. Instances of earlier versions do not. */
   readonly obeysHalts?: true;
   /** Set if the instance obeys `plexus queue pause`. */

@@ -1,5 +1,6 @@
 import { MeshError, parseShare, quote, type Agent } from "@plexus/core";
 import { fromEnvironment, wrongVariable } from "../../base/environment.ts";
+import { HOST_FEATURES } from "../../base/host-features.ts";
 import { isShare } from "../../runtime/canaries.ts";
 import type { InstanceInfo } from "../../runtime/directory.ts";
 import { isolationInfo } from "../../runtime/isolation.ts";
@@ -53,6 +54,7 @@ export function instanceInfo(
     ...(runtime.places && { place: runtime.places.here }),
     pid: process.pid,
     startedAt: Date.now(),
+    features: HOST_FEATURES,
     obeysHalts: true,
     obeysPauses: true,
     takesParts: true,

@@ -44,6 +44,7 @@ export function parseInfo({
       key === registryKey(info) &&
       Array.isArray(info.capabilities) &&
       info.capabilities.every((name) => typeof name === "string") &&
+      Array.isArray(info.features ?? []) &&
       info.weight > 0;
     return valid ? info : undefined;
   } catch {

@@ -1,0 +1,10 @@
+/**
+ * The features that each host of this release announces in its registry record. Add a name for each new stored form or request that an
+ * earlier release would misread, and use that form only if all hosts concerned announce it. Never remove a name.
+ */
+export const HOST_FEATURES = [
+  "dead-letters", // keeps failed commands, turns and runs as dead letters, and takes their retries
+] as const;
+
+/** The name of something that a host can do and that hosts of earlier releases cannot. */
+export type HostFeature = (typeof HOST_FEATURES)[number];
