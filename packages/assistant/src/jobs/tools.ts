@@ -77,13 +77,13 @@ const INPUTS = {
 
 /** The tools of one turn, in which background tools start jobs, and the tools with which the model manages these. */
 export function withJobTools(
-  desk: JobServices,
+  services: JobServices,
   assistant: Assistant,
   context: TurnContext,
   tools: readonly Tool[],
 ): Tool[] {
   const background = backgroundOf(assistant);
-  const calls = new JobCalls(desk, assistant, context);
+  const calls = new JobCalls(services, assistant, context);
   const limits = evalLimitsOf(assistant);
   const all = tools.map((one): Tool => {
     const work = background.get(one.name);
@@ -107,21 +107,21 @@ export function withJobTools(
 
 /** Executes one turn's job-related tool calls, as commands to the conversation's owner, which is another process after a hand-off. */
 class JobCalls {
-  readonly #desk: JobServices;
+  readonly #services: JobServices;
   readonly #assistant: Assistant;
   readonly #context: TurnContext;
   readonly #source: Source;
   readonly #opener: JobOpener;
 
-  constructor(desk: JobServices, assistant: Assistant, context: TurnContext) {
-    this.#desk = desk;
+  constructor(services: JobServices, assistant: Assistant, context: TurnContext) {
+    this.#services = services;
     this.#assistant = assistant;
     this.#context = context;
-    this.#source = new Source(desk.mesh, context.home, context.thread);
+    this.#source = new Source(services.mesh, context.home, context.thread);
     this.#opener = new JobOpener(this.#source);
   }
 
-  starter(given: Tool, work: Background): Tool {
+  starter(given: Tool, work: Background): BindableTool {
     const { caller } = this.#context.state;
     // A colleague that waits for this turn expects the whole answer from it.
     const patient = caller !== undefined && caller.jobDepth === undefined;
@@ -138,12 +138,7 @@ class JobCalls {
       description: isAwaited ? description : `${description} ${IN_BACKGROUND}`,
       background: true,
       timeout: undefined,
-      // The job's host parses the input, so the log keeps it as the model has written it.
-      check(input) {
-        const checked = given.check(input);
-        return "value" in checked ? { value: input } : checked;
-      },
-      run: async (input, call) => {
+      startJob: async (input, call) => {
         const id = await this.start(named, input, call, work.timeout);
         if (!isAwaited) return { job: id, note: RECEIPT };
         return {
@@ -175,8 +170,8 @@ class JobCalls {
       description: "Cancels a background job, with all jobs that it has started, or a reminder.",
       input: INPUTS.cancel,
       run: async ({ job: id }, { key }) => {
-        const told = { job: id, byModel: true };
-        if (!(await this.#source.sendCommand("cancelJob", told, { feature: JOBS_FEATURE })))
+        const input = { job: id, byModel: true };
+        if (!(await this.#source.sendCommand("cancelJob", input, { feature: JOBS_FEATURE })))
           return `${id} has ended already.`;
         this.#context.remarks.set(key, { jobs: [id] });
         return `${id} is canceled. What it has done until now stays done.`;
@@ -218,9 +213,9 @@ class JobCalls {
     { key }: ToolContext,
     timeout?: Duration,
   ): Promise<string> {
-    const [assistant, context, { mesh }] = [this.#assistant, this.#context, this.#desk];
+    const [assistant, context, { mesh }] = [this.#assistant, this.#context, this.#services];
     const { home, thread, state, turn, about } = context;
-    if (this.#desk.refusal) throw this.#desk.refusal;
+    if (this.#services.refusal) throw this.#services.refusal;
     if (named.assistant) assertProtected(mesh, context, ASSISTANT_PREFIX + named.assistant);
     const { max = JOB_DEFAULTS.max, deadline = JOB_DEFAULTS.deadline } = assistant.jobs ?? {};
     const own = assistant.jobs?.depth ?? JOB_DEFAULTS.depth;
@@ -252,7 +247,7 @@ class JobCalls {
     const done = keepWaiting();
     try {
       const id = await this.#opener.open({ ...named, work, max });
-      await this.#desk.submit({ home, thread, key }, about, named.dueAt);
+      await this.#services.submit({ home, thread, key }, about, named.dueAt);
       return id;
     } finally {
       done();
@@ -264,7 +259,7 @@ class JobCalls {
     const ends = Date.now() + (timeoutMs ?? Infinity) * 0.8;
     const reading = await awaitRemote(this.#context, async () => {
       const wakeSignal = new WakeSignal();
-      using _ = await this.#desk.watches.add(this.#source, (event) => {
+      using _ = await this.#services.watches.add(this.#source, (event) => {
         const isRoutine = event.type === "job" && ["queued", "running"].includes(event.job.status);
         if (!isRoutine && event.type !== "progress") wakeSignal.notify();
       });

@@ -37,6 +37,8 @@ export interface BindableTool extends Tool {
   readonly labels?: ToolLabels;
   /** The tool only starts or manages jobs, so an eval needs no stub for it. */
   readonly managesJobs?: true;
+  /** Replaces `run` in a turn. It gets the input as the model wrote it, because a parsed input may not be storable or parse twice. */
+  readonly startJob?: Tool["run"];
   bind?(site: CallSite): Promise<Pick<Tool, "check" | "approve" | "run">>;
 }
 
@@ -79,23 +81,25 @@ export async function bindTool(
     return { ...described, check: (value) => ({ value }), run: () => Promise.reject(error) };
   }
   const { approve } = own;
-  const told = { conversation, ...values };
+  const scope = { conversation, ...values };
   const writer = new PartWriter(call.id, setting.progress);
   const bound: BoundTool = {
     ...described,
     writer,
     approve:
       typeof approve === "function"
-        ? (input, bounds) => approve(input, { ...told, ...bounds! })
+        ? (input, bounds) => approve(input, { ...scope, ...bounds! })
         : approve,
     check: (input) => own.check(input),
-    run: (input, context) =>
-      own.run(input, {
+    run(input, context) {
+      if (tool.startJob) return tool.startJob(call.input, context);
+      return own.run(input, {
         ...context,
-        ...told,
+        ...scope,
         writer: { write: writer.write },
         progress: reporter(setting, call, context.signal),
-      }),
+      });
+    },
   };
   return bound;
 }
