@@ -167,6 +167,8 @@ export {
   mayTryElsewhere,
 } from "./resilience/retry.ts";
 export { MAX_PUSHBACK_MS, pushbackMs, pushbackOf } from "./resilience/pushback.ts";
+export { nextAttempt, waitReasonOf } from "./resilience/next-attempt.ts";
+export type { NextAttempt, Refusals, WaitReason } from "./resilience/next-attempt.ts";
 export type { Pushback } from "./resilience/pushback.ts";
 export type { AttemptOutcome, Backoff } from "./resilience/retry.ts";
 export { resetMs, retryAfterMs } from "./resilience/retry-after.ts";

@@ -31,8 +31,10 @@ export interface RunningRun {
 export const runningHandler = {
   /** True if the handler is running stored work, such as a task, for which no caller holds a connection open. */
   inTask: (): boolean => false,
-  /** True in the handler of a listener or of a named subscription. */
-  inSubscription: (): boolean => false,
+  /** True in a handler that no caller waits for, and whose work is postponed if its error names a time to wait. */
+  inUnattendedHandler: (): boolean => false,
+  /** The same for the running node or turn. Undefined outside of one. The graph runner implements this. */
+  inUnattendedStep: (): boolean | undefined => undefined,
   /** True inside a node of a graph. The graph runner implements this. */
   inNode: (): boolean => false,
   /** The run of the current node, unless the node has since called another handler. The graph runner implements this. */

@@ -26,14 +26,17 @@ const MIN_LEFT_MS = 20; // a retry with less time left is pointless
  * failure, such as a handler's own `OVERLOADED` without a delay. A plain error that a handler threw is judged by its cause.
  */
 export function pushbackOf(error: MeshError): Pushback | undefined {
+  return ownPushback(decisiveError(error));
+}
+
+/** The error by which a failure is judged: the first `MeshError` in its chain of causes that does not merely wrap a handler's error. */
+export function decisiveError(error: MeshError): MeshError {
   let found: unknown = error;
   for (let depth = 0; depth < MAX_CAUSES && found instanceof Error; depth++) {
-    if (isMeshError(found) && found.code !== "AGENT_FAILED") return ownPushback(found);
-    const own = isMeshError(found) ? ownPushback(found) : undefined;
-    if (own !== undefined) return own;
+    if (isMeshError(found) && (found.code !== "AGENT_FAILED" || ownPushback(found))) return found;
     found = found.cause;
   }
-  return undefined;
+  return error;
 }
 
 function ownPushback({ code, message, retryable, details }: MeshError): Pushback | undefined {

@@ -26,7 +26,7 @@ export function sharedBudget(
       const { since, used } = last && now < last.since + per ? last : { since: now, used: 0 };
       if (used >= calls) {
         const text = `${name} has used its budget of ${calls} calls until ${new Date(since + per).toISOString()}.`;
-        throw new MeshError("BUDGET_EXCEEDED", text);
+        throw new MeshError("BUDGET_EXCEEDED", text, { details: { renewsAt: since + per } });
       }
       try {
         await bucket.put(key, { since, used: used + 1 }, { revision: found?.revision ?? 0 });

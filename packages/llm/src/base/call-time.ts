@@ -40,8 +40,8 @@ interface Limits {
 export class CallTime {
   /** True for a call from a workflow node or a task, which should be slow rather than fail. */
   readonly durable: boolean;
-  /** True for a call from a subscription's own handler. Its event is postponed if the call's error names a time to wait. */
-  readonly postponable = runningHandler.inSubscription() && !runningHandler.inNode();
+  /** True for a call from work that no caller waits for. That work is postponed if the call's error names a time to wait. */
+  readonly unattended = runningHandler.inUnattendedStep() ?? runningHandler.inUnattendedHandler();
   /** True for a durable call whose caller has not limited the wait for a provider or a budget. */
   readonly patient: boolean;
   /** Attempt timeout for a deployment that sets none. Undefined: the deployment's default applies. */

@@ -105,14 +105,14 @@ export class Route {
   }
 
   /**
-   * Builds the error of a failed call. An outage must not use up an event's attempts, so its error names a time to wait. A few events
-   * alone may never open the breaker, so a probe then tells an outage from a request that makes the provider fail.
+   * Builds the error of a failed call. An outage must not use up the attempts of unattended work, so its error names a time to wait.
+   * A few calls may never open the breaker, so a probe then tells an outage from a request that makes the provider fail.
    */
   async #error(group: string, candidates: Candidates, call: Call, streams: boolean) {
-    const reported = call.time.postponable && candidates.failureToReport();
+    const reported = call.time.unattended && candidates.failureToReport();
     if (!reported) return candidates.error(group);
     const { deployment, failure } = reported;
-    // The provider bills an answer that it has begun, so the event's attempts must limit those.
+    // The provider bills an answer that it has begun, so the work's attempts must limit those.
     const isBilled = failure.begun || failure.kind === "stream" || failure.kind === "stall";
     if (failure.rule.breaker !== "failure" || failure.busy || failure.ofRequest || isBilled)
       return candidates.error(group);

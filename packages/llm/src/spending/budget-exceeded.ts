@@ -72,6 +72,7 @@ export class BudgetExceeded extends MeshError {
         left,
         held,
         ...(renewsAt && { renewsAt }),
+        ...(renewsAt && !fitsIn(refusal.need, limit) && { neverFits: true }),
         ...(chain === undefined ? {} : { chain }),
       },
     });

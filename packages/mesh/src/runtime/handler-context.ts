@@ -93,7 +93,7 @@ export class Scope implements TaskContext {
   durable = false;
   /** The agent that the handler belongs to. Undefined for a subscriber's handler. */
   agent: string | undefined;
-  declare inSubscription?: true; // set in the handler of a listener or of a named subscription
+  declare unattended?: boolean; // true if no caller waits, so that an outage postpones the work
   /** Set in the task of a listener, whose events, tasks and commands take effect once. */
   declare once?: Once | undefined;
   #canceled: MeshError | undefined;

@@ -37,6 +37,8 @@ interface RunningNode {
   readonly outermost: RunningStep;
   /** True if this graph or an enclosing graph holds personal data. */
   readonly discreet: boolean;
+  /** True if no caller waits for the step, so that an outage postpones it. */
+  readonly unattended?: boolean;
 }
 
 const nodes = new AsyncLocalStorage<RunningNode>();
@@ -47,6 +49,10 @@ tracing.attempt = () => {
   return { ...node.step, attempt: node.attempt?.task.attempt ?? 1, discreet: node.discreet };
 };
 runningHandler.inNode = () => nodes.getStore() !== undefined;
+runningHandler.inUnattendedStep = () => {
+  const node = nodes.getStore();
+  return node && node.handler === runningHandler.identity() ? node.unattended === true : undefined;
+};
 runningHandler.run = () => {
   const node = nodes.getStore();
   if (node === undefined || node.handler !== runningHandler.identity()) return undefined;
@@ -103,9 +109,9 @@ export function isReceiving(graph: string, thread: string): boolean {
 }
 
 /** Runs durable work as a step of a thread that has no graph. Its model calls wait as long as a node's, and are logged with the step. */
-export function asStep<T>(step: RunningStep, work: () => T): T {
+export function asStep<T>(step: RunningStep, work: () => T, unattended = false): T {
   return nodes.run(
-    { step, handler: runningHandler.identity(), outermost: step, discreet: true },
+    { step, handler: runningHandler.identity(), outermost: step, discreet: true, unattended },
     work,
   );
 }

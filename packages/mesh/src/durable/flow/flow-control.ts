@@ -1,11 +1,16 @@
-import { MeshError, isMeshError, settledWithin, type Envelope } from "@plexus/core";
+import {
+  MeshError,
+  isMeshError,
+  settledWithin,
+  type Envelope,
+  type NextAttempt,
+} from "@plexus/core";
 import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import { brokerTime } from "../../transport/jetstream/broker-time.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import { parkedLane, addressOf } from "../../transport/stores/task-lane.ts";
 import { FLOW, HISTORY, RECHECK, deadlineOf, carriedHeaders } from "../tasks/message.ts";
 import { supersede } from "../tasks/requeue.ts";
-import type { NextAttempt } from "../tasks/retry.ts";
 import { nowMs } from "../../base/clock.ts";
 import { UNLIMITED, formatTicket, isOfTenant, keyOf, ticketOf, type Ticket } from "./key.ts";
 import { Keys, type FlowOwner } from "./keys.ts";

@@ -1,8 +1,13 @@
-import { MeshError, toMs, withRootCause, type Backoff, type Topic } from "@plexus/core";
-import { isStopped } from "../../runtime/chains/chain-rules.ts";
+import {
+  MeshError,
+  nextAttempt,
+  toMs,
+  withRootCause,
+  type Backoff,
+  type Topic,
+} from "@plexus/core";
 import type { TopicServices } from "../../messaging/topics/services.ts";
 import type { NamedSubscribeOptions } from "../../messaging/topics/stored-event.ts";
-import { nextAttempt } from "../tasks/retry.ts";
 import type { EventLetters } from "./event-letters.ts";
 import { ACK } from "./lane.ts";
 import { RETRIES, type OpenEvent } from "./open-event.ts";
@@ -60,7 +65,7 @@ export class EventFailures {
     // `maxDeliveries` applies to every error, also to one that is not `retryable`.
     const failed = { error, accident: true, attempt, history };
     const policy = { attempts: this.maxDeliveries, backoff: this.#backoff };
-    const next = final || isStopped(error) ? undefined : nextAttempt(failed, Infinity, policy);
+    const next = final ? undefined : nextAttempt(failed, Infinity, policy);
     const [code, message] = [error.code, withRootCause(error)];
     const isPostponedAgain = next?.refusals && history.at(-1)?.postponed;
     const entry = { attempt, at: Date.now(), instance, code, message, ...next?.refusals };

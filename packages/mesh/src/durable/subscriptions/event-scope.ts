@@ -28,7 +28,7 @@ export class EventScope extends StoredEvent<EventMessage> implements NamedEventC
 
   constructor(event: OpenEvent, read: ReadEvent) {
     super(read.envelope, read.message, read, event.records.services.runtime.log);
-    this.inSubscription = true;
+    this.unattended = true;
     this.#event = event;
   }
 

@@ -1,6 +1,5 @@
-import { backoffMs, settledWithin, type RepeatCause } from "@plexus/core";
+import { backoffMs, settledWithin, type NextAttempt, type RepeatCause } from "@plexus/core";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
-import type { NextAttempt } from "./retry.ts";
 import type { TaskServices } from "./services.ts";
 
 const NAK = Buffer.from("-NAK");

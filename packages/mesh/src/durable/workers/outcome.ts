@@ -6,7 +6,10 @@ import {
   MeshError,
   encodePayload,
   isMeshError,
+  nextAttempt,
   type Envelope,
+  type NextAttempt,
+  type Refusals,
   type ResolvedDurability,
   type ResolvedRetry,
 } from "@plexus/core";
@@ -44,7 +47,7 @@ import { dropInput, resultOwner } from "../tasks/large-values.ts";
 import { supersede } from "../tasks/requeue.ts";
 import { isPassedOn } from "./schema-matcher.ts";
 import { OWN_LANE } from "../tasks/placement.ts";
-import { nextAttempt, submittedPolicy, type NextAttempt, type Refusals } from "../tasks/retry.ts";
+import { submittedPolicy } from "../tasks/retry.ts";
 import type { Work } from "../../base/activity.ts";
 import type { PersonalKey } from "../../base/personal-key.ts";
 import { logFailure, stackHeader, wordsOf } from "./failure.ts";
@@ -135,7 +138,7 @@ export class TaskOutcome {
     const { error, accident = false } = outcome;
     const { attempt, delivered } = this.#run;
     const next = nextAttempt(
-      { error, accident, attempt, history: this.history() },
+      { error, accident, attempt, history: this.history(), awaited: !delivered.header(EVENT) },
       deadlineOf(envelope) - nowMs(),
       submittedPolicy(delivered.headers?.get(RETRY)) ?? policy,
     );

@@ -92,7 +92,7 @@ export class TaskScope extends Scope {
 
   /** Runs a listener's handler, so that what it publishes, submits or commands takes effect once. */
   withFollowUps(handler: () => unknown): Promise<unknown> {
-    this.inSubscription = true;
+    this.unattended = true;
     return (this.#followUps = new FollowUps(this, () => this.#records)).handle(handler);
   }
 

@@ -1,4 +1,4 @@
-import { MeshError, type RepeatCause } from "@plexus/core";
+import { MeshError, type NextAttempt, type RepeatCause } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import { noteRepeat } from "../../runtime/repeats.ts";
@@ -17,7 +17,6 @@ import {
   type Mark,
 } from "../tasks/negative-ack.ts";
 import type { RequeueTarget } from "./requeue-target.ts";
-import type { NextAttempt } from "../tasks/retry.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import type { ExecutionRank } from "../tasks/host-query.ts";
 import type { TaskAddress } from "../../transport/stores/task-lane.ts";

@@ -25,7 +25,7 @@ export interface Allowance {
   readonly chain: readonly string[];
 }
 
-runningHandler.inSubscription = () => currentScope()?.inSubscription === true;
+runningHandler.inUnattendedHandler = () => currentScope()?.unattended === true;
 runningHandler.inTask = () => currentScope()?.durable === true;
 runningHandler.hasModelBudget = () => allowancesOf(currentScope()).length > 0;
 runningHandler.modelBudgets = () =>

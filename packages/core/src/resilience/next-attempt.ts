@@ -1,0 +1,149 @@
+import type { Random } from "../base/clock.ts";
+import type { ErrorCode, MeshError } from "../base/errors.ts";
+import { MAX_PUSHBACK_MS, decisiveError, pushbackMs, pushbackOf } from "./pushback.ts";
+import { RetryPace } from "./retry-pace.ts";
+import { backoffMs, type Backoff } from "./retry.ts";
+
+const POLL = { firstMs: 1_000, maxMs: 300_000, factor: 4 };
+const BUDGET_POLL = { firstMs: 2_000, maxMs: 60_000 };
+const PAST_MS = 50; // schedule just after the deadline, since a check just before it would be cut off
+
+/** What postponed work waits for. `provider` stands for an open breaker or an outage, and `capacity` for any other temporary refusal. */
+export type WaitReason =
+  | "provider"
+  | "rate-limit"
+  | "broker"
+  | "budget"
+  | "halt"
+  | "answer"
+  | "capacity";
+
+/** The state of consecutive postponements. Keep it with the failure, and pass it back in `history`. */
+export interface Refusals {
+  readonly postponed: number;
+  /** The time of the first postponement, in ms since the epoch. */
+  readonly since: number;
+  /** When the budget that the work waits for renews, in ms since the epoch. */
+  readonly renewsAt?: number;
+}
+
+/** An execution that has failed. */
+export interface FailedExecution {
+  readonly error: MeshError;
+  /** True if the error is retried although it is not `retryable`, as when the handler threw something other than a `MeshError`. */
+  readonly accident: boolean;
+  /** The number of this attempt, from 1. */
+  readonly attempt: number;
+  /** The failures before this one. Only the last is read. */
+  readonly history: readonly (Partial<Refusals> & { readonly code?: string })[];
+  /** True if a caller may be waiting for the result. Such work waits for a budget only if it has a deadline after the renewal. */
+  readonly awaited?: boolean;
+}
+
+/** The next execution of work that has failed. */
+export interface NextAttempt {
+  readonly delayMs: number;
+  readonly attempt: number;
+  /** Present if the work is postponed, which does not use up an attempt. */
+  readonly refusals?: Refusals;
+  readonly waitsFor?: WaitReason;
+}
+
+/** Everything that {@link nextAttempt} reads besides the failure and the policy. */
+export interface RetryEnvironment {
+  /** The time in ms since the epoch. */
+  readonly now?: number;
+  readonly random?: Random;
+  readonly pace?: RetryPace;
+}
+
+const REASONS: Partial<Record<ErrorCode, WaitReason>> = {
+  BREAKER_OPEN: "provider",
+  MODEL_FAILED: "provider",
+  TIMEOUT: "provider",
+  RATE_LIMITED: "rate-limit",
+  HALTED: "halt",
+};
+
+const processPace = new RetryPace();
+
+/**
+ * Decides what follows a failure, for every kind of accepted work: a wait that uses up no attempt, or another attempt. Returns undefined
+ * if the work has failed for good, and so becomes a dead letter.
+ * @param leftMs the time until the work's deadline, or Infinity
+ */
+export function nextAttempt(
+  failed: FailedExecution,
+  leftMs: number,
+  { attempts, backoff }: { readonly attempts: number; readonly backoff: Backoff },
+  { now = Date.now(), random = Math.random, pace = processPace }: RetryEnvironment = {},
+): NextAttempt | undefined {
+  const { error, attempt } = failed;
+  const waitsFor = waitReasonOf(error);
+  if (waitsFor === undefined) {
+    const again = (error.retryable || failed.accident) && !isSpent(decisiveError(error));
+    if (!again || attempt >= attempts) return undefined;
+    const delayMs = backoffMs(backoff, attempt, random);
+    return delayMs < leftMs ? { delayMs, attempt: attempt + 1 } : undefined;
+  }
+  const refusals = countRefusal(failed, waitsFor, now);
+  const { postponed, since } = refusals;
+  const paced = (ms: number, mostMs: number): number =>
+    Math.max(ms, Math.ceil(Math.min(pace.add(now), now - since, mostMs) * (1 - random() / 4)));
+  if (waitsFor === "answer") {
+    // An answer normally wakes the work. Also poll with back-off, in case the wake-up is lost.
+    const delayMs = Math.max(0, Math.min(backoffMs(POLL, postponed), leftMs + PAST_MS));
+    return { delayMs, attempt, refusals, waitsFor };
+  }
+  if (waitsFor === "budget") {
+    const renewsAt = renewalOf(decisiveError(error))!;
+    const untilMs = Math.max(renewsAt - now, 0) + POLL.firstMs;
+    if (leftMs < Infinity ? leftMs <= untilMs : failed.awaited) return undefined;
+    // Poll before the renewal too, because an operator may raise the budget.
+    const delayMs = paced(Math.min(backoffMs(BUDGET_POLL, postponed), untilMs), untilMs);
+    return { delayMs, attempt, refusals: { ...refusals, renewsAt }, waitsFor };
+  }
+  const patienceMs = leftMs < Infinity ? leftMs : since + MAX_PUSHBACK_MS - now;
+  const pushback = pushbackOf(error) ?? { afterMs: undefined };
+  const leastMs = pushbackMs(pushback, backoff, postponed, patienceMs, random);
+  if (leastMs === undefined) return undefined;
+  const delayMs = waitsFor === "provider" ? paced(leastMs, patienceMs / 2) : leastMs;
+  return { delayMs, attempt, refusals, waitsFor };
+}
+
+/** What work that has failed with this error has to wait for. Undefined if the failure is the work's own, or if waiting cannot help. */
+export function waitReasonOf(error: MeshError): WaitReason | undefined {
+  if (error.code === "INPUT_REQUIRED") return "answer";
+  const cause = decisiveError(error);
+  if (cause.code === "NOT_CONNECTED" && cause.retryable) return "broker";
+  if (cause.code === "TIMEOUT" && detailsOf(cause)["broker"] === true) return "broker";
+  if (renewalOf(cause) !== undefined) return "budget";
+  return pushbackOf(cause) && (REASONS[cause.code] ?? "capacity");
+}
+
+/** Waits for an answer or a budget may take weeks, so they are counted apart from the refusals that are given up after a day. */
+function countRefusal({ history }: FailedExecution, reason: WaitReason, now: number): Refusals {
+  const last = history.at(-1) ?? {};
+  const continues =
+    (reason === "answer") === (last.code === "INPUT_REQUIRED") &&
+    (reason === "budget") === (last.renewsAt !== undefined);
+  const { postponed = 0, since = now } = continues ? last : {};
+  return { postponed: postponed + 1, since };
+}
+
+/** True if a budget or the limit of a chain has refused the work, and would refuse its next attempt too. */
+function isSpent(error: MeshError): boolean {
+  const { budget, chain } = detailsOf(error);
+  return error.code === "BUDGET_EXCEEDED" && (budget ?? chain) !== undefined;
+}
+
+/** When the budget that has refused a call will cover it again, if it ever will. */
+function renewalOf(error: MeshError): number | undefined {
+  const { renewsAt, neverFits } = detailsOf(error);
+  const renews = error.code === "BUDGET_EXCEEDED" && Number.isFinite(renewsAt) && !neverFits;
+  return renews ? (renewsAt as number) : undefined;
+}
+
+function detailsOf({ details }: MeshError): Record<string, unknown> {
+  return Object(details) as Record<string, unknown>;
+}
