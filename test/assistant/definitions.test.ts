@@ -3,14 +3,14 @@ import { tool } from "@plexus/llm";
 import { scriptedModel } from "@plexus/testing";
 import { describe, expect, it } from "vitest";
 import { z } from "zod";
-import { definitionIn } from "../../packages/assistant/src/log/definition.ts";
+import { DEFINITION } from "../../packages/assistant/src/log/definition.ts";
 import { customerEvent } from "../../packages/assistant/src/web/customer-view.ts";
 import { MemoryTurns } from "../support/memory-turns.ts";
 
 const model = () => scriptedModel(Array.from({ length: 9 }, () => "Fine."));
 const lookup = (approve = false, input: z.ZodType = z.object({ id: z.string() })) =>
   tool("lookup", { description: "Finds an order", input, approve, run: () => "found" });
-const notesOf = (chat: MemoryTurns) => chat.entries().flatMap((one) => definitionIn(one) ?? []);
+const notesOf = (chat: MemoryTurns) => chat.entries().flatMap((one) => DEFINITION.in(one) ?? []);
 
 async function digestOf(defined: Assistant): Promise<string> {
   await using chat = new MemoryTurns(defined);

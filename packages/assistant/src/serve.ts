@@ -119,7 +119,7 @@ export async function serve(
           await team.deleted(thread, command, colleagues);
           if (ofJobs) await deleteJobs(mesh, thread, command, ofJobs);
         },
-        branching: (access) => ({
+        moreHandlers: (access) => ({
           ...copyHandlers(access),
           ...jobHandlers(mesh, access),
           ...editHandlers(assistant, access, colleagueRewinder(mesh, name, team.colleagues)),

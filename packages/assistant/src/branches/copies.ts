@@ -13,7 +13,7 @@ import { importedEntries } from "../formats/import.ts";
 import { INPUTS, parse } from "../log/command-inputs.ts";
 import type { HostAccess } from "../host/conversation-host.ts";
 import type { OwnedLog } from "../host/owned-log.ts";
-import { COPYING, copied, type Origin } from "../log/copy.ts";
+import { COPIED, COPYING, type Origin } from "../log/copy.ts";
 import { forkOf } from "./fork.ts";
 
 /** The entries that fill an empty conversation. */
@@ -102,7 +102,7 @@ async function write(log: OwnedLog, copy: Copy, origin: Origin): Promise<void> {
   try {
     log.add(COPYING);
     for await (const add of copy.writes(log)) await step(() => (add(), log.add(COPYING)), false);
-    await step(() => log.add(copied(origin)), true);
+    await step(() => log.add(COPIED.of(origin)), true);
   } finally {
     broadcast.observer = observer;
   }

@@ -16,7 +16,7 @@ import {
   type StoredLog,
 } from "../client/backwards.ts";
 import { readHostState } from "../files/fold.ts";
-import { branchIn } from "../log/branch.ts";
+import { BRANCH } from "../log/branch.ts";
 import { firstPart, idsOf, type Input, type RunningTurn } from "../log/running-turn.ts";
 import { apply, type ConversationState } from "../log/state.ts";
 import { openingOf, outcomeEffect } from "../log/transcript.ts";
@@ -80,7 +80,7 @@ export async function cutBefore(log: StoredLog, message: Placed, last: number): 
   const isBeyond = (event: ConversationEntry) =>
     event.type === "turn-start" || event.type === "steer"
       ? event.inputs.some(isLater)
-      : event.type === "rewind" || branchIn(event) !== undefined;
+      : event.type === "rewind" || BRANCH.in(event) !== undefined;
   for (let span = 64; ; span *= 4) {
     const entries = await entriesBehind(log, after, Math.min(last, after + span));
     const beyond = entries.findIndex(({ event }) => isBeyond(event));
@@ -179,7 +179,7 @@ async function mergedRange(log: StoredLog, after: number): Promise<Cut["range"]>
   let isRestored = false;
   for await (const { event } of entriesBackwards(log, 0, after)) {
     if (isRestored && event.type === "rewind") return event.range;
-    if (isRestored || !branchIn(event)) break;
+    if (isRestored || !BRANCH.in(event)) break;
     isRestored = true;
   }
   return { after, keeps: [] };

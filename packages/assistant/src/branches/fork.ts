@@ -9,8 +9,8 @@ import { branchBackwards, entriesAt, type StoredLog } from "../client/backwards.
 import { readHostState } from "../files/fold.ts";
 import { filesIn, mapFiles, mapHolders } from "../files/holders.ts";
 import type { OwnedLog } from "../host/owned-log.ts";
-import { Abandoned, branchIn, branchOf, restoring, type Branch } from "../log/branch.ts";
-import { detailsOf } from "../log/details.ts";
+import { Abandoned, BRANCH, WITHHELD, branchOf, type Branch } from "../log/branch.ts";
+import { detailsNote, detailsOf } from "../log/details.ts";
 import { hasEnded, jobsNote, ownJobs } from "../log/jobs.ts";
 import { withOwnShow } from "../log/shown.ts";
 import { readState, type ConversationState } from "../log/state.ts";
@@ -51,8 +51,8 @@ export async function forkOf(source: StoredLog, before: string | undefined) {
   async function* writes(log: OwnedLog) {
     const files = new Map<string, FileReference>();
     const add = (entry: ConversationEntry): void => {
-      const branch = branchIn(entry);
-      const added = log.add(branch ? restoring(relocated(branch, files)) : withOwnShow(entry));
+      const branch = BRANCH.in(entry);
+      const added = log.add(branch ? BRANCH.of(relocated(branch, files)) : withOwnShow(entry));
       for (const one of filesIn(added).flatMap((file) => referenceOf(file) ?? []))
         files.set(one.digest, one);
     };
@@ -84,8 +84,8 @@ export async function forkOf(source: StoredLog, before: string | undefined) {
       if (state.jobs) add(jobsNote({ count: state.jobs.count }));
       const branch = { ...branchOf(cut.state), waiting: [] };
       branch.messages.push(...notes);
-      if (notes.length > 0) delete branch.unread;
-      add(restoring(branch));
+      if (notes.length > 0) delete branch[WITHHELD];
+      add(BRANCH.of(branch));
       if (cut.end) add(cut.end);
       detailsFor(log.state, state).forEach(add);
     };
@@ -107,7 +107,7 @@ function detailsFor(copy: ConversationState, source: ConversationState): Convers
   if (isTitled && copy.title !== undefined)
     entries.push({ type: "title", title: source.title!, command: "forked title" });
   if (metadata && !detailsOf(copy).metadata)
-    entries.push({ type: "note", value: null, metadata, command: "forked metadata" });
+    entries.push(detailsNote({ metadata, command: "forked metadata" }));
   return entries;
 }
 

@@ -3,7 +3,7 @@ import type { Placed, StoredLog } from "../client/backwards.ts";
 import { stopJobs } from "../host/job-endings.ts";
 import type { HostAccess } from "../host/conversation-host.ts";
 import type { OwnedLog } from "../host/owned-log.ts";
-import { branchOf, restoring, type Branch } from "../log/branch.ts";
+import { BRANCH, WITHHELD, branchOf, type Branch } from "../log/branch.ts";
 import { assertCopyComplete } from "../log/copy.ts";
 import { owes } from "../log/deferred.ts";
 import { detailPositions } from "../log/details.ts";
@@ -108,7 +108,7 @@ export async function rewind<T>(
         }
         const after = log.position;
         log.add({ type: "rewind", id: call.id, replaces: job.replaces, range });
-        log.add(restoring(branch));
+        log.add(BRANCH.of(branch));
         if (cut.end) log.add(cut.end);
         return { result: job.finish(log, after) };
       });
@@ -160,9 +160,9 @@ function branchAt({ state }: Cut, notes: Branch["messages"], regenerates = false
   branch.waiting = branch.waiting.filter(({ type }) => type === "message");
   if (notes.length === 0) return branch;
   // Count the trailing messages that a regeneration removes: the last answer, or the placeholders of messages that no model has read.
-  const last = state.unread?.stubs ?? Number(branch.messages.at(-1)?.role === "assistant");
+  const last = state[WITHHELD]?.stubs ?? Number(branch.messages.at(-1)?.role === "assistant");
   branch.messages.splice(branch.messages.length - (regenerates ? last : 0), 0, ...notes);
-  if (!regenerates) delete branch.unread;
+  if (!regenerates) delete branch[WITHHELD];
   return branch;
 }
 

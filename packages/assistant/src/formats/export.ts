@@ -1,6 +1,12 @@
 import { MeshError, quote, type ConversationEntry } from "@plexus/core";
 import { toOpenAi } from "./openai.ts";
-import type { Call, Json, MessageFormat, NeutralMessage } from "./neutral-message.ts";
+import {
+  ORIGINAL,
+  type Call,
+  type Json,
+  type MessageFormat,
+  type NeutralMessage,
+} from "./neutral-message.ts";
 import { toUi } from "./to-ui.ts";
 
 const WRITERS = { ui: toUi, openai: toOpenAi };
@@ -57,8 +63,8 @@ function neutralMessagesIn(entries: Iterable<ConversationEntry>): NeutralMessage
       const result = { output: fullOutput ?? output, written, state: failed ? "failed" : "done" };
       Object.assign(calls.get(call.id) ?? {}, result, approval && { approval });
     } else if (entry.type === "note" && entry.mark === "original") {
-      const said = entry.value as NeutralMessage;
-      if (said.role === "system") all.set(said.id, said);
+      const said = ORIGINAL.in(entry)!;
+      if ("role" in said) all.set(said.id, said);
       else Object.assign(all.get(said.id) ?? {}, { original: said.original });
     }
   }

@@ -9,7 +9,7 @@ import {
 } from "@plexus/core";
 import { callEffect, replyEffect } from "../log/transcript.ts";
 import { fromOpenAi, toOpenAi } from "./openai.ts";
-import { NOT_RUN, refusal, type NeutralMessage, type Step } from "./neutral-message.ts";
+import { NOT_RUN, ORIGINAL, refusal, type NeutralMessage, type Step } from "./neutral-message.ts";
 import { toUi } from "./to-ui.ts";
 import { fromUi } from "./ui.ts";
 
@@ -160,5 +160,5 @@ function originalOf(said: NeutralMessage): ConversationEntry[] {
     isDeepStrictEqual(written(), original.messages)
   )
     return [];
-  return [{ type: "note", mark: "original", value: role === "system" ? said : { id, original } }];
+  return [ORIGINAL.of(role === "system" ? said : { id, original })];
 }

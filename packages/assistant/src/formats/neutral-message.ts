@@ -9,6 +9,7 @@ import {
   type WrittenPart,
 } from "@plexus/core";
 import type { z } from "zod";
+import { markedNote } from "../log/notes.ts";
 
 /** `ui`: the `UIMessage`s of the AI SDK. `openai`: the messages of OpenAI's Chat Completions API. */
 export type MessageFormat = "ui" | "openai";
@@ -107,3 +108,8 @@ export function urlOf({ mediaType, data, url }: Attachment): string {
 
 /** The text for a call that has no result yet. */
 export const NO_RESULT = "This call has no result.";
+
+/** The note that keeps an imported message as it was given. A system message has no other entry, so its note holds all of it. */
+export const ORIGINAL = markedNote<NeutralMessage | Pick<NeutralMessage, "id" | "original">>(
+  "original",
+);

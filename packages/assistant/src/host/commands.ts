@@ -27,6 +27,7 @@ import { INPUTS, parse } from "../log/command-inputs.ts";
 import { stopJobs } from "./job-endings.ts";
 import type { OwnedLog } from "./owned-log.ts";
 import { relay } from "./relay.ts";
+import { WITHHELD } from "../log/branch.ts";
 
 /** The commands that change a conversation. */
 export type Change = Exclude<
@@ -39,9 +40,9 @@ export type Change = Exclude<
   | "upgraded"
   | keyof DetailCommands
   | keyof JobCommands
-  | Branching
+  | HistoryCommand
 >;
-type Branching = "edit" | "redo" | "rewind" | "import" | "fork";
+type HistoryCommand = "edit" | "redo" | "rewind" | "import" | "fork";
 
 /** Validates a command and appends its entry, synchronously. A retry under the same id appends nothing. */
 type Decide<K extends Change> = (log: OwnedLog, input: unknown, id: string) => CommandOutput<K>;
@@ -87,12 +88,12 @@ export function decisions(assistant: Assistant): { readonly [K in Change]: Decid
     },
     regenerate: (log, input, id) =>
       once(log, id, () => {
-        const { turn, waiting, messages, unread } = log.state;
+        const { turn, waiting, messages, [WITHHELD]: withheld } = log.state;
         if (turn || waiting.length > 0) {
           const problem = "A turn is running. Stop it, or wait for its end, before you regenerate.";
           throw new MeshError("CONFLICT", problem, { retryable: false });
         }
-        if (messages.length === 0 && unread === undefined) {
+        if (messages.length === 0 && withheld === undefined) {
           throw new MeshError("INVALID_INPUT", "The conversation has no answer to regenerate.");
         }
         const given = contextIn(parse(INPUTS.regenerate, input) ?? {});

@@ -78,8 +78,8 @@ export interface HostParts {
   admitPerson?(thread: string, about: string): Promise<(log: OwnedLog) => void>;
   /** Rejects if this assistant may not speak in the conversations of `home`. */
   admitSpeaking?(home: string): Promise<void>;
-  /** Makes the handlers of edits, forks and imports. */
-  branching?(conversationHost: HostAccess): ThreadKeeper["handlers"];
+  /** Makes the handlers of edits, forks, imports and jobs. */
+  moreHandlers?(conversationHost: HostAccess): ThreadKeeper["handlers"];
   /** Handles the lock threads under which this assistant runs turns that other assistants have handed off to it. */
   readonly handoffRunner: {
     speak(request: SpeakRequest, call: ThreadCall): Promise<SpeakResult>;
@@ -126,7 +126,7 @@ export class ConversationHost implements ThreadKeeper {
     this.handlers = {
       ...Object.fromEntries(changes),
       ...detailCommands(parts.store, decideIfWhole),
-      ...parts.branching?.({
+      ...parts.moreHandlers?.({
         store: parts.store,
         decide: (call, decide) => this.#decide(call, decide),
         hold: ({ thread }, work) =>

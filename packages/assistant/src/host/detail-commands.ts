@@ -7,7 +7,7 @@ import {
 } from "@plexus/core";
 import { entriesBackwards } from "../client/backwards.ts";
 import { DETAIL_INPUTS, checkDetail } from "../log/detail-inputs.ts";
-import { detailsOf } from "../log/details.ts";
+import { detailsNote, detailsOf } from "../log/details.ts";
 import type { OwnedLog } from "./owned-log.ts";
 
 /** Runs a function that may append entries to the conversation's log, and resolves when those entries are stored. */
@@ -57,7 +57,7 @@ export function detailCommands(store: Checkpointer, decide: Decide): ThreadKeepe
       const { json: metadata } = checkDetail(DETAIL_INPUTS.setMetadata, input);
       return once(call, (log) => {
         if (metadata !== (detailsOf(log.state).metadata ?? "{}"))
-          log.add({ type: "note", value: null, metadata, command: call.id });
+          log.add(detailsNote({ metadata, command: call.id }));
       });
     },
     async feedback(input, call) {

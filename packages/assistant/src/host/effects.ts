@@ -5,6 +5,7 @@ import type { RunningTurn } from "../log/running-turn.ts";
 import { recordOf } from "../log/transcript.ts";
 import type { TurnEffects } from "../turn/context.ts";
 import type { OwnedLog } from "./owned-log.ts";
+import type { Note } from "../log/notes.ts";
 
 /** The log that records effects: the conversation's own log, or a proxy that relays entries to the owner. */
 export interface EffectLog extends Pick<OwnedLog, "state" | "add" | "stored"> {
@@ -63,8 +64,8 @@ export class Effects implements TurnEffects {
     }
   }
 
-  attach(name: string, value: unknown): void {
-    this.#attached = { type: "note", value, effect: name };
+  attach(name: string, note: Note<unknown>): void {
+    this.#attached = { ...note, effect: name };
   }
 
   /** Appends the hidden entry that {@link attach} has queued to the log. Returns false if none was queued. */

@@ -2,7 +2,14 @@ import { randomUUID } from "node:crypto";
 import type { Job, JobEntry, SettledQuestion, TurnCost } from "@plexus/core";
 import type { JobOutcome } from "../log/job-commands.ts";
 import { MAX_BATCH, clipped, endingOf, resultsText } from "../log/job-words.ts";
-import { hasEnded, isWithin, jobsNote, ownJobs, type JobRecord } from "../log/jobs.ts";
+import {
+  hasEnded,
+  isWithin,
+  jobsNote,
+  ownJobs,
+  type Delivery,
+  type JobRecord,
+} from "../log/jobs.ts";
 import { contextIn } from "../log/message-context.ts";
 import type { RunningTurn } from "../log/running-turn.ts";
 import { FREE, plus } from "../turn/turn-end.ts";
@@ -11,13 +18,12 @@ import type { OwnedLog } from "./owned-log.ts";
 /* The entries with which the owner of a conversation ends jobs, and gives their results to the model. */
 
 type Log = Pick<OwnedLog, "state" | "add">;
-type Unread = NonNullable<JobRecord["unread"]>;
 
 const MAX_ERROR = 500;
 const ENDED = "The job has ended, so the request is withdrawn.";
 
 /** Ends a background job and the unfinished jobs that it has started, and closes its open approval requests. */
-export function endJob(log: Log, record: JobRecord, outcome: JobOutcome, unread: Unread): void {
+export function endJob(log: Log, record: JobRecord, outcome: JobOutcome, delivery: Delivery): void {
   const { status, text, attachments } = outcome;
   const { id } = record.job;
   for (const { job } of log.state.jobs!.records.values()) {
@@ -25,7 +31,11 @@ export function endJob(log: Log, record: JobRecord, outcome: JobOutcome, unread:
       log.add({ type: "job", job: ended(job, "canceled", `Job ${id} has ended.`) });
   }
   const result = { text, ...(attachments?.length && { attachments }) };
-  log.add({ type: "job", job: ended(record.job, status, text), change: { result, unread } });
+  log.add({
+    type: "job",
+    job: ended(record.job, status, text),
+    change: { result, unread: delivery },
+  });
   const settled = (record.asking ?? []).map(({ id: question, call }): SettledQuestion => {
     const answer = { type: "answer", id: question, command: `withdrawn ${question}` } as const;
     const withdrawn = { ...answer, approved: false, reason: ENDED, ended: "withdrawn" } as const;

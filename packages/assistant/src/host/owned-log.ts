@@ -16,6 +16,7 @@ import { DEFAULT_SHOWN, stamped, type Shown } from "../log/shown.ts";
 import { threadStateOf, type ConversationState } from "../log/state.ts";
 import { Broadcast } from "./broadcast.ts";
 import type { RecentState, RecentStates } from "./recent-states.ts";
+import { noteOf } from "../log/notes.ts";
 
 /** The log of a conversation while this process owns it: an entry changes the state at once, is stored, and then reaches the readers. */
 export class OwnedLog implements AsyncDisposable {
@@ -142,7 +143,7 @@ export class OwnedLog implements AsyncDisposable {
     do await this.#log.stored();
     while (this.#needsSnapshot && this.#log.isBehind);
     if (!this.#needsSnapshot) return;
-    this.add({ type: "note", value: null });
+    this.add(noteOf(null));
     this.#log.flush();
     this.#needsSnapshot = false;
     this.#log.snapshotIfDue((most) => encodeState(this.state, most), true);

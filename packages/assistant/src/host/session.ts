@@ -16,6 +16,7 @@ import { endOf } from "../turn/turn-end.ts";
 import { Effects } from "./effects.ts";
 import { afterTurnOfJobs, announceJobs } from "./job-endings.ts";
 import type { OwnedLog } from "./owned-log.ts";
+import { WITHHELD } from "../log/branch.ts";
 
 /** Executes a turn, or resumes it after its recorded steps. An exception fails the turn. */
 export type RunTurn = (context: TurnContext) => Promise<TurnOutcome>;
@@ -143,7 +144,7 @@ export class Session {
       turn,
       inputs: idsOf(inputs),
       ...(regenerates && { regenerates }),
-      ...(regenerates && state.unread?.turn === regenerates && { retries: true as const }),
+      ...(regenerates && state[WITHHELD]?.turn === regenerates && { retries: true as const }),
       ...continuedBy(state, inputs),
       ...(speaker && { speaker }),
       ...(this.#keysByCall() && { keyedByCall: true as const }),

@@ -1,11 +1,15 @@
 import type { ConversationEntry, PromptMessage, RewindEntry } from "@plexus/core";
 import { detailsOf, type DetailedState } from "./details.ts";
 import type { Input } from "./running-turn.ts";
+import { markedNote } from "./notes.ts";
 
 /* docs/internals/decisions/branches.md explains how an edit abandons entries of a log that only grows. */
 
+/** The stored name of the state's field for the messages that a check or a refusal has kept from the model. */
+export const WITHHELD = "unread";
+
 /** The fields of a state that decide what a model reads next, and who answers. An edit takes them back to an earlier position. */
-const FIELDS = ["summary", "lessons", "unread", "lastTurn", "lastContext", "speaker"] as const;
+const FIELDS = ["summary", "lessons", WITHHELD, "lastTurn", "lastContext", "speaker"] as const;
 
 type Fields = { [Field in (typeof FIELDS)[number]]?: unknown };
 
@@ -24,15 +28,8 @@ export function branchOf(state: Omit<Branch, "untitled">): Branch {
   return { ...fields, messages: [...state.messages], waiting: [...state.waiting] };
 }
 
-/** Builds the entry that restores an earlier state after an edit. Its type is `note`, which all releases hide from customers. */
-export function restoring(branch: Branch): ConversationEntry {
-  return { type: "note", value: branch, mark: "branch" };
-}
-
-/** The branch in an entry that {@link restoring} has made. */
-export function branchIn(entry: ConversationEntry): Branch | undefined {
-  return entry.type === "note" && entry.mark === "branch" ? (entry.value as Branch) : undefined;
-}
+/** The note that restores an earlier state after an edit. */
+export const BRANCH = markedNote<Branch>("branch");
 
 /** Replaces the fields of a state by those of a branch. */
 export function restore(

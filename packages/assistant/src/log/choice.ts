@@ -1,4 +1,5 @@
 import type { ConversationEntry, SharedBudget } from "@plexus/core";
+import { stepNote } from "./notes.ts";
 
 /** The name of the effect that holds a turn's {@link Choice}. */
 export const CHOICE_EFFECT = "choice";
@@ -15,8 +16,9 @@ export interface Choice {
   })[];
 }
 
+export const CHOICE = stepNote<Choice>(/^choice$/);
+
 /** The names of the assistants that a turn's `tools` function returned, if this entry records that function's result. */
 export function colleaguesIn(entry: ConversationEntry): readonly string[] {
-  const isChoice = entry.type === "note" && entry.effect === CHOICE_EFFECT;
-  return (isChoice && (entry.value as Choice).colleagues) || [];
+  return CHOICE.in(entry)?.colleagues ?? [];
 }

@@ -1,4 +1,5 @@
 import { MeshError, type ConversationEntry } from "@plexus/core";
+import { markedNote } from "./notes.ts";
 
 /** Where a conversation that began with an import or a fork has come from. */
 export interface Origin {
@@ -15,20 +16,19 @@ interface Copied {
 }
 
 /** Marks a copy as incomplete. It is the first entry of an import or a fork, and ends each of its writes except the final one. */
-export const COPYING: ConversationEntry = { type: "note", value: null, mark: "copying" };
+export const COPYING = markedNote<null>("copying").of(null);
 
 /** The last entry of an import or a fork. */
-export function copied(origin: Origin): ConversationEntry {
-  return { type: "note", value: origin, mark: "copied" };
-}
+export const COPIED = markedNote<Origin>("copied");
 
 /** Applies a `copying` or `copied` note to the state. */
 export function applyCopyMark(state: Copied, entry: ConversationEntry): void {
   if (entry.type !== "note") return;
   if (entry.mark === "copying") state.copying = true;
-  if (entry.mark !== "copied") return;
+  const origin = COPIED.in(entry);
+  if (origin === undefined) return;
   delete state.copying;
-  state.origin = entry.value as Origin;
+  state.origin = origin;
 }
 
 /** Whether a log ends in an unfinished import or fork. `entries` are the log's newest entries, oldest first. */

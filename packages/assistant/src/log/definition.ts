@@ -1,6 +1,7 @@
 import type { ConversationEntry, SummaryOptions, TurnDefinition } from "@plexus/core";
 import type { JsonSchema, ModelRequest, ToolSpec } from "@plexus/llm";
 import type { RunningTurn } from "./running-turn.ts";
+import { stepNote } from "./notes.ts";
 
 /* docs/internals/decisions/recorded-definitions.md explains what a turn records of its definition, and when. */
 
@@ -78,18 +79,13 @@ export interface KnowsDefinitions {
   readonly deletedAt?: number;
 }
 
-const PREFIX = "definition.";
 /** Bounds the state. A definition that has dropped out of the list is stored again. */
 const MAX_DIGESTS = 128;
 
 /** The effect name under which a turn stores its nth record of the assistant's definition. */
-export const definitionEffect = (number: number): string => PREFIX + number;
+export const definitionEffect = (number: number): string => `definition.${number}`;
 
-/** The value of an entry, if it is a {@link DefinitionNote}. */
-export function definitionIn(entry: ConversationEntry): DefinitionNote | undefined {
-  const isNote = entry.type === "note" && entry.effect?.startsWith(PREFIX);
-  return isNote ? (entry.value as DefinitionNote) : undefined;
-}
+export const DEFINITION = stepNote<DefinitionNote>(/^definition\./);
 
 /** The digests of the definitions, tool lists and skill texts that the log already stores, and that need not be stored again. */
 export function storedDigests({ definitions, deletedAt = 0 }: KnowsDefinitions): readonly string[] {
@@ -100,7 +96,7 @@ export function storedDigests({ definitions, deletedAt = 0 }: KnowsDefinitions):
 export function applyDefinition(state: KnowsDefinitions, entry: ConversationEntry): void {
   const isEdit = entry.type === "note" && entry.mark === "branch";
   if (isEdit || entry.type === "deleted") delete state.definitions;
-  const note = definitionIn(entry);
+  const note = DEFINITION.in(entry);
   if (!note?.body && !note?.texts) return;
   const { digest, body, texts = {} } = note;
   const added = [...(body ? [digest, body.tools] : []), ...Object.keys(texts)];
@@ -111,7 +107,7 @@ export function applyDefinition(state: KnowsDefinitions, entry: ConversationEntr
 
 /** The field `definition` for the end of a turn: the one with which the turn began, also after a hand-off or a deploy. */
 export function definitionOfTurn(turn: RunningTurn): { definition?: TurnDefinition } {
-  const [first] = (turn.earlier[0] ?? turn).steps.flatMap((one) => definitionIn(one) ?? []);
+  const [first] = (turn.earlier[0] ?? turn).steps.flatMap((one) => DEFINITION.in(one) ?? []);
   if (first === undefined) return {};
   const { digest, version } = first;
   return { definition: { digest, ...(version !== undefined && { version }) } };

@@ -41,6 +41,13 @@ export interface DetailedState {
   readonly deletedAt?: number;
 }
 
+type DetailsNote = Extract<ConversationEntry, { type: "note"; command: string }>;
+
+/** Builds the note that sets a conversation's metadata, or records that a model was asked for its title. */
+export function detailsNote(fields: Omit<DetailsNote, "type" | "value">): DetailsNote {
+  return { type: "note", value: null, ...fields };
+}
+
 /** The details that were collected since the last deletion. */
 export function detailsOf({ details, deletedAt = 0 }: DetailedState): Details {
   return details?.since === deletedAt ? details : { since: deletedAt, outcomes: {} };

@@ -8,10 +8,14 @@ import type {
 } from "@plexus/core";
 import type { Recorded } from "@plexus/workflow";
 import { systemNote } from "./transcript.ts";
+import { markedNote } from "./notes.ts";
 
 /* The jobs of a conversation, as the fold of its entries. docs/internals/jobs.md explains the design. */
 
 type Change = NonNullable<JobEntry["change"]>;
+
+/** When the model gets a result. `wakes`: in a new turn. `due`: likewise, without waiting for other jobs. `quiet`: in the next turn. */
+export type Delivery = NonNullable<Change["unread"]>;
 
 /** A job in a conversation's state. Only jobs that this conversation started have `work`; their descendants are copies for display. */
 export interface JobRecord {
@@ -23,7 +27,8 @@ export interface JobRecord {
   /** The job's result, truncated once the model has read it. The log entry at `resultAt` keeps the full result. */
   result?: NonNullable<Change["result"]>;
   resultAt?: readonly [after: number, upTo: number];
-  unread?: NonNullable<Change["unread"]>;
+  /** Set until the model has read the result: how the result is to be delivered. */
+  unread?: Delivery;
   /** The position of the entry that has given the result to the model. */
   readAt?: number;
   messages?: NonNullable<Change["message"]>[];
@@ -106,11 +111,8 @@ export function dueJobs(state: Pick<State, "jobs">): JobRecord[] {
 /** The id of the conversation that an assistant has for its job of this number. */
 export const jobConversation = (seed: string, number: number): string => `job:${seed}:${number}`;
 
-export const jobsNote = (value: JobsNote): ConversationEntry => ({
-  type: "note",
-  value,
-  mark: "jobs",
-});
+const JOBS = markedNote<JobsNote>("jobs");
+export const jobsNote = (value: JobsNote): ConversationEntry => JOBS.of(value);
 
 /** Applies the part of an entry that concerns jobs. */
 export function applyJobs(state: State, recorded: Recorded<ConversationEntry>, before: number) {
@@ -118,7 +120,7 @@ export function applyJobs(state: State, recorded: Recorded<ConversationEntry>, b
   if (entry.type === "job") {
     applyChange(jobsOf(state), entry, [before, position]);
   } else if (entry.type === "note" && entry.mark === "jobs") {
-    applyNote(state, entry.value as JobsNote, position);
+    applyNote(state, JOBS.in(entry)!, position);
   } else if (entry.type === "deleted") {
     delete state.jobs;
     if (entry.jobConversations) state.deletedJobs = entry.jobConversations;

@@ -1,4 +1,5 @@
 import type { RunningTurn } from "./running-turn.ts";
+import { stepNote } from "./notes.ts";
 
 /** Records how a prompt had to be reduced before a model accepted it. Later turns start from this, and skip the refused attempts. */
 export interface PromptReduction {
@@ -18,10 +19,11 @@ export interface PromptReduction {
 const REDUCTION_TTL_MS = 3_600_000;
 /** Maximum number of models for which refused prompt content is remembered. Hand-offs move a conversation between a few models. */
 const MAX_MODELS = 4;
-const PREFIX = "lessons.";
+
+export const REDUCTION = stepNote<PromptReduction>(/^lessons\.|^refused$/);
 
 /** The effect name under which a step records how its prompt was reduced before the model accepted it. */
-export const reductionEffect = (step: number): string => PREFIX + step;
+export const reductionEffect = (step: number): string => `lessons.${step}`;
 
 /** The effect name under which a turn records the content to blame, when the model has refused every reduced prompt. */
 export const REFUSED_EFFECT = "refused";
@@ -34,9 +36,8 @@ export function withReductionsOf(
 ): readonly PromptReduction[] {
   let all = older;
   for (const step of [...turn.earlier, turn].flatMap(({ steps }) => steps)) {
-    const counts = step.effect?.startsWith(PREFIX) || (hasFailed && step.effect === REFUSED_EFFECT);
-    if (step.type !== "note" || !counts) continue;
-    const reduction = step.value as PromptReduction;
+    const reduction = REDUCTION.in(step);
+    if (!reduction || (step.effect === REFUSED_EFFECT && !hasFailed)) continue;
     all = [...all.filter(({ model }) => model !== reduction.model), reduction].slice(-MAX_MODELS);
   }
   return all;

@@ -20,7 +20,7 @@ import {
 import { decodeEvents, decodeParts, type Recorded } from "@plexus/workflow";
 import { applyDefinition, type KnowsDefinitions } from "./definition.ts";
 import { applyDetails, type Details } from "./details.ts";
-import { branchIn, restore, rewindReceipt } from "./branch.ts";
+import { BRANCH, WITHHELD, restore, rewindReceipt } from "./branch.ts";
 import { applyCopyMark, type Origin } from "./copy.ts";
 import { REFUSED_EFFECT, withReductionsOf, type PromptReduction } from "./prompt-reductions.ts";
 import { applyJobs, type JobConversations, type JobsState } from "./jobs.ts";
@@ -49,7 +49,7 @@ export interface ConversationState extends Pick<KnowsDefinitions, "definitions">
   /** The messages, files and prompt sizes that models have refused in this conversation, so that later prompts avoid them. */
   lessons?: readonly PromptReduction[];
   /** The messages of the last turn, if `messages` lacks their content. `stubs` is the number of placeholders for them in `messages`. */
-  unread?: { readonly turn: string; readonly inputs: MessageEntry[]; readonly stubs: number };
+  [WITHHELD]?: { readonly turn: string; readonly inputs: MessageEntry[]; readonly stubs: number };
   /** The beginning of the first message, until a title is set. Absent if there is no message, so that the conversation does not exist. */
   title?: string;
   /** The conversation's metadata, feedback and other list details. May predate a deletion, so read it with `detailsOf`. */
@@ -191,7 +191,7 @@ export function apply(
       return receive(state, rewindReceipt(entry.id), [before]);
     case "note":
       applyCopyMark(state, entry);
-      if (branchIn(entry)) restore(state, branchIn(entry)!);
+      if (entry.mark === "branch") restore(state, BRANCH.in(entry)!);
       if (colleaguesIn(entry).length > 0) addColleagues(state, colleaguesIn(entry));
       return;
     case "seat":
@@ -222,7 +222,7 @@ export function apply(
       delete state.edits;
       delete state.copying;
       delete state.origin;
-      delete state.unread;
+      delete state[WITHHELD];
       delete state.title;
       delete state.lastTurn;
       delete state.lastContext;
@@ -266,9 +266,9 @@ function begin(state: ConversationState, entry: TurnStartEntry, startedAt: numbe
     ...(keyedByCall && { keyedByCall }),
     ...continuationOf(state, entry, inputs),
   };
-  const { unread } = state;
-  delete state.unread;
-  const retried = entry.retries ? unread : undefined;
+  const withheld = state[WITHHELD];
+  delete state[WITHHELD];
+  const retried = entry.retries ? withheld : undefined;
   if (retried) inputs.splice(1, 0, ...retried.inputs);
   state.turn = { id, startedAt, ...(speaker && { speaker }), inputs, ...fresh };
   if (retried) state.messages.length -= retried.stubs;
@@ -319,7 +319,7 @@ function end(state: ConversationState, { summary, error }: TurnEndEntry): void {
   const inputs = turn.inputs.filter((one) => one.type === "message");
   if (inputs.length > 0 && (isDropped || wasWithheld(turn))) {
     const isPlain = turn.earlier.length === 0 && !summary;
-    state.unread = { turn: turn.id, inputs, stubs: isPlain ? added.length : 0 };
+    state[WITHHELD] = { turn: turn.id, inputs, stubs: isPlain ? added.length : 0 };
   }
   for (const message of added) messages.push(message);
   if (summary === undefined || isDropped) return;
@@ -349,10 +349,10 @@ function beforeHandoff(turn: RunningTurn): PromptMessage[] {
 
 /** Whether checks have let none of a turn's messages pass, and have asked nobody about them. */
 function wasWithheld(turn: RunningTurn): boolean {
-  const isUnread = (one: Input) =>
+  const isWithheld = (one: Input) =>
     one.type === "regenerate" || (one.type === "message" && admittedText(one, turn) === undefined);
   const isQuiet = turn.steps.every((one) => one.type === "note" || isNotice(one));
-  return isQuiet && turn.inputs.every(isUnread);
+  return isQuiet && turn.inputs.every(isWithheld);
 }
 
 /** Whether the request itself was rejected: as invalid, for a file that the model cannot read, or by the provider's content filter. */

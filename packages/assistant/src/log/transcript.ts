@@ -13,6 +13,7 @@ import {
   type ReportEntry,
 } from "@plexus/core";
 import type { Input, RunningTurn } from "./running-turn.ts";
+import { stepNote } from "./notes.ts";
 
 /* Converts the entries of a turn to the messages that a model reads. */
 
@@ -33,15 +34,18 @@ const NOTICE = "notice.";
 
 /** The name of the effect that holds the value of an `output` schema. */
 export const OUTPUT_EFFECT = "output";
+export const OUTPUT = stepNote<unknown>(/^output$/);
 
 /** The name of the effect that holds the reply of a step. */
 export const replyEffect = (step: number): string => `model.${step}`;
 
 /** The name of the effect that holds a reply before its checks, derived from the reply's effect name. */
 export const draftEffect = (reply: string): string => `${reply}.draft`;
+export const DRAFT = stepNote<ReplyEntry>(/\.draft$/);
 
 /** The name of the effect that holds a message's text after its checks, or null if the checks withheld the message. */
 export const admissionEffect = (message: string): string => `admission.${message}`;
+export const ADMISSION = stepNote<string | null>(/^admission\./);
 
 /** The effect name of a notice: a reply that tells the user about a withheld input. A notice may quote the input, so no model reads it. */
 export const noticeEffect = (input: string): string => NOTICE + input;
@@ -51,8 +55,8 @@ export const isNotice = ({ effect = "" }: ConversationEntry): boolean => effect.
 
 /** The text of a message that the model may read. Undefined if checks withheld the message, or if the turn ended before they ran. */
 export function admittedText(message: MessageEntry, turn: RunningTurn): string | undefined {
-  const admission = recordOf(turn, admissionEffect(message.id));
-  if (admission?.type === "note") return (admission.value as string | null) ?? undefined;
+  const admitted = ADMISSION.in(recordOf(turn, admissionEffect(message.id)));
+  if (admitted !== undefined) return admitted ?? undefined;
   return message.guarded ? undefined : message.text;
 }
 
@@ -263,8 +267,7 @@ function refusalOf(answer: Extract<Input, { type: "answer" }>, turn: RunningTurn
 /** A user's reason is quoted, so that it does not read as part of the system's note. */
 function reasonOf({ id, reason, guarded }: AnswerEntry, turn: RunningTurn): string {
   if (!guarded) return reason ? ` Reason: ${reason}` : "";
-  const admission = recordOf(turn, admissionEffect(id));
-  const text = admission?.type === "note" ? admission.value : null;
+  const text = ADMISSION.in(recordOf(turn, admissionEffect(id))) ?? null;
   if (text === null) return " The user's reason was withheld from you.";
   return ` Reason, in the user's words: ${JSON.stringify(text)}`;
 }

@@ -8,7 +8,14 @@ import type { Ask, Memory, Models } from "@plexus/llm";
 import type { DefinitionBody, DefinitionNote, RecordedTool } from "../log/definition.ts";
 import type { RunningTurn } from "../log/running-turn.ts";
 import type { ConversationState } from "../log/state.ts";
-import { callEffect, draftEffect, recordOf, replyEffect, resultOf } from "../log/transcript.ts";
+import {
+  DRAFT,
+  callEffect,
+  draftEffect,
+  recordOf,
+  replyEffect,
+  resultOf,
+} from "../log/transcript.ts";
 import type { BindableTool } from "../turn/bound-tool.ts";
 import type { TurnContext } from "../turn/context.ts";
 import { rankKey } from "../turn/definition.ts";
@@ -60,7 +67,7 @@ const NO_ANSWER = { text: "", toolCalls: [] } as unknown as ReplyEntry;
 export function modelReply(turn: RunningTurn, step: number): ReplyEntry | undefined {
   const name = replyEffect(step);
   const draft = recordOf(turn, draftEffect(name));
-  return (draft?.type === "note" ? draft.value : recordOf(turn, name)) as ReplyEntry | undefined;
+  return DRAFT.in(draft) ?? (recordOf(turn, name) as ReplyEntry | undefined);
 }
 
 /**

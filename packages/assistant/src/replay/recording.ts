@@ -15,7 +15,7 @@ import { entriesBackwards } from "../client/backwards.ts";
 import { listAllConversations, matches, type ListAllOptions } from "../client/list-all.ts";
 import { importedEntries } from "../formats/import.ts";
 import { isUnfinished } from "../log/copy.ts";
-import { definitionIn } from "../log/definition.ts";
+import { DEFINITION } from "../log/definition.ts";
 import { overviewOf } from "../log/overview.ts";
 import { apply, readState, threadStateOf } from "../log/state.ts";
 import { factsOf } from "../turn/memory.ts";
@@ -150,7 +150,7 @@ async function readFacts(
   for (const { event } of entries) {
     if (event.type === "turn-start") speaker = event.speaker ?? assistant;
     if (event.type === "handoff") speaker = event.to;
-    const { digest = "", body, briefing } = definitionIn(event) ?? {};
+    const { digest = "", body, briefing } = DEFINITION.in(event) ?? {};
     if (body) memories.set(digest, body.memory);
     const name = memories.get(digest);
     if (briefing === undefined || name === undefined) continue;

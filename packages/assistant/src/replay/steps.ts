@@ -11,9 +11,9 @@ import {
 import type { Ask, Models, ToolSpec } from "@plexus/llm";
 import { applyWithReferences } from "../files/fold.ts";
 import { loaded } from "../files/turn-files.ts";
-import { branchIn } from "../log/branch.ts";
+import { BRANCH } from "../log/branch.ts";
 import {
-  definitionIn,
+  DEFINITION,
   type DefinitionBody,
   type DefinitionNote,
   type RecordedTool,
@@ -102,7 +102,7 @@ export async function* replaySteps(
   };
   for (const entry of entries) {
     const { event } = entry;
-    if (event.type === "turn-end" || event.type === "handoff" || branchIn(event)) yield* running();
+    if (event.type === "turn-end" || event.type === "handoff" || BRANCH.in(event)) yield* running();
     reader.learn(event, entry.at);
     applyWithReferences(state, entry, 0, (digest, file) => files.set(digest, file));
   }
@@ -127,7 +127,7 @@ class PartReader {
   }
 
   learn(entry: ConversationEntry, at: number): void {
-    const note = definitionIn(entry);
+    const note = DEFINITION.in(entry);
     if (note) this.#notedAt.set(note, at);
     if (note?.body) this.#bodies.set(note.digest, note.body);
     for (const [digest, text] of Object.entries(note?.texts ?? {})) this.#texts.set(digest, text);
@@ -235,7 +235,7 @@ function stepGroupsOf(turn: RecordedPart["turn"]): StepGroup[] {
   const groups: StepGroup[] = [{ note: undefined, steps: [] }];
   let last = releasedReply({ turn }) ? 1 : 0;
   for (const entry of turn.steps) {
-    const note = definitionIn(entry);
+    const note = DEFINITION.in(entry);
     if (note) groups.push({ note, steps: [] });
     const step = Number(REPLY.exec(entry.effect ?? "")?.[1]);
     if (step > last) groups.at(-1)!.steps.push((last = step));

@@ -1,7 +1,7 @@
 import type { MessageContext } from "@plexus/core";
 import type { Log } from "@plexus/llm";
 import type { Assistant } from "../assistant.ts";
-import { CHOICE_EFFECT, type Choice } from "../log/choice.ts";
+import { CHOICE, CHOICE_EFFECT, type Choice } from "../log/choice.ts";
 import { recordOf } from "../log/transcript.ts";
 import { assertBudgets, asserterFor, listOf, type AssistantBudget } from "../options.ts";
 import { isToolClient, type AssistantTool, type ToolClient } from "../tool-list.ts";
@@ -16,8 +16,7 @@ export interface ChoiceContext extends Pick<TurnContext, "thread" | "turn" | "ef
 
 /** The choice that an earlier process has recorded for this turn. */
 export function recordedChoice({ turn }: Pick<ChoiceContext, "turn">): Choice | undefined {
-  const entry = recordOf(turn, CHOICE_EFFECT);
-  return entry?.type === "note" ? (entry.value as Choice) : undefined;
+  return CHOICE.in(recordOf(turn, CHOICE_EFFECT));
 }
 
 /**

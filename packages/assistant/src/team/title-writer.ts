@@ -14,7 +14,7 @@ import { asStep } from "@plexus/workflow";
 import type { Assistant } from "../assistant.ts";
 import { Source } from "../client/source.ts";
 import { MAX_TITLE_LENGTH, titleLine } from "../log/detail-inputs.ts";
-import { detailsOf } from "../log/details.ts";
+import { detailsNote, detailsOf } from "../log/details.ts";
 import { firstPart, requestOf, type RunningTurn } from "../log/running-turn.ts";
 import { isNote } from "../log/transcript.ts";
 import { budgetsOf } from "../turn/budget.ts";
@@ -76,7 +76,7 @@ export class TitleWriter {
     const assistant = { ...this.#assistant, ...(chosen && { budget: chosen }) };
     const budget = budgetsOf({ mesh: this.#mesh, assistant, home: name, thread, turn, state });
     const [command, cancel] = [randomUUID(), new AbortController()];
-    log.add({ type: "note", value: null, asksTitle: true, command });
+    log.add(detailsNote({ asksTitle: true, command }));
     const running: Promise<void> = log
       .stored()
       .then(() => this.#write({ thread, turn, command, prompt, budget, signal: cancel.signal }))

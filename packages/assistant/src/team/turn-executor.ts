@@ -2,7 +2,7 @@ import { toMeshError } from "@plexus/core";
 import { JsonForm, openMemory, openModels, type Models, type Tool } from "@plexus/llm";
 import type { Mesh } from "@plexus/mesh";
 import type { Assistant } from "../assistant.ts";
-import { CHOICE_EFFECT, type Choice } from "../log/choice.ts";
+import { CHOICE, CHOICE_EFFECT, type Choice } from "../log/choice.ts";
 import { listOf } from "../options.ts";
 import { openSkills } from "../skills/open.ts";
 import type { TurnContext, TurnOutcome } from "../turn/context.ts";
@@ -97,10 +97,9 @@ export class TurnExecutor implements AsyncDisposable {
     const assistant = await chosenDefinition(site, opened, mesh.log);
     const team = this.team.with(assistant);
     const offered = this.equip(assistant, context, await team.toolsOf(context, values));
-    const { value } = await context.effects.record(CHOICE_EFFECT, () => ({
-      type: "note",
-      value: this.#choiceOf(assistant, team, offered),
-    }));
+    const { value } = await context.effects.record(CHOICE_EFFECT, () =>
+      CHOICE.of(this.#choiceOf(assistant, team, offered)),
+    );
     // After a takeover the function may return more tools, but the turn keeps the tools that it began with.
     const tools = offered.filter(({ name }) => value.tools?.includes(name) ?? true);
     return { ...common, assistant, tools, ...(await this.route(assistant, opened)) };

@@ -22,6 +22,7 @@ import { approvedKey, callKey, isSameCall, questionId } from "./call-key.ts";
 import { functionBounds, type TurnSetting } from "./setting.ts";
 import { UNKNOWN_TOOL, countToolCall, reportToolFailure } from "./tool-outcomes.ts";
 import { admitOutput, resultOfOutput, whyUserCannotAnswer } from "./user-calls.ts";
+import { noteOf } from "../log/notes.ts";
 
 type CallEntry = ToolResultEntry | QuestionEntry;
 
@@ -64,8 +65,7 @@ export class StepCalls {
     const tool = named && (await bindTool(setting, named, call, true));
     const { effects, remarks } = setting;
     const effect = async <T>(rule: string, run: () => Promise<T>) =>
-      (await effects.record(rule, async () => ({ type: "note", value: await run() }) as const))
-        .value;
+      (await effects.record(rule, async () => noteOf(await run()))).value;
     const site = { effect, ...functionBounds(setting) };
     const ruling = tool && (await approvalDecisionOn(tool, call.input, name, site));
     return effects.record(name, async (effectKey): Promise<CallEntry> => {

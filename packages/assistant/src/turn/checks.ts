@@ -8,6 +8,8 @@ import {
 } from "@plexus/core";
 import { MAX_QUESTIONS } from "../log/state.ts";
 import {
+  ADMISSION,
+  DRAFT,
   admissionEffect,
   admittedText,
   draftEffect,
@@ -75,7 +77,7 @@ export async function checkedReply(
     const value = await ask(key);
     const { inputTokens, outputTokens, costUsd, unpriced } = value;
     const cost = { inputTokens, outputTokens, costUsd, ...(unpriced && { unpriced }) };
-    return { type: "note", value, cost } as const;
+    return { ...DRAFT.of(value), cost };
   });
   const subject = { text: draft.text, toolCalls: draft.toolCalls };
   objectIn(setting, draft);
@@ -131,7 +133,7 @@ async function judgeMessage(setting: TurnSetting, message: MessageEntry): Promis
   const value = passes ? judgement.text : null;
   // Record that the checks saw the real files rather than placeholders. `readHostState` relies on this flag.
   const mark = attachments.length > 0 && { sawFiles: true };
-  await setting.effects.record(admissionEffect(id), () => ({ type: "note", value, ...mark }));
+  await setting.effects.record(admissionEffect(id), () => ({ ...ADMISSION.of(value), ...mark }));
   return judgement;
 }
 

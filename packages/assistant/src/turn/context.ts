@@ -12,6 +12,7 @@ import type { DraftWriter } from "../log/draft-pieces.ts";
 import type { Progress } from "../log/frames.ts";
 import type { RunningTurn } from "../log/running-turn.ts";
 import type { ConversationState } from "../log/state.ts";
+import type { Note } from "../log/notes.ts";
 
 /** Executes and records the effects of a turn. */
 export interface TurnEffects {
@@ -28,7 +29,7 @@ export interface TurnEffects {
     run: (key: string) => E | Promise<E>,
   ): Promise<E>;
   /** Queues a hidden log entry for the same write as the turn's next entry, replacing any hidden entry that is still queued. */
-  attach(name: string, value: unknown): void;
+  attach(name: string, note: Note<unknown>): void;
   /** Runs a wait that another process could resume. During a drain, `signal` aborts once only such waits remain. */
   resumable<T>(wait: () => Promise<T>): Promise<T>;
 }

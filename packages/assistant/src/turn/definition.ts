@@ -1,8 +1,8 @@
 import { jsonDigest, quote, type LoopMemory, type MessageContext } from "@plexus/core";
 import type { Models } from "@plexus/llm";
 import {
+  DEFINITION,
   definitionEffect,
-  definitionIn,
   storedDigests,
   type DefinitionBody,
   type DefinitionNote,
@@ -129,7 +129,8 @@ export class DefinitionRecorder {
     const { state, effects } = this.#site;
     const { digest, body, tools } = this.#described!;
     const [notes, stored] = [this.#notes(), storedDigests(state)];
-    const value = { digest, version: this.#version, ...this.#read };
+    const version = this.#version !== undefined && { version: this.#version };
+    const value = { digest, ...version, ...this.#read };
     const { body: _, tools: __, texts: ___, ...last } = notes.at(-1) ?? {};
     if (notes.length > 0 && jsonDigest(last) === jsonDigest(value)) return;
     const content = !stored.includes(digest) && {
@@ -138,14 +139,19 @@ export class DefinitionRecorder {
     };
     const unstored = (value.loaded ?? []).flatMap((name) => {
       const [key, text] = [body.skills?.texts[name], this.#site.skills?.texts.get(name)];
-      return key === undefined || stored.includes(key) ? [] : [[key, text] as const];
+      return key === undefined || text === undefined || stored.includes(key)
+        ? []
+        : [[key, text] as const];
     });
     const texts = unstored.length > 0 && { texts: Object.fromEntries(unstored) };
-    effects.attach(definitionEffect(notes.length + 1), { ...value, ...content, ...texts });
+    effects.attach(
+      definitionEffect(notes.length + 1),
+      DEFINITION.of({ ...value, ...content, ...texts }),
+    );
   }
 
   #notes({ turn } = this.#site): DefinitionNote[] {
-    return turn.steps.flatMap((one) => definitionIn(one) ?? []);
+    return turn.steps.flatMap((one) => DEFINITION.in(one) ?? []);
   }
 }
 

@@ -1,6 +1,6 @@
 import { MeshError, type ReplyEntry } from "@plexus/core";
 import type { Answer, Ask, JsonForm, JsonSchema } from "@plexus/llm";
-import { OUTPUT_EFFECT } from "../log/transcript.ts";
+import { OUTPUT, OUTPUT_EFFECT } from "../log/transcript.ts";
 import type { TurnSetting } from "./setting.ts";
 
 /**
@@ -37,7 +37,7 @@ export function askWithSchema(schema: JsonSchema, ask: Ask): Ask {
 /** Records the object of a final reply for the end of the turn. Rejects with `INVALID_OUTPUT`. */
 export async function keepOutput(setting: TurnSetting, reply: ReplyEntry): Promise<void> {
   const value = objectIn(setting, reply);
-  if (value) await setting.effects.record(OUTPUT_EFFECT, () => ({ type: "note", ...value }));
+  if (value) await setting.effects.record(OUTPUT_EFFECT, () => OUTPUT.of(value.value));
 }
 
 /** Parses a final reply with the `output` schema. Returns undefined if the reply need not be an object. Throws `INVALID_OUTPUT`. */

@@ -9,9 +9,10 @@ import {
 } from "@plexus/core";
 import type { Ask } from "@plexus/llm";
 import {
+  REDUCTION,
   REFUSED_EFFECT,
-  reductionEffect,
   recall,
+  reductionEffect,
   type PromptReduction,
 } from "../log/prompt-reductions.ts";
 import { recordOf } from "../log/transcript.ts";
@@ -33,6 +34,7 @@ import { labelled } from "./reply-parts.ts";
 import type { ModelStep } from "./reply.ts";
 import type { TurnSetting } from "./setting.ts";
 import { summaryOptions } from "./summary.ts";
+import { noteOf } from "../log/notes.ts";
 
 /** No model's context holds more tokens than this, so a larger prompt is shortened without waiting for the provider to refuse it. */
 const MAX_TOKENS = 2_000_000;
@@ -103,7 +105,7 @@ export class PromptSearch {
           return tried.reply;
         }
         const value = await this.#next(step, composition, attempt, tried);
-        recorded = await effects.record(name, () => ({ type: "note", value }) as const);
+        recorded = await effects.record(name, () => noteOf(value));
       }
       this.#prompter.discardRequest();
       attempt = (recorded as { readonly value: unknown }).value as Attempt;
@@ -226,7 +228,7 @@ export class PromptSearch {
       omitted: [...new Set(omitted)],
       doubtful,
     };
-    await effects.record(name, () => ({ type: "note", value }) as const);
+    await effects.record(name, () => REDUCTION.of(value));
   }
 }
 

@@ -1,6 +1,6 @@
 import { conversationAt, type MessageContext } from "@plexus/core";
 import { owedCalls } from "../log/deferred.ts";
-import { admissionEffect } from "../log/transcript.ts";
+import { ADMISSION, admissionEffect } from "../log/transcript.ts";
 import { listOf } from "../options.ts";
 import type { TurnSetting } from "./setting.ts";
 import { valuesOf } from "./turn-values.ts";
@@ -13,7 +13,7 @@ export async function admitReasons(setting: TurnSetting): Promise<void> {
   for (const { id, reason, guarded } of owedCalls(setting.turn)) {
     if (!guarded || reason === undefined) continue;
     const value = (await checked(setting, reason, `reason.${id}`)) ?? null;
-    await setting.effects.record(admissionEffect(id), () => ({ type: "note", value }));
+    await setting.effects.record(admissionEffect(id), () => ADMISSION.of(value));
   }
 }
 

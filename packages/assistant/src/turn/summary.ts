@@ -4,6 +4,7 @@ import { refusalIn } from "../prompt/refusal.ts";
 import { askOf, callOptions, withBytes } from "./reply.ts";
 import type { TurnSetting } from "./setting.ts";
 import { costOf } from "./turn-end.ts";
+import { noteOf } from "../log/notes.ts";
 
 /** Default token count above which a summary replaces older messages, so that a turn's cost does not grow with the conversation. */
 const SUMMARY_TOKENS = 32_000;
@@ -32,16 +33,16 @@ export function summarizer(setting: TurnSetting): Summarise {
       const options = { ...callOptions(setting), idempotencyKey };
       try {
         const answer = await models.generate(route ?? role ?? setting.route, request, options);
-        return { type: "note", value: answer.text, cost: costOf(answer) } as const;
+        return { ...noteOf(answer.text), cost: costOf(answer) };
       } catch (err) {
         effects.signal.throwIfAborted();
         const fields = { err, assistant: assistant.name, conversation: thread };
         mesh.log.warn(fields, `a summary for assistant ${assistant.name} has failed`);
         // Hosts of earlier releases read the empty text as an answer that is no summary.
-        return { type: "note", value: "", failed: failureOf(err) } as const;
+        return { ...noteOf(""), failed: failureOf(err) };
       }
     });
-    return note.failed ? { failed: note.failed } : note.value;
+    return "failed" in note ? { failed: note.failed } : note.value;
   };
 }
 

@@ -13,7 +13,7 @@ import { partsOfDraft } from "../log/draft-pieces.ts";
 import { shownQuestion } from "../log/frames.ts";
 import { firstPart, idsOf, type RunningTurn } from "../log/running-turn.ts";
 import type { ConversationState } from "../log/state.ts";
-import { OUTPUT_EFFECT, draftEffect, recordOf } from "../log/transcript.ts";
+import { OUTPUT, OUTPUT_EFFECT, draftEffect, recordOf } from "../log/transcript.ts";
 import type { TurnOutcome } from "./context.ts";
 
 /** The cost of an entry that needed no model call. */
@@ -68,7 +68,7 @@ export function endOf(
     ...spoken,
     status,
     text: last?.text ?? "",
-    ...(output?.type === "note" && { output: output.value }),
+    ...(output && { output: OUTPUT.in(output) }),
     ...(last?.finishReason === "blocked" && { blocked: true }),
     ...(asked?.leftOut && { leftOut: asked.leftOut }),
     questions: state.questions.filter((one) => one.turn === turn.id).map(listed),

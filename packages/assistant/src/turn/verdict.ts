@@ -2,6 +2,7 @@ import { MeshError, withTimeout } from "@plexus/core";
 import { z } from "zod";
 import type { AssistantCheck } from "../options.ts";
 import { functionBounds, type TurnSetting } from "./setting.ts";
+import { noteOf } from "../log/notes.ts";
 
 const verdictSchema = z.union([
   z.literal([true, undefined]).transform(() => null),
@@ -41,10 +42,9 @@ export async function judge<Subject extends { readonly text: string }>(
   let judgement: Judgement = { text: subject.text };
   for (const [index, check] of checks.entries()) {
     const { text } = judgement;
-    const { value } = await setting.effects.record(`check.${index}.${name}`, async () => ({
-      type: "note",
-      value: await verdictOf(setting, check, { ...subject, text }),
-    }));
+    const { value } = await setting.effects.record(`check.${index}.${name}`, async () =>
+      noteOf(await verdictOf(setting, check, { ...subject, text })),
+    );
     if (value === null) continue;
     if ("block" in value) return { text, block: value.block };
     judgement =
