@@ -150,7 +150,7 @@ groups:
           sum by (mesh, agent) ((plexus_task_dead_letters_total unless last_over_time(plexus_task_dead_letters_total[1h] offset 15m)) or increase(plexus_task_dead_letters_total[15m])) > 0
         labels: { severity: warning }
         annotations:
-          summary: "Tasks of {{ $labels.agent }} have failed for good."
+          summary: "Work of {{ $labels.agent }} has failed for good."
           action: "Read the errors with `plexus dlq ls --agent {{ $labels.agent }}`. Mend the cause, then `plexus dlq retry`."
 
       # 0.01 is the budget: 99 % of calls succeed. At 14.4 times that, an hour uses 2 % of the budget of 30 days.

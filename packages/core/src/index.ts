@@ -417,3 +417,9 @@ export {
   isHandoffLock as isSeat,
   handoffLockThread as seatThread,
 } from "./conversations/address.ts";
+export {
+  STORES_LETTERS,
+  failedWorkAgent,
+  failedWorkRecords,
+  type WorkKind,
+} from "./roles/failed-work.ts";

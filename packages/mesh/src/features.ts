@@ -57,8 +57,11 @@ export abstract class Features {
 
   get topics(): Topics {
     const runtime = this.requireOpen();
-    this.#named ??= new Subscriptions(runtime, this.#taskOptions);
-    return (this.#topics ??= new Topics(runtime, this.#named));
+    return (this.#topics ??= new Topics(runtime, this.named));
+  }
+
+  protected get named(): Subscriptions {
+    return (this.#named ??= new Subscriptions(this.requireOpen(), this.#taskOptions));
   }
 
   get entities(): Entities {

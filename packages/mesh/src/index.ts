@@ -256,3 +256,5 @@ export { localPerson } from "./durable/questions/local-person.ts";
 export { eventFromJson } from "./messaging/topics/json-event.ts";
 export type { HandledEvent, ListenerContext } from "./messaging/calls/listener-context.ts";
 export type { HostFeature } from "./base/host-features.ts";
+/** @internal */
+export type { FailedWork } from "./base/failed-work.ts";

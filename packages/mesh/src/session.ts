@@ -186,6 +186,7 @@ export class Session extends Features implements HostingContext {
       offers: undefined!,
       liveness: undefined!,
       personalKeys: undefined!,
+      failedWork: (owner) => this.named.failedWork(owner),
       chains: undefined!,
       domains: undefined!,
       health: new Health(this.directory, metrics, log),

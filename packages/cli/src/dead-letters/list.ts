@@ -49,6 +49,6 @@ function rows(letters: readonly DeadLetter[]): string[][] {
     String(letter.attempts),
     ago(letter.at),
     paint("red", letter.reason),
-    oneLine(letter.message),
+    oneLine(letter.about === undefined ? letter.message : `${letter.about}: ${letter.message}`),
   ]);
 }

@@ -23,7 +23,7 @@ export function dlqRetryCommand(): Command {
 }
 
 async function editOf(mesh: Mesh, id: string, typed: string, options: MeshOptions) {
-  const { agent, capability, event } = await mesh.tasks.deadLetters.get(id);
-  if (event) return { input: (await readInput(typed)).json }; // only the subscriber knows the schema
+  const { agent, capability, event, about } = await mesh.tasks.deadLetters.get(id);
+  if (event || about) return { input: (await readInput(typed)).json }; // no agent publishes a schema for this input
   return prepareCall(mesh, agent, capability, await readInput(typed), options);
 }

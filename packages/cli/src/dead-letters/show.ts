@@ -31,7 +31,8 @@ function show(letter: DeadLetterReport): void {
         `event ${sequence} of topic ${topic}, stored ${new Date(storedAt).toISOString()}, given up by ${subscription}`,
       ),
     );
-  } else if (submittedAt !== undefined) {
+  } else if (letter.about !== undefined) print(escapeControls(letter.about));
+  else if (submittedAt !== undefined) {
     print(`submitted ${new Date(submittedAt).toISOString()} by ${client ?? "an unknown client"}`);
   }
   print("");

@@ -1,6 +1,7 @@
 import { isMeshError } from "@plexus/core";
 import { whatStops, type BrokerReport, type InstanceInfo } from "@plexus/mesh";
 import type { Check, DoctorOptions } from "./check.ts";
+import { deadLetterChecks } from "./dead-letters.ts";
 import { runChecks } from "./runs.ts";
 import { joinMesh } from "../arguments/mesh-options.ts";
 
@@ -19,7 +20,8 @@ export async function hostChecks(
   const joined = await joinMesh({ timeout: 2_000, ...options }, quiet, quiet).catch(refusalChecks);
   if (Array.isArray(joined)) return joined;
   await using mesh = joined;
-  return [...mesh.agents().flatMap(problemsOf).slice(0, MOST_NAMED), ...(await runChecks(mesh))];
+  const stored = await Promise.all([runChecks(mesh), deadLetterChecks(mesh)]);
+  return [...mesh.agents().flatMap(problemsOf).slice(0, MOST_NAMED), ...stored.flat()];
 }
 
 /** Reports a join that failed because a restore is in progress. Other checks report the other causes. */

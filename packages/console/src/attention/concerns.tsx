@@ -52,7 +52,7 @@ export function useConcerns(questions: Data<Rows<unknown>>) {
       {
         title: "Dead letters",
         advice:
-          "These tasks have used up their attempts. Mend the cause and retry, or open one to edit its input.",
+          "This work has failed for good. Mend the cause and retry, or open a task to edit its input.",
         command: "plexus dlq ls",
         more: href(["tasks"], { state: "dead" }),
       },
@@ -65,9 +65,10 @@ export function useConcerns(questions: Data<Rows<unknown>>) {
           columns={[
             {
               title: "Task",
-              cell: ({ id, agent, capability }) => (
+              cell: ({ id, agent, capability, about }) => (
                 <a href={href(["tasks", id])}>
                   {agent}.{capability}
+                  {about && ` ${about}`}
                 </a>
               ),
             },

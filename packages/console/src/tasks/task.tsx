@@ -46,6 +46,7 @@ export function Task({ id }: { id: string }) {
                 <Facts
                   of={{
                     State: <TaskState task={task} />,
+                    Work: task.about,
                     Attempt: task.attempt,
                     Progress:
                       task.progress !== undefined &&
@@ -128,7 +129,7 @@ function Actions({ task: { id, dead, endedAt } }: Of) {
   ) : null;
 }
 
-function TaskInput({ task: { id, input, dead, endedAt } }: Of) {
+function TaskInput({ task: { id, input, dead, about, endedAt } }: Of) {
   const [editing, setEditing] = useState(false);
   const [error, setError] = useState<Problem>();
   const form = useData("tasks/schema", editing && dead ? { id } : undefined, 0);
@@ -171,7 +172,7 @@ function TaskInput({ task: { id, input, dead, endedAt } }: Of) {
           ) : (
             <Json label="Input" value={input} />
           )}
-          {dead && (
+          {dead && !about && (
             <div>
               <button disabled={!session.value?.canWrite} onClick={() => setEditing(true)}>
                 Edit and retry

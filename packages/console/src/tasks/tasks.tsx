@@ -89,7 +89,10 @@ export function Tasks() {
                     </a>
                   ),
                 },
-                { title: "Capability", cell: (task) => `${task.agent}.${task.capability}` },
+                {
+                  title: "Capability",
+                  cell: (task) => `${task.agent}.${task.capability} ${task.about ?? ""}`.trim(),
+                },
                 { title: "State", cell: (task) => <TaskState task={task} /> },
                 {
                   title: "Note",

@@ -59,6 +59,8 @@ export interface Resource extends OutsideTopic {
   readonly strict?: true;
   /** The agent has durable capabilities. */
   readonly tasks?: true;
+  /** @internal The agent's task streams keep only the dead letters of work that is not a task, which also runs without them. */
+  readonly letters?: true;
   /** @internal For a durable topic: the role runs no named subscription, so it needs no streams for their effects and dead letters. */
   readonly unnamed?: true;
   /** @internal With `unnamed`: the role may still pause and rewind the named subscriptions of others. */

@@ -12,6 +12,7 @@ import { protectionIn, type Protected } from "../contracts/protection.ts";
 import type { State } from "../contracts/state.ts";
 import type { Topic } from "../contracts/topic.ts";
 import { isBudgetList, modelGrants, type ModelsRight } from "./budgets.ts";
+import { failedWorkRecords } from "./failed-work.ts";
 import {
   OPERATIONS,
   RIGHTS,
@@ -93,8 +94,8 @@ export interface RoleSpec {
    */
   readonly models?: boolean | ModelsRight;
   readonly drains?: readonly Hostable[];
-  /** The agents and durable topics whose dead letters the role may list, retry and purge. Includes submitting. */
-  readonly deadLetters?: readonly (Agent | Topic)[];
+  /** The owners of work whose dead letters the role may list, retry and purge. For an agent, this includes submitting. */
+  readonly deadLetters?: readonly (Agent | Topic | Entity | GraphReference | AssistantReference)[];
   /** Rights of an operator over the whole mesh. */
   readonly operates?: readonly Operation[];
 }
@@ -266,6 +267,9 @@ function readContract(where: string, right: Right, entry: unknown): Resource {
   const { kind, name } = found;
   if (right === "deadLetters" && kind === "topic" && found.durable && !found.where)
     return recordsOfTopic(found);
+  const letters =
+    right === "deadLetters" && !found.only && failedWorkRecords({ ...found, right: "hosts" });
+  if (letters) return letters;
   if (!takes(right, found)) {
     const fitting = NAMES.filter((other) => takes(other, found)).join(", ");
     throw invalid(`${where} does not take ${kind} ${name}. List it under one of: ${fitting}.`);

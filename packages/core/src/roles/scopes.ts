@@ -1,6 +1,7 @@
 import { PROTECTIONS, type Protection } from "../contracts/protection.ts";
 import { ACCESSES, scopeOf, type ScopeAccess } from "../trust/scope.ts";
 import { ONLY_SPENDS } from "./budgets.ts";
+import { STORES_LETTERS, failedWorkRecords } from "./failed-work.ts";
 import {
   GRAPH_STREAMS,
   OBSERVED_BUCKETS,
@@ -58,8 +59,20 @@ export function scopesOf(role: Role): Scopes {
   if (role.name === ADMIN.name) return { "*": "serve" };
   return highest(ACCESSES, [
     ...role.grants.flatMap((grant) => Object.entries(needs(grant))),
+    ...role.grants.flatMap(lettersOf),
     ...limitsOf(role).map((scope): [string, ScopeAccess] => [scope, "read"]),
   ]);
+}
+
+/** Returns the scopes with which a host stores its failed work as dead letters. */
+function lettersOf(grant: Grant): [string, ScopeAccess][] {
+  const records = failedWorkRecords(grant);
+  return records
+    ? [
+        [scopeOfResource(records), "serve"],
+        [STORES_LETTERS + records.name, "read"],
+      ]
+    : [];
 }
 
 /** Returns marker scopes, which have no encryption key. They tell a process the limits of its role that the broker cannot enforce. */
@@ -106,9 +119,9 @@ function framesOf({ kind, name }: Grant): string[] {
   return kind === "assistant" ? [`topic:${name}.*`] : [];
 }
 
-/** Returns the scope of the effects and dead letters of a topic's named subscriptions. */
+/** Returns the scope of the effects and dead letters of a topic's named subscriptions, or of the dead letters of other work. */
 function recordsOf(grant: Grant): string[] {
-  const records = subscriptionRecords(grant);
+  const records = subscriptionRecords(grant) ?? failedWorkRecords(grant);
   return records ? [scopeOfResource(records)] : [];
 }
 

@@ -1,4 +1,11 @@
-import { demandRole, role, subscriptionRecords, type Grant, type Role } from "@plexus/core";
+import {
+  demandRole,
+  failedWorkRecords,
+  role,
+  subscriptionRecords,
+  type Grant,
+  type Role,
+} from "@plexus/core";
 
 /** The buckets that the console's pages write to. */
 const STEERED = new Set(["breakers", "cooldowns", "budgets"]);
@@ -36,7 +43,9 @@ export function consoleRole(
     operates: write ? ["inspect", "observe", "questions", "drain", "halt"] : ["inspect", "observe"],
   });
   const derived = roles.flatMap(({ grants }) => grants).flatMap((grant) => grantsFor(grant, write));
-  for (const records of roles.flatMap(({ grants }) => grants).map(subscriptionRecords))
+  for (const records of roles
+    .flatMap(({ grants }) => grants)
+    .map((grant) => subscriptionRecords(grant) ?? failedWorkRecords(grant)))
     if (records) derived.push({ ...records, right: write ? "deadLetters" : "reads" });
   const grants = [...own.grants, ...derived, ...(gateway?.grants ?? [])];
   return { ...own, grants: [...new Map(grants.map((one) => [JSON.stringify(one), one])).values()] };
@@ -58,6 +67,7 @@ function grantsFor(grant: Grant, write: boolean): Grant[] {
   if (write && grant.right === "schedules") return [grant];
   switch (grant.kind) {
     case "agent":
+      if (grant.letters) return as(write ? "deadLetters" : "reads");
       if (!grant.tasks) return write ? as("calls") : [];
       return write ? as("calls", "deadLetters") : as("reads");
     case "graph":

@@ -8,6 +8,7 @@ import {
 import type { FoundTask } from "../durable/search/task-digest.ts";
 import type { FoundTasks, TaskQuery } from "../durable/search/task-index.ts";
 import { reportOn, type TaskReport } from "../durable/search/task-report.ts";
+import type { FailedWork, WorkOwner } from "../base/failed-work.ts";
 import type { Session } from "../session.ts";
 import type { DeadLetters } from "../durable/tasks/dead-letters.ts";
 import { validateTaskId, type TaskHandle } from "../durable/tasks/handle.ts";
@@ -95,7 +96,15 @@ export class MeshTasks {
     return this.#session.explained(this.#session.tasks.ids(matches));
   }
 
-  /** The tasks that have failed for good. */
+  /**
+   * Opens the dead letters of work that is not a task.
+   * @internal
+   */
+  failedWork<Ref>(owner: WorkOwner<Ref>): FailedWork<Ref> {
+    return this.#session.requireOpen().failedWork(owner);
+  }
+
+  /** The work of every kind that has failed for good. */
   get deadLetters(): DeadLetters {
     return this.#session.tasks.deadLetters;
   }

@@ -7,6 +7,7 @@ import {
   type Subjects,
   type Isolation,
 } from "@plexus/core";
+import type { FailedWork, WorkOwner } from "../base/failed-work.ts";
 import type { Auditor } from "./auditor.ts";
 import type { Canaries } from "./canaries.ts";
 import type { Directory } from "./directory.ts";
@@ -106,6 +107,8 @@ export interface OfferedAnswers {
 
 /** The services that all parts of one mesh connection share. */
 export interface Runtime {
+  /** Opens the dead letters of work that is not a task. */
+  readonly failedWork: <Ref>(owner: WorkOwner<Ref>) => FailedWork<Ref>;
   /** The connection's unique id, which is one subject token. It is the `sender` of the connection's messages. */
   readonly client: string;
   /** The name given to `connect`. */

@@ -44,14 +44,18 @@ export async function isolate(
 
   const move = new Move(shared, signal);
   const moving = new Map<string, TaskServices>();
-  for (const name of agents) {
+  // An entity has task streams only for its dead letters, so they are created here only if there are letters to move.
+  const withTasks = [...agents];
+  for (const name of entities)
+    if (await context.tasks.services(name).store.isShared()) withTasks.push(name);
+  for (const name of withTasks) {
     signal?.throwIfAborted();
     const own = context.tasks.services(name);
     if (await own.store.isShared()) moving.set(name, own);
     await own.store.create(moving.has(name));
   }
   if (moving.size > 0) await move.tasks(moving);
-  for (const name of agents) await context.tasks.services(name).store.moved();
+  for (const name of withTasks) await context.tasks.services(name).store.moved();
   for (const name of entities) {
     signal?.throwIfAborted();
     const { store } = context.entities.servicesOf(name);

@@ -15,6 +15,8 @@ export interface FoundTask extends TaskStatus {
   readonly changedAt: number;
   /** True if the task is a dead letter, which can be retried or discarded. */
   readonly dead?: true;
+  /** Names the command, turn or run for which a dead letter stands. */
+  readonly about?: string;
 }
 
 interface Entry {
@@ -90,7 +92,9 @@ export class TaskDigest {
     for (const { id, task } of ended.values()) {
       const again = queued.get(id);
       if (again && !this.#hasEnded(again)) continue;
-      yield task.error && dead.has(id) ? { ...task, dead: true } : task;
+      const letter = dead.get(id)?.task;
+      if (letter?.about !== undefined) yield letter; // the result is that of an earlier retry
+      else yield task.error && letter ? { ...task, dead: true } : task;
     }
     // A dead letter is kept for longer than its result.
     for (const { id, task } of dead.values()) if (!ended.has(id) && !queued.has(id)) yield task;
@@ -123,9 +127,9 @@ function ofResult(result: StoredMessage): TaskStatus {
 }
 
 /** Builds a task's status from its dead letter. */
-export function ofLetter(letter: DeadLetter): TaskStatus & { dead: true } {
-  const { id, agent, capability, reason, message, attempts, at } = letter;
-  const which = { id, agent, capability };
+export function ofLetter(letter: DeadLetter): TaskStatus & { dead: true; about?: string } {
+  const { id, agent, capability, reason, message, attempts, at, about } = letter;
+  const which = { id, agent, capability, ...(about !== undefined && { about }) };
   const error = { code: reason as ErrorCode, message, retryable: false };
   const state = stateAfter(error.code);
   return { ...which, state, attempt: attempts, client: "", endedAt: at, error, dead: true };

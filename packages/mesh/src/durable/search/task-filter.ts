@@ -53,6 +53,7 @@ function textMatcher(text: string): (task: FoundTask) => boolean {
     if (mayBeId && (id.startsWith(upper) || id.endsWith(upper))) return true;
     const why = task.error ?? task.waitsFor;
     if (why && `${why.code}: ${why.message}`.toLowerCase().includes(lower)) return true;
+    if (task.about?.toLowerCase().includes(lower)) return true;
     return idsOfKey(task).includes(id);
   };
 }

@@ -10,7 +10,7 @@ import { ofLetter } from "./task-digest.ts";
 
 /** Everything that the broker stores about a task. The input is available while the task is queued, running or a dead letter. */
 export interface TaskReport
-  extends TaskStatus, Pick<DeadLetterReport, "input" | "history" | "stack"> {
+  extends TaskStatus, Pick<DeadLetterReport, "input" | "history" | "stack" | "about"> {
   readonly result?: unknown;
   /** The reason why the result cannot be read, for example because the person it is about was forgotten. */
   readonly unreadable?: string;
@@ -24,6 +24,9 @@ export async function reportOn(
   servicesOf: (agent: string) => TaskServices,
 ): Promise<TaskReport> {
   const status = await task.status().catch(ignoring("NO_TASK"));
+  const isOpen = status !== undefined && status.endedAt === undefined;
+  const letter = isOpen ? undefined : await letters.get(task.id).catch(ignoring("NO_TASK"));
+  if (letter?.about !== undefined) return { ...ofLetter(letter), ...contentsOf(letter) };
   if (status?.state === "completed") {
     const outcome = await task.result({ timeout: "10s" }).then(
       (result) => ({ result }),
@@ -31,14 +34,13 @@ export async function reportOn(
     );
     return { ...status, history: [], ...outcome };
   }
-  if (status !== undefined && status.endedAt === undefined) {
+  if (isOpen) {
     const services = servicesOf(status.agent);
     const queued = await services.store.queued(task.id);
     // A dead letter has the same format as a queued message, so the same reader works for both.
     const read = queued && (await clearLetter(services, describeLetter(queued)));
     return { ...status, ...contentsOf(read) };
   }
-  const letter = await letters.get(task.id).catch(ignoring("NO_TASK"));
   if (letter) return { ...ofLetter(letter), ...status, ...contentsOf(letter) };
   if (status) return { ...status, history: [] };
   throw noTask(task.id);

@@ -1,36 +1,16 @@
-import {
-  DEFAULT_TENANT,
-  KINDS,
-  decodePayload,
-  encodePayload,
-  resolveDurability,
-  type MeshError,
-  type Topic,
-} from "@plexus/core";
-import { nowUs } from "../../base/clock.ts";
-import { ifReadable, unlessConflict } from "../../base/expected-errors.ts";
+import { KINDS, decodePayload, encodePayload, type MeshError, type Topic } from "@plexus/core";
+import { ifReadable } from "../../base/expected-errors.ts";
 import { eventSubject, readStored } from "../../messaging/topics/read-stored.ts";
 import type { TopicServices } from "../../messaging/topics/services.ts";
 import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import { envelopeBytes, readEnvelope } from "../../runtime/stored-envelope.ts";
-import type { LinkSubscription } from "../../transport/connection/link.ts";
-import { noneWithoutStream } from "../../transport/jetstream/error.ts";
 import type { ConsumerAddress } from "../../transport/jetstream/pull-requests.ts";
-import { laneName, type TaskLane } from "../../transport/stores/task-lane.ts";
 import type { EventLetter } from "../tasks/dead-letter.ts";
-import { contentOf, inputOwner, taskWithInput } from "../tasks/large-values.ts";
-import {
-  HISTORY,
-  MESSAGE,
-  ORIGIN,
-  REASON,
-  formatHistory,
-  resultFields,
-  type Encodable,
-} from "../tasks/message.ts";
-import { stackHeader } from "../workers/failure.ts";
+import { contentOf, inputOwner } from "../tasks/large-values.ts";
+import type { Encodable } from "../tasks/message.ts";
 import type { EventRecords } from "./event-records.ts";
 import type { ReadEvent } from "./event-scope.ts";
+import { LetterQueue, type LetterTask } from "./letter-queue.ts";
 import { RETRIES, type OpenEvent } from "./open-event.ts";
 
 /**
@@ -41,73 +21,42 @@ export class EventLetters {
   readonly #topics: TopicServices;
   readonly #records: EventRecords;
   readonly #topic: Topic;
-  readonly #lane: TaskLane;
-  #watching: LinkSubscription | undefined;
-  #closed = false;
+  readonly #queue: LetterQueue;
 
   constructor(topics: TopicServices, records: EventRecords, topic: Topic) {
-    const { agent, subscription: capability } = records;
     this.#topics = topics;
     this.#records = records;
     this.#topic = topic;
-    this.#lane = { agent, capability, priority: "normal", tenant: DEFAULT_TENANT };
+    this.#queue = new LetterQueue(records.services, records.agent, records.subscription);
   }
 
   /** Calls `onRetry` if a retry is queued, and whenever one is. Call it again after a reconnection. Never rejects. */
   async watch(onRetry: () => void): Promise<void> {
-    const { js, store, runtime } = this.#records.services;
-    const filter = store.filter(this.#lane);
-    const queued = () => noneWithoutStream(js.last(store.tasks, filter));
-    const look = async (): Promise<void> => {
-      await queued(); // a process that may not read the queue stops here
-      if (this.#closed) return;
-      this.#watching ??= runtime.link.stream(filter, onRetry, () => (this.#watching = undefined));
-      if (await queued()) onRetry();
-    };
+    const { log } = this.#topics.runtime;
     await this.#records
-      .look(look, () => this.#closed)
-      .catch((err: unknown) => logBackgroundFailure(runtime.log, { err }, "retries are not seen"));
+      .look(
+        () => this.#queue.watch(onRetry),
+        () => this.#queue.closed,
+      )
+      .catch((err: unknown) => logBackgroundFailure(log, { err }, "retries are not seen"));
   }
 
   close(): void {
-    this.#closed = true;
-    this.#watching?.unsubscribe();
+    this.#queue.close();
   }
 
   /** Creates the consumer of the retries, which delivers them one at a time. */
-  async consumer(ackWaitMs: number): Promise<ConsumerAddress> {
-    const { store } = this.#records.services;
-    const lane = this.#lane;
-    await store.open();
-    await store.settleLane(lane, { ...resolveDurability(true), ackWaitMs, tenantConcurrency: 1 });
-    return { stream: store.tasks, consumer: laneName(lane), filter: store.filter(lane) };
+  consumer(ackWaitMs: number): Promise<ConsumerAddress> {
+    return this.#queue.consumer(ackWaitMs, 1);
   }
 
   /** Stores an event as a dead letter, and resolves with the letter's id. Resolves with undefined if this process cannot keep records. */
   async store(event: OpenEvent, error: MeshError): Promise<string | undefined> {
     if (!(await this.#records.open())) return undefined;
-    const { services } = this.#records;
-    const { subjects, metrics } = services.runtime;
-    const { agent, capability, priority, tenant } = this.#lane;
     const id = await event.id();
-    const { bytes, blob } = this.#taskOf(event, id);
-    const headers = {
-      [REASON]: error.code,
-      [MESSAGE]: event.history.at(-1)!.message,
-      ...stackHeader(
-        { owner: { services, agent }, delivered: { data: bytes }, key: undefined },
-        error,
-      ),
-      [HISTORY]: formatHistory(event.history),
-      [ORIGIN]: subjects.task(agent, capability, priority, tenant, id),
-    };
-    const write = async (): Promise<number> => {
-      await blob?.keep();
-      const options = { headers, expect: { sequence: 0 } };
-      return services.js.publish(subjects.dead(agent, capability, id), bytes, options);
-    };
-    await unlessConflict(event.write(write)); // a conflict means that the dead letter is already stored
-    metrics.deadLetters.with({ agent, capability, reason: error.code }).value++;
+    const task = this.#taskOf(event, id);
+    await event.write(() => this.#queue.store(id, task, error, event.history));
+    this.#queue.count(error);
     return id;
   }
 
@@ -145,19 +94,13 @@ export class EventLetters {
 
   /** Records how a retry has ended, which settles the handle that `deadLetters.retry()` returned. */
   async conclude(retry: OpenEvent, outcome: Encodable): Promise<void> {
-    const { js, store, runtime } = this.#records.services;
-    const { client, subjects } = runtime;
     const id = await retry.id();
-    const task = { id, client, name: `${this.#lane.agent}.${this.#lane.capability}` };
-    const bytes = envelopeBytes(resultFields(task, client, outcome, retry.attempt));
-    await unlessConflict(
-      retry.write(() => js.publish(subjects.done(id), bytes, store.unended(id))),
-    );
+    await retry.write(() => this.#queue.conclude(id, outcome, retry.attempt));
   }
 
-  #taskOf({ delivery, partition }: OpenEvent, id: string): ReturnType<typeof taskWithInput> {
+  #taskOf({ delivery, partition }: OpenEvent, id: string): LetterTask {
     if (partition === RETRIES) return { bytes: delivery.data };
-    const { services, agent, subscription } = this.#records;
+    const { subscription } = this.#records;
     const { subject, sequence, storedAt, data } = delivery;
     // Keep the id, and each header that decoding reads.
     const headers: Record<string, string> = {};
@@ -175,16 +118,6 @@ export class EventLetters {
       (envelope &&
         ifReadable(() => encodePayload({ ...letter, decoded: { input: envelope.value } }))) ??
       encodePayload(letter);
-    const fields = {
-      kind: KINDS.task_delegation,
-      id,
-      sender: services.runtime.client,
-      recipient: agent,
-      name: subscription,
-      sentAt: nowUs(),
-      lineage: envelope?.lineage,
-    };
-    const task = { id, name: `${agent}.${subscription}`, key: undefined };
-    return taskWithInput(services, task, input, (payload) => envelopeBytes({ ...fields, payload }));
+    return this.#queue.task(id, input, envelope?.lineage);
   }
 }

@@ -1,4 +1,5 @@
-import { getOrInsert, topicAgent } from "@plexus/core";
+import { failedWorkAgent, getOrInsert, topicAgent } from "@plexus/core";
+import type { FailedWork, WorkOwner } from "../../base/failed-work.ts";
 import type { NamedSubscriptions } from "../../messaging/topics/services.ts";
 import { ownerOf, runtimeOf } from "../../runtime/isolation.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
@@ -8,10 +9,11 @@ import { Sweeper } from "../values/sweeper.ts";
 import { taskServices, type TaskOptions } from "../workers/tasks.ts";
 import { EventRecords } from "./event-records.ts";
 import { NamedSubscriber } from "./named-subscriber.ts";
+import { WorkLetters } from "./work-letters.ts";
 
 /**
- * Creates one connection's members of named subscriptions. It has its own clients for the task streams, because those of `Tasks` subscribe
- * to control subjects that a subscriber's role may not hear.
+ * Creates one connection's members of named subscriptions, and the dead letters of its other work. It has its own clients for the task
+ * streams, because those of `Tasks` subscribe to control subjects that these roles may not hear.
  */
 export class Subscriptions implements NamedSubscriptions {
   readonly #runtime: Runtime;
@@ -31,14 +33,22 @@ export class Subscriptions implements NamedSubscriptions {
   }
 
   records(topic: string, subscription: string): EventRecords {
-    const { link, subjects, client } = this.#runtime;
-    const js = (this.#js ??= new JetStream(link, `${subjects.inbox(client)}.subjs`));
-    const owner = ownerOf(this.#runtime, topicAgent(topic));
-    const services = getOrInsert(this.#services, owner, () =>
-      taskServices(runtimeOf(this.#runtime, owner), js, this.#options),
-    );
+    const services = this.#servicesOf(topicAgent(topic));
     const sweep = () => void getOrInsert(this.#sweepers, services, () => new Sweeper(services));
     return new EventRecords(services, topic, subscription, sweep);
+  }
+
+  failedWork<Ref>(owner: WorkOwner<Ref>): FailedWork<Ref> {
+    return new WorkLetters(this.#servicesOf(failedWorkAgent(owner.kind, owner.owner)), owner);
+  }
+
+  #servicesOf(agent: string): TaskServices {
+    const { link, subjects, client } = this.#runtime;
+    const js = (this.#js ??= new JetStream(link, `${subjects.inbox(client)}.subjs`));
+    const owner = ownerOf(this.#runtime, agent);
+    return getOrInsert(this.#services, owner, () =>
+      taskServices(runtimeOf(this.#runtime, owner), js, this.#options),
+    );
   }
 
   connectionLost(): void {

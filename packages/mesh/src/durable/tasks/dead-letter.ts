@@ -1,5 +1,6 @@
 import {
   DEFAULT_TENANT,
+  MeshError,
   decodePayload,
   encodePayload,
   isTopicAgent,
@@ -13,6 +14,7 @@ import { editedTaskId, isEventTask } from "../../base/event-task-id.ts";
 import { ifReadable } from "../../base/expected-errors.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import {
+  ABOUT,
   UNREADABLE,
   EVENT,
   HISTORY,
@@ -39,13 +41,26 @@ import type { TaskServices } from "./services.ts";
 import { isEncrypted } from "../../base/personal-key.ts";
 
 /** The headers of a dead letter. */
-export const LETTER = [REASON, MESSAGE, HISTORY, STACK, ORIGIN, RETRY, INPUT, EVENT, UNREADABLE];
+export const LETTER = [
+  REASON,
+  MESSAGE,
+  HISTORY,
+  STACK,
+  ORIGIN,
+  RETRY,
+  INPUT,
+  EVENT,
+  UNREADABLE,
+  ABOUT,
+];
 
-/** A task that has failed for good. */
+/** Work that has failed for good. */
 export interface DeadLetter {
   readonly id: string;
   readonly agent: string;
   readonly capability: string;
+  /** Present if the work is not a task or an event. It names the work, whose kind is in `capability`, such as `command` or `turn`. */
+  readonly about?: string;
   /** The error code with which the task failed. */
   readonly reason: string;
   readonly message: string;
@@ -105,10 +120,12 @@ export interface EventLetter {
 export function summarize(message: StoredMessage): DeadLetter {
   const [, , agent = "", capability = "", id = ""] = sharedForm(message.subject).split(".");
   const last = parseHistory(message.header(HISTORY)).at(-1);
+  const about = ifReadable((): unknown => JSON.parse(message.header(ABOUT) ?? "null"));
   return {
     id,
     agent,
     capability,
+    ...(typeof about === "string" && { about }),
     reason: message.header(REASON) ?? "",
     message: message.header(MESSAGE) ?? "",
     attempts: last?.attempt ?? 1,
@@ -219,7 +236,12 @@ export async function successorOf(
   input: unknown,
 ): Promise<{ readonly id: string; readonly bytes: Uint8Array; readonly blob?: NewBlob }> {
   const keys = services.runtime.personalKeys;
-  const { id: failed, agent, capability } = summarize(letter);
+  const { id: failed, agent, capability, about } = summarize(letter);
+  if (about !== undefined)
+    throw new MeshError(
+      "INVALID_INPUT",
+      `Dead letter ${failed} is a ${capability}, which cannot be retried with another input.`,
+    );
   const task = readEnvelope(Uint8Array.from(firstAttempt(letter)));
   const key = isEncrypted(task.payload) ? await keyOf(keys, agent, task.payload) : undefined;
   const id = isEventTask(failed) ? editedTaskId(failed) : successorId(letter);

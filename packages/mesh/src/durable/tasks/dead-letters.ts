@@ -18,6 +18,7 @@ import { newest } from "../../transport/jetstream/newest-messages.ts";
 import { newId } from "../../runtime/runtime.ts";
 import type { TaskHandle } from "./handle.ts";
 import {
+  ABOUT,
   UNREADABLE,
   EVENT,
   INPUT,
@@ -106,11 +107,12 @@ export class StoredLetters {
     if (runtime.domains.split) throw runtime.domains.split;
     const handle = this.#open(id);
     const letter = await this.#find(id);
-    const { agent, capability } = summarize(letter);
+    const { agent, capability, about } = summarize(letter);
     const own = runtime.subjects.dead(agent, capability, id);
     if (await this.#stillQueued(id)) throw queuedAlready(id);
     const result = await store.result(id);
-    const state = result && finalState(readResult(result));
+    // The result of other work's letter says only that an earlier retry has started that work, which has failed again since.
+    const state = about === undefined && result && finalState(readResult(result));
     if (state === "completed" || state === "canceled") {
       await this.discard(id);
       const text = `Task ${id} has ended as ${state} meanwhile; its dead letter is removed.`;
@@ -150,7 +152,12 @@ export class StoredLetters {
       await this.#queue(next.id, subject, next.bytes, headersOf(letter, RETRY, EVENT), next.blob);
     } else {
       const bytes = Uint8Array.from(firstAttempt(letter));
-      await this.#queue(id, origin, bytes, headersOf(letter, RETRY, INPUT, EVENT, UNREADABLE));
+      await this.#queue(
+        id,
+        origin,
+        bytes,
+        headersOf(letter, RETRY, INPUT, EVENT, UNREADABLE, ABOUT),
+      );
     }
     runtime.audit?.record({
       action: "task.retry",

@@ -30,6 +30,7 @@ export const UNREADABLE = "Plexus-Unreadable"; // why the task's event cannot be
 export { RECHECK } from "../../transport/stores/task-lane.ts";
 export const REASON = "Plexus-Reason"; // the error code of a dead letter
 export const MESSAGE = "Plexus-Message"; // the error message of a dead letter
+export const ABOUT = "Plexus-About"; // JSON of a text that names the command, turn or run for which a dead letter stands
 export const ORIGIN = "Plexus-Origin"; // the subject a dead letter was queued on
 
 /** The bytes of the broker's message limit that are reserved for the headers of a task's retries and dead letter. */

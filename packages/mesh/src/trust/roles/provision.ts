@@ -139,15 +139,15 @@ async function createAll(
     }
     for (const { kind, name } of stores) {
       signal.throwIfAborted();
-      if (kind === "subscriptions") await createEventRecords(session, name);
+      if (kind === "letters") await createLetters(session, name);
     }
   } finally {
     js.close();
   }
 }
 
-/** Creates the task streams of a topic's named subscriptions, which also work without them. */
-async function createEventRecords(session: Session, agent: string): Promise<void> {
+/** Creates the task streams for the dead letters of work that is not a task, which also runs without them. */
+async function createLetters(session: Session, agent: string): Promise<void> {
   if (!isIsolated(session.requireOpen().isolated, agent)) return;
   try {
     await isolate(session, { agents: [agent] });
@@ -156,7 +156,7 @@ async function createEventRecords(session: Session, agent: string): Promise<void
     if (!isMeshError(err, "LIMIT_EXCEEDED")) throw err;
     session.log.warn(
       { err, agent },
-      "named subscriptions cannot record effects or dead letters: their streams have no room",
+      "dead letters and the effects of named subscriptions cannot be recorded: their streams have no room",
     );
   }
 }

@@ -6,6 +6,7 @@ import {
   brokerSubject,
   budgetKeys,
   escapeKey,
+  failedWorkRecords,
   keyBucket,
   subscriptionRecords,
   type Grant,
@@ -35,9 +36,13 @@ export function join(allow: AllowedSubjects, principal: string): void {
 
 /** Allows the subjects that a right needs. */
 export function permit(allow: AllowedSubjects, grant: Grant): void {
+  // In the shared streams, a right to an entity's dead letters would reach the tasks of all agents.
+  if (grant.letters && allow.subjectsOf(grant.name).root === allow.mesh) return;
   RULES[grant.right](allow, grant);
   const records = subscriptionRecords(grant);
-  if (records) recordEvents(allow, records.name);
+  if (records) keepRecords(allow, records.name, "tasks", "effects");
+  const letters = failedWorkRecords(grant);
+  if (letters) keepRecords(allow, letters.name, "dead");
   const { right, kind, name, forgettable, only } = grant;
   const onlyAsks = right === "calls" || right === "drains" || (only && right !== "submits");
   if (!forgettable || onlyAsks) return;
@@ -253,13 +258,17 @@ function work(allow: AllowedSubjects, grant: Grant): void {
   allow.subscribe(`${root}.ctl.task.*`);
 }
 
-/** Lets named subscriptions keep effects and dead letters, but not in the shared streams, which hold the tasks of all agents. */
-function recordEvents(allow: AllowedSubjects, name: string): void {
+/** Lets work that is not a task keep effects and dead letters, but not in the shared streams, which hold the tasks of all agents. */
+function keepRecords(
+  allow: AllowedSubjects,
+  name: string,
+  ...purged: ("tasks" | "effects" | "dead")[]
+): void {
   const { root, stream } = allow.subjectsOf(name);
   if (root === allow.mesh) return;
   allow.read(stream("tasks"), stream("results"), stream("effects"), stream("dead"));
   allow.values(name, true);
-  allow.request("STREAM.PURGE", stream("tasks"), stream("effects"));
+  allow.request("STREAM.PURGE", ...purged.map((one) => stream(one)));
   allow.consume(stream("tasks"), `${root}.task.${name}.>`);
   allow.subscribe(`${root}.task.${name}.>`);
   allow.publish(

@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 import {
   MeshError,
   SCHEDULE_BUCKET,
+  failedWorkRecords,
   isTopicAgent,
   keyBucket,
   subscriptionRecords,
@@ -24,7 +25,7 @@ export interface Store extends Pick<Grant, "name" | (typeof SETTINGS)[number]> {
     | "audit"
     | "traces"
     | "topic"
-    | "subscriptions"
+    | "letters"
     | "journal"
     | "bucket"
     | "keys"
@@ -71,8 +72,8 @@ function keysOf({ kind, name, forgettable }: Grant): Store[] {
 }
 
 function recordsOf(grant: Grant): Store[] {
-  const records = subscriptionRecords(grant);
-  return records ? [{ kind: "subscriptions", name: records.name }] : [];
+  const records = subscriptionRecords(grant) ?? failedWorkRecords(grant);
+  return records ? [{ kind: "letters", name: records.name }] : [];
 }
 
 function needs(grant: Grant): Store[] {
@@ -82,7 +83,9 @@ function needs(grant: Grant): Store[] {
     return [{ kind: "bucket", name: SCHEDULE_BUCKET }, ...needs({ ...grant, right: "hosts" })];
   switch (kind) {
     case "agent":
-      return grant.tasks ? [{ kind: isTopicAgent(name) ? "subscriptions" : "tasks", name }] : [];
+      return grant.tasks
+        ? [{ kind: grant.letters || isTopicAgent(name) ? "letters" : "tasks", name }]
+        : [];
     case "entity":
       return [
         { kind: "records", name },

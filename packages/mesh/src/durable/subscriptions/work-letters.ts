@@ -1,0 +1,226 @@
+import {
+  MeshError,
+  STORES_LETTERS,
+  decodePayload,
+  encodePayload,
+  failedWorkAgent,
+  sleep,
+  toMeshError,
+  withRootCause,
+} from "@plexus/core";
+import { ignoring } from "../../base/expected-errors.ts";
+import type { FailedWork, Failure, WorkOwner } from "../../base/failed-work.ts";
+import { isRefusal, logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
+import { readEnvelope } from "../../runtime/stored-envelope.ts";
+import { ContinuousPull } from "../../transport/jetstream/continuous-pull.ts";
+import type { Delivery } from "../../transport/jetstream/delivery.ts";
+import { noneWithoutStream } from "../../transport/jetstream/error.ts";
+import { keyedId } from "../tasks/keyed-task.ts";
+import { contentOf, inputOwner } from "../tasks/large-values.ts";
+import { ABOUT, headersOf, type Encodable, type FailedAttempt } from "../tasks/message.ts";
+import { taskId } from "../tasks/negative-ack.ts";
+import type { TaskServices } from "../tasks/services.ts";
+import { ACK } from "./lane.ts";
+import { LetterQueue } from "./letter-queue.ts";
+
+const ACK_WAIT_MS = 5_000; // after this silence, another host takes a retry
+const WORKING = Buffer.from("+WPI");
+const AT_ONCE = 64;
+const RESTARTS = 5; // how often a host tries to start the work before it is a dead letter again
+const PAUSE_MS = 1_000;
+const MAX_ABOUT = 200;
+
+/** The dead letters of one owner of work that is not a task. A retry's task completes when the work has been started again. */
+export class WorkLetters<Ref> implements FailedWork<Ref> {
+  readonly #services: TaskServices;
+  readonly #owner: WorkOwner<Ref>;
+  readonly #agent: string;
+  readonly #queue: LetterQueue;
+  readonly #closing = new AbortController();
+  #stopWatching: (() => void) | undefined;
+  #pull: ContinuousPull | undefined;
+  #isOpening = false;
+
+  constructor(services: TaskServices, owner: WorkOwner<Ref>) {
+    this.#services = services;
+    this.#owner = owner;
+    this.#agent = failedWorkAgent(owner.kind, owner.owner);
+    this.#queue = new LetterQueue(services, this.#agent, owner.kind);
+    void this.#watch();
+  }
+
+  async store({
+    key,
+    name,
+    about,
+    ref,
+    error,
+    attempts,
+  }: Failure<Ref>): Promise<string | undefined> {
+    const { store, runtime } = this.#services;
+    const id = this.#idOf(key, name);
+    const fields = { agent: this.#agent, about, code: error.code };
+    this.#queue.count(error);
+    try {
+      if (!this.#isAllowed) {
+        const remedy = "An admin allows it with plexus auth push, in a mesh with isolated streams.";
+        throw new MeshError("UNAUTHORIZED", `This role may not store dead letters. ${remedy}`);
+      }
+      const task = this.#queue.task(id, encodePayload(ref));
+      const headers = { [ABOUT]: JSON.stringify(about.slice(0, MAX_ABOUT)) };
+      await this.#services.retryUntilDecided(async () => {
+        await store.open();
+        await this.#queue.store(id, task, error, [this.#attempt(attempts, error)], headers);
+      });
+      runtime.log.warn(
+        { ...fields, deadLetter: id },
+        `a ${this.#owner.kind} has failed for good, and is dead letter ${id}`,
+      );
+      return id;
+    } catch (err) {
+      if (this.#services.closed && !isRefusal(err)) throw err;
+      runtime.log.warn(
+        { err, ...fields },
+        `a ${this.#owner.kind} has failed for good, and its dead letter cannot be stored`,
+      );
+      return undefined;
+    }
+  }
+
+  async drop(key: string, name: string): Promise<void> {
+    const { js, store, runtime } = this.#services;
+    const subject = runtime.subjects.dead(this.#agent, this.#owner.kind, this.#idOf(key, name));
+    await this.#ifAllowed("a dead letter was not removed", async () => {
+      if (await noneWithoutStream(js.last(store.dead, subject)))
+        await js.purge(store.dead, subject);
+    });
+  }
+
+  close(): void {
+    this.#closing.abort();
+    this.#stopWatching?.();
+    this.#queue.close();
+    this.#pull?.end();
+  }
+
+  /** False if the key directory shows that the role lacks the right. Asking anyway would add a refusal to the broker's log. */
+  get #isAllowed(): boolean {
+    const {
+      runtime: { trust },
+      store,
+    } = this.#services;
+    const scopes = trust?.directory.roles[trust.principal.role];
+    return !scopes || "*" in scopes || (store.isolated && STORES_LETTERS + this.#agent in scopes);
+  }
+
+  get #isClosed(): boolean {
+    return this.#queue.closed || this.#services.closed;
+  }
+
+  async #ifAllowed(otherwise: string, request: () => Promise<unknown>): Promise<void> {
+    if (!this.#isAllowed) return;
+    try {
+      await this.#services
+        .retryUntilDecided(request, { unneeded: () => this.#isClosed })
+        .catch(ignoring("UNAUTHORIZED"));
+    } catch (err) {
+      if (!this.#isClosed) logBackgroundFailure(this.#services.runtime.log, { err }, otherwise);
+    }
+  }
+
+  async #watch(): Promise<void> {
+    if (this.#isClosed) return this.close();
+    this.#stopWatching = this.#services.runtime.whenConnected(() => void this.#watch());
+    this.#pull?.restart();
+    const onRetry = (): void => void (this.#pull ?? this.#open());
+    await this.#ifAllowed("retries are not seen", () => this.#queue.watch(onRetry));
+  }
+
+  /** Starts or resumes pulling. A host pulls only after the first retry, so that a mesh without failures has no consumer for them. */
+  async #open(): Promise<void> {
+    if (this.#isOpening || this.#isClosed) return;
+    this.#isOpening = true;
+    this.#pull?.end();
+    this.#pull = undefined;
+    await this.#ifAllowed("retries are not taken", async () => {
+      const address = await this.#queue.consumer(ACK_WAIT_MS, AT_ONCE);
+      if (this.#isClosed) return;
+      const inbox = this.#services.nextInbox("retries");
+      this.#pull = new ContinuousPull(
+        this.#services.runtime.link,
+        inbox,
+        address,
+        { window: AT_ONCE },
+        {
+          take: (delivery) => void this.#take(delivery),
+          failed: () => void setTimeout(() => void this.#open(), PAUSE_MS).unref(),
+        },
+      );
+    });
+    this.#isOpening = false;
+  }
+
+  async #take(delivery: Delivery): Promise<void> {
+    const services = this.#services;
+    const { link, log } = services.runtime;
+    const id = taskId(delivery);
+    const working = setInterval(
+      () => link.connected && link.publish(delivery.ack, WORKING),
+      PAUSE_MS,
+    ).unref();
+    try {
+      // A result means that the retry was canceled, or that only its acknowledgement was lost.
+      if (!(await services.retryUntilDecided(() => services.store.result(id)))) {
+        const outcome = await this.#restart(id, delivery);
+        await services.retryUntilDecided(() => this.#queue.conclude(id, outcome, 1));
+      }
+      link.publish(delivery.ack, ACK);
+    } catch (err) {
+      if (!this.#isClosed)
+        logBackgroundFailure(log, { err, task: id }, "a retry will be delivered again");
+    } finally {
+      clearInterval(working);
+      this.#pull?.release(delivery);
+    }
+  }
+
+  /** Starts the work again, or stores its dead letter anew with the reason why that is impossible. */
+  async #restart(id: string, delivery: Delivery): Promise<Encodable> {
+    const { data, storedAt, sequence } = delivery;
+    const { signal } = this.#closing;
+    const retryId = keyedId(this.#agent, id, `${sequence} ${storedAt}`);
+    for (let attempt = 1; ; attempt++) {
+      try {
+        const input = await contentOf(
+          this.#services,
+          this.#agent,
+          inputOwner(id),
+          readEnvelope(data).payload,
+        );
+        await this.#owner.retry(decodePayload(input) as Ref, signal, retryId);
+        return { value: undefined };
+      } catch (thrown) {
+        signal.throwIfAborted();
+        const error = toMeshError(thrown);
+        if (!error.retryable || attempt >= RESTARTS) {
+          const history = [this.#attempt(attempt, error)];
+          const store = () =>
+            this.#queue.store(id, { bytes: data }, error, history, headersOf(delivery, ABOUT));
+          await this.#services.retryUntilDecided(store);
+          this.#queue.count(error);
+          return { error: new MeshError(error.code, history[0]!.message) };
+        }
+      }
+      await sleep(PAUSE_MS * attempt, signal);
+    }
+  }
+
+  #attempt(attempt: number, error: MeshError): FailedAttempt {
+    const { client: instance } = this.#services.runtime;
+    return { attempt, at: Date.now(), instance, code: error.code, message: withRootCause(error) };
+  }
+
+  #idOf(key: string, name: string): string {
+    return keyedId(this.#agent, this.#owner.kind, JSON.stringify([key, name]));
+  }
+}
