@@ -1,15 +1,13 @@
-import { MeshError, assistantContract, type Duration } from "@plexus/core";
+import { MeshError, assistantContract, settledWithin, type Duration } from "@plexus/core";
 import type { Models } from "@plexus/llm";
 import type { Mesh } from "@plexus/mesh";
 import type { Assistant } from "./assistant.ts";
 import { colleagueRewinder } from "./branches/colleagues.ts";
 import { copyHandlers } from "./branches/copies.ts";
 import { editHandlers } from "./branches/edits.ts";
-import { delegate } from "./handoff/delegate.ts";
 import { HandoffRunner } from "./handoff/runner.ts";
 import { ConversationHost } from "./host/conversation-host.ts";
 import { eraseRecordings } from "./host/recordings.ts";
-import type { RunTurn } from "./host/session.ts";
 import { turnMetrics } from "./host/turn-metrics.ts";
 import { closingJobs, deleteJobs, jobHandlers } from "./jobs/commands.ts";
 import { JobHost } from "./jobs/host.ts";
@@ -17,12 +15,14 @@ import { noteServed } from "./jobs/placement.ts";
 import { framesTopic } from "./log/frames.ts";
 import { shownBy } from "./log/shown.ts";
 import { outputChecker } from "./team/output-check.ts";
-import { admitPerson, withPerson } from "./team/person.ts";
-import { report } from "./team/report.ts";
+import { admitPerson } from "./team/person.ts";
 import { checkTeamRights, assertSpeakerRight } from "./team/rights-check.ts";
 import { TurnExecutor } from "./team/turn-executor.ts";
 import { TitleWriter } from "./team/title-writer.ts";
 import { hasEarlierHost } from "./upgraded.ts";
+
+/** How long a drain waits for titles before it hands over. A later title goes to the next owner, which needs the right `runs`. */
+const TITLE_GRACE_MS = 2_000;
 
 /** How a process serves an assistant. */
 export interface ServeOptions {
@@ -70,11 +70,10 @@ export async function serve(
   const { llm, lease, ...hosting } = options;
   const { name, description, forgettable = false, protection } = assistant;
   await using opened = new AsyncDisposableStack();
-  const speaker = opened.use(await TurnExecutor.open(mesh, assistant, llm));
-  const { team, models } = speaker;
-  const titles = new TitleWriter(mesh, assistant, speaker);
   const jobs = new JobHost(mesh, assistant);
-  speaker.equip = jobs.equip;
+  const executor = opened.use(await TurnExecutor.open(mesh, assistant, jobs.equip, llm));
+  const { team, models } = executor;
+  const titles = new TitleWriter(mesh, assistant, executor);
   const shown = shownBy(assistant.show);
   const topic = framesTopic(name);
   const contract = assistantContract(name, {
@@ -83,34 +82,21 @@ export async function serve(
     ...(description && { description }),
     ...(lease !== undefined && { lease }),
   });
-  const speak: RunTurn = (context) => speaker.speak(withPerson(mesh, assistant, context));
-  const takeTurn: RunTurn = async (given) => {
-    const context = withPerson(mesh, assistant, given);
-    const { turn, effects, thread } = context;
-    const spoken = await (turn.speaker ? delegate(mesh, assistant, context) : speak(context));
-    const outcome = await report(mesh, context, spoken);
-    if ("error" in outcome && !effects.isOver) {
-      const fields = { err: outcome.error, assistant: name, conversation: thread };
-      const text = `a turn of assistant ${turn.speaker ?? name} has failed: ${outcome.error.message}`;
-      mesh.log.warn(fields, text);
-    }
-    return outcome;
-  };
   await checkTeamRights(mesh, assistant);
   const hosted = await mesh.hostThreads(
     contract,
     (store) => {
       noteServed(mesh, name, store);
-      const conversationHost = new ConversationHost({
+      return new ConversationHost({
         assistant,
         store,
-        runTurn: takeTurn,
+        runTurn: executor.run,
         afterTurn: titles.afterTurn,
         // A hand-off may reach the host of any assistant.
         keysByCall: () => !hasEarlierHost(mesh),
         observe: closingJobs(mesh, turnMetrics({ mesh, assistant })),
         handoffRunner: new HandoffRunner(
-          { mesh, name, colleagues: team.colleagues, shown, runTurn: speak },
+          { mesh, name, colleagues: team.colleagues, shown, runTurn: executor.runHere },
           store,
         ),
         deleted: async (thread, command, colleagues, ofJobs) => {
@@ -128,20 +114,21 @@ export async function serve(
         checkOutput: outputChecker(mesh, assistant),
         admitPerson: (thread, about) => admitPerson(mesh, assistant, thread, about),
         admitSpeaking: (home) => assertSpeakerRight(mesh, home),
-        forwardAnswer: (...told) => team.forwardAnswer(...told),
+        forwardAnswer: team.forwardAnswer.bind(team),
         // Publish errors are ignored: readers notice a lost frame, and fetch its content.
         publish: (thread, frame) =>
           void mesh.publish(topic, { thread, frame }).catch(() => undefined),
       });
-      titles.owner = conversationHost.handlers;
-      return conversationHost;
     },
     hosting,
   );
   const own = opened.move();
   const drain = async (): Promise<void> => {
-    await Promise.all([titles.drain(), jobs.drain()]);
-    await hosted.drain();
+    const titled = titles.drain();
+    // A title is stored by the conversation's owner, so the last host keeps its conversations until its titles are written.
+    const isLastHost = mesh.agents.list(contract.name).length <= 1;
+    const mayHandOver = isLastHost ? titled : settledWithin(titled, TITLE_GRACE_MS);
+    await Promise.all([titled, jobs.drain(), mayHandOver.then(() => hosted.drain())]);
     await own.disposeAsync();
   };
   await jobs.start(options.drainTimeout).catch(async (error: unknown) => {

@@ -89,23 +89,16 @@ async function fill(
 }
 
 async function write(log: OwnedLog, copy: Copy, origin: Origin): Promise<void> {
-  const { state, broadcast } = log;
+  const { state } = log;
   if (state.title !== undefined || state.lastTurn || state.origin || state.edits) throw taken();
-  const { observer } = broadcast;
-  // Detach the metrics observer while copying, so that the copied turns are not counted as turns that have run.
-  broadcast.observer = undefined;
   const step = (add: () => void, isLast: boolean) => {
     if (!state.copying) throw new MeshError("CANCELED", "The conversation was deleted.");
     log.batch(add, isLast);
     return log.stored();
   };
-  try {
-    log.add(COPYING);
-    for await (const add of copy.writes(log)) await step(() => (add(), log.add(COPYING)), false);
-    await step(() => log.add(COPIED.of(origin)), true);
-  } finally {
-    broadcast.observer = observer;
-  }
+  log.add(COPYING);
+  for await (const add of copy.writes(log)) await step(() => (add(), log.add(COPYING)), false);
+  await step(() => log.add(COPIED.of(origin)), true);
 }
 
 function taken(): MeshError {

@@ -29,7 +29,7 @@ export class TurnStream<Output = unknown> implements AsyncIterable<ConversationE
   readonly #taken: Promise<Taken>;
   /** An event reader opened before the command is sent, if the caller iterates at once. It gets all events live, without a store read. */
   #early: Promise<Reader> | undefined;
-  #told = false;
+  #isSent = false;
   #end: TurnResult | undefined;
   #result: Promise<TurnResult> | undefined;
 
@@ -61,7 +61,7 @@ export class TurnStream<Output = unknown> implements AsyncIterable<ConversationE
 
   async #give(submit: () => Promise<Taken>): Promise<Taken> {
     await Promise.resolve(); // lets a caller that iterates at once open its reader first
-    this.#told = true;
+    this.#isSent = true;
     // The broker reads a connection in order, so it has the reader's subscription before the command. Only an outage is waited out.
     if (!this.#source.mesh.connected) await this.#early?.catch(() => undefined);
     return submit();
@@ -83,7 +83,7 @@ export class TurnStream<Output = unknown> implements AsyncIterable<ConversationE
   /** Not a generator, so that the reader opens at once. Leaving the returned iterator interrupts a pending wait. */
   #read(outlines = false): AsyncIterableIterator<ConversationEvent> {
     return readEvents(this.#source, this.#signal, outlines, (opening) => {
-      const isEarly = !this.#told;
+      const isEarly = !this.#isSent;
       if (isEarly) this.#early = opening;
       return this.#events(opening, isEarly);
     });

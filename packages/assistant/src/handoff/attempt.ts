@@ -4,11 +4,12 @@ import { Source } from "../client/source.ts";
 import { TurnFiles } from "../files/turn-files.ts";
 import { Effects } from "../host/effects.ts";
 import type { OwnedLog } from "../host/owned-log.ts";
-import { execute, type RunTurn } from "../host/session.ts";
+import { execute } from "../host/session.ts";
 import type { SpeakRequest, SpeakResult } from "../log/commands.ts";
 import { isEnding } from "../log/deferred.ts";
 import type { Shown } from "../log/shown.ts";
 import { lacksRight } from "../team/rights-check.ts";
+import type { RunTurn } from "../turn/context.ts";
 import { RemoteLog, isUnreachable } from "./remote-log.ts";
 
 /** The assistant that this process serves, in its role as the speaker in other assistants' conversations. */
@@ -60,7 +61,7 @@ export class HandoffAttempt {
     await mark("taken");
     const { signal: dropped } = this.#dropped;
     const spoken = await raceSignal(
-      this.#speak(request, held.position, before !== "free"),
+      this.#run(request, held.position, before !== "free"),
       dropped,
     ).catch((error: unknown): SpeakResult =>
       dropped.aborted || isUnreachable(error)
@@ -90,7 +91,7 @@ export class HandoffAttempt {
     onAbort(this.#dropped.signal, () => clearTimeout(limit));
   }
 
-  async #speak(request: SpeakRequest, attempt: number, lost: boolean): Promise<SpeakResult> {
+  async #run(request: SpeakRequest, attempt: number, lost: boolean): Promise<SpeakResult> {
     const { mesh, name, colleagues, shown, runTurn } = this.#speaker;
     const { home, thread, budgets, about } = request;
     const source = new Source(mesh, home, thread);

@@ -15,6 +15,8 @@ interface Unsent {
   readonly recorded: Recorded<ConversationEntry>;
   readonly bytes: number;
   readonly busy: boolean;
+  /** True for an entry of an import or a fork. The observer does not get it, because its turn has not run here. */
+  readonly isCopy: boolean;
 }
 
 interface LiveDraft {
@@ -36,7 +38,7 @@ export class Broadcast {
   readonly progress = new LiveProgress((frame) => {
     if (!this.#closed) this.#publish({ position: this.#position, ...frame });
   });
-  observer: BroadcastObserver | undefined;
+  readonly #observer: BroadcastObserver | undefined;
   readonly #publish: (frame: Frame) => void;
   readonly #unsent: Unsent[] = [];
   /** The position of the last entry that was published. */
@@ -47,7 +49,8 @@ export class Broadcast {
   #gathering: NodeJS.Timeout | undefined;
   #closed = false;
 
-  constructor(publish: (frame: Frame) => void, position: number) {
+  constructor(publish: (frame: Frame) => void, position: number, observer?: BroadcastObserver) {
+    this.#observer = observer;
     this.#publish = publish;
     this.#position = position;
   }
@@ -78,9 +81,9 @@ export class Broadcast {
   }
 
   /** Queues an entry that is being stored, to be published by `stored`. */
-  add(recorded: Recorded<ConversationEntry>, bytes: number, busy: boolean): void {
+  add(recorded: Recorded<ConversationEntry>, bytes: number, busy: boolean, isCopy = false): void {
     if (recorded.event.type === "tool-result") this.progress.end(recorded.event.call.id);
-    this.#unsent.push({ recorded, bytes, busy });
+    this.#unsent.push({ recorded, bytes, busy, isCopy });
   }
 
   /** Publishes the queued entries up to `position`, which are now stored. */
@@ -88,7 +91,7 @@ export class Broadcast {
     const count = this.#unsent.findLastIndex(({ recorded }) => recorded.position <= position) + 1;
     if (count === 0 || this.#closed) return;
     const sent = this.#unsent.splice(0, count);
-    for (const { recorded } of sent) this.observer?.stored(recorded);
+    for (const { recorded, isCopy } of sent) if (!isCopy) this.#observer?.stored(recorded);
     const after = this.#position;
     const { recorded: last, busy } = sent.at(-1)!;
     this.#position = last.position;
@@ -121,7 +124,7 @@ export class Broadcast {
 
   #extend(piece: string): void {
     const draft = this.#draft!;
-    if (piece !== "") this.observer?.text();
+    if (piece !== "") this.#observer?.text();
     draft.text += piece;
     draft.unsent += piece;
     if (this.#gathering === undefined) this.#sendText();

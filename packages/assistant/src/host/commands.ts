@@ -103,9 +103,9 @@ export function decisions(assistant: Assistant): { readonly [K in Change]: Decid
       }),
     answer: (log, input, command) => takeAnswers(log, [parse(INPUTS.answer, input)], command),
     report(log, input, id) {
-      const told = parse(INPUTS.report, input);
+      const given = parse(INPUTS.report, input);
       if (log.state.title === undefined) return false;
-      once(log, id, () => log.add({ type: "report", id, ...told, ...request() }));
+      once(log, id, () => log.add({ type: "report", id, ...given, ...request() }));
       return true;
     },
     relay: (log, input) => relay(log, parse(INPUTS.relay, input)),

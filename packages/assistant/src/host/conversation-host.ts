@@ -22,7 +22,7 @@ import type { Frame } from "../log/frames.ts";
 import type { JobConversations } from "../log/jobs.ts";
 import { contextIn } from "../log/message-context.ts";
 import { shownBy, type Shown } from "../log/shown.ts";
-import type { AfterTurn } from "../turn/context.ts";
+import type { AfterTurn, RunTurn } from "../turn/context.ts";
 import { needsUpgrade } from "../upgraded.ts";
 import { withAnswerAudit } from "./answer-audit.ts";
 import { answerAll } from "./answers.ts";
@@ -32,7 +32,7 @@ import { detailCommands } from "./detail-commands.ts";
 import { INPUTS, parse } from "../log/command-inputs.ts";
 import { OwnedLog } from "./owned-log.ts";
 import { RecentStates } from "./recent-states.ts";
-import { Session, type RunTurn } from "./session.ts";
+import { Session } from "./session.ts";
 
 /** The operations that a `ConversationHost` offers to commands that read the log or take several steps. */
 export interface HostAccess {
@@ -267,15 +267,20 @@ export class ConversationHost implements ThreadKeeper {
   }
 
   #open(thread: string) {
-    const { assistant, store, runTurn } = this.#parts;
+    const { assistant, store, runTurn, keysByCall, afterTurn } = this.#parts;
     // Publish outside the turn's context, so that a frame gets no span and counts towards no budget.
     const publish = (frame: Frame): void =>
       this.#outsideCommands(() => this.#parts.publish(thread, frame));
     return this.#threads.open(thread, async (register) => {
-      const log = await OwnedLog.open(store, thread, publish, this.#recent, this.shows);
-      log.broadcast.observer = this.#parts.observe?.(thread);
-      const session = new Session(log, assistant.name, thread, runTurn, this.#parts.keysByCall);
-      session.afterTurn = this.#parts.afterTurn;
+      const observer = this.#parts.observe?.(thread);
+      const log = await OwnedLog.open(store, thread, publish, this.#recent, this.shows, observer);
+      const session = new Session(log, {
+        home: assistant.name,
+        thread,
+        runTurn,
+        keysByCall,
+        afterTurn: (turn, end) => afterTurn?.(log, thread, turn, end, this.handlers),
+      });
       register(session);
       const interrupted = await session.ended;
       const recent = interrupted ? undefined : log.atRest;

@@ -26,9 +26,9 @@ async function play(scenario: Scenario, interrupt?: Interruption) {
   expect(outlineOf(chat.entries())).toBe(scenario.outline);
   expect(shop.violations).toEqual([]);
   const stored = log.recorded.flatMap(visible);
-  const told = chat.frames.flatMap((frame) => ("entries" in frame && frame.entries) || []);
+  const published = chat.frames.flatMap((frame) => ("entries" in frame && frame.entries) || []);
   const eventAt = (at: number) => stored.find(({ position }) => position === at)?.event;
-  for (const { event, position } of told) expect(event).toEqual(eventAt(position));
+  for (const { event, position } of published) expect(event).toEqual(eventAt(position));
 
   const { messages, summary, questions, waiting, turn, lessons = [] } = await chat.state();
   expect([turn, waiting, questions]).toEqual([undefined, [], []]);
@@ -45,7 +45,7 @@ async function play(scenario: Scenario, interrupt?: Interruption) {
     summary,
   };
   const lost = chat.entries("takeover").filter((one) => one.lost).length;
-  return { end, executions, lost, told, stored, points, repeats: log.repeats };
+  return { end, executions, lost, published, stored, points, repeats: log.repeats };
 }
 
 function keysOf(executions: readonly Execution[]): Set<string> {
@@ -84,9 +84,11 @@ describe.each(Object.entries(SCENARIOS))("a conversation with %s", (_, scenario)
   beforeAll(async () => void (calm = await play(scenario)));
 
   it("executes each effect under a key of its own, and tells readers every entry", () => {
-    const { executions, told, stored } = calm;
+    const { executions, published, stored } = calm;
     expect(keysOf(executions).size).toBe(executions.filter(({ key }) => key).length);
-    expect(told.map(({ position }) => position)).toEqual(stored.map(({ position }) => position));
+    expect(published.map(({ position }) => position)).toEqual(
+      stored.map(({ position }) => position),
+    );
   });
 
   it("ends alike after a crash before or after any write, and repeats only unrecorded effects, under their keys", async () => {

@@ -14,7 +14,7 @@ import type { Frame } from "../log/frames.ts";
 import { overviewOf } from "../log/overview.ts";
 import { DEFAULT_SHOWN, stamped, type Shown } from "../log/shown.ts";
 import { threadStateOf, type ConversationState } from "../log/state.ts";
-import { Broadcast } from "./broadcast.ts";
+import { Broadcast, type BroadcastObserver } from "./broadcast.ts";
 import type { RecentState, RecentStates } from "./recent-states.ts";
 import { noteOf } from "../log/notes.ts";
 
@@ -38,6 +38,7 @@ export class OwnedLog implements AsyncDisposable {
     publish: (frame: Frame) => void,
     recent?: RecentStates,
     shown: Shown = DEFAULT_SHOWN,
+    observer?: BroadcastObserver,
   ): Promise<OwnedLog> {
     return acquireThread(store, name, { revision: recent?.revisionOf(name) }, async (thread) => {
       const stored = recent?.take(name, thread.revision) ?? (await store.read(name));
@@ -50,7 +51,8 @@ export class OwnedLog implements AsyncDisposable {
       const state =
         "state" in stored ? stored.state : readHostState(stored, () => (hasReadFiles = true));
       const files = new TurnFiles(store, name, () => log.stored());
-      const owned = new OwnedLog(state, log, files, publish, shown);
+      const broadcast = new Broadcast(publish, log.position, observer);
+      const owned = new OwnedLog(state, log, files, broadcast, shown);
       owned.#needsSnapshot = hasReadFiles;
       return owned;
     });
@@ -60,7 +62,7 @@ export class OwnedLog implements AsyncDisposable {
     state: ConversationState,
     log: RunLog,
     files: TurnFiles,
-    publish: (frame: Frame) => void,
+    broadcast: Broadcast,
     shown: Shown,
   ) {
     this.thread = log.thread;
@@ -68,7 +70,7 @@ export class OwnedLog implements AsyncDisposable {
     this.files = files;
     this.#log = log;
     this.#shown = shown;
-    this.broadcast = new Broadcast(publish, log.position);
+    this.broadcast = broadcast;
     log.follow(
       () => threadStateOf(state),
       () => JSON.stringify(overviewOf(state)),
@@ -110,7 +112,7 @@ export class OwnedLog implements AsyncDisposable {
       this.#needsSnapshot = true;
     if (!this.#needsSnapshot && !waits)
       this.#log.snapshotIfDue((most) => encodeState(this.state, most));
-    this.broadcast.add(recorded, bytes, threadStateOf(this.state) === "busy");
+    this.broadcast.add(recorded, bytes, threadStateOf(this.state) === "busy", this.state.copying);
     return applied;
   }
 

@@ -5,17 +5,17 @@ import { openCalls, recordOf } from "../log/transcript.ts";
 import type { OwnedLog } from "./owned-log.ts";
 
 /** Appends the entries and streamed text sent by the host that runs a handed-off turn, unless a newer attempt has superseded it. */
-export function relay(log: OwnedLog, told: CommandInput<"relay">): Relayed {
+export function relay(log: OwnedLog, given: CommandInput<"relay">): Relayed {
   const { state, broadcast } = log;
   const { turn } = state;
   const speaker = turn?.speaker;
-  const isMeant = turn?.id === told.turn && turn.earlier.length === told.part;
-  const current = isMeant && speaker !== undefined && told.attempt >= (turn.attempt ?? 0);
+  const isMeant = turn?.id === given.turn && turn.earlier.length === given.part;
+  const current = isMeant && speaker !== undefined && given.attempt >= (turn.attempt ?? 0);
   let drafted = 0;
   if (current) {
-    const open = new Set(told.progress && openCalls(turn).map(({ id }) => id));
-    for (const one of told.progress ?? []) if (open.has(one.call)) broadcast.progress.set(one);
-    for (const entry of told.entries) {
+    const open = new Set(given.progress && openCalls(turn).map(({ id }) => id));
+    for (const one of given.progress ?? []) if (open.has(one.call)) broadcast.progress.set(one);
+    for (const entry of given.entries) {
       const isKnown =
         entry.type === "attempt" ? turn.attempt === entry.number : recordOf(turn, entry.effect!);
       if (isKnown) continue;
@@ -24,7 +24,7 @@ export function relay(log: OwnedLog, told: CommandInput<"relay">): Relayed {
       const own = isStamped ? { show: DEFAULT_SHOWN, ...entry } : entry;
       log.add(own.type === "reply" || own.type === "question" ? { ...own, speaker } : own);
     }
-    if (told.draft) drafted = broadcast.continueDraft(told.draft);
+    if (given.draft) drafted = broadcast.continueDraft(given.draft);
   }
   return {
     current,
@@ -33,6 +33,6 @@ export function relay(log: OwnedLog, told: CommandInput<"relay">): Relayed {
     ending: turn?.ending,
     steering: current ? state.waiting.filter(steers) : [],
     drafted,
-    fragments: (current && told.draft && broadcast.draft?.fragments?.length) || 0,
+    fragments: (current && given.draft && broadcast.draft?.fragments?.length) || 0,
   };
 }

@@ -1,25 +1,34 @@
 import { randomUUID } from "node:crypto";
-import { MeshError, onAbort, toMeshError, type HandoffEntry, type NextSpeaker } from "@plexus/core";
+import {
+  MeshError,
+  onAbort,
+  toMeshError,
+  type HandoffEntry,
+  type NextSpeaker,
+  type TurnEndEntry,
+} from "@plexus/core";
 import { Takeover } from "@plexus/workflow";
 import { answeredTogether, continuedBy } from "../log/continuation.ts";
 import { isEnding, writtenOff } from "../log/deferred.ts";
 import { answersIn, newsIn } from "../log/relayed.ts";
 import { idsOf, type Input, type RunningTurn } from "../log/running-turn.ts";
 import type { ConversationState } from "../log/state.ts";
-import {
-  nextSpeaker,
-  type AfterTurn,
-  type TurnContext,
-  type TurnOutcome,
-} from "../turn/context.ts";
+import { nextSpeaker, type RunTurn, type TurnContext, type TurnOutcome } from "../turn/context.ts";
 import { endOf } from "../turn/turn-end.ts";
 import { Effects } from "./effects.ts";
 import { afterTurnOfJobs, announceJobs } from "./job-endings.ts";
 import type { OwnedLog } from "./owned-log.ts";
 import { WITHHELD } from "../log/branch.ts";
 
-/** Executes a turn, or resumes it after its recorded steps. An exception fails the turn. */
-export type RunTurn = (context: TurnContext) => Promise<TurnOutcome>;
+/** The dependencies of a `Session`. */
+interface SessionParts {
+  /** The name of the conversation's own assistant. */
+  readonly home: string;
+  readonly thread: string;
+  readonly runTurn: RunTurn;
+  readonly keysByCall: () => boolean;
+  readonly afterTurn: (turn: RunningTurn, end: TurnEndEntry) => void;
+}
 
 /** A turn fails once this many processes have been lost while executing the same step. */
 const MAX_LOST = 10;
@@ -46,11 +55,7 @@ export class Session {
   readonly log: OwnedLog;
   /** Resolves when the thread has been released. Resolves with the reason if the session was interrupted before it became idle. */
   readonly ended: Promise<Error | undefined>;
-  afterTurn: AfterTurn | undefined;
-  readonly #home: string;
-  readonly #thread: string;
-  readonly #runTurn: RunTurn;
-  readonly #keysByCall: () => boolean;
+  readonly #parts: SessionParts;
   readonly #end = Promise.withResolvers<Error | undefined>();
   /** The turn that another process had begun, until this one continues it. */
   #inherited: RunningTurn | undefined;
@@ -60,19 +65,10 @@ export class Session {
   #leaving: Error | undefined;
   #closed = false;
 
-  constructor(
-    log: OwnedLog,
-    home: string,
-    thread: string,
-    runTurn: RunTurn,
-    keysByCall: () => boolean,
-  ) {
+  constructor(log: OwnedLog, parts: SessionParts) {
     this.log = log;
     this.ended = this.#end.promise;
-    this.#home = home;
-    this.#thread = thread;
-    this.#runTurn = runTurn;
-    this.#keysByCall = keysByCall;
+    this.#parts = parts;
     this.#inherited = log.state.turn;
     const { signal } = log.thread;
     onAbort(signal, () => this.#drop(toMeshError(signal.reason)));
@@ -113,8 +109,8 @@ export class Session {
     const { log } = this;
     while (!this.#closed) {
       if (this.#held) await this.#held;
-      const rests = this.#leaving ?? log.state.copying ?? this.#closed;
-      const turn = rests ? undefined : (log.state.turn ?? this.#begin());
+      const isPaused = this.#leaving ?? log.state.copying ?? this.#closed;
+      const turn = isPaused ? undefined : (log.state.turn ?? this.#begin());
       if (turn !== undefined) {
         await this.#take(turn);
         continue;
@@ -147,7 +143,7 @@ export class Session {
       ...(regenerates && state[WITHHELD]?.turn === regenerates && { retries: true as const }),
       ...continuedBy(state, inputs),
       ...(speaker && { speaker }),
-      ...(this.#keysByCall() && { keyedByCall: true as const }),
+      ...(this.#parts.keysByCall() && { keyedByCall: true as const }),
     } as const;
     const entries =
       first.type === "report"
@@ -164,12 +160,16 @@ export class Session {
     const takeover = turn === this.#inherited ? await this.#takeOver() : undefined;
     if (this.#leaving || this.#closed || log.state.turn !== turn) return;
     this.#inherited = undefined;
-    const effects = (this.#effects = new Effects(log, this.#thread, turn, takeover));
+    const effects = (this.#effects = new Effects(log, this.#parts.thread, turn, takeover));
     const { state, broadcast } = log;
     const beginDraft = () => broadcast.beginDraft();
-    const place = { home: this.#home, thread: this.#thread, withFiles: log.files.withFiles };
+    const place = {
+      home: this.#parts.home,
+      thread: this.#parts.thread,
+      withFiles: log.files.withFiles,
+    };
     const progress: TurnContext["progress"] = (one) => broadcast.progress.set(one);
-    const outcome = await execute(this.#runTurn, {
+    const outcome = await execute(this.#parts.runTurn, {
       ...place,
       state,
       turn,
@@ -189,14 +189,14 @@ export class Session {
       : endOf(log.state, turn, outcome, log.broadcast.draft);
     for (const entry of entries) log.add(entry);
     const end = entries.at(-1);
-    if (end?.type === "turn-end") this.afterTurn?.(log, this.#thread, turn, end);
+    if (end?.type === "turn-end") this.#parts.afterTurn(turn, end);
     if (end?.type === "turn-end") afterTurnOfJobs(log, turn);
     await log.stored();
   }
 
   #handoff(turn: RunningTurn, { assistant: to, guards }: NextSpeaker): HandoffEntry {
-    const from = turn.speaker ?? this.#home;
-    const back = to === this.#home;
+    const from = turn.speaker ?? this.#parts.home;
+    const back = to === this.#parts.home;
     return { type: "handoff", turn: turn.id, from, to, guards, ...(back && { back }) };
   }
 

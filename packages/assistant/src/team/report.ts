@@ -44,7 +44,7 @@ export async function report(
   const text = end.status === "completed" ? end.text : lateResults(first).join("\n");
   const waiting = end.questions.map(({ call }) => call);
   const cost = plus(FREE, end);
-  const told = {
+  const input = {
     assistant,
     text,
     waiting,
@@ -56,7 +56,7 @@ export async function report(
   // The parent's turn, too, spends from the budgets of the request that has led to the question.
   const submit = (signal?: AbortSignal) =>
     runningHandler.within(requestOf(turn)?.budgets ?? [], () =>
-      source.sendCommand("report", told, { id: turn.id, signal }),
+      source.sendCommand("report", input, { id: turn.id, signal }),
     );
   const { signal } = effects;
   while (!turn.ending) {

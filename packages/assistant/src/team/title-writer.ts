@@ -47,22 +47,20 @@ interface TitleJob {
  * or takes its next turn, and the title reaches the owner as a command.
  */
 export class TitleWriter {
-  /** The handlers of this process, which are set once it hosts the assistant. */
-  owner: ThreadKeeper["handlers"] | undefined;
   readonly #mesh: Mesh;
   readonly #assistant: Assistant;
-  readonly #speaker: TurnExecutor;
+  readonly #executor: TurnExecutor;
   readonly #jobs = new Map<Promise<void>, { thread: string; cancel: AbortController }>();
   #isDraining = false;
 
-  constructor(mesh: Mesh, assistant: Assistant, speaker: TurnExecutor) {
+  constructor(mesh: Mesh, assistant: Assistant, executor: TurnExecutor) {
     this.#mesh = mesh;
     this.#assistant = assistant;
-    this.#speaker = speaker;
+    this.#executor = executor;
   }
 
   /** Stores the intent with the end of the turn, before the model is asked, so that no later owner asks again. */
-  readonly afterTurn: AfterTurn = (log, thread, turn, end) => {
+  readonly afterTurn: AfterTurn = (log, thread, turn, end, owner) => {
     const { state } = log;
     const { name, title, perTurn } = this.#assistant;
     if (!title || this.#isDraining || end.status !== "completed" || end.blocked) return;
@@ -79,7 +77,9 @@ export class TitleWriter {
     log.add(detailsNote({ asksTitle: true, command }));
     const running: Promise<void> = log
       .stored()
-      .then(() => this.#write({ thread, turn, command, prompt, budget, signal: cancel.signal }))
+      .then(() =>
+        this.#write({ thread, turn, command, prompt, budget, signal: cancel.signal }, owner),
+      )
       .catch((err: unknown) => {
         if (cancel.signal.aborted || this.#mesh.closed) return;
         const fields = { err, assistant: name, conversation: thread };
@@ -100,7 +100,7 @@ export class TitleWriter {
     await Promise.all(this.#jobs.keys());
   }
 
-  async #write(job: TitleJob): Promise<void> {
+  async #write(job: TitleJob, owner: ThreadKeeper["handlers"]): Promise<void> {
     const { thread, turn, command: id, signal } = job;
     const { name } = this.#assistant;
     const step = { graph: ASSISTANT_PREFIX + name, thread, run: turn.id, step: "title" };
@@ -111,7 +111,7 @@ export class TitleWriter {
     );
     // This process usually still owns the conversation. A command over the broker needs the right `runs`, which a host may lack.
     try {
-      await this.owner!["entitle"]!({ title }, { thread, id, signal, owned: signal });
+      await owner["entitle"]!({ title }, { thread, id, signal, owned: signal });
     } catch (error) {
       if (!isMeshError(error)) throw error;
       const commandOptions = { id, signal, timeout: STORE_MS, feature: "A title" };
@@ -124,7 +124,7 @@ export class TitleWriter {
     const { model, instructions: system = INSTRUCTIONS } = typeof option === "object" ? option : {};
     await using opened = new AsyncDisposableStack();
     const chosen = { ...this.#assistant, ...(model && { model }) };
-    const { models, route } = await this.#speaker.route(chosen, opened);
+    const { models, route } = await this.#executor.route(chosen, opened);
     const signal = AbortSignal.any([job.signal, AbortSignal.timeout(TIMEOUT_MS)]);
     const answer = await models.generate(
       route,

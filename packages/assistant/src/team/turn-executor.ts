@@ -2,10 +2,11 @@ import { toMeshError } from "@plexus/core";
 import { JsonForm, openMemory, openModels, type Models, type Tool } from "@plexus/llm";
 import type { Mesh } from "@plexus/mesh";
 import type { Assistant } from "../assistant.ts";
+import { delegate } from "../handoff/delegate.ts";
 import { CHOICE, CHOICE_EFFECT, type Choice } from "../log/choice.ts";
 import { listOf } from "../options.ts";
 import { openSkills } from "../skills/open.ts";
-import type { TurnContext, TurnOutcome } from "../turn/context.ts";
+import type { RunTurn, TurnContext, TurnOutcome } from "../turn/context.ts";
 import { DefinitionRecorder } from "../turn/definition.ts";
 import type { Served } from "../turn/setting.ts";
 import { runTurn } from "../turn/turn.ts";
@@ -13,15 +14,19 @@ import { valuesOfTurn } from "../turn/turn-values.ts";
 import { hasEarlierHost } from "../upgraded.ts";
 import { chosenDefinition } from "./chosen.ts";
 import { ModelPool } from "./model-pool.ts";
+import { withPerson } from "./person.ts";
+import { report } from "./report.ts";
 import { Team } from "./team.ts";
+
+/** Adds the tools about jobs to those of a turn. */
+type Equip = (chosen: Assistant, turn: TurnContext, tools: readonly Tool[]) => readonly Tool[];
 
 /** Executes the turns of one assistant in this process, each with the model, the tools and the budget that its definition chooses. */
 export class TurnExecutor implements AsyncDisposable {
   readonly team: Team;
   /** The models of an assistant with a fixed model, or the shared ones. */
   readonly models: Models;
-  /** Adds the tools about jobs to those of a turn. */
-  equip = (_chosen: Assistant, _turn: TurnContext, tools: readonly Tool[]) => tools;
+  readonly #equip: Equip;
   readonly #mesh: Mesh;
   readonly #assistant: Assistant;
   readonly #shared: Models | undefined;
@@ -29,18 +34,23 @@ export class TurnExecutor implements AsyncDisposable {
   readonly #fixed: Pick<Served, "memory" | "form" | "skills">;
 
   /** @param shared the `llm` of `serve`. Rejects with `INVALID_CONTRACT`. */
-  static async open(mesh: Mesh, assistant: Assistant, shared?: Models): Promise<TurnExecutor> {
+  static async open(
+    mesh: Mesh,
+    assistant: Assistant,
+    equip: Equip,
+    shared?: Models,
+  ): Promise<TurnExecutor> {
     const { model, perTurn } = assistant;
     const team = new Team(mesh, assistant);
     const skills = await openSkills(assistant, mesh.log);
     if (shared && typeof model !== "object")
-      return new TurnExecutor(mesh, assistant, team, shared, shared, skills);
+      return new TurnExecutor(mesh, assistant, equip, team, shared, shared, skills);
     // If `model` is a function, no default model is needed. The client opened here then only ranks memory facts and erases logged calls.
     const needsNone = model === undefined && perTurn?.model && !process.env["PLEXUS_LLM_MODEL"];
     const given = needsNone ? { groups: {} } : model && { model };
     const models = await openModels({ fleet: mesh, ...given });
     try {
-      return new TurnExecutor(mesh, assistant, team, models, undefined, skills);
+      return new TurnExecutor(mesh, assistant, equip, team, models, undefined, skills);
     } catch (error) {
       await models[Symbol.asyncDispose]();
       throw error;
@@ -50,12 +60,14 @@ export class TurnExecutor implements AsyncDisposable {
   private constructor(
     mesh: Mesh,
     assistant: Assistant,
+    equip: Equip,
     team: Team,
     models: Models,
     shared: Models | undefined,
     skills: Served["skills"],
   ) {
     const { name, memory, output } = assistant;
+    this.#equip = equip;
     this.team = team;
     this.models = models;
     this.#mesh = mesh;
@@ -69,7 +81,26 @@ export class TurnExecutor implements AsyncDisposable {
     };
   }
 
-  async speak(context: TurnContext): Promise<TurnOutcome> {
+  /** Executes a turn of one of this assistant's conversations: here, or after a hand-off on a host of the speaker. */
+  readonly run: RunTurn = async (given) => {
+    const [mesh, assistant] = [this.#mesh, this.#assistant];
+    const context = withPerson(mesh, assistant, given);
+    const { turn, effects, thread } = context;
+    const executed = await (turn.speaker
+      ? delegate(mesh, assistant, context)
+      : this.runHere(context));
+    const outcome = await report(mesh, context, executed);
+    if ("error" in outcome && !effects.isOver) {
+      const fields = { err: outcome.error, assistant: assistant.name, conversation: thread };
+      const text = `a turn of assistant ${turn.speaker ?? assistant.name} has failed: ${outcome.error.message}`;
+      mesh.log.warn(fields, text);
+    }
+    return outcome;
+  };
+
+  /** Executes this assistant's part of a turn, in its own conversation or in one that was handed to it. */
+  readonly runHere: RunTurn = async (given) => {
+    const context = withPerson(this.#mesh, this.#assistant, given);
     await using opened = new AsyncDisposableStack();
     const outcome = await this.#served(context, opened).then(
       (served) => runTurn(served, context),
@@ -77,7 +108,7 @@ export class TurnExecutor implements AsyncDisposable {
     );
     await this.team.cancelIfEnded(context);
     return outcome;
-  }
+  };
 
   async [Symbol.asyncDispose](): Promise<void> {
     await this.#pool[Symbol.asyncDispose]();
@@ -90,13 +121,13 @@ export class TurnExecutor implements AsyncDisposable {
     const hosts = { hasEarlierHost: (name: string) => hasEarlierHost(mesh, name) };
     const common = { mesh, values, ...hosts, ...this.#fixed };
     if (defined.perTurn === undefined) {
-      const tools = this.equip(defined, context, await this.team.toolsOf(context, values));
+      const tools = this.#equip(defined, context, await this.team.toolsOf(context, values));
       return { ...common, assistant: defined, tools, ...(await this.route(defined, opened)) };
     }
     const site = { ...context, assistant: defined, values };
     const assistant = await chosenDefinition(site, opened, mesh.log);
     const team = this.team.with(assistant);
-    const offered = this.equip(assistant, context, await team.toolsOf(context, values));
+    const offered = this.#equip(assistant, context, await team.toolsOf(context, values));
     const { value } = await context.effects.record(CHOICE_EFFECT, () =>
       CHOICE.of(this.#choiceOf(assistant, team, offered)),
     );

@@ -5,6 +5,7 @@ import type {
   PromptMessage,
   SharedBudget,
   Summary,
+  ThreadKeeper,
   ToolResultEntry,
   TurnEndEntry,
 } from "@plexus/core";
@@ -68,7 +69,13 @@ export type TurnOutcome = { readonly summary?: Summary | undefined } & (
   | { readonly error: MeshError }
 );
 
-/** Called when the end of a turn has been added to the log. The entries that it adds share that write. */
+/** Executes a turn, or resumes it after its recorded steps. */
+export type RunTurn = (context: TurnContext) => Promise<TurnOutcome>;
+
+/**
+ * Called when the end of a turn has been added to the log. The entries that it adds share that write.
+ * @param owner the command handlers of this process
+ */
 export type AfterTurn = (
   log: {
     readonly state: Readonly<ConversationState>;
@@ -78,6 +85,7 @@ export type AfterTurn = (
   thread: string,
   turn: RunningTurn,
   end: TurnEndEntry,
+  owner: ThreadKeeper["handlers"],
 ) => void;
 
 /** The assistant that continues a turn after the part that has been executed. Undefined if the turn ends. */

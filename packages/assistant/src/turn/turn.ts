@@ -43,7 +43,7 @@ export async function runTurn(served: Served, context: TurnContext): Promise<Tur
   const step = { graph: ASSISTANT_PREFIX + home, thread, run: turn.id, step: "turn" };
   const work = () =>
     runningHandler.forTenant(setting.conversation.tenant, () =>
-      asStep(step, () => answer(setting)),
+      asStep(step, () => runPhases(setting)),
     );
   const outcome = await runningHandler.within(budgets, () => (span ? span.run(work) : work()));
   if ("error" in outcome) span?.fail(outcome.error);
@@ -51,7 +51,7 @@ export async function runTurn(served: Served, context: TurnContext): Promise<Tur
   return outcome;
 }
 
-async function answer(setting: TurnSetting): Promise<TurnOutcome> {
+async function runPhases(setting: TurnSetting): Promise<TurnOutcome> {
   let summary: Summary | undefined;
   const recorder = new DefinitionRecorder(setting);
   try {
