@@ -242,6 +242,7 @@ export type {
   StoredThread,
   ThreadState,
 } from "./contracts/checkpointer.ts";
+export { MAX_DEATHS, type Permit, type StoredWork } from "./resilience/deaths.ts";
 export type { EffectGrace, ThreadHandover } from "./contracts/thread-handover.ts";
 export type { ThreadCall, ThreadKeeper } from "./contracts/thread-keeper.ts";
 export {

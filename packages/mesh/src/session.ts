@@ -23,6 +23,7 @@ import { Inbox } from "./runtime/inbox.ts";
 import { Leases } from "./data/leases/leases.ts";
 import { type Logger } from "./base/log.ts";
 import { LocalFigures } from "./base/local-figures.ts";
+import { Quarantine } from "./runtime/suspects/quarantine.ts";
 import { Saturation } from "./base/saturation.ts";
 import { Stalls } from "./base/stalls.ts";
 import { Metrics } from "./base/metrics.ts";
@@ -180,6 +181,7 @@ export class Session extends Features implements HostingContext {
       places: place && new LocalityStats(place),
       figures: new LocalFigures(),
       saturation,
+      quarantine: new Quarantine(log),
       stalls: new Stalls({ link, saturation, log }),
       // These members need the runtime, so they are assigned below. Getters would make V8 look up every runtime property by name.
       transfers: undefined!,

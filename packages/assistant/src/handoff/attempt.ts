@@ -4,7 +4,7 @@ import { Source } from "../client/source.ts";
 import { TurnFiles } from "../files/turn-files.ts";
 import { Effects } from "../host/effects.ts";
 import type { OwnedLog } from "../host/owned-log.ts";
-import { execute } from "../host/session.ts";
+import { execute, type Admit } from "../host/session.ts";
 import type { SpeakRequest, SpeakResult } from "../log/commands.ts";
 import { isEnding } from "../log/deferred.ts";
 import type { Shown } from "../log/shown.ts";
@@ -60,8 +60,10 @@ export class HandoffAttempt {
     }
     await mark("taken");
     const { signal: dropped } = this.#dropped;
+    const countDeath = (counts: boolean) => mark(counts ? "taken" : "free");
+    const admit: Admit = (deaths) => held.thread.handover?.admit?.({ deaths, countDeath });
     const spoken = await raceSignal(
-      this.#run(request, held.position, before !== "free"),
+      this.#run(request, held.position, before !== "free", admit),
       dropped,
     ).catch((error: unknown): SpeakResult =>
       dropped.aborted || isUnreachable(error)
@@ -91,7 +93,12 @@ export class HandoffAttempt {
     onAbort(this.#dropped.signal, () => clearTimeout(limit));
   }
 
-  async #run(request: SpeakRequest, attempt: number, lost: boolean): Promise<SpeakResult> {
+  async #run(
+    request: SpeakRequest,
+    attempt: number,
+    lost: boolean,
+    admit: Admit,
+  ): Promise<SpeakResult> {
     const { mesh, name, colleagues, shown, runTurn } = this.#speaker;
     const { home, thread, budgets, about } = request;
     const source = new Source(mesh, home, thread);
@@ -127,7 +134,7 @@ export class HandoffAttempt {
       progress,
       withFiles,
     };
-    const outcome = await execute(runTurn, context);
+    const outcome = await execute(runTurn, context, admit);
     const { summary } = outcome;
     if ("error" in outcome && effects.isOver && !isEnding(turn)) return PAUSED;
     // Store the pending record of the assistant's definition only if this assistant began the turn: `turn-end` names that definition.

@@ -1,4 +1,11 @@
-import { MeshError, onAbort, raceSignal, type ConversationEntry } from "@plexus/core";
+import {
+  MeshError,
+  onAbort,
+  raceSignal,
+  runningHandler,
+  type ConversationEntry,
+  type Permit,
+} from "@plexus/core";
 import { offerResult, type Takeover } from "@plexus/workflow";
 import { isEnding } from "../log/deferred.ts";
 import type { RunningTurn } from "../log/running-turn.ts";
@@ -26,6 +33,7 @@ export class Effects implements TurnEffects {
   #attached: ConversationEntry | undefined;
   #hasRecorded = false;
   #resumable = 0;
+  #permit: Permit | undefined;
 
   /** @param takeover set after a takeover: gives access to effects of this turn that the previous process began and did not record */
   constructor(log: EffectLog, thread: string, turn: RunningTurn, takeover?: Takeover) {
@@ -64,6 +72,17 @@ export class Effects implements TurnEffects {
     }
   }
 
+  /** Runs the turn once the quarantine permits it. A turn that may start no more effects does not wait. */
+  async under<T>(permit: Permit | undefined, turn: () => Promise<T>): Promise<T> {
+    this.#permit = permit;
+    try {
+      if (permit?.pending && !this.isOver) await permit.pending;
+      return await (permit?.run(turn) ?? turn());
+    } finally {
+      permit?.end();
+    }
+  }
+
   attach(name: string, note: Note<unknown>): void {
     this.#attached = { ...note, effect: name };
   }
@@ -80,7 +99,7 @@ export class Effects implements TurnEffects {
     this.#resumable++;
     this.#endWaits();
     try {
-      return await wait();
+      return await runningHandler.waiting(wait());
     } finally {
       this.#resumable--;
     }
@@ -89,6 +108,7 @@ export class Effects implements TurnEffects {
   /** Lets running effects continue, and starts no new ones. */
   refuse(reason: Error): void {
     this.#refusal ??= reason;
+    if (this.#permit?.pending) this.#permit.end();
     this.#endWaits();
   }
 

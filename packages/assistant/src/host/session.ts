@@ -1,10 +1,12 @@
 import { randomUUID } from "node:crypto";
 import {
+  MAX_DEATHS,
   MeshError,
   onAbort,
   toMeshError,
   type HandoffEntry,
   type NextSpeaker,
+  type Permit,
   type TurnEndEntry,
 } from "@plexus/core";
 import { Takeover } from "@plexus/workflow";
@@ -30,21 +32,24 @@ interface SessionParts {
   readonly afterTurn: (turn: RunningTurn, end: TurnEndEntry) => void;
 }
 
-/** A turn fails once this many processes have been lost while executing the same step. */
-const MAX_LOST = 10;
+/** Asks for the permission to execute a turn whose current step has lost this many processes. */
+export type Admit = (deaths: number) => Permit | undefined;
 
 /** Executes a turn, unless too many processes have been lost while executing it. */
 export async function execute(
   runTurn: RunTurn,
   context: Omit<TurnContext, "remarks"> & { readonly effects: Effects },
+  admit: Admit,
 ): Promise<TurnOutcome> {
   const { turn, effects } = context;
-  if (turn.lost >= MAX_LOST) {
-    const text = `${MAX_LOST} processes have ended, one after the other, while they executed this turn.`;
+  if (turn.lost >= MAX_DEATHS) {
+    const text = `${MAX_DEATHS} processes have ended, one after the other, while they executed this turn.`;
     return { error: new MeshError("AGENT_LOST", text, { retryable: false }) };
   }
   effects.stopIfDue();
-  const outcome = await runTurn({ ...context, remarks: new Map() });
+  const outcome = await effects.under(admit(turn.lost), () =>
+    runTurn({ ...context, remarks: new Map() }),
+  );
   // The other calls of a step go on if one of them could not begin.
   if ("error" in outcome) await effects.settled();
   return outcome;
@@ -169,14 +174,8 @@ export class Session {
       withFiles: log.files.withFiles,
     };
     const progress: TurnContext["progress"] = (one) => broadcast.progress.set(one);
-    const outcome = await execute(this.#parts.runTurn, {
-      ...place,
-      state,
-      turn,
-      effects,
-      beginDraft,
-      progress,
-    });
+    const context = { ...place, state, turn, effects, beginDraft, progress };
+    const outcome = await execute(this.#parts.runTurn, context, this.#admit);
     effects.abort(new MeshError("CANCELED", "The turn has ended."));
     await effects.settled();
     if (this.#closed || log.state.turn !== turn) return;
@@ -199,6 +198,15 @@ export class Session {
     const back = to === this.#parts.home;
     return { type: "handoff", turn: turn.id, from, to, guards, ...(back && { back }) };
   }
+
+  readonly #admit: Admit = (deaths) =>
+    this.log.thread.handover?.admit?.({
+      deaths,
+      countDeath: (counts) => {
+        this.log.add({ type: "takeover", lost: counts, excused: !counts });
+        return this.log.stored();
+      },
+    });
 
   /** Records the takeover before the turn resumes, because the turn may crash this process too. */
   async #takeOver(): Promise<Takeover | undefined> {

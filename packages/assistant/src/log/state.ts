@@ -179,6 +179,7 @@ export function apply(
       return;
     case "takeover":
       if (turn && entry.lost) turn.lost++;
+      if (turn?.lost && entry.excused) turn.lost--;
       return;
     case "attempt":
       addColleagues(state, entry.colleagues);

@@ -1,3 +1,4 @@
+import { MAX_DEATHS } from "../resilience/deaths.ts";
 import { toMs, type Duration } from "../base/duration.ts";
 import type { Backoff } from "../resilience/retry.ts";
 import { asserterFor } from "./declaration.ts";
@@ -77,7 +78,7 @@ export function resolveRetry(policy: RetryPolicy = {}): ResolvedRetry {
 /** Fills in the defaults. Throws `INVALID_CONTRACT` if an option is out of range. */
 export function resolveDurability(durable: true | Durability): ResolvedDurability {
   const options = durable === true ? {} : durable;
-  const { retry, ackWait = "3s", deliveries = 10, tenantConcurrency = Infinity } = options;
+  const { retry, ackWait = "3s", deliveries = MAX_DEATHS, tenantConcurrency = Infinity } = options;
   const ackWaitMs = toMs(ackWait);
   assert(ackWaitMs >= MIN_ACK_WAIT_MS, `ackWait must be at least ${MIN_ACK_WAIT_MS} ms`);
   assert(Number.isInteger(deliveries) && deliveries >= 1, "deliveries must be 1 or more");

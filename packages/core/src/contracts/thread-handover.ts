@@ -1,3 +1,4 @@
+import type { Permit, StoredWork } from "../resilience/deaths.ts";
 import type { Repeat, RepeatCause } from "./repeat.ts";
 
 /** Lets the process that executes a thread hand it over to another process without losing work that has been paid for. */
@@ -18,6 +19,8 @@ export interface ThreadHandover {
   readonly interrupted: RepeatCause | undefined;
   /** Reports that some of the previous owner's unrecorded work is being executed again. */
   repeats(repeat: Repeat): void;
+  /** @internal Asks for the permission to execute the thread's work, which waits while a suspect of crashes runs alone. */
+  admit?(work: Omit<StoredWork, "describe">): Permit;
 
   /** Set when another process took over the thread mid-step. Until it fires, results of running effects can be sent to the new owner. */
   readonly offering: AbortSignal | undefined;

@@ -371,8 +371,8 @@ export type HiddenEntry =
     }
   /** The only entry type of a "seat": the thread that an assistant holds while it runs a turn that another assistant has handed off. */
   | { readonly type: "seat"; readonly is: "taken" | "free" | "lost" }
-  /** Another process takes over the turn. `lost` is true if the previous owner did not hand it over cleanly. */
-  | { readonly type: "takeover"; readonly lost: boolean };
+  /** Another process takes over the turn. `lost` is true if the previous owner did not hand it over cleanly. `excused` takes one loss back. */
+  | { readonly type: "takeover"; readonly lost: boolean; readonly excused?: boolean };
 
 /** One record of a conversation. With `effect`, it is the recorded result of the turn's effect of that name. */
 export type ConversationEntry = (VisibleEntry | HiddenEntry) & {

@@ -17,6 +17,7 @@ import { nowMs, nowUs } from "../base/clock.ts";
 import type { Once } from "../base/follow-up.ts";
 import type { Logger } from "../base/log.ts";
 import { UNDECIDED, isSampled, traceIdOf } from "../base/traceparent.ts";
+import { idleUntil } from "./suspects/quarantine.ts";
 
 /** The context argument of a handler, which describes the call or event being handled. */
 export interface Context {
@@ -316,7 +317,7 @@ export function outgoingTrace(scope: Scope | undefined): string | undefined {
 
 /** {@link Scope.waiting} of the handler that is running, if one is. */
 export function waitingFor<T>(outcome: Promise<T>, task?: string): Promise<T> {
-  return currentScope()?.waiting(outcome, task) ?? outcome;
+  return idleUntil(currentScope()?.waiting(outcome, task) ?? outcome);
 }
 
 runningHandler.identity = currentScope;

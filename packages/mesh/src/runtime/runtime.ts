@@ -26,6 +26,7 @@ import type { PersonalKeys } from "./personal-keys.ts";
 import type { LocalityStats } from "../base/locality.ts";
 import type { Saturation } from "../base/saturation.ts";
 import type { Stalls } from "../base/stalls.ts";
+import type { Quarantine } from "./suspects/quarantine.ts";
 import type { Spans } from "./spans.ts";
 
 /** A subject on which a process listens, and the callback for when the subject has no subscriber any more. */
@@ -139,6 +140,7 @@ export interface Runtime {
   readonly health: Health;
   readonly figures: LocalFigures;
   readonly saturation: Saturation;
+  readonly quarantine: Quarantine;
   readonly stalls: Stalls;
   readonly metrics: Metrics;
   readonly log: Logger;

@@ -3,6 +3,7 @@ import {
   onAbort,
   toMeshError,
   type EffectGrace,
+  type Permit,
   type ThreadHandover,
   runningHandler,
 } from "@plexus/core";
@@ -47,6 +48,7 @@ export class Driver {
   #leaving: { readonly error: unknown } | undefined;
   readonly #rest = Promise.withResolvers<void>();
   #rested = false;
+  #permit: Permit | undefined;
 
   constructor(plan: Plan, run: RunState, options: RunSetting) {
     this.#left = outstanding(run);
@@ -71,7 +73,8 @@ export class Driver {
     const leftInOrder = this.#handover !== undefined && this.#handover.interrupted === undefined;
     const inherited = leftInOrder ? [] : executed(this.#left);
     this.#recorder = new Recorder(new Machine(plan, run), options, performer, inherited);
-    this.#rest.promise.catch(() => {}); // avoid an unhandled rejection if no caller is waiting
+    const release = (): void => this.#permit?.end();
+    this.#rest.promise.then(release, release); // also avoids an unhandled rejection if no caller is waiting
   }
 
   get plan(): Plan {
@@ -119,6 +122,7 @@ export class Driver {
     const cause = this.#handover?.interrupted;
     if (!this.take({ type: "takeover", ...(cause && { cause }) })) return undefined;
     if (cause === undefined) return this.#log.stored();
+    if (cause === "drain_timeout" || cause === "halted") this.#recorder.children.discountTakeover();
     const takeover = (this.#takeover = new Takeover(this.#handover!, cause));
     this.#repeated = new Set(tasks);
     return this.#log.stored().then(() => takeover.listen());
@@ -209,6 +213,11 @@ export class Driver {
     if (isOver(this.run) || isOver(located.run)) return;
     const { children, stoppedNodes } = this.#recorder;
     if (awaitsStopped(located.task) && stoppedNodes.waiting) return;
+    const permit = (this.#permit ??= this.#admit());
+    if (permit?.pending) {
+      const execute = (): void => this.#perform([{ type: "execute", task: id }]);
+      return void permit.pending.then(execute).catch((error: unknown) => this.stop(error));
+    }
     const wanted = located.task.undoes === undefined ? this.#wanted : undefined;
     const around = this.#services(id, located);
     const execution = new Execution(id, located, this.#host, around, wanted);
@@ -217,13 +226,23 @@ export class Driver {
     const { client } = this.#host;
     const { task } = located;
     const attempt = { plan, thread: this.#thread, run, id, task, client, children, execution };
+    const step = () => permit?.run(() => tracedStep(attempt)) ?? tracedStep(attempt);
     const outcome =
-      run.spending?.run === run.run
-        ? runningHandler.within(run.spending.budgets, () => tracedStep(attempt))
-        : tracedStep(attempt);
+      run.spending?.run === run.run ? runningHandler.within(run.spending.budgets, step) : step();
     if (located.plan.nodes.get(task.node)?.compensate) stoppedNodes.began(task, outcome);
     if (outcome instanceof Promise) void outcome.then((event) => this.#ended(id, execution, event));
     else this.#ended(id, execution, outcome);
+  }
+
+  #admit(): Permit | undefined {
+    return this.#handover?.admit?.({
+      deaths: this.#takeover?.cause === "host_lost" ? this.run.takeovers : 0,
+      countDeath: (counts) => {
+        if (counts) this.take({ type: "takeover" });
+        else this.#recorder.children.discountTakeover();
+        return this.#log?.stored();
+      },
+    });
   }
 
   #ended(id: string, execution: Execution, event: RunEvent): void {

@@ -52,6 +52,11 @@ export class RunChildren {
     if (state.run === run && state.children?.[key] !== undefined) this.#record({ key });
   }
 
+  /** Lowers the run's count of takeovers by one. It unties a child that does not exist, which every release replays in the same way. */
+  discountTakeover(): void {
+    this.#record({ key: "" }, 1);
+  }
+
   stored(): Promise<void> | undefined {
     return this.#recorder.active ? this.#recorder.stored() : undefined;
   }
@@ -67,12 +72,15 @@ export class RunChildren {
     if (all.length > 0) this.#cancel(all, parent);
   }
 
-  #record(change: Omit<Extract<RunEvent, { type: "child" }>, "type" | "task">): void {
+  #record(change: Omit<Extract<RunEvent, { type: "child" }>, "type" | "task">, discount = 0): void {
     const { tasks, takeovers } = this.#recorder.run;
     const task = tasks[0]?.id;
     if (!this.#recorder.active || task === undefined) return;
     // Any event resets the count of takeovers without progress, also in earlier releases. A new child is no progress, so restore the count.
-    const recount = Array.from({ length: takeovers }, () => ({ type: "takeover" }) as const);
+    const recount = Array.from(
+      { length: takeovers - discount },
+      () => ({ type: "takeover" }) as const,
+    );
     this.#recorder.takeAll([{ type: "child", task, ...change }, ...recount]);
   }
 

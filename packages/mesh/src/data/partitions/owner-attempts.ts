@@ -29,7 +29,7 @@ export class OwnerAttempts {
    */
   begin(durable: number, lost: boolean): number {
     const { next, tries, guest } = this.#count;
-    const before = next === durable ? tries + Number(guest === true && lost) : 0;
+    const before = next === durable ? tries + Number(guest === true && lost) : Number(lost);
     this.#count = { next: durable, tries: before + 1 };
     this.#hasTried = true;
     return before;

@@ -1,4 +1,12 @@
-import { MeshError, escapeKey, isMeshError, sleep, toMeshError } from "@plexus/core";
+import {
+  MAX_DEATHS,
+  MeshError,
+  escapeKey,
+  isMeshError,
+  raceSignal,
+  sleep,
+  toMeshError,
+} from "@plexus/core";
 import type { ActiveKeys } from "./active-keys.ts";
 import { nowMs } from "../../base/clock.ts";
 import { executeOnce, recordFailure, type ExecutionContext } from "./command-execution.ts";
@@ -28,7 +36,6 @@ interface Waiting {
   go(): void;
 }
 
-const MAX_TRIES = 10; // fail a durable command after this many owners have died executing it
 const REFUSED_PAUSE_MS = 500;
 const SETTLE_AFTER = 64;
 const LOST_AFTER_MS = 2_000;
@@ -195,15 +202,24 @@ export class DurableCommands {
 
   /** Waits until the command is not halted, and executes it. Starts over if a halt interrupts the command. */
   async #executeUnhalted(arrived: Arrived, tries: number): Promise<Outcome> {
-    const { entity, stopping } = this.#context;
-    const { halts } = this.#services.runtime;
+    const { entity, stopping, journal } = this.#context;
+    const { halts, quarantine } = this.#services.runtime;
     for (;;) {
       await halts.passed(entity, arrived.name, stopping);
       stopping.throwIfAborted();
+      const permit = quarantine.admit({
+        deaths: tries,
+        describe: () => `command ${arrived.command.id} of ${entity}.${arrived.name}`,
+        countDeath: (counts) =>
+          counts ? journal.meet(arrived.sequence!, false) : journal.settle({ guest: false }),
+      });
       try {
-        return await this.#executeOnce(arrived, tries);
+        if (permit.pending) await raceSignal(permit.pending, stopping);
+        return await permit.run(() => this.#executeOnce(arrived, tries));
       } catch (error) {
         if (!isMeshError(error, "HALTED")) throw error;
+      } finally {
+        permit.end();
       }
     }
   }
@@ -217,7 +233,7 @@ export class DurableCommands {
       return keys.inTurn(key, async (active) => {
         if (this.#context.lapsed) await this.#context.confirmed();
         this.#context.stopping.throwIfAborted();
-        if (tries < MAX_TRIES) return executeOnce(this.#context, active, arrived, execution);
+        if (tries < MAX_DEATHS) return executeOnce(this.#context, active, arrived, execution);
         const text = `${tries} owners of its partition vanished while they executed it.`;
         return recordFailure(active, arrived, new MeshError("AGENT_LOST", text));
       });

@@ -52,7 +52,7 @@ export class EventScope extends StoredEvent<EventMessage> implements NamedEventC
     const opened = (this.#records ??= this.#open(event.repeated));
     const gate = (this.#gate ??= new EffectGate());
     this.#replay ??= new EffectReplay({
-      lastFailed: this.#lastFailed,
+      lastFailed: event.lastFailed,
       earlier: () => this.#loaded?.earlier() ?? [],
       write: async (id, value) => (await opened)?.write(id, value),
     });
@@ -75,10 +75,6 @@ export class EventScope extends StoredEvent<EventMessage> implements NamedEventC
     });
   }
 
-  get #lastFailed(): number {
-    return this.#event.history.findLast(({ postponed }) => !postponed)?.attempt ?? 0;
-  }
-
   /** Resolves with undefined if this process cannot keep records. */
   async #open(repeated: boolean): Promise<EffectRecords | undefined> {
     const event = this.#event;
@@ -90,7 +86,7 @@ export class EventScope extends StoredEvent<EventMessage> implements NamedEventC
     const { client } = services.runtime;
     const recording = {
       attempt: event.attempt,
-      lastFailed: this.#lastFailed,
+      lastFailed: event.lastFailed,
       instance: client,
       submittedAt: 0, // no other event has this id, so no record is left over from one
       repeated,

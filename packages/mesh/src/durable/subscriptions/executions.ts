@@ -66,8 +66,23 @@ export class Executions {
 
   /** Runs the handler. A first delivery needs no request to the broker. */
   start(event: OpenEvent): void {
-    if (event.repeated) this.#repeat(event).catch((error: unknown) => this.#fail(event, error));
+    if (event.repeated || this.#admit(event))
+      this.#repeat(event).catch((error: unknown) => this.#fail(event, error));
     else this.#run(this.#parse(event));
+  }
+
+  /** Asks the quarantine whether the event may begin. Returns a promise if it must wait. */
+  #admit(event: OpenEvent): Promise<void> | undefined {
+    if (event.state !== "running") return undefined;
+    const { attempt, lastFailed, delivery, records } = event;
+    event.permit ??= this.#runtime.quarantine.admit({
+      deaths: Math.max(0, attempt - 1 - lastFailed),
+      limit: this.failures.maxDeliveries - lastFailed,
+      describe: () =>
+        `event ${delivery.sequence} of ${this.#topic.name} for ${records.subscription}`,
+      countDeath: (counts) => event.countDeath(counts),
+    });
+    return event.permit.pending;
   }
 
   obeyHalts(): void {
@@ -102,6 +117,9 @@ export class Executions {
 
   async #repeat(event: OpenEvent): Promise<void> {
     await event.load();
+    await this.#admit(event);
+    if (event.state !== "running") return;
+    if (!event.counts) await event.countDeath(true);
     let read: ReadEvent | undefined;
     if (event.partition === RETRIES) {
       try {
@@ -151,7 +169,9 @@ export class Executions {
     this.#receivedCell.value++;
     try {
       const traced = spans?.around(this.#handler, scope, "event", this.#topic);
-      const result = runInScope(scope, traced ?? this.#handler, value, scope);
+      const result = event.permit!.run(() =>
+        runInScope(scope, traced ?? this.#handler, value, scope),
+      );
       if (!isThenable(result)) return this.#returned(execution);
       this.#running.add(execution);
       execution.handling = result.then(

@@ -146,6 +146,7 @@ export class NamedSubscriber implements Subscription, LaneOwner {
     event.state = "queued";
     if (this.#gate.isFull())
       event.timer = setTimeout(() => void this.#passOn(event).catch(() => undefined), QUEUED_MS);
+    if (this.#gate.isFull()) this.#spare(event);
     this.#gate.admit(event);
     this.#intake?.update();
   }
@@ -166,6 +167,8 @@ export class NamedSubscriber implements Subscription, LaneOwner {
   #leave(event: OpenEvent, state: "postponed" | "leaving" | "ended"): void {
     const hadSlot = event.state === "running";
     event.state = state;
+    event.permit?.end();
+    event.permit = undefined;
     clearTimeout(event.timer);
     if (hadSlot) this.#gate.release();
     this.#intake?.update(hadSlot);
@@ -183,11 +186,17 @@ export class NamedSubscriber implements Subscription, LaneOwner {
   #postpone(event: OpenEvent, ms: number): void {
     if (this.#ended) return void this.#handBack(event);
     this.#leave(event, "postponed");
+    this.#spare(event);
     const wake = async (): Promise<void> => {
       await this.#dropIfRewound(event);
       if (event.state === "postponed") this.admit(event);
     };
     event.timer = setTimeout(() => void wake(), ms);
+  }
+
+  /** Keeps further deaths from counting against an event that only waits here. A first delivery is not worth the write. */
+  #spare(event: OpenEvent): void {
+    if (event.attempt > 1) void event.countDeath(false);
   }
 
   async #dropIfRewound(event: OpenEvent): Promise<void> {
@@ -287,7 +296,8 @@ export class NamedSubscriber implements Subscription, LaneOwner {
     this.#ignoreHalts?.();
     this.#executions.drain();
     const events = () => this.#lanes.flatMap((lane) => lane.events);
-    for (const event of events()) if (event.state === "postponed") void this.#handBack(event);
+    for (const event of events())
+      if (event.state === "postponed" || event.permit?.pending) void this.#handBack(event);
     const { workMs, effectsMs } = this.#drainLimits;
     const reached = watchForBroker(this.#runtime.link, this.#idle ? 0 : workMs);
     if (!(await this.#idleWithin(workMs))) {

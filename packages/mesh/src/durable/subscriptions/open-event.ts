@@ -1,4 +1,4 @@
-import { settledWithin, type Waiting } from "@plexus/core";
+import { settledWithin, type Permit, type Waiting } from "@plexus/core";
 import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import type { FailedAttempt } from "../tasks/message.ts";
@@ -29,6 +29,11 @@ export class OpenEvent implements Waiting {
   history: readonly FailedAttempt[] = [];
   /** True if an execution may have recorded effects. */
   hasEffects = false;
+  /** Set while the event has a slot. */
+  permit: Permit | undefined;
+  /** False if the stored note says that this delivery does not count. */
+  counts = true;
+  #noted: Promise<unknown> | undefined;
   readonly records: EventRecords;
   readonly #source: Source;
   readonly #begin: (event: OpenEvent) => void;
@@ -52,6 +57,11 @@ export class OpenEvent implements Waiting {
   /** The deliveries that count against `maxDeliveries`, this one included. */
   get attempt(): number {
     return Math.max(1, this.delivery.deliveries - this.returned);
+  }
+
+  /** The last delivery in which the handler failed, or 0. Each later one has lost its member. */
+  get lastFailed(): number {
+    return this.history.findLast(({ postponed }) => !postponed)?.attempt ?? 0;
   }
 
   get ended(): boolean {
@@ -110,6 +120,11 @@ export class OpenEvent implements Waiting {
     return this.records.write(write, () => this.ended);
   }
 
+  /** Stores whether the death of this member would use up a delivery. */
+  countDeath(counts: boolean): Promise<unknown> | undefined {
+    return counts === this.counts ? this.#noted : this.note(counts ? 0 : 1);
+  }
+
   /**
    * Stores the event's failures, for other members and for operators. Never rejects: the event goes on without the note.
    * @param returning 1 if this delivery is not to count
@@ -128,9 +143,10 @@ export class OpenEvent implements Waiting {
       });
     };
     const { log } = records.services.runtime;
-    const storing = records.services
-      .retryUntilDecided(store, { unneeded: () => this.ended })
+    this.counts = returning === 0;
+    this.#noted = Promise.resolve(this.#noted)
+      .then(() => records.services.retryUntilDecided(store, { unneeded: () => this.ended }))
       .catch((err: unknown) => logBackgroundFailure(log, { err }, "an event's note is not stored"));
-    await settledWithin(storing, NOTE_MS);
+    await settledWithin(this.#noted, NOTE_MS);
   }
 }

@@ -11,6 +11,9 @@ export const NOTE = "@back-";
 /** How a returned delivery's execution ended: the attempt failed, stopped cleanly, or was cut off by a drain timeout or a halt. */
 export type Mark = "failed" | "stopped" | "drain_timeout" | "halted";
 
+/** The stages of a delivery in the quarantine. The death of its host counts only between `admitted` and `excused`. */
+export type Stage = "held" | "admitted" | "excused";
+
 /** A summary of a queued task's earlier deliveries, computed from the markers that hosts store when they return a task. */
 export interface Past {
   /** The number of deliveries that were never returned, because their instance died or stopped responding. */
@@ -46,6 +49,15 @@ export function discount(services: TaskServices, delivered: Delivery): Promise<u
   return note(services, delivered, "");
 }
 
+/** Stores a marker that a delivery has reached a stage of the quarantine. */
+export function noteStage(
+  services: TaskServices,
+  delivered: Delivery,
+  stage: Stage,
+): Promise<unknown> {
+  return note(services, delivered, `${stage}-`);
+}
+
 /** Asks the broker to redeliver a failed task's message when the next attempt is due. Stores a marker that counts the failed attempt. */
 export async function leaveQueued(
   services: TaskServices,
@@ -68,14 +80,14 @@ export async function pastOf(services: TaskServices, delivered: Delivery): Promi
   const notes = new Set(await services.retryUntilDecided(() => js.subjects(store.effects, all)));
   let { lost, failed, cause } = NO_PAST;
   for (let delivery = 1; delivery < delivered.deliveries; delivery++) {
-    const has = (kind: `${Mark}-` | ""): boolean =>
+    const has = (kind: `${Mark | Stage}-` | ""): boolean =>
       notes.has(noteSubject(services, delivered, kind, delivery));
     if (has("failed-")) failed++;
     if (has("failed-") || has("stopped-")) cause = undefined;
     else if (has("drain_timeout-")) cause = "drain_timeout";
     else if (has("halted-")) cause = "halted";
     else if (!has("")) {
-      lost++;
+      if (!has("excused-") && (!has("held-") || has("admitted-"))) lost++;
       cause = "host_lost";
     }
   }

@@ -2,8 +2,10 @@ import {
   settledWithin,
   oneAtATime,
   type MeshError,
+  type Permit,
   type Repeat,
   type RepeatCause,
+  type StoredWork,
   type ThreadHandover,
 } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
@@ -124,6 +126,12 @@ export class ExecutionRight implements ThreadHandover, SlowWork {
 
   repeats(repeat: Repeat): void {
     noteRepeat(this.#partition.host.services.runtime, this.#partition.entity, repeat);
+  }
+
+  admit(work: Omit<StoredWork, "describe">): Permit {
+    const { host, entity } = this.#partition;
+    const describe = (): string => `thread ${this.#holder.thread} of ${entity}`;
+    return host.services.runtime.quarantine.admit({ ...work, describe });
   }
 
   offer(result: Uint8Array): void {

@@ -40,6 +40,7 @@ import { RequeueTarget } from "./requeue-target.ts";
 import type { FlowControl } from "../flow/flow-control.ts";
 import { awaitedQuestion } from "../../messaging/calls/listener-context.ts";
 import { forgotten } from "../../runtime/personal-keys.ts";
+import { QUARANTINED } from "../../runtime/suspects/quarantine.ts";
 import { addressOf, type TaskAddress } from "../../transport/stores/task-lane.ts";
 
 /** The parts of the worker that a `TaskRun` uses. */
@@ -121,7 +122,8 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
       code: "INPUT_REQUIRED",
       message: `Question ${question} has no answer yet.`,
     } as const;
-    const { code, message } = this.unrecorded ?? (question ? asks : {});
+    const held = this.ownership.permit?.pending && QUARANTINED;
+    const { code, message } = this.unrecorded ?? held ?? (question ? asks : {});
     return {
       instance,
       attempt,
@@ -168,6 +170,7 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
 
   cancel(reason: MeshError): void {
     this.#canceled ??= reason;
+    if (!this.#began) this.ownership.permit?.end();
     this.#scope?.cancel(reason);
   }
 
@@ -213,8 +216,8 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
     this.submittedAt = Math.min(envelope.sentAt / 1_000, this.delivered.storedAt);
     this.client = submitterOf(envelope) ?? "";
     const { ownership } = this;
-    const isSuspect = mayBeCopy(this.delivered, envelope.sentAt);
-    if ((isSuspect || !ownership.takeAtOnce()) && !(await ownership.take(isSuspect))) return;
+    const isCopy = mayBeCopy(this.delivered, envelope.sentAt);
+    if ((isCopy || !ownership.takeAtOnce()) && !(await ownership.take(isCopy))) return;
     const { agent } = this.owner;
     const { lost, failed } = ownership.past;
     this.attempt += failed;
@@ -226,6 +229,9 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
       return;
     }
     const { served, durability } = known;
+    const held = this.#canceled ? undefined : ownership.admit(durability.deliveries);
+    if (held) await held;
+    if (ownership.released) return;
     ending.begin(envelope);
     let input: unknown;
     try {
@@ -276,7 +282,7 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
     ownership.begin();
     const attempt = new Attempt(this.owner, this, served, envelope);
     this.#scope = attempt.scope;
-    const outcome = await attempt.run(input);
+    const outcome = await (ownership.permit?.run(() => attempt.run(input)) ?? attempt.run(input));
     const lingering = "error" in outcome && this.owner.flow.outlast(this, attempt.handling);
     if (lingering) await lingering;
     this.owner.executed(this, "error" in outcome ? outcome.error : undefined);

@@ -1,7 +1,8 @@
-import { MeshError, type NextAttempt, type RepeatCause } from "@plexus/core";
+import { MeshError, type NextAttempt, type Permit, type RepeatCause } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import { noteRepeat } from "../../runtime/repeats.ts";
+import { SUSPECT_FROM } from "../../runtime/suspects/quarantine.ts";
 import { Claim, type Verdict } from "./claim.ts";
 import { otherCopy } from "./copies.ts";
 import { EffectGate } from "./effect-gate.ts";
@@ -13,8 +14,10 @@ import {
   discount,
   giveBack,
   leaveQueued,
+  noteStage,
   pastOf,
   type Mark,
+  type Stage,
 } from "../tasks/negative-ack.ts";
 import type { RequeueTarget } from "./requeue-target.ts";
 import type { TaskServices } from "../tasks/services.ts";
@@ -53,6 +56,8 @@ export class TaskOwnership {
   /** True if another execution may have recorded effects or the result. */
   contested: boolean;
   past = NO_PAST;
+  permit: Permit | undefined;
+  #stage: Stage | undefined;
   readonly #owner: OwningWorker;
   readonly #run: HeldRun;
   readonly #claim: Claim;
@@ -107,6 +112,8 @@ export class TaskOwnership {
       void giveBack(services, delivered, undefined, NAK_LATER).then(() => this.#run.ended());
     if (this.released) return false;
     this.past = past;
+    // Another suspect may end the process while this one still asks who owns the task.
+    if (past.lost >= SUSPECT_FROM && !this.#run.follows) void this.#countDeath(false);
     if (past.cause === "host_lost") claim.inherit();
     else if (moved || copy === "superseded") claim.doubt();
     if (claim.doubtful) {
@@ -116,6 +123,27 @@ export class TaskOwnership {
       else this.#obey(early);
     } else claim.own();
     return !this.released;
+  }
+
+  /** Asks the quarantine whether the task may begin. Returns a promise if it must wait. @param limit the capability's `deliveries` */
+  admit(limit: number): Promise<void> | undefined {
+    const { services, agent } = this.#owner;
+    const { address, follows } = this.#run;
+    if (follows || this.released) return undefined;
+    this.permit = services.runtime.quarantine.admit({
+      deaths: this.past.lost,
+      limit,
+      describe: () => `task ${address.id} of ${agent}.${address.capability}`,
+      countDeath: (counts) => this.#countDeath(counts),
+    });
+    return this.permit.pending;
+  }
+
+  #countDeath(counts: boolean): Promise<unknown> | undefined {
+    const uncounted = this.#stage === "admitted" ? "excused" : "held";
+    const stage = counts ? "admitted" : uncounted;
+    if (stage === this.#stage) return undefined;
+    return noteStage(this.#owner.services, this.#run.delivered, (this.#stage = stage));
   }
 
   /** Call when the handler starts. Counts a repeated execution in the metrics. */
@@ -256,6 +284,7 @@ export class TaskOwnership {
     if (this.released) return false;
     clearTimeout(this.#leaving);
     this.released = true;
+    this.permit?.end();
     return true;
   }
 }

@@ -133,6 +133,7 @@ export class TaskWorker implements RunOwner {
         const lane = error.code === "LIMIT_EXCEEDED" ? {} : { part };
         runtime.link.refusals.obstacles.note({ stops: "tasks", agent: this.agent, ...lane }, error);
       },
+      paused: () => runtime.quarantine.closed,
       room: () => this.#turns.room,
       unacknowledged: () => this.#acks.held,
       acknowledge: () => this.#acks.flush(),
@@ -286,8 +287,10 @@ export class TaskWorker implements RunOwner {
     await this.#puller.stop();
     const { workMs, effectsMs } = this.#host.drainLimits;
     const reached = watchForBroker(this.services.runtime.link, workMs);
-    await this.#settled(workMs);
     const reason = new MeshError("CANCELED", "The instance is shutting down.");
+    for (const { ownership } of this.runs.values())
+      if (ownership.permit?.pending) ownership.handBack(reason, "stopped");
+    await this.#settled(workMs);
     if (effectsMs > workMs && reached()) {
       for (const run of this.runs.values()) run.ownership.handOn(reason, run.receiving);
       await this.#settled(effectsMs - workMs);

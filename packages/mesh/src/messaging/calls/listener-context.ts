@@ -1,5 +1,6 @@
 import { getOrInsert } from "@plexus/core";
 import type { Scope, TaskContext } from "../../runtime/handler-context.ts";
+import { idleUntil } from "../../runtime/suspects/quarantine.ts";
 
 /** The event that a listening capability handles. */
 export interface HandledEvent {
@@ -24,7 +25,7 @@ const openQuestions = new WeakMap<Scope, Set<string>>();
 /** Awaits a person's answer in a listener's handler. The handler releases its slot meanwhile, so that other keys can run. */
 export function awaitingAnswer<T>(scope: Scope, question: string, answer: Promise<T>): Promise<T> {
   const open = getOrInsert(openQuestions, scope, () => new Set<string>()).add(question);
-  return scope.waiting(answer.finally(() => open.delete(question)));
+  return idleUntil(scope.waiting(answer.finally(() => open.delete(question))));
 }
 
 /** The id of a question whose answer a listener's handler is waiting for. */

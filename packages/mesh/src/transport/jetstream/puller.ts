@@ -25,6 +25,8 @@ export interface PullerEvents {
   refused?(consumer: string, error: MeshError): void;
   /** How many more messages could be started soon, regardless of free slots. */
   room(): number;
+  /** True while the process starts no work, which is then left to other processes. */
+  paused?(): boolean;
   /** How many finished messages are not acknowledged yet. They count as slots in use. */
   unacknowledged(): number;
   /** Acknowledges the finished messages now, because their slots are needed. */
@@ -206,6 +208,7 @@ export class Puller {
       free += this.#events.unacknowledged();
       this.#events.acknowledge();
     }
+    if (this.#events.paused?.()) return this.#feeds.forEach((feed) => feed.withdraw());
     let room = this.#events.room();
     if (free > 0 && this.#saturation.saturated) {
       this.#admitted ||= this.#saturation.admits();
