@@ -17,9 +17,15 @@ test("a forbidden key among others, and a named follower that may not read, are 
   await using mesh = await connect({ servers: broker.url, log: silent, ...clerk });
   const ledger = mesh.journal(Ledger);
   const book = (keys: string[]) =>
-    ledger.appendAll(keys.map((key) => ({ key, events: [{ type: "booked", data: 1 }] })));
+    ledger.appendAll(
+      keys.map((key) => ({ key, events: [{ type: "booked", data: 1 }] })),
+      { timeout: "8s" },
+    );
   await expect(book(["a", "b", "c"])).rejects.toMatchObject(REFUSED);
-  await expect(book(["b", "c"])).rejects.toMatchObject(REFUSED);
+  // A busy process reads the refusal and the answer to the batch in one packet.
+  const busy = setInterval(() => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 20));
+  const refused = book(["b", "c"]).finally(() => clearInterval(busy));
+  await expect(refused).rejects.toMatchObject(REFUSED);
   await book(["a", "c"]);
   await expect(ledger.follow(() => undefined, { name: "books" })).rejects.toMatchObject(REFUSED);
 });

@@ -1,3 +1,4 @@
+import { setImmediate as turn } from "node:timers/promises";
 import type { StreamInfo } from "@nats-io/jetstream";
 import { isMeshError, MeshError } from "@plexus/core";
 import { brokerTime } from "./broker-time.ts";
@@ -103,6 +104,7 @@ export class JetStream {
     try {
       return await this.#sendBatch(id, messages);
     } catch (error) {
+      if (isMeshError(error, "NOT_CONNECTED")) await turn(); // the client reports a refusal later than an answer in the same packet
       throw denied && !isMeshError(error, "TIMEOUT") ? denied : error;
     } finally {
       ignore();
