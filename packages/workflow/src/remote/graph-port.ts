@@ -14,7 +14,7 @@ export interface GraphHostOptions {
   readonly lease?: Duration;
   /** This process's share of the threads, relative to the weights of the other hosts. Default 1. */
   readonly weight?: number;
-  /** How long a drain waits for running nodes. Default: 30 s, and 5 min for a node that is in the middle of an effect. */
+  /** How long a drain waits for running nodes. Default: 30 s, and 5 min for a node that is in an effect or waits for a model. */
   readonly drainTimeout?: Duration;
 }
 

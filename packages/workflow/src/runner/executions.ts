@@ -1,5 +1,6 @@
 import { onAbort, type EffectGrace, type MeshError } from "@plexus/core";
 import type { ExecutionContext } from "./execution-context.ts";
+import { awaitsModel } from "./traced-step.ts";
 
 /** Tracks the attempts that this process is executing for one run, by task, and winds them down for a handover. */
 export class Executions {
@@ -36,7 +37,8 @@ export class Executions {
   }
 
   /**
-   * Sets the deadlines of a handover. After `graceMs`, an attempt continues only if `effects` is given and it is inside an effect.
+   * Sets the deadlines of a handover. After `graceMs`, an attempt continues only if `effects` is given and it is inside an effect or
+   * waits for a model.
    * @param over is called at the final deadline
    */
   limit(
@@ -55,7 +57,7 @@ export class Executions {
     at(graceMs, () => {
       if (this.size === 0) return over();
       for (const [task, execution] of this.#running) {
-        if (execution.inEffect) continue;
+        if (execution.inEffect || awaitsModel(execution)) continue;
         this.cut = true;
         this.abort(task, reason);
       }

@@ -1,6 +1,7 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import {
   fromWireError,
+  renewalMs,
   runningHandler,
   silence,
   tracing,
@@ -35,6 +36,8 @@ interface RunningNode {
   readonly handler: object | undefined;
   /** The step of the outermost node, which differs from `step` if this graph was invoked inside a node of another graph. */
   readonly outermost: RunningStep;
+  /** The node that has invoked this node's graph. */
+  readonly around?: RunningNode | undefined;
   /** True if this graph or an enclosing graph holds personal data. */
   readonly discreet: boolean;
   /** True if no caller waits for the step, so that an outage postpones it. */
@@ -77,8 +80,22 @@ runningHandler.node = () => {
   if (node === undefined || node.handler !== runningHandler.identity()) return undefined;
   // An assistant's turn needs no record that it waits for a model: no code reads it, and it would outlast the turn by minutes.
   if (node.attempt === undefined) return { renew: () => undefined };
-  return { renew: () => [node.step, node.outermost].forEach(noteReceiving) };
+  return {
+    renew() {
+      [node.step, node.outermost].forEach(noteReceiving);
+      for (let one: RunningNode | undefined = node; one?.attempt; one = one.around)
+        renewedMs.set(one.attempt.execution.context, performance.now());
+    },
+  };
 };
+
+/** For each execution of a node, the last time at which a model call has reported that it is still running. */
+const renewedMs = new WeakMap<object, number>();
+
+/** True if an execution of a node, or of a graph that it invokes, waits for a model or has just done so. */
+export function awaitsModel(execution: object): boolean {
+  return performance.now() - (renewedMs.get(execution) ?? -Infinity) < 5 * renewalMs();
+}
 
 /** For each thread: the concurrency limits in which each caller that waits for its run holds a slot. Used to detect deadlocks. */
 const held = new Map<string, Set<readonly string[]>>();
@@ -123,7 +140,14 @@ export function tracedStep(attempt: Attempt): Outcome {
   const [handler, around] = [runningHandler.identity(), nodes.getStore()];
   const outermost = around && around.handler === handler ? around.outermost : step;
   const discreet = Boolean(plan.forgettable) || (outermost !== step && around!.discreet);
-  const node = { step, attempt, handler, outermost, discreet };
+  const node = {
+    step,
+    attempt,
+    handler,
+    around: outermost === step ? undefined : around,
+    outermost,
+    discreet,
+  };
   const execute = (): Outcome =>
     runningHandler.forTenant(tenantOf(run), () => nodes.run(node, () => execution.run()));
   if (!tracing.used) return execute();

@@ -6,6 +6,6 @@ export interface EntityHostOptions {
   readonly weight?: number;
   /** How long an idle key stays in memory. Default 5 min. */
   readonly passivateAfter?: Duration;
-  /** How long a drain waits for running commands. Default 30 s. */
+  /** How long a drain waits for running commands. Default 30 s, and 5 min for a command that waits for a model. */
   readonly drainTimeout?: Duration;
 }

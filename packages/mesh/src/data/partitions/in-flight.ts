@@ -10,7 +10,13 @@ export class Execution {
   /** The ids of the requests that wait for the outcome. Empty for a durable command, which may have no waiting caller. */
   readonly requests = new Set<string>();
   /** The scope of the running handler. Its deadline is extended while the handler waits for a model. */
-  scope: { readonly deadlineMs?: number; cancel(reason: MeshError): void } | undefined;
+  scope:
+    | {
+        readonly deadlineMs?: number;
+        readonly receiving?: boolean;
+        cancel(reason: MeshError): void;
+      }
+    | undefined;
   /** The handler's start time, and a callback that marks the command as slow. Set while the handler runs and is not yet marked. */
   watched: { readonly sinceMs: number; slow(): void } | undefined;
   #canceled: MeshError | undefined;
@@ -130,6 +136,12 @@ export class InFlightCommands {
       const reason = reasonOf(execution.command);
       if (reason) execution.cancel(reason);
     }
+  }
+
+  /** True while a command runs that has not been canceled. */
+  get hasLiveCommand(): boolean {
+    for (const { canceled } of this.#executions) if (!canceled) return true;
+    return false;
   }
 
   /** Resolves when no command is running or queued. */

@@ -57,6 +57,7 @@ interface ServedCommand {
 const DEFAULT_TIMEOUT_MS = 30_000; // for callers that send no deadline
 const UNUSED = -1; // a partition number that no entity has
 const REOPEN_PAUSE_MS = 100;
+const CANCEL_MS = 50; // time for the partitions to cancel their late commands
 const RELEASE_MS = 3_000; // extra time after a drain, to tell the next owner about interrupted work and to release the leases
 const LEAVE_MS = 1_000; // longest wait for the registry; the leases also show that this instance is leaving
 
@@ -106,8 +107,7 @@ export class HostedEntity implements PartitionContext {
     this.#runtime = services.runtime;
     this.#leave = leave;
     this.#maker = maker;
-    const limits = drainLimits(options.drainTimeout);
-    this.#drainLimits = maker.lasting ? limits : { ...limits, effectsMs: limits.workMs };
+    this.#drainLimits = drainLimits(options.drainTimeout);
     this.work = new LocalWork(info.instance);
     this.formers = new FormerOwners(services.runtime, contract);
     this.admission = new AdmissionQueue(services.runtime.saturation);
@@ -286,9 +286,12 @@ export class HostedEntity implements PartitionContext {
     );
     const { workMs, effectsMs } = this.#drainLimits;
     const reached = watchForBroker(this.#runtime.link, workMs);
-    const inTime =
-      (await settledWithin(finished, workMs + RELEASE_MS)) ||
-      (reached() && (await settledWithin(finished, effectsMs - workMs)));
+    let inTime = await settledWithin(finished, workMs + CANCEL_MS);
+    // A canceled handler that ignores its signal must not prolong the drain.
+    const isWorking =
+      this.hasThreads || this.#partitions.all.some(({ underway }) => underway.hasLiveCommand);
+    inTime ||= await settledWithin(finished, RELEASE_MS - CANCEL_MS);
+    inTime ||= isWorking && reached() && (await settledWithin(finished, effectsMs - workMs));
     if (!inTime) {
       const about = { instance: this.instance };
       this.#runtime.log.warn(about, "drain timeout: partitions are left to expire");

@@ -108,10 +108,14 @@ export class EntityPartition extends HostedPartition implements LaneContext {
     return this.underway.idle().then(ignore);
   }
 
-  drain({ workMs }: DrainLimits): void {
-    void settledWithin(this.underway.idle(), workMs).then(() =>
-      this.underway.cancelAll(moved(this)),
-    );
+  /** Cancels the commands that outlast the drain's limit. A command that waits for a model gets the longer limit. */
+  drain({ workMs, effectsMs }: DrainLimits): void {
+    const { underway } = this;
+    void settledWithin(underway.idle(), workMs).then(async () => {
+      underway.cancelAll(moved(this), ({ scope }) => scope?.receiving === true);
+      await settledWithin(underway.idle(), effectsMs - workMs);
+      return underway.cancelAll(moved(this));
+    });
   }
 
   obeyHalts(): void {
