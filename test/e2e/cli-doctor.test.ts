@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { setTimeout } from "node:timers/promises";
 import { jetstreamManager } from "@nats-io/jetstream";
 import { connect as connectNats } from "@nats-io/transport-node";
-import { agent } from "@plexus/core";
+import { MeshError, agent } from "@plexus/core";
 import { connect } from "@plexus/mesh";
 import { startBroker, startCluster, startProxy, type Broker } from "@plexus/testing";
 import { afterAll, beforeAll, expect, test, vi } from "vitest";
@@ -299,4 +299,33 @@ test("of a cluster, any server's monitoring endpoint tells how it writes to disk
       /tier standard.*sync_interval 120 s.*even of one server/,
     ) as string,
   });
+});
+
+test("dead letters are a warning, with their causes and the command that retries them", async () => {
+  await using own = await startBroker();
+  await using mesh = await connect({ servers: own.url, log: silent });
+  const retried: number[] = [];
+  const letters = mesh.tasks.failedWork<number>({
+    kind: "turn",
+    owner: "clerk",
+    retry: async (n) => retried.push(n),
+  });
+  const error = new MeshError("MODEL_FAILED", "The key is wrong.");
+  for (const ref of [1, 2])
+    await letters.store({
+      key: `c${ref}`,
+      name: "turn",
+      about: `conversation c${ref}`,
+      ref,
+      error,
+      attempts: 1,
+    });
+  const { status, detail, remedy } = (await examine(own)).checks["dead letters"]!;
+  expect([status, detail]).toEqual([
+    "warn",
+    "Work has failed for good: 2 of assistant-clerk.turn (MODEL_FAILED)",
+  ]);
+  expect((await plexus(["dlq", "ls", "--server", own.url])).stdout).toContain("conversation c2: ");
+  await plexus([...remedy!.split("run: plexus ")[1]!.split(" "), "--server", own.url]);
+  await expect.poll(() => retried.toSorted((a, b) => a - b)).toEqual([1, 2]);
 });

@@ -18,6 +18,8 @@ export const WAITING = [
   "assistant/handoffs",
   "assistant/teams",
   "assistant/deploys",
+  "assistant/elections",
+  "drained-model-calls",
   "assistant/route-streams",
   "stopped-hosts",
   "e2e/leases",
