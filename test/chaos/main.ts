@@ -15,6 +15,7 @@ import { simulatedReplicas } from "./replica-schedules.ts";
 import { replicaCampaign } from "./replicas.ts";
 import { replayCampaign } from "./replay/campaign.ts";
 import { rollingCampaign } from "./rolling.ts";
+import { ruleCampaign } from "./rules.ts";
 import { scheduleCampaign } from "./schedules.ts";
 import { shardCampaign } from "./shards.ts";
 import { stalledCallerCampaign } from "./stalled-callers.ts";
@@ -42,6 +43,7 @@ const campaigns: Record<string, Campaign> = {
   replay: replayCampaign,
   agents: agentCampaign,
   jobs: jobCampaign,
+  rules: ruleCampaign,
   failing: failingCampaign,
   "rate-limit": rateLimitCampaign,
   tests: fullTests,
@@ -58,6 +60,7 @@ All of them unless some are named; --scale 0.1 runs a tenth of each. Exits 1 whe
 --faults chooses kinds of fault for agents: ${agentCampaign.faults?.join(", ")};
 for events: ${eventCampaign.faults?.join(", ")};
 for living-hosts: ${livingHostCampaign.faults?.join(", ")};
+for rules, rows and kinds of work: ${ruleCampaign.faults?.join(", ")};
 and for stalled-callers: ${stalledCallerCampaign.faults?.join(", ")}.`;
 
 /** Undefined when the command line makes no sense. */
