@@ -106,6 +106,28 @@ tests:
           - { labels: '{alertname="PlexusDeadLetters",agent="a"}', value: 1 }
           - { labels: '{alertname="PlexusEventsLost",topic="b"}', value: 1 }
 
+  - name: a slow loop, work that waits, work that hangs, and halted work
+    interval: 1m
+    input_series:
+      - { series: 'plexus_slow_loops_total{loop="a"}', values: _x5 1+0x70 }
+      - { series: 'plexus_work_oldest_seconds{state="provider"}', values: 0+60x40 0+0x30 }
+      - { series: 'plexus_work_oldest_seconds{state="running",kind="run"}', values: 0+60x70 }
+      - { series: 'plexus_work_oldest_seconds{state="halt"}', values: 0+60x70 }
+      - { series: "plexus_monitor_up", values: 1+0x70 }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 8m
+        exp_samples:
+          - { labels: '{alertname="PlexusLoopGoesOn",loop="a"}', value: 1 }
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - { labels: '{alertname="PlexusWorkWaits",state="provider"}', value: 1 }
+      - expr: *firing
+        eval_time: 65m
+        exp_samples:
+          - { labels: '{alertname="PlexusWorkHangs",kind="run"}', value: 1 }
+
   - name: a single first repeat, a later one, and the first of another process
     interval: 1m
     input_series:

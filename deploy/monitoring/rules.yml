@@ -271,6 +271,30 @@ groups:
           summary: "Agents trigger each other without end: {{ $labels.loop }}."
           action: "The chain was cut. If it begins again and again, `plexus halt` one of its agents."
 
+      - alert: PlexusLoopGoesOn
+        expr: |
+          sum by (mesh, loop) ((plexus_slow_loops_total unless last_over_time(plexus_slow_loops_total[1h] offset 15m)) or increase(plexus_slow_loops_total[15m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "A slow cycle keeps starting itself again: {{ $labels.loop }}."
+          action: "If that is not intended, `plexus halt` one of its agents. The warning in the host's log names the option that ends it."
+
+      - alert: PlexusWorkHangs
+        expr: |
+          max by (mesh, kind, owner) (plexus_work_oldest_seconds{state="running"}) > 3600
+        labels: { severity: warning }
+        annotations:
+          summary: "A {{ $labels.kind }} of {{ $labels.owner }} has been in one handler for more than an hour."
+          action: "The work behind it waits. Restart the host so that the work runs again, and give the handler's requests a timeout."
+
+      - alert: PlexusWorkWaits
+        expr: |
+          max by (mesh, kind, owner, state) (max_over_time(plexus_work_oldest_seconds{state!~"running|halt|answer"}[5m])) > 900
+        labels: { severity: warning }
+        annotations:
+          summary: "A {{ $labels.kind }} of {{ $labels.owner }} has waited for more than 15 minutes: {{ $labels.state }}."
+          action: "It continues by itself when the cause is gone, and the host's log has the error. Raise a budget with `plexus llm budget set`."
+
       - alert: PlexusSubscriptionLags
         expr: |
           subscription:plexus_subscription_lag:max > 1000

@@ -56,7 +56,7 @@ export interface ConnectOptions extends AccessOptions {
   /**
    * The longest chain of messages in which each is sent by the handler of the previous one. The next message is refused with
    * `BUDGET_EXCEEDED`. Each 100 ms that a handler runs takes one off the count. Default: PLEXUS_MAX_HOPS, else 1,000. Infinity means no
-   * limit.
+   * limit. A loop whose handlers wait for models or append to journals is ended only by a bound that you have set.
    */
   readonly maxHops?: number;
   readonly log?: Logger;

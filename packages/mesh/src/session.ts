@@ -111,7 +111,7 @@ export class Session extends Features implements HostingContext {
       stoodStill: () => made && made.#detector.stoodStill(),
     });
     const { link } = opened;
-    const session = (made = new Session(opened, { ...options, maxHops }));
+    const session = (made = new Session(opened, { ...options, ...(maxHops && { maxHops }) }));
     try {
       const joined = session.registry.start(
         options.absent === undefined,
@@ -131,7 +131,7 @@ export class Session extends Features implements HostingContext {
     return session;
   }
 
-  private constructor(opened: OpenLink, options: ConnectOptions & { readonly maxHops: number }) {
+  private constructor(opened: OpenLink, options: ConnectOptions) {
     super(options.tasks);
     const { mesh, name, client, log, link, subjects, trust } = opened;
     this.trust = trust;

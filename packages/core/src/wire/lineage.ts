@@ -15,6 +15,8 @@ export interface Lineage {
   readonly limits?: Limits | undefined;
   /** The tenant on whose behalf the request was made. Earlier releases ignore this field, and do not pass it on. */
   readonly tenant?: string | undefined;
+  /** How many handlers of the chain have waited for a model or appended to a journal. Earlier releases do not pass this on either. */
+  readonly rounds?: number;
 }
 
 /** The limits that the sender of a request sets for all messages that the request causes. */
@@ -76,8 +78,9 @@ function least(a: number | undefined, b: number | undefined): number | undefined
 }
 
 /** Encodes a lineage for an envelope. */
-export function packLineage({ hops, trail, limits, tenant }: Lineage): Uint8Array {
-  if ((limits ?? tenant) === undefined) return Uint8Array.from(encodePayload([hops, trail]));
+export function packLineage({ hops, trail, limits, tenant, rounds }: Lineage): Uint8Array {
+  if ((limits ?? tenant) === undefined && !rounds)
+    return Uint8Array.from(encodePayload([hops, trail]));
   const accounts = (limits?.accounts ?? []).map(
     ({ id, calls = null, usd = null, tokens = null, counter = null }) => [
       id,
@@ -89,6 +92,7 @@ export function packLineage({ hops, trail, limits, tenant }: Lineage): Uint8Arra
   );
   const { hops: left = null, until = null } = limits ?? {};
   const fields = [hops, trail, left, until, accounts];
+  if (rounds) return Uint8Array.from(encodePayload([...fields, tenant ?? null, rounds]));
   return Uint8Array.from(encodePayload(tenant === undefined ? fields : [...fields, tenant]));
 }
 
@@ -100,7 +104,7 @@ export function readLineage(packed: Uint8Array): Lineage {
   } catch {
     value = undefined;
   }
-  const [hops, names, left, until, accounts, tenant] = Array.isArray(value)
+  const [hops, names, left, until, accounts, tenant, rounds] = Array.isArray(value)
     ? (value as unknown[])
     : [];
   return {
@@ -108,6 +112,7 @@ export function readLineage(packed: Uint8Array): Lineage {
     trail: Array.isArray(names) ? names.slice(-MAX_TRAIL).map(readName) : [],
     limits: readLimits(left, until, accounts),
     ...(typeof tenant === "string" && { tenant }),
+    ...(count(rounds) && { rounds: rounds as number }),
   };
 }
 

@@ -22,6 +22,7 @@ import {
   type RecordedEffect,
   type TaskOrigin,
 } from "../durable/search/task-causes.ts";
+import type { OpenWork } from "../base/open-work.ts";
 
 /** Finds and manages the durable tasks of a mesh, from any submitter. Use `mesh.submit()` to submit a task. */
 export class MeshTasks {
@@ -102,6 +103,14 @@ export class MeshTasks {
    */
   failedWork<Ref>(owner: WorkOwner<Ref>): FailedWork<Ref> {
     return this.#session.requireOpen().failedWork(owner);
+  }
+
+  /**
+   * The metrics of running and waiting work that is not a task.
+   * @internal
+   */
+  get openWork(): OpenWork {
+    return this.#session.requireOpen().metrics.work;
   }
 
   /** The work of every kind that has failed for good. */

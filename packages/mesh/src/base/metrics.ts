@@ -8,6 +8,7 @@ import {
   type HistogramCell,
   type HistogramFamily,
 } from "./histogram.ts";
+import { OpenWork } from "./open-work.ts";
 
 // In seconds. Dense in the usual range of agent calls (0.1 ms to 100 ms), and wide enough for slow model calls.
 const LATENCY_BUCKETS = [
@@ -31,6 +32,7 @@ export interface TaskMetrics extends RequestMetrics {
 /** The metrics of one mesh connection; leases and states add their own. Labels come from contracts and fixed sets, never from ids. */
 export class Metrics {
   readonly registry = new Registry();
+  readonly work = new OpenWork(this.registry);
   readonly #refresh: () => void;
   readonly #duration = this.#seconds(
     "plexus_request_duration_seconds",

@@ -94,6 +94,7 @@ export class Scope implements TaskContext {
   durable = false;
   /** The agent that the handler belongs to. Undefined for a subscriber's handler. */
   agent: string | undefined;
+  declare waitedForModel?: true; // also set by a wait for another handler that waits for a model
   declare unattended?: boolean; // true if no caller waits, so that an outage postpones the work
   /** Set in the task of a listener, whose events, tasks and commands take effect once. */
   declare once?: Once | undefined;
@@ -125,6 +126,7 @@ export class Scope implements TaskContext {
 
   /** Extends the deadline, because the handler is waiting for something that is still making progress. */
   renew(): void {
+    this.waitedForModel = true;
     if (this.ended || this.#canceled) return;
     const now = (this.#renewedMs = nowMs());
     if (this.#renewal) this.deadlineMs = this.#renewal.move(this.deadlineMs, this.limitMs, now);

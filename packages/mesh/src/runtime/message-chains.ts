@@ -47,6 +47,9 @@ export interface Chains {
     special?: Sending,
   ): Heritage | undefined;
 
+  /** The lineage that is stored with a handler's append to a journal. Throws `BUDGET_EXCEEDED` if a loop has reached `maxHops`. */
+  appended(scope: Scope, journal: string): Heritage;
+
   /**
    * Charges a message to its call budgets, and rejects with `BUDGET_EXCEEDED` if one is used up. Returns undefined if the message has no
    * such budget and may be sent at once.

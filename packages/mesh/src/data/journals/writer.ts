@@ -287,7 +287,7 @@ export class JournalWriter {
 
   /** @param before the id of each key's last event among the messages already built for this batch */
   async #message({ append, causes }: Part, before: Map<string, string>): Promise<Outgoing> {
-    const { key, token, id, count, expected } = append;
+    const { token, id, count, expected } = append;
     const { name } = this.#journal;
     const { subjects, client, personalKeys } = this.#services.runtime;
     let { parents, payload } = append;
@@ -301,7 +301,7 @@ export class JournalWriter {
       payload = encryptEvents(personal, payload);
     }
     before.set(token, eventId(id, count - 1));
-    const fields = recordFields(name, client, { id, key, count }, parents, payload);
+    const fields = recordFields(name, client, append, parents, payload);
     const data = Buffer.from(envelopeBytes(fields));
     const headers: Record<string, string> = { "Nats-Msg-Id": `${token} ${id}` };
     if (expected !== undefined) headers["Nats-Expected-Last-Subject-Sequence"] = String(expected);
@@ -357,5 +357,5 @@ function outOfTime(journal: string, cause: MeshError, doubtful: boolean): MeshEr
   const what = `Journal ${journal}: not confirmed in time`;
   if (!doubtful) return new MeshError(cause.code, `${what}: ${cause.message}`, { cause });
   const text = `${what}, it may or may not be stored. Append it again with the same id.`;
-  return new MeshError("TIMEOUT", text, { cause });
+  return new MeshError("TIMEOUT", text, { cause, details: { broker: true } });
 }

@@ -321,7 +321,7 @@ export class EntityCaller {
     } catch (cause) {
       if (!isMeshError(cause, "TIMEOUT")) throw cause;
       const text = `${entity}.${sent.name}: the broker has not confirmed the command; send it again with the same id.`;
-      throw new MeshError("TIMEOUT", text, { cause });
+      throw new MeshError("TIMEOUT", text, { cause, details: { broker: true } });
     }
   }
 }

@@ -234,12 +234,16 @@ export class TopicWriter {
 
   #outOfTime({ failure, writing, doubtful }: Entry): MeshError {
     const what = `Topic ${this.topic.name}: not confirmed in time`;
-    const options = failure === undefined ? {} : { cause: failure };
+    const options = { cause: failure, details: { broker: true } };
     if (writing || doubtful) {
       return new MeshError("TIMEOUT", `${what}, it may or may not be stored.`, options);
     }
     if (failure === undefined) {
-      return new MeshError("TIMEOUT", `${what}, it waited for earlier events and is not stored.`);
+      return new MeshError(
+        "TIMEOUT",
+        `${what}, it waited for earlier events and is not stored.`,
+        options,
+      );
     }
     return new MeshError(failure.code, `${what}: ${failure.message}`, { cause: failure });
   }

@@ -23,7 +23,7 @@ import {
 } from "../handler-context.ts";
 import { fromEnvironment } from "../../base/environment.ts";
 import type { Chains, Dispatched, Sending } from "../message-chains.ts";
-import { limitsOf } from "./budget.ts";
+import { allowancesOf, limitsOf } from "./budget.ts";
 import type { Runtime } from "../runtime.ts";
 import { MessageCounter } from "./message-counter.ts";
 
@@ -35,6 +35,8 @@ const MS_PER_HOP = 100;
 const MAX_DEPTH = 100;
 /** A chain starts recording its path this many hops before the limit, for the error message. */
 const NOTED_HOPS = 30;
+/** A chain is reported each time that this many more of its handlers have waited for a model or appended to a journal. */
+const WARN_ROUNDS = 100;
 const MAX_LOOPS = 100; // distinct loops that are labelled in metrics and logs
 const LOG_AGAIN_MS = 10_000;
 
@@ -43,14 +45,18 @@ export class MessageChains implements Chains {
   readonly tally: MessageCounter;
   readonly #runtime: Runtime;
   readonly #maxHops: number;
+  /** The user's own `maxHops`, which also ends slow loops. By default, they are only reported. */
+  readonly #maxRounds: number;
   readonly #maxDepth: number;
   /** Chains with fewer hops than this take the fast path, which only increments the count. */
   readonly #longHops: number;
   readonly #longDepth: number;
   /** When each runaway message loop was last logged, by the loop's description. */
-  readonly #loggedMs = new Map<string, number>();
+  readonly #loggedMs = { stopped: new Map<string, number>(), slow: new Map<string, number>() };
 
-  constructor(runtime: Runtime, maxHops: number) {
+  constructor(runtime: Runtime, bound: number | undefined) {
+    const maxHops = bound ?? DEFAULT_MAX_HOPS;
+    this.#maxRounds = bound ?? Infinity;
     this.tally = new MessageCounter(runtime);
     this.#runtime = runtime;
     this.#maxHops = maxHops;
@@ -70,17 +76,27 @@ export class MessageChains implements Chains {
     if (budget === undefined && tenant === undefined) {
       if (scope === undefined) return undefined;
       const { lineage } = scope;
-      if (typeof lineage === "number" && lineage < this.#longHops && depth <= this.#longDepth) {
-        return lineage + 1;
-      }
+      const isShort = typeof lineage === "number" && lineage < this.#longHops;
+      if (isShort && depth <= this.#longDepth && !scope.waitedForModel) return lineage + 1;
     }
     const own = budget && limitsOf(budget);
     const target = capability === undefined ? agent : `${agent}.${capability}`;
     if (scope === undefined) return packLineage({ hops: 0, trail: [target], limits: own, tenant });
-    const next = this.#follow(scope.lineage, target, depth, scope.workedMs + delayMs);
-    if ((own ?? tenant) === undefined && next.trail.length === 0) return next.hops;
+    const before = lineageOf(scope);
+    const rounds = this.#countRounds(before, target, scope.waitedForModel ? 1 : 0, delayMs);
+    const next = this.#follow({ ...before, rounds }, target, depth, scope.workedMs + delayMs);
+    if ((own ?? tenant) === undefined && next.trail.length === 0 && rounds === 0) return next.hops;
     const limits = own ? bothLimits(next.limits, own) : next.limits;
-    return packLineage({ ...next, limits, tenant });
+    return packLineage({ ...next, limits, tenant, rounds });
+  }
+
+  appended(scope: Scope, journal: string): Heritage {
+    const before = lineageOf(scope);
+    const rounds = this.#countRounds(before, journal, 1, scope.waitedForModel ? 0 : scope.workedMs);
+    // A follower may read the event much later, when the request's time is up and the process that counted its calls has gone.
+    const limits = before.limits && { hops: before.limits.hops, accounts: allowancesOf(scope) };
+    const trail = limits || this.#isLong(rounds) ? extendTrail(before.trail, journal) : [];
+    return packLineage({ hops: 0, trail, limits, rounds });
   }
 
   charge(heritage: Heritage | undefined): Promise<void> | undefined {
@@ -129,23 +145,40 @@ export class MessageChains implements Chains {
   }
 
   /** Computes the next message's hop count, path and limits. The path is empty unless the message chain is long or has a budget. */
-  #follow(lineage: Heritage, target: string, depth: number, restedMs: number): Lineage {
-    const before: Lineage =
-      typeof lineage === "number"
-        ? { hops: lineage, trail: lineage > 0 ? [""] : [] }
-        : readLineage(lineage);
+  #follow(before: Lineage, target: string, depth: number, restedMs: number): Lineage {
     const hops = Math.max(1, before.hops + 1 - Math.floor(restedMs / MS_PER_HOP));
     const long = hops > this.#maxHops - NOTED_HOPS || depth > this.#longDepth;
-    if (!long && before.limits === undefined) return { hops, trail: [] };
+    if (!long && !this.#isLong(before.rounds) && before.limits === undefined)
+      return { hops, trail: [] };
     const trail = extendTrail(before.trail, target);
-    if (hops > this.#maxHops) {
-      const why = `${this.#maxHops} messages in a row were each sent by the handler of the one before`;
-      throw this.#stop(trail, why);
-    }
+    if (hops > this.#maxHops) throw this.#tooLong(trail);
     if (depth > this.#maxDepth) {
       throw this.#stop(trail, `${this.#maxDepth} handlers wait for each other's answers`);
     }
     return { hops, trail, limits: before.limits && this.#pass(before.limits, trail) };
+  }
+
+  /** Counts the slow steps of a chain, whose hops never add up. Warns about a long chain, and throws if a loop exceeds the user's bound. */
+  #countRounds(before: Lineage, target: string, added: 0 | 1, restedMs: number): number {
+    const { rounds: earlier = 0 } = before;
+    const rounds = Math.max(0, earlier + added - Math.floor(restedMs / MS_PER_HOP));
+    if (rounds <= earlier || !this.#isLong(rounds)) return rounds;
+    const trail = extendTrail(before.trail, target);
+    // Spare a handler that only reacts to the loop's last message. A loop that is too wide for the trail is stopped a little later.
+    const spared = before.trail.includes(trail.at(-1)!) ? 0 : NOTED_HOPS;
+    if (rounds > this.#maxRounds + spared) throw this.#tooLong(trail);
+    if (rounds % WARN_ROUNDS === 0 && this.#maxHops < Infinity) this.#reportSlow(trail, rounds);
+    return rounds;
+  }
+
+  /** True if a chain with this many slow steps records its path, because a warning or a refusal is near. */
+  #isLong(rounds = 0): boolean {
+    return rounds > Math.min(this.#maxRounds, WARN_ROUNDS) - NOTED_HOPS;
+  }
+
+  #tooLong(trail: readonly string[]): MeshError {
+    const why = `${this.#maxHops} messages in a row were each sent by the handler of the one before`;
+    return this.#stop(trail, why);
   }
 
   /** The limits that a handler's outgoing message inherits. Throws if the hop or time budget is used up. */
@@ -175,20 +208,39 @@ export class MessageChains implements Chains {
     return error;
   }
 
-  /** Counts a stopped chain. Logs each loop at most every `LOG_AGAIN_MS`, because thousands of chains may share it. */
   #reportStop(around: string | undefined, error: MeshError): void {
     const { metrics, log } = this.#runtime;
-    const known =
-      around === undefined || this.#loggedMs.has(around) || this.#loggedMs.size < MAX_LOOPS;
-    const loop = known ? (around ?? "none") : "other";
+    const { loop, logs } = this.#label("stopped", around);
     metrics.cascades.with({ loop }).value++;
-    const now = nowMs();
-    if (now - (this.#loggedMs.get(loop) ?? -Infinity) < LOG_AGAIN_MS) return;
-    this.#loggedMs.set(loop, now);
+    if (!logs) return;
     const about = { err: error, loop };
     if (around === undefined) log.warn(about, "a chain of messages was stopped");
     else log.error(about, "a loop of messages was stopped");
   }
+
+  #reportSlow(trail: readonly string[], rounds: number): void {
+    const { metrics, log } = this.#runtime;
+    const names = loopOf(trail);
+    const { loop, logs } = this.#label("slow", names && circle(names));
+    metrics.work.slowLoop(loop);
+    const text = `a loop of messages has asked a model or appended to a journal ${rounds} times, and goes on; maxHops ends it`;
+    if (logs) log.warn({ loop, rounds, chain: trail }, text);
+  }
+
+  /** Returns a loop's label. A loop is logged at most every `LOG_AGAIN_MS`, because thousands of chains may share it. */
+  #label(report: "stopped" | "slow", around: string | undefined) {
+    const logged = this.#loggedMs[report];
+    const known = around === undefined || logged.has(around) || logged.size < MAX_LOOPS;
+    const loop = known ? (around ?? "none") : "other";
+    const logs = nowMs() - (logged.get(loop) ?? -Infinity) >= LOG_AGAIN_MS;
+    if (logs) logged.set(loop, nowMs());
+    return { loop, logs };
+  }
+}
+
+function lineageOf({ lineage }: Scope): Lineage {
+  if (typeof lineage !== "number") return readLineage(lineage);
+  return { hops: lineage, trail: lineage > 0 ? [""] : [] };
 }
 
 /** True if a budget limits calls and names the process that counts them. The root request's own budget names none yet. */
@@ -224,10 +276,10 @@ function circle(names: readonly string[]): string {
   return [...names.slice(first), ...names.slice(0, first), names[first]].join(" → ");
 }
 
-/** The hop limit from the option, else from PLEXUS_MAX_HOPS, else the default. Throws `INVALID_INPUT`. */
-export function hopsFrom(given: number | undefined): number {
+/** The hop limit from the option, else from PLEXUS_MAX_HOPS, if either is set. Throws `INVALID_INPUT`. */
+export function hopsFrom(given: number | undefined): number | undefined {
   const wanted = given ?? fromEnvironment("PLEXUS_MAX_HOPS");
-  if (wanted === undefined) return DEFAULT_MAX_HOPS;
+  if (wanted === undefined) return undefined;
   const hops = Number(wanted);
   if (hops === Infinity || (Number.isSafeInteger(hops) && hops > 0)) return hops;
   throw new MeshError(

@@ -87,7 +87,9 @@ export async function outageAsNotConnected<T>(request: Promise<T>): Promise<T> {
 
 /** The error for a write that was sent, but neither confirmed nor refused. */
 export function unknownOutcome(why: string): MeshError {
-  return new MeshError("TIMEOUT", `It may or may not be stored: ${why}.`);
+  return new MeshError("TIMEOUT", `It may or may not be stored: ${why}.`, {
+    details: { broker: true },
+  });
 }
 
 /** Finds the broker's API error in a nats.js error or its causes. Returns undefined if there is none. */

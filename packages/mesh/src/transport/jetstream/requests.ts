@@ -200,6 +200,7 @@ function unanswered(subject: string, why: string): MeshError {
   if (read === null) return unknownOutcome(why);
   return new MeshError("TIMEOUT", `Stream ${read[1]} could not be read: ${why}.`, {
     retryable: true,
+    details: { broker: true },
   });
 }
 
