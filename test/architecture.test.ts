@@ -265,7 +265,13 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
       ...MESH_BASE,
     ],
     "durable/threads": ["data/partitions", ...MESH_BASE],
-    "data/journals": ["data/partitions", "data/leases", "data/state", ...MESH_BASE],
+    "data/journals": [
+      "runtime/chains",
+      "data/partitions",
+      "data/leases",
+      "data/state",
+      ...MESH_BASE,
+    ],
     "messaging/topics": ["runtime/chains", "transport/diagnosis", ...MESH_BASE],
     "durable/subscriptions": [
       "durable/values",

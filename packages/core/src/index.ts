@@ -39,6 +39,7 @@ export {
   overloaded,
   quote,
   toMeshError,
+  withoutWords,
 } from "./base/errors.ts";
 export { httpStatusOf } from "./base/http-status.ts";
 export type { ErrorCode, MeshErrorOptions, WireError } from "./base/errors.ts";

@@ -250,6 +250,14 @@ function rebuild(link: WireCause & { readonly name: string }): Error {
   return code === undefined ? error : Object.assign(error, { code });
 }
 
+/** Returns a copy of an error that has only its code, for a record that is not erased when a person is forgotten. */
+export function withoutWords({ code }: MeshError): MeshError {
+  return new MeshError(
+    code,
+    `${ERROR_CODES[code].meaning} The message may hold personal data, and is not kept here.`,
+  );
+}
+
 /** Formats any value for an error message, truncated to a bounded length. */
 export function quote(value: unknown): string {
   return typeof value === "string"

@@ -114,13 +114,15 @@ export class Halts {
 
   /** Resolves when a capability is no longer halted, or when the signal fires. */
   async passed(agent: string, capability: string, signal: AbortSignal): Promise<void> {
-    while (this.of(agent, capability) !== undefined && !signal.aborted) {
-      const changed = Promise.withResolvers<void>();
-      const ignore = this.watch(changed.resolve);
-      // Wait for the next change of any halt, then check again.
-      await raceSignal(changed.promise, signal).catch(() => undefined);
-      ignore();
-    }
+    while (this.of(agent, capability) !== undefined && !signal.aborted) await this.changed(signal);
+  }
+
+  /** Resolves at the next change of any halt, or when the signal fires. */
+  async changed(signal: AbortSignal): Promise<void> {
+    const changed = Promise.withResolvers<void>();
+    const ignore = this.watch(changed.resolve);
+    await raceSignal(changed.promise, signal).catch(() => undefined);
+    ignore();
   }
 
   #isOfProcess({ agent, capability }: Halt): boolean {

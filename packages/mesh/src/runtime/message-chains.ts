@@ -48,7 +48,7 @@ export interface Chains {
   ): Heritage | undefined;
 
   /** The lineage that is stored with a handler's append to a journal. Throws `BUDGET_EXCEEDED` if a loop has reached `maxHops`. */
-  appended(scope: Scope, journal: string): Heritage;
+  appended(scope: Scope, journal: string): Uint8Array;
 
   /**
    * Charges a message to its call budgets, and rejects with `BUDGET_EXCEEDED` if one is used up. Returns undefined if the message has no

@@ -62,6 +62,8 @@ export interface Append {
   /** The key's expected last sequence. Undefined means no check, and 0 means that the key must be empty. */
   readonly expected: number | undefined;
   readonly parents: readonly EventId[] | undefined;
+  /** The chain of messages that has caused the append, which its followers continue. */
+  readonly lineage: Uint8Array | undefined;
   /** The encoded events. */
   readonly payload: Uint8Array;
   /** True if the writer must encrypt the events, so that their key can be forgotten. */
@@ -85,6 +87,7 @@ export function prepareAppend(
     parents,
     id = newId(),
   }: AppendOf<{ type: string; data: unknown }>,
+  lineage?: Uint8Array,
 ): Append {
   validateKey(key);
   const list = Array.isArray(events) ? events : [events];
@@ -127,6 +130,7 @@ export function prepareAppend(
     count: list.length,
     expected: sequence,
     parents,
+    lineage: bytes + (lineage?.length ?? 0) <= maxPayload ? lineage : undefined,
     payload,
     forgettable,
     bytes,

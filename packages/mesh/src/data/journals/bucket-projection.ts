@@ -1,4 +1,4 @@
-import { MeshError, isMeshError, onAbort, toMeshError } from "@plexus/core";
+import { MeshError, isMeshError, onAbort, raceSignal, toMeshError } from "@plexus/core";
 import { assertCanFollow } from "./context.ts";
 import type { Entry } from "../state/bucket.ts";
 import { outlivesToken, type Election, type Leadership } from "../leases/election.ts";
@@ -8,6 +8,7 @@ import { EventCursor } from "./event-cursor.ts";
 import { RunningProjection, ProgressReport, type OnProgress } from "./running-projection.ts";
 import { lastSequence } from "./record-reader.ts";
 import { milestone } from "./milestone.ts";
+import { FollowerLetter } from "./follower-letter.ts";
 
 const TTL = "5s"; // the projection stalls for this long if its leader dies
 
@@ -141,20 +142,24 @@ export class BucketProjection extends RunningProjection implements Projection<un
 
   /** Folds events for as long as this process is the leader. */
   async #lead({ token, signal }: Leadership): Promise<void> {
-    while (!signal.aborted && !this.stopped) {
-      try {
-        // #fold returns when a process requests a rebuild, and the loop then starts it again.
-        await this.#fold(token, signal);
-      } catch (error) {
-        if (signal.aborted || isMeshError(error, "FENCED")) return;
-        this.fail(toMeshError(error));
-        return;
-      }
+    const { contract, name } = this.spec;
+    const letter = new FollowerLetter(this.#services.runtime, contract, name, "projection");
+    try {
+      // #fold returns when a process requests a rebuild, and the loop then starts it again.
+      while (!signal.aborted && !this.stopped) await this.#fold(token, signal, letter);
+    } catch (thrown) {
+      if (signal.aborted || isMeshError(thrown, "FENCED")) return;
+      // A fold is pure, so only a process with other code can do better. This one resigns.
+      const error = toMeshError(thrown);
+      await raceSignal(letter.store(this.sequence, error), signal).catch(() => undefined);
+      this.fail(error);
+    } finally {
+      letter.close();
     }
   }
 
   /** Takes over the stored state and folds the later events into it, until the fold is interrupted. */
-  async #fold(token: number, signal: AbortSignal): Promise<void> {
+  async #fold(token: number, signal: AbortSignal, letter: FollowerLetter): Promise<void> {
     const entry = await this.#compactions.get<ProjectionRecord>(this.#key, {
       unneeded: () => signal.aborted,
     });
@@ -209,6 +214,7 @@ export class BucketProjection extends RunningProjection implements Projection<un
           if (failure !== undefined) return;
           state = this.fold(state, events, this.#report);
           [sequence, storedAt] = [at, time];
+          letter.drop();
           begin();
         },
         rewound: (kept) => {

@@ -17,7 +17,8 @@ import { currentScope, type Context } from "../../runtime/handler-context.ts";
 import { journalSource, type EventSource } from "./event-source.ts";
 import { compactJournal, type CompactOptions, type Compacted } from "./compact.ts";
 import { validateKey } from "../../base/key.ts";
-import type { JournalSubscription, FollowHandler, Position } from "./follower.ts";
+import type { JournalSubscription, Position } from "./follower.ts";
+import type { FollowHandler } from "./event-attempts.ts";
 import { Follower } from "./follower.ts";
 import { type JournalEvent, type NewEvent } from "./record.ts";
 import type { JournalContext } from "./context.ts";
@@ -50,6 +51,11 @@ export interface FollowOptions {
   readonly name?: string;
   /** How long `stop()` waits for a running handler before it cancels the handler. Default 30 s. */
   readonly drainTimeout?: Duration;
+  /**
+   * The handler works within the `usd`, `tokens` and `hops` of the request that caused the event. A follower skips no event, so one spent
+   * budget then stops it until its dead letter is retried. Default false.
+   */
+  readonly inheritBudget?: boolean;
 }
 
 /** A client that appends to, reads, follows and compacts one journal. */
@@ -109,7 +115,12 @@ export class OpenJournal implements JournalClient {
     events: NewEvent | readonly NewEvent[],
     { timeout, signal, ...rest }: AppendOptions = {},
   ): Promise<Appended> {
-    const append = prepareAppend(this.#journal, this.#maxPayload, { key, events, ...rest });
+    const append = prepareAppend(
+      this.#journal,
+      this.#maxPayload,
+      { key, events, ...rest },
+      this.#lineage(),
+    );
     return this.#counted(1, this.#writer.append(append, causes(), appendDeadline(timeout), signal));
   }
 
@@ -118,7 +129,10 @@ export class OpenJournal implements JournalClient {
     { timeout, signal }: Pick<AppendOptions, "timeout" | "signal"> = {},
   ): Promise<Appended[]> {
     const { name } = this.#journal;
-    const prepared = appends.map((one) => prepareAppend(this.#journal, this.#maxPayload, one));
+    const lineage = this.#lineage();
+    const prepared = appends.map((one) =>
+      prepareAppend(this.#journal, this.#maxPayload, one, lineage),
+    );
     if (prepared.length === 0) return [];
     if (prepared.length > MAX_BATCH) {
       const text = `Journal ${name}: the broker stores ${MAX_BATCH} appends together, not ${prepared.length}.`;
@@ -159,7 +173,7 @@ export class OpenJournal implements JournalClient {
   }
 
   async follow(handler: FollowHandler, options: FollowOptions = {}): Promise<JournalSubscription> {
-    const { key, from = "all", name, drainTimeout } = options;
+    const { key, from = "all", name } = options;
     checkPlace("from", from, "all", "new");
     const { services } = this.#context;
     const source = this.#source(key);
@@ -183,7 +197,7 @@ export class OpenJournal implements JournalClient {
         after,
         observed,
         handled,
-        drainTimeout,
+        options,
       );
       await follower.open(last);
       return follower;
@@ -219,6 +233,11 @@ export class OpenJournal implements JournalClient {
       appended.with({ journal, outcome: toMeshError(error).code }).value += appends;
       throw error;
     }
+  }
+
+  #lineage(): Uint8Array | undefined {
+    const scope = currentScope();
+    return scope && this.#context.services.runtime.chains.appended(scope, this.#journal.name);
   }
 
   get #maxPayload(): number {

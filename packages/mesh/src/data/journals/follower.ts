@@ -1,14 +1,16 @@
 import {
   MeshError,
-  backoffMs,
-  sleep,
+  packLineage,
+  readLineage,
+  settledWithin,
   toMeshError,
   toTimerMs,
   type Duration,
+  type Heritage,
   type Journal,
 } from "@plexus/core";
-import { Scope, runInScope, type Context, type Handled } from "../../runtime/handler-context.ts";
-import { clearEventsOf, type JournalEvent } from "./record.ts";
+import { EventAttempts, type FollowHandler } from "./event-attempts.ts";
+import { clearEventsOf } from "./record.ts";
 import type { JournalServices } from "./services.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import { StreamCursor, type CursorSource } from "../../runtime/stream-cursor.ts";
@@ -39,10 +41,13 @@ export interface JournalSubscription extends AsyncDisposable {
   stop(): Promise<void>;
 }
 
-/** A handler with its types erased. */
-export type FollowHandler = (event: JournalEvent, context: Context) => unknown;
+/** The options of `follow` that a follower reads. */
+interface Following {
+  readonly name?: string;
+  readonly drainTimeout?: Duration;
+  readonly inheritBudget?: boolean;
+}
 
-const RETRY = { firstMs: 100, maxMs: 10_000, factor: 2 };
 const DEFAULT_DRAIN_MS = 30_000;
 
 /**
@@ -52,7 +57,8 @@ const DEFAULT_DRAIN_MS = 30_000;
 export class Follower implements JournalSubscription {
   readonly #services: JournalServices;
   readonly #journal: Journal;
-  readonly #handler: FollowHandler;
+  readonly #attempts: EventAttempts;
+  readonly #inheritsBudget: boolean;
   readonly #handled: (position: TimedPosition) => void;
   readonly #drainMs: number;
   readonly #cursor: StreamCursor;
@@ -67,7 +73,6 @@ export class Follower implements JournalSubscription {
   #position: TimedPosition;
   #target = Infinity;
   #working: Promise<void> | undefined;
-  #running: Scope | undefined;
   #stopped: Promise<void> | undefined;
 
   /** @param after the follower starts with the event after this position */
@@ -78,13 +83,14 @@ export class Follower implements JournalSubscription {
     after: TimedPosition,
     handler: FollowHandler,
     handled: (position: TimedPosition) => void,
-    drainTimeout: Duration | undefined,
+    { name, drainTimeout, inheritBudget = false }: Following,
   ) {
     this.#services = services;
     this.#journal = journal;
-    this.#handler = handler;
     this.#handled = handled;
     this.#drainMs = drainTimeout === undefined ? DEFAULT_DRAIN_MS : toTimerMs(drainTimeout);
+    this.#attempts = new EventAttempts(services.runtime, journal, name, handler);
+    this.#inheritsBudget = inheritBudget;
     this.#position = after;
     // Start at the position's own append, which may have unhandled events left.
     this.#cursor = new StreamCursor(
@@ -109,7 +115,12 @@ export class Follower implements JournalSubscription {
     this.#target = target;
     this.#reach();
     const { sequence, storedAt } = this.#position;
-    await this.#cursor.open(storedAt === undefined ? undefined : { sequence, storedAt });
+    await this.#cursor
+      .open(storedAt === undefined ? undefined : { sequence, storedAt })
+      .catch((error: unknown) => {
+        this.#attempts.letter?.close();
+        throw error;
+      });
   }
 
   stop(): Promise<void> {
@@ -123,10 +134,11 @@ export class Follower implements JournalSubscription {
   async #stop(): Promise<void> {
     this.#stopping.abort();
     const timer = setTimeout(() => {
-      this.#running?.cancel(new MeshError("CANCELED", "The subscription has ended."));
+      this.#attempts.cancel(new MeshError("CANCELED", "The subscription has ended."));
     }, this.#drainMs);
     await Promise.all([this.#cursor.end(), this.#working]);
     clearTimeout(timer);
+    this.#attempts.letter?.close();
     this.#ended.resolve();
     this.#caughtUp.reject(new MeshError("CANCELED", "The subscription has ended."));
   }
@@ -155,7 +167,10 @@ export class Follower implements JournalSubscription {
       }
       this.#queue.length = 0;
     } catch (error) {
-      if (!this.#stopping.signal.aborted) this.#fail(toMeshError(error));
+      if (this.#stopping.signal.aborted) return;
+      const storing = this.#attempts.letter?.store(this.#position.sequence, toMeshError(error));
+      if (storing) await settledWithin(storing, this.#drainMs);
+      this.#fail(toMeshError(error));
     } finally {
       this.#working = undefined;
     }
@@ -173,39 +188,21 @@ export class Follower implements JournalSubscription {
       this.#position = { sequence, index: envelope.seq - 1, storedAt };
       this.#handled(this.#position);
     }
+    const lineage = this.#inherited(envelope.lineage);
     for (const event of events ?? []) {
       if (sequence === at && event.index <= behind) continue;
       const { id, by: sender } = event;
-      const facts = { id, sender, trace: envelope.trace, lineage: undefined, depth: 0 };
-      if (!(await this.#handle(event, facts))) return;
+      const facts = { id, sender, trace: envelope.trace, lineage, depth: 0 };
+      if (!(await this.#attempts.handle(event, facts, this.#stopping.signal))) return;
       this.#position = { sequence, index: event.index, storedAt };
       this.#handled(this.#position);
     }
     this.#reach();
   }
 
-  /** Retries the handler until it succeeds. Returns false if the follower was stopped first. */
-  async #handle(event: JournalEvent, facts: Handled): Promise<boolean> {
-    const { metrics, log } = this.#services.runtime;
-    const { name: journal } = this.#journal;
-    const { signal } = this.#stopping;
-    for (let attempt = 1; !signal.aborted; attempt++) {
-      const scope = new Scope(facts, Infinity, log);
-      this.#running = scope;
-      try {
-        await runInScope(scope, this.#handler, event, scope);
-        return true;
-      } catch (error) {
-        metrics.handlerErrors.with({ topic: journal }).value++;
-        const about = { err: toMeshError(error), journal, sequence: event.sequence, attempt };
-        log.warn(about, "handler of a journal's event failed");
-        const pause = backoffMs(RETRY, attempt, Math.random);
-        await sleep(pause, signal).catch(() => undefined);
-      } finally {
-        this.#running = undefined;
-      }
-    }
-    return false;
+  #inherited(stored: Heritage | undefined): Heritage | undefined {
+    if (typeof stored !== "object" || this.#inheritsBudget) return stored;
+    return packLineage({ ...readLineage(stored), limits: undefined });
   }
 
   #reach(): void {

@@ -85,7 +85,7 @@ export class Journals implements JournalContext {
       contract.kind === "journal"
         ? journalSource(services, contract)
         : this.#entitySource(contract);
-    const spec = { journals: this, source, name, version, on, initial: first };
+    const spec = { journals: this, source, contract, name, version, on, initial: first };
     const projection = store === "memory" ? new MemoryProjection(spec) : new BucketProjection(spec);
     const right =
       store === "memory"

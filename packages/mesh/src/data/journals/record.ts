@@ -73,7 +73,12 @@ export function eventId(append: EventId, index: number): EventId {
 export function recordFields(
   journal: string,
   sender: string,
-  append: { readonly id: string; readonly key: string; readonly count: number },
+  append: {
+    readonly id: string;
+    readonly key: string;
+    readonly count: number;
+    readonly lineage?: Uint8Array | undefined;
+  },
   parents: readonly EventId[],
   payload: Uint8Array,
 ): EnvelopeFields {
@@ -88,6 +93,7 @@ export function recordFields(
     trace: outgoingTrace(currentScope()),
     payload,
     seq: append.count,
+    lineage: append.lineage,
   };
 }
 

@@ -3,7 +3,7 @@ import type { DeadlineOptions } from "../../runtime/deadline.ts";
 import type { JournalContext } from "./context.ts";
 import type { ProjectionProgress } from "./projection.ts";
 import { milestone } from "./milestone.ts";
-import type { AnyEvent, EventSource } from "./event-source.ts";
+import type { AnyEvent, EventSource, SourceContract } from "./event-source.ts";
 
 /** An optional callback that receives the progress of a projection's build. */
 export type OnProgress = ((progress: ProjectionProgress) => void) | undefined;
@@ -12,6 +12,7 @@ export type OnProgress = ((progress: ProjectionProgress) => void) | undefined;
 export interface ResolvedProjection {
   readonly journals: JournalContext;
   readonly source: EventSource;
+  readonly contract: SourceContract;
   readonly name: string;
   readonly version: number;
   readonly on: Readonly<Record<string, ((state: unknown, event: never) => unknown) | undefined>>;

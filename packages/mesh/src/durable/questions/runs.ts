@@ -186,6 +186,7 @@ export class Runs {
       answerer: { by, via, ticket, ...(state === "expired" && { expired: true }) },
       question: key,
       waitMs: VERDICT_MS,
+      caller: "none",
       durability: "sync",
     } as const;
     // All answerers use the same command id, so that a first-release host, which ignores `question`, also accepts only one answer.

@@ -1,10 +1,11 @@
-import { isMeshError, sleep } from "@plexus/core";
+import { MeshError, isMeshError, sleep, withoutWords } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import type { BrokerOperation } from "../../base/stalls.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import type { ScheduleRecord } from "./schedule.ts";
 import { isDue, step, type Work } from "./step.ts";
 import type { ScheduleStore, Stored } from "./store.ts";
+import type { FailedWork } from "../../base/failed-work.ts";
 
 const TICK_MS = 100;
 const CLOCK_MS = 2_000;
@@ -25,6 +26,7 @@ export class ScheduleLeader {
   /** The keys of schedules that are being processed, or are pausing before a retry. */
   readonly #taken = new Set<string>();
   readonly #running = new Set<Promise<void>>();
+  readonly #letters: FailedWork<{ readonly key: string; readonly due: number }>;
   #offsetMs = -Infinity;
 
   constructor(
@@ -39,6 +41,16 @@ export class ScheduleLeader {
     this.#work = work;
     this.#agent = agent;
     this.#term = term;
+    this.#letters = runtime.failedWork({
+      kind: "schedule",
+      owner: agent,
+      // Use the schedule as it is now, because an operator may have corrected its input.
+      async retry({ key, due }) {
+        const { record } = await store.read(key);
+        if (!record) throw new MeshError("NO_SCHEDULE", `Schedule ${key} has been removed.`);
+        await work.begin(record, due);
+      },
+    });
   }
 
   /** Fires schedules until the term ends or the schedules cannot be read. Then rejects, so that another process can lead. */
@@ -69,6 +81,7 @@ export class ScheduleLeader {
       news.unsubscribe();
       unwatch();
       this.#offsetMs = -Infinity;
+      this.#letters.close();
       await Promise.all(this.#running);
     }
   }
@@ -135,7 +148,19 @@ export class ScheduleLeader {
     for (;;) {
       const stored = this.#known.get(key);
       if (!stored?.record || !isDue(stored.record, this.#now)) return true;
-      const next = await step(stored.record, this.#now, this.#work);
+      const { name, about: person } = stored.record;
+      const next = await step(stored.record, this.#now, this.#work, (due, cause) => {
+        const about = `schedule ${name} at ${new Date(due).toISOString()}`;
+        const error = person ? withoutWords(cause) : cause;
+        return this.#letters.store({
+          key: String(due),
+          name,
+          about,
+          ref: { key, due },
+          error,
+          attempts: 1,
+        });
+      });
       if (next === stored.record) return false;
       const replaced = await this.#store.replace(stored, next);
       this.#runtime.stalls.succeeded(this.#operation);

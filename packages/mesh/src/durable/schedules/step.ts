@@ -1,4 +1,4 @@
-import { isMeshError } from "@plexus/core";
+import { nextAttempt, toMeshError, type ErrorCode, type MeshError } from "@plexus/core";
 import type { Definition, Firing, ScheduleRecord } from "./schedule.ts";
 import { lastTime, timeAfter } from "./times.ts";
 
@@ -12,7 +12,9 @@ export interface Work {
 
 const HISTORY = 10;
 const MAX_ERROR = 500;
-const FINAL = ["INVALID_INPUT", "MESSAGE_TOO_LARGE", "FORGOTTEN"] as const;
+/** The errors that are caused by a schedule's input. After any other, a firing is tried for as long as it takes. */
+const OF_INPUT = new Set<ErrorCode>(["INVALID_INPUT", "MESSAGE_TOO_LARGE", "FORGOTTEN"]);
+const RETRY = { attempts: Infinity, backoff: { firstMs: 0, maxMs: 0, factor: 1 } }; // the leader sets the pace
 
 /** Whether a schedule has work. A paused one still finishes a decided firing, whose idempotency key could expire in a long pause. */
 export function isDue(
@@ -26,11 +28,13 @@ export function isDue(
 /**
  * Computes the next record of a due schedule, to be stored by compare-and-set. Returns the same record if there is nothing to do yet.
  * A firing takes two steps, one to decide and one to carry out, so a stale leader can only repeat a decided firing, which is harmless.
+ * @param giveUp keeps a firing that has failed for good as a dead letter
  */
 export async function step(
   record: ScheduleRecord,
   now: number,
   work: Work,
+  giveUp?: (due: number, error: MeshError) => Promise<unknown>,
 ): Promise<ScheduleRecord> {
   try {
     return await (record.owed === undefined
@@ -39,8 +43,12 @@ export async function step(
   } catch (thrown) {
     const error = (thrown as Error).message.slice(0, MAX_ERROR);
     const { owed: due } = record;
-    if (due !== undefined && FINAL.some((code) => isMeshError(thrown, code)))
+    const cause = toMeshError(thrown);
+    const failed = { error: cause, accident: !OF_INPUT.has(cause.code), attempt: 1, history: [] };
+    if (due !== undefined && !nextAttempt(failed, Infinity, RETRY, { now })) {
+      if (cause.code !== "FORGOTTEN") await giveUp?.(due, cause);
       return noted({ ...record, owed: undefined, error }, { due, outcome: "failed", error });
+    }
     return error === record.error ? record : { ...record, error };
   }
 }

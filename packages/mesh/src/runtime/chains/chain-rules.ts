@@ -90,7 +90,7 @@ export class MessageChains implements Chains {
     return packLineage({ ...next, limits, tenant, rounds });
   }
 
-  appended(scope: Scope, journal: string): Heritage {
+  appended(scope: Scope, journal: string): Uint8Array {
     const before = lineageOf(scope);
     const rounds = this.#countRounds(before, journal, 1, scope.waitedForModel ? 0 : scope.workedMs);
     // A follower may read the event much later, when the request's time is up and the process that counted its calls has gone.
