@@ -22,7 +22,7 @@ import {
   type RecordedEffect,
   type TaskOrigin,
 } from "../durable/search/task-causes.ts";
-import type { OpenWork } from "../base/open-work.ts";
+import type { OpenWork } from "../base/metrics.ts";
 
 /** Finds and manages the durable tasks of a mesh, from any submitter. Use `mesh.submit()` to submit a task. */
 export class MeshTasks {

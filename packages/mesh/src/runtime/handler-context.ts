@@ -388,15 +388,3 @@ export function isThenable(value: unknown): value is PromiseLike<unknown> {
       typeof value.then === "function")
   );
 }
-
-/** Ends with the result of a handler, or with the reason once its scope is canceled. */
-export async function orCanceled(scope: Scope, result: PromiseLike<unknown>): Promise<unknown> {
-  const { promise: canceled, reject } = Promise.withResolvers<never>();
-  if (scope.canceled) reject(scope.canceled);
-  const stop = scope.onCancel(reject);
-  try {
-    return await Promise.race([result, canceled]);
-  } finally {
-    stop();
-  }
-}

@@ -19,13 +19,14 @@ import { SlowCommand, type CommandResult } from "./slow-command.ts";
 import { noteRepeat } from "../../runtime/repeats.ts";
 import { nowMs } from "../../base/clock.ts";
 import { CommandScope, type EntityContext } from "./command-scope.ts";
-import { isThenable, orCanceled, runInScope } from "../../runtime/handler-context.ts";
+import { isThenable, runInScope } from "../../runtime/handler-context.ts";
 
 import type { Outcome } from "../../data/partitions/record.ts";
 import { isMoved } from "../../data/partitions/partition-log.ts";
 import type { Execution } from "../../data/partitions/in-flight.ts";
 import { lacksField, warnOfDropped } from "../../base/dropped-fields.ts";
 import { outsideSchema } from "../../base/schema-issues.ts";
+import { orCanceled } from "../../runtime/deadline.ts";
 
 /** A handler with its types erased. */
 export type CommandHandler = (input: unknown, context: EntityContext) => unknown;

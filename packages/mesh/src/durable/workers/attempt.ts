@@ -12,10 +12,11 @@ import {
 import { nowMs } from "../../base/clock.ts";
 import { explain } from "../../base/schema-issues.ts";
 import type { Served } from "../../messaging/calls/served-call.ts";
-import { isThenable, orCanceled, runInScope } from "../../runtime/handler-context.ts";
+import { isThenable, runInScope } from "../../runtime/handler-context.ts";
 import { deadlineOf } from "../tasks/message.ts";
 import type { EndingOwner, Outcome } from "./outcome.ts";
 import { TaskScope, type Execution } from "./scope.ts";
+import { orCanceled } from "../../runtime/deadline.ts";
 
 /** True for a handler that only waits for work recorded elsewhere, such as a workflow run. Executing it again repeats nothing. */
 export function onlyFollows({ handler }: Served): boolean {
