@@ -6,9 +6,10 @@ import {
   type PromptMessage,
   type QuestionEntry,
   type RewindEntry,
+  type ToolResultEntry,
   type TurnEndEntry,
 } from "@plexus/core";
-import { decodeEvents } from "@plexus/workflow";
+import { decodeEvents, type Recorded } from "@plexus/workflow";
 import {
   branchBackwards,
   entriesBackwards,
@@ -112,34 +113,35 @@ export function pendingAt({ state }: Cut): QuestionEntry[] {
   return [...answered, ...state.questions];
 }
 
+/** How the questions ended that were open at a cut: their entries after the cut, and the notes that tell the model. */
+export interface Outcomes {
+  readonly answers: Recorded<AnswerEntry>[];
+  readonly results: Recorded<ToolResultEntry>[];
+  readonly notes: PromptMessage[];
+}
+
 /**
  * Finds how the questions ended that were open at an edit's cut point. Their tool calls stay in the history, so the model has to learn
  * whether they ran. A refusal's reason was written after the cut point, and is left out.
  */
-export async function outcomesBehind(log: StoredLog, cut: Cut, last: number) {
+export async function outcomesBehind(log: StoredLog, cut: Cut, last: number): Promise<Outcomes> {
   const pending = new Map(pendingAt(cut).map((one) => [one.id, one]));
-  const answers = cut.state.waiting.filter(
-    (one): one is Input & AnswerEntry => one.type === "answer",
-  );
-  const found: { answers: AnswerEntry[]; steps: ConversationEntry[]; keeps: number[] } = {
-    answers,
-    steps: [],
-    keeps: [],
-  };
+  const { answers, results }: Omit<Outcomes, "notes"> = { answers: [], results: [] };
+  const steps: ConversationEntry[] = [];
   const upTo = pending.size > 0 ? last : cut.position;
   for await (const entry of entriesBackwards(log, cut.position, upTo)) {
-    const { event, position } = entry;
-    if (event.type === "answer" && pending.has(event.id)) found.answers.push(event);
-    else if (event.type === "tool-result" && pending.has(event.question ?? "")) {
-      found.steps.push({ ...event, effect: outcomeEffect(event.question!) });
-    } else continue;
-    found.keeps.push(position);
+    const { event } = entry;
+    if (event.type === "answer" && pending.has(event.id)) answers.push({ ...entry, event });
+    if (event.type !== "tool-result" || !pending.has(event.question ?? "")) continue;
+    results.push({ ...entry, event });
+    steps.push({ ...event, effect: outcomeEffect(event.question!) });
   }
-  const inputs = found.answers.map(({ reason: _reason, guarded: _guarded, ...answer }) => ({
-    ...answer,
-    question: pending.get(answer.id)!,
-  }));
-  return { notes: notesOf(inputs, found.steps), keeps: found.keeps };
+  const waiting = cut.state.waiting.filter((one) => one.type === "answer");
+  const inputs = [...waiting, ...answers.map(({ event }) => event)].map(
+    ({ reason: _reason, guarded: _guarded, ...answer }) =>
+      Object.assign(answer, { question: pending.get(answer.id)! }),
+  );
+  return { answers, results, notes: notesOf(inputs, steps) };
 }
 
 /** Converts inputs that get no turn of their own, such as answers to approval requests, into messages for the model's history. */

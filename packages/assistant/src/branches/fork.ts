@@ -5,23 +5,22 @@ import {
   type ConversationEntry,
   type FileReference,
 } from "@plexus/core";
-import { branchBackwards, entriesAt, type StoredLog } from "../client/backwards.ts";
+import { branchBackwards, entriesAt, type Placed, type StoredLog } from "../client/backwards.ts";
 import { readHostState } from "../files/fold.ts";
 import { filesIn, mapFiles, mapHolders } from "../files/holders.ts";
 import type { OwnedLog } from "../host/owned-log.ts";
-import { Abandoned, BRANCH, WITHHELD, branchOf, type Branch } from "../log/branch.ts";
+import { Abandoned, BRANCH, WITHHELD, branchOf } from "../log/branch.ts";
 import { detailsNote, detailsOf } from "../log/details.ts";
-import { hasEnded, jobsNote, ownJobs } from "../log/jobs.ts";
+import { JOBS, jobsNote } from "../log/jobs.ts";
 import { withOwnShow } from "../log/shown.ts";
 import { readState, type ConversationState } from "../log/state.ts";
-import { systemNote } from "../log/transcript.ts";
 import { cutBefore, cutBehind, findMessage, notesOf, outcomesBehind, withdrawn } from "./cut.ts";
+import { fateOf, handle, type EntryHandlers } from "../log/fates.ts";
+import { CopiedJobs } from "./copied-jobs.ts";
+import { abandonedRange } from "./kept.ts";
 
 const COPIED =
   "The question stays open in the conversation from which this one was copied, and the call may still run there.";
-
-const JOBS_STAY =
-  "These jobs belong to the conversation from which this one was copied. Their results will not come here.";
 
 /** Plans the copy of a conversation's current branch, up to a message or to its end. Throws `INVALID_INPUT`. */
 export async function forkOf(source: StoredLog, before: string | undefined) {
@@ -40,25 +39,45 @@ export async function forkOf(source: StoredLog, before: string | undefined) {
   const outcomes = await outcomesBehind(source, cut, last);
 
   const abandoned = new Abandoned();
-  abandoned.add({ after: cut.range.after, keeps: [...cut.range.keeps, ...outcomes.keeps] });
+  // The copy needs no later question of a job, because an open job stays with the source.
+  abandoned.add(abandonedRange({ ...state, questions: [] }, cut, outcomes));
+  const jobs = new CopiedJobs(source, state);
   /** The log positions to copy, grouped by segment (the entries after one snapshot). Rereading each segment keeps files out of memory. */
   const batches = new Map<number, Set<number>>();
-  for await (const { event, position, batchEnd } of branchBackwards(source, last, abandoned)) {
-    if (isCopied(event))
+  for await (const entry of branchBackwards(source, last, abandoned)) {
+    const { event, position, batchEnd } = entry;
+    jobs.index(entry);
+    if (fateOf(event)?.fork !== "omitted")
       batches.set(batchEnd, (batches.get(batchEnd) ?? new Set<number>()).add(position));
   }
 
   async function* writes(log: OwnedLog) {
     const files = new Map<string, FileReference>();
     const add = (entry: ConversationEntry): void => {
-      const branch = BRANCH.in(entry);
-      const added = log.add(branch ? BRANCH.of(relocated(branch, files)) : withOwnShow(entry));
+      const added = log.add(withOwnShow(entry));
       for (const one of filesIn(added).flatMap((file) => referenceOf(file) ?? []))
         files.set(one.digest, one);
     };
+    const copy = ({ event, position }: Placed): void => {
+      const rewrites: EntryHandlers<{ fork: "rewritten" }, ConversationEntry[]> = {
+        branch: (entry) => [
+          BRANCH.of(relocated(BRANCH.in(entry)!, files)),
+          ...jobs.readBefore(position, log.state),
+        ],
+        report: (entry) => [relocated(entry, files)],
+        job: (entry) => jobs.rewrite(entry),
+        jobs(entry) {
+          const { closed, rewound, abandoned: ofEdit } = JOBS.in(entry)!;
+          return (closed ?? rewound ?? ofEdit) === undefined ? [entry] : [];
+        },
+      };
+      (handle(rewrites, event) ?? [event]).forEach(add);
+    };
     for (const [upTo, wanted] of [...batches].toReversed()) {
       const { entries } = await entriesAt(source, upTo);
-      yield () => entries.forEach(({ event, position }) => wanted.has(position) && add(event));
+      const copied = entries.filter(({ position }) => wanted.has(position));
+      await jobs.load(copied);
+      yield () => copied.forEach(copy);
     }
     const now = await source.store.read(source.thread);
     if (readState(now).deletedAt !== deletedAt || (!now.snapshot && now.records.length === 0))
@@ -78,26 +97,16 @@ export async function forkOf(source: StoredLog, before: string | undefined) {
       // A fork runs no turn, so the messages that were waiting join the history.
       const waiting = cut.state.waiting.filter((one) => one.type === "message");
       const notes = [...outcomes.notes, ...notesOf([...closed, ...waiting], [])];
-      const left = ownJobs(cut.state).filter(({ job, unread }) => !hasEnded(job) || unread);
-      if (left.length > 0)
-        notes.push(systemNote(`${left.map(({ job }) => job.id).join(", ")}: ${JOBS_STAY}`));
       if (state.jobs) add(jobsNote({ count: state.jobs.count }));
       const branch = { ...branchOf(cut.state), waiting: [] };
       branch.messages.push(...notes);
       if (notes.length > 0) delete branch[WITHHELD];
-      add(BRANCH.of(branch));
+      add(BRANCH.of(relocated(branch, files)));
       if (cut.end) add(cut.end);
       detailsFor(log.state, state).forEach(add);
     };
   }
   return { writes, budgetOf: origin?.budgetOf ?? source.thread };
-}
-
-/** Whether a fork copies an entry. It omits the original log's bookkeeping, and the entries about title, metadata and feedback. */
-function isCopied(entry: ConversationEntry): boolean {
-  if (entry.type !== "note") return !["rewind", "title", "feedback", "job"].includes(entry.type);
-  if (entry.mark === "jobs") return false;
-  return entry.mark !== "copying" && entry.mark !== "copied" && !("command" in entry);
 }
 
 /** The entries that give a copy its source's current title and metadata. Metadata that was set on the copy's id stays. */
@@ -111,8 +120,8 @@ function detailsFor(copy: ConversationState, source: ConversationState): Convers
   return entries;
 }
 
-/** Points the references of a branch at the copies of their files. Position 0 marks a file that is missing. */
-function relocated(branch: Branch, copies: ReadonlyMap<string, FileReference>): Branch {
+/** Points the references of a branch or an entry at the copies of their files. Position 0 marks a file that is missing. */
+function relocated<T>(value: T, copies: ReadonlyMap<string, FileReference>): T {
   const move = (file: Attachment): Attachment => {
     const old = referenceOf(file);
     if (old === undefined) return file;
@@ -121,5 +130,5 @@ function relocated(branch: Branch, copies: ReadonlyMap<string, FileReference>): 
       stored: copies.get(old.digest) ?? { ...old, at: 0 },
     } as unknown as Attachment;
   };
-  return mapHolders(branch, (holder) => mapFiles(holder, move));
+  return mapHolders(value, (holder) => mapFiles(holder, move));
 }

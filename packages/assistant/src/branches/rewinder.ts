@@ -6,11 +6,11 @@ import type { OwnedLog } from "../host/owned-log.ts";
 import { BRANCH, WITHHELD, branchOf, type Branch } from "../log/branch.ts";
 import { assertCopyComplete } from "../log/copy.ts";
 import { owes } from "../log/deferred.ts";
-import { detailPositions } from "../log/details.ts";
-import { jobsNote, ownJobs } from "../log/jobs.ts";
+import { isAbandoned, jobsNote, ownJobs, type JobRecord } from "../log/jobs.ts";
 import { firstPart, type Input } from "../log/running-turn.ts";
 import { firstTitle, type ConversationState } from "../log/state.ts";
 import { outcomesBehind, pendingAt, withdrawn, type Cut } from "./cut.ts";
+import { abandonedRange, keptJobs, questionsOf, repeatedResults } from "./kept.ts";
 
 /** A command that rewinds a conversation to an earlier log position, such as an edit or a regeneration. */
 export interface Rewind<T> {
@@ -65,6 +65,7 @@ export async function rewind<T>(
         isReady: isReady && log.position === position,
         position,
         apartFromJobs: apartFromJobs(log),
+        state,
         others,
         title,
         version: versionOf(state),
@@ -83,29 +84,21 @@ export async function rewind<T>(
     const outcomes = await outcomesBehind(stored, cut, now.position);
     const behind = { after: cut.position, upTo: now.position };
     const forgotten = await colleagues(stored, behind, now.others, call);
-    const branch = branchAt(cut, outcomes.notes, job.regenerates);
+    const results = await repeatedResults(stored, now.state, cut, outcomes);
+    const branch = branchAt(cut, [...outcomes.notes, ...results], job.regenerates);
     if (isEmpty(cut.state) && now.title === titleOf(found!)) branch.untitled = true;
     const staying = pendingAt(cut).filter(
       ({ through = "", turn }) => !forgotten.get(through)?.has(turn),
     );
     const done = await conversationHost.decide(call, (log) => {
       if (apartFromJobs(log) !== now.apartFromJobs) return undefined;
-      const kept = ownJobs(log.state).filter(({ position }) => position <= cut.position);
-      const ofKept = log.state.questions.filter(({ inJob }) =>
-        kept.some((one) => inJob && one.job.conversation === inJob),
-      );
-      const open = [...staying, ...ofKept];
-      const asked = ofKept.map(({ position }) => position).filter((at) => at > cut.range.after);
-      const details = detailPositions(log.state).filter((at) => at > cut.range.after);
-      const keeps = [...new Set([...cut.range.keeps, ...outcomes.keeps, ...details, ...asked])];
-      const range = { after: cut.range.after, keeps };
+      const kept = keptJobs(log.state, cut, outcomes);
+      const open = [...staying, ...questionsOf(log.state, kept)];
+      const range = abandonedRange(log.state, cut, outcomes);
       return log.batch(() => {
         const gone = log.state.questions.filter(({ id }) => !open.some((one) => one.id === id));
         for (const question of gone) log.add(withdrawn(question, EDITED));
-        if (log.state.jobs) {
-          stopJobs(log, EDITED, ({ position }) => position > cut.position);
-          log.add(jobsNote({ rewound: cut.position }));
-        }
+        abandonJobs(log, new Set(kept));
         const after = log.position;
         log.add({ type: "rewind", id: call.id, replaces: job.replaces, range });
         log.add(BRANCH.of(branch));
@@ -115,6 +108,17 @@ export async function rewind<T>(
     });
     if (done) return done.result;
   }
+}
+
+/** Cancels the jobs whose calls leave the branch, so that the model never hears of them. */
+function abandonJobs(log: OwnedLog, kept: ReadonlySet<JobRecord>): void {
+  const isLeaving = (record: JobRecord) => !kept.has(record) && !isAbandoned(record);
+  const abandoned = ownJobs(log.state)
+    .filter(isLeaving)
+    .map(({ job }) => job.id);
+  stopJobs(log, EDITED, isLeaving);
+  // A host of version 0.4 ignores `abandoned`. With `read`, it does not report these jobs either.
+  if (abandoned.length > 0) log.add(jobsNote({ abandoned, read: abandoned }));
 }
 
 /** A counter for detecting concurrent changes. It ignores job entries, whose progress would otherwise make an edit retry forever. */

@@ -54,3 +54,18 @@ export async function* entriesBackwards(
     end = begin;
   }
 }
+
+/** Yields the entries at these positions, newest first. It reads each segment of the log at most once. */
+export async function* entriesOf(
+  log: StoredLog,
+  positions: readonly number[],
+): AsyncGenerator<Placed, void> {
+  const wanted = new Set(positions);
+  let unreadUpTo = Infinity;
+  for (const upTo of positions.toSorted((a, b) => b - a)) {
+    if (upTo > unreadUpTo) continue;
+    const { begin, entries } = await entriesAt(log, upTo);
+    yield* entries.filter(({ position }) => wanted.has(position)).toReversed();
+    unreadUpTo = begin;
+  }
+}

@@ -5,6 +5,8 @@ import type { Json, MessageFormat } from "../formats/neutral-message.ts";
 import { isUnfinished } from "../log/copy.ts";
 import { branchBackwards } from "./backwards.ts";
 import type { Source } from "./source.ts";
+import { hasCheckMark } from "../formats/check-marks.ts";
+import { allHostsHave, needsUpgrade } from "../upgraded.ts";
 
 /** Options of `fork`: where the copy ends, and its id. */
 export interface ForkOptions {
@@ -32,6 +34,8 @@ export function assertOptions(method: string, options: unknown, known: readonly 
 /** See `Conversation.import`. */
 export async function importInto(source: Source, messages: readonly unknown[]): Promise<void> {
   const text = importText(messages);
+  if (messages.some(hasCheckMark) && !allHostsHave(source.mesh, source.assistant, "check-marks"))
+    throw needsUpgrade("An import of text that a check has withheld", source.assistant);
   if (messages.length > 0)
     await source.sendCommand("import", { messages: text }, { feature: "An import" });
 }

@@ -1,5 +1,5 @@
 import type { Job } from "@plexus/core";
-import { isAbandoned } from "../log/jobs.ts";
+import { isUnlisted } from "../log/jobs.ts";
 import { readState } from "../log/state.ts";
 import type { Source } from "./source.ts";
 
@@ -7,9 +7,9 @@ import type { Source } from "./source.ts";
 export async function readJobs(source: Source): Promise<Job[]> {
   const { jobs } = readState(await source.viewed(source.store.read(source.thread)));
   const records = [...(jobs?.records.values() ?? [])];
-  const abandoned = new Set(records.filter(isAbandoned).map(({ job }) => job.id));
+  const unlisted = new Set(records.filter(isUnlisted).map(({ job }) => job.id));
   return records
-    .filter(({ job }) => !abandoned.has(job.id.split(".", 1)[0]!))
+    .filter(({ job }) => !unlisted.has(job.id.split(".", 1)[0]!))
     .flatMap(({ job, show }) => {
       const event = source.view.event({
         type: "job",

@@ -7,7 +7,13 @@ import {
   type MessageEntry,
   type ReplyPart,
 } from "@plexus/core";
-import { callEffect, replyEffect } from "../log/transcript.ts";
+import {
+  ADMISSION,
+  admissionEffect,
+  callEffect,
+  noticeEffect,
+  replyEffect,
+} from "../log/transcript.ts";
 import { fromOpenAi, toOpenAi } from "./openai.ts";
 import { NOT_RUN, ORIGINAL, refusal, type NeutralMessage, type Step } from "./neutral-message.ts";
 import { toUi } from "./to-ui.ts";
@@ -20,6 +26,8 @@ const MAX_STEPS = 1_000;
 /** The model reads this for a message without text and files, which providers refuse. */
 const EMPTY = "(empty message)";
 const FREE = { inputTokens: 0, outputTokens: 0, costUsd: 0, ms: 0 };
+
+type UserMessage = NeutralMessage & { readonly role: "user" };
 
 /** Returns imported messages as JSON text. Throws `INVALID_INPUT` and `MESSAGE_TOO_LARGE`. */
 export function importText(messages: readonly unknown[]): string {
@@ -39,23 +47,23 @@ export function importText(messages: readonly unknown[]): string {
 export function importedEntries(messages: readonly unknown[]): ConversationEntry[] {
   const all = "parts" in Object(messages[0]) ? fromUi(messages) : fromOpenAi(messages);
   const [ids, calls] = [new Set<string>(), new CallIds()];
-  const inputs: string[] = [];
+  const inputs: UserMessage[] = [];
   const entries = all.flatMap((said): ConversationEntry[] => {
     const { id, role } = said;
     if (ids.has(id)) throw refusal("messages", `Two messages have the id ${quote(id)}.`);
     ids.add(id);
     if (role === "assistant") return turnOf(said, inputs.splice(0), calls);
     if (role === "system") return originalOf(said);
-    inputs.push(id);
+    inputs.push(said);
     return originalOf(said).toSpliced(0, 0, messageOf(said));
   });
   if (inputs.length === 0) return entries;
   // A turn without a reply consumes the trailing user messages, so that no host answers them.
-  const id = `unanswered-${inputs.at(-1)!}`;
+  const id = `unanswered-${inputs.at(-1)!.id}`;
   return entries.concat(turnOf({ role: "assistant", id, steps: [] }, inputs, calls));
 }
 
-function messageOf(said: NeutralMessage & { readonly role: "user" }): MessageEntry {
+function messageOf(said: UserMessage): MessageEntry {
   const { id, text, attachments, metadata } = said;
   const isEmpty = text.trim() === "" && attachments.length === 0;
   const parts = said.parts ?? (isEmpty && [{ type: "text" as const, text }]);
@@ -66,6 +74,7 @@ function messageOf(said: NeutralMessage & { readonly role: "user" }): MessageEnt
     ...(attachments.length > 0 && { attachments }),
     ...(parts && { parts }),
     ...(metadata !== undefined && { metadata }),
+    ...(said.forModel !== undefined && { guarded: true }),
     whileBusy: "steer",
   };
 }
@@ -92,7 +101,7 @@ function partsOf({ parts = [] }: Step, ids: CallIds): { parts?: ReplyPart[] } {
 
 function turnOf(
   said: NeutralMessage & { readonly role: "assistant" },
-  inputs: readonly string[],
+  messages: readonly UserMessage[],
   ids: CallIds,
 ): ConversationEntry[] {
   const { id: turn, steps, metadata } = said;
@@ -101,20 +110,25 @@ function turnOf(
       "messages",
       `The answer ${quote(turn)} has more than ${MAX_STEPS} replies and calls.`,
     );
+  const inputs = messages.map(({ id }) => id);
+  const admissions = messages.flatMap(({ id, forModel }) =>
+    forModel === undefined ? [] : { ...ADMISSION.of(forModel), effect: admissionEffect(id) },
+  );
   const work = steps.flatMap((step, index): ConversationEntry[] => {
-    const { text, calls } = step;
-    const effect = replyEffect(index + 1);
+    const { text, calls, isWithheld } = step;
+    const effect = isWithheld ? noticeEffect(String(index)) : replyEffect(index + 1);
     // Some providers use one id for several calls, and others refuse that.
     const toolCalls = calls.map(({ id, name, input }) => ({ id: ids.claim(id), name, input }));
-    const finishReason = calls.length > 0 ? "tool-calls" : "stop";
+    const finishReason = calls.length > 0 ? "tool-calls" : isWithheld ? "blocked" : "stop";
     const resultOf = (
-      { output, state, approval }: (typeof calls)[number],
+      { output, forModel, state, approval }: (typeof calls)[number],
       at: number,
     ): ConversationEntry => ({
       type: "tool-result",
       turn,
       call: toolCalls[at]!,
       output: output ?? null,
+      ...(forModel !== undefined && { output: forModel, fullOutput: output ?? null }),
       ...(state === "failed" && { failed: true }),
       ...(output === NOT_RUN && { userText: NOT_RUN }),
       ...(approval && { approval }),
@@ -143,6 +157,7 @@ function turnOf(
   const status = said.isCutOff || isEmpty || hasOpenCall ? "stopped" : "completed";
   return [
     { type: "turn-start", turn, inputs, ...(metadata !== undefined && { metadata }) },
+    ...admissions,
     ...work,
     ...originalOf(said),
     { type: "turn-end", turn, inputs, status, text, questions: [], ...FREE },

@@ -23,6 +23,8 @@ export interface Call {
   readonly name: string;
   readonly input: unknown;
   output?: unknown;
+  /** What the model reads in place of `output`, if that holds a text of the user which a check may have changed. */
+  forModel?: unknown;
   /** `open` means that the call has no result, which occurs only in an export. */
   state: "done" | "failed" | "open";
   written?: readonly WrittenPart[] | undefined;
@@ -33,6 +35,8 @@ export interface Call {
 export interface Step {
   text: string;
   readonly calls: Call[];
+  /** True for a check's response to a message. It may quote the message, so no model reads it. */
+  isWithheld?: boolean;
   /** The reply's parts, in the same form as in a `reply` entry. */
   readonly parts?: ReplyPart[] | undefined;
 }
@@ -50,7 +54,9 @@ export function addText(
 export const NOT_RUN =
   "This call was imported without a result. It has not run here, and never will.";
 /** The result of an imported call whose approval was refused. */
-export const DENIED = "A person has refused this call.";
+export function deniedText(reason: string | undefined): string {
+  return `A person has refused this call.${reason ? ` Reason: ${JSON.stringify(reason)}` : ""}`;
+}
 
 /** Closes a call that has no result, because providers refuse a history with an open one. */
 export function notRun(call: Omit<Call, "state">): Call {
@@ -68,6 +74,8 @@ export type NeutralMessage = {
   | {
       readonly role: "user";
       readonly text: string;
+      /** The text as a check has rewritten it for the model. Null if the model may read neither the text nor the files. */
+      readonly forModel?: string | null | undefined;
       readonly attachments: readonly Attachment[];
       readonly parts?: MessageEntry["parts"];
     }

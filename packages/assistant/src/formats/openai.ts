@@ -79,7 +79,7 @@ export function fromOpenAi(messages: readonly unknown[]): NeutralMessage[] {
       const index = open.findIndex((call) => call.id === message.tool_call_id);
       if (index < 0)
         throw refusal(place, `No call waits for the result ${quote(message.tool_call_id)}.`);
-      const output = textsIn(message.content, place).join("\n");
+      const output = outputIn(textsIn(message.content, place).join("\n"));
       Object.assign(open.splice(index, 1)[0]!, { output, state: "done" });
       last!.original!.messages.push(given as Json);
       continue;
@@ -135,6 +135,12 @@ function inputIn(text: string): unknown {
   }
 }
 
+/** Parses the exported result of a job, so that the model gets its files as files. Any other result stays a text. */
+function outputIn(text: string): unknown {
+  const parsed = text.startsWith('{"job":"job-') && inputIn(text);
+  return "files" in Object(parsed) ? parsed : text;
+}
+
 /** @param files collects the files, if the message may have any */
 function textsIn(content: Content, place: string, files?: Attachment[]): string[] {
   if (typeof content === "string") return [content];
@@ -168,11 +174,15 @@ function fileIn(part: { readonly type: string }, place: string): Attachment | un
     : { mediaType: "application/pdf", data, ...named };
 }
 
-/** Converts to OpenAI's chat messages. Each call is directly followed by its result, as providers require. */
+/**
+ * Converts to OpenAI's chat messages. Each call is directly followed by its result, as providers require. The format cannot mark a text
+ * that a check has kept from the model, so it gets what the model has read.
+ */
 export function toOpenAi(said: NeutralMessage): Json[] {
   const { role } = said;
   if (role === "assistant") {
-    return said.steps.flatMap(({ text, calls }): Json[] => {
+    return said.steps.flatMap(({ text, calls, isWithheld }): Json[] => {
+      if (isWithheld) return [];
       if (calls.length === 0) return text === "" ? [] : [{ role, content: text }];
       return [
         { role, content: text || null, tool_calls: calls.map(callOf) },
@@ -180,8 +190,11 @@ export function toOpenAi(said: NeutralMessage): Json[] {
       ];
     });
   }
-  if (role === "system" || said.attachments.length === 0) return [{ role, content: said.text }];
-  const text = said.text === "" ? [] : [{ type: "text", text: said.text }];
+  if (role === "system") return [{ role, content: said.text }];
+  const { forModel = said.text } = said;
+  if (forModel === null || said.attachments.length === 0)
+    return [{ role, content: forModel ?? "(withheld message)" }];
+  const text = forModel === "" ? [] : [{ type: "text", text: forModel }];
   return [{ role, content: [...text, ...said.attachments.map(filePart)] }];
 }
 
@@ -190,8 +203,8 @@ function callOf(call: Call): Json {
   return { id: call.id, type: "function", function: called };
 }
 
-function resultOf({ id, name: tool, output, state }: Call): Json {
-  const content = state === "open" ? NO_RESULT : outputText({ name: tool, output });
+function resultOf({ id, name: tool, output, forModel = output, state }: Call): Json {
+  const content = state === "open" ? NO_RESULT : outputText({ name: tool, output: forModel });
   return { role: "tool", tool_call_id: id, content };
 }
 

@@ -1,6 +1,7 @@
 import { outputText, type Attachment } from "@plexus/core";
 import { plainParts } from "../log/draft-pieces.ts";
 import { urlOf, type Call, type Json, type NeutralMessage, type Step } from "./neutral-message.ts";
+import { checkMark } from "./check-marks.ts";
 
 /** Writes the AI SDK's `UIMessage`s. */
 export function toUi(said: NeutralMessage): Json[] {
@@ -16,7 +17,9 @@ export function toUi(said: NeutralMessage): Json[] {
   }
   const files = (role === "user" ? said.attachments : []).map(filePart);
   const texts = said.text === "" ? [] : [{ type: "text", text: said.text }];
-  return [{ id, role, parts: [...files, ...texts], ...field(said.metadata) }];
+  const mark = checkMark(role === "user" ? said.forModel : undefined);
+  const parts = [...files, ...texts].map((part) => Object.assign(part, mark));
+  return [{ id, role, parts, ...field(said.metadata) }];
 }
 
 export function filePart(file: Attachment) {
@@ -48,7 +51,7 @@ function answerParts(steps: readonly Step[]): object[] {
       if (part.type === "text") {
         const { length, ...rest } = part;
         const text = { ...rest, text: step.text.slice(at, (at += length)) };
-        add(text);
+        add({ ...text, ...(step.isWithheld && checkMark(null)) });
       } else if (part.type === "call") {
         const { type: _, index, ...labels } = part;
         add(callPart(step.calls[index]!, labels));
@@ -75,5 +78,14 @@ function callPart(call: Call, { dynamic, ...fields }: Json) {
     open: () => ({ state: approval ? "approval-responded" : "input-available" }),
   };
   const result = approval?.approved === false ? { state: "output-denied" } : results[state]();
-  return { ...kind, toolCallId: id, input, ...fields, ...result, ...(approval && { approval }) };
+  const mark = checkMark(call.forModel, "callProviderMetadata");
+  return {
+    ...kind,
+    toolCallId: id,
+    input,
+    ...fields,
+    ...mark,
+    ...result,
+    ...(approval && { approval }),
+  };
 }

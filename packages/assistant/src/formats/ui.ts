@@ -1,8 +1,8 @@
 import { omissible, quote, type Attachment, type MessageEntry, type ReplyPart } from "@plexus/core";
 import { z } from "zod";
 import {
-  DENIED,
   addText,
+  deniedText,
   notRun,
   read,
   refusal,
@@ -12,6 +12,7 @@ import {
   type NeutralMessage,
   type Step,
 } from "./neutral-message.ts";
+import { checkMarkIn } from "./check-marks.ts";
 
 const Part = z.looseObject({ type: z.string() });
 type Part = z.output<typeof Part>;
@@ -81,7 +82,18 @@ export function fromUi(messages: readonly unknown[]): NeutralMessage[] {
     if (role === "system") return { role, id, text: texts.join("\n"), ...kept };
     const isPlain = shown.slice(0, files.length).every(({ type }) => type === "file");
     const hasOrder = !isPlain || shown.length > files.length + Math.min(1, texts.length);
-    return { ...userMessage(id, texts, files, place), ...(hasOrder && { parts: shown }), ...kept };
+    const mark = parts.map(checkMarkIn).find((one) => one !== undefined);
+    const forModel = read(
+      z.string().nullish(),
+      mark,
+      `${place}.parts.providerMetadata.plexus.forModel`,
+    );
+    return {
+      ...userMessage(id, texts, files, place),
+      forModel,
+      ...(hasOrder && { parts: shown }),
+      ...kept,
+    };
   });
 }
 
@@ -111,6 +123,7 @@ function stepsIn(parts: readonly Part[], place: string): Step[] {
     if (!hasMarks && (type === "text" || type === "reasoning")) isOver = !!step?.calls.length;
     if (step === undefined || isOver) steps.push((step = { text: "", calls: [], parts: [] }));
     isOver = false;
+    if (type === "text" && checkMarkIn(part) === null) step.isWithheld = true;
     if (type === "text") addText(step, read(Text, part, here));
     else if (type === "dynamic-tool" || type.startsWith("tool-")) addCall(step, part, here);
     else step.parts!.push(wholePart(part, index, here));
@@ -141,7 +154,7 @@ function isData(type: string): type is `data-${string}` {
 }
 
 function addCall({ calls, parts }: Step, part: Part, place: string): void {
-  const call = callIn(part, place);
+  const call = { ...callIn(part, place), forModel: checkMarkIn(part) };
   const dynamic = part.type === "dynamic-tool" && { dynamic: true as const };
   const labels = { ...read(Labels, part, place), ...dynamic };
   if (part["providerExecuted"] !== true)
@@ -164,10 +177,7 @@ function callIn(part: Part, place: string): Call {
     return { id, name, input, approval, output: part["output"], state: "done" };
   // The SDK stores an input that is not JSON as text, and providers take only objects.
   const call = { id, name, input: typeof input === "object" ? input : { input }, approval };
-  if (approved === false) {
-    const reason = asked?.reason ? ` Reason: ${JSON.stringify(asked.reason)}` : "";
-    return { ...call, output: DENIED + reason, state: "failed" };
-  }
+  if (approved === false) return { ...call, output: deniedText(asked?.reason), state: "failed" };
   if (state === "output-error") return { ...call, output: errorText ?? "", state: "failed" };
   return notRun(call);
 }

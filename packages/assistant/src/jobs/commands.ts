@@ -14,7 +14,7 @@ import { MAX_BATCH, resultsText } from "../log/job-words.ts";
 import {
   JOBS_FEATURE,
   hasEnded,
-  isAbandoned,
+  isUnlisted,
   jobConversation,
   ownJobs,
   type JobConversations,
@@ -136,7 +136,7 @@ export function jobHandlers(mesh: Mesh, conversationHost: HostAccess): ThreadKee
     wakeJob: handler("wakeJob", decide.wake),
     messageJob: handler("messageJob", decide.message),
     listJobs: handler("listJobs", ({ state }) =>
-      ownJobs(state).flatMap((one) => (isAbandoned(one) ? [] : one.job)),
+      ownJobs(state).flatMap((one) => (isUnlisted(one) ? [] : one.job)),
     ),
     async closeJob(_input, call) {
       const passed = await conversationHost.decide(call, (log) => {

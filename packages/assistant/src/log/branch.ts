@@ -1,30 +1,24 @@
-import type { ConversationEntry, PromptMessage, RewindEntry } from "@plexus/core";
-import { detailsOf, type DetailedState } from "./details.ts";
-import type { Input } from "./running-turn.ts";
+import type { ConversationEntry, RewindEntry } from "@plexus/core";
+import { detailsOf } from "./details.ts";
 import { markedNote } from "./notes.ts";
+import { fieldsThat, type FieldsWith } from "./fates.ts";
+import type { ConversationState } from "./state.ts";
 
 /* docs/internals/decisions/branches.md explains how an edit abandons entries of a log that only grows. */
 
 /** The stored name of the state's field for the messages that a check or a refusal has kept from the model. */
 export const WITHHELD = "unread";
 
-/** The fields of a state that decide what a model reads next, and who answers. An edit takes them back to an earlier position. */
-const FIELDS = ["summary", "lessons", WITHHELD, "lastTurn", "lastContext", "speaker"] as const;
-
-type Fields = { [Field in (typeof FIELDS)[number]]?: unknown };
-
 /** The earlier conversation state that an edit restores, and from which the conversation continues. */
-export interface Branch extends Fields {
-  messages: PromptMessage[];
-  waiting: Input[];
+export interface Branch extends Pick<ConversationState, FieldsWith<{ edit: "restored" }>> {
   /** Set if the conversation's title came from a message that the edit abandons. */
   untitled?: true;
 }
 
 /** Copies the fields of a branch out of a state. */
 export function branchOf(state: Omit<Branch, "untitled">): Branch {
-  const present = FIELDS.filter((field) => state[field] !== undefined);
-  const fields = Object.fromEntries(present.map((field) => [field, state[field]]));
+  const restored = new Set<string>(fieldsThat("edit", "restored"));
+  const fields = Object.fromEntries(Object.entries(state).filter(([field]) => restored.has(field)));
   return { ...fields, messages: [...state.messages], waiting: [...state.waiting] };
 }
 
@@ -32,12 +26,9 @@ export function branchOf(state: Omit<Branch, "untitled">): Branch {
 export const BRANCH = markedNote<Branch>("branch");
 
 /** Replaces the fields of a state by those of a branch. */
-export function restore(
-  state: Branch & DetailedState & { turn?: unknown; edits?: number },
-  branch: Branch,
-): void {
-  for (const field of FIELDS) delete state[field];
-  delete state.turn;
+export function restore(state: ConversationState, branch: Branch): void {
+  for (const field of [...fieldsThat("edit", "restored"), ...fieldsThat("edit", "erased")])
+    delete state[field];
   if (branch.untitled && !detailsOf(state).isTitled) delete state.title;
   Object.assign(state, branchOf(branch), { edits: (state.edits ?? 0) + 1 });
 }

@@ -92,10 +92,8 @@ export function storedDigests({ definitions, deletedAt = 0 }: KnowsDefinitions):
   return definitions?.since === deletedAt ? definitions.digests : [];
 }
 
-/** Folds an entry into the list of stored digests. An edit empties the list, because a fork does not copy abandoned notes. */
+/** Folds an entry into the list of stored digests. */
 export function applyDefinition(state: KnowsDefinitions, entry: ConversationEntry): void {
-  const isEdit = entry.type === "note" && entry.mark === "branch";
-  if (isEdit || entry.type === "deleted") delete state.definitions;
   const note = DEFINITION.in(entry);
   if (!note?.body && !note?.texts) return;
   const { digest, body, texts = {} } = note;

@@ -53,13 +53,6 @@ export function detailsOf({ details, deletedAt = 0 }: DetailedState): Details {
   return details?.since === deletedAt ? details : { since: deletedAt, outcomes: {} };
 }
 
-/** The positions of the entries that hold the current title and feedback. An edit does not abandon them. */
-export function detailPositions(state: DetailedState): number[] {
-  const { titledAt, feedback } = detailsOf(state);
-  const rated = [...(feedback?.values() ?? [])].map(({ position }) => position);
-  return titledAt === undefined ? rated : [...rated, titledAt];
-}
-
 export function endingOf({ status, blocked }: TurnEndEntry): TurnEnding {
   return status === "completed" && blocked ? "blocked" : status;
 }
@@ -71,8 +64,7 @@ export function applyDetails(
   position: number,
 ): string | undefined {
   const current = () => (state.details = detailsOf(state));
-  if (entry.type === "deleted") delete state.details;
-  else if (entry.type === "turn-end") {
+  if (entry.type === "turn-end") {
     const [details, ending] = [current(), endingOf(entry)];
     details.outcomes[ending] = (details.outcomes[ending] ?? 0) + 1;
     delete details.renames;

@@ -36,8 +36,9 @@ export function resultsText(records: readonly JobRecord[]): string {
   const lengths = records.map(({ result }) => result?.text.length ?? 0);
   const share = fairShare(lengths, MAX_RESULT);
   const askLength = Math.min(MAX_INPUT, Math.floor(MAX_RESULT / 3 / records.length));
-  const lines = records.map(({ job, result }) => {
+  const lines = records.map(({ job, result, inSource }) => {
     const text = result?.text ?? "";
+    if (inSource) return `${job.id}, ${askedIn(job, askLength)}: ${text}`;
     if (job.kind === "reminder" && job.status === "completed")
       return `Your reminder ${job.id} for ${new Date(job.dueAt!).toISOString()} is due. Your note: ${quotedOutput(clipped(text, share))}`;
     return `${job.id}, ${askedIn(job, askLength)}, ${ENDINGS[job.status]}: ${quotedOutput(clipped(text, share))}`;

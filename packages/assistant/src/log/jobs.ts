@@ -1,10 +1,12 @@
 import type {
+  Attachment,
   ConversationCall,
   ConversationEntry,
   Job,
   JobEntry,
   JobWork,
   PromptMessage,
+  ToolResultEntry,
 } from "@plexus/core";
 import type { Recorded } from "@plexus/workflow";
 import { systemNote } from "./transcript.ts";
@@ -32,6 +34,8 @@ export interface JobRecord {
   /** The position of the entry that has given the result to the model. */
   readAt?: number;
   messages?: NonNullable<Change["message"]>[];
+  /** Set in a fork, for a job that was still open and has stayed with the source. Its `result` only tells the model so. */
+  inSource?: true;
   task?: string;
   executions?: number;
   /** The number of questions and outcomes that have been copied from the job's conversation. */
@@ -67,7 +71,11 @@ export interface JobsNote {
   /** The results of the jobs listed in `read`, as text that is added to the model's history before the next message. */
   readonly text?: string;
   readonly read?: readonly string[];
-  /** The log position to which an edit has rewound the conversation. Jobs that were started after it are abandoned. */
+  /** The jobs whose calls an edit has abandoned. */
+  readonly abandoned?: readonly string[];
+  /** A job that a fork leaves with its source. */
+  readonly inSource?: { readonly job: Job; readonly work: JobWork };
+  /** Version 0.4 writes this in place of `abandoned`: the position of the edit's cut. Jobs that were started after it are abandoned. */
   readonly rewound?: number;
   /** The number of jobs that the original conversation had started, so that a fork continues the numbering. */
   readonly count?: number;
@@ -86,6 +94,8 @@ export const JOBS_FEATURE = "Work in the background";
 const MAX_ENDED = 1_000;
 /** Characters of a result that stay in the state after the model has read it. */
 const KEPT_RESULT = 200;
+const IN_SOURCE =
+  "This job belongs to the conversation from which this one was copied. Its result will not come here.";
 
 export const hasEnded = ({ endedAt }: Job): boolean => endedAt !== undefined;
 
@@ -111,7 +121,7 @@ export function dueJobs(state: Pick<State, "jobs">): JobRecord[] {
 /** The id of the conversation that an assistant has for its job of this number. */
 export const jobConversation = (seed: string, number: number): string => `job:${seed}:${number}`;
 
-const JOBS = markedNote<JobsNote>("jobs");
+export const JOBS = markedNote<JobsNote>("jobs");
 export const jobsNote = (value: JobsNote): ConversationEntry => JOBS.of(value);
 
 /** Applies the part of an entry that concerns jobs. */
@@ -122,7 +132,6 @@ export function applyJobs(state: State, recorded: Recorded<ConversationEntry>, b
   } else if (entry.type === "note" && entry.mark === "jobs") {
     applyNote(state, JOBS.in(entry)!, position);
   } else if (entry.type === "deleted") {
-    delete state.jobs;
     if (entry.jobConversations) state.deletedJobs = entry.jobConversations;
     return;
   } else if (state.jobs && entry.type === "report" && entry.relays) {
@@ -195,14 +204,20 @@ function markRead({ records }: JobsState, ids: readonly string[], position: numb
 
 function applyNote(state: State, note: JobsNote, position: number): void {
   const jobs = jobsOf(state);
-  const { text, read = [], rewound, count, closed } = note;
-  if (text) state.messages.push(systemNote(text));
+  const { text, read = [], abandoned = [], inSource, rewound = Infinity, count, closed } = note;
+  const records = read.flatMap((id) => jobs.records.get(id) ?? []);
+  if (text) state.messages.push(systemNote(text, filesOf(records)));
   markRead(jobs, read, position);
   if (count !== undefined) jobs.count = count;
   if (closed) jobs.closed = true;
-  if (rewound === undefined) return;
+  if (inSource) {
+    const job = { ...inSource.job, status: "canceled", endedAt: inSource.job.askedAt } as const;
+    const change = { work: inSource.work, result: { text: IN_SOURCE }, unread: "quiet" } as const;
+    applyChange(jobs, { type: "job", job, change }, [position, position]);
+    jobs.records.get(job.id)!.inSource = true;
+  }
   for (const record of ownJobs(state)) {
-    if (record.position > rewound) {
+    if (record.position > rewound || abandoned.includes(record.job.id)) {
       // The model of the new branch must not learn of this job. Its record stays for the host that has to clean up.
       delete record.unread;
       delete record.readAt;
@@ -215,6 +230,19 @@ function applyNote(state: State, note: JobsNote, position: number): void {
 /** True for a job that an edit has abandoned. */
 export const isAbandoned = ({ job, work, result }: JobRecord): boolean =>
   work !== undefined && hasEnded(job) && result === undefined;
+
+/** Whether lists of the conversation's jobs leave a job out. */
+export const isUnlisted = (record: JobRecord): boolean => record.inSource ?? isAbandoned(record);
+
+/** The files in the results of jobs. */
+export const filesOf = (records: readonly JobRecord[]): Attachment[] =>
+  records.flatMap(({ result }) => result?.attachments ?? []);
+
+/** The id of the job that a call's result names, as the result of each call that starts a job does. */
+export function jobInReceipt({ output }: ToolResultEntry): string | undefined {
+  const { job } = Object(output) as { job?: unknown };
+  return typeof job === "string" ? job : undefined;
+}
 
 /** Whether a job is the job `root` or one of its descendants. */
 export function isWithin({ id }: Job, root: string): boolean {

@@ -30,6 +30,7 @@ import { contextIn, contextOfTurn } from "./message-context.ts";
 import { requestOf, type Input, type RunningTurn } from "./running-turn.ts";
 import { loadedSkills } from "./skills.ts";
 import { admittedText, carriedOver, isNotice, messagesOf, recordOf } from "./transcript.ts";
+import { erase } from "./fates.ts";
 
 /** Deduplication record of an accepted command: the position before its entry, and a digest to detect another command with the same id. */
 export type Receipt = readonly [after: number, digest?: unknown];
@@ -217,19 +218,7 @@ export function apply(
     case "turn-end":
       return end(state, entry);
     case "deleted":
-      delete state.turn;
-      delete state.summary;
-      delete state.lessons;
-      delete state.edits;
-      delete state.copying;
-      delete state.origin;
-      delete state[WITHHELD];
-      delete state.title;
-      delete state.lastTurn;
-      delete state.lastContext;
-      delete state.continuable;
-      delete state.caller;
-      delete state.speaker;
+      erase(state);
       Object.assign(state, emptyState(), { deletedAt: position });
       if (entry.colleagues) state.colleagues = [...entry.colleagues];
       receive(state, entry.id, [before]);

@@ -175,8 +175,7 @@ export function shownCall({ name, input }: ConversationCall): string {
 }
 
 function ofReport({ assistant, text, waiting, note, attachments }: ReportEntry): PromptMessage {
-  if (note !== undefined)
-    return { role: "user", text: `${NOTE} ${note}`, ...(attachments && { attachments }) };
+  if (note !== undefined) return systemNote(note, attachments);
   const open = waiting.map((call) => `\nIts call ${shownCall(call)} now waits for approval.`);
   return systemNote(
     `The assistant ${assistant} reports on what had to wait for approval: ${quotedOutput(text)}${open.join("")}\n${TELL}`,
@@ -207,8 +206,8 @@ function ofHeld(held: HeldText, approved: boolean): PromptMessage {
 }
 
 /** A message from Plexus to the model. It has the user's role, because providers take system messages only at the start. */
-export function systemNote(text: string): PromptMessage {
-  return { role: "user", text: `${NOTE} ${text}` };
+export function systemNote(text: string, attachments: readonly Attachment[] = []): PromptMessage {
+  return { role: "user", text: `${NOTE} ${text}`, ...(attachments.length > 0 && { attachments }) };
 }
 
 /** Whether {@link systemNote} has made a message. Stored histories mark notes only by their first words. */
@@ -255,8 +254,7 @@ function ofInput(input: Input, turn: RunningTurn): PromptMessage[] {
     ? `was answered by the user${failed ? " with an error" : ""}. Result: ${JSON.stringify(output ?? null)}`
     : `was approved, and has ${failed ? "failed" : "run"}. Result: ${quotedOutput(output)}`;
   const verdict = input.approved ? outcome : refusalOf(input, turn);
-  const text = `${NOTE} Your call ${shownCall(call)} ${verdict}\n${TELL}`;
-  return [{ role: "user", text, ...(attachments.length > 0 && { attachments }) }];
+  return [systemNote(`Your call ${shownCall(call)} ${verdict}\n${TELL}`, attachments)];
 }
 
 function refusalOf(answer: Extract<Input, { type: "answer" }>, turn: RunningTurn): string {

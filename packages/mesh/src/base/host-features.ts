@@ -3,6 +3,7 @@
  * earlier release would misread, and use that form only if all hosts concerned announce it. Never remove a name.
  */
 export const HOST_FEATURES = [
+  "check-marks", // keeps the imported texts from the model that an export has marked as withheld or rewritten
   "dead-letters", // keeps failed commands, turns and runs as dead letters, and takes their retries
 ] as const;
 

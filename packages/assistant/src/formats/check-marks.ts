@@ -1,0 +1,27 @@
+import type { Json } from "./neutral-message.ts";
+
+/*
+ * A `UIMessage` has the text that the user wrote. If a check has kept that text from the model, the part says what the model reads instead.
+ * The mark lies in the providers' metadata, which the AI SDK preserves when it validates messages.
+ */
+
+/** The fields that mark a part. There are none if `forModel` is undefined. */
+export function checkMark(
+  forModel: unknown,
+  field: "providerMetadata" | "callProviderMetadata" = "providerMetadata",
+): Json {
+  return forModel === undefined ? {} : { [field]: { plexus: { forModel } } };
+}
+
+/** Reads the value of a part's {@link checkMark}. */
+export function checkMarkIn(part: unknown): unknown {
+  const { providerMetadata, callProviderMetadata } = Object(part) as Json;
+  const { plexus } = Object(callProviderMetadata ?? providerMetadata) as Json;
+  return (Object(plexus) as Json)["forModel"];
+}
+
+/** Whether a part of a message has a {@link checkMark}. */
+export function hasCheckMark(message: unknown): boolean {
+  const { parts } = Object(message) as Json;
+  return Array.isArray(parts) && parts.some((part) => checkMarkIn(part) !== undefined);
+}
