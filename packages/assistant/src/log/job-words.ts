@@ -7,6 +7,13 @@ export const MAX_RESULT = 64_000;
 export const MAX_BATCH = 200;
 const MAX_INPUT = 1_000;
 
+/** A reminder counts as late after this many ms. A timer on a running host takes less. */
+const LATE_MS = 3_000;
+
+/** Ends the system prompt of an assistant that works as a job. */
+export const AS_JOB =
+  "You are doing a background job for another assistant. It gets only your last answer, once all your own jobs, reminders and approvals have ended. So make that answer complete, and repeat in it what matters from your earlier answers.";
+
 const ENDINGS: Partial<Record<Job["status"], string>> = {
   completed: "has completed",
   failed: "has failed",
@@ -32,7 +39,7 @@ export function askedIn({ name, input }: Job, length: number): string {
 export const endingOf = ({ id, status }: Job): string => `${id} ${ENDINGS[status]}.`;
 
 /** The results of jobs for the model. Each restates what was asked, and all together keep to {@link MAX_RESULT}. */
-export function resultsText(records: readonly JobRecord[]): string {
+export function resultsText(records: readonly JobRecord[], now = Date.now()): string {
   const lengths = records.map(({ result }) => result?.text.length ?? 0);
   const share = fairShare(lengths, MAX_RESULT);
   const askLength = Math.min(MAX_INPUT, Math.floor(MAX_RESULT / 3 / records.length));
@@ -40,7 +47,7 @@ export function resultsText(records: readonly JobRecord[]): string {
     const text = result?.text ?? "";
     if (inSource) return `${job.id}, ${askedIn(job, askLength)}: ${text}`;
     if (job.kind === "reminder" && job.status === "completed")
-      return `Your reminder ${job.id} for ${new Date(job.dueAt!).toISOString()} is due. Your note: ${quotedOutput(clipped(text, share))}`;
+      return `Your reminder ${job.id} for ${new Date(job.dueAt!).toISOString()} is due. Your note: ${quotedOutput(clipped(text, share))}${lateness(job, now)}`;
     return `${job.id}, ${askedIn(job, askLength)}, ${ENDINGS[job.status]}: ${quotedOutput(clipped(text, share))}`;
   });
   const isCut = records.some(
@@ -48,6 +55,12 @@ export function resultsText(records: readonly JobRecord[]): string {
   );
   const hint = "\nA result may be cut. To read one whole, call wait_for_jobs with its id alone.";
   return lines.join("\n") + (isCut ? hint : "");
+}
+
+/** The line that tells the model how late a reminder is. Empty if the reminder is on time. */
+function lateness({ id, dueAt = Infinity }: Job, now: number): string {
+  if (now - dueAt < LATE_MS) return "";
+  return `\nThe reminder ${id} is late: it is now ${new Date(now).toISOString()}. Consider whether it still applies, and tell the user if the delay matters.`;
 }
 
 /** The largest length to which texts can be cut so that they fit `total` together. Short texts leave their room to long ones. */

@@ -14,6 +14,7 @@ import {
 } from "@plexus/core";
 import type { Input, RunningTurn } from "./running-turn.ts";
 import { stepNote } from "./notes.ts";
+import { fromUser, userText, withoutMarker } from "./user-text.ts";
 
 /* Converts the entries of a turn to the messages that a model reads. */
 
@@ -201,13 +202,17 @@ function ofReply(reply: ReplyEntry & ConversationEntry, turn: RunningTurn): Prom
 function ofHeld(held: HeldText, approved: boolean): PromptMessage {
   if (!approved)
     return systemNote("What was withheld has not been approved. The user has been told.");
-  if ("message" in held) return { role: "user", ...held.message };
+  if ("message" in held) return fromUser(held.message.text, held.message.attachments);
   return systemNote("A person has approved a reply of yours that was withheld. It follows.");
 }
 
 /** A message from Plexus to the model. It has the user's role, because providers take system messages only at the start. */
 export function systemNote(text: string, attachments: readonly Attachment[] = []): PromptMessage {
-  return { role: "user", text: `${NOTE} ${text}`, ...(attachments.length > 0 && { attachments }) };
+  return {
+    role: "user",
+    text: `${NOTE} ${withoutMarker(text)}`,
+    ...(attachments.length > 0 && { attachments }),
+  };
 }
 
 /** Whether {@link systemNote} has made a message. Stored histories mark notes only by their first words. */
@@ -238,7 +243,7 @@ function ofInput(input: Input, turn: RunningTurn): PromptMessage[] {
   if (input.type === "message") {
     const [text, { attachments }] = [admittedText(input, turn), input];
     if (text === undefined) return [systemNote("A message of the user was withheld from you.")];
-    return [{ role: "user", text, ...(attachments && { attachments }) }];
+    return [fromUser(text, attachments)];
   }
   if (input.question.held) return [ofHeld(input.question.held, input.approved)];
   // Providers accept a tool result only directly after its call, so a late result is sent as a note.
@@ -264,7 +269,7 @@ function refusalOf(answer: Extract<Input, { type: "answer" }>, turn: RunningTurn
 
 /** A user's reason is quoted, so that it does not read as part of the system's note. */
 function reasonOf({ id, reason, guarded }: AnswerEntry, turn: RunningTurn): string {
-  if (!guarded) return reason ? ` Reason: ${reason}` : "";
+  if (!guarded) return reason ? ` Reason: ${userText(reason)}` : "";
   const text = ADMISSION.in(recordOf(turn, admissionEffect(id))) ?? null;
   if (text === null) return " The user's reason was withheld from you.";
   return ` Reason, in the user's words: ${JSON.stringify(text)}`;

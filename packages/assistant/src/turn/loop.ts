@@ -24,6 +24,7 @@ import { callOption, withCatalog, type TurnSetting } from "./setting.ts";
 import { steering } from "./steering.ts";
 import { summarizer, summaryOptions, notifyOfSummary } from "./summary.ts";
 import { waitsForUser } from "./user-calls.ts";
+import { AS_JOB } from "../log/job-words.ts";
 
 const MAX_STEPS = 20;
 
@@ -76,8 +77,11 @@ export async function runLoop(
       new MeshError("STEP_LIMIT", `${assistant.name} has not answered within ${maxSteps} steps.`),
   };
   const prompt = recorder?.noted(plan.prompt) ?? plan.prompt;
+  // The recorded definition leaves this out, so that an assistant has the same digest in a job and in a chat.
+  const isJob = state.caller?.jobDepth !== undefined;
+  const system = isJob ? [prompt.system, AS_JOB].filter(Boolean).join("\n\n") : prompt.system;
   await runSteps(
-    { ...plan, prompt },
+    { ...plan, prompt: { ...prompt, system } },
     phases(recorder?.watchingSkills(setting) ?? setting, messages),
   );
 }

@@ -5,6 +5,7 @@ import { askForObject } from "./output.ts";
 import { StepIds, draftWriter, partsOfAnswer, withDefinitions } from "./reply-parts.ts";
 import type { TurnSetting } from "./setting.ts";
 import { costOf, plus } from "./turn-end.ts";
+import { withQuotedFiles } from "../log/user-text.ts";
 
 /** Maximum attempts at a streamed reply. The model layer cannot retry after the first piece, but a conversation can retract pieces. */
 const MAX_ATTEMPTS = 3;
@@ -98,7 +99,7 @@ async function stepAsk(setting: TurnSetting, request: Ask): Promise<Ask> {
 /** A request with the bytes of its files. */
 export async function withBytes(setting: TurnSetting, request: Ask): Promise<Ask> {
   if (request.messages === undefined) return request;
-  return { ...request, messages: await setting.withFiles(request.messages) };
+  return { ...request, messages: withQuotedFiles(await setting.withFiles(request.messages)) };
 }
 
 /** A step's request, with the assistant's settings for its model. */

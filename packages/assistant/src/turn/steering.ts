@@ -2,6 +2,7 @@ import { steers } from "../log/running-turn.ts";
 import { admittedText, draftEffect, recordOf, replyEffect } from "../log/transcript.ts";
 import { admitSteering, isAdmitted } from "./checks.ts";
 import type { TurnSetting } from "./setting.ts";
+import { userText } from "../log/user-text.ts";
 
 /** Returns the texts of the messages that steer the turn before a step. A `steer` entry is recorded only if there are any. */
 export async function steering(setting: TurnSetting, step: number): Promise<string[]> {
@@ -20,5 +21,6 @@ export async function steering(setting: TurnSetting, step: number): Promise<stri
   });
   return turn.steered
     .filter(({ id }) => inputs.includes(id))
-    .flatMap((one) => admittedText(one, turn) ?? []);
+    .flatMap((one) => admittedText(one, turn) ?? [])
+    .map(userText);
 }

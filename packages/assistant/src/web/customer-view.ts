@@ -7,7 +7,7 @@ import type {
   TurnCost,
 } from "@plexus/core";
 import type { ConversationEvent, EventOf } from "../client/events.ts";
-import { DEFAULT_SHOWN, narrowed, type Shown } from "../log/shown.ts";
+import { DEFAULT_SHOWN, SHOW_OPTIONS, narrowed, type Shown } from "../log/shown.ts";
 import { toolError, turnError } from "./customer-errors.ts";
 
 /** The fields that are copied as they are. A type or a field that is not listed here or in {@link filtered} reaches no customer. */
@@ -53,6 +53,17 @@ export function customerEvent(
   const shown = narrowed(event.show ?? DEFAULT_SHOWN, current);
   const fields = ["type", ...FIELDS[event.type], "position", "at"];
   return { ...pick(event, fields), ...filtered(event, shown) } as ConversationEvent;
+}
+
+/** Whether a customer gets a text in this event only because the assistant shows exceptions. */
+export function showsException(event: ConversationEvent, current: Shown | undefined): boolean {
+  const hasFailed =
+    event.type === "tool-result" ? event.failed : event.type === "turn-end" && event.error;
+  if (!hasFailed) return false;
+  const stricter = (current ?? SHOW_OPTIONS).filter((option) => option !== "exceptions");
+  return (
+    JSON.stringify(customerEvent(event, current)) !== JSON.stringify(customerEvent(event, stricter))
+  );
 }
 
 const call = (one: ConversationCall) => pick(one, ["id", "name", "input"]);
