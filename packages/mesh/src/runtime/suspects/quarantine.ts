@@ -185,7 +185,8 @@ export class Quarantine {
     if (alone === undefined) return undefined;
     const { suspect } = alone;
     if (suspect.entry.state === "queued") {
-      if (this.#busy > 0 && now < alone.untilMs) return alone.untilMs;
+      const tried = [...this.#running.keys()].filter((one) => one.busy).length; // it has waited for these already
+      if (this.#busy > tried && now < alone.untilMs) return alone.untilMs;
       alone.untilMs = now + holdMs(suspect);
       this.#begin(suspect, now, "alone");
     }
@@ -224,9 +225,11 @@ export class Quarantine {
   #begin(suspect: Suspect, now: number, how: string): void {
     const { entry, name, deaths } = suspect;
     this.#queued.delete(entry);
-    // A parent that waits for a deadly child would otherwise reach its limit together with the child.
-    const others = [...this.#queued.keys(), ...this.#running.keys(), ...this.#held];
-    const stored = others.flatMap((one) => (one.busy ? [] : (one.countDeath(false) ?? [])));
+    // Excuse a waiting parent, and long work that has outlasted its last trial: both would reach their limits together with this suspect.
+    const others = [...this.#queued.values(), ...this.#running.values()]
+      .filter((one) => !one.entry.busy || (one.lastChance && suspect.lastChance))
+      .map((one) => one.entry);
+    const stored = [...others, ...this.#held].flatMap((one) => one.countDeath(false) ?? []);
     suspect.sinceMs = now;
     this.#running.set(entry, suspect);
     this.#log.warn({ deaths }, `${name} is suspected of ending its hosts, and runs ${how}`);
