@@ -2,7 +2,7 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { MeshError, agent, type Durability, type Flow, type Priority } from "@plexus/core";
 import { describe, expect, test, vi } from "vitest";
 import { z } from "zod";
-import { fired, gate, inTurn, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
+import { fired, gate, inTurn, silent, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
 import type { TaskHandle } from "../tasks/handle.ts";
 
 const meshes = useMeshes();
@@ -32,6 +32,19 @@ const parked = (task: TaskHandle) =>
   vi.waitFor(async () => expect((await task.status()).waitsFor?.code).toBe("RATE_LIMITED"), SLOW);
 const results = <T>(tasks: TaskHandle<T>[]) => Promise.all(tasks.map((task) => task.result()));
 const failure = (task: TaskHandle) => task.result().catch((error: unknown) => error);
+
+test("the host warns once that direct calls bypass the flow, and not of tasks", async () => {
+  const warn = vi.fn<(fields: object, text: string) => void>();
+  const mesh = await meshes.join({ log: { ...silent, warn } });
+  const Shops = byShop({ concurrency: 1 });
+  await mesh.host(Shops, { work: ({ n }) => n });
+  const warnings = () =>
+    warn.mock.calls.filter(([, text]) => text.includes("shops.work was called directly"));
+  await (await mesh.submit(Shops, "work", job("a"))).result();
+  expect(warnings()).toHaveLength(0);
+  await Promise.all(upTo(3).map((n) => mesh.get(Shops).work(job("a", n))));
+  expect(warnings()).toHaveLength(1);
+});
 
 describe("concurrency", () => {
   test("holds for each key over hosts and priorities, and a full key holds up no other", async () => {

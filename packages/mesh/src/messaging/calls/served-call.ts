@@ -37,6 +37,20 @@ export interface Served {
   readonly timeoutMs: number;
 }
 
+const bypassed = new WeakSet<Served>();
+
+/** Warns, once for each capability, that a call is not subject to the capability's `flow`. */
+function warnOfBypass({ runtime, contract }: CallOwner, served: Served): void {
+  const {
+    name,
+    capability: { durable },
+  } = served;
+  if (typeof durable !== "object" || durable.flow === undefined || bypassed.has(served)) return;
+  bypassed.add(served);
+  const text = `${contract.name}.${name} was called directly, so its flow does not apply: flow limits only tasks. Use mesh.submit().`;
+  runtime.log.warn({ agent: contract.name, capability: name }, text);
+}
+
 /** One request being served. */
 export class ServedCall implements WaitingCall {
   readonly id: string;
@@ -133,6 +147,7 @@ export class ServedCall implements WaitingCall {
       return;
     }
     this.#state = "running";
+    if (this.#served.capability.durable) warnOfBypass(this.#host, this.#served);
     try {
       if (this.#refusal) throw this.#refusal;
       if (this.awaitsParts) this.#pull().catch((error: unknown) => this.#fail(error));
