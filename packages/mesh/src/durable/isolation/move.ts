@@ -27,6 +27,7 @@ import {
 } from "../tasks/message.ts";
 import { NOTE } from "../tasks/negative-ack.ts";
 import { OWN_LANE } from "../tasks/placement.ts";
+import { detach, isDetached } from "../tasks/cancel-links.ts";
 import type { TaskServices } from "../tasks/services.ts";
 
 /** The number of messages of each kind that were moved out of the shared streams. */
@@ -88,7 +89,9 @@ export class Move {
         });
       }
       for await (const task of this.#each("tasks", subjects.task(agent, "*", "*", "*", "*"))) {
-        await belongings(own, task.subject.split(".")[6]!);
+        const id = task.subject.split(".")[6]!;
+        await belongings(own, id);
+        if (await this.#ask(() => isDetached(this.#shared, id))) await detach(own, id, Infinity);
         await this.#task(agent, own, task);
       }
       await this.#positions(agent);

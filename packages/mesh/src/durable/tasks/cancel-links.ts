@@ -5,6 +5,7 @@ import { ifReadable, unlessConflict } from "../../base/expected-errors.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { currentScope } from "../../runtime/handler-context.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
+import { sparedSubject } from "../../transport/stores/effect-sweep.ts";
 import { keyedId } from "./keyed-task.ts";
 import { NOTE } from "./negative-ack.ts";
 import type { TaskServices } from "./services.ts";
@@ -74,25 +75,31 @@ export function linkToRun({ runtime }: TaskServices, task: string): (() => void)
 }
 
 /** Marks a task so that it is not canceled with its parent. */
-export function detach(services: TaskServices, task: string, untilMs: number): Promise<void> {
-  return storeOnce(services, detachedSubject(services, task), untilMs);
-}
-
-export async function isDetached(services: TaskServices, task: string): Promise<boolean> {
-  return (
-    (await services.js.last(services.store.results, detachedSubject(services, task))) !== undefined
+export async function detach(services: TaskServices, task: string, untilMs: number): Promise<void> {
+  await Promise.all(
+    markers(services, task).map(([, subject]) => storeOnce(services, subject, untilMs)),
   );
 }
 
+export async function isDetached(services: TaskServices, task: string): Promise<boolean> {
+  const found = markers(services, task).map(([stream, subject]) =>
+    services.js.last(stream, subject),
+  );
+  return (await Promise.all(found)).some((marker) => marker !== undefined);
+}
+
 /**
- * Returns the subject of the marker that exempts a task from its parent's cancellation. The subject is under the result stream's barrier
- * prefix, where all submitters may write and messages expire.
+ * Returns the streams and subjects of the markers that exempt a task from its parent's cancellation. Both are under the barrier prefix,
+ * where all submitters may write. The first stays until a sweep finds the task ended. The second expires, and is for releases up to 0.4.0.
  */
-function detachedSubject({ runtime }: TaskServices, task: string): string {
-  return runtime.subjects.done(`barrier.spared-${task}`);
+function markers({ runtime: { subjects }, store }: TaskServices, task: string) {
+  return [
+    [store.tasks, sparedSubject(subjects.root, task)],
+    [store.results, subjects.done(`barrier.spared-${task}`)],
+  ] as const;
 }
 
 async function storeOnce(services: TaskServices, subject: string, untilMs = Infinity) {
-  const write = () => services.js.publish(subject, NOTHING);
+  const write = () => services.js.publish(subject, NOTHING, { expect: { sequence: 0 } });
   await unlessConflict(services.retryUntilDecided(write, { untilMs })); // a conflict means that this marker is already stored
 }

@@ -3,6 +3,8 @@ import { expect, test } from "vitest";
 import { z } from "zod";
 import { fired, gate, useMeshes } from "../../../../../test/support/mesh.ts";
 import type { Mesh } from "../../mesh.ts";
+import { sessionOf } from "../../session-of.ts";
+import { EffectSweep } from "../../transport/stores/effect-sweep.ts";
 import type { TaskHandle } from "../tasks/handle.ts";
 
 const meshes = useMeshes();
@@ -79,6 +81,26 @@ test("a task that another submitter shares by its key stays, whoever was first",
   await other.submit(Scout, "search", 0, { key: "after" });
   await parent.cancel();
   expect(await states(children)).toEqual(["submitted", "submitted", "canceled"]);
+});
+
+test("a shared child stays for longer than results are kept, and its marker goes when it has ended", async () => {
+  const mesh = await meshes.join({ tasks: { results: "1s" } });
+  const children: TaskHandle[] = [];
+  await openLead(mesh, children, "shared");
+  const parent = await mesh.submit(Lead, "plan", 0);
+  await expect.poll(() => children.length, SOON).toBe(1);
+  const shared = await mesh.submit(Scout, "search", 0, { key: "shared" });
+  const { js, store, runtime } = sessionOf(mesh).tasks.services(undefined);
+  const afterSweep = async (stream: string) => {
+    await new EffectSweep(js, store.effects, false).runFor(runtime.link, store);
+    return (await js.info(stream)).state.messages;
+  };
+  await expect.poll(() => afterSweep(store.results), SOON).toBe(0);
+  await afterSweep(store.tasks);
+  await parent.cancel();
+  expect(await states(children)).toEqual(["submitted"]);
+  await shared.cancel();
+  await expect.poll(() => afterSweep(store.tasks), SOON).toBe(0);
 });
 
 test("a drain and a second execution cancel no child, and a cancel needs no host", async () => {

@@ -11,10 +11,22 @@ const PURGES_AT_ONCE = 8;
 /** nats-server lists this many subjects at one instant. A list of several pages may skip a subject. */
 const PAGE = 100_000;
 
+/** A marker is stored before its task, so a younger one may belong to a task that is not queued yet. */
+const MARKER_AGE_MS = 600_000;
+
+/** The subject, in the task queue, of the marker that exempts a task from its parent's cancellation. */
+export function sparedSubject(root: string, task: string): string {
+  return `${root}.task.barrier.spared-${task}`;
+}
+
 /** The number and the estimated size of the deleted records. */
 interface Swept {
   readonly deleted: number;
   readonly bytes: number;
+}
+
+function rootOf(effects: { readonly config: { readonly subjects: readonly string[] } }): string {
+  return effects.config.subjects[0]!.replace(/\.effect\.>$/, "");
 }
 
 /**
@@ -47,6 +59,7 @@ export class EffectSweep {
     ];
     if (!results || !effects) return;
     store.resultsMs = ageMsOf(results);
+    await this.#sweepMarkers(rootOf(effects), Math.min(store.resultsMs || Infinity, MARKER_AGE_MS));
     // Remove the max age first, because a prune by an earlier release sets it again.
     if (await removeAge(link, effects)) await this.run(store.resultsMs);
   }
@@ -73,7 +86,7 @@ export class EffectSweep {
       this.#held.clear();
     }
 
-    const root = info.config.subjects[0]!.replace(/\.effect\.>$/, "");
+    const root = rootOf(info);
     const { live, isWhole } = await this.#liveTasks(root);
     const purge = (id: string) => this.#js.purge(effects, `${root}.effect.${id}.*`, upTo);
     if (live.size === 0 && !dryRun) {
@@ -104,6 +117,25 @@ export class EffectSweep {
       deleted += dryRun ? ids.filter((id) => !live.has(id)).length : await removeAll(new Set(ids));
     }
     return swept(deleted);
+  }
+
+  /** Deletes the markers of spared tasks that are neither queued nor dead letters. */
+  async #sweepMarkers(root: string, ageMs: number): Promise<void> {
+    const { tasks } = this.#streams;
+    const [filter, prefix] = [`${root}.task.barrier.*`, sparedSubject(root, "")];
+    const ids = (await this.#js.subjects(tasks, filter))
+      .filter((subject) => subject.startsWith(prefix))
+      .map((subject) => subject.slice(prefix.length));
+    if (ids.length === 0) return;
+    const { ts, state } = await this.#js.info(tasks);
+    const young = await this.#js.since(tasks, filter, new Date(Date.parse(ts!) - ageMs));
+    const upTo = Math.min(state.last_seq, (young?.sequence ?? Infinity) - 1);
+    if (upTo === 0) return;
+    const { live, isWhole } = await this.#liveTasks(root);
+    for (const id of ids) {
+      if (live.has(id) || (!isWhole && (await this.#isLive(root, id)))) continue;
+      await this.#js.purge(tasks, sparedSubject(root, id), upTo);
+    }
   }
 
   /** Reads the next batch of effect records, and returns each record's task id. */
