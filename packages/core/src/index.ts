@@ -138,6 +138,7 @@ export { buildRing } from "./placement/ring.ts";
 export type { Ring, RingMember } from "./placement/ring.ts";
 export { PLACEMENTS, createPlacement, peakEwma } from "./placement/placement.ts";
 export type { Candidate, Placement, PlacementName, PlacementSpec } from "./placement/placement.ts";
+export { canaryWeights } from "./shards/canary-weights.ts";
 export { canaryTakes, parseShare } from "./placement/canary.ts";
 export type { Canary } from "./placement/canary.ts";
 export { Nearness } from "./placement/nearness.ts";
@@ -400,7 +401,7 @@ export type {
   NextSpeaker,
   SharedBudget,
 } from "./conversations/team.ts";
-export { jobContracts } from "./conversations/job.ts";
+export { jobAgent, jobContracts } from "./conversations/job.ts";
 export type { Job, JobEntry, JobStatus, JobWork } from "./conversations/job.ts";
 export { PartList } from "./conversations/parts.ts";
 export type { NativeReply } from "./base/native-reply.ts";

@@ -94,6 +94,7 @@ const RECENT_DELETIONS = 256;
 export class ConversationHost implements ThreadKeeper {
   readonly handsOver = true;
   readonly shows: Shown;
+  readonly version: string | undefined;
   readonly handlers: ThreadKeeper["handlers"];
   readonly #parts: HostParts;
   readonly #threads = new OpenThreads<Session>();
@@ -104,6 +105,7 @@ export class ConversationHost implements ThreadKeeper {
 
   constructor(parts: HostParts) {
     this.#parts = parts;
+    if (typeof parts.assistant.version === "string") this.version = parts.assistant.version;
     this.shows = shownBy(parts.assistant.show);
     const decideIfWhole: HostAccess["decide"] = (call, decide) =>
       this.#decide(call, (log) => (assertCopyComplete(log.state), decide(log)));

@@ -41,6 +41,7 @@ export function canaryLine(canary: CanaryStatus): string {
   const who = by === undefined ? "as its instances ask" : `set by ${oneLine(by)}`;
   let effect = `It has ${instances} of ${instances + others} instances.`;
   if (instances === 0) effect = "It has no instance.";
+  else if (canary.ignored) effect = "Its hosts ignore the share.";
   else if (others === 0) effect = "No other version runs, so it gets all work.";
   return `${agent} ${oneLine(version)} has a share of ${percent}%, ${who}. ${effect}`;
 }

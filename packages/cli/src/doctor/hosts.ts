@@ -1,5 +1,5 @@
 import { isMeshError } from "@plexus/core";
-import { whatStops, type BrokerReport, type InstanceInfo } from "@plexus/mesh";
+import { whatStops, type BrokerReport, type CanaryStatus, type InstanceInfo } from "@plexus/mesh";
 import type { Check, DoctorOptions } from "./check.ts";
 import { deadLetterChecks } from "./dead-letters.ts";
 import { runChecks } from "./runs.ts";
@@ -21,7 +21,31 @@ export async function hostChecks(
   if (Array.isArray(joined)) return joined;
   await using mesh = joined;
   const stored = await Promise.all([runChecks(mesh), deadLetterChecks(mesh)]);
-  return [...mesh.agents().flatMap(problemsOf).slice(0, MOST_NAMED), ...stored.flat()];
+  return [
+    ...mesh.agents().flatMap(problemsOf).slice(0, MOST_NAMED),
+    ...stored.flat(),
+    ...mesh.canaries.list().flatMap(canaryChecks),
+  ];
+}
+
+/** Reports a share that has no effect, or that would keep all work from the next version. */
+function canaryChecks({ agent, version, share, by, instances, ignored }: CanaryStatus): Check[] {
+  if (ignored === undefined && (share < 1 || instances === 0)) return [];
+  const detail =
+    ignored ??
+    `${agent} ${version} is a canary with a share of 100%, so no other version gets work.`;
+  const how =
+    by === undefined
+      ? "start its instances without a share"
+      : `run plexus agents canary end ${agent}`;
+  return [
+    {
+      check: "canary",
+      status: "warn",
+      detail,
+      remedy: `Before you deploy the next version, ${how}.`,
+    },
+  ];
 }
 
 /** Reports a join that failed because a restore is in progress. Other checks report the other causes. */

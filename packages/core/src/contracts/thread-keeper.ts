@@ -18,6 +18,8 @@ export interface ThreadCall {
 
 /** Executes the threads that a process owns. The mesh decides which threads those are, and stores them. */
 export interface ThreadKeeper {
+  /** @internal The version that the host announces, unless PLEXUS_AGENT_VERSION is set. */
+  readonly version?: string | undefined;
   /**
    * True if the keeper honours `OwnedThread.handover`, and releases each thread when it has stopped working on it. Its threads then survive
    * an expired lease and a move of their partition. By default, either event makes the keeper lose them.

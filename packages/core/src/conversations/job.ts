@@ -94,14 +94,19 @@ const input = z.object({ home: z.string(), thread: z.string(), key: z.string() }
 // The limits are high because a job must outlast many host failures. The conversation's owner counts a tool's executions itself.
 const durable = { retry: { attempts: 10_000, max: "2s" }, deliveries: 10_000 } as const;
 
+/** The name of one of an assistant's {@link jobContracts}. */
+export function jobAgent(kind: "jobs" | "timers", assistant: string): string {
+  return `${kind}-of-${assistant}`;
+}
+
 /**
  * The agents whose tasks execute the jobs of an assistant. A task holds only the address of its job. Timers have an agent of their own,
  * so that they need none of the slots that jobs take.
  */
 export function jobContracts(assistant: string, options: Forgettable & Protected = {}) {
   const { forgettable = false, protection } = options;
-  const of = (name: string, description: string) =>
-    agent(`${name}-of-${assistant}`, {
+  const of = (name: "jobs" | "timers", description: string) =>
+    agent(jobAgent(name, assistant), {
       description,
       forgettable,
       ...(protection && { protection }),

@@ -1,6 +1,6 @@
 import { MeshError, didYouMean, quote, token, type Agent, type Canary } from "@plexus/core";
 import { keep, operatorName } from "../runtime/halts/requests.ts";
-import { isShare } from "../runtime/canaries.ts";
+import { followsShare, isShare } from "../runtime/canaries.ts";
 import type { CanaryOrder } from "../runtime/halts.ts";
 import { validateLabel } from "../base/locality.ts";
 import type { Session } from "../session.ts";
@@ -21,6 +21,8 @@ export interface CanaryStatus extends Canary, Partial<Pick<CanaryOrder, "by" | "
   readonly instances: number;
   /** The number of live instances of other versions. At 0, the canary gets all work. */
   readonly others: number;
+  /** Says why the share has no effect, if the instances cannot follow it. */
+  readonly ignored?: string;
 }
 
 /** Manages canaries: versions of an agent that run beside other versions and get a set share of the work. */
@@ -71,6 +73,7 @@ export class MeshCanaries {
           : didYouMean(agent, directory.agents());
       log.warn({ agent, version }, `No instance of ${agent} has version ${version} yet.${hint}`);
     }
+    if (status.ignored) log.warn({ agent, version }, status.ignored);
     return status;
   }
 
@@ -93,7 +96,10 @@ export class MeshCanaries {
   #status(canary: Canary): CanaryStatus {
     const all = this.#session.directory.instancesOf(canary.agent);
     const instances = all.filter(({ info }) => info.version === canary.version).length;
-    return { ...canary, instances, others: all.length - instances };
+    const ignored =
+      all.some(({ info }) => info.collects && !followsShare(info)) &&
+      `The share of ${canary.agent} has no effect: entities ignore it, and so do assistants and graphs while a host of Plexus 0.4 or earlier serves them.`;
+    return { ...canary, instances, others: all.length - instances, ...(ignored && { ignored }) };
   }
 }
 

@@ -10,7 +10,7 @@ import { entityPartitions } from "../durable/entities/entity-partitions.ts";
 import { ThreadPartition } from "../durable/threads/thread-partition.ts";
 import { ThreadStore } from "../durable/threads/threads.ts";
 import { HostedAgent } from "../messaging/calls/hosted-agent.ts";
-import { canaryInfo, instanceInfo } from "../messaging/calls/instance-info.ts";
+import { canaryInfo, instanceInfo, ownerCanaryInfo } from "../messaging/calls/instance-info.ts";
 import type { HostOptions } from "../messaging/calls/host-options.ts";
 import { assertCanSubscribe, assertCanPublish } from "../transport/connection/permission-probe.ts";
 import type { Halts } from "../runtime/halts.ts";
@@ -191,8 +191,7 @@ export class Hosting {
       outlivesLease: keeper.handsOver === true,
       make: (host, partition, epoch) => new ThreadPartition(host, keeper, store, partition, epoch),
     };
-    const { shows } = keeper;
-    return this.#partitions(contract, maker, options, shows && { shows });
+    return this.#partitions(contract, maker, options, keeper);
   }
 
   /** Hosts an instance that owns partitions, of either entity keys or threads. */
@@ -200,16 +199,17 @@ export class Hosting {
     contract: Entity,
     maker: PartitionMaker,
     options: EntityHostOptions,
-    announced?: Pick<ThreadKeeper, "shows">,
+    { shows, version = contract.version }: Pick<ThreadKeeper, "shows" | "version"> = {},
   ): Promise<Hosted> {
     const context = this.#context;
     const runtime = context.requireNotClosing();
-    const { name, version, commands: capabilities } = contract;
+    const { name, commands: capabilities } = contract;
     const described = { name, version, capabilities };
     const place = await this.#place(name);
     const info = {
       ...instanceInfo(runtime, described, options, place),
-      ...announced,
+      ...ownerCanaryInfo(runtime, name, maker.lasting),
+      ...(shows && { shows }),
       collects: true,
     } as const;
     await assertCanSubscribe(

@@ -1,4 +1,13 @@
-import { DEFAULT_TENANT, canaryTakes, unescapeKey, type Canary } from "@plexus/core";
+import {
+  DEFAULT_TENANT,
+  assistantOf,
+  jobAgent,
+  canaryTakes,
+  canaryWeights,
+  unescapeKey,
+  type Canary,
+  type RingMember,
+} from "@plexus/core";
 import type { Directory, InstanceInfo, Peer } from "./directory.ts";
 import type { CanaryOrder, Halts } from "./halts.ts";
 
@@ -9,13 +18,18 @@ export type Sides = readonly [others: readonly Peer[], canary: readonly Peer[]];
 export const isShare = (value: unknown): value is number =>
   typeof value === "number" && value >= 0 && value <= 1;
 
+/** False for an owner of partitions that ignores a canary's share: that of an entity, or of an earlier release. */
+export function followsShare({ features }: InstanceInfo): boolean {
+  return features?.includes("canary-share") === true;
+}
+
 /**
  * Determines each agent's canary version and its share from the registry alone, so that all processes agree. An operator's order applies
  * while its version has instances. Otherwise the canary is the highest version whose instances request a share.
  */
 export class Canaries {
   readonly #directory: Directory;
-  readonly #halts: Halts;
+  #orders: readonly CanaryOrder[] = [];
   /** Agents that have a canary order, or have had an instance that requests a share. All other agents skip the lookup. */
   readonly #concerned = new Set<string>();
   /** The cached canary of each agent. Null means that the agent has none. */
@@ -24,13 +38,13 @@ export class Canaries {
 
   constructor(directory: Directory, halts: Halts) {
     this.#directory = directory;
-    this.#halts = halts;
     directory.watch(({ instance: { agent, canary } }) => {
       if (canary !== undefined) this.#concerned.add(agent);
       this.#known.delete(agent);
     });
     halts.watch(() => {
-      for (const { agent } of halts.canaries) this.#concerned.add(agent);
+      this.#orders = [...halts.canaries, ...halts.canaries.flatMap(ordersForJobs)];
+      for (const { agent } of this.#orders) this.#concerned.add(agent);
       this.#known.clear();
     });
   }
@@ -43,6 +57,15 @@ export class Canaries {
       this.#known.set(agent, canary);
     }
     return canary ?? undefined;
+  }
+
+  /** Returns the owners of one agent's partitions, weighted by the canary's share. All must follow it, or they would disagree. */
+  weigh(owners: readonly InstanceInfo[], partitions: number): readonly RingMember[] {
+    const members = owners.map(({ instance: id, weight, version }) => ({ id, weight, version }));
+    const canary = owners[0] && this.of(owners[0].agent);
+    return canary && owners.every(followsShare)
+      ? canaryWeights(members, canary, partitions)
+      : members;
   }
 
   /** Splits candidates by canary version. The result is cached, so the same `candidates` array gives the same arrays. */
@@ -96,7 +119,7 @@ export class Canaries {
   }
 
   #find(agent: string): Canary | CanaryOrder | undefined {
-    const order = this.#halts.canaries.find((one) => one.agent === agent);
+    const order = this.#orders.find((one) => one.agent === agent);
     let asked: Canary | undefined;
     for (const { info } of this.#directory.instancesOf(agent)) {
       const { version, canary: share } = info;
@@ -109,6 +132,12 @@ export class Canaries {
     }
     return asked;
   }
+}
+
+/** An assistant's share also applies to the agent that runs its background jobs. */
+function ordersForJobs(order: CanaryOrder): CanaryOrder[] {
+  const assistant = assistantOf(order.agent);
+  return assistant === undefined ? [] : [{ ...order, agent: jobAgent("jobs", assistant) }];
 }
 
 /** Compares versions, treating runs of digits as numbers: 1.10.0 is higher than 1.9.0. */

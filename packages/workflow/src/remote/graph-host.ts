@@ -19,12 +19,13 @@ const AT_START = { forMs: 30_000, atOnce: 1 };
  * @example
  * ```ts
  * import { connect, shutdownSignal } from "plexus";
- * import { START, StateGraph, hostGraph } from "plexus/workflow";
+ * import { END, START, StateGraph, hostGraph } from "plexus/workflow";
  * import { z } from "zod";
  *
  * const graph = new StateGraph({ text: z.string() }, { name: "shout" })
  *   .addNode("shout", ({ text }) => ({ text: text.toUpperCase() }))
  *   .addEdge(START, "shout")
+ *   .addEdge("shout", END)
  *   .compile();
  *
  * await using mesh = await connect();

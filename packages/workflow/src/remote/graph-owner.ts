@@ -59,6 +59,7 @@ interface Pending {
 /** Carries out the commands for the threads of a graph that this process owns. */
 export class GraphOwner implements ThreadKeeper {
   readonly handsOver = true;
+  readonly version: string;
   readonly handlers: ThreadKeeper["handlers"];
   readonly #mesh: GraphMesh;
   readonly #graph: CompiledGraph;
@@ -71,6 +72,7 @@ export class GraphOwner implements ThreadKeeper {
     const { maxPartBytes = MAX_ANSWER_BYTES } = store;
     this.#mesh = mesh;
     this.#graph = graph;
+    this.version = graph.plan.version;
     this.#maxBytes = Math.min(MAX_ANSWER_BYTES, maxPartBytes / 2);
     this.#broadcasts = new Broadcasts(mesh, FORGET_MS, this.#maxBytes);
     const handlers: { readonly [K in keyof GraphCommands]: Handler<K> } = {

@@ -17,6 +17,7 @@ import { nowMs } from "../../base/clock.ts";
 import type { BrokerOperation } from "../../base/stalls.ts";
 import type { StreamHistory } from "../../transport/jetstream/history.ts";
 import type { LeaseEntry, LeaseStore } from "../../transport/stores/lease-store.ts";
+import type { InstanceInfo } from "../../runtime/directory.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import {
   decodeShard,
@@ -61,7 +62,7 @@ export class ShardDriver {
   readonly #work: ShardWork;
   readonly #ownerless: OwnerlessPartitions;
   /** The hosts of the entity, by id. */
-  readonly #members = new Map<string, RingMember>();
+  readonly #members = new Map<string, InstanceInfo>();
   /** Set while a change in the entity's hosts is waiting to be passed to the state machine that assigns partitions. */
   #memberUpdate: NodeJS.Timeout | undefined;
   readonly #inputs: ShardInput[] = [];
@@ -112,7 +113,7 @@ export class ShardDriver {
    * @param histories the histories of the streams whose contents the partitions cache in memory
    */
   start(histories: readonly StreamHistory[]): void {
-    const { directory, liveness } = this.#runtime;
+    const { directory, liveness, halts } = this.#runtime;
     this.#cleanup = [
       ...[this.#store.history, ...histories].map((one) => one.watch(() => this.#beginAnew())),
       this.#store.follow(shardKey(this.#entity, "*"), (entry, key) => {
@@ -120,16 +121,17 @@ export class ShardDriver {
         if (partition !== undefined) this.#see(partition, entry);
       }),
       liveness.onDeath((agent) => agent === this.#entity && this.#updateMembers()),
-      directory.watch(({ type, instance: { agent, instance: id, weight } }) => {
-        if (agent !== this.#entity) return;
-        if (type === "left") this.#members.delete(id);
-        else this.#members.set(id, { id, weight });
+      halts.watch(() => this.#updateMembers()), // a canary's share is stored with the halts
+      directory.watch(({ type, instance: info }) => {
+        if (info.agent !== this.#entity) return;
+        if (type === "left") this.#members.delete(info.instance);
+        else this.#members.set(info.instance, info);
         // Batch changes in the entity's hosts: many come at once, and each update recomputes the assignment of partitions.
         this.#memberUpdate ??= setTimeout(() => this.#updateMembers(), 0);
       }),
     ];
-    for (const { id, weight, info } of directory.peers()) {
-      if (info.agent === this.#entity) this.#members.set(id, { id, weight });
+    for (const { id, info } of directory.peers()) {
+      if (info.agent === this.#entity) this.#members.set(id, info);
     }
     this.#updateMembers();
     this.sync();
@@ -240,7 +242,8 @@ export class ShardDriver {
     clearTimeout(this.#memberUpdate);
     this.#memberUpdate = undefined;
     const dead = this.#runtime.liveness.deadOf(this.#entity);
-    this.#input({ type: "members", members: [...this.#members.values()], dead });
+    const members = this.#runtime.canaries.weigh([...this.#members.values()], this.#partitions);
+    this.#input({ type: "members", members, dead });
   }
 
   /**
