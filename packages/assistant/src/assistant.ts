@@ -122,6 +122,11 @@ export interface AssistantOptions<
   readonly context?: z.ZodType<Context, Given>;
   /** The schema of the fields that the user's page adds to its request, such as the chosen model. The user can forge them. */
   readonly pageContext?: z.ZodType<PageContext>;
+  /**
+   * Returns the current `context` for a turn that no new message starts: that of a job's result, a reminder, an answered question or a
+   * retry. It gets the earlier context as it was sent. Default: such a turn keeps the earlier context.
+   */
+  readonly renewContext?: PerTurn<NoInfer<Given>, NoInfer<Given>>;
   readonly model?: ModelSpec | PerTurn<ModelSpec, Context, PageContext>;
   readonly instructions?: string | PerTurn<string, Context, PageContext>;
   /** A label such as `"2026-03"` that each turn records, so that you can compare versions. A function can give some users another one. */
@@ -140,6 +145,7 @@ export interface Assistant<Output = unknown, Context = unknown> extends Assistan
   readonly name: string;
   readonly context?: z.ZodType<unknown, Context>;
   readonly pageContext?: z.ZodType;
+  readonly renewContext?: PerTurn<unknown>;
   readonly version?: string | PerTurn<string>;
   /** @internal The options that were given as functions. Each applies only while the plain field of the same name is absent. */
   readonly perTurn?: {
@@ -160,6 +166,7 @@ const OPTIONS = Object.keys({
   description: true,
   context: true,
   pageContext: true,
+  renewContext: true,
   model: true,
   instructions: true,
   version: true,
@@ -230,6 +237,11 @@ export function assistant<
       `${option} is a zod schema.`,
     );
   }
+  const { renewContext, context } = options;
+  assert(
+    renewContext === undefined || (typeof renewContext === "function" && context !== undefined),
+    "renewContext is a function, and needs a schema in the option context.",
+  );
   const { instructions = "", tools = [], whileBusy = "wait", maxSteps = 1 } = spec;
   assert(
     typeof instructions === "string" || typeof instructions === "function",

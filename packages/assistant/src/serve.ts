@@ -5,8 +5,10 @@ import type { Assistant } from "./assistant.ts";
 import { colleagueRewinder } from "./branches/colleagues.ts";
 import { copyHandlers } from "./branches/copies.ts";
 import { editHandlers } from "./branches/edits.ts";
+import { retryTurn } from "./branches/retry.ts";
 import { HandoffRunner } from "./handoff/runner.ts";
 import { ConversationHost } from "./host/conversation-host.ts";
+import { FailedTurns } from "./host/failed-turns.ts";
 import { eraseRecordings } from "./host/recordings.ts";
 import { turnMetrics } from "./host/turn-metrics.ts";
 import { closingJobs, deleteJobs, jobHandlers } from "./jobs/commands.ts";
@@ -23,6 +25,7 @@ import { hasEarlierHost } from "./upgraded.ts";
 
 /** How long a drain waits for titles before it hands over. A later title goes to the next owner, which needs the right `runs`. */
 const TITLE_GRACE_MS = 2_000;
+const SUCCESSOR_POLL_MS = 250;
 
 /** How a process serves an assistant. */
 export interface ServeOptions {
@@ -87,10 +90,12 @@ export async function serve(
     contract,
     (store) => {
       noteServed(mesh, name, store);
-      return new ConversationHost({
+      const failures = opened.use(new FailedTurns(mesh, assistant, () => host.handlers));
+      const host: ConversationHost = new ConversationHost({
         assistant,
         store,
         runTurn: executor.run,
+        failures,
         afterTurn: titles.afterTurn,
         // A hand-off may reach the host of any assistant.
         keysByCall: () => !hasEarlierHost(mesh),
@@ -106,6 +111,7 @@ export async function serve(
           if (ofJobs) await deleteJobs(mesh, thread, command, ofJobs);
         },
         moreHandlers: (access) => ({
+          retry: (input, call) => retryTurn(access, input, call),
           ...copyHandlers(access),
           ...jobHandlers(mesh, access),
           ...editHandlers(assistant, access, colleagueRewinder(mesh, name, team.colleagues)),
@@ -119,16 +125,22 @@ export async function serve(
         publish: (thread, frame) =>
           void mesh.publish(topic, { thread, frame }).catch(() => undefined),
       });
+      return host;
     },
     hosting,
   );
   const own = opened.move();
   const drain = async (): Promise<void> => {
     const titled = titles.drain();
-    // A title is stored by the conversation's owner, so the last host keeps its conversations until its titles are written.
-    const isLastHost = mesh.agents.list(contract.name).length <= 1;
-    const mayHandOver = isLastHost ? titled : settledWithin(titled, TITLE_GRACE_MS);
-    await Promise.all([titled, jobs.drain(), mayHandOver.then(() => hosted.drain())]);
+    const finished = Promise.all([titled, jobs.drain()]);
+    // Titles, results and stops need an owner, so the last host keeps its conversations until its own work has ended.
+    let isFinished = false;
+    const settled = Promise.allSettled([finished]).then(() => (isFinished = true));
+    const isNeeded = () =>
+      !isFinished && !mesh.closed && mesh.agents.list(contract.name).length <= 1;
+    while (isNeeded()) await settledWithin(settled, SUCCESSOR_POLL_MS);
+    await settledWithin(titled, TITLE_GRACE_MS);
+    await Promise.all([finished, hosted.drain()]);
     await own.disposeAsync();
   };
   await jobs.start(options.drainTimeout).catch(async (error: unknown) => {

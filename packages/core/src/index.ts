@@ -403,6 +403,7 @@ export type {
 } from "./conversations/team.ts";
 export { jobAgent, jobContracts } from "./conversations/job.ts";
 export type { Job, JobEntry, JobStatus, JobWork } from "./conversations/job.ts";
+export type { TurnRequest } from "./conversations/request.ts";
 export { PartList } from "./conversations/parts.ts";
 export type { NativeReply } from "./base/native-reply.ts";
 export type { PartPiece, ReplyPart, SourcePart, ToolLabels } from "./conversations/parts.ts";

@@ -165,7 +165,10 @@ function isAsking<T extends { readonly type: string }>(
   return one.type === "message" || one.type === "regenerate";
 }
 
-async function stateAt({ store, thread }: StoredLog, upTo: number): Promise<ConversationState> {
+export async function stateAt(
+  { store, thread }: StoredLog,
+  upTo: number,
+): Promise<ConversationState> {
   if (upTo === 0) return readHostState({ snapshot: undefined, records: [] });
   return readHostState(await store.read(thread, { upTo }));
 }

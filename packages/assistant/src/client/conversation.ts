@@ -33,6 +33,7 @@ import {
   type ExportOptions,
   type ForkOptions,
 } from "./copies.ts";
+import { readBusy } from "./busy.ts";
 import { Cursor } from "./cursor.ts";
 import { readDetails, type ConversationDetails } from "./details.ts";
 import type { ConversationEvent } from "./events.ts";
@@ -67,6 +68,11 @@ export interface SendOptions<Context = unknown> extends TurnOptions<Context> {
   readonly attachments?: readonly Attachment[] | undefined;
   /** How the assistant handles this message if a turn is running. Default: the assistant's `whileBusy`. */
   readonly whileBusy?: WhileBusy | undefined;
+  /**
+   * True if no person waits for the answer. The turn then waits out an outage, and its final failure is a dead letter. Default: true in a
+   * task or a durable subscriber that gives an `id` or does not read the answer.
+   */
+  readonly unattended?: boolean | undefined;
   /** @internal The sender reads only the answer to this message, so a background call returns its result in place of a receipt. */
   readonly awaitsJobs?: boolean | undefined;
   /** The id of an earlier user message to replace. That message and everything after it are abandoned. */
@@ -181,8 +187,16 @@ export class Conversation<Output = unknown, Context = unknown> {
     const { id = randomUUID(), signal, attachments, whileBusy, awaitsJobs, replaces } = options;
     const edit = replaces !== undefined && { replaces };
     const message = { text, attachments, whileBusy, awaitsJobs, ...edit, ...contextIn(options) };
-    const submit = () =>
-      sendMessage(this.#source, message, { id, signal, feature: featureOf(options) });
+    const submit = (isRead: boolean) => {
+      // A handler that is retried under the same id would only read the same failed turn again.
+      const { unattended = runningHandler.inTask() && (!isRead || id === options.id) } = options;
+      const commandOptions = { id, signal, feature: featureOf(options) };
+      return sendMessage(
+        this.#source,
+        { ...message, ...(unattended && { unattended }) },
+        commandOptions,
+      );
+    };
     return new TurnStream(this.#source, id, submit, signal);
   }
 
@@ -291,7 +305,9 @@ export class Conversation<Output = unknown, Context = unknown> {
   /** @internal Whether a turn runs or an input waits for one. It needs no host. */
   async isBusy(): Promise<boolean> {
     const { store, thread } = this.#source;
-    return (await this.#source.viewed(store.summary(thread)))?.state === "busy";
+    return this.#source.viewed(
+      store.summary(thread).then((last) => last !== undefined && readBusy(this.#source, last)),
+    );
   }
 
   /** @internal The stored events of the current branch, the newest first. It needs no host. */

@@ -136,7 +136,7 @@ async function describe(store: Store, listed: Listed): Promise<ConversationOverv
     ...conversationAt(listed.thread),
     title,
     updatedAt: listed.at,
-    busy: listed.state === "busy",
+    busy: listed.state === "busy" || overview.postponed === true,
     questions,
     outcomes,
     feedback: { up, down },

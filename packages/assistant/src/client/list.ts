@@ -10,7 +10,7 @@ import type { Mesh } from "@plexus/mesh";
 import type { Assistant } from "../assistant.ts";
 import type { ConversationMetadata } from "../log/detail-inputs.ts";
 import { detailsOf } from "../log/details.ts";
-import { readState } from "../log/state.ts";
+import { isBusy, readState } from "../log/state.ts";
 import { nameOf, ownerOf } from "./conversation.ts";
 
 /** Selects the owner whose conversations are listed, and the page. */
@@ -82,13 +82,13 @@ export async function listConversations(
   const page = left.slice(0, limit);
   const conversations: ListedConversation[] = [];
   for (const batch of batchesOf(page)) {
-    const reads = batch.map(async ({ thread, at, state }) => {
+    const reads = batch.map(async ({ thread, at }) => {
       const read = readState(await store.read(thread));
       const [{ title = "", questions }, { metadata }] = [read, detailsOf(read)];
       const { id } = conversationAt(thread);
       const own = metadata && { metadata: JSON.parse(metadata) as ConversationMetadata };
       return Object.assign(
-        { id, title, updatedAt: at, busy: state === "busy", questions: questions.length },
+        { id, title, updatedAt: at, busy: isBusy(read), questions: questions.length },
         own,
       );
     });

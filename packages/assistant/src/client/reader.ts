@@ -7,6 +7,7 @@ import type { Cursor } from "./cursor.ts";
 import type { ConversationEvent } from "./events.ts";
 import { isLost, readAfter } from "./history.ts";
 import type { Source } from "./source.ts";
+import { readBusy } from "./busy.ts";
 
 /** After this many ms without a live update from the owner, the client polls the store, because the last update may have been lost. */
 const POLL_MS = { busy: 3_000, idle: 10_000 };
@@ -56,6 +57,8 @@ export class Reader implements AsyncDisposable {
     ];
     return reader;
   }
+  /** The position at which the store last told whether the conversation is busy. */
+  #polled = 0;
 
   private constructor(source: Source, signal: AbortSignal) {
     this.#source = source;
@@ -144,7 +147,9 @@ export class Reader implements AsyncDisposable {
           return;
         }
       }
-      this.#busy = state === "busy";
+      if (typeof state !== "object" || position !== this.#polled)
+        this.#busy = await readBusy(this.#source, { state, position });
+      this.#polled = position;
     } catch (error) {
       if (!isTransient(error)) throw error;
     }

@@ -34,7 +34,12 @@ export class TurnStream<Output = unknown> implements AsyncIterable<ConversationE
   #result: Promise<TurnResult> | undefined;
 
   /** @internal Use `send` of a conversation. */
-  constructor(source: Source, id: string, submit: () => Promise<Taken>, signal?: AbortSignal) {
+  constructor(
+    source: Source,
+    id: string,
+    submit: (isRead: boolean) => Promise<Taken>,
+    signal?: AbortSignal,
+  ) {
     this.id = id;
     this.#source = source;
     this.#signal = signal;
@@ -59,12 +64,12 @@ export class TurnStream<Output = unknown> implements AsyncIterable<ConversationE
     return this.#read(true);
   }
 
-  async #give(submit: () => Promise<Taken>): Promise<Taken> {
+  async #give(submit: (isRead: boolean) => Promise<Taken>): Promise<Taken> {
     await Promise.resolve(); // lets a caller that iterates at once open its reader first
     this.#isSent = true;
     // The broker reads a connection in order, so it has the reader's subscription before the command. Only an outage is waited out.
     if (!this.#source.mesh.connected) await this.#early?.catch(() => undefined);
-    return submit();
+    return submit(this.#early !== undefined);
   }
 
   /** Lists the times that the broker's stream was restored from a backup, or none on error. A resume may then restart at position 0. */

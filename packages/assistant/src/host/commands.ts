@@ -10,6 +10,7 @@ import {
 import type { Assistant } from "../assistant.ts";
 import { assertBytesFit, sizeOfMessage, type MessageSize } from "../files/limits.ts";
 import type {
+  CommandInput,
   CommandOutput,
   ConversationCommands,
   DetailCommands,
@@ -42,7 +43,7 @@ export type Change = Exclude<
   | keyof JobCommands
   | HistoryCommand
 >;
-type HistoryCommand = "edit" | "redo" | "rewind" | "import" | "fork";
+type HistoryCommand = "edit" | "redo" | "retry" | "rewind" | "import" | "fork";
 
 /** Validates a command and appends its entry, synchronously. A retry under the same id appends nothing. */
 type Decide<K extends Change> = (log: OwnedLog, input: unknown, id: string) => CommandOutput<K>;
@@ -81,8 +82,7 @@ export function decisions(assistant: Assistant): { readonly [K in Change]: Decid
           ...(guards && { guarded: true }),
           ...(caller && { caller }),
           ...admitContext(assistant, given, caller !== undefined),
-          ...request(),
-          ...(given.awaitsJobs && { request: { ...request().request, awaitsJobs: true } }),
+          ...request(given),
         });
       });
     },
@@ -173,8 +173,18 @@ function assertQueueCapacity({ state }: OwnedLog, size: MessageSize): void {
 }
 
 /** Captures the budgets and the trace of the running command, so that they apply to its turn in whichever process runs the turn. */
-function request(): Pick<MessageEntry, "request"> {
+function request({ awaitsJobs, unattended, caller }: Partial<CommandInput<"send">> = {}): Pick<
+  MessageEntry,
+  "request"
+> {
   const [budgets, trace] = [runningHandler.modelBudgets(), tracing.sampled()];
-  if (budgets.length === 0 && !trace) return {};
-  return { request: { budgets, ...(trace && { trace }) } };
+  // A person's message begins a new chain.
+  const chain = (unattended || caller) && runningHandler.chain();
+  const more = {
+    ...(trace && { trace }),
+    ...(chain && { chain }),
+    ...(awaitsJobs && { awaitsJobs }),
+    ...(unattended && { unattended }),
+  };
+  return budgets.length + Object.keys(more).length > 0 ? { request: { budgets, ...more } } : {};
 }

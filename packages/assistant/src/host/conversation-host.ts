@@ -30,6 +30,7 @@ import type { BroadcastObserver } from "./broadcast.ts";
 import { decisions } from "./commands.ts";
 import { detailCommands } from "./detail-commands.ts";
 import { INPUTS, parse } from "../log/command-inputs.ts";
+import type { FailedTurns } from "./failed-turns.ts";
 import { OwnedLog } from "./owned-log.ts";
 import { RecentStates } from "./recent-states.ts";
 import { Session } from "./session.ts";
@@ -50,6 +51,7 @@ export interface HostParts {
   readonly assistant: Assistant;
   readonly store: Checkpointer;
   readonly runTurn: RunTurn;
+  readonly failures?: FailedTurns;
   readonly afterTurn?: AfterTurn;
   /** False while a host of an earlier release could continue a turn, and would give its tools different idempotency keys. */
   readonly keysByCall: () => boolean;
@@ -146,13 +148,26 @@ export class ConversationHost implements ThreadKeeper {
       checkOutput: async (input) => parts.checkOutput(parse(INPUTS.checkOutput, input)),
       delete: async (input, call) => {
         const { thread, id } = call;
+        // Remove the dead letters first, because the deletion erases their list.
+        const letters = await this.#decide(call, ({ state }) => state.deadLetters ?? []);
+        await parts.failures?.drop(thread, letters);
         for (;;) {
           // Wait until the `deleted` entry can start its own write: entries in the same write would survive the erasure.
           const decided = await this.#decide(call, (log) =>
-            log.isBehind ? undefined : { output: remove(log, input, id), ...log.state },
+            log.isBehind
+              ? undefined
+              : {
+                  failed: log.state.deadLetters ?? [],
+                  output: remove(log, input, id),
+                  ...log.state,
+                },
           );
           if (decided === undefined) continue;
           const { output, deletedAt, colleagues = [], deletedJobs } = decided;
+          await parts.failures?.drop(
+            thread,
+            decided.failed.filter((one) => !letters.includes(one)),
+          );
           if (deletedAt)
             await this.#within(thread, async ({ log }) => log.thread.eraseBefore?.(deletedAt));
           await parts.deleted(thread, id, colleagues, deletedJobs);
@@ -269,7 +284,7 @@ export class ConversationHost implements ThreadKeeper {
   }
 
   #open(thread: string) {
-    const { assistant, store, runTurn, keysByCall, afterTurn } = this.#parts;
+    const { assistant, store, runTurn, keysByCall, afterTurn, failures } = this.#parts;
     // Publish outside the turn's context, so that a frame gets no span and counts towards no budget.
     const publish = (frame: Frame): void =>
       this.#outsideCommands(() => this.#parts.publish(thread, frame));
@@ -281,6 +296,7 @@ export class ConversationHost implements ThreadKeeper {
         thread,
         runTurn,
         keysByCall,
+        failures,
         afterTurn: (turn, end) => afterTurn?.(log, thread, turn, end, this.handlers),
       });
       register(session);

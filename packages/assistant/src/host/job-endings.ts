@@ -12,6 +12,7 @@ import {
 } from "../log/jobs.ts";
 import { contextIn } from "../log/message-context.ts";
 import type { RunningTurn } from "../log/running-turn.ts";
+import { requestOfWakeUp } from "../log/wake-ups.ts";
 import { FREE, plus } from "../turn/turn-end.ts";
 import type { OwnedLog } from "./owned-log.ts";
 
@@ -100,7 +101,7 @@ export function announceJobs(log: Log): void {
   const unread = ownJobs(log.state).filter((one) => one.unread);
   if (waiting.length === 0 && jobs.due) {
     const batch = unread.slice(0, MAX_BATCH);
-    const { work } = batch.findLast((one) => one.unread !== "quiet") ?? batch.at(-1)!;
+    const newest = batch.findLast((one) => one.unread !== "quiet") ?? batch.at(-1)!;
     const attachments = batch.flatMap(({ result }) => result?.attachments ?? []);
     const open = ownJobs(log.state).filter(({ job }) => !hasEnded(job) && !job.dueAt).length;
     const rest = unread.length - batch.length + open;
@@ -117,8 +118,8 @@ export function announceJobs(log: Log): void {
       cost: costOfJobs(batch),
       asked: [],
       settled: [],
-      ...contextIn(work),
-      ...(work!.request && { request: work!.request }),
+      ...contextIn(newest.work),
+      request: requestOfWakeUp(newest),
     });
   } else if (waiting[0]?.type === "message") {
     const batch = unread.filter((one) => one.unread === "quiet").slice(0, MAX_BATCH);

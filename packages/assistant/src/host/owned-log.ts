@@ -13,7 +13,7 @@ import { TurnFiles } from "../files/turn-files.ts";
 import type { Frame } from "../log/frames.ts";
 import { overviewOf } from "../log/overview.ts";
 import { DEFAULT_SHOWN, stamped, type Shown } from "../log/shown.ts";
-import { threadStateOf, type ConversationState } from "../log/state.ts";
+import { isBusy, threadStateOf, type ConversationState } from "../log/state.ts";
 import { Broadcast, type BroadcastObserver } from "./broadcast.ts";
 import type { RecentState, RecentStates } from "./recent-states.ts";
 import { noteOf } from "../log/notes.ts";
@@ -99,7 +99,7 @@ export class OwnedLog implements AsyncDisposable {
     const { event, at, records } = this.#log.encode(stamped(entry, this.#shown));
     const before = this.position;
     const recorded = { event, position: before + records.length, at };
-    const waits = event.type === "message" && threadStateOf(this.state) === "busy";
+    const waits = event.type === "message" && isBusy(this.state);
     const applied = applyWithReferences(this.state, recorded, before, (digest, file) => {
       this.#needsSnapshot = true;
       if (!waits) this.files.keep(digest, file);
@@ -112,7 +112,7 @@ export class OwnedLog implements AsyncDisposable {
       this.#needsSnapshot = true;
     if (!this.#needsSnapshot && !waits)
       this.#log.snapshotIfDue((most) => encodeState(this.state, most));
-    this.broadcast.add(recorded, bytes, threadStateOf(this.state) === "busy", this.state.copying);
+    this.broadcast.add(recorded, bytes, isBusy(this.state), this.state.copying);
     return applied;
   }
 

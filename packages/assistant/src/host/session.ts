@@ -4,6 +4,7 @@ import {
   MeshError,
   onAbort,
   toMeshError,
+  type ConversationEntry,
   type HandoffEntry,
   type NextSpeaker,
   type Permit,
@@ -11,7 +12,7 @@ import {
 } from "@plexus/core";
 import { Takeover } from "@plexus/workflow";
 import { answeredTogether, continuedBy } from "../log/continuation.ts";
-import { isEnding, writtenOff } from "../log/deferred.ts";
+import { isEnding, owes, writtenOff } from "../log/deferred.ts";
 import { answersIn, newsIn } from "../log/relayed.ts";
 import { idsOf, type Input, type RunningTurn } from "../log/running-turn.ts";
 import type { ConversationState } from "../log/state.ts";
@@ -21,6 +22,17 @@ import { Effects } from "./effects.ts";
 import { afterTurnOfJobs, announceJobs } from "./job-endings.ts";
 import type { OwnedLog } from "./owned-log.ts";
 import { WITHHELD } from "../log/branch.ts";
+import {
+  POSTPONED,
+  allInputsOf,
+  blocksPerson,
+  inOrder,
+  isAwaited,
+  sleepsUntil,
+} from "../log/unattended.ts";
+import { nextAttemptOf } from "../turn/postponement.ts";
+import type { FailedTurns } from "./failed-turns.ts";
+import { resumptionOf } from "./resumption.ts";
 
 /** The dependencies of a `Session`. */
 interface SessionParts {
@@ -29,6 +41,7 @@ interface SessionParts {
   readonly thread: string;
   readonly runTurn: RunTurn;
   readonly keysByCall: () => boolean;
+  readonly failures: FailedTurns | undefined;
   readonly afterTurn: (turn: RunningTurn, end: TurnEndEntry) => void;
 }
 
@@ -74,7 +87,7 @@ export class Session {
     this.log = log;
     this.ended = this.#end.promise;
     this.#parts = parts;
-    this.#inherited = log.state.turn;
+    this.#inherited = log.state.turn?.postponed?.until ? undefined : log.state.turn;
     const { signal } = log.thread;
     onAbort(signal, () => this.#drop(toMeshError(signal.reason)));
   }
@@ -114,7 +127,8 @@ export class Session {
     const { log } = this;
     while (!this.#closed) {
       if (this.#held) await this.#held;
-      const isPaused = this.#leaving ?? log.state.copying ?? this.#closed;
+      const isAsleep = (sleepsUntil(log.state) ?? 0) > Date.now();
+      const isPaused = this.#leaving ?? log.state.copying ?? (this.#closed || isAsleep);
       const turn = isPaused ? undefined : (log.state.turn ?? this.#begin());
       if (turn !== undefined) {
         await this.#take(turn);
@@ -165,6 +179,12 @@ export class Session {
     const takeover = turn === this.#inherited ? await this.#takeOver() : undefined;
     if (this.#leaving || this.#closed || log.state.turn !== turn) return;
     this.#inherited = undefined;
+    if (turn.postponed?.until !== undefined) {
+      if (this.#mustYield(turn))
+        return this.#yield(turn, new MeshError("CANCELED", "A person goes first."));
+      const { until: _, ...awake } = turn.postponed;
+      log.add(POSTPONED.of(awake));
+    }
     const effects = (this.#effects = new Effects(log, this.#parts.thread, turn, takeover));
     const { state, broadcast } = log;
     const beginDraft = () => broadcast.beginDraft();
@@ -180,13 +200,61 @@ export class Session {
     await effects.settled();
     if (this.#closed || log.state.turn !== turn) return;
     if (this.#leaving && "error" in outcome && !isEnding(turn)) return;
-    effects.addAttached();
+    if ("error" in outcome && !turn.ending && !nextSpeaker(turn))
+      return this.#afterFailure(turn, outcome);
+    const { lastTurn, deadLetters } = state;
+    await this.#conclude(turn, outcome);
+    if (turn.inputs[0]?.type === "regenerate" && deadLetters?.includes(lastTurn!))
+      await this.#parts.failures?.drop(this.#parts.thread, [lastTurn!]);
+  }
+
+  /** Postpones a turn that has failed, or ends it. */
+  async #afterFailure(
+    turn: RunningTurn,
+    outcome: Extract<TurnOutcome, { error: MeshError }>,
+  ): Promise<void> {
+    const [{ log }, { thread, failures }, { error }] = [this, this.#parts, outcome];
+    const next = nextAttemptOf(log.state, turn, error);
+    if (next && this.#mustYield(turn)) return this.#yield(turn, error);
+    if (next && !blocksPerson(log.state, turn)) {
+      const { delayMs, ...rest } = next;
+      log.add(POSTPONED.of({ ...rest, code: error.code, until: Math.ceil(Date.now() + delayMs) }));
+      return failures?.postponed(thread, error, next);
+    }
+    // Store the dead letter before the turn's end, so that a crash between the two loses nothing.
+    await failures?.failed(thread, log.state, turn, error);
+    const isCalledOff = log.state.turn !== turn || turn.ending !== undefined;
+    await this.#conclude(turn, outcome);
+    if (isCalledOff) await failures?.drop(thread, [turn.id]);
+  }
+
+  #mustYield(turn: RunningTurn): boolean {
+    return turn.ending !== "stopped" && !owes(turn) && blocksPerson(this.log.state, turn);
+  }
+
+  /** Ends an unattended turn that would make a person wait, and queues its work again. A person who has steered it gets the error. */
+  async #yield(turn: RunningTurn, error: MeshError): Promise<void> {
+    const { state, files } = this.log;
+    const inputs = await resumptionOf(state, turn, files.withFiles);
+    if (!allInputsOf(turn).some(isAwaited)) turn.ending ??= "replaced";
+    await this.#conclude(turn, { error }, turn.ending === "stopped" ? [] : inputs);
+  }
+
+  /** Ends a turn, or hands it off. `queued` is stored in the same write. */
+  async #conclude(
+    turn: RunningTurn,
+    outcome: TurnOutcome,
+    queued: readonly ConversationEntry[] = [],
+  ): Promise<void> {
+    const { log } = this;
+    if (this.#closed || log.state.turn !== turn) return;
+    this.#effects?.addAttached();
     for (const entry of writtenOff(turn)) log.add(entry);
     const next = nextSpeaker(turn, outcome);
     const entries = next
       ? [this.#handoff(turn, next)]
       : endOf(log.state, turn, outcome, log.broadcast.draft);
-    for (const entry of entries) log.add(entry);
+    for (const entry of [...entries, ...queued]) log.add(entry);
     const end = entries.at(-1);
     if (end?.type === "turn-end") this.#parts.afterTurn(turn, end);
     if (end?.type === "turn-end") afterTurnOfJobs(log, turn);
@@ -236,7 +304,8 @@ export class Session {
 }
 
 /** The inputs of the next turn: the first waiting input, plus the `steer` and `replace` messages directly after it. */
-function nextInputs({ waiting }: ConversationState): Input[] {
+function nextInputs(state: ConversationState): Input[] {
+  const waiting = inOrder(state.waiting);
   // The decision on a text that a check withheld gets a turn of its own.
   if (waiting[0]?.type === "answer" && waiting[0].question.held) return [waiting[0]];
   if (waiting[0]?.type === "report" && waiting[0].relays) return [waiting[0]];

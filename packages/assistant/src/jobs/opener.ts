@@ -2,6 +2,9 @@ import { MeshError } from "@plexus/core";
 import type { Source } from "../client/source.ts";
 import type { NewJob } from "../log/job-commands.ts";
 import { JOBS_FEATURE } from "../log/jobs.ts";
+import { LIMIT_REACHED } from "../log/wake-ups.ts";
+import { UserFacingError } from "../user-facing-error.ts";
+import type { JobAllowance } from "./allowance.ts";
 
 /** Maximum number of jobs that one `openJobs` command starts. */
 const MAX_BATCH = 50;
@@ -9,10 +12,12 @@ const MAX_BATCH = 50;
 /** Stores the jobs that a turn starts, in call order. One command is in flight at a time, and the next batches the jobs queued since. */
 export class JobOpener {
   readonly #source: Source;
+  readonly #allowance: JobAllowance;
   readonly #waiting: (PromiseWithResolvers<string> & { readonly job: NewJob })[] = [];
   #isSending = false;
 
-  constructor(source: Source) {
+  constructor(source: Source, allowance: JobAllowance) {
+    this.#allowance = allowance;
     this.#source = source;
   }
 
@@ -27,16 +32,20 @@ export class JobOpener {
   async #send(): Promise<void> {
     this.#isSending = true;
     while (this.#waiting.length > 0) {
-      const batch = this.#waiting.splice(0, MAX_BATCH);
-      const jobs = batch.map(({ job }) => job);
+      const wanted = this.#waiting.splice(0, MAX_BATCH);
       try {
+        const excess = await this.#allowance.excess(wanted.map(({ job }) => job));
+        for (const { job, reject } of wanted)
+          if (excess.includes(job)) reject(new UserFacingError(LIMIT_REACHED));
+        const batch = wanted.filter(({ job }) => !excess.includes(job));
+        const jobs = batch.map(({ job }) => job);
         const answers = await this.#source.sendCommand("openJobs", jobs, { feature: JOBS_FEATURE });
         for (const [at, answer] of answers.entries()) {
           if ("id" in answer) batch[at]!.resolve(answer.id);
           else batch[at]!.reject(new MeshError("STEP_LIMIT", answer.refusal));
         }
       } catch (error) {
-        for (const { reject } of batch) reject(error);
+        for (const { reject } of wanted) reject(error);
       }
     }
     this.#isSending = false;

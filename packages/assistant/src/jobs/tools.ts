@@ -27,6 +27,7 @@ import type { BindableTool } from "../turn/bound-tool.ts";
 import { budgetsOf } from "../turn/budget.ts";
 import type { TurnContext } from "../turn/context.ts";
 import { evalLimitsOf } from "../turn/setting.ts";
+import { JobAllowance } from "./allowance.ts";
 import { backgroundOf, type Background } from "./background.ts";
 import { JobOpener } from "./opener.ts";
 import { reminderTools } from "./reminders.ts";
@@ -111,6 +112,7 @@ class JobCalls {
   readonly #assistant: Assistant;
   readonly #context: TurnContext;
   readonly #source: Source;
+  readonly #allowance: JobAllowance;
   readonly #opener: JobOpener;
 
   constructor(services: JobServices, assistant: Assistant, context: TurnContext) {
@@ -118,7 +120,8 @@ class JobCalls {
     this.#assistant = assistant;
     this.#context = context;
     this.#source = new Source(services.mesh, context.home, context.thread);
-    this.#opener = new JobOpener(this.#source);
+    this.#allowance = new JobAllowance(this.#source.mesh, assistant, context);
+    this.#opener = new JobOpener(this.#source, this.#allowance);
   }
 
   starter(given: Tool, work: Background): BindableTool {
@@ -231,15 +234,15 @@ class JobCalls {
       turn: turn.id,
       budgets: budgetsOf({ ...context, mesh, assistant }),
       jobDepth,
+      tree: this.#allowance.tree,
       ...(about && { about }),
     };
-    const budgets = requestOf(turn)?.budgets ?? [];
     const work = {
       key,
       turn: turn.id,
       input,
       ...contextOfTurn(turn),
-      ...(budgets.length > 0 && { request: { budgets } }),
+      request: this.#allowance.request,
       ...(named.assistant && { caller }),
       ...(about && { about }),
       deadlineMs: toTimerMs(timeout ?? deadline),

@@ -40,6 +40,7 @@ export const INPUTS = {
     /** Only asks whether the message of this id and these sizes in bytes would be accepted. The `text` is then empty. */
     announces: z.object({ id: z.string(), text: count, files: count }).optional(),
     whileBusy: z.enum(WHILE_BUSY).optional(),
+    unattended: z.boolean().optional(),
     awaitsJobs: z.boolean().optional(),
     caller: z
       .object({
@@ -48,11 +49,13 @@ export const INPUTS = {
         turn: z.string(),
         budgets: budgets.optional(),
         jobDepth: count.optional(),
+        tree: z.object({ id: z.string(), total: z.number() }).optional(),
         about: z.string().min(1).optional(),
       })
       .optional(),
   }),
   regenerate: z.object(contexts).nullish(),
+  retry: z.object({ turn: z.string() }),
   replacing: z.object({ replaces: z.string() }),
   rewind: z.object({ turns: z.array(z.string()) }),
   import: z.object({ messages: z.string().startsWith("[") }),

@@ -7,6 +7,7 @@ export interface Overview extends Pick<Details, "outcomes" | "metadata"> {
   readonly questions: number;
   readonly up: number;
   readonly down: number;
+  readonly postponed?: true;
 }
 
 /** Builds the overview of a conversation. Returns undefined if the conversation does not exist. */
@@ -21,6 +22,7 @@ export function overviewOf(state: ConversationState): Overview | undefined {
     questions: questions.length,
     outcomes,
     ...ratings,
+    ...(state.turn?.postponed && { postponed: true }),
     ...(metadata && { metadata }),
   };
 }

@@ -7,6 +7,9 @@ import type {
   QuestionEntry,
   RegenerateEntry,
   ReportEntry,
+  TurnRequest,
+  ErrorCode,
+  NextAttempt,
 } from "@plexus/core";
 
 /** The messages of a turn before its hand-off, as the next speaker's model reads them. */
@@ -23,6 +26,13 @@ export type Input =
   | ReportEntry
   | Carried
   | (AnswerEntry & MessageContext & { readonly question: QuestionEntry });
+
+/** The last failure of a turn that stays open for another attempt. */
+export interface Postponement extends Omit<NextAttempt, "delayMs"> {
+  readonly code: ErrorCode;
+  /** When the turn continues, in ms since the epoch. Absent once it has. */
+  readonly until?: number;
+}
 
 /** The turn that has begun and not ended, from its last hand-off on. */
 export interface RunningTurn {
@@ -49,6 +59,7 @@ export interface RunningTurn {
   ending?: "stopped" | "replaced";
   /** The number of processes that were lost while running the turn since it last recorded a step. */
   lost: number;
+  postponed?: Postponement;
 }
 
 /** Returns the turn's state from before its first hand-off, which holds the inputs that began the turn. */
@@ -57,7 +68,7 @@ export function firstPart(turn: RunningTurn): RunningTurn {
 }
 
 /** The budgets and the trace of the request that has caused a turn. */
-export function requestOf(turn: RunningTurn): MessageEntry["request"] {
+export function requestOf(turn: RunningTurn): TurnRequest | undefined {
   const [first] = firstPart(turn).inputs;
   return first?.type === "carried" ? undefined : first?.request;
 }

@@ -27,10 +27,11 @@ import { applyJobs, type JobConversations, type JobsState } from "./jobs.ts";
 import { colleaguesIn } from "./choice.ts";
 import { continuationOf, noteContinuable, type Continuable } from "./continuation.ts";
 import { contextIn, contextOfTurn } from "./message-context.ts";
-import { requestOf, type Input, type RunningTurn } from "./running-turn.ts";
+import type { Input, RunningTurn } from "./running-turn.ts";
 import { loadedSkills } from "./skills.ts";
 import { admittedText, carriedOver, isNotice, messagesOf, recordOf } from "./transcript.ts";
 import { erase } from "./fates.ts";
+import { applyUnattended, requestAfter, sleepsUntil } from "./unattended.ts";
 
 /** Deduplication record of an accepted command: the position before its entry, and a digest to detect another command with the same id. */
 export type Receipt = readonly [after: number, digest?: unknown];
@@ -83,6 +84,8 @@ export interface ConversationState extends Pick<KnowsDefinitions, "definitions">
   seat?: "taken" | "free" | "lost";
   /** The size of the files that the log has stored since the deletion at position `since`, or 0. */
   fileBytes?: { readonly total: number; readonly since: number };
+  /** The ids of the failed turns that may have a dead letter, which a deletion removes. */
+  deadLetters?: string[];
   turn?: RunningTurn;
   waiting: Input[];
   questions: OpenQuestion[];
@@ -113,10 +116,17 @@ export function readState({ snapshot, records }: StoredThread): ConversationStat
 export function threadStateOf(state: ConversationState): ThreadState {
   const { title, turn, waiting, questions, seat } = state;
   if (state.copying) return "canceled";
+  const until = sleepsUntil(state);
+  if (until !== undefined) return { until };
   if (turn !== undefined || waiting.length > 0 || seat === "taken" || state.jobs?.due)
     return "busy";
   if (questions.length > 0 || state.jobs?.open) return "waiting";
   return title === undefined ? "canceled" : "over";
+}
+
+/** Whether a conversation has a turn to run or to finish, even a postponed one. */
+export function isBusy(state: ConversationState): boolean {
+  return threadStateOf(state) === "busy" || sleepsUntil(state) !== undefined;
 }
 
 /** Hashes a message's content, to distinguish two messages with the same id. */
@@ -141,6 +151,7 @@ export function apply(
     turn.lost = 0;
   }
   applyDefinition(state, entry);
+  applyUnattended(state, entry);
   const command = applyDetails(state, entry, position);
   if (command !== undefined) receive(state, command, [before]);
   applyJobs(state, { event: entry, position, at }, before);
@@ -207,12 +218,14 @@ export function apply(
       turn?.steered.push(...(take(state.waiting, entry.inputs) as MessageEntry[]));
       return;
     case "question": {
-      // The turn with the outcome spends from the budgets of the request that has led to the question.
-      const { budgets = [], awaitsJobs } = (turn && requestOf(turn)) ?? {};
-      const request = { budgets, ...(awaitsJobs && { awaitsJobs }) };
-      const paid = (budgets.length > 0 || awaitsJobs) && { request };
       const context = turn && contextOfTurn(turn);
-      state.questions.push({ ...entry, ...paid, ...context, askedAt: at, position });
+      state.questions.push({
+        ...entry,
+        ...requestAfter(state, entry),
+        ...context,
+        askedAt: at,
+        position,
+      });
       return;
     }
     case "turn-end":

@@ -17,7 +17,7 @@ import { importedEntries } from "../formats/import.ts";
 import { isUnfinished } from "../log/copy.ts";
 import { DEFINITION } from "../log/definition.ts";
 import { overviewOf } from "../log/overview.ts";
-import { apply, readState, threadStateOf } from "../log/state.ts";
+import { apply, isBusy, readState } from "../log/state.ts";
 import { factsOf } from "../turn/memory.ts";
 
 /** The whole log of a conversation since its last deletion, with the branches that edits have abandoned. Plain JSON. */
@@ -130,7 +130,7 @@ export function isChosen({ conversation, entries }: Recording, filter: Recording
   for (const entry of entries) apply(state, entry, 0);
   const overview = overviewOf(state);
   if (overview === undefined) return false;
-  const busy = threadStateOf(state) === "busy";
+  const busy = isBusy(state);
   return matches({ ...overview, feedback: overview, busy }, filter);
 }
 

@@ -13,6 +13,7 @@ import { shownQuestion } from "../log/frames.ts";
 import { contextOfTurn } from "../log/message-context.ts";
 import { firstPart, requestOf, type RunningTurn } from "../log/running-turn.ts";
 import { nextSpeaker, type TurnContext, type TurnOutcome } from "../turn/context.ts";
+import { mayPostpone } from "../turn/postponement.ts";
 import { FREE, endOf, plus } from "../turn/turn-end.ts";
 import { lacksRight } from "./rights-check.ts";
 import { awaitCancellation } from "./waiting.ts";
@@ -33,7 +34,8 @@ export async function report(
   const { caller } = state;
   const isLate = first.inputs.some(({ type }) => type === "answer" || type === "report");
   const isLeft = "error" in outcome && effects.isOver && !isEnding(turn);
-  const movesOn = isLeft || nextSpeaker(turn, outcome) !== undefined;
+  const isRetried = "error" in outcome && mayPostpone(turn, outcome.error);
+  const movesOn = isLeft || isRetried || nextSpeaker(turn, outcome) !== undefined;
   // A background job needs no report to its caller, because the job's host already follows this conversation's events.
   if (caller?.jobDepth !== undefined) return outcome;
   if (caller === undefined || !isLate || movesOn || state.turn !== turn) return outcome;

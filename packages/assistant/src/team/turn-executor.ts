@@ -8,6 +8,7 @@ import { listOf } from "../options.ts";
 import { openSkills } from "../skills/open.ts";
 import type { RunTurn, TurnContext, TurnOutcome } from "../turn/context.ts";
 import { DefinitionRecorder } from "../turn/definition.ts";
+import { renewContext } from "../turn/renewed-context.ts";
 import type { Served } from "../turn/setting.ts";
 import { runTurn } from "../turn/turn.ts";
 import { valuesOfTurn } from "../turn/turn-values.ts";
@@ -85,17 +86,12 @@ export class TurnExecutor implements AsyncDisposable {
   readonly run: RunTurn = async (given) => {
     const [mesh, assistant] = [this.#mesh, this.#assistant];
     const context = withPerson(mesh, assistant, given);
-    const { turn, effects, thread } = context;
-    const executed = await (turn.speaker
-      ? delegate(mesh, assistant, context)
-      : this.runHere(context));
-    const outcome = await report(mesh, context, executed);
-    if ("error" in outcome && !effects.isOver) {
-      const fields = { err: outcome.error, assistant: assistant.name, conversation: thread };
-      const text = `a turn of assistant ${turn.speaker ?? assistant.name} has failed: ${outcome.error.message}`;
-      mesh.log.warn(fields, text);
-    }
-    return outcome;
+    using _ = { [Symbol.dispose]: mesh.tasks.openWork.running("turn", assistant.name) };
+    const outcome = await renewContext(assistant, context).then(
+      () => (context.turn.speaker ? delegate(mesh, assistant, context) : this.runHere(context)),
+      (error: unknown) => ({ error: toMeshError(error) }),
+    );
+    return report(mesh, context, outcome);
   };
 
   /** Executes this assistant's part of a turn, in its own conversation or in one that was handed to it. */

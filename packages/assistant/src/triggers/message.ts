@@ -58,7 +58,7 @@ export async function deliver(
   const id = `event-${hash("sha256", JSON.stringify([origin.source, origin.id]), "base64url")}`;
   const chat = conversation(mesh, assistant, name, { user, tenant });
   try {
-    await chat.send(text, { id, attachments, context, signal }).accepted;
+    await chat.send(text, { id, attachments, context, signal, unattended: true }).accepted;
   } catch (error) {
     // A permanent `CONFLICT` means that the event was already delivered, with a different text.
     if (!isMeshError(error, "CONFLICT") || error.retryable) throw error;

@@ -1,5 +1,6 @@
 import { isMeshError, type CallIds, type ReplyEntry } from "@plexus/core";
 import type { Answer, Ask, CallOptions } from "@plexus/llm";
+import { isUnattended } from "../log/unattended.ts";
 import { budgetsOf } from "./budget.ts";
 import { askForObject } from "./output.ts";
 import { StepIds, draftWriter, partsOfAnswer, withDefinitions } from "./reply-parts.ts";
@@ -9,12 +10,23 @@ import { withQuotedFiles } from "../log/user-text.ts";
 
 /** Maximum attempts at a streamed reply. The model layer cannot retry after the first piece, but a conversation can retract pieces. */
 const MAX_ATTEMPTS = 3;
+/** An unattended turn waits longer than this for a provider only in the store, where it delays no person and no drain. */
+const UNATTENDED_WAIT = 5_000;
 
 /** How the turn's model calls are made and charged. */
 export function callOptions(setting: TurnSetting): CallOptions {
   const { assistant, effects, turn } = setting;
   const [{ signal }, budget] = [effects, budgetsOf(setting)];
-  return { signal, budget, agent: assistant.name, run: turn.id, confirm: true, cache: false };
+  const wait = isUnattended(turn) && { wait: UNATTENDED_WAIT };
+  return {
+    signal,
+    budget,
+    ...wait,
+    agent: assistant.name,
+    run: turn.id,
+    confirm: true,
+    cache: false,
+  };
 }
 
 /** A reply, with the descriptions of the tools' files that the model layer has replaced by notes. */

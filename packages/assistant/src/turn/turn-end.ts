@@ -14,6 +14,7 @@ import { shownQuestion } from "../log/frames.ts";
 import { firstPart, idsOf, type RunningTurn } from "../log/running-turn.ts";
 import type { ConversationState } from "../log/state.ts";
 import { OUTPUT, OUTPUT_EFFECT, draftEffect, recordOf } from "../log/transcript.ts";
+import { limitNotice } from "../log/wake-ups.ts";
 import type { TurnOutcome } from "./context.ts";
 
 /** The cost of an entry that needed no model call. */
@@ -80,6 +81,8 @@ export function endOf(
       summary: { text: summary.text, decisions: summary.decisions, covers: summary.covers },
     }),
   };
+  const limit = limitNotice(turn);
+  if (limit) closing.push({ ...reply(limit.text, "notice"), effect: limit.effect });
   return [...closing, end];
 }
 

@@ -8,6 +8,7 @@ import {
 } from "@plexus/core";
 import { asStep } from "@plexus/workflow";
 import { requestOf } from "../log/running-turn.ts";
+import { isUnattended } from "../log/unattended.ts";
 import { declareLimit } from "./budget.ts";
 import { settleOwedCalls } from "./calls.ts";
 import { admitInputs } from "./checks.ts";
@@ -27,7 +28,7 @@ export async function runTurn(served: Served, context: TurnContext): Promise<Tur
   } = served;
   const forgettable = context.about !== undefined;
   const setting = { ...served, ...context, conversation: conversationAt(thread) };
-  const { budgets = [], trace: parent } = requestOf(turn) ?? {};
+  const { budgets = [], trace: parent, chain } = requestOf(turn) ?? {};
   const describe = () => ({
     name: `invoke_agent ${name}`,
     attributes: {
@@ -43,9 +44,13 @@ export async function runTurn(served: Served, context: TurnContext): Promise<Tur
   const step = { graph: ASSISTANT_PREFIX + home, thread, run: turn.id, step: "turn" };
   const work = () =>
     runningHandler.forTenant(setting.conversation.tenant, () =>
-      asStep(step, () => runPhases(setting)),
+      asStep(step, () => runPhases(setting), isUnattended(turn)),
     );
-  const outcome = await runningHandler.within(budgets, () => (span ? span.run(work) : work()));
+  const outcome = await runningHandler.within(
+    budgets,
+    () => (span ? span.run(work) : work()),
+    chain,
+  );
   if ("error" in outcome) span?.fail(outcome.error);
   else span?.end();
   return outcome;

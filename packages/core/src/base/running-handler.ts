@@ -5,6 +5,15 @@ export type ModelBudgets = readonly {
   readonly tokens?: number;
 }[];
 
+/** @internal The place of stored work in the chain of messages that has caused it. */
+export interface ChainPlace {
+  readonly hops: number;
+  readonly trail: readonly string[];
+  readonly rounds?: number | undefined;
+  /** The hops that the request's budget still allows. */
+  readonly hopsLeft?: number;
+}
+
 /** A task or run that a node started, and that is canceled with the node's run. `agent` is set if the task is in that agent's streams. */
 export type RunChild = { readonly mesh: string } & (
   | { readonly task: string; readonly agent?: string }
@@ -49,8 +58,10 @@ export const runningHandler = {
   hasModelBudget: (): boolean => false,
   /** The model budgets of the handler's request, to be recorded with work that outlives the handler. */
   modelBudgets: (): ModelBudgets => [],
-  /** Runs work under model budgets that were recorded earlier. */
-  within: <T>(_budgets: ModelBudgets, work: () => T): T => work(),
+  /** The handler's place in its chain of messages, to be recorded with work that outlives the handler. Undefined at a chain's start. */
+  chain: (): ChainPlace | undefined => undefined,
+  /** Runs work under model budgets, and at a place in a chain, that were recorded earlier. */
+  within: <T>(_budgets: ModelBudgets, work: () => T, _chain?: ChainPlace): T => work(),
   /** The tenant that the handler works for, if any. */
   tenant: (): string | undefined => undefined,
   /** Runs work on behalf of a tenant, or of no tenant. The work's messages and requests belong to that tenant. */

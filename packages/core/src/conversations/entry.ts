@@ -1,10 +1,10 @@
 import type { WireError } from "../base/errors.ts";
 import type { NativeReply } from "../base/native-reply.ts";
-import type { ModelBudgets } from "../base/running-handler.ts";
 import type { Attachment } from "../media/attachment.ts";
 import type { TurnDefinition } from "./definition.ts";
 import type { JobEntry } from "./job.ts";
 import type { ReplyPart } from "./parts.ts";
+import type { TurnRequest } from "./request.ts";
 import type { AskingAssistant, HandoffEntry, NextSpeaker } from "./team.ts";
 import type { DataPart, WrittenPart } from "./written-part.ts";
 import type { DetailsNote, FeedbackEntry, TitleEntry } from "./details.ts";
@@ -36,12 +36,7 @@ export interface TurnCost {
 /** The budgets and the trace that a turn inherits from the request that caused it. */
 interface Requested {
   /** @internal */
-  readonly request?: {
-    readonly budgets?: ModelBudgets;
-    readonly trace?: string;
-    /** The sender reads only one answer, so the turn waits for the jobs that it starts. */
-    readonly awaitsJobs?: true;
-  };
+  readonly request?: TurnRequest;
 }
 
 /** The context values sent with a message, stored as given. They are never returned to customers. */
@@ -357,7 +352,7 @@ export type HiddenEntry =
       readonly value: unknown;
       readonly cost?: TurnCost;
       /** Set if this entry is bookkeeping for an edit, a fork or an import, and not the recorded result of a step. */
-      readonly mark?: "branch" | "copying" | "copied" | "original" | "jobs";
+      readonly mark?: "branch" | "copying" | "copied" | "original" | "jobs" | "postponed";
     }
   | DetailsNote
   /** A request to stop the running turn. */

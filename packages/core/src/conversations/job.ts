@@ -1,9 +1,9 @@
 import { z } from "zod";
-import type { ModelBudgets } from "../base/running-handler.ts";
 import { agent } from "../contracts/agent.ts";
 import type { Forgettable } from "../contracts/forgettable.ts";
 import type { Protected } from "../contracts/protection.ts";
 import type { Attachment } from "../media/attachment.ts";
+import type { TurnRequest } from "./request.ts";
 
 /**
  * The state of a job. `scheduled`: a reminder waits for its time. `queued`: the job waits for a slot. `waiting`: a call in the job, or in
@@ -60,7 +60,7 @@ export interface JobWork {
   readonly input?: unknown;
   readonly context?: unknown;
   readonly pageContext?: unknown;
-  readonly request?: { readonly budgets?: ModelBudgets };
+  readonly request?: TurnRequest;
   /** Describes the assistant that started the job. It is sent as `caller` with each message to the assistant that does the job. */
   readonly caller?: unknown;
   /** The id of the person whom the conversation is about, if the conversation is forgettable. */

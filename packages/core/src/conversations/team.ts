@@ -8,6 +8,8 @@ export interface AskingAssistant {
   readonly budgets?: readonly SharedBudget[] | undefined;
   /** Present if the message is a job, for which the sender does not wait: how long `chain` may become for further jobs. */
   readonly jobDepth?: number | undefined;
+  /** Present if the message is a job: the id under which the jobs of its whole tree are counted, and their limit. */
+  readonly tree?: { readonly id: string; readonly total: number } | undefined;
   /** Present if the request has come from a forgettable conversation: the id of its person. */
   readonly about?: string | undefined;
 }

@@ -4,6 +4,7 @@ import {
   decodePayload,
   encodePayload,
   failedWorkAgent,
+  isMeshError,
   sleep,
   toMeshError,
   withRootCause,
@@ -25,6 +26,7 @@ import { LetterQueue } from "./letter-queue.ts";
 
 const ACK_WAIT_MS = 5_000; // after this silence, another host takes a retry
 const WORKING = Buffer.from("+WPI");
+const ELSEWHERE = Buffer.from('-NAK {"delay":200000000}'); // for a retry that only the owner of the work may start
 const AT_ONCE = 64;
 const RESTARTS = 5; // how often a host tries to start the work before it is a dead letter again
 const PAUSE_MS = 1_000;
@@ -176,7 +178,8 @@ export class WorkLetters<Ref> implements FailedWork<Ref> {
       }
       link.publish(delivery.ack, ACK);
     } catch (err) {
-      if (!this.#isClosed)
+      if (isMeshError(err, "FENCED") && link.connected) link.publish(delivery.ack, ELSEWHERE);
+      else if (!this.#isClosed)
         logBackgroundFailure(log, { err, task: id }, "a retry will be delivered again");
     } finally {
       clearInterval(working);
@@ -202,6 +205,7 @@ export class WorkLetters<Ref> implements FailedWork<Ref> {
       } catch (thrown) {
         signal.throwIfAborted();
         const error = toMeshError(thrown);
+        if (error.code === "FENCED") throw error;
         if (!error.retryable || attempt >= RESTARTS) {
           const history = [this.#attempt(attempt, error)];
           const store = () =>

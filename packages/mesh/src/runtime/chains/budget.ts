@@ -30,27 +30,39 @@ runningHandler.inTask = () => currentScope()?.durable === true;
 runningHandler.hasModelBudget = () => allowancesOf(currentScope()).length > 0;
 runningHandler.modelBudgets = () =>
   allowancesOf(currentScope()).map(({ chain: _chain, ...budget }) => budget);
-runningHandler.within = (budgets, work) => {
+runningHandler.chain = () => {
+  const { limits, tenant: _, ...place } = lineageOf(currentScope());
+  if (limits?.hops !== undefined) return { ...place, hopsLeft: limits.hops };
+  return place.hops > 0 ? place : undefined;
+};
+runningHandler.within = (budgets, work, chain) => {
   const outer = currentScope();
   const held = new Set(allowancesOf(outer).map(({ id }) => id));
   const accounts = budgets.filter(({ id }) => !held.has(id));
   // Run the work unchanged if it adds no budget, or if a handler is still running: that handler's own request's budget then applies.
-  if (accounts.length === 0 || outer?.ended === false) return work();
-  const {
-    id = newId(),
-    sender = "",
-    principal,
-    lineage: given = 0,
-    traceparent: trace,
-  } = outer ?? {};
-  const before: Lineage =
-    typeof given === "number" ? { hops: given, trail: [] } : readLineage(given);
-  const lineage = packLineage({ ...before, limits: bothLimits(before.limits, { accounts }) });
+  if ((accounts.length === 0 && !chain) || outer?.ended === false) return work();
+  const { id = newId(), sender = "", principal, traceparent: trace } = outer ?? {};
+  const before = lineageOf(outer);
+  const { hopsLeft: hops, ...place } = { ...chain };
+  const limits = bothLimits(before.limits, { accounts, hops });
+  const lineage = packLineage({ ...before, ...place, limits });
   const scope = new Scope({ id, sender, principal, trace, lineage, depth: 0 }, Infinity, NO_LOG);
   scope.ended = true;
   scope.agent = outer?.agent;
+  if (chain) {
+    scope.begin();
+    scope.waitedForModel = true; // only turns and their jobs record a chain
+  }
   return runInScope(scope, work);
 };
+
+/** The decoded lineage of a handler's message. */
+export function lineageOf(scope: Scope | undefined): Lineage {
+  const given = scope?.lineage ?? 0;
+  return typeof given === "number"
+    ? { hops: given, trail: given > 0 ? [""] : [] }
+    : readLineage(given);
+}
 
 const nothing = (): void => undefined;
 /** A no-op logger, for a scope that is never passed to a handler. */

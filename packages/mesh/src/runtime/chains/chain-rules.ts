@@ -23,7 +23,7 @@ import {
 } from "../handler-context.ts";
 import { fromEnvironment } from "../../base/environment.ts";
 import type { Chains, Dispatched, Sending } from "../message-chains.ts";
-import { allowancesOf, limitsOf } from "./budget.ts";
+import { allowancesOf, limitsOf, lineageOf } from "./budget.ts";
 import type { Runtime } from "../runtime.ts";
 import { MessageCounter } from "./message-counter.ts";
 
@@ -236,11 +236,6 @@ export class MessageChains implements Chains {
     if (logs) logged.set(loop, nowMs());
     return { loop, logs };
   }
-}
-
-function lineageOf({ lineage }: Scope): Lineage {
-  if (typeof lineage !== "number") return readLineage(lineage);
-  return { hops: lineage, trail: lineage > 0 ? [""] : [] };
 }
 
 /** True if a budget limits calls and names the process that counts them. The root request's own budget names none yet. */

@@ -1,0 +1,93 @@
+import type { AskingAssistant, ConversationEntry, QuestionEntry, TurnRequest } from "@plexus/core";
+import { markedNote } from "./notes.ts";
+import {
+  firstPart,
+  requestOf,
+  type Input,
+  type Postponement,
+  type RunningTurn,
+} from "./running-turn.ts";
+
+/* An unattended turn is one that no person waits for. docs/internals/conversation.md explains what follows its failure. */
+
+/** The fields of a conversation's state that this file uses. */
+interface State {
+  readonly turn?: RunningTurn;
+  readonly waiting: readonly Input[];
+  readonly caller?: AskingAssistant;
+  deadLetters?: string[];
+}
+
+/** Bounds the state. A deletion does not find further dead letters, so those keep only the code of their error. */
+export const MAX_DEAD_LETTERS = 1_000;
+
+export const POSTPONED = markedNote<Postponement>("postponed");
+
+/** Whether a person, or a caller on a person's behalf, waits for the turn of this input. */
+export function isAwaited(input: Input): boolean {
+  if (input.type === "carried" || input.request?.unattended) return false;
+  if (input.type === "report") return input.jobs === undefined;
+  return input.type !== "message" || input.caller?.jobDepth === undefined;
+}
+
+/** The inputs that began a turn, and the messages that have steered it. */
+export function allInputsOf(turn: RunningTurn): Input[] {
+  return [...firstPart(turn).inputs, ...[...turn.earlier, turn].flatMap(({ steered }) => steered)];
+}
+
+/** Whether a turn has an input that no person would send again. A regeneration decides for the messages that it takes up. */
+export function isUnattended(turn: RunningTurn): boolean {
+  const inputs = allInputsOf(turn);
+  return inputs[0]?.type === "regenerate" ? !isAwaited(inputs[0]) : !inputs.every(isAwaited);
+}
+
+/** Whether a person would have to wait if this unattended turn did. */
+export function blocksPerson({ waiting }: State, turn: RunningTurn): boolean {
+  return isUnattended(turn) && [...allInputsOf(turn), ...waiting].some(isAwaited);
+}
+
+/** The time until which a conversation has nothing to do, because its turn is postponed. */
+export function sleepsUntil(state: State): number | undefined {
+  const { turn } = state;
+  if (turn?.postponed?.until === undefined) return undefined;
+  return turn.ending || blocksPerson(state, turn) ? undefined : turn.postponed.until;
+}
+
+const resumes = (input: Input) => input.type !== "carried" && input.request?.resumes !== undefined;
+const rankOf = (input: Input) => (isAwaited(input) ? 0 : resumes(input) ? 1 : 2);
+
+/** Orders the waiting inputs. Interrupted work lets persons go first, but keeps its place before later events. */
+export function inOrder(waiting: readonly Input[]): readonly Input[] {
+  return waiting.some(resumes) ? waiting.toSorted((a, b) => rankOf(a) - rankOf(b)) : waiting;
+}
+
+/** Whether the final failure of a turn is a dead letter. In a job's conversation it is the job's result, which the parent reads. */
+export function leavesDeadLetter({ caller }: State, turn: RunningTurn): boolean {
+  return isUnattended(turn) && caller?.jobDepth === undefined;
+}
+
+/** The request of the turn that follows a question's answer. It continues the request that has led to the question. */
+export function requestAfter(
+  { turn, caller }: State,
+  { answerer }: QuestionEntry,
+): { request?: TurnRequest } {
+  if (turn === undefined) return {};
+  const { trace: _, resumes: __, unattended: ___, ...kept } = requestOf(turn) ?? {};
+  const staysUnattended = caller
+    ? caller.jobDepth !== undefined
+    : answerer === "staff" && isUnattended(turn);
+  const request: TurnRequest = { ...kept, ...(staysUnattended && { unattended: true }) };
+  return Object.keys(request).length > 0 ? { request } : {};
+}
+
+/** Applies the part of an entry that concerns postponements and dead letters. */
+export function applyUnattended(state: State, entry: ConversationEntry): void {
+  const { turn, deadLetters = [] } = state;
+  const postponed = POSTPONED.in(entry);
+  if (turn && postponed) turn.postponed = postponed;
+  const resumed = "request" in entry && entry.request?.resumes;
+  if (resumed) state.deadLetters = deadLetters.filter((one) => one !== resumed);
+  const hasFailed = entry.type === "turn-end" && entry.status === "failed";
+  if (hasFailed && turn && leavesDeadLetter(state, turn) && deadLetters.length < MAX_DEAD_LETTERS)
+    state.deadLetters = [...deadLetters, turn.id];
+}

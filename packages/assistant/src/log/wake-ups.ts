@@ -1,0 +1,36 @@
+import type { ReplyEntry, TurnRequest } from "@plexus/core";
+import type { JobRecord } from "./jobs.ts";
+import type { RunningTurn } from "./running-turn.ts";
+import { noticeEffect } from "./transcript.ts";
+
+/** From these times in ms on, a wake-up follows a wait, and not just work. An assistant's job only waits for its model. */
+const LONG_WAIT_MS = { reminder: 750, tool: 60_000, capability: 60_000, assistant: Infinity };
+
+/** What the user and the model read when a message has used up its wake-ups or its jobs. */
+export const LIMIT_REACHED =
+  "The limit of background work for one message has been reached, so no further job was started. Send a new message to go on.";
+
+/** The request of the turn that a job's result starts. A long wait begins a new chain of messages and a new count of jobs. */
+export function requestOfWakeUp({ job, work }: JobRecord): TurnRequest {
+  const {
+    chain,
+    cycle = { tree: work!.turn, wakeUps: 0, quick: 0 },
+    ...rest
+  } = work!.request ?? {};
+  const waitedMs = job.dueAt ? job.dueAt - job.askedAt : job.endedAt! - job.startedAt!;
+  const wakeUps = cycle.wakeUps + 1;
+  if (job.status === "completed" && waitedMs >= LONG_WAIT_MS[job.kind])
+    return { ...rest, cycle: { tree: `${work!.turn}-${job.id}`, wakeUps, quick: 0 } };
+  return { ...rest, ...(chain && { chain }), cycle: { ...cycle, wakeUps, quick: cycle.quick + 1 } };
+}
+
+/** The reply that tells the user of a reached limit, which the model may have kept to itself. */
+export function limitNotice(
+  turn: RunningTurn,
+): (Pick<ReplyEntry, "text"> & { readonly effect: string }) | undefined {
+  const steps = [...turn.earlier, turn].flatMap((part) => part.steps);
+  const isReached = steps.some(
+    (one) => one.type === "tool-result" && one.userText === LIMIT_REACHED,
+  );
+  return isReached ? { text: LIMIT_REACHED, effect: noticeEffect("limit") } : undefined;
+}

@@ -1,0 +1,43 @@
+import {
+  nextAttempt,
+  resolveRetry,
+  waitReasonOf,
+  type MeshError,
+  type NextAttempt,
+} from "@plexus/core";
+import type { RunningTurn } from "../log/running-turn.ts";
+import type { ConversationState } from "../log/state.ts";
+import { isUnattended } from "../log/unattended.ts";
+import { userTextOf } from "../user-facing-error.ts";
+
+const RETRY = resolveRetry();
+/** How long in ms a person's turn waits for the brokers: several elections. */
+const BROKER_WAIT_MS = 60_000;
+
+/** Whether a turn may stay open after this error. A person gets every error at once, except that of an election of brokers. */
+export function mayPostpone(turn: RunningTurn, error: MeshError): boolean {
+  if (turn.ending) return false;
+  if (isUnattended(turn)) return true;
+  const { since = Date.now() } = turn.postponed?.refusals ?? {};
+  return waitReasonOf(error) === "broker" && Date.now() - since < BROKER_WAIT_MS;
+}
+
+/** Decides when a turn continues after an error, by the rules of tasks. Returns undefined if the turn has failed for good. */
+export function nextAttemptOf(
+  { caller }: ConversationState,
+  turn: RunningTurn,
+  error: MeshError,
+): NextAttempt | undefined {
+  if (!mayPostpone(turn, error)) return undefined;
+  const { postponed } = turn;
+  const isException = error.code === "AGENT_FAILED" && error.cause !== undefined;
+  const failed = {
+    error,
+    accident: isException && userTextOf(error.toJSON()) === undefined,
+    attempt: postponed?.attempt ?? 1,
+    history: postponed ? [{ code: postponed.code, ...postponed.refusals }] : [],
+    // A job would miss its deadline before a budget renews, so its parent gets the error.
+    awaited: caller?.jobDepth !== undefined,
+  };
+  return nextAttempt(failed, Infinity, RETRY);
+}
