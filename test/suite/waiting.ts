@@ -14,6 +14,7 @@ export const WAITING = [
   "e2e/journal",
   "permission-table",
   "late-hosts",
+  "suspects/bystanders",
   "assistant/conversations",
   "assistant/handoffs",
   "assistant/teams",

@@ -18,7 +18,7 @@ import { journalSource, type EventSource } from "./event-source.ts";
 import { compactJournal, type CompactOptions, type Compacted } from "./compact.ts";
 import { validateKey } from "../../base/key.ts";
 import type { JournalSubscription, Position } from "./follower.ts";
-import type { FollowHandler } from "./event-attempts.ts";
+import type { DeathCount, FollowHandler } from "./event-attempts.ts";
 import { Follower } from "./follower.ts";
 import { type JournalEvent, type NewEvent } from "./record.ts";
 import type { JournalContext } from "./context.ts";
@@ -188,17 +188,13 @@ export class OpenJournal implements JournalClient {
     const follow = async (
       after: Position,
       handled: (position: Position) => void,
+      deaths?: DeathCount,
     ): Promise<Follower> => {
       const last = await lastSequence(services, source);
-      const follower = new Follower(
-        services,
-        this.#journal,
-        source,
-        after,
-        observed,
-        handled,
-        options,
-      );
+      const follower = new Follower(services, this.#journal, source, after, observed, handled, {
+        ...options,
+        deaths,
+      });
       await follower.open(last);
       return follower;
     };

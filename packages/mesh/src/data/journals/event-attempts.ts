@@ -1,11 +1,13 @@
 import {
-  type MeshError,
+  MAX_DEATHS,
+  MeshError,
   nextAttempt,
   raceSignal,
   sleep,
   toMeshError,
   type Journal,
   type Refusals,
+  type StoredWork,
 } from "@plexus/core";
 import { isStopped } from "../../runtime/chains/chain-rules.ts";
 import { Scope, runInScope, type Context, type Handled } from "../../runtime/handler-context.ts";
@@ -15,6 +17,13 @@ import type { JournalEvent } from "./record.ts";
 
 /** A handler with its types erased. */
 export type FollowHandler = (event: JournalEvent, context: Context) => unknown;
+
+/** The stored number of processes that have died over a named follower's next event. */
+export interface DeathCount extends Pick<StoredWork, "countDeath"> {
+  deaths: number;
+  /** Call it before the handler. Returns a promise if a death would not yet count against this event. */
+  begin(): Promise<void> | undefined;
+}
 
 const RETRY = { attempts: 10, backoff: { firstMs: 100, maxMs: 10_000, factor: 2 } };
 /** The pause after a chain's limit has stopped the handler. It is long because each attempt may pay for a model and fail again. */
@@ -28,6 +37,7 @@ export class EventAttempts {
   readonly #journal: string;
   readonly #owner: string;
   readonly #handler: FollowHandler;
+  readonly #count: DeathCount | undefined;
   #running: Scope | undefined;
   /** Aborts when an operator retries the dead letter. */
   #retried = new AbortController();
@@ -37,7 +47,9 @@ export class EventAttempts {
     journal: Journal,
     name: string | undefined,
     handler: FollowHandler,
+    count: DeathCount | undefined,
   ) {
+    this.#count = count;
     this.#runtime = runtime;
     this.#journal = journal.name;
     this.#owner = name === undefined ? journal.name : `${journal.name}.${name}`;
@@ -65,12 +77,20 @@ export class EventAttempts {
         this.#retried = new AbortController();
         facts = { ...facts, lineage: undefined }; // the old chain would refuse the handler's messages again
       }
-      const error = await this.#run(event, facts);
+      const count = this.#count;
+      if (count && count.deaths >= MAX_DEATHS) {
+        await this.#suspend(sequence, count, stopping);
+        continue;
+      }
+      const error = await (count
+        ? this.#runPermitted(event, facts, count, stopping)
+        : this.#run(event, facts));
       if (error === undefined) {
         this.letter?.drop();
         return true;
       }
       if (stopping.aborted || (this.letter && halts.ofProcess)) continue;
+      if (count?.deaths) void count.countDeath(false); // the event only waits until its next attempt
       metrics.handlerErrors.with({ topic: journal }).value++;
       const next = nextAttempt({ error, accident: true, attempt, history }, Infinity, RETRY);
       const about = { err: error, journal, sequence, attempt, waitsFor: next?.waitsFor };
@@ -87,6 +107,39 @@ export class EventAttempts {
         done,
         done,
       );
+    }
+  }
+
+  /** Makes a deadly event a dead letter. It gets one more try when an operator retries it, or after a long pause. */
+  async #suspend(sequence: number, count: DeathCount, stopping: AbortSignal): Promise<void> {
+    const text = `${count.deaths} processes have ended, one after the other, while they handled this event.`;
+    const error = new MeshError("AGENT_LOST", text);
+    await raceSignal(Promise.resolve(this.letter?.store(sequence, error, count.deaths)), stopping);
+    const done = this.#runtime.metrics.work.waiting("follower", this.#owner, {
+      delayMs: STOPPED_MS,
+    });
+    await sleep(STOPPED_MS, AbortSignal.any([stopping, this.#retried.signal])).then(done, done);
+    // A leader that is stopped, as by a deploy, leaves that try to the next one, whose code may be mended.
+    count.deaths = MAX_DEATHS - 1;
+  }
+
+  async #runPermitted(
+    event: JournalEvent,
+    facts: Handled,
+    count: DeathCount,
+    stopping: AbortSignal,
+  ) {
+    const permit = this.#runtime.quarantine.admit({
+      deaths: count.deaths,
+      describe: () => `event ${event.sequence} of follower ${this.#owner}`,
+      countDeath: (counts) => count.countDeath(counts),
+    });
+    try {
+      const ready = permit.pending ?? count.begin();
+      if (ready) await raceSignal(ready, stopping);
+      return await permit.run(() => this.#run(event, facts));
+    } finally {
+      permit.end();
     }
   }
 

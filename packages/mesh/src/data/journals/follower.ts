@@ -9,7 +9,7 @@ import {
   type Heritage,
   type Journal,
 } from "@plexus/core";
-import { EventAttempts, type FollowHandler } from "./event-attempts.ts";
+import { EventAttempts, type DeathCount, type FollowHandler } from "./event-attempts.ts";
 import { clearEventsOf } from "./record.ts";
 import type { JournalServices } from "./services.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
@@ -46,6 +46,7 @@ interface Following {
   readonly name?: string;
   readonly drainTimeout?: Duration;
   readonly inheritBudget?: boolean;
+  readonly deaths: DeathCount | undefined;
 }
 
 const DEFAULT_DRAIN_MS = 30_000;
@@ -83,13 +84,13 @@ export class Follower implements JournalSubscription {
     after: TimedPosition,
     handler: FollowHandler,
     handled: (position: TimedPosition) => void,
-    { name, drainTimeout, inheritBudget = false }: Following,
+    { name, drainTimeout, inheritBudget = false, deaths }: Following,
   ) {
     this.#services = services;
     this.#journal = journal;
     this.#handled = handled;
     this.#drainMs = drainTimeout === undefined ? DEFAULT_DRAIN_MS : toTimerMs(drainTimeout);
-    this.#attempts = new EventAttempts(services.runtime, journal, name, handler);
+    this.#attempts = new EventAttempts(services.runtime, journal, name, handler, deaths);
     this.#inheritsBudget = inheritBudget;
     this.#position = after;
     // Start at the position's own append, which may have unhandled events left.

@@ -14,7 +14,11 @@ export interface NamedFollowerContext {
   /** Returns the start position to use if none is stored yet. */
   readonly beginning: () => Promise<Position>;
   /** Starts handling the events after a position. */
-  follow(after: Position, handled: (position: Position) => void): Promise<Follower>;
+  follow(
+    after: Position,
+    handled: (position: Position) => void,
+    deaths: StoredPosition,
+  ): Promise<Follower>;
 }
 
 const BEGIN_MS = 1_500;
@@ -100,19 +104,19 @@ export class NamedFollower implements JournalSubscription {
     const { promise: over, resolve: end } = Promise.withResolvers<void>();
     onAbort(signal, end);
     if (signal.aborted) return;
-    const stored = new StoredPosition(compactions, key, token);
+    const stored = new StoredPosition(compactions, key, token, (error) => {
+      if (!services.closed) services.runtime.log.warn({ err: error, key }, "position not stored");
+      end();
+    });
     try {
       await this.#begin(); // recreate the position if it was deleted
       const after = await stored.take(() => outlivesToken(this.#election!, signal, TTL));
       this.#position = after;
-      const follower = await this.#context.follow(after, (position) => {
+      const handled = (position: Position): void => {
         this.#position = position;
-        stored.note(position, (error) => {
-          if (!services.closed)
-            services.runtime.log.warn({ err: error, key }, "position not stored");
-          end();
-        });
-      });
+        stored.note(position);
+      };
+      const follower = await this.#context.follow(after, handled, stored);
       this.#begun.resolve();
       follower.caughtUp.then(this.#caughtUp.resolve, () => undefined);
       try {
@@ -122,7 +126,7 @@ export class NamedFollower implements JournalSubscription {
         throw error;
       } finally {
         await follower.stop();
-        await stored.settled();
+        await stored.leave();
       }
     } catch (error) {
       if (isRefusal(error)) this.#begun.reject(error);
