@@ -21,7 +21,7 @@ export interface WritePoint {
 
 /** A `MemoryCheckpointer` for one thread, with the hand-over and the erasure of the mesh's store. */
 export class MemoryLog implements Checkpointer {
-  readonly thread = "chat";
+  readonly thread: string;
   /** Called before and after each write. It may call `revoke`. */
   onWrite: (point: WritePoint) => void = () => undefined;
   /** How many writes have begun. */
@@ -35,6 +35,13 @@ export class MemoryLog implements Checkpointer {
   readonly #store = new MemoryCheckpointer();
   #erasedBefore = 0;
   #interrupted: RepeatCause | undefined;
+  readonly #source: MemoryLog | undefined;
+
+  /** @param source another conversation, which a fork may read */
+  constructor(thread = "chat", source?: MemoryLog) {
+    this.thread = thread;
+    this.#source = source;
+  }
 
   async own(thread: string): Promise<OwnedThread> {
     const owned = await this.#store.own(thread);
@@ -81,6 +88,7 @@ export class MemoryLog implements Checkpointer {
   }
 
   async read(thread: string, range?: ReadRange): Promise<StoredThread> {
+    if (thread === this.#source?.thread) return this.#source.read(thread, range);
     const { snapshot, records } = await this.#store.read(thread, range);
     const isKept = ({ position }: { position: number }) => position >= this.#erasedBefore;
     return {

@@ -15,6 +15,9 @@ import type { ConversationState } from "../../packages/assistant/src/log/state.t
 import { readToolList } from "../../packages/assistant/src/tool-list.ts";
 import { runTurn } from "../../packages/assistant/src/turn/turn.ts";
 import { MemoryLog } from "./memory-log.ts";
+import { copyHandlers } from "../../packages/assistant/src/branches/copies.ts";
+import { editHandlers } from "../../packages/assistant/src/branches/edits.ts";
+import { jobHandlers } from "../../packages/assistant/src/jobs/commands.ts";
 
 type EntryOf<Type> = Extract<ConversationEntry, { type: Type }>;
 
@@ -175,6 +178,12 @@ export class MemoryTurns implements AsyncDisposable {
       deleted: async () => undefined,
       hasEarlierHost: () => false,
       checkOutput: async () => null,
+      moreHandlers: (access) => ({
+        ...copyHandlers(access),
+        ...editHandlers(assistant, access, async () => new Map()),
+        // Only the jobs of other assistants use the mesh.
+        ...jobHandlers(undefined as never, access),
+      }),
       forwardAnswer: needsMesh,
       handoffRunner: { speak: needsMesh, resume: needsMesh, leave: needsMesh },
     });

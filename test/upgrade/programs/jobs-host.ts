@@ -15,8 +15,18 @@ const dig = tool("dig", {
     return "gold";
   },
 });
-const miner = assistant("miner", { tools: [dig] });
-const support = assistant("support", { tools: [dig, { assistant: "miner", background: true }] });
+const blast = tool("blast", {
+  description: "Blasts",
+  input: z.object({}),
+  background: true,
+  approve: true,
+  run: () => "rubble",
+});
+const miner = assistant("miner", { tools: [dig, blast] });
+const support = assistant("support", {
+  reminders: true,
+  tools: [dig, blast, { assistant: "miner", background: true }],
+});
 
 await using mesh = await connect();
 await using llm = await openModels({ fleet: mesh, model: { model: "stub", baseUrl } });
