@@ -203,3 +203,19 @@ it.each([
   expect(events).toContain(`"output":"${output}"`);
   expect(events).not.toMatch(/SECRET-reasoning|costUsd/);
 });
+
+it.each([
+  [undefined, 1],
+  [{ exceptions: true }, 0],
+  [{ exceptions: false }, 0],
+])("with show: %j, a route warns %i times that customers get exceptions", async (show, times) => {
+  const spec = { tools: [orders], ...(show && { show }) };
+  const { mesh, logged } = await host("shop", spec);
+  const route = chatHandler(mesh, assistant("shop", spec), { owner: () => ({ user: "ada" }) });
+  for (const id of ["a", "b"]) {
+    rig.provider.next(calling("orders"), say("Sorry."));
+    await conversation(mesh, "shop", id, { user: "ada" }).send("Hi").result;
+    await route(new Request(`http://app.test/api/chat/${id}/messages`));
+  }
+  expect(logged.filter((line) => line.includes("exceptions: false"))).toHaveLength(times);
+});

@@ -13,6 +13,7 @@ import {
 } from "../support/jobs.ts";
 import { start, type Build } from "./processes.ts";
 import { FOURTH_RELEASE, hasRelease } from "./released-build.ts";
+import { isMeshError } from "@plexus/core";
 
 const rig = useAssistants();
 
@@ -42,6 +43,10 @@ it.runIf(hasRelease).each<[string, Build, Build[]]>([
   "the open jobs and reminders of %s",
   async (_, earlier, later) => {
     rig.provider.always(obedient);
+    // A job on 0.4.0 may relay an answer before its command has ended. That command then fails, although the answer counts.
+    const unlessOvertaken = (error: unknown) => {
+      if (!later.includes(FOURTH_RELEASE) || !isMeshError(error, "CONFLICT")) throw error;
+    };
     const mesh = await rig.meshes.join();
     await using hosts = new AsyncDisposableStack();
     const first = hosts.use(await host(earlier, "hang"));
@@ -62,7 +67,7 @@ it.runIf(hasRelease).each<[string, Build, Build[]]>([
     await Promise.all(
       [...open, { chat: reminded, result: "Rest" }].map(async ({ chat, result }) => {
         const question = (await atRest(chat)).find((one) => one.type === "question");
-        if (question) await chat.answer(question.id, true).accepted;
+        if (question) await chat.answer(question.id, true).accepted.catch(unlessOvertaken);
         await expect.poll(async () => (await chat.jobs())[0]?.status, PATIENT).toBe("completed");
         expect(await lastText(chat)).toContain(result);
         expect(await wakings(chat)).toEqual([["job-1"]]);

@@ -49,11 +49,11 @@ export class CopiedJobs {
     return [{ ...end, job: ended, change: { work, result: end.change!.result!, unread: "quiet" } }];
   }
 
-  /** Marks the results as read that the source's edit at `position` has repeated, because the copy lacks their abandoned reports. */
+  /** Marks the results as read that the source's model had by `position`. After an edit, the copy lacks their abandoned reports. */
   readBefore(position: number, copy: ConversationState): ConversationEntry[] {
     const read = ownJobs(copy).flatMap(({ job, unread }) => {
       const original = this.#state.jobs?.records.get(job.id);
-      const wasRead = !original?.unread && (original?.readAt ?? 0) < position;
+      const wasRead = !original || (!original.unread && (original.readAt ?? Infinity) <= position);
       return unread && wasRead ? job.id : [];
     });
     return read.length > 0 ? [jobsNote({ read })] : [];

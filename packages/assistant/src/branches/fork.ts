@@ -102,6 +102,7 @@ export async function forkOf(source: StoredLog, before: string | undefined) {
       branch.messages.push(...notes);
       if (notes.length > 0) delete branch[WITHHELD];
       add(BRANCH.of(relocated(branch, files)));
+      jobs.readBefore(cut.position, log.state).forEach(add);
       if (cut.end) add(cut.end);
       detailsFor(log.state, state).forEach(add);
     };

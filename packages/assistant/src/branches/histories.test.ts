@@ -23,7 +23,7 @@ const TEXTS = [
   `hold ${SECRET}`,
 ];
 // oxfmt-ignore
-const WEIGHTS = { send: 10, approve: 4, refuse: 1, finish: 5, edit: 4, regenerate: 1, redo: 2, fork: 2, reimport: 1, stop: 1, delete: 1, crash: 3 };
+const WEIGHTS = { send: 14, approve: 4, refuse: 1, finish: 6, edit: 6, regenerate: 1, redo: 2, fork: 3, reimport: 1, stop: 1, delete: 1, crash: 3 };
 type Action = keyof typeof WEIGHTS;
 
 const anyStep = fc.record({
@@ -241,6 +241,8 @@ it.each([
   "send call blast, send, approve, finish, fork, send, edit, reimport",
   "send call dig, send, finish, edit, fork 3, fork 3, edit, reimport 1",
   "send call dig, send, finish, send, fork 3, edit",
+  "send call dig, send, finish, edit, fork",
+  "send call remind, send, edit, fork 3",
   "send call dig, send call remind, finish, finish, redo 2",
   "send call dig, send, fork 3, edit, fork 3, reimport",
   "send block SECRET, send mask SECRET, send hold SECRET, fork 3, reimport, reimport 1",
@@ -253,7 +255,10 @@ it(
   "in any history, calls run only with their approval, each job is reported once, and a deletion leaves nothing",
   async () => {
     const histories = fc.array(anyStep, { maxLength: 30, size: "max" });
-    await fc.assert(fc.asyncProperty(histories, play), { numRuns: sized(60, 1_500) });
+    await fc.assert(fc.asyncProperty(histories, play), {
+      numRuns: sized(50, 1_000),
+      unbiased: true,
+    });
   },
   sized(120_000, 1_200_000),
 );

@@ -47,20 +47,28 @@ export function resultsText(records: readonly JobRecord[], now = Date.now()): st
     const text = result?.text ?? "";
     if (inSource) return `${job.id}, ${askedIn(job, askLength)}: ${text}`;
     if (job.kind === "reminder" && job.status === "completed")
-      return `Your reminder ${job.id} for ${new Date(job.dueAt!).toISOString()} is due. Your note: ${quotedOutput(clipped(text, share))}${lateness(job, now)}`;
+      return `Your reminder ${job.id} for ${new Date(job.dueAt!).toISOString()} is due. Your note: ${quotedOutput(clipped(text, share))}`;
     return `${job.id}, ${askedIn(job, askLength)}, ${ENDINGS[job.status]}: ${quotedOutput(clipped(text, share))}`;
   });
   const isCut = records.some(
     ({ readAt, result }) => readAt !== undefined || (result?.text.length ?? 0) > share,
   );
   const hint = "\nA result may be cut. To read one whole, call wait_for_jobs with its id alone.";
-  return lines.join("\n") + (isCut ? hint : "");
+  return withLateness(lines.join("\n") + (isCut ? hint : ""), records, now);
 }
 
-/** The line that tells the model how late a reminder is. Empty if the reminder is on time. */
-function lateness({ id, dueAt = Infinity }: Job, now: number): string {
-  if (now - dueAt < LATE_MS) return "";
-  return `\nThe reminder ${id} is late: it is now ${new Date(now).toISOString()}. Consider whether it still applies, and tell the user if the delay matters.`;
+/** Ends a text with a line for each of these reminders that is late, in place of any earlier such line. */
+export function withLateness(text: string, records: readonly JobRecord[], now: number): string {
+  const late = records.filter(
+    ({ job }) => job.status === "completed" && now - (job.dueAt ?? now) >= LATE_MS,
+  );
+  const lines = late.map(
+    ({ job }) =>
+      `\nThe reminder ${job.id} is late: it is now ${new Date(now).toISOString()} or later. Consider whether it still applies.`,
+  );
+  return late.length === 0
+    ? text
+    : text.replaceAll(/\nThe reminder job-\d+ is late: .*/g, "") + lines.join("");
 }
 
 /** The largest length to which texts can be cut so that they fit `total` together. Short texts leave their room to long ones. */

@@ -50,7 +50,7 @@ export interface RunningTurn {
   readonly earlier: readonly RunningTurn[];
   /** The fencing token of the host that runs a handed-off turn. Entries from any other attempt are rejected. */
   attempt?: number;
-  readonly inputs: readonly Input[];
+  readonly inputs: Input[];
   /** The user's messages that were injected into the turn while it ran (`whileBusy: "steer"`). */
   readonly steered: MessageEntry[];
   /** The entries that the turn has recorded, in order. */

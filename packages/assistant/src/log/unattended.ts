@@ -7,6 +7,8 @@ import {
   type Postponement,
   type RunningTurn,
 } from "./running-turn.ts";
+import { withLateness } from "./job-words.ts";
+import type { JobsState } from "./jobs.ts";
 
 /* An unattended turn is one that no person waits for. docs/internals/conversation.md explains what follows its failure. */
 
@@ -15,6 +17,7 @@ interface State {
   readonly turn?: RunningTurn;
   readonly waiting: readonly Input[];
   readonly caller?: AskingAssistant;
+  readonly jobs?: JobsState;
   deadLetters?: string[];
 }
 
@@ -85,9 +88,19 @@ export function applyUnattended(state: State, entry: ConversationEntry): void {
   const { turn, deadLetters = [] } = state;
   const postponed = POSTPONED.in(entry);
   if (turn && postponed) turn.postponed = postponed;
+  if (turn && postponed?.until) delayReminders(state, turn, postponed.until);
   const resumed = "request" in entry && entry.request?.resumes;
   if (resumed) state.deadLetters = deadLetters.filter((one) => one !== resumed);
   const hasFailed = entry.type === "turn-end" && entry.status === "failed";
   if (hasFailed && turn && leavesDeadLetter(state, turn) && deadLetters.length < MAX_DEAD_LETTERS)
     state.deadLetters = [...deadLetters, turn.id];
+}
+
+/** Tells the model that the reminders of a postponed turn are late. A prompt that the model has answered must stay as it was. */
+function delayReminders({ jobs }: State, { inputs, steps }: RunningTurn, until: number): void {
+  const [report] = inputs;
+  if (report?.type !== "report" || !report.note || steps.some(({ type }) => type === "reply"))
+    return;
+  const records = (report.jobs ?? []).flatMap((id) => jobs?.records.get(id) ?? []);
+  inputs[0] = { ...report, note: withLateness(report.note, records, until) };
 }
