@@ -96,8 +96,18 @@ export async function hostRecorded<Input = string, Output = string>(
   const run = async (asked: unknown, context: TaskContext) =>
     (await follow({ input: asked }, context)).output as never;
   runningHandler.followers.add(run);
-  opened.use(await hostGraph(mesh, graph, lease === undefined ? {} : { lease }));
-  opened.use(await mesh.host(contract, { run }));
+  const haltsWith = { agent: name, capability: "run" };
+  const runs = opened.use(
+    await hostGraph(mesh, graph, { haltsWith, ...(lease !== undefined && { lease }) }),
+  );
+  const tasks = opened.use(await mesh.host(contract, { run }));
+  opened.defer(async () => {
+    // Other hosts would start new runs here while the tasks drain. A sole host keeps the graph, so that its tasks can end.
+    const hasPeers = mesh.agents
+      .list(name)
+      .some(({ instance }) => instance !== tasks.info.instance);
+    if (hasPeers) await Promise.all([tasks.drain(), runs.drain()]);
+  });
   const kept = opened.move();
   return {
     contract: contract as HostedAgent<Input, Output>["contract"],

@@ -109,9 +109,12 @@ export class Route {
    * A few calls may never open the breaker, so a probe then tells an outage from a request that makes the provider fail.
    */
   async #error(group: string, candidates: Candidates, call: Call, streams: boolean) {
-    const reported = call.time.unattended && candidates.failureToReport();
+    const { unattended, durable } = call.time;
+    const reported = (unattended || durable) && candidates.failureToReport();
     if (!reported) return candidates.error(group);
     const { deployment, failure } = reported;
+    // A caller may be waiting for other durable work, so its failures count until the breaker opens. A failed trial does not.
+    if (!unattended && !deployment.breaker.refuses) return candidates.error(group);
     // The provider bills an answer that it has begun, so the work's attempts must limit those.
     const isBilled = failure.begun || failure.kind === "stream" || failure.kind === "stall";
     if (failure.rule.breaker !== "failure" || failure.busy || failure.ofRequest || isBilled)

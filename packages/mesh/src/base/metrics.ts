@@ -279,7 +279,7 @@ export interface Pause {
 
 const WORK_LABELS = ["kind", "owner", "state"];
 
-/** Measures the work of this process that no queue shows: how much of it runs or waits, for what, and since when. @internal */
+/** Measures the work of this process: how much of it runs or waits, for what, and since when. @internal */
 export class OpenWork {
   readonly #entries = new ChurnSet<WorkEntry>();
   readonly #count: CellFamily;

@@ -183,7 +183,9 @@ export class Hosting {
     keep: (store: ThreadStore) => ThreadKeeper,
     options: EntityHostOptions,
   ): Promise<Hosted> {
-    this.#context.requireNotClosing();
+    const { halts } = this.#context.requireNotClosing();
+    if (options.haltsWith) halts.owners.set(contract.name, options.haltsWith);
+    else halts.owners.delete(contract.name);
     const store = new ThreadStore(this.#context.entities.servicesOf(contract.name), contract);
     const keeper = keep(store);
     const maker: PartitionMaker = {

@@ -41,6 +41,8 @@ export class Halts {
   active = false;
   /** Whether this process hosts an agent. */
   hosts: (agent: string) => boolean = () => false;
+  /** For a graph that only executes the tasks of one capability: that capability, whose halts stop the graph too. */
+  readonly owners = new Map<string, Required<HaltTarget>>();
   pauses: Orders["pauses"] = [];
   scheduled: Orders["scheduled"] = [];
   canaries: Orders["canaries"] = [];
@@ -68,7 +70,9 @@ export class Halts {
 
   /** The broadest halt that covers a capability, or that covers the whole agent if no capability is given. */
   of(agent: string, capability?: string): Halt | undefined {
-    return this.active ? this.#list.find((halt) => covers(halt, agent, capability)) : undefined;
+    return this.active
+      ? this.#list.find((halt) => this.#covers(halt, agent, capability))
+      : undefined;
   }
 
   /** True if no task of a capability may begin: it is halted, or its queue is paused. */
@@ -88,7 +92,7 @@ export class Halts {
    * @param repeatable true if the work is safe to retry
    */
   stop(agent: string, capability?: string, repeatable = false): MeshError | undefined {
-    const halt = this.#list.find((one) => !one.finish && covers(one, agent, capability));
+    const halt = this.#list.find((one) => !one.finish && this.#covers(one, agent, capability));
     return halt && haltedError(`${nameOf(agent, capability)} is canceled`, halt, repeatable);
   }
 
@@ -123,6 +127,14 @@ export class Halts {
     const ignore = this.watch(changed.resolve);
     await raceSignal(changed.promise, signal).catch(() => undefined);
     ignore();
+  }
+
+  #covers(halt: Halt, agent: string, capability: string | undefined): boolean {
+    // A task that may finish needs its whole run.
+    const owner = halt.finish ? undefined : this.owners.get(agent);
+    return (
+      covers(halt, agent, capability) || (!!owner && covers(halt, owner.agent, owner.capability))
+    );
   }
 
   #isOfProcess({ agent, capability }: Halt): boolean {

@@ -16,6 +16,8 @@ export interface GraphHostOptions {
   readonly weight?: number;
   /** How long a drain waits for running nodes. Default: 30 s, and 5 min for a node that is in an effect or waits for a model. */
   readonly drainTimeout?: Duration;
+  /** @internal The capability whose tasks are the only source of these threads. A halt of it stops them too. */
+  readonly haltsWith?: { readonly agent: string; readonly capability: string };
 }
 
 /** The part of a mesh that is needed to host graphs and to call hosted graphs. */

@@ -8,4 +8,6 @@ export interface EntityHostOptions {
   readonly passivateAfter?: Duration;
   /** How long a drain waits for running commands. Default 30 s, and 5 min for a command that waits for a model. */
   readonly drainTimeout?: Duration;
+  /** @internal The capability whose tasks are the only source of these threads. A halt of it stops them too. */
+  readonly haltsWith?: { readonly agent: string; readonly capability: string };
 }

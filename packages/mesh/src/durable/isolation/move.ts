@@ -14,13 +14,11 @@ import {
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
 import { LETTER, originOf } from "../tasks/dead-letter.ts";
 import {
-  UNREADABLE,
-  EVENT,
   HISTORY,
   INPUT,
   ORIGIN,
   RECHECK,
-  RETRY,
+  KEPT_HEADERS,
   STACK,
   START,
   headersOf,
@@ -128,17 +126,7 @@ export class Move {
     // Requeue a task that flow control is holding back, so that it asks to start again in the new stream.
     const unparked = parkedAt(task.subject) && task.header(TARGET);
     const schedule = unparked ? [] : ["Nats-Schedule", TARGET];
-    const headers = headersOf(
-      task,
-      HISTORY,
-      STACK,
-      RETRY,
-      INPUT,
-      EVENT,
-      UNREADABLE,
-      START,
-      ...schedule,
-    );
+    const headers = headersOf(task, HISTORY, STACK, ...KEPT_HEADERS, START, ...schedule);
     headers[RECHECK] = "1";
     if (headers[TARGET]) headers[TARGET] = await this.#queueOf(own, headers[TARGET]);
     const expect = { sequence: 0, subject: own.runtime.subjects.task(agent, "*", "*", "*", id) };

@@ -31,6 +31,7 @@ export class ScheduledWork implements Work {
     if ("graph" in target) return this.#run(schedule, key, input);
     const task = await this.#session.tasks.submitByName(target.agent, target.capability, input, {
       key: `schedule:${key}`,
+      unattended: true,
       anyInput: true,
       timeout: "reference" in schedule && schedule.reference ? LARGE_TIMEOUT_MS : TIMEOUT_MS,
       ...(about && { about }),

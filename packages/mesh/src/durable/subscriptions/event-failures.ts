@@ -75,6 +75,7 @@ export class EventFailures {
         ? "the event is postponed, which uses up no delivery"
         : "subscriber failed, the event will be delivered again";
       log[isPostponedAgain ? "debug" : "warn"]({ err: error, ...about }, text);
+      if (next.refusals) metrics.work.waiting("subscriber", subscription, next);
       await event.note();
       return next.refusals ? next.delayMs : nakAfter(next.delayMs);
     }

@@ -40,6 +40,7 @@ export class Executions {
   readonly #runtime: Runtime;
   readonly #letters: EventLetters;
   readonly #topic: Topic;
+  readonly #name: string;
   readonly #handler: NamedEventHandler<Topic>;
   readonly #outcomes: Outcomes;
   readonly #receivedCell: Cell;
@@ -59,6 +60,7 @@ export class Executions {
     this.#runtime = services.runtime;
     this.#letters = letters;
     this.#topic = topic;
+    this.#name = options.name;
     this.#handler = handler;
     this.#outcomes = outcomes;
     this.#receivedCell = this.#runtime.metrics.received.with({ topic: topic.name });
@@ -174,9 +176,16 @@ export class Executions {
       );
       if (!isThenable(result)) return this.#returned(execution);
       this.#running.add(execution);
+      const ended = this.#runtime.metrics.work.running("subscriber", this.#name);
       execution.handling = result.then(
-        () => this.#returned(execution),
-        (error: unknown) => this.#threw(execution, error),
+        () => {
+          ended();
+          this.#returned(execution);
+        },
+        (error: unknown) => {
+          ended();
+          this.#threw(execution, error);
+        },
       );
     } catch (error) {
       this.#threw(execution, error);

@@ -15,14 +15,11 @@ import { ifReadable } from "../../base/expected-errors.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import {
   ABOUT,
-  UNREADABLE,
-  EVENT,
   HISTORY,
-  INPUT,
   MESSAGE,
   ORIGIN,
   REASON,
-  RETRY,
+  KEPT_HEADERS,
   STACK,
   parseHistory,
   taskFields,
@@ -41,18 +38,7 @@ import type { TaskServices } from "./services.ts";
 import { isEncrypted } from "../../base/personal-key.ts";
 
 /** The headers of a dead letter. */
-export const LETTER = [
-  REASON,
-  MESSAGE,
-  HISTORY,
-  STACK,
-  ORIGIN,
-  RETRY,
-  INPUT,
-  EVENT,
-  UNREADABLE,
-  ABOUT,
-];
+export const LETTER = [REASON, MESSAGE, HISTORY, STACK, ORIGIN, ...KEPT_HEADERS, ABOUT];
 
 /** Work that has failed for good. */
 export interface DeadLetter {

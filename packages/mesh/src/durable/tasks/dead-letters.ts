@@ -19,11 +19,11 @@ import { newId } from "../../runtime/runtime.ts";
 import type { TaskHandle } from "./handle.ts";
 import {
   ABOUT,
-  UNREADABLE,
   EVENT,
-  INPUT,
   RECHECK,
+  KEPT_HEADERS,
   RETRY,
+  UNATTENDED,
   finalState,
   readResult,
   headersOf,
@@ -149,15 +149,16 @@ export class StoredLetters {
     // Step 4: queue the task.
     if (next) {
       const subject = queue.slice(0, -id.length) + next.id;
-      await this.#queue(next.id, subject, next.bytes, headersOf(letter, RETRY, EVENT), next.blob);
+      await this.#queue(
+        next.id,
+        subject,
+        next.bytes,
+        headersOf(letter, RETRY, EVENT, UNATTENDED),
+        next.blob,
+      );
     } else {
       const bytes = Uint8Array.from(firstAttempt(letter));
-      await this.#queue(
-        id,
-        origin,
-        bytes,
-        headersOf(letter, RETRY, INPUT, EVENT, UNREADABLE, ABOUT),
-      );
+      await this.#queue(id, origin, bytes, headersOf(letter, ...KEPT_HEADERS, ABOUT));
     }
     runtime.audit?.record({
       action: "task.retry",

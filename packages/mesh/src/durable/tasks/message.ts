@@ -27,6 +27,9 @@ export const START = "Plexus-Start"; // the submitted `delay` or `at`, for a tas
 export const FLOW = "Plexus-Flow"; // the flow key and arrival time of a task that flow control has held back
 export const EVENT = "Plexus-Event"; // JSON of the event that the task handles
 export const UNREADABLE = "Plexus-Unreadable"; // why the task's event cannot be read; only a retry with another input drops this
+export const UNATTENDED = "Plexus-Unattended"; // present if a schedule has submitted the task
+/** The headers that a task keeps through its attempts and as a dead letter. */
+export const KEPT_HEADERS = [RETRY, INPUT, EVENT, UNREADABLE, UNATTENDED];
 export { RECHECK } from "../../transport/stores/task-lane.ts";
 export const REASON = "Plexus-Reason"; // the error code of a dead letter
 export const MESSAGE = "Plexus-Message"; // the error message of a dead letter
@@ -49,7 +52,12 @@ export function headersOf(
 
 /** Returns the headers to copy when a task is requeued as the same attempt. */
 export function carriedHeaders(task: Pick<StoredMessage, "header">): Record<string, string> {
-  return headersOf(task, HISTORY, STACK, RETRY, INPUT, EVENT, UNREADABLE, START, FLOW);
+  return headersOf(task, HISTORY, STACK, ...KEPT_HEADERS, START, FLOW);
+}
+
+/** True if an event or a schedule has started the task, so that no caller waits for its result. */
+export function isUnattended(task: Pick<StoredMessage, "header">): boolean {
+  return Boolean(task.header(EVENT)) || Boolean(task.header(UNATTENDED));
 }
 
 /** The event that a queued task or a dead letter handles, if any. */

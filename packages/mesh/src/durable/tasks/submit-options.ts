@@ -55,6 +55,8 @@ export interface SubmitOptions {
   readonly detached?: boolean;
   /** A budget that the task shares with all the work that it causes. */
   readonly budget?: Budget;
+  /** @internal No caller waits for the result, so the task waits for a provider or for a budget that renews. */
+  readonly unattended?: boolean;
 }
 
 /** Returns the `about` option as a subject token. Throws `INVALID_CONTRACT` unless the agent is `forgettable`. */

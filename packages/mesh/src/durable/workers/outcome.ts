@@ -17,7 +17,6 @@ import { nowMs, nowUs } from "../../base/clock.ts";
 import { brokerTime } from "../../transport/jetstream/broker-time.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import {
-  UNREADABLE,
   EVENT,
   FLOW,
   HISTORY,
@@ -26,6 +25,7 @@ import {
   ORIGIN,
   REASON,
   RECHECK,
+  KEPT_HEADERS,
   RETRY,
   deadlineOf,
   formatHistory,
@@ -33,6 +33,7 @@ import {
   resultFields,
   taskFields,
   headersOf,
+  isUnattended,
   type Encodable,
   type FailedAttempt,
   type TaskNotification,
@@ -138,7 +139,7 @@ export class TaskOutcome {
     const { error, accident = false } = outcome;
     const { attempt, delivered } = this.#run;
     const next = nextAttempt(
-      { error, accident, attempt, history: this.history(), awaited: !delivered.header(EVENT) },
+      { error, accident, attempt, history: this.history(), awaited: !isUnattended(delivered) },
       deadlineOf(envelope) - nowMs(),
       submittedPolicy(delivered.headers?.get(RETRY)) ?? policy,
     );
@@ -153,6 +154,8 @@ export class TaskOutcome {
     const { services, agent } = this.#run.owner;
     const { capability } = this.#run.address;
     if (!following.refusals) logFailure(this.#run, error, following.delayMs);
+    else if (following.waitsFor !== "answer" && following.waitsFor !== "capacity")
+      services.runtime.metrics.work.waiting("task", agent, following);
     const isStored = await this.#requeue(error, envelope, following);
     if (error.code !== "INPUT_REQUIRED")
       services.runtime.metrics.taskRetries.with({ agent, capability }).value++;
@@ -219,7 +222,7 @@ export class TaskOutcome {
       [RECHECK]: "1", // the task may be canceled while it is being requeued
       [HISTORY]: formatHistory(this.#historyWith(error, refusals)),
       ...(!refusals && stackHeader(this.#run, error)),
-      ...headersOf(this.#run.delivered, RETRY, INPUT, EVENT, UNREADABLE),
+      ...headersOf(this.#run.delivered, ...KEPT_HEADERS),
     };
     const message = { subject, data: next, headers };
     let writes = 0;
@@ -243,7 +246,7 @@ export class TaskOutcome {
       ...stackHeader(this.#run, error),
       [HISTORY]: formatHistory(this.#historyWith(error)),
       [ORIGIN]: this.#run.requeueTarget.origin,
-      ...headersOf(this.#run.delivered, RETRY, INPUT, EVENT, UNREADABLE),
+      ...headersOf(this.#run.delivered, ...KEPT_HEADERS),
     };
     const subject = runtime.subjects.dead(agent, capability, id);
     const { data } = this.#run.delivered;

@@ -98,7 +98,8 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
     this.instance = owner.instance;
     this.address = addressOf(delivered.subject);
     this.id = this.address.id;
-    this.slot = new Slot(owner.slots, this.address.capability, delivered.subject);
+    const measure = () => owner.services.runtime.metrics.work.running("task", owner.agent);
+    this.slot = new Slot(owner.slots, this.address.capability, delivered.subject, measure);
     this.ownership = new TaskOwnership(owner, this);
   }
 

@@ -5,7 +5,7 @@ import type { CancelLink } from "../tasks/cancel-links.ts";
 import { EffectRecords, type Recording } from "./effect-records.ts";
 import type { HandledEvent } from "../../messaging/calls/listener-context.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
-import { eventOf } from "../tasks/message.ts";
+import { eventOf, isUnattended } from "../tasks/message.ts";
 import { FollowUps } from "./follow-ups.ts";
 import type { Slot } from "./slot.ts";
 import type { TaskServices } from "../tasks/services.ts";
@@ -40,6 +40,7 @@ export class TaskScope extends Scope {
   ) {
     super(envelope, deadlineMs, log);
     this.durable = true;
+    this.unattended = isUnattended(execution.delivered);
     this.#services = services;
     this.#execution = execution;
     this.#tenant = tenantOfTask(envelope, execution.address.tenant);
@@ -92,7 +93,6 @@ export class TaskScope extends Scope {
 
   /** Runs a listener's handler, so that what it publishes, submits or commands takes effect once. */
   withFollowUps(handler: () => unknown): Promise<unknown> {
-    this.unattended = true;
     return (this.#followUps = new FollowUps(this, () => this.#records)).handle(handler);
   }
 

@@ -29,8 +29,13 @@ export class Slot {
   /** Resumes the handler that is waiting for a slot. */
   #resume: (() => void) | undefined;
   #asked = false;
+  readonly #measure: () => () => void;
+  #endMeasure: () => void;
 
-  constructor(slots: Slots, capability: string, subject: string) {
+  /** @param measure starts to measure how long the slot is held, so that a handler that only waits does not seem to hang */
+  constructor(slots: Slots, capability: string, subject: string, measure: () => () => void) {
+    this.#measure = measure;
+    this.#endMeasure = measure();
     this.#slots = slots;
     this.capability = capability;
     this.subject = subject;
@@ -64,6 +69,7 @@ export class Slot {
     this.#continue(); // a new wait ends any wait for a slot, since the handler is idle again
     if (this.#state === "held") {
       this.#state = "vacated";
+      this.#endMeasure();
       this.#slots.vacate(this);
     }
     if (task !== undefined) this.#slots.awaits(this);
@@ -79,6 +85,7 @@ export class Slot {
     if (this.#state === "over") return;
     const held = this.#state === "held";
     this.#state = "over";
+    if (held) this.#endMeasure();
     this.#slots.leave(this, held);
     this.#continue();
   }
@@ -88,6 +95,7 @@ export class Slot {
     this.#asked = false;
     if (this.#resume === undefined) return false;
     this.#state = "held";
+    this.#endMeasure = this.#measure();
     this.#continue();
     return true;
   }
