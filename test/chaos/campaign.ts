@@ -6,6 +6,8 @@ export interface CampaignOptions {
   readonly scale: number;
   /** Only these of its {@link Campaign.faults}. Default: all. */
   readonly faults?: readonly string[] | undefined;
+  /** How long the fault lasts, for a campaign with one long fault. */
+  readonly seconds?: number | undefined;
   readonly log: (line: string) => void;
 }
 

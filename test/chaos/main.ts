@@ -9,6 +9,7 @@ import { graphCampaign } from "./graphs.ts";
 import { jobCampaign } from "./job-trees/campaign.ts";
 import { linearizabilityCampaign } from "./linearizability.ts";
 import { livingHostCampaign } from "./living-hosts.ts";
+import { outageCampaign } from "./outage.ts";
 import { rateLimitCampaign } from "./rate-limit.ts";
 import { recoveryCampaign } from "./recovery.ts";
 import { simulatedReplicas } from "./replica-schedules.ts";
@@ -44,23 +45,25 @@ const campaigns: Record<string, Campaign> = {
   agents: agentCampaign,
   jobs: jobCampaign,
   rules: ruleCampaign,
+  outage: outageCampaign,
   failing: failingCampaign,
   "rate-limit": rateLimitCampaign,
   tests: fullTests,
 };
 
 const width = Math.max(...Object.keys(campaigns).map((name) => name.length));
-const usage = `Usage: npm run chaos [-- name…] [--seed <n>] [--scale <0…1>] [--faults <kind,…>] [--json]
+const usage = `Usage: npm run chaos [-- name…] [--seed <n>] [--scale <0…1>] [--faults <kind,…>] [--seconds <n>] [--json]
 
 ${Object.entries(campaigns)
   .map(([name, { summary }]) => `  ${name.padEnd(width)}  ${summary}`)
   .join("\n")}
 
 All of them unless some are named; --scale 0.1 runs a tenth of each. Exits 1 when a promise does not hold.
+--seconds is the length of the outage in the campaign of that name.
 --faults chooses kinds of fault for agents: ${agentCampaign.faults?.join(", ")};
 for events: ${eventCampaign.faults?.join(", ")};
 for living-hosts: ${livingHostCampaign.faults?.join(", ")};
-for rules, rows and kinds of work: ${ruleCampaign.faults?.join(", ")};
+for rules, rows and kinds of work, of which outage takes the kinds: ${ruleCampaign.faults?.join(", ")};
 and for stalled-callers: ${stalledCallerCampaign.faults?.join(", ")}.`;
 
 /** Undefined when the command line makes no sense. */
@@ -72,6 +75,7 @@ function readArguments() {
         seed: { type: "string", default: String(Date.now() % 1_000_000) },
         scale: { type: "string", default: "1" },
         faults: { type: "string" },
+        seconds: { type: "string" },
         json: { type: "boolean", default: false },
         help: { type: "boolean", default: false },
       },
@@ -84,7 +88,9 @@ function readArguments() {
     const isKnown = (fault: string) =>
       names.every((name) => campaigns[name]!.faults?.includes(fault));
     if (faults?.every(isKnown) === false) return undefined;
-    return { names, seed, scale, faults, json: values.json, help: values.help };
+    const seconds = values.seconds === undefined ? undefined : Number(values.seconds);
+    if (seconds !== undefined && !(seconds > 0 && names.includes("outage"))) return undefined;
+    return { names, seed, scale, faults, seconds, json: values.json, help: values.help };
   } catch {
     return undefined;
   }
@@ -95,11 +101,17 @@ if (chosen === undefined || chosen.help) {
   console.error(usage);
   process.exitCode = chosen?.help ? 0 : 2;
 } else {
-  const { names, seed, scale, faults, json } = chosen;
+  const { names, seed, scale, faults, seconds, json } = chosen;
   for (const name of names) {
     const log = (line: string): void => console.error(`chaos ${name}: ${line}`);
     log(`seed ${seed}`);
-    const { ok, lines, figures } = await campaigns[name]!.run({ seed, scale, faults, log });
+    const { ok, lines, figures } = await campaigns[name]!.run({
+      seed,
+      scale,
+      faults,
+      seconds,
+      log,
+    });
     if (json) console.log(JSON.stringify({ chaos: name, seed, ok, ...figures }));
     else console.log([name, ...lines, ok ? "ok" : "FAILED", ""].join("\n"));
     if (!ok) process.exitCode = 1;

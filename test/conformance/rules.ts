@@ -6,7 +6,6 @@ import type { NodeProcess } from "@plexus/testing";
 import type { Cell } from "./cell.ts";
 import { Errands, Host } from "./host.ts";
 import type { RuleName } from "./kind.ts";
-import type { Received } from "./provider.ts";
 
 /** A row of the table in docs/guarantees.md, with the check that every kind of work must pass. */
 interface Rule {
@@ -141,7 +140,7 @@ export const RULES: Readonly<Record<RuleName, Rule>> = {
   },
   suspect: {
     when: "Its host dies again.",
-    work: "is a suspect, and runs apart from other suspects",
+    work: "is a suspect, and runs in ever smaller groups until it is alone",
     async check(cell) {
       const { provider, row } = cell;
       const first = await replace(cell, "a");
@@ -151,17 +150,21 @@ export const RULES: Readonly<Record<RuleName, Rule>> = {
       await cell.until("continue on the second host", () => provider.of(piece, "second")[1]);
       await sleep(1_000);
       const cells = await row.together(cell, async (all) => all);
-      const isOpen = ({ host, end }: Received) => host === "c" && !end;
-      const beside = new Set<string>();
-      provider.treat = ({ host, step, at }) => {
-        if (host !== "c") return "hold";
-        for (const other of cells)
-          if (other !== cell && other.provider.received.some(isOpen)) beside.add(other.key);
-        return step === "second" && Date.now() < at + 400 ? "hold" : undefined;
+      // A suspect keeps the others waiting for 5 s at most, which a slow machine may reach.
+      const isOnTrial = ({ provider: { received } }: Cell): boolean => {
+        const own = received.filter(({ host }) => host === "c");
+        return own.some(({ end }) => !end) && Date.now() < own[0]!.at + 1_000;
       };
-      await replace(cell, "c", second);
+      let most = 0;
+      provider.treat = ({ host, step, at }) => {
+        most = Math.max(most, cells.filter(isOnTrial).length);
+        return step === "second" && (host !== "c" || Date.now() < at + 700) ? "hold" : undefined;
+      };
+      const third = await replace(cell, "c", second);
       await cell.allDone();
-      assert(beside.size === 0, `it ran beside ${[...beside].join(", ")}`);
+      const named = new RegExp(`${cell.kind.name}.* is suspected`);
+      assert(named.test(third.stderr()), "its host did not name it as a suspect");
+      assert(most <= Math.ceil(cells.length / 4), `${most} suspects ran together`);
     },
   },
   guilty: {
@@ -198,8 +201,8 @@ export const RULES: Readonly<Record<RuleName, Rule>> = {
     when: "Its host lacks its code or schema, and another has it.",
     work: "goes to that host",
     async check(cell) {
-      await cell.host("a", { old: true, hasty: true });
-      await cell.host("b", { hasty: true });
+      await cell.host("a", { old: true });
+      await cell.host("b");
       await cell.row.together(cell, () => sleep(2_000)); // the hosts divide the partitions
       for (let index = 0; index < 8; index++) await cell.start(String(index), "novel");
       await cell.allDone();
