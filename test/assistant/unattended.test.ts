@@ -97,6 +97,23 @@ describe("a turn that nobody waits for", () => {
     expect(await letters()).toEqual([]);
   });
 
+  it("waits if its check meets a rate limit", async () => {
+    const { chat, untilPostponed } = await open({ checks: { before: failIfTroubled } });
+    trouble = FOR_AN_HOUR;
+    await chat.send("Invoice 7", EVENT).accepted;
+    await untilPostponed();
+    expect(rig.provider.calls).toEqual([]);
+  });
+
+  it("tells the model that its reminder is late", async () => {
+    let turns = 0;
+    const instructions = () => (++turns === 2 ? Promise.reject(new Error("Once.")) : "Work.");
+    const { chat } = await open({ reminders: true, instructions });
+    await chat.send(orders([["set_reminder", { note: "Tea", delay: "1ms" }]])).result;
+    await untilJobs(chat, "completed");
+    expect(await lastText(chat)).toMatch(/Tea.*reaches you late/s);
+  });
+
   it("is listed as busy while it waits, and can be stopped", async () => {
     const { mesh, chat, untilPostponed, ends } = await open();
     trouble = FOR_AN_HOUR;

@@ -15,7 +15,7 @@ import type { TurnContext } from "../turn/context.ts";
 import { FREE } from "../turn/turn-end.ts";
 
 const INTERRUPTED =
-  "A failure has interrupted your work on the following. Finish it now. Calls that have a result above stay done, so do not repeat them.";
+  "A failure has interrupted your work on the following, so it is late. Finish it now. Calls that have a result above stay done, so do not repeat them.";
 
 /** The fields of an input that takes up the work of an unfinished turn. The id deduplicates it. */
 export function resuming(turn: RunningTurn) {

@@ -1,4 +1,4 @@
-import { MeshError, withTimeout } from "@plexus/core";
+import { MeshError, runningHandler, toMeshError, withTimeout } from "@plexus/core";
 import { z } from "zod";
 import type { AssistantCheck } from "../options.ts";
 import { functionBounds, type TurnSetting } from "./setting.ts";
@@ -73,6 +73,17 @@ async function verdictOf<Subject>(
     // Only log the check's error: it may quote the text, and readers get the turn's error.
     const text = `A check of ${assistant.name} has failed, so nothing was let through.`;
     mesh.log.warn({ err, assistant: assistant.name, conversation: thread }, text);
-    throw new MeshError("AGENT_FAILED", `${text} The log of its host says why.`);
+    throw failureOf(toMeshError(err), `${text} The log of its host says why.`);
   }
+}
+
+/** The error of a turn whose check has failed. For an unattended turn it keeps what decides between a wait and another attempt. */
+function failureOf(thrown: MeshError, text: string): MeshError {
+  if (!runningHandler.inUnattendedStep()) return new MeshError("AGENT_FAILED", text);
+  const { code, retryable, details } = thrown;
+  const { retryAfterMs, renewsAt, neverFits, broker } = Object(details) as Record<string, unknown>;
+  return new MeshError(code, text, {
+    retryable: retryable || code === "AGENT_FAILED",
+    details: { retryAfterMs, renewsAt, neverFits, broker },
+  });
 }
