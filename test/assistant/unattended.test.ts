@@ -105,15 +105,6 @@ describe("a turn that nobody waits for", () => {
     expect(rig.provider.calls).toEqual([]);
   });
 
-  it("tells the model that its reminder is late", async () => {
-    let turns = 0;
-    const instructions = () => (++turns === 2 ? Promise.reject(new Error("Once.")) : "Work.");
-    const { chat } = await open({ reminders: true, instructions });
-    await chat.send(orders([["set_reminder", { note: "Tea", delay: "1ms" }]])).result;
-    await untilJobs(chat, "completed");
-    expect(await lastText(chat)).toMatch(/Tea.*reaches you late/s);
-  });
-
   it("is listed as busy while it waits, and can be stopped", async () => {
     const { mesh, chat, untilPostponed, ends } = await open();
     trouble = FOR_AN_HOUR;

@@ -20,6 +20,7 @@ export const WAITING = [
   "assistant/teams",
   "assistant/deploys",
   "assistant/elections",
+  "assistant/unattended",
   "drained-model-calls",
   "assistant/route-streams",
   "stopped-hosts",

@@ -173,13 +173,12 @@ function assertQueueCapacity({ state }: OwnedLog, size: MessageSize): void {
 }
 
 /** Captures the budgets and the trace of the running command, so that they apply to its turn in whichever process runs the turn. */
-function request({ awaitsJobs, unattended, caller }: Partial<CommandInput<"send">> = {}): Pick<
+function request({ awaitsJobs, unattended }: Partial<CommandInput<"send">> = {}): Pick<
   MessageEntry,
   "request"
 > {
   const [budgets, trace] = [runningHandler.modelBudgets(), tracing.sampled()];
-  // A person's message begins a new chain.
-  const chain = (unattended || caller) && runningHandler.chain();
+  const chain = runningHandler.chain();
   const more = {
     ...(trace && { trace }),
     ...(chain && { chain }),

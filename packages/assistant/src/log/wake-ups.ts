@@ -10,7 +10,7 @@ const LONG_WAIT_MS = { reminder: 750, tool: 60_000, capability: 60_000, assistan
 export const LIMIT_REACHED =
   "The limit of background work for one message has been reached, so no further job was started. Send a new message to go on.";
 
-/** The request of the turn that a job's result starts. A long wait begins a new chain of messages and a new count of jobs. */
+/** The request of the turn that a job's result starts. A long wait renews the default limits, but no budget that the user has set. */
 export function requestOfWakeUp({ job, work }: JobRecord): TurnRequest {
   const {
     chain,
@@ -19,9 +19,13 @@ export function requestOfWakeUp({ job, work }: JobRecord): TurnRequest {
   } = work!.request ?? {};
   const waitedMs = job.dueAt ? job.dueAt - job.askedAt : job.endedAt! - job.startedAt!;
   const wakeUps = cycle.wakeUps + 1;
-  if (job.status === "completed" && waitedMs >= LONG_WAIT_MS[job.kind])
-    return { ...rest, cycle: { tree: `${work!.turn}-${job.id}`, wakeUps, quick: 0 } };
-  return { ...rest, ...(chain && { chain }), cycle: { ...cycle, wakeUps, quick: cycle.quick + 1 } };
+  const left = chain?.hopsLeft !== undefined && { hopsLeft: Math.max(0, chain.hopsLeft - 1) };
+  if (job.status === "completed" && waitedMs >= LONG_WAIT_MS[job.kind]) {
+    const fresh = { tree: `${work!.turn}-${job.id}`, wakeUps, quick: 0 };
+    return { ...rest, ...(left && { chain: { hops: 0, trail: [], ...left } }), cycle: fresh };
+  }
+  const counted = { ...cycle, wakeUps, quick: cycle.quick + 1 };
+  return { ...rest, ...(chain && { chain: { ...chain, ...left } }), cycle: counted };
 }
 
 /** The reply that tells the user of a reached limit, which the model may have kept to itself. */

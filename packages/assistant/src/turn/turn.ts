@@ -29,6 +29,8 @@ export async function runTurn(served: Served, context: TurnContext): Promise<Tur
   const forgettable = context.about !== undefined;
   const setting = { ...served, ...context, conversation: conversationAt(thread) };
   const { budgets = [], trace: parent, chain } = requestOf(turn) ?? {};
+  // The hops of a request do not limit the answer to a person, but only the work that this answer starts in the background.
+  const inherited = isUnattended(turn) || context.state.caller ? chain : undefined;
   const describe = () => ({
     name: `invoke_agent ${name}`,
     attributes: {
@@ -49,7 +51,7 @@ export async function runTurn(served: Served, context: TurnContext): Promise<Tur
   const outcome = await runningHandler.within(
     budgets,
     () => (span ? span.run(work) : work()),
-    chain,
+    inherited,
   );
   if ("error" in outcome) span?.fail(outcome.error);
   else span?.end();
