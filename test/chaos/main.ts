@@ -1,5 +1,6 @@
 import { parseArgs } from "node:util";
 import { autoscaleCampaign } from "./autoscale/campaign.ts";
+import { backupCampaign } from "./backups/campaign.ts";
 import type { Campaign } from "./campaign.ts";
 import { crewCampaign } from "./crew/campaign.ts";
 import { eventCampaign } from "./events/campaign.ts";
@@ -29,6 +30,7 @@ const campaigns: Record<string, Campaign> = {
   "tasks-cluster": taskCampaign("cluster"),
   "stalled-callers": stalledCallerCampaign,
   events: eventCampaign,
+  backups: backupCampaign,
   recovery: recoveryCampaign,
   schedules: scheduleCampaign,
   autoscale: autoscaleCampaign,

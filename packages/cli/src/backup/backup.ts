@@ -4,7 +4,7 @@ import { brokerAccess } from "../arguments/broker-access.ts";
 import { meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
 import { interruptible } from "../terminal/interrupt.ts";
 import { oneLine, print, printJson } from "../terminal/output.ts";
-import { hasBucket, progressNote, sizeOf } from "./report.ts";
+import { hasBucket, noteMissed, progressNote, sizeOf } from "./report.ts";
 
 /** `plexus backup` */
 export function backupCommand(): Command {
@@ -20,6 +20,7 @@ export function backupCommand(): Command {
       const made = await interruptible((signal) =>
         backUpMesh(mesh, folder, access, { signal, onProgress }),
       );
+      noteMissed(made);
       if (options.json) return printJson(made);
       print(oneLine(`Mesh ${mesh} is backed up in ${folder}, and verified: ${sizeOf(made)}.`));
       print(`It holds all that was confirmed before ${made.began}.`);

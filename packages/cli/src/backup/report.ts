@@ -27,7 +27,17 @@ export function sizeOf({ streams, bytes }: BackupSummary): string {
   return `${plural(streams.length, "stream")}, ${formatBytes(Math.max(bytes, 1_024))}`;
 }
 
-/** Whether a backup has a key-value bucket with this name prefix. Both prefixes name buckets that hold cryptographic keys. */
-export function hasBucket({ mesh, streams }: BackupSummary, prefix: "+trust" | "keys~"): boolean {
+/** Warns of a backup that does not show one instant. */
+export function noteMissed({ instant }: BackupSummary): void {
+  if (!instant?.missedIn.length) return;
+  const text = `The backup could not follow the writes to ${instant.missedIn.join(", ")}, so work that went on during it may be incomplete. A backup of a busy mesh needs a user that may update the mesh's streams and subscribe to its subjects.`;
+  note(oneLine(text));
+}
+
+/** Whether a backup has a key-value bucket with this name prefix. */
+export function hasBucket(
+  { mesh, streams }: BackupSummary,
+  prefix: "+trust" | "+tokens" | "keys~",
+): boolean {
   return streams.some(({ stream }) => stream.startsWith(`KV_${mesh}-${prefix}`));
 }

@@ -5,10 +5,11 @@ import { brokerAccess } from "../arguments/broker-access.ts";
 import { meshCommand, type MeshOptions } from "../arguments/mesh-options.ts";
 import { interruptible } from "../terminal/interrupt.ts";
 import { note, oneLine, print, printJson } from "../terminal/output.ts";
-import { hasBucket, progressNote, sizeOf } from "./report.ts";
+import { hasBucket, noteMissed, progressNote, sizeOf } from "./report.ts";
 
 interface RestoreOptions extends MeshOptions {
   readonly check?: true;
+  readonly endSessions?: true;
 }
 
 const UNVOUCHED =
@@ -19,6 +20,7 @@ export function restoreCommand(): Command {
   return meshCommand("restore", "bring a backup into a broker or cluster that lacks its mesh")
     .argument("<folder>", "what plexus backup has written")
     .option("--check", "only verify the backup; this needs no broker")
+    .option("--end-sessions", "end all sessions, as those revoked since the backup are valid again")
     .addHelpText(
       "after",
       "\nStart the mesh's processes afterwards. A restore that was broken off can be repeated. Progress goes to stderr.",
@@ -31,6 +33,7 @@ export function restoreCommand(): Command {
 async function check(folder: string, { json }: RestoreOptions): Promise<void> {
   const onProgress = progressNote(json);
   const found = await interruptible((signal) => verifyBackup(folder, { signal, onProgress }));
+  noteMissed(found);
   if (json) return printJson(found);
   print(
     oneLine(`The backup of mesh ${found.mesh} from ${found.began} is whole: ${sizeOf(found)}.`),
@@ -40,12 +43,18 @@ async function check(folder: string, { json }: RestoreOptions): Promise<void> {
 async function restore(folder: string, options: RestoreOptions): Promise<void> {
   const { mesh, access } = brokerAccess(options);
   const onProgress = progressNote(options.json);
+  const { endSessions } = options;
   const identity = openIdentity({})?.first;
   const admin = identity && mayVouch(identity) ? identity : undefined;
   const done = await interruptible((signal) =>
-    restoreMesh(folder, access, { mesh, admin, signal, onProgress }),
+    restoreMesh(folder, access, { mesh, admin, endSessions, signal, onProgress }),
   );
   if (!admin && hasBucket(done, "+trust")) note(UNVOUCHED);
+  noteMissed(done);
+  const sessions = endSessions
+    ? "All sessions are ended, so their users must sign in again."
+    : `Sessions that were revoked since ${done.began} are valid again. Revoke them again, or restore into an empty broker with --end-sessions.`;
+  if (hasBucket(done, "+tokens")) note(oneLine(sessions));
   if (options.json) return printJson(done);
   print(
     oneLine(`Mesh ${done.mesh} is restored from its backup of ${done.began}: ${sizeOf(done)}.`),

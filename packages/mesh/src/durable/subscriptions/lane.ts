@@ -30,6 +30,7 @@ const NOTHING: Place = { sequence: 0, storedAt: 0 };
 /** One partition of a named subscription in one process. The broker delivers a partition's events one at a time. */
 export class Lane {
   readonly partition: number;
+  readonly restoredUpTo: number;
   /** The event being handled, followed by any that the broker delivered before it ended. */
   readonly events: OpenEvent[] = [];
   readonly #owner: LaneOwner;
@@ -51,7 +52,10 @@ export class Lane {
   constructor(
     owner: LaneOwner,
     services: TopicServices,
-    address: ConsumerAddress & { readonly epoch?: string | undefined },
+    address: ConsumerAddress & {
+      readonly epoch?: string | undefined;
+      readonly restoredUpTo?: number;
+    },
     partition: number,
   ) {
     this.#owner = owner;
@@ -59,6 +63,7 @@ export class Lane {
     this.#address = address;
     this.#epoch = address.epoch ?? "";
     this.partition = partition;
+    this.restoredUpTo = address.restoredUpTo ?? 0;
   }
 
   /** Starts pulling. */

@@ -12,6 +12,8 @@ const NOTE_MS = 5_000; // how long an event waits for its note to be stored
 /** The parts of its lane that an event uses. */
 interface Source {
   readonly partition: number;
+  /** The last sequence that a backup has brought. A restore forgets which of these events had been delivered. */
+  readonly restoredUpTo: number;
   epoch(): Promise<string>;
 }
 
@@ -70,7 +72,12 @@ export class OpenEvent implements Waiting {
 
   /** True if the handler may have run for this event before. */
   get repeated(): boolean {
-    return this.delivery.deliveries > 1 || this.partition === RETRIES || this.hasEffects;
+    return this.#mayHaveRecords || this.hasEffects;
+  }
+
+  get #mayHaveRecords(): boolean {
+    const { deliveries, sequence } = this.delivery;
+    return deliveries > 1 || this.partition === RETRIES || sequence <= this.#source.restoredUpTo;
   }
 
   start(): void {
@@ -94,7 +101,7 @@ export class OpenEvent implements Waiting {
   }
 
   async #load(): Promise<void> {
-    if (this.delivery.deliveries === 1 && this.partition !== RETRIES) return;
+    if (!this.#mayHaveRecords) return;
     const read = async () => this.records.read(await this.id());
     const { note, hasEffects = false } = (await this.records.look(read, () => this.ended)) ?? {};
     this.hasEffects ||= hasEffects;

@@ -1,8 +1,10 @@
 import { StorageType, type StreamInfo } from "@nats-io/jetstream";
 import { MeshError } from "@plexus/core";
 import { assertRestored } from "../streams/restore-mark.ts";
+import { Cut } from "./cut.ts";
 import { NewFolder, type Manifest, type SavedStream, type Write } from "./folder.ts";
-import { LATE, inOrder, isOfListener, kindOf, needsTail, type Kind } from "./order.ts";
+import { LiveFeeds } from "./live-feeds.ts";
+import { copyOf, inOrder, kindOf, overwrites, type Copy } from "./order.ts";
 import {
   Meter,
   summaryOf,
@@ -11,8 +13,11 @@ import {
   type BackupSummary,
 } from "./progress.ts";
 import { takeSnapshot } from "./snapshot.ts";
-import { readTail } from "./tail.ts";
+import { readTail, writeLines } from "./tail.ts";
 import { BackupConnection, type BrokerAccess } from "./backup-connection.ts";
+
+/** How many instants a backup tries, before it accepts one at which it has missed a message. */
+const TRIES = 8;
 
 /**
  * Backs up a mesh's on-disk streams into a new folder while the mesh keeps running, and verifies the files. A failed backup leaves no
@@ -34,7 +39,7 @@ export async function backUpMesh(
   }
   const folder = await NewFolder.make(path);
   try {
-    const streams = await new Taking(connection, folder, new Meter("backup", options)).all(found);
+    const copied = await new Taking(connection, folder, new Meter("backup", options)).all(found);
     const inMemory = found
       .filter(({ config }) => config.storage === StorageType.Memory)
       .map(({ config }) => config.name);
@@ -44,7 +49,7 @@ export async function backUpMesh(
       began,
       ended,
       server: connection.version,
-      streams,
+      ...copied,
       inMemory,
     };
     await verifyFiles(path, manifest, options);
@@ -61,13 +66,18 @@ export function isLasting(mesh: string, { config }: StreamInfo): boolean {
   return config.storage === StorageType.File && config.name !== `KV_${mesh}-registry`;
 }
 
-/** Copies the streams of a mesh, one after the other. */
+/** A stream that has been copied, up to the sequence `last`. */
+interface Taken {
+  readonly saved: SavedStream;
+  last: number;
+}
+
+/** Copies the streams of a mesh as they are at one instant. */
 class Taking {
   readonly #connection: BackupConnection;
   readonly #folder: NewFolder;
   readonly #meter: Meter;
-  /** The streams copied so far, each with its last copied sequence. */
-  readonly #taken = new Map<string, { saved: SavedStream; last: number }>();
+  readonly #taken = new Map<string, Taken>();
 
   constructor(connection: BackupConnection, folder: NewFolder, meter: Meter) {
     this.#connection = connection;
@@ -75,42 +85,120 @@ class Taking {
     this.#meter = meter;
   }
 
-  async all(found: readonly StreamInfo[]): Promise<SavedStream[]> {
+  async all(found: readonly StreamInfo[]): Promise<Pick<Manifest, "streams" | "instant">> {
     const connection = this.#connection;
-    const first = this.#missing(found);
-    for (const { config } of first) {
-      if (kindOf(connection.mesh, config.name) !== "keys")
-        await this.#take(config.name, first.length);
+    await this.#catchUp(found);
+    const { cut, missedIn, streams, tails, acknowledged } = await this.#findInstant();
+    for (const { taken, messages } of tails) {
+      const { config } = taken.saved;
+      const fill = (write: Write) => writeLines(messages, this.#counted(write));
+      if (messages.length > 0)
+        taken.saved.tails.push(await this.#folder.add(config.name, "tail", fill));
+      taken.last = messages.at(-1)?.sequence ?? taken.last;
+    }
+    for (const { config, state } of this.#only("extended", streams)) {
+      const kind = kindOf(connection.mesh, config.name);
+      const { saved, last } = this.#taken.get(config.name)!;
+      if (kind === "tasks" || kind === "commands") saved.reach = Math.max(last, state.last_seq);
+    }
+    for (const log of this.#only("trimmed", streams)) {
+      const { name } = log.config;
+      const end = await cut.endOf(log);
+      const { saved } = await this.#take(name, streams);
+      // Ask again, because a snapshot of nats-server 2.14 may hold more than it states.
+      if ((await connection.info(name)).state.last_seq > end) saved.end = end;
+      saved.acknowledged = acknowledged.get(name);
     }
     await this.#assertUncompacted();
-    for (const { saved } of this.#ofKind("commands"))
-      saved.reach = (await connection.info(saved.config.name)).state.last_seq;
-    for (const kind of LATE) {
-      // Dead letters and values were copied before the positions, so they need all their later messages.
-      const omits = kind === "tasks" || kind === "results" ? isOfListener : undefined;
-      for (const taken of this.#ofKind(kind)) await this.#tail(taken, omits);
+    const newest = await connection.own();
+    for (const { config } of this.#only("later", newest)) {
+      const taken = await this.#take(config.name, newest);
+      // A snapshot may have neither value of a key that is overwritten while it is taken.
+      if (overwrites(config)) await this.#tail(taken);
     }
-    for (const { saved, last } of this.#ofKind("tasks")) saved.reach = last;
-    const rest = this.#missing(await connection.own()); // the key buckets, and streams created during the backup
-    const streams = this.#taken.size + rest.length;
-    for (const { config } of rest) await this.#take(config.name, streams);
-    return [...this.#taken.values()].map(({ saved }) => saved);
+    const saved = [...this.#taken.values()].map((one) => one.saved);
+    return { streams: saved, instant: { at: cut.at, missedIn } };
   }
 
-  #missing(found: readonly StreamInfo[]): StreamInfo[] {
+  /** Tries instants until it has every message that was stored between its last reads and one of them. */
+  async #findInstant() {
+    const found = await this.#connection.own();
+    await this.#catchUp(found);
+    await using feeds = new LiveFeeds(
+      this.#connection,
+      found.map(({ config }) => config),
+    );
+    for (let tries = 1; ; tries++) {
+      feeds.clear();
+      const tried = await this.#tryInstant(feeds);
+      if (tried.missedIn.length === 0) return tried;
+      const extended = this.#only("extended", tried.streams);
+      if (tries === TRIES) {
+        // Without this read, a key whose value was missed could have no value at all.
+        for (const { config } of extended.filter((one) => tried.missedIn.includes(one.config.name)))
+          await this.#tail(await this.#take(config.name, tried.streams));
+        return tried;
+      }
+      for (const { config, state } of extended) {
+        const isBusy = state.last_seq !== this.#taken.get(config.name)?.saved.state.last_seq;
+        if (tried.missedIn.includes(config.name) || (isBusy && !config.discard_new_per_subject))
+          await feeds.open(config);
+      }
+    }
+  }
+
+  async #tryInstant(feeds: LiveFeeds) {
+    const connection = this.#connection;
+    const before = await connection.own();
+    await this.#catchUp(before);
+    const acknowledged = new Map<string, SavedStream["acknowledged"]>();
+    for (const { config, state } of before) {
+      if (kindOf(connection.mesh, config.name) !== "topics") continue;
+      const consumers =
+        state.consumer_count > 0 ? await connection.durableConsumers(config.name) : [];
+      acknowledged.set(
+        config.name,
+        consumers.map(({ name, ack_floor }) => [name, ack_floor.stream_seq]),
+      );
+    }
+    const cut = await Cut.now(connection, before);
+    const streams = await connection.own();
+    const missedIn: string[] = [];
+    const tails = [];
+    for (const one of [...this.#only("extended", streams), ...this.#only("trimmed", streams)]) {
+      const { config, state } = one;
+      const taken = this.#taken.get(config.name);
+      if (!cut.covers(one)) missedIn.push(config.name);
+      else if (taken) {
+        const messages = await cut.messagesAfter(config, taken.last, state.last_seq, feeds);
+        if (messages) tails.push({ taken, messages });
+        else missedIn.push(config.name);
+      }
+    }
+    return { cut, missedIn, streams, tails, acknowledged };
+  }
+
+  /** Copies the streams that remove messages, up to the ends that `found` lists. */
+  async #catchUp(found: readonly StreamInfo[]): Promise<void> {
+    for (const { config, state } of this.#only("extended", found)) {
+      const taken = await this.#take(config.name, found);
+      if (state.last_seq > taken.last) await this.#tail(taken, state.last_seq);
+    }
+  }
+
+  #only(copy: Copy, found: readonly StreamInfo[]): StreamInfo[] {
     const { mesh } = this.#connection;
-    const wanted = found.filter((one) => isLasting(mesh, one) && !this.#taken.has(one.config.name));
+    const wanted = found.filter(
+      (one) => isLasting(mesh, one) && copyOf(mesh, one.config.name) === copy,
+    );
     return inOrder(mesh, wanted);
   }
 
-  #ofKind(kind: Kind): { saved: SavedStream; last: number }[] {
-    const { mesh } = this.#connection;
-    return [...this.#taken].flatMap(([name, one]) => (kindOf(mesh, name) === kind ? [one] : []));
-  }
-
-  async #take(stream: string, streams: number): Promise<void> {
+  /** Takes a stream's snapshot, unless it is taken already. */
+  async #take(stream: string, among: readonly StreamInfo[]): Promise<Taken> {
     const connection = this.#connection;
-    this.#meter.next(stream, streams);
+    if (this.#taken.has(stream)) return this.#taken.get(stream)!;
+    this.#meter.next(stream, among.filter((one) => isLasting(connection.mesh, one)).length);
     await connection.info(stream); // wait for a leader, without which the snapshot request gets no answer
     let described!: Pick<SavedStream, "config" | "state">;
     const snapshot = await this.#folder.add(stream, "snapshot", async (write) => {
@@ -118,26 +206,18 @@ class Taking {
     });
     const taken = { saved: { ...described, snapshot, tails: [] }, last: described.state.last_seq };
     this.#taken.set(stream, taken);
-    if (needsTail(kindOf(connection.mesh, stream), described.config)) await this.#tail(taken);
+    return taken;
   }
 
-  async #tail(
-    taken: { saved: SavedStream; last: number },
-    omits?: (subject: string) => boolean,
-  ): Promise<void> {
+  async #tail(taken: Taken, upTo?: number): Promise<void> {
+    const connection = this.#connection;
     const { config, tails } = taken.saved;
-    if (!(await this.#connection.message(config.name, { seq: taken.last + 1, next_by_subj: ">" })))
-      return;
-    const tail = await this.#folder.add(config.name, "tail", async (write) => {
-      taken.last = await readTail(
-        this.#connection,
-        config,
-        taken.last,
-        this.#counted(write),
-        omits,
-      );
-    });
-    tails.push(tail);
+    const fill = async (write: Write): Promise<void> => {
+      taken.last = await readTail(connection, config, taken.last, this.#counted(write), upTo);
+    };
+    if (await connection.message(config.name, { seq: taken.last + 1, next_by_subj: ">" }))
+      tails.push(await this.#folder.add(config.name, "tail", fill));
+    taken.last = Math.max(taken.last, upTo ?? 0);
   }
 
   /** Throws if a journal was compacted during the backup: the saved projections and followers may need the purged events. */

@@ -1,19 +1,33 @@
-import type { StreamInfo } from "@nats-io/jetstream";
-import { createInbox, type Msg, type MsgHdrs } from "@nats-io/transport-node";
-import { MeshError, createSubjects, isMeshError, raceSignal } from "@plexus/core";
+import type { ConsumerInfo, StreamConfig, StreamInfo } from "@nats-io/jetstream";
+import {
+  MsgHdrsImpl,
+  RequestError,
+  createInbox,
+  type Msg,
+  type MsgHdrs,
+} from "@nats-io/transport-node";
+import { MeshError, createSubjects, isMeshError, raceSignal, sleep } from "@plexus/core";
+import { nowMs } from "../../base/clock.ts";
 import { getMessage, listAll } from "../jetstream/broker-api.ts";
 import { denialIn, unauthorized } from "../connection/denial.ts";
 import { Link, type LinkOptions } from "../connection/link.ts";
 import { apiAnswer } from "../jetstream/error.ts";
 import { assertJetStream } from "../jetstream/require-jetstream.ts";
 import type { ApiMessage } from "../jetstream/stored-message.ts";
+import { CURSOR } from "../stores/cursor-store.ts";
 import { belongsTo } from "../streams/mesh-streams.ts";
 import { Streams } from "../streams/streams.ts";
+import type { TailMessage } from "./folder.ts";
 
 /** Where the broker is, and as whom to log in. */
 export type BrokerAccess = Omit<LinkOptions, "name">;
 
 export const SILENCE_MS = 30_000;
+/** How many writes a restore has in flight. */
+export const AT_ONCE = 256;
+/** How long a request is repeated while nothing listens. A broker of a cluster may name a subject before the others know of it. */
+const UNROUTED_MS = 10_000;
+const AGAIN_MS = 25;
 
 /** The error for a transfer in which the broker has been silent for `SILENCE_MS`. */
 export function stoppedSending(what: string): MeshError {
@@ -78,14 +92,50 @@ export class BackupConnection implements AsyncDisposable {
     data: Uint8Array | string,
     options: { headers?: MsgHdrs; timeout?: number } = {},
   ): Promise<string> {
-    this.signal.throwIfAborted();
-    const asked = this.link.connection.request(subject, data, { timeout: SILENCE_MS, ...options });
-    try {
-      return (await raceSignal(asked, this.signal)).string();
-    } catch (cause) {
+    for (const giveUpAt = nowMs() + UNROUTED_MS; ; await sleep(AGAIN_MS)) {
       this.signal.throwIfAborted();
-      throw explained(subject, cause);
+      const asked = this.link.connection.request(subject, data, {
+        timeout: SILENCE_MS,
+        ...options,
+      });
+      try {
+        return (await raceSignal(asked, this.signal)).string();
+      } catch (cause) {
+        this.signal.throwIfAborted();
+        const isUnrouted = cause instanceof RequestError && cause.isNoResponders();
+        if (!isUnrouted || nowMs() > giveUpAt) throw explained(subject, cause);
+      }
     }
+  }
+
+  /** Stores a message, and resolves with the broker's confirmation. */
+  async store({ subject, headers, data }: Omit<TailMessage, "sequence">) {
+    const options =
+      headers.length === 0 ? {} : { headers: MsgHdrsImpl.fromRecord(Object.fromEntries(headers)) };
+    const target = subject.startsWith("$KV.") ? this.link.toBucket(subject) : subject;
+    const answer = await this.request(target, Buffer.from(data, "base64"), options);
+    return apiAnswer(`Restoring ${subject}`, answer) as { seq: number; duplicate?: true };
+  }
+
+  /** Uses up sequences of a stream: stores an empty placeholder with each list of headers, and purges them. */
+  async skip({ name, subjects }: StreamConfig, each: TailMessage["headers"][]): Promise<void> {
+    const subject = subjects.at(-1)!.replaceAll(/[*>]/g, "=restored");
+    await Promise.all(each.map((headers) => this.store({ subject, headers, data: "" })));
+    await this.api(`STREAM.PURGE.${name}`, { filter: subject });
+  }
+
+  /** A stream's durable consumers. Waits for those that have no leader just now, which a cluster's list omits. */
+  async durableConsumers(stream: string): Promise<ConsumerInfo[]> {
+    for (const giveUpAt = nowMs() + SILENCE_MS; nowMs() < giveUpAt; await sleep(AGAIN_MS)) {
+      const names = await listAll(this, `CONSUMER.NAMES.${stream}`);
+      const all = await this.streams.consumers(stream);
+      const led = new Set(
+        all.filter(({ cluster }) => !cluster || cluster.leader).map(({ name }) => name),
+      );
+      if (names.every((name) => led.has(name) || CURSOR.test(name)))
+        return all.filter(({ config }) => config.durable_name !== undefined);
+    }
+    throw new MeshError("TIMEOUT", `A consumer of ${stream} does not answer.`);
   }
 
   /** Calls the JetStream API, and throws if the answer is an error. */

@@ -14,7 +14,8 @@ import {
 import { z } from "zod";
 
 const MANIFEST = "backup.json";
-const FORMAT = 1;
+/** Format 2 has logs that the restore must trim. Any other backup is written as format 1, which earlier releases restore too. */
+const FORMAT = 2;
 
 const isObject = (value: unknown): boolean => typeof value === "object" && value !== null;
 const Part = z.object({
@@ -30,11 +31,17 @@ const SavedStream = z.object({
   tails: z.array(Part),
   /** The highest sequence of this stream that records elsewhere in the backup may refer to. */
   reach: z.number().optional(),
+  /** The last sequence at the backup's instant, if the snapshot has later messages. */
+  end: z.number().optional(),
+  /** The durable consumers of a topic, each with the sequence up to which it had finished just before the backup's instant. */
+  acknowledged: z.array(z.tuple([z.string(), z.number()])).optional(),
 });
 const Manifest = z.object({
   mesh: z.string(),
   began: z.string(),
   ended: z.string(),
+  /** Backups of earlier releases have copied each stream as of another time, and lack this. */
+  instant: z.object({ at: z.string(), missedIn: z.array(z.string()) }).optional(),
   /** The version of nats-server. */
   server: z.string(),
   streams: z.array(SavedStream),
@@ -90,7 +97,8 @@ export class NewFolder {
   }
 
   async finish(backup: Manifest): Promise<void> {
-    const whole = { format: FORMAT, sha256: hash("sha256", JSON.stringify(backup)), backup };
+    const format = backup.streams.some(({ end }) => end !== undefined) ? FORMAT : 1;
+    const whole = { format, sha256: hash("sha256", JSON.stringify(backup)), backup };
     await this.#write(MANIFEST, (write) => write(Buffer.from(JSON.stringify(whole, null, 2))));
     await using folder = await open(this.#path);
     await folder.sync();

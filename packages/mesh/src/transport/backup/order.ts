@@ -1,42 +1,40 @@
 import type { StreamConfig } from "@nats-io/jetstream";
-import { SCHEDULE_BUCKET, TRUST_BUCKET, sharedForm } from "@plexus/core";
-import { isEventTask } from "../../base/event-task-id.ts";
+import { SCHEDULE_BUCKET, TRUST_BUCKET } from "@plexus/core";
 
 /**
- * The order in which streams are copied. Causes are copied before their effects, so that work done during the backup is repeated after a
- * restore instead of being mistaken for finished. Data that records refer to is copied after those records.
+ * The kinds of streams in the order in which they are copied, and how each is brought to the backup's instant:
+ * - `extended`: the stream removes messages, so its snapshot comes before the instant, and its later messages are saved beside it.
+ * - `trimmed`: records elsewhere name its messages by their times, which only a snapshot keeps. So the snapshot comes after the instant,
+ *   and the restore deletes the later messages.
+ * - `later`: the stream records no progress of work, and may be newer than the instant.
  */
-const ORDER = [
-  "values", // tasks add and delete large values and dead letters, so copy both first, and their later messages last
-  "dead",
-  "schedules",
-  "tasks",
-  "results",
-  "effects",
-  "topics", // the streams of durable topics, including their subscriptions
-  "positions", // follower and projection positions, inbox notes, and entity snapshots
-  "commands",
-  "journal",
-  "data",
-  "blobs",
-  "keys", // encryption keys, and leases, whose sequences appear in other streams as fencing tokens
-] as const;
+const COPIES = {
+  values: "extended",
+  dead: "extended", // before the results, which the retry of a dead letter removes second
+  results: "extended", // before the tasks, so that the tail has the result of each copied task that ends
+  effects: "extended",
+  data: "extended",
+  positions: "extended", // follower and projection positions, inbox notes, and entity snapshots
+  schedules: "extended",
+  commands: "extended",
+  tasks: "extended",
+  topics: "trimmed", // the streams of durable topics, including their subscriptions
+  journal: "trimmed",
+  ballots: "later",
+  audit: "later",
+  blobs: "later",
+  keys: "later", // encryption keys, and leases, whose sequences appear in other streams as fencing tokens
+} as const;
+const ORDER = Object.keys(COPIES);
 
-export type Kind = (typeof ORDER)[number];
+export type Kind = keyof typeof COPIES;
+export type Copy = (typeof COPIES)[Kind];
 
-/** The stream kinds whose new messages are copied again when the backup ends, in this order, as a record may name a task begun since. */
-export const LATE: readonly Kind[] = ["tasks", "results", "dead", "values"];
-
-/**
- * True for the subjects of listeners' positions and of their events' tasks. The late copy leaves these out, so that a position is never
- * ahead of its topic, or of the streams that its handlers write to.
- */
-export function isOfListener(subject: string): boolean {
-  const tokens = sharedForm(subject).split(".");
-  return (tokens[1] === "task" && tokens[4] === "on") || tokens.some(isEventTask);
+export function copyOf(mesh: string, stream: string): Copy {
+  return COPIES[kindOf(mesh, stream)];
 }
 
-const OWN_KIND = /^(tasks|results|effects|dead|commands|journal|blobs)(?:~.+)?$/;
+const OWN_KIND = /^(tasks|results|effects|dead|commands|journal|ballots|audit|blobs)(?:[~+].+)?$/;
 
 export function kindOf(mesh: string, stream: string): Kind {
   if (stream.startsWith(`OBJ_${mesh}-`)) return "values";
@@ -61,12 +59,7 @@ export function inOrder<T extends { readonly config: StreamConfig }>(
   return streams.toSorted((a, b) => rank(a) - rank(b));
 }
 
-/**
- * True if the messages that a stream stores during its snapshot (its "tail") must be copied too. A snapshot ends at the sequence at which
- * it began, and misses messages that are removed before it copies them, so it may have neither a replaced message nor its replacement.
- * Also, nats-server 2.14 copies consumers last, which puts them ahead of their stream.
- */
-export function needsTail(kind: Kind, config: StreamConfig): boolean {
-  if (kind === "tasks" || kind === "topics" || kind === "keys") return true;
-  return config.max_msgs_per_subject > 0 && !config.discard_new_per_subject;
+/** True for a stream in which a message replaces the previous one of its subject. */
+export function overwrites(config: StreamConfig): boolean {
+  return config.max_msgs_per_subject === 1 && !config.discard_new_per_subject;
 }

@@ -22,6 +22,8 @@ export interface BackupSummary {
   /** When the backup started. It contains every write that was confirmed before this time. */
   readonly began: string;
   readonly ended: string;
+  /** The instant that the backup shows, and the streams that may lack writes from just before it. Absent in backups of earlier releases. */
+  readonly instant?: { readonly at: string; readonly missedIn: readonly string[] } | undefined;
   /** The version of the nats-server from which the backup was made. */
   readonly server: string;
   /** The total size of the backup's files. */

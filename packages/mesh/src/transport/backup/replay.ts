@@ -1,11 +1,11 @@
 import { MsgHdrsImpl, headers as newHeaders } from "@nats-io/transport-node";
 import { FIRST_STORED, isMeshError, isSealed } from "@plexus/core";
 import { isEventTask } from "../../base/event-task-id.ts";
-import { apiAnswer } from "../jetstream/error.ts";
 import { RECHECK } from "../stores/task-lane.ts";
-import { readTailFile, type SavedStream, type TailMessage } from "./folder.ts";
-import { LATE, kindOf, type Kind } from "./order.ts";
-import type { BackupConnection } from "./backup-connection.ts";
+import { readTailFile, type Manifest, type SavedStream, type TailMessage } from "./folder.ts";
+import { kindOf, overwrites, type Kind } from "./order.ts";
+import { MESSAGE_ID, rememberIds, resetConsumers, trimLog } from "./restored-log.ts";
+import { AT_ONCE, type BackupConnection } from "./backup-connection.ts";
 import type { TimestampSigner } from "./timestamp-signer.ts";
 
 /** A stream that was restored from its snapshot, with its last sequence at that point. */
@@ -14,35 +14,43 @@ export interface Restored extends SavedStream {
 }
 
 /** The broker headers that a replay drops: write conditions and details of the old stream. Headers on how to store a message stay. */
-const SPENT = /^Nats-(?!(?:Schedule|Schedule-Target|TTL|Rollup)$)/i;
-const AT_ONCE = 256;
+const SPENT = /^Nats-(?!(?:Schedule|Schedule-Target|TTL|Rollup|Msg-Id)$)/i;
 const STORE_FAILED = 10_077; // also returned for a second message on a subject that allows only one
 
-/** Adds to the restored streams the messages that were stored after their snapshots began, and makes the streams mutually consistent. */
+/** Brings the restored streams from their snapshots to the backup's instant. */
 export class Replay {
   readonly #connection: BackupConnection;
   readonly #path: string;
+  readonly #manifest: Manifest;
   readonly #signTimestamp: TimestampSigner;
   /** The subject of each queued task, by the subject root of its streams and then by task id. */
   readonly #queues = new Map<string, Map<string, string>>();
+  /** The tasks that have ended between the snapshots and the instant, as their subject root and id. */
+  readonly #ended = new Set<string>();
 
   constructor(
     connection: BackupConnection,
     path: string,
+    manifest: Manifest,
     signTimestamp: TimestampSigner = (message) => message,
   ) {
     this.#signTimestamp = signTimestamp;
     this.#connection = connection;
     this.#path = path;
+    this.#manifest = manifest;
   }
 
   async all(streams: readonly Restored[], onRead: (bytes: number) => void): Promise<void> {
     const kind = ({ config }: Restored): Kind => kindOf(this.#connection.mesh, config.name);
     const queues = streams.filter((one) => kind(one) === "tasks");
     for (const queue of queues) await this.#list(queue);
-    for (const one of streams.toSorted((a, b) => LATE.indexOf(kind(a)) - LATE.indexOf(kind(b)))) {
-      await this.#advance(one);
+    const { instant, began } = this.#manifest;
+    // The manifest lists results before tasks if it has an instant, and after them if not. `#store` relies on both orders.
+    for (const one of streams) {
+      await trimLog(this.#connection, one);
       await this.#tails(one, kind(one), onRead);
+      await resetConsumers(this.#connection, one);
+      if (kind(one) === "topics") await rememberIds(this.#connection, one, instant?.at ?? began);
     }
     for (const effects of streams.filter((one) => kind(one) === "effects")) {
       const queue = queues.find((one) => rootOf(one) === rootOf(effects));
@@ -55,61 +63,71 @@ export class Replay {
     this.#queues.set(rootOf(queue), new Map(subjects.map((one) => [lastToken(one), one])));
   }
 
+  /**
+   * Stores a stream's tails. Commands and keys get their old sequences, because an entity's owner treats commands up to the last sequence
+   * in its journal as executed, and records hold revisions. Tasks get higher ones, because delayed tasks take sequences meanwhile, and flow
+   * control treats a lower sequence as an older task.
+   */
   async #tails(stream: Restored, kind: Kind, onRead: (bytes: number) => void): Promise<void> {
-    const { name } = stream.config;
+    const { config, reach = 0 } = stream;
     const held = new Map<string, number>(); // each subject's last sequence in the snapshot, which may already hold replayed messages
+    let { last } = stream;
+    if (kind === "tasks") await this.#skip(stream, reach - last);
     for (const tail of stream.tails) {
       for await (const message of readTailFile(this.#path, tail, onRead)) {
         const { subject, sequence } = message;
         if (sequence <= stream.last && !held.has(subject)) {
-          const last = await this.#connection.message(name, { last_by_subj: subject });
-          held.set(subject, last?.seq ?? 0);
+          const found = await this.#connection.message(config.name, { last_by_subj: subject });
+          held.set(subject, found?.seq ?? 0);
         }
-        if (sequence > stream.last || sequence > held.get(subject)!)
-          await this.#store(stream, kind, this.#signTimestamp(message));
+        if (sequence <= stream.last && sequence <= held.get(subject)!) continue;
+        if (kind === "commands") await this.#skip(stream, sequence - last - 1);
+        else if (overwrites(config)) await this.#skip(stream, sequence - last - 1, subject);
+        last = (await this.#store(stream, kind, this.#signTimestamp(message))) ?? last;
       }
     }
+    if (kind === "commands") await this.#skip(stream, reach - last);
   }
 
+  /** Resolves with the message's new sequence, or with undefined if the message is left out. */
   async #store(
     stream: Restored,
     kind: Kind,
     message: Omit<TailMessage, "sequence">,
-  ): Promise<void> {
+  ): Promise<number | undefined> {
     const { subject } = message;
-    const { name } = stream.config;
+    const { name, discard_new_per_subject: keepsFirst } = stream.config;
     const root = rootOf(stream);
     const queued = this.#queues.get(root);
     const id = lastToken(subject);
-    if (kind === "tasks" && subject.slice(root.length).split(".").length === 7) {
-      if (queued!.has(id)) await this.#purge(name, `${root}.task.*.*.*.*.${id}`);
+    const tokens = subject.slice(root.length).split(".").length;
+    const anyLane = `${root}.task.*.*.*.*.${id}`;
+    if (kind === "tasks" && tokens === 7) {
+      if (this.#ended.has(`${root} ${id}`)) return undefined;
+      if (queued!.has(id)) await this.#purge(name, anyLane);
       queued!.set(id, subject);
+    } else if (kind === "results" && this.#manifest.instant === undefined) {
+      // The other streams of such a backup may lack the writes of a task that ended late, so it must run again.
+      if (subject.startsWith(`${root}.done.`) && queued?.has(id)) return undefined;
+    } else if (kind === "results" && tokens === 3) {
+      this.#ended.add(`${root} ${id}`);
+      if (queued?.delete(id)) await this.#purge(name.replace(/results(?=~|$)/, "tasks"), anyLane);
     }
-    // Skip the result of a task that ended after the other streams were copied. They lack its writes, so it must run again.
-    if (kind === "results" && subject.startsWith(`${root}.done.`) && queued?.has(id)) return;
     try {
-      await this.#publish(message);
+      return await this.#publish(message);
     } catch (error) {
-      if (kind !== "results" || !isMeshError(error) || error.details !== STORE_FAILED) throw error;
-      await this.#purge(name, subject); // replace the old result of a dead letter that was retried
-      await this.#publish(message);
+      if (!keepsFirst || !isMeshError(error) || error.details !== STORE_FAILED) throw error;
+      await this.#purge(name, subject); // replace a removed record, such as the old result of a dead letter that was retried
+      return this.#publish(message);
     }
   }
 
-  /**
-   * Skips the sequences that the old stream assigned after its snapshot, because other records refer to them. An entity's owner treats
-   * commands up to the last sequence in its journal as executed, and flow control treats a lower sequence as an older task.
-   */
-  async #advance({ config, reach = 0, last }: Restored): Promise<void> {
-    const filler = {
-      subject: config.subjects[0]!.replace(">", "=restored"),
-      headers: [],
-      data: "",
-    };
-    for (let left = reach - last; left > 0; left -= AT_ONCE) {
-      const length = Math.min(left, AT_ONCE);
-      await Promise.all(Array.from({ length }, () => this.#publish(filler)));
-      await this.#purge(config.name, filler.subject);
+  /** Uses up sequences. @param subject a key that is written next, for streams that allow no purge */
+  async #skip({ config }: Restored, count: number, subject?: string): Promise<void> {
+    for (let left = count; left > 0; left -= AT_ONCE) {
+      const each = Array.from({ length: Math.min(left, AT_ONCE) }, () => []);
+      if (subject === undefined) await this.#connection.skip(config, each);
+      else await Promise.all(each.map((headers) => this.#publish({ subject, headers, data: "" })));
     }
   }
 
@@ -141,13 +159,12 @@ export class Replay {
     }
   }
 
-  async #publish({ subject, headers: all, data }: Omit<TailMessage, "sequence">): Promise<void> {
-    const kept = all.filter(([name]) => !SPENT.test(name));
-    const options =
-      kept.length === 0 ? {} : { headers: MsgHdrsImpl.fromRecord(Object.fromEntries(kept)) };
-    const target = subject.startsWith("$KV.") ? this.#connection.link.toBucket(subject) : subject;
-    const answer = await this.#connection.request(target, Buffer.from(data, "base64"), options);
-    apiAnswer(`Restoring ${subject}`, answer);
+  async #publish(message: Omit<TailMessage, "sequence">): Promise<number> {
+    const headers = message.headers.filter(([name]) => !SPENT.test(name));
+    const { seq, duplicate } = await this.#connection.store({ ...message, headers });
+    if (!duplicate) return seq;
+    // The old stream had forgotten the id's first use, and has stored both messages.
+    return this.#publish({ ...message, headers: headers.filter(([name]) => name !== MESSAGE_ID) });
   }
 
   async #purge(stream: string, filter: string): Promise<void> {

@@ -1,7 +1,7 @@
 import { randomUUID } from "node:crypto";
 import { join } from "node:path";
 import type { StreamInfo } from "@nats-io/jetstream";
-import { MeshError, isMeshError, sleep, type Identity } from "@plexus/core";
+import { MeshError, isMeshError, mapConcurrently, sleep, type Identity } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { restoreMark, restoreOf } from "../streams/restore-mark.ts";
 import { isLasting } from "./back-up.ts";
@@ -15,7 +15,7 @@ import {
 } from "./progress.ts";
 import { Replay, type Restored } from "./replay.ts";
 import { putSnapshot } from "./snapshot.ts";
-import { BackupConnection, type BrokerAccess } from "./backup-connection.ts";
+import { AT_ONCE, BackupConnection, type BrokerAccess } from "./backup-connection.ts";
 import { timestampSigner } from "./timestamp-signer.ts";
 
 const MOST_NAMED = 5;
@@ -32,6 +32,8 @@ interface RestoreOptions extends BackupOptions {
    * signatures as of the restore.
    */
   readonly admin?: Identity | undefined;
+  /** Ends all sessions of the backup, because some may have been revoked since. */
+  readonly endSessions?: boolean | undefined;
 }
 
 const nameOf = ({ config }: StreamInfo): string => config.name;
@@ -87,7 +89,8 @@ export async function restoreMesh(
     for (const { config } of streams) await target.settled(config.name);
     const signTimestamp =
       options.admin && timestampSigner(options.admin, manifest.began, connection.link.maxPayload);
-    await new Replay(connection, path, signTimestamp).all(restored, meter.count);
+    await new Replay(connection, path, manifest, signTimestamp).all(restored, meter.count);
+    if (options.endSessions) await endSessions(connection);
     await target.open();
   } catch (cause) {
     if (!isMeshError(cause)) throw cause;
@@ -95,6 +98,15 @@ export async function restoreMesh(
     throw new MeshError(cause.code, text, { cause, details: cause.details });
   }
   return summaryOf(manifest);
+}
+
+/** Empties each slot of the table of sessions. The bucket's other keys list revocations, and stay. */
+async function endSessions(connection: BackupConnection): Promise<void> {
+  const found = await connection.streams.info(`KV_${connection.mesh}-+tokens`, ">");
+  const slots = Object.keys(found?.state.subjects ?? {}).filter((one) => /\.[\da-f]{4}$/.test(one));
+  await mapConcurrently(slots, AT_ONCE, (subject) =>
+    connection.store({ subject, headers: [["KV-Operation", ["DEL"]]], data: "" }),
+  );
 }
 
 /** Rejects an older broker: the snapshot format changes between minor versions, and a server reads only its own and earlier ones. */

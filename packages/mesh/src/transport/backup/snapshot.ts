@@ -7,10 +7,12 @@ import { REPLICAS, replicated } from "../streams/replicas.ts";
 import { RESTORES, restoresIn } from "../streams/restore-mark.ts";
 import { TOO_FEW_NODES } from "../streams/streams.ts";
 import type { SavedStream, Write } from "./folder.ts";
+import { feedsBackup } from "./live-feeds.ts";
 import { kindOf } from "./order.ts";
+import { WHILE_TRIMMED } from "./restored-log.ts";
 import type { BackupConnection } from "./backup-connection.ts";
 
-type Snapshot = Pick<SavedStream, "config" | "state" | "reach">;
+type Snapshot = Pick<SavedStream, "config" | "state" | "end">;
 
 const CHUNK = 128 * 1_024;
 const ENDED = 204;
@@ -79,22 +81,20 @@ export async function putSnapshot(
 /** Starts a stream's restore, and resolves with the subject to which the chunks must be sent. */
 async function begin(
   connection: BackupConnection,
-  { config, state, reach = 0 }: Snapshot,
+  { config, state, end }: Snapshot,
 ): Promise<string> {
   const { placement: _ofTheOldCluster, ...kept } = config;
   // Reset the audit trail's retention: in a snapshot taken during a prune, the consumer that protects newer records may be inconsistent.
   if (isBeingPruned(connection.mesh, config)) Object.assign(kept, UNCUT);
+  if (feedsBackup(config)) delete kept.republish;
+  if (end !== undefined) Object.assign(kept, WHILE_TRIMMED);
   const kind = kindOf(connection.mesh, config.name);
   // Clear the max age that earlier releases set, or the broker would delete the effects of waiting tasks at once.
   if (kind === "effects") kept.max_age = 0;
   // Record the restore in the metadata of streams in which readers keep positions.
-  if (
-    kind === "topics" ||
-    kind === "journal" ||
-    config.name.startsWith(`${connection.mesh}-journal+`)
-  ) {
+  if (kind === "topics" || kind === "journal") {
     const lastAt = Date.parse(state.last_ts) || 0;
-    const backup = { sequence: Math.max(state.last_seq, reach), lastAt };
+    const backup = { sequence: end ?? state.last_seq, lastAt };
     const restores = withRestore(restoresIn(config), backup, Date.now());
     kept.metadata = { ...config.metadata, [RESTORES]: JSON.stringify(restores) };
   }

@@ -21,32 +21,54 @@ const INACTIVE_NS = 30e9;
 const END_OF_BATCH = 204;
 const NO_MORE = new Set([404, 408]);
 
-/**
- * Writes a stream's messages after a sequence, until an instant at which the stream had no more. A message that was replaced is therefore
- * saved in at least one version. Resolves with the last sequence.
- * @param omits selects messages to leave out, by their subject
- */
+/** Writes the messages that {@link tailBatches} reads, and resolves with the last sequence. */
 export async function readTail(
   backup: BackupConnection,
   config: StreamConfig,
   after: number,
   write: Write,
-  omits?: (subject: string) => boolean,
+  upTo?: number,
 ): Promise<number> {
+  let last = after;
+  for await (const messages of tailBatches(backup, config, after, upTo)) {
+    await writeLines(messages, write);
+    last = messages.at(-1)!.sequence;
+  }
+  return last;
+}
+
+export async function writeLines(messages: readonly TailMessage[], write: Write): Promise<void> {
+  await write(Buffer.concat(messages.map((one) => Buffer.from(`${JSON.stringify(one)}\n`))));
+}
+
+/**
+ * Reads a stream's messages after a sequence, until it has passed `upTo`, or until an instant at which the stream had no more. Without
+ * `upTo`, a message that was replaced is therefore read in at least one version.
+ */
+export async function* tailBatches(
+  backup: BackupConnection,
+  config: StreamConfig,
+  after: number,
+  upTo = Infinity,
+): AsyncGenerator<TailMessage[], void> {
   const { name } = config;
   const read = config.retention === RetentionPolicy.Workqueue ? directly : byConsumer;
   for (let last = after, movedMs = nowMs(); nowMs() - movedMs < PATIENCE_MS;) {
-    if (!(await backup.message(name, { seq: last + 1, next_by_subj: ">" }))) return last;
+    const next = last < upTo && (await backup.message(name, { seq: last + 1, next_by_subj: ">" }));
+    if (!next || next.seq > upTo) return;
     const { last_seq: known } = (await backup.info(name)).state;
     const { messages, atEnd } = await read(backup, name, last + 1);
     if (messages.length === 0) continue;
-    const saved = messages.filter(({ subject }) => !omits?.(subject));
-    await write(Buffer.from(saved.map((one) => `${JSON.stringify(one)}\n`).join("")));
+    yield messages;
     [last, movedMs] = [messages.at(-1)!.sequence, nowMs()];
     // A busy stream's leader always has more, so accept a replica's end if it has reached the leader's earlier last sequence.
-    if (atEnd && last >= known) return last;
+    if (atEnd && last >= known) return;
   }
   throw new MeshError("TIMEOUT", `The newest messages of ${name} cannot be read.`);
+}
+
+export function headerOf({ headers }: TailMessage, name: string): string | undefined {
+  return headers.find(([other]) => other === name)?.[1][0];
 }
 
 /** Reads a batch with direct gets, because a work queue allows no second consumer. */
@@ -118,7 +140,7 @@ async function byConsumer(
   }
 }
 
-function lineOf(
+export function lineOf(
   data: Uint8Array,
   headers: MsgHdrs | undefined,
   { subject, sequence, storedAt }: Pick<Delivery, "subject" | "sequence" | "storedAt">,

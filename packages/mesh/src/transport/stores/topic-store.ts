@@ -22,6 +22,7 @@ import {
 } from "@plexus/core";
 import type { Link } from "../connection/link.ts";
 import type { ConsumerAddress } from "../jetstream/pull-requests.ts";
+import { restoresIn } from "../streams/restore-mark.ts";
 import { CursorStore, NS_PER_MS, type From } from "./cursor-store.ts";
 import {
   assertPlace,
@@ -149,7 +150,7 @@ export class TopicStore extends CursorStore {
     from: From,
     where: Readonly<Record<string, string | number | undefined>>,
     ackWaitMs: number,
-  ): Promise<(ConsumerAddress & { epoch: string | undefined })[]> {
+  ): Promise<(ConsumerAddress & { epoch: string | undefined; restoredUpTo: number })[]> {
     const { stream } = this.source(topic);
     const { partitions } = requireDurable(topic);
     const pattern = parameterPattern(topic, where);
@@ -201,6 +202,7 @@ export class TopicStore extends CursorStore {
       consumer: info.name,
       filter: info.config.filter_subject!,
       epoch: info.config.metadata?.[EPOCH],
+      restoredUpTo: restoresIn(this.#configs.get(topic.name) ?? {}).at(-1)?.sequence ?? 0,
     }));
   }
 
