@@ -8,7 +8,7 @@ import { WRITE_PRICE, cacheRuleOf, readPrice } from "./history/cache-rules.ts";
 import { costOf, listing } from "./price-list.ts";
 
 /** Computes the cost of a usage in nano-dollars. Returns undefined if the price is unknown. */
-export type Pricing = (usage: Usage) => number | undefined;
+export type Pricing = (usage: Usage, searches?: number) => number | undefined;
 
 /** The price that the deployment's own settings name, else the one that `@pydantic/genai-prices` knows. */
 export async function pricing(spec: DeploymentSpec): Promise<Pricing> {
@@ -16,9 +16,9 @@ export async function pricing(spec: DeploymentSpec): Promise<Pricing> {
   if (price) return (usage) => nanoUsd(costOf(price, usage));
   if (familyOf(spec).free) return () => 0;
   const listed = listing(await import("@pydantic/genai-prices"), spec);
-  return (usage) => {
-    const cost = listed?.(usage);
-    return cost && nanoUsd(cost.tokensUsd);
+  return (usage, searches = 0) => {
+    const cost = listed?.(usage, { searches, hourWrites: 0, audioTokens: 0, cachedAudioTokens: 0 });
+    return cost && nanoUsd(cost.tokensUsd + (cost.searchesUsd ?? 0));
   };
 }
 

@@ -2,7 +2,7 @@ import { raceSignal, settledWithin } from "@plexus/core";
 import type { Answer, Charge, CheapFirstOutcome } from "../answers/answer.ts";
 import { abortFailure } from "../resilience/attempt.ts";
 import { BudgetExceeded } from "../spending/budget-exceeded.ts";
-import { NOTHING, nanoUsd, usd, type Amount } from "../base/amount.ts";
+import { NOTHING, nanoUsd, plus, share, smaller, usd, type Amount } from "../base/amount.ts";
 import { attachedTokens } from "../base/attachments.ts";
 import type { BudgetScope } from "../spending/budget-limits.ts";
 import type { Budgets, Reservation } from "../spending/budgets.ts";
@@ -18,6 +18,7 @@ import { unpricedError } from "../providers/own-prices.ts";
 import { fileTokens } from "../providers/files/file-tokens.ts";
 import { writeFactor } from "../providers/history/cache-marks.ts";
 import { upperBound } from "../providers/price.ts";
+import { extentOf } from "../providers/wires/request-extent.ts";
 import type { UsageLedger } from "../spending/usage-ledger.ts";
 
 /** The accumulated cost of one call over all its attempts. */
@@ -93,6 +94,7 @@ export interface MeterParts {
 /** Thrown if the deployment was locked or paused while the call waited for a concurrency slot. */
 export class DeploymentUnavailable extends Error {}
 
+const SEARCH_TOKENS = 15_000; // the input that is reserved for the results of one search
 const BYTES_PER_TOKEN = 4; // assumed if the provider reports no token count
 
 /** Estimates a request's input tokens from average ratios. */
@@ -204,10 +206,13 @@ export class UsageMeter {
     }
     const factor = writeFactor(deployment.promptCache, asked);
     const inputTokens = Math.ceil(bound.inputTokens * factor);
-    const needFor = (outputTokens: number): Amount => ({
-      nanoUsd: pricing({ ...bound, inputTokens, outputTokens }) ?? 0,
-      tokens: bound.inputTokens + outputTokens,
-    });
+    const { outputFor, searches } = extentOf(asked, deployment.spec);
+    const forSearches = searches > 0 ? this.#forSearches(deployment, searches, call) : NOTHING;
+    const needFor = (limit: number): Amount =>
+      plus(forSearches, {
+        nanoUsd: pricing({ ...bound, inputTokens, outputTokens: outputFor(limit) }) ?? 0,
+        tokens: bound.inputTokens + outputFor(limit),
+      });
     const reservation = await budgets
       .reserveUpTo(call.scope, { least, most, needFor }, call.signal)
       .catch((error: unknown) => {
@@ -220,6 +225,17 @@ export class UsageMeter {
     const estimate = guessFrom(text, asked) + (named ?? LEAST_OUTPUT);
     const terms = { reservation, lowers: named === undefined, estimate };
     return new MeteredAttempt(this.#parts, deployment, request, call, terms);
+  }
+
+  /** The allowance for searches is a guess, so it takes at most half of a budget. A small budget could otherwise admit no call. */
+  #forSearches({ pricing }: Deployment, searches: number, { scope }: MeteredCall): Amount {
+    const tokens = searches * SEARCH_TOKENS;
+    const wanted = {
+      nanoUsd: pricing({ ...NO_USAGE, inputTokens: tokens }, searches) ?? 0,
+      tokens,
+    };
+    const halves = this.#parts.budgets.limits(scope).map((limit) => share(limit, 1 / 2));
+    return halves.reduce(smaller, wanted);
   }
 
   #fileTokensOf(deployment: Deployment): (request: ModelRequest) => number {

@@ -201,6 +201,7 @@ export class BudgetHolder {
       await this.#rejoin();
       return this.#read();
     }
+    if (found) this.#settings.onStoredLimit?.(found.limit);
     this.#adopt(found ?? newBudget(this.#settings.limit), entry?.revision ?? 0);
   }
 

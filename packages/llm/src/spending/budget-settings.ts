@@ -5,6 +5,8 @@ import type { Reclaimer } from "./reclaimer.ts";
 export interface BudgetSettings {
   /** The limit of a new budget. */
   readonly limit: Amount;
+  /** Called with the limit of an existing budget, whenever it is read. */
+  readonly onStoredLimit?: (limit: Amount) => void;
   /** See `Fleet.onlySpends`. */
   readonly onlySpends?: boolean | undefined;
   readonly reclaimer: Reclaimer;

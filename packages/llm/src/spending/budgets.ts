@@ -17,6 +17,7 @@ import {
 } from "./budget-limits.ts";
 import { Periods } from "./periods.ts";
 import { Reclaimer } from "./reclaimer.ts";
+import { StaleLimits } from "./stale-limits.ts";
 
 /** Tells that a budget has crossed one of its thresholds. */
 export interface BudgetAlert {
@@ -46,6 +47,7 @@ export class Budgets {
   readonly #holders = new Map<string, BudgetHolder>();
   readonly #periods = new WeakMap<BudgetHolder, Periods>();
   readonly #leaving = new Set<Promise<void>>();
+  readonly #staleLimits: StaleLimits;
   readonly #inFlight = new InFlightCounter();
   readonly #log: Log | undefined;
   #reclaimer: Reclaimer | undefined;
@@ -63,12 +65,18 @@ export class Budgets {
     this.#options = options;
     this.#alert = alert;
     this.#log = log;
+    this.#staleLimits = new StaleLimits(log);
     if (options.mesh !== undefined) this.#reclaiming();
   }
 
   /** Whether a dollar limit applies to calls in this scope, in which case their price must be known. */
   countsMoney(scope: BudgetScope): boolean {
     return this.#names(scope).some(({ limit }) => limit.usd !== undefined);
+  }
+
+  /** The limits that the code gives to the budgets of a scope. */
+  limits(scope: BudgetScope): Amount[] {
+    return this.#names(scope).map(({ limit }) => limitOf(limit));
   }
 
   /**
@@ -194,6 +202,7 @@ export class Budgets {
         limit: limitOf(limit),
         onlySpends: this.#fleet.onlySpends,
         thresholds: alertAt,
+        onStoredLimit: (stored) => this.#staleLimits.check(name, limit, stored),
         alert: (alert) => this.#alert({ budget: name, ...alert }),
       });
       const [calendar, made] = [calendarOf(limit), holder];

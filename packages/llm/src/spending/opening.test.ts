@@ -33,3 +33,22 @@ test.each([{ agents: { usd: 1 } }, { mesh: { dollars: 1 } }])(
     expect(warnings).toEqual([expect.stringContaining("limits nothing")]);
   },
 );
+
+test("a total budget whose limit has changed in the code gets one warning", async () => {
+  const warnings: string[] = [];
+  const log = {
+    info: () => undefined,
+    warn: (_: object, text: string) => void warnings.push(text),
+  };
+  const groups = { default: { deployments: [deployment(await models.server())] } };
+  const fleet = localFleet();
+  for (const usd of [40, 40, 3]) {
+    const budgets = { agent: { usd }, mesh: { usd, per: "day" } } as const;
+    await using llm = await models.open({ fleet, groups, log, budgets });
+    for (const agent of ["desk", "depot"])
+      await llm.generate(agent, { prompt: "Hi", maxTokens: 9 });
+  }
+  expect(warnings).toEqual([
+    expect.stringContaining("agent:desk keeps its stored limit of $40, although the code names $3"),
+  ]);
+});
