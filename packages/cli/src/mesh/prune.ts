@@ -28,6 +28,7 @@ export function pruneCommand(): Command {
     .option("--threads <age>", `threads of graphs whose run has ended${BY_NAME}`, agesArgument)
     .option("--conversations <age>", `conversations at rest${BY_NAME}`, agesArgument)
     .option("--budgets <age>", "budgets of single runs, requests, turns and conversations")
+    .option("--locks <age>", "names of free locks and leases")
     .option("--journals <name=age>", "events of a journal; may be repeated", journalArgument)
     .option("--contents <age>", "contents of workspaces' files that were replaced or deleted")
     .option("--audit <age>", "entries of the audit trail")
@@ -68,12 +69,22 @@ async function policyOf(
   file: string | undefined,
   options: Options,
 ): Promise<{ policy: Retention; mesh?: string | undefined }> {
-  const { threads, conversations, budgets, journals, contents, audit, results, deadLetters } =
-    options;
+  const {
+    threads,
+    conversations,
+    budgets,
+    locks,
+    journals,
+    contents,
+    audit,
+    results,
+    deadLetters,
+  } = options;
   const policy = {
     threads,
     conversations,
     budgets,
+    locks,
     journals,
     contents,
     audit,

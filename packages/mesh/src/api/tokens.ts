@@ -65,6 +65,7 @@ const SUBJECT = /^[^\p{Cc}\p{Cs}\p{Bidi_Control}]{1,256}$/u;
  */
 export class MeshTokens {
   readonly #session: Session;
+  #quietUntil = 0;
 
   constructor(session: Session) {
     this.#session = session;
@@ -81,15 +82,18 @@ export class MeshTokens {
     const endsAt = issuedAt + lifetimeMs;
     const { fields, issued } = nextTokens(newSecret(), { tenant, ttlMs, endsAt });
     const record = await this.#table(options)
-      .add({
-        subject,
-        ...(tenant && { tenant }),
-        scopes,
-        issuedAt,
-        endsAt,
-        ttlMs,
-        ...fields,
-      })
+      .add(
+        {
+          subject,
+          ...(tenant && { tenant }),
+          scopes,
+          issuedAt,
+          endsAt,
+          ttlMs,
+          ...fields,
+        },
+        (text) => this.#warn(text),
+      )
       .catch((error: unknown) => this.#unwritten(error));
     this.#granted("token.issue", record);
     return issued(record);
@@ -181,6 +185,13 @@ export class MeshTokens {
     const { link } = this.#session.requireOpen();
     const key = link.toBucket(`$KV.${link.mesh}-+tokens.none`);
     throw (link.refusals.role && (await lackingRight(link, key))) ?? error;
+  }
+
+  /** Logs at most one warning an hour. */
+  #warn(text: string): void {
+    if (Date.now() < this.#quietUntil) return;
+    this.#quietUntil = Date.now() + DAY_MS / 24;
+    this.#session.requireOpen().log.warn({}, text);
   }
 
   #table({ signal }: { readonly signal?: AbortSignal }): SessionTable {

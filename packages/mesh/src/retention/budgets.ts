@@ -1,5 +1,5 @@
-import { MeshError, getOrInsert, isMeshError, mapConcurrently, unescapeKey } from "@plexus/core";
-import { stallsOnTtl } from "../transport/stores/key-value-stream.ts";
+import { getOrInsert, mapConcurrently, unescapeKey } from "@plexus/core";
+import { allowExpiry, expireKey } from "./expiring-keys.ts";
 import { CONCURRENCY, type Pass, type Tally } from "./pass.ts";
 
 interface Key {
@@ -11,14 +11,10 @@ interface Key {
 
 /** Matches single-use budgets, the only ones that are deleted. Mesh, agent, tenant, user and custom-named budgets are kept. */
 const OF_ONE_USE = /^(?:(?:day|month):run|run|request|turn|chat):/;
-const REMOVAL = { "KV-Operation": "DEL", "Nats-TTL": "1s" };
 
-/**
- * Deletes old single-use budgets, and the delete markers that finished processes have left in any budget. The bucket forbids purges, so
- * each key is overwritten with an expiring marker. That conditional write fails if a process has just written the key.
- */
+/** Deletes old single-use budgets, and the delete markers that finished processes have left in any budget. */
 export async function pruneBudgets(pass: Pass, ageMs: number, tally: Tally): Promise<void> {
-  const { link, subjects } = pass.runtime;
+  const { subjects } = pass.runtime;
   const [stream, prefix] = [`KV_${subjects.mesh}-budgets`, `$KV.${subjects.mesh}-budgets.`];
   const aged = await pass.aged(stream, ageMs);
   if (aged === undefined) return;
@@ -45,38 +41,13 @@ export async function pruneBudgets(pass: Pass, ageMs: number, tally: Tally): Pro
       : keys.filter(({ isOld, isRemoved }) => isOld && isRemoved);
     return going.length > 0 ? [{ whole, going }] : [];
   });
-  if (due.length > 0 && !pass.dryRun) await allowExpiry(pass, stream);
+  if (due.length > 0) await allowExpiry(pass, stream, "budgets");
   await mapConcurrently(due, CONCURRENCY, async ({ whole, going }) => {
     pass.throwIfCanceled();
-    for (const { subject, sequence } of going) {
-      const options = { headers: REMOVAL, expect: { sequence } };
-      let writes = 0;
-      const remove = () => (
-        writes++,
-        pass.js.publish(link.toBucket(subject), new Uint8Array(0), options)
-      );
-      try {
-        if (!pass.dryRun) await pass.ask(remove);
-      } catch (error) {
-        if (!isMeshError(error, "CONFLICT")) throw error;
-        if (writes === 1) return;
-        // A retried write may conflict with the delete marker of its own first attempt, and that marker may have expired since.
-        const found = await pass.ask(() => pass.js.last(stream, subject));
-        if (found && found.header("KV-Operation") === undefined) return;
-      }
+    for (const key of going) {
+      if (!(await expireKey(pass, stream, key))) return;
       tally.bytes += aged.bytes;
     }
     if (whole) tally.deleted++;
   });
-}
-
-async function allowExpiry({ runtime, streams }: Pass, stream: string): Promise<void> {
-  if (stallsOnTtl(runtime.link)) {
-    throw new MeshError(
-      "INCOMPATIBLE_BROKER",
-      "Deleting budgets needs nats-server 2.14.5 or newer.",
-    );
-  }
-  const info = await streams.info(stream);
-  if (info?.config.allow_msg_ttl !== true) await streams.update(stream, { allow_msg_ttl: true });
 }

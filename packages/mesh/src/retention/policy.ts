@@ -12,6 +12,8 @@ export interface Retention {
   readonly conversations?: Age | Readonly<Record<string, Age | "forever">> | undefined;
   /** The age of the budgets of single runs, requests, turns and conversations, from their last use. */
   readonly budgets?: Age | undefined;
+  /** The age of the names of free locks and leases, from their last use. */
+  readonly locks?: Age | undefined;
   /** The age of events, by journal name. */
   readonly journals?: Readonly<Record<string, Age | "forever">> | undefined;
   /** The age of old file contents in workspaces, from when the file was overwritten or deleted. */
@@ -59,6 +61,7 @@ const FORMS = {
   audit: "age",
   results: "age",
   deadLetters: "age",
+  locks: "age",
 } as const satisfies Record<keyof Retention, string>;
 /** The minimum age for task data. The broker would treat an age of 0 as "keep forever". */
 const LEAST_OF_TASKS_MS = 1_000;

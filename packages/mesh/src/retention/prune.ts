@@ -6,6 +6,7 @@ import { pruneAudit } from "./audit.ts";
 import { pruneBudgets } from "./budgets.ts";
 import { pruneContents } from "./contents.ts";
 import { pruneJournal } from "./journals.ts";
+import { pruneLocks } from "./locks.ts";
 import { assertKnownNames } from "./names.ts";
 import { Pass, type Tally } from "./pass.ts";
 import {
@@ -91,7 +92,7 @@ async function* jobsOf(pass: Pass, policy: Retention): AsyncGenerator<Job> {
     if (ageMs !== undefined)
       yield [kind, name, (tally) => new ThreadEraser(pass, contract, tally).prune(ageMs)];
   }
-  const { contents, audit, budgets } = policy;
+  const { contents, audit, budgets, locks } = policy;
   if (contents) yield ["contents", "workspaces", (one) => pruneContents(pass, toMs(contents), one)];
   for (const { journal } of journals) {
     const ageMs = ageOf(policy.journals, journal);
@@ -99,5 +100,6 @@ async function* jobsOf(pass: Pass, policy: Retention): AsyncGenerator<Job> {
       yield ["journals", journal, (tally) => pruneJournal(pass, journal, ageMs, tally)];
   }
   if (audit) yield ["audit", "trail", (tally) => pruneAudit(pass, toMs(audit), tally)];
+  if (locks) yield ["locks", "names", (tally) => pruneLocks(pass, toMs(locks), tally)];
   if (budgets) yield ["budgets", "models", (tally) => pruneBudgets(pass, toMs(budgets), tally)];
 }

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { MeshError, toMs, type Duration, needing } from "@plexus/core";
+import { MeshError, mapConcurrently, toMs, type Duration, needing } from "@plexus/core";
 import type { StoredBucket } from "../state/bucket.ts";
 import { nowMs } from "../../base/clock.ts";
 import type { Lease } from "./lease.ts";
@@ -40,6 +40,7 @@ export interface LockInfo {
 
 const DEFAULT_WAIT: Duration = "30s";
 const MAX_INTENT = 500;
+const READS_AT_ONCE = 64;
 const RETRY_MS = 100;
 const PATIENCE_MS = 500; // longest extra wait for the broker once the caller's wait is over
 
@@ -110,7 +111,7 @@ export class Locks {
       store.keysIfAny(LOCKS),
       lockWaiters(this.#queues.bucket),
     ]).catch(needing({ right: "operates", kind: "operation", name: "inspect" }, "list locks"));
-    const found = await Promise.all(keys.map((key) => store.look(key)));
+    const found = await mapConcurrently(keys, READS_AT_ONCE, (key) => store.look(key));
     const locks = new Map<string, LockInfo>();
     for (const entry of found) {
       const record = entry && decodeRecord(entry.value);

@@ -33,6 +33,8 @@ interface Place {
 const PLACES = 65_536;
 const FIRST_PLACES = 16;
 const TRIES = 64;
+/** Tries from the 13th on cover the whole table. One session in 4,000 needs more than this if it is half full, and one in 30 at three quarters. */
+const MANY_TRIES = 24;
 const PAGE = 256;
 const KEY_DIGITS = 4;
 
@@ -49,9 +51,19 @@ export class SessionTable {
     this.#revocations = new Revocations(this.#bucket);
   }
 
-  /** Stores a session under a new id. Tries low slots first, so that the table stays small while there are few sessions. */
-  async add(fields: Omit<SessionRecord, "id">): Promise<SessionRecord> {
+  /**
+   * Stores a session under a new id. Tries low slots first, so that the table stays small while there are few sessions.
+   * @param warn is called if a free slot is hard to find
+   */
+  async add(
+    fields: Omit<SessionRecord, "id">,
+    warn: (text: string) => void,
+  ): Promise<SessionRecord> {
     for (let tries = 0; tries < TRIES; tries++) {
+      if (tries === MANY_TRIES)
+        warn(
+          `the table of sessions is filling up: it has ${PLACES} places, and issuing fails when it is nearly full. Revoke sessions, or issue them with a shorter lifetime`,
+        );
       const place = randomInt(Math.min(FIRST_PLACES * 2 ** tries, PLACES));
       const key = place.toString(16).padStart(KEY_DIGITS, "0");
       const { record: there, revision } = await this.#read(key);

@@ -1,7 +1,7 @@
 import { jetstreamManager } from "@nats-io/jetstream";
 import { decodePayload, encodePayload, sleep } from "@plexus/core";
 import { expect, test } from "vitest";
-import { upTo, useMeshes } from "../../../../../test/support/mesh.ts";
+import { silent, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
 
 const meshes = useMeshes();
 const ada = { subject: "ada", scopes: ["call:analyst.*", "read:fills"] };
@@ -139,3 +139,22 @@ test("bad input is refused", async () => {
   for (const wrong of ["*", {}, undefined])
     await expect(tokens.revoke(wrong as never)).rejects.toMatchObject(invalid);
 });
+
+test("a table of sessions that fills up gets one warning, while issuing still works", async () => {
+  const warnings: string[] = [];
+  const warn = (_: object, text?: string) =>
+    void (text?.includes("sessions") && warnings.push(text));
+  const log = { ...silent, warn, child: () => log };
+  const [{ tokens }, nats] = [await meshes.join({ log }), await meshes.nats()];
+  const prefix = `$KV.${meshes.name}-+tokens.`;
+  await tokens.issue(ada);
+  const { data } = (await (await streams()).getMessage(stream(), { last_by_subj: `${prefix}*` }))!;
+  for (const slot of upTo(50_000)) {
+    const key = prefix + slot.toString(16).padStart(4, "0");
+    if (slot % 2_000 === 1_999) await nats.request(key, data);
+    else nats.publish(key, data);
+  }
+  expect(warnings).toEqual([]);
+  for (let left = 1_000; left > 0 && warnings.length === 0; left--) await tokens.issue(ada);
+  expect(warnings).toEqual([expect.stringContaining("is filling up")]);
+}, 120_000);
