@@ -18,6 +18,7 @@ import { sized } from "../support/size.ts";
 const models = useModels();
 const PATIENT = { timeout: 60_000, interval: 100 };
 const BRIEF = { drainTimeout: 100 };
+const ADA = { subject: "ada", scopes: ["call:desk.*"] };
 let home: string;
 beforeAll(async () => void (home = await mkdtemp(join(tmpdir(), "plexus-backup-"))));
 afterAll(() => rm(home, { recursive: true, force: true }));
@@ -55,7 +56,7 @@ const shop = role("shop", {
   commands: [Till],
   runs: [review],
   writes: [Count, Visits, "workspaces"],
-  operates: ["questions"],
+  operates: ["questions", "tokens"],
   models: true,
 });
 
@@ -183,6 +184,7 @@ test("a mesh that is backed up under load continues on a cluster, after its brok
   const folder = join(home, "plain");
   await using broker = await startBroker();
   await using first = await joinAs("first", broker.url);
+  const { token } = await first.tokens.issue(ADA);
   const continues = await backUpUnderLoad(first, async () => {
     const { stdout, stderr } = await succeeds("backup", folder, "--server", broker.url);
     expect(stdout).toMatch(/^Mesh plexus is backed up in .*, and verified: \d+ streams, \d+ MiB/);
@@ -196,12 +198,14 @@ test("a mesh that is backed up under load continues on a cluster, after its brok
   await using cluster = await startCluster();
   const restored = await succeeds("restore", folder, "--server", cluster.url, "--json");
   expect(JSON.parse(restored.stdout)).toMatchObject({ mesh: "plexus", server: broker.version });
+  expect(restored.stderr).toMatch(/^Sessions that were revoked since .* --end-sessions/m);
   const again = await plexus(["restore", folder, "--server", cluster.url]);
   expect(again).toMatchObject({ code: 1, stderr: expect.stringContaining("already holds mesh") });
   const monitor = ["--monitor", cluster.brokers[0]!.monitorUrl];
   const doctor = await succeeds("doctor", "--server", cluster.url, ...monitor);
   expect(doctor.stdout).toMatch(/^ok +replicas/m);
   await using second = await joinAs("second", cluster.url);
+  expect(await second.tokens.verify(token)).toMatchObject(ADA);
   await continues(second);
 }, 300_000);
 
@@ -220,6 +224,7 @@ test("a secured mesh continues elsewhere, too, with an admin's credentials and i
     authority.fileOf("first"),
   ]);
   expect(refused).toMatchObject({ code: 4, stderr: expect.stringContaining("of an admin") });
+  const { token, refreshToken } = await first.tokens.issue(ADA);
   const continues = await backUpUnderLoad(first, async () => {
     const { stdout } = await succeeds("backup", folder, "--server", url, ...admin);
     expect(stdout).toContain("The authority's folder is not in it");
@@ -233,11 +238,18 @@ test("a secured mesh continues elsewhere, too, with an admin's credentials and i
     : startBroker({ config: config(0) }));
   const push = ["auth", "push", "--dir", authority.folder.path, "--server", target.url];
   await succeeds(...push, "--account-only");
-  await succeeds("restore", folder, "--server", target.url, ...admin);
+  await succeeds("restore", folder, "--end-sessions", "--server", target.url, ...admin);
   await succeeds(...push);
   await using second = await joinAs("second", target.url, {
     creds: await secured.issue("second", "shop"),
   });
+  const { tokens } = second;
+  await expect(tokens.verify(token)).rejects.toMatchObject({ details: { token: "invalid" } });
+  await expect(tokens.refresh(refreshToken)).rejects.toMatchObject({
+    details: { token: "invalid" },
+  });
+  expect(await tokens.verify((await tokens.issue(ADA)).token)).toMatchObject(ADA);
+  expect(await tokens.list()).toHaveLength(1);
   await continues(second);
   await succeeds("audit", "verify", "--server", target.url, ...admin);
 }, 300_000);

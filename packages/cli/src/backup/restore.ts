@@ -54,12 +54,14 @@ async function restore(folder: string, options: RestoreOptions): Promise<void> {
   const sessions = endSessions
     ? "All sessions are ended, so their users must sign in again."
     : `Sessions that were revoked since ${done.began} are valid again. Revoke them again, or restore into an empty broker with --end-sessions.`;
-  if (hasBucket(done, "+tokens")) note(oneLine(sessions));
+  const hasSessions = hasBucket(done, "+tokens");
+  if (hasSessions && options.json) note(oneLine(sessions));
   if (options.json) return printJson(done);
   print(
     oneLine(`Mesh ${done.mesh} is restored from its backup of ${done.began}: ${sizeOf(done)}.`),
   );
   if (hasBucket(done, "+trust")) print("Run plexus auth push before you start its processes.");
+  if (hasSessions) print(oneLine(sessions));
   if (hasBucket(done, "keys~"))
     print(oneLine(`Repeat each plexus forget since ${done.began}: those keys are back.`));
 }

@@ -1,0 +1,151 @@
+import { mkdtemp, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { jetstreamManager } from "@nats-io/jetstream";
+import { connect } from "@nats-io/transport-node";
+import { sleep, topic } from "@plexus/core";
+import { startBroker } from "@plexus/testing";
+import { beforeEach, expect, onTestFinished, test, vi } from "vitest";
+import { z } from "zod";
+import { plexus } from "../../../../../test/support/cli.ts";
+import { gate, inTurn, upTo, useMeshes } from "../../../../../test/support/mesh.ts";
+import { eraseMesh } from "../streams/erase-mesh.ts";
+import { backUpMesh } from "./back-up.ts";
+import { BackupConnection } from "./backup-connection.ts";
+import { Cut } from "./cut.ts";
+import { restoreMesh } from "./restore.ts";
+
+const t = useMeshes();
+const PATIENT = { timeout: 30_000 };
+let folder: string;
+beforeEach(async () => {
+  folder = await mkdtemp(join(tmpdir(), "plexus-cut-"));
+  return () => rm(folder, { recursive: true });
+});
+
+const access = () => ({ servers: [t.broker.url], timeoutMs: 5_000 });
+const backUp = () => backUpMesh(t.name, folder, access());
+const restore = () => eraseMesh(t.name, access()).then(() => restoreMesh(folder, access()));
+const streams = async () => (await jetstreamManager(await t.nats())).streams;
+
+/** Does work just before and just after each instant that a backup tries. */
+function aroundInstant(before: () => unknown, after: () => unknown): void {
+  const now = Cut.now.bind(Cut);
+  const spy = vi.spyOn(Cut, "now").mockImplementation(async (...given) => {
+    await before();
+    const cut = await now(...given);
+    await after();
+    return cut;
+  });
+  onTestFinished(() => spy.mockRestore());
+}
+
+test("a subscription and its topic go back to the instant, and keep their effects and ids up to then", async () => {
+  const News = topic("news", { schema: z.string(), durable: { partitions: 1 } });
+  const [paid, heard, mayEnd] = [[] as string[], [] as string[], gate()];
+  const subscribe = async () => {
+    const mesh = await t.join();
+    await mesh.subscribe(
+      News,
+      async (text, context) => {
+        await context.effect("pay", () => paid.push(text));
+        heard.push(text);
+        if (text === "open") await mayEnd.opened;
+      },
+      { name: "desk" },
+    );
+    return (...ids: string[]) =>
+      inTurn(ids, (id) => mesh.publish(News, id, { id })).then(() => mesh);
+  };
+  const publish = await subscribe();
+  const mesh = await publish("ended", "open");
+  await expect.poll(() => heard, PATIENT).toContain("open");
+  const spy = vi.spyOn(Cut.prototype, "endOf").mockImplementation(async function (this: Cut, log) {
+    spy.mockRestore();
+    mayEnd.open();
+    await publish("late", "lost");
+    await expect.poll(() => heard, PATIENT).toContain("lost");
+    return this.endOf(await (await streams()).info(log.config.name));
+  });
+  await backUp();
+  await mesh.close();
+  await restore();
+  paid.length = heard.length = 0;
+  await (
+    await subscribe()
+  )("ended", "open", "late", "new");
+  await expect.poll(() => heard, PATIENT).toEqual(["open", "late", "new"]);
+  expect(paid).toEqual(["late", "new"]);
+});
+
+test("a full topic gets its ids back without losing an event", async () => {
+  const Full = topic("full", { schema: z.string(), durable: { maxBytes: 2 ** 20 } });
+  const mesh = await t.join();
+  await Promise.all(upTo(300).map((n) => mesh.publish(Full, "x".repeat(4_000), { id: `e${n}` })));
+  await mesh.close();
+  const info = async () => (await streams()).info(`${t.name}-evt-full`);
+  const { first_seq, messages } = (await info()).state;
+  await backUp();
+  await restore();
+  await (await t.join()).publish(Full, "again", { id: "e299" });
+  expect(await info()).toMatchObject({
+    config: { max_bytes: 2 ** 20 },
+    state: { first_seq, messages },
+  });
+});
+
+test("a task and a value that last only around the instant are restored, the value with its revision", async () => {
+  const [mesh, nats, api] = [await t.join(), await t.nats(), await streams()];
+  const [queue, subject] = [`${t.name}-tasks`, `${t.name}.task.desk.work.normal.default.quick`];
+  await api.add({
+    name: queue,
+    subjects: [`${t.name}.task.>`],
+    retention: "workqueue",
+    allow_direct: true,
+  });
+  const put = (value: string) => mesh.bucket("b").put("hot", value);
+  let revision = await put("first");
+  aroundInstant(
+    async () => {
+      revision = await put("before");
+      await nats.request(subject, String(revision));
+    },
+    () => Promise.all([put("after"), api.purge(queue)]),
+  );
+  expect((await backUp()).instant?.missedIn).toEqual([]);
+  expect((await api.info(queue)).config.republish).toBeUndefined();
+  await mesh.close();
+  await restore();
+  expect(await (await t.join()).bucket("b").get("hot")).toMatchObject({
+    value: "before",
+    revision,
+  });
+  expect((await api.getMessage(queue, { last_by_subj: subject }))?.string()).toBe(String(revision));
+});
+
+test("a backup that may not follow a busy stream is made all the same, and says so", async () => {
+  const users = [
+    { user: "ops", password: "x", permissions: { publish: { deny: ["$JS.API.STREAM.UPDATE.>"] } } },
+  ];
+  await using broker = await startBroker({
+    config: { authorization: { users }, no_auth_user: "ops" },
+  });
+  await using nats = await connect({ servers: broker.url });
+  const config = { name: "plexus-hot", subjects: ["plexus.hot"], max_msgs_per_subject: 1 };
+  await (await jetstreamManager(nats)).streams.add(config);
+  const write = () => nats.request("plexus.hot", "");
+  aroundInstant(write, write);
+  await backUpMesh("plexus", folder, { ...access(), servers: [broker.url] });
+  const { stderr } = await plexus(["restore", folder, "--check"]);
+  expect(stderr).toContain("could not follow the writes to plexus-hot");
+});
+
+test("a request is repeated until its subject has a listener, as on a cluster's slow route", async () => {
+  await using connection = await BackupConnection.open(t.name, access());
+  const nats = await t.nats();
+  const listen = async () => {
+    await connection.link.connection.flush().then(() => sleep(50));
+    nats.subscribe(t.name, { callback: (_, request) => void request.respond("here") });
+  };
+  expect((await Promise.all([connection.request(t.name, ""), listen()]))[0]).toBe("here");
+});
