@@ -114,6 +114,7 @@ const height = (folder: string) => MESH_GROUPS.indexOf(folder.split("/")[0]!);
 /** What all parts of mesh stand on. */
 const MESH_BASE = [
   "runtime",
+  "runtime/suspects",
   "transport/stores",
   "transport/jetstream",
   "transport/connection",
@@ -308,7 +309,14 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     "trust/audit": ["trust/identity", ...MESH_BASE],
     "runtime/chains": ["runtime", "base"],
     "runtime/parts": ["runtime", "base"],
-    runtime: ["transport/stores", "transport/jetstream", "transport/connection", "base"],
+    runtime: [
+      "runtime/suspects",
+      "transport/stores",
+      "transport/jetstream",
+      "transport/connection",
+      "base",
+    ],
+    "runtime/suspects": ["base"],
     "transport/backup": [
       "transport/stores",
       "transport/streams",

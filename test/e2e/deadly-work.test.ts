@@ -57,7 +57,6 @@ test.each(sized<Kind[]>(["parent"], ["parent", "event", "command", "follower"]))
     expect(await letters()).toMatchObject([{ reason: "AGENT_LOST" }]);
     expect(deaths).toBeLessThanOrEqual(DEATHS);
     const begun = names.map((name) => lines.filter((line) => line === `begun ${name}`).length);
-    console.log(deadly, deaths, begun.join());
     expect(Math.max(...begun)).toBeLessThanOrEqual(4);
   },
   360_000,
