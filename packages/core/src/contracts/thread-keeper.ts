@@ -16,6 +16,15 @@ export interface ThreadCall {
   readonly audit?: ((event: Omit<AuditEvent, "target">) => void) | undefined;
 }
 
+/** The instance that runs a {@link ThreadKeeper}. @internal */
+export interface ThreadHost {
+  /** Fires when the instance has drained. */
+  readonly closed: AbortSignal;
+  hasPeers(): boolean;
+  /** Leaves the partitions to the other hosts for a while. */
+  giveWay(): void;
+}
+
 /** Executes the threads that a process owns. The mesh decides which threads those are, and stores them. */
 export interface ThreadKeeper {
   /** @internal The version that the host announces, unless PLEXUS_AGENT_VERSION is set. */
@@ -27,6 +36,11 @@ export interface ThreadKeeper {
   readonly handsOver?: boolean;
   /** @internal For an assistant: the names of the `show` options that are enabled. The host announces them. */
   readonly shows?: readonly string[];
+  /**
+   * Called before the host gets its first partition.
+   * @internal
+   */
+  hostedBy?(host: ThreadHost): void;
   /** Handlers for the commands of the contract, by name. Work that a command has begun continues when its caller has gone. */
   readonly handlers: Readonly<
     Record<string, (input: unknown, call: ThreadCall) => Promise<unknown>>

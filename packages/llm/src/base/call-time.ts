@@ -40,8 +40,8 @@ interface Limits {
 export class CallTime {
   /** True for a call from a workflow node or a task, which should be slow rather than fail. */
   readonly durable: boolean;
-  /** True for a call from work that no caller waits for. That work is postponed if the call's error names a time to wait. */
-  readonly unattended = runningHandler.inUnattendedStep() ?? runningHandler.inUnattendedHandler();
+  readonly #beganUnattended =
+    runningHandler.inUnattendedStep() ?? runningHandler.inUnattendedHandler();
   /** True for a durable call whose caller has not limited the wait for a provider or a budget. */
   readonly patient: boolean;
   /** Attempt timeout for a deployment that sets none. Undefined: the deployment's default applies. */
@@ -69,6 +69,11 @@ export class CallTime {
     this.#timeoutMs = timeoutMs;
     this.#countdown = new Countdown(timeoutMs, () => this.#expire());
     this.#stopWaiting = keepWaiting(() => this.#reading || this.signal.aborted);
+  }
+
+  /** True for a call from work that no caller waits for, which an error with a time to wait postpones. A run's caller may leave at any time. */
+  get unattended(): boolean {
+    return this.#beganUnattended || runningHandler.inUnattendedStep() === true;
   }
 
   /** Fires at the call's deadline. */

@@ -6,6 +6,7 @@ export const HOST_FEATURES = [
   "check-marks", // keeps the imported texts from the model that an export has marked as withheld or rewritten
   "dead-letters", // keeps failed commands, turns and runs as dead letters, and takes their retries
   "canary-share", // follows a canary's share, also in the assignment of partitions; owners of entities do not announce it
+  "postponed-commands", // recognizes the durable commands that have ended while an earlier one of their partition was postponed
 ] as const;
 
 /** The name of something that a host can do and that hosts of earlier releases cannot. */

@@ -191,6 +191,12 @@ export class Hosting {
     const maker: PartitionMaker = {
       lasting: true,
       outlivesLease: keeper.handsOver === true,
+      hostedBy: ({ closed, health, services }) =>
+        keeper.hostedBy?.({
+          closed,
+          hasPeers: () => services.runtime.directory.instancesOf(contract.name).length > 1,
+          giveWay: () => health.giveWay(),
+        }),
       make: (host, partition, epoch) => new ThreadPartition(host, keeper, store, partition, epoch),
     };
     return this.#partitions(contract, maker, options, keeper);

@@ -1,9 +1,13 @@
-import { FrameWriter } from "@plexus/core";
-import { MeshError } from "@plexus/core";
-import { isToken } from "@plexus/core";
-import { readFrame } from "@plexus/core";
-import { type Envelope } from "@plexus/core";
-import { type EnvelopeFields } from "@plexus/core";
+import {
+  FrameWriter,
+  MeshError,
+  isToken,
+  packLineage,
+  readFrame,
+  readLineage,
+  type Envelope,
+  type EnvelopeFields,
+} from "@plexus/core";
 import { dispatcherOf, isEventTask } from "../base/event-task-id.ts";
 
 const writer = new FrameWriter();
@@ -29,4 +33,18 @@ export function submitterOf(task: Envelope): string | undefined {
   if (isEventTask(task.id)) return dispatcherOf(task.recipient ?? "", task.name);
   const { sender } = task;
   return isToken(sender) ? sender : undefined;
+}
+
+/**
+ * Keeps the tenant and the cost and token budgets for a retry. Drops the expired time limit, and the call limit, whose counting process may
+ * be gone.
+ */
+export function lastingLineage({ lineage }: Envelope): Uint8Array | undefined {
+  if (typeof lineage !== "object") return undefined;
+  const { trail, limits, tenant } = readLineage(lineage);
+  const accounts = (limits?.accounts ?? []).flatMap(({ id, usd, tokens }) =>
+    (usd ?? tokens) === undefined ? [] : { id, usd, tokens },
+  );
+  if (accounts.length === 0 && tenant === undefined) return undefined;
+  return packLineage({ hops: 0, trail, limits: { accounts }, tenant });
 }

@@ -211,11 +211,11 @@ export class Machine {
     });
   }
 
-  #failed(task: Task, { error, retryAt, refusedSince, instead }: On<"failed">): boolean {
+  #failed(task: Task, { error, retryAt, refusedSince, renewsAt, instead }: On<"failed">): boolean {
     if (task.state.is !== "running" && task.state.is !== "leaving") return false;
     const { run } = this;
     if (retryAt !== undefined) {
-      backOff(this.#tasks, task, retryAt, refusedSince);
+      backOff(this.#tasks, task, retryAt, refusedSince, renewsAt);
       return true;
     }
     if (task.undoes !== undefined) {

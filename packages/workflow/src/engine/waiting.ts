@@ -32,8 +32,11 @@ export function backOff(
   task: Task,
   retryAt: number,
   refusedSince: number | undefined,
+  renewsAt: number | undefined,
 ): void {
   task.attempt++;
+  if (renewsAt === undefined) delete task.renewsAt;
+  else task.renewsAt = renewsAt;
   if (refusedSince === undefined) delete task.refusedSince;
   else {
     task.before = (task.before ?? 0) + 1;

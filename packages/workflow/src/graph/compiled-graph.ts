@@ -59,6 +59,7 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
         log: new GraphLog(plan, options.log),
         client: options.checkpointer?.client,
         stopCheck: options.stopCheck,
+        oversight: options.oversight,
       },
       options,
     );

@@ -60,6 +60,8 @@ export type RunEvent = (
       readonly retryAt?: number;
       /** Set if the failure is a temporary refusal, such as a rate limit, which is not counted as an attempt: when the refusals began. */
       readonly refusedSince?: number;
+      /** Set if the node waits for a budget: when that budget renews. */
+      readonly renewsAt?: number;
       /** The fallback result, if the node tolerates the failure. */
       readonly instead?: TaskResult;
     }

@@ -120,6 +120,8 @@ export interface Task {
   before?: number;
   /** When the current series of temporary refusals, such as rate limits, began. Set only while the refusals continue. */
   refusedSince?: number;
+  /** Set if those refusals come from a budget: when that budget renews. */
+  renewsAt?: number;
   /** The answers that the task has accepted, one for each completed wait. */
   answers: unknown[];
   /** The wait that each answer belongs to, by the answer's index. */

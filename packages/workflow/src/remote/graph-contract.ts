@@ -20,11 +20,16 @@ export interface Watcher {
 /** Options of commands that wait for a run. After `waitMs` at the latest, the owner replies with the run's status. */
 interface Waits {
   readonly waitMs: number;
+  /** Set if the sender does not need a quick error: it only starts the run, or is the run's own task. */
+  readonly caller?: "none";
   readonly durability?: DurabilityMode;
   readonly watcher?: Watcher;
   /** The concurrency limits in which the waiting caller holds a slot. Nodes pass them on to their tasks, to detect deadlocks. */
   readonly heldLimits?: readonly string[];
 }
+
+/** The input of a new run, or a thread with an unfinished run, which one version of a graph may take and another may not. */
+export type TrialWork = { readonly input: unknown } | { readonly thread: string };
 
 /** The inputs of the commands that a thread's owner handles. */
 export interface GraphCommands {
@@ -41,7 +46,8 @@ export interface GraphCommands {
       readonly interrupt?: string;
     };
   signal: Waits & { readonly name: string; readonly value: unknown };
-  goOn: Waits & BreakpointOptions;
+  /** Continues the thread's run. With `run`, only if no other run has followed that one. */
+  goOn: Waits & BreakpointOptions & { readonly run?: string };
   wait: Waits & { readonly run?: string };
   cancel: { readonly reason?: string; readonly run?: string; readonly question?: string };
   update: { readonly update: unknown; readonly strays?: InvokeOptions["strays"] };
@@ -52,7 +58,7 @@ export interface GraphCommands {
   /** Fetches a large stream item. The reply is the encoded item, or null if the owner no longer has it. */
   item: { readonly watch: string; readonly seq: number };
   /** Describes the graph. With `checkMs`, the host also spends up to that long checking whether it can continue the unfinished runs. */
-  describe: { readonly checkMs: number } | null;
+  describe: { readonly checkMs: number; readonly trial?: TrialWork } | null;
 }
 
 /** The owner's reply about a run. `running` means that the wait ended before the run did. `failed` includes canceled runs. */
@@ -84,6 +90,8 @@ export interface GraphDescription {
   readonly updates?: unknown;
   /** The result of checking the unfinished runs. Set if the caller asked for it, unless the host runs an older release. */
   readonly check?: RunsCheck;
+  /** @internal Whether this version takes the work that the caller has named. */
+  readonly takes?: boolean;
 }
 
 const PREFIX = "workflow-";

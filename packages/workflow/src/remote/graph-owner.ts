@@ -1,15 +1,19 @@
 import {
-  stackOf,
-  withoutSecrets,
   ChurnMap,
   MAX_VALUE_BYTES,
   MeshError,
   approvalIn,
   encodePayload,
+  ignoring,
+  isMeshError,
   onAbort,
+  overloaded,
+  stackOf,
+  withoutSecrets,
   type Checkpointer,
   type EffectGrace,
   type ThreadCall,
+  type ThreadHost,
   type ThreadKeeper,
 } from "@plexus/core";
 import { breakpointsIn } from "../model/breakpoint.ts";
@@ -19,22 +23,20 @@ import { Command } from "../model/command.ts";
 import type { CompiledGraph } from "../graph/compiled-graph.ts";
 import type { InvokeOptions, RunResult } from "../runner/graph-options.ts";
 import { isFailure } from "../runner/failure.ts";
-import type { GraphCommands, GraphDescription, RunStatusReply } from "./graph-contract.ts";
+import type { GraphCommands, RunStatusReply, TrialWork } from "./graph-contract.ts";
 import type { StateSnapshot } from "../runner/history.ts";
 import type { GraphMesh } from "./graph-port.ts";
 import { assertSameInput, fingerprintOf } from "../runner/same-input.ts";
 import { isReceiving, noteHeldLimits } from "../runner/traced-step.ts";
-import { checkRuns } from "./stuck-runs.ts";
 import { isAbandoned, reviveTask, taskOf, wakeTask } from "./task-thread.ts";
-import { describedSchema, describedUpdates } from "../model/described-schema.ts";
+import { HostedVersions, describeVersion, takes } from "./other-versions.ts";
+import { UnattendedRuns } from "./unattended-runs.ts";
 
 const MAX_WAIT_MS = 60_000;
 /** The size limit of a reply. The caller reads a larger result from the thread's records. */
 const MAX_ANSWER_BYTES = 256 * 1024;
 /** How long the owner remembers a call that waits for or streams a run, unless the caller repeats the call. */
 const FORGET_MS = 30_000;
-/** How many threads are read concurrently when a caller asks for a check of the unfinished runs. */
-const CHECKED_AT_ONCE = 16;
 
 type Handler<K extends keyof GraphCommands> = (
   input: GraphCommands[K],
@@ -63,15 +65,22 @@ export class GraphOwner implements ThreadKeeper {
   readonly handlers: ThreadKeeper["handlers"];
   readonly #mesh: GraphMesh;
   readonly #graph: CompiledGraph;
+  readonly #store: Checkpointer;
   readonly #maxBytes: number;
   readonly #pending = new ChurnMap<string, Pending>();
   readonly #partitions = new WeakSet<AbortSignal>();
   readonly #broadcasts: Broadcasts;
+  readonly #unattended: UnattendedRuns;
+  readonly #versions: HostedVersions;
+  #host: ThreadHost | undefined;
 
   constructor(mesh: GraphMesh, graph: CompiledGraph, store: Checkpointer) {
     const { maxPartBytes = MAX_ANSWER_BYTES } = store;
     this.#mesh = mesh;
-    this.#graph = graph;
+    this.#store = store;
+    this.#unattended = new UnattendedRuns(mesh, graph);
+    this.#versions = new HostedVersions(mesh, graph.plan.name);
+    this.#graph = graph.with({ oversight: this.#unattended });
     this.version = graph.plan.version;
     this.#maxBytes = Math.min(MAX_ANSWER_BYTES, maxPartBytes / 2);
     this.#broadcasts = new Broadcasts(mesh, FORGET_MS, this.#maxBytes);
@@ -79,7 +88,19 @@ export class GraphOwner implements ThreadKeeper {
       invoke: ({ input, busy, strays, ...waits }, call) => {
         const options = { ...breakpointsIn(waits), ...(busy && { busy }), strays };
         const begin = (told: InvokeOptions) => this.#graph.invoke(input, { ...told, ...options });
-        return this.#follow(call, waits, admitted(call, begin), input);
+        return this.#follow(call, waits, admitted(call, begin), input).catch(
+          async (error: unknown) => {
+            if (
+              !waits.caller ||
+              !isMeshError(error, "INVALID_INPUT") ||
+              !(await this.#givesWay({ input }))
+            )
+              throw error;
+            throw overloaded(
+              "The run waits for a host whose version of the graph accepts its input.",
+            );
+          },
+        );
       },
       answer: ({ value, interrupt, answerer, question, ...waits }, call) =>
         this.#continue(
@@ -108,15 +129,19 @@ export class GraphOwner implements ThreadKeeper {
             this.#graph.signal(call.thread, name, value, told),
           ),
         ),
-      goOn: (waits, call) =>
-        this.#continue(call, waits, (told) =>
+      goOn: async ({ run, ...waits }, call) => {
+        if (run !== undefined && (await this.#graph.getState(call.thread)).run !== run)
+          throw new MeshError("NO_RUN", `Another run has followed run ${run} on its thread.`);
+        return this.#continue(call, waits, (told) =>
           this.#graph.invoke(null, { ...told, ...breakpointsIn(waits) }).finally(() => {
             const task = taskOf(call.thread);
             if (task !== undefined && !call.id.includes(task)) reviveTask(mesh, task); // skip if the task sent this command
           }),
-        ),
+        );
+      },
+      // A caller who names no run only watches the thread.
       wait: ({ run, ...waits }, call) =>
-        this.#follow(call, waits, ({ listener, begun }) => {
+        this.#follow(call, run ? waits : { ...waits, caller: "none" }, ({ listener, begun }) => {
           begun?.(run ?? UNKNOWN);
           const told = { ...(run && { id: run }), ...(listener && { listener }) };
           return this.#graph.resume(call.thread, told);
@@ -146,25 +171,26 @@ export class GraphOwner implements ThreadKeeper {
         this.#graph.getState(thread, checkpoint === undefined ? {} : { checkpoint }),
       history: (page, { thread }) => this.#history(thread, page),
       item: ({ watch, seq }) => Promise.resolve(this.#broadcasts.take(watch, seq)),
-      describe: async (asked): Promise<GraphDescription> => {
-        const { name, version, hash, input } = this.#graph.plan;
-        const [chart, drawing] = [this.#graph.mermaid(), this.#graph.draw()];
-        const forMs = Math.min(MAX_WAIT_MS, Math.ceil(asked?.checkMs ?? 0));
-        const limits = { forMs, atOnce: CHECKED_AT_ONCE };
-        return {
-          ...(forMs > 0 && { check: await checkRuns(graph.plan, graph.migrations, store, limits) }),
-          name,
-          version,
-          hash,
-          mermaid: chart,
-          drawing,
-          ...(input
-            ? { input: describedSchema(input) }
-            : { updates: describedUpdates(this.#graph.plan) }),
-        };
-      },
+      describe: (asked) => describeVersion(graph, store, asked),
     };
     this.handlers = handlers as unknown as ThreadKeeper["handlers"];
+  }
+
+  hostedBy(host: ThreadHost): void {
+    this.#host = host;
+    this.#unattended.open(host.closed);
+  }
+
+  /** Leaves the threads to the other hosts if one of them takes work that this version of the graph has refused. */
+  async #givesWay(trial: TrialWork): Promise<boolean> {
+    if (!this.#host?.hasPeers()) return false;
+    if (await takes(this.#graph, this.#store, trial)) return false; // the refusal has another cause
+    const versions = await this.#versions
+      .ask({ checkMs: 0, trial })
+      .catch(ignoring("UNAUTHORIZED"));
+    if (!versions?.some((version) => version.takes)) return false;
+    this.#host.giveWay();
+    return true;
   }
 
   async #history(thread: string, options: GraphCommands["history"]): Promise<StateSnapshot[]> {
@@ -183,6 +209,8 @@ export class GraphOwner implements ThreadKeeper {
     try {
       await this.#graph.resume(thread);
     } catch (error) {
+      if (!isFailure(error) && isMeshError(error, "GRAPH_CHANGED"))
+        await this.#givesWay({ thread });
       if (!isFailure(error)) throw error; // a failure of the run itself is recorded, so only log it
       this.#report(thread, error);
     }
@@ -228,6 +256,7 @@ export class GraphOwner implements ThreadKeeper {
   ): Promise<RunStatusReply> {
     const { signal } = call;
     const pending = this.#begun(call, waits, begin, input);
+    const leave = waits.caller ? undefined : this.#unattended.attend(call.thread);
     const release =
       waits.heldLimits && noteHeldLimits(this.#graph.plan.name, call.thread, waits.heldLimits);
     const late = Promise.withResolvers<undefined>();
@@ -252,6 +281,7 @@ export class GraphOwner implements ThreadKeeper {
       clearTimeout(timer);
       ignore();
       release?.();
+      leave?.();
       late.promise.catch(() => undefined);
     }
   }

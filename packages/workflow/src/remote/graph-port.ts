@@ -2,6 +2,8 @@ import type {
   Checkpointer,
   Duration,
   Entity,
+  MeshError,
+  NextAttempt,
   TaskState,
   ThreadKeeper,
   Topic,
@@ -20,6 +22,26 @@ export interface GraphHostOptions {
   readonly haltsWith?: { readonly agent: string; readonly capability: string };
 }
 
+/** @internal */
+export interface RunReference {
+  readonly thread: string;
+  readonly run: string;
+}
+
+/** The dead letters of one graph's runs. @internal */
+export interface RunLetters {
+  store(failure: {
+    key: string;
+    name: string;
+    about: string;
+    ref: RunReference;
+    error: MeshError;
+    attempts: number;
+  }): Promise<unknown>;
+  drop(key: string, name: string): Promise<void>;
+  close(): void;
+}
+
 /** The part of a mesh that is needed to host graphs and to call hosted graphs. */
 export interface GraphMesh {
   /** The name of the mesh. */
@@ -36,6 +58,17 @@ export interface GraphMesh {
     readonly deadLetters: { retry(id: string): Promise<unknown> };
     wake(id: string): Promise<boolean>;
     stopCheck?(id: string): () => Promise<string | undefined>;
+    /** @internal */
+    failedWork?(owner: {
+      kind: "run";
+      owner: string;
+      retry(ref: RunReference, signal: AbortSignal, id: string): Promise<void>;
+    }): RunLetters;
+    /** @internal */
+    readonly openWork?: {
+      running(kind: string, owner: string): () => void;
+      waiting(kind: string, owner: string, pause: NextAttempt): () => void;
+    };
   };
   hostThreads(
     contract: Entity,

@@ -31,12 +31,11 @@ import type { RunsCheck } from "./stuck-runs.ts";
 import { ThreadClient, boundsOf, type RemoteOptions } from "./thread-client.ts";
 import { RunStream, type StreamItem, type StreamMode } from "../runner/stream.ts";
 import { droppedOfInput, droppedOfUpdate } from "../runner/unknown-fields.ts";
+import { HostedVersions } from "./other-versions.ts";
 
 const MAX_BEHIND = 10_000; // unread stream items; further items are dropped
 const FETCH_MS = 30_000; // timeout for fetching a large stream item
-const ASKED_KEYS = 64;
 const MAX_CHECK_MS = 20_000;
-const ANSWER_MS = 5_000; // time for a host to reply, in addition to the time of its check
 
 /**
  * Returns a client for a graph that other processes of the mesh host, with the methods of a local graph. It can read what is
@@ -209,21 +208,7 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
    */
   async checkRuns({ within = "5s" }: { readonly within?: Duration } = {}): Promise<RunsCheck[]> {
     const checkMs = Math.min(MAX_CHECK_MS, Math.max(1, toMs(within)));
-    const ask = async (key: string, ms: number): Promise<GraphDescription> => {
-      const bounds = boundsOf({ timeout: ms + ANSWER_MS });
-      const told = await this.#owners.tell(key, "describe", { checkMs: ms }, newId(), bounds);
-      return told as GraphDescription;
-    };
-    await ask("", 0); // send one request first, so that a refusal occurs once and not for each key below
-    // Ask with many thread keys: they belong to different hosts, so the replies reveal each version of the graph that is hosted.
-    const keys = Array.from({ length: ASKED_KEYS }, (_, index) => String(index));
-    const versions = await Promise.all(
-      keys.map(async (key) => {
-        const { version, hash } = await ask(key, 0);
-        return [`${version} ${hash}`, key] as const;
-      }),
-    );
-    const told = await Promise.all([...new Map(versions).values()].map((key) => ask(key, checkMs)));
+    const told = await new HostedVersions(this.#mesh, this.name).ask({ checkMs });
     return told.flatMap(({ check }) => check ?? []);
   }
 

@@ -54,7 +54,8 @@ export async function checkRuns(
   return { graph: plan.name, version: plan.version, checked, complete, stuck, runs };
 }
 
-async function tryRun(
+/** Returns why this version of the graph cannot continue a thread's run, or undefined if it can. */
+export async function tryRun(
   plan: Plan,
   migrations: readonly Migration[],
   store: Checkpointer,

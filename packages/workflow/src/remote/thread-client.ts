@@ -20,6 +20,7 @@ import {
   type Watcher,
 } from "./graph-contract.ts";
 import type { EntityCommands, GraphMesh } from "./graph-port.ts";
+import { taskOf } from "./task-thread.ts";
 
 /** Options of one call on a remote graph. */
 export interface RemoteOptions extends Omit<InvokeOptions, "listener" | "strays"> {
@@ -81,7 +82,12 @@ export class ThreadClient {
     const tie = this.#tieToParent(thread, run, options);
     if (tie) await tie.stored;
     for (;;) {
-      const whole = { ...told, waitMs: waitMs(thread, bounds), ...heldLimits() } as unknown;
+      const whole = {
+        ...told,
+        waitMs: waitMs(thread, bounds),
+        ...heldLimits(),
+        ...callerOf(thread),
+      } as unknown;
       // Repeat the command until the owner has accepted it.
       const reply = await this.#orCancel(thread, run, signal, () =>
         this.tell(thread, verb, whole as GraphCommands[K], id, bounds),
@@ -136,6 +142,7 @@ export class ThreadClient {
       const message = {
         waitMs: waitMs(thread, bounds),
         ...heldLimits(),
+        ...callerOf(thread),
         ...(run && { run }),
         ...(watcher && { watcher }),
       };
@@ -220,6 +227,10 @@ function mayResend(error: unknown): boolean {
 function isOutageError(error: unknown, wasConnected: boolean | undefined): boolean {
   if (isMeshError(error, "NOT_CONNECTED")) return !error.retryable;
   return wasConnected === false && isMeshError(error, "NO_AGENT");
+}
+
+function callerOf(thread: string): { caller?: "none" } {
+  return runningHandler.inTask() && taskOf(thread) !== undefined ? { caller: "none" } : {};
 }
 
 function heldLimits(): { heldLimits?: string[] } {

@@ -230,8 +230,9 @@ export class Driver {
     const outcome =
       run.spending?.run === run.run ? runningHandler.within(run.spending.budgets, step) : step();
     if (located.plan.nodes.get(task.node)?.compensate) stoppedNodes.began(task, outcome);
-    if (outcome instanceof Promise) void outcome.then((event) => this.#ended(id, execution, event));
-    else this.#ended(id, execution, outcome);
+    if (!(outcome instanceof Promise)) return this.#ended(id, execution, outcome);
+    const done = this.#host.oversight?.count();
+    void outcome.then((event) => (done?.(), this.#ended(id, execution, event)));
   }
 
   #admit(): Permit | undefined {

@@ -1,13 +1,12 @@
 import {
-  MAX_PUSHBACK_MS,
   MeshError,
-  backoffMs,
-  pushbackMs,
-  pushbackOf,
+  mayRetry,
+  nextAttempt,
   resolveRetry,
   stackOf,
   startReplayed,
-  type ResolvedRetry,
+  waitReasonOf,
+  type NextAttempt,
 } from "@plexus/core";
 import { parseOrThrow } from "../model/parse.ts";
 import { checkInput, outputOf, route, startView } from "./input-output.ts";
@@ -31,6 +30,7 @@ import {
   viewAfter,
   viewOf,
 } from "./state-view.ts";
+import type { Oversight } from "./graph-options.ts";
 
 /** The services that all executions of a graph in this process share. */
 export interface Host {
@@ -38,6 +38,7 @@ export interface Host {
   readonly log: GraphLog;
   readonly client?: string | undefined;
   readonly stopCheck?: ((thread: string) => StopCheck | undefined) | undefined;
+  readonly oversight?: Oversight | undefined;
   now(): number;
   random(): number;
 }
@@ -48,8 +49,8 @@ const COMPENSATION_RETRY = {
   when: () => true,
 };
 
-/** The retry policy for `HALTED` in nodes that have none. A halted agent has not run the request, so the node can wait for it. */
-const HALTED_RETRY = { ...resolveRetry({ attempts: 1 }), when: () => true };
+/** The retry policy of a node that has none. It only sets the pauses of a node that is postponed. */
+const ONE_ATTEMPT = resolveRetry({ attempts: 1 });
 
 type Outcome = Extract<RunEvent, { task: string }>;
 type Failed = Extract<RunEvent, { type: "failed" }>;
@@ -61,6 +62,7 @@ export class Execution {
   readonly #located: Located;
   readonly #host: Host;
   readonly #wanted: (() => Promise<void>) | undefined;
+  #pause: NextAttempt | undefined;
 
   /** @param wanted is awaited before the attempt and before each of its effects, and rejects if the run must stop */
   constructor(
@@ -83,8 +85,27 @@ export class Execution {
     );
   }
 
-  /** Logs a failed attempt. Skips temporary refusals, and failures that end the run, which the host logs or the caller receives. */
+  /** True if an outage postpones the node. One with a substitute for its failures goes on with that, and a subgraph waits in its nodes. */
+  get unattended(): boolean {
+    const node = this.#located.plan.nodes.get(this.#located.task.node);
+    return this.#awaitedBy !== "caller" && !node?.tolerance && !node?.nested;
+  }
+
+  get #awaitedBy(): ReturnType<Oversight["awaitedBy"]> {
+    return this.#host.oversight?.awaitedBy(this.context.thread) ?? "caller";
+  }
+
+  /** Logs a failed attempt. Skips repeated postponements, and failures that end the run, which the host logs or the caller receives. */
   report(event: Failed): void {
+    const pause = this.#pause;
+    if (pause) this.#host.oversight?.count(pause);
+    if (pause?.waitsFor && this.unattended && this.#located.task.refusedSince === undefined) {
+      const about = { code: event.error.code, waitsFor: pause.waitsFor };
+      this.context.log.warn(
+        about,
+        `the node is postponed by ${about.code}, which uses up no attempt`,
+      );
+    }
     const inner = this.#located.task.undoes !== undefined || this.#id.includes("/");
     const goesOn = event.retryAt !== undefined || event.instead !== undefined;
     if (event.error.code === "GRAPH_CHANGED") return; // the session already warns about missing compensations
@@ -301,42 +322,45 @@ export class Execution {
   #failed(error: unknown, policy: NodePlan["retry"]): Failed {
     const { task } = this.#located;
     const described = nodeError(task.node, error);
-    const retry = policy ?? (described.code === "HALTED" ? HALTED_RETRY : undefined);
-    let next: Pick<Failed, "retryAt" | "refusedSince"> = {};
+    const now = this.#host.now();
+    let next: NextAttempt | undefined;
     try {
-      if (retry?.when(error)) next = this.#next(described, retry);
+      if (this.#mayRepeat(error, described, policy)) next = this.#next(described, policy, now);
     } catch (worse) {
       return this.#failed(worse, undefined);
     }
-    const stack = next.refusedSince === undefined ? stackOf(error) : undefined;
+    this.#pause = next;
+    const stack = next?.refusals ? undefined : stackOf(error);
     return {
       type: "failed",
       task: this.#id,
       node: task.node,
       error: recordedError(described),
       ...(stack !== undefined && { stack }),
-      ...next,
+      ...(next && { retryAt: now + Math.ceil(next.delayMs) }),
+      ...(next?.refusals && { refusedSince: next.refusals.since }),
+      ...(next?.refusals?.renewsAt !== undefined && { renewsAt: next.refusals.renewsAt }),
     };
   }
 
-  /** Computes the time of the next retry, if any. A temporary refusal does not count as an attempt, and its requested delay is honored. */
-  #next(
-    error: MeshError,
-    { attempts, backoff }: ResolvedRetry,
-  ): Pick<Failed, "retryAt" | "refusedSince"> {
-    const { task } = this.#located;
-    const random = (): number => this.#host.random();
-    const pushback = pushbackOf(error);
-    if (pushback !== undefined) {
-      const now = this.#host.now();
-      const refusedSince = task.refusedSince ?? now;
-      const leftMs = refusedSince + MAX_PUSHBACK_MS - now;
-      const delayMs = pushbackMs(pushback, backoff, task.attempt, leftMs, random);
-      return delayMs === undefined ? {} : { retryAt: now + delayMs, refusedSince };
-    }
-    const attempt = task.attempt - (task.before ?? 0);
-    if (attempt >= attempts) return {};
-    return { retryAt: this.#host.now() + Math.ceil(backoffMs(backoff, attempt, random)) };
+  #mayRepeat(thrown: unknown, error: MeshError, policy: NodePlan["retry"]): boolean {
+    if (policy && policy.when !== mayRetry) return policy.when(thrown);
+    if (this.unattended && waitReasonOf(error) !== undefined) return true;
+    // A halted agent has not run the request, so any node can wait for it.
+    return policy ? mayRetry(thrown) : error.code === "HALTED";
+  }
+
+  #next(error: MeshError, policy: NodePlan["retry"], now: number): NextAttempt | undefined {
+    const { attempt, before = 0, refusedSince: since = now, renewsAt } = this.#located.task;
+    const history = [
+      { postponed: attempt - 1, since, ...(renewsAt !== undefined && { renewsAt }) },
+    ];
+    const awaited = this.#awaitedBy !== "nobody";
+    const failed = { error, accident: true, attempt: attempt - before, history, awaited };
+    return nextAttempt(failed, Infinity, policy ?? ONE_ATTEMPT, {
+      now,
+      random: () => this.#host.random(),
+    });
   }
 }
 

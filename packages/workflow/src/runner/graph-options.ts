@@ -1,5 +1,5 @@
 import type { Answerer } from "../model/event.ts";
-import type { Checkpointer } from "@plexus/core";
+import type { Checkpointer, NextAttempt } from "@plexus/core";
 import type { BreakpointOptions } from "../model/breakpoint.ts";
 import type { BusyPolicy } from "../model/busy-policy.ts";
 import type { NodeLog } from "../model/context.ts";
@@ -9,6 +9,18 @@ import type { Listener } from "./recorder.ts";
 import type { Interrupt } from "../model/interrupt.ts";
 import type { Migration } from "../storage/migration.ts";
 import type { DurabilityMode } from "../threads/run-log.ts";
+import type { RunState } from "../model/run.ts";
+
+/** What the runner asks and tells the host of a graph. @internal */
+export interface Oversight {
+  awaitedBy(thread: string): "caller" | "task" | "nobody";
+  /** Counts a running node, or a node that pauses before its next attempt, in the metrics until the returned function is called. */
+  count(pause?: NextAttempt): () => void;
+  /** Called when the failure of a run is stored, before its thread is released. */
+  failed(thread: string, run: RunState): Promise<void>;
+  /** Called when a failed run has been continued, and has not failed again. */
+  continued(thread: string, run: string): Promise<void>;
+}
 
 /** Options of `StateGraph.compile`. */
 export interface CompileOptions extends BreakpointOptions {
@@ -27,6 +39,8 @@ export interface CompileOptions extends BreakpointOptions {
    * @internal
    */
   readonly stopCheck?: (thread: string) => StopCheck | undefined;
+  /** @internal Set by the host of a graph. */
+  readonly oversight?: Oversight;
   /** The clock, in milliseconds since the epoch. Default `Date.now`. */
   readonly now?: () => number;
   /** Returns random numbers in [0, 1), for back-off jitter. Default `Math.random`. */

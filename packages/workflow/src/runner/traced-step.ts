@@ -25,7 +25,11 @@ interface Attempt {
   /** The connection that hosts the graph, if one does. */
   readonly client: string | undefined;
   readonly children: RunChildren;
-  readonly execution: { readonly context: { readonly signal: AbortSignal }; run(): Outcome };
+  readonly execution: {
+    readonly context: { readonly signal: AbortSignal };
+    readonly unattended: boolean;
+    run(): Outcome;
+  };
 }
 
 /** The running node, as stored in the async context. */
@@ -54,7 +58,9 @@ tracing.attempt = () => {
 runningHandler.inNode = () => nodes.getStore() !== undefined;
 runningHandler.inUnattendedStep = () => {
   const node = nodes.getStore();
-  return node && node.handler === runningHandler.identity() ? node.unattended === true : undefined;
+  return node && node.handler === runningHandler.identity()
+    ? (node.attempt?.execution ?? node).unattended === true
+    : undefined;
 };
 runningHandler.run = () => {
   const node = nodes.getStore();

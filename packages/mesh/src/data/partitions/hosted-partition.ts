@@ -186,6 +186,7 @@ export interface PartitionContext {
   readonly work: LocalWork;
   readonly formers: FormerOwners;
   readonly admission: AdmissionQueue;
+  readonly health: { giveWay(to?: { readonly weight: number }): void };
   /** Fires when the instance has drained and all its work must stop. */
   readonly closed: AbortSignal;
   /** Whether this process may act for the partition, by its own clock. */
@@ -208,6 +209,8 @@ export interface PartitionMaker {
   readonly lasting: boolean;
   /** False if a partition is to be dropped as soon as its lease has run out. */
   readonly outlivesLease: boolean;
+  /** Called once, before the first `make`. */
+  hostedBy?(host: PartitionContext): void;
   make(host: PartitionContext, partition: number, epoch: number): HostedPartition;
   /** The state of a key as of a sequence or a time, for tools. */
   stateAt?(host: PartitionContext, key: string, at: number | Date): Promise<unknown>;

@@ -10,6 +10,7 @@ import type { InstanceInfo, Peer } from "../../runtime/directory.ts";
 import { LocalFaults } from "../../runtime/membership/local-faults.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import type { KeyPlace } from "./hosted-partition.ts";
+import { nowMs as monotonicMs } from "../../base/clock.ts";
 
 const REACH_MS = 30_000; // how long a subscription limit is assumed to hold before the owner tries its full share again
 
@@ -84,6 +85,18 @@ export class OwnerHealth {
     this.#reach = partitions;
     this.#reachUntilMs = nowMs + REACH_MS;
     this.#weigh();
+  }
+
+  /** Leaves the partitions to the other owners for `REACH_MS`, because one has code that waiting work needs, unless that one does so too. */
+  giveWay(to?: { readonly weight: number }): void {
+    const nothing = standingWeight(this.#info, 0, [], this.#partitions);
+    if (this.#reach === 0 || (to && to.weight <= nothing)) return;
+    const { agent, instance } = this.#info;
+    this.#runtime.log.warn(
+      { agent, instance },
+      "it lacks code or a schema: its partitions go to other members",
+    );
+    this.reaches(0, monotonicMs());
   }
 
   /** Called periodically. @param judges whether failed commands may lower this owner's weight */

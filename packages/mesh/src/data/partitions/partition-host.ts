@@ -74,7 +74,7 @@ export class HostedEntity implements PartitionContext {
   readonly admission: AdmissionQueue;
   readonly #closed = new AbortController();
   readonly #figures = this.activity.of("command");
-  readonly #health: OwnerHealth;
+  readonly health: OwnerHealth;
   readonly #maker: PartitionMaker;
   readonly #runtime: Runtime;
   readonly #driver: ShardDriver;
@@ -101,8 +101,8 @@ export class HostedEntity implements PartitionContext {
     this.services = services;
     this.contract = contract;
     this.info = info;
-    this.#health = new OwnerHealth(services.runtime, info, contract, () => this.partitions);
-    this.#partitions = new PartitionSet(services.runtime, contract.name, this.#health);
+    this.health = new OwnerHealth(services.runtime, info, contract, () => this.partitions);
+    this.#partitions = new PartitionSet(services.runtime, contract.name, this.health);
     this.instance = info.instance;
     this.#runtime = services.runtime;
     this.#leave = leave;
@@ -118,14 +118,14 @@ export class HostedEntity implements PartitionContext {
     const self = { id: info.instance, weight: info.weight };
     const work: ShardWork = {
       start: (partition, epoch, from) => {
-        this.#health.took(partition, from);
+        this.health.took(partition, from);
         this.#start(partition, epoch);
       },
       quiesce: (partition, quiesced) => void this.#quiesce(partition).then(quiesced),
       formers: this.formers,
       drop: (partition) => this.#partitions.drop(partition),
       tick: (now) => {
-        this.#health.tick(now, !maker.lasting);
+        this.health.tick(now, !maker.lasting);
         this.formers.tick(now);
         for (const partition of this.#partitions.all) partition.tick(now);
       },
@@ -251,20 +251,20 @@ export class HostedEntity implements PartitionContext {
     this.#figures.arrived(request, (nowUs() - request.sentAt) / 1_000 - ms);
     (error === undefined ? metrics.ok : metrics.failed(error.code)).value++;
     this.#runtime.audit?.served(this.contract.name, command, request, error?.code ?? "ok");
-    if ("error" in outcome) this.#health.failed(command, error!, startedMs, place);
-    else this.#health.answered(command, capability, outcome.output, startedMs, place);
+    if ("error" in outcome) this.health.failed(command, error!, startedMs, place);
+    else this.health.answered(command, capability, outcome.output, startedMs, place);
     metrics.duration.observe(ms / 1_000);
   }
 
   failedAt(place: KeyPlace, command: string, error: MeshError, startedMs: number): boolean {
-    this.#health.failed(command, error, startedMs, place);
-    return conductOf(error.code) === "fault" && this.#health.leaves(command, nowMs());
+    this.health.failed(command, error, startedMs, place);
+    return conductOf(error.code) === "fault" && this.health.leaves(command, nowMs());
   }
 
   report(): InstanceReport {
     return {
       ...this.info,
-      ...this.#health.faults.report,
+      ...this.health.faults.report,
       description: describeEntity(this.contract),
       running: this.#running,
       runs: this.#partitions.all.reduce((sum, { runs }) => sum + runs, 0),

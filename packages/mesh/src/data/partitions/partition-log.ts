@@ -148,7 +148,6 @@ export class PartitionLog {
       const bytes = envelopeBytes(commandFields(instance, trace, { ...record, epoch }));
       const sequence = await this.#store(token, bytes);
       this.#sinceFence++;
-      if (record.durable !== undefined) this.#cursor = record.durable;
       return sequence;
     });
   }
@@ -162,7 +161,7 @@ export class PartitionLog {
     });
   }
 
-  /** Marks the durable command with this sequence as done without running it, because it is already recorded or is not a valid command. */
+  /** Marks the durable commands up to this sequence as done. A record does not, because an earlier command may be postponed. */
   pass(durable: number): void {
     this.#cursor = durable;
     this.#sinceFence++;
@@ -302,7 +301,7 @@ export class PartitionLog {
         await this.#raise(error.code === "TIMEOUT");
       }
       const last = await this.last(place);
-      if (last && equal(last.data, bytes)) return last.sequence;
+      if (last && Buffer.compare(last.data, bytes) === 0) return last.sequence;
     }
   }
 
@@ -326,7 +325,8 @@ export class PartitionLog {
           const last = await this.retryUntilDecided(() =>
             js.last(store.journal, this.#fenceSubject),
           );
-          if (last === undefined || !equal(last.data, bytes)) throw moved(this.#owner);
+          if (last === undefined || Buffer.compare(last.data, bytes) !== 0)
+            throw moved(this.#owner);
           this.#fence = last.sequence;
           this.#markFence();
           break;
@@ -377,10 +377,6 @@ export class PartitionLog {
 }
 
 const NOTHING: FenceRecord = { epoch: 0, cursor: 0, next: 0, tries: 0 };
-
-function equal(a: Uint8Array, b: Uint8Array): boolean {
-  return Buffer.compare(a, b) === 0;
-}
 
 /** The error that says that another process now owns a partition. */
 export function moved(

@@ -44,6 +44,7 @@ interface Snapshot {
   readonly version: number;
   readonly state: unknown;
   readonly remembered: readonly (readonly [id: string, sequence: number])[];
+  readonly lastDurable?: ActiveKey["lastDurable"];
 }
 
 const BATCH = 256;
@@ -67,6 +68,8 @@ export class ActiveKey {
   state: unknown;
   /** The sequence of the key's last record, or 0 if the key has no records. */
   version = 0;
+  /** The key's last recorded durable command, with its sequence in the command stream. */
+  lastDurable: { readonly id: string; readonly sequence: number } | undefined;
   /** The number of this key's commands that are running or queued. */
   pending = 0;
   usedMs = nowMs();
@@ -183,7 +186,7 @@ export class ActiveKey {
     const sequence = await this.log.append(this.token, kept, trace);
     this.state = state;
     this.version = sequence;
-    this.#remembered.set(record.id, sequence);
+    this.#remember(record, sequence);
     this.#appended = true;
     if (++this.#records >= this.#snapshotAt) this.#takeSnapshot();
   }
@@ -272,11 +275,16 @@ export class ActiveKey {
     );
   }
 
-  #replay(sequence: number, { id, events }: CommandRecord): void {
-    this.state = foldRecorded(this.#contract, this.state, events);
+  #replay(sequence: number, record: CommandRecord): void {
+    this.state = foldRecorded(this.#contract, this.state, record.events);
     this.version = sequence;
     this.#records++;
+    this.#remember(record, sequence);
+  }
+
+  #remember({ id, durable }: Pick<CommandRecord, "id" | "durable">, sequence: number): void {
     this.#remembered.set(id, sequence);
+    if (durable !== undefined) this.lastDurable = { id, sequence: durable };
   }
 
   #readSnapshot(data: Uint8Array): Snapshot | undefined {
@@ -300,7 +308,8 @@ export class ActiveKey {
     return found?.sequence === version && readCommand(found.data).id === remembered.at(-1)?.[0];
   }
 
-  #restore({ state, version, remembered }: Snapshot): void {
+  #restore({ state, version, remembered, lastDurable }: Snapshot): void {
+    this.lastDurable = lastDurable;
     this.state = state;
     this.version = version;
     this.#hasSnapshot = true;
@@ -312,10 +321,16 @@ export class ActiveKey {
     const { js, runtime } = this.#services;
     this.#records = 0;
     this.#hasSnapshot = true;
-    const { version, state } = this;
+    const { version, state, lastDurable } = this;
     const remembered = [...this.#remembered];
     try {
-      const snapshot: Snapshot = { contract: this.#contract.version, version, state, remembered };
+      const snapshot: Snapshot = {
+        contract: this.#contract.version,
+        version,
+        state,
+        remembered,
+        lastDurable,
+      };
       const bytes = this.#personal?.encryptValue(snapshot) ?? Buffer.from(encodePayload(snapshot));
       const { least, most, bytesPerRecord } = SNAPSHOT_EVERY;
       this.#snapshotAt = spread(Math.min(most, Math.max(least, bytes.length / bytesPerRecord)));

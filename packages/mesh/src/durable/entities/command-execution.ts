@@ -1,17 +1,16 @@
 import type { Arrived } from "../../data/partitions/command.ts";
 import {
   MeshError,
-  backoffMs,
   decodePayload,
-  fromWireError,
   isMeshError,
   isSameInput,
+  nextAttempt,
   quote,
   resolveRetry,
   sleep,
   toMeshError,
-  type RecordedEvent,
   validate,
+  type RecordedEvent,
 } from "@plexus/core";
 import { isRefusal } from "../../runtime/retry-until-decided.ts";
 import type { ActiveKey, KeyContext } from "./active-key.ts";
@@ -27,6 +26,9 @@ import type { Execution } from "../../data/partitions/in-flight.ts";
 import { lacksField, warnOfDropped } from "../../base/dropped-fields.ts";
 import { outsideSchema } from "../../base/schema-issues.ts";
 import { orCanceled } from "../../runtime/deadline.ts";
+import { giveWayToAbleOwner } from "./able-owner.ts";
+import { isRejection, sendersId, type CommandLetters } from "./command-letters.ts";
+import type { OpenCommand, Postponement } from "./postponed-commands.ts";
 
 /** A handler with its types erased. */
 export type CommandHandler = (input: unknown, context: EntityContext) => unknown;
@@ -34,6 +36,7 @@ export type CommandHandler = (input: unknown, context: EntityContext) => unknown
 /** The partition state that executing a command needs. */
 export interface ExecutionContext extends KeyContext {
   readonly handlers: ReadonlyMap<string, CommandHandler>;
+  readonly letters: CommandLetters;
   /** The long-running commands, which continue here even if the partition moves. */
   readonly slow: Map<Execution, SlowCommand>;
   /** Set while the broker refuses to store the record of a durable command that has run. */
@@ -41,16 +44,31 @@ export interface ExecutionContext extends KeyContext {
 }
 
 const RETRY = resolveRetry();
-const HALTED_PAUSE_MS = 500;
+const OTHER_HOST_MS = 2_000;
 const LEAVING_PAUSE_MS = 250;
 const REFUSED_PAUSE_MS = 500;
 const HUNG_MS = 500; // a handler that ran for less than this before its caller's deadline does not count as hung
 const DEADLINE_LAG_MS = 100; // a caller's cancel message arrives slightly before its deadline passes here
 
+/** Ends the execution of a durable command that has to wait, so that it holds neither its key nor its partition meanwhile. */
+export class Postponed extends Error {
+  readonly postponement: Postponement;
+
+  constructor(postponement: Postponement) {
+    super("The command is postponed.");
+    this.postponement = postponement;
+  }
+}
+
+/** A failed attempt. `began` is false if this host's contract has refused the command. */
+interface Failure {
+  readonly cause: MeshError;
+  readonly began: boolean;
+}
+
 /**
- * Executes and records a command, unless it is already recorded. A durable command is retried after a retryable error, and its outcome is
- * always recorded. Its retries are unlimited while it calls something halted, or while its partition is about to leave a failing owner.
- * A direct command that fails, or emits no events, leaves no record.
+ * Executes and records a command, unless it is already recorded. A direct command that fails, or emits no events, leaves no record. A
+ * durable command is retried, or rejects with {@link Postponed}, and its outcome is always recorded.
  */
 export async function executeOnce(
   context: ExecutionContext,
@@ -81,7 +99,8 @@ export async function executeOnce(
     return outcome;
   } catch (error) {
     const hasMoved = !context.owned() || isMoved(error);
-    if (hasMoved) await context.slow.get(execution)?.handOver(ending.is);
+    if (hasMoved || error instanceof Postponed)
+      await context.slow.get(execution)?.handOver(ending.is);
     throw error;
   } finally {
     context.slow.get(execution)?.end();
@@ -101,45 +120,71 @@ async function attempts(
   execution: Execution,
   ending: Ending,
 ): Promise<Outcome> {
-  const { command, sequence, name } = arrived;
+  const { command, name } = arrived;
+  const durable = isDurable(arrived) ? arrived : undefined;
+  const id = durable ? sendersId(command.id) : command.id;
   const slow = (): void => {
     if (context.slow.has(execution)) return;
     context.slow.set(execution, new SlowCommand(context, active, command.id, name));
   };
-  for (let attempt = 1; ; attempt++) {
+  for (let attempt = durable?.postponed?.attempt ?? 1; ;) {
     const { deadlineMs } = execution;
     const startedMs = nowMs();
-    const scope = new CommandScope(active, command.id, arrived.envelope, deadlineMs, context.log);
+    const scope = new CommandScope(active, id, arrived.envelope, deadlineMs, context.log);
     scope.agent = context.entity;
+    if (durable) scope.unattended = true;
     scope.renewable(arrived.renewal);
     execution.watched = { sinceMs: startedMs, slow };
-    const outcome = await handle(context, scope, arrived, execution).catch((error: unknown) => {
+    const handled = await handle(context, scope, arrived, execution).catch((error: unknown) => {
       ending.is = isMoved(error) ? "drain_timeout" : "halted";
       throw error;
     });
-    const failed = "error" in outcome;
-    if (failed && sequence !== undefined) {
-      const error = fromWireError(outcome.error);
+    const failed = "cause" in handled;
+    if (failed && durable) {
       const place = { key: active.key, partition: context.partition };
-      if (context.host.failedAt(place, arrived.name, error, startedMs)) {
-        await sleep(LEAVING_PAUSE_MS, context.stopping);
-        attempt--;
+      // A failure uses up no attempt while the partition is about to leave a failing owner.
+      const next = context.host.failedAt(place, name, handled.cause, startedMs)
+        ? { attempt, delayMs: LEAVING_PAUSE_MS }
+        : await afterFailure(context, durable, handled, attempt);
+      if (next) {
+        ({ attempt } = next);
+        await sleep(next.delayMs, context.stopping); // rejects once the partition has moved
         continue;
       }
     }
-    const again = failed && outcome.error.retryable && sequence !== undefined;
-    const halted = again && outcome.error.code === "HALTED"; // a call to something halted does not use up an attempt
-    if (!again || (attempt >= RETRY.attempts && !halted)) {
-      const result = resultOf(active, arrived, failed ? [] : scope.events, outcome);
-      if (execution.canceled === undefined) ending.is = result;
-      if (!result.recorded) return outcome;
-      const once = () => record(active, arrived, result, failed ? active.state : scope.state);
-      return sequence === undefined ? once() : untilTaken(context, active.key, once);
-    }
-    if (halted) attempt--;
-    const pause = halted ? HALTED_PAUSE_MS : backoffMs(RETRY.backoff, attempt, Math.random);
-    await sleep(pause, context.stopping); // rejects once the partition has moved
+    const outcome = failed ? { error: handled.cause.toJSON() } : handled;
+    const result = resultOf(active, arrived, failed ? [] : scope.events, outcome);
+    if (execution.canceled === undefined) ending.is = result;
+    if (!result.recorded) return outcome;
+    const once = () =>
+      record(context, active, arrived, result, failed ? active.state : scope.state);
+    return durable ? untilTaken(context, active.key, once) : once();
   }
+}
+
+/** Returns the next attempt of a failed durable command, or throws {@link Postponed}, or stores its dead letter and returns undefined. */
+async function afterFailure(
+  { host, letters }: ExecutionContext,
+  command: OpenCommand,
+  { cause, began }: Failure,
+  attempt: number,
+): Promise<{ attempt: number; delayMs: number } | undefined> {
+  const { postponed: last } = command;
+  if (!began && (await giveWayToAbleOwner(host, command))) {
+    const refusals = last?.refusals ?? { postponed: 1, since: Date.now() };
+    throw new Postponed({ cause, attempt, refusals, waitsFor: "host", delayMs: OTHER_HOST_MS });
+  }
+  const history = last ? [{ code: last.cause.code, ...last.refusals }] : [];
+  const leftMs = cause.code === "HALTED" ? Number.MAX_SAFE_INTEGER : Infinity; // a halt may last longer than a day
+  // A plain error is not retried, because handlers throw one to refuse a command.
+  const next = nextAttempt({ error: cause, accident: false, attempt, history }, leftMs, RETRY);
+  if (next?.refusals) throw new Postponed({ ...next, cause });
+  if (!next && !(began && isRejection(cause))) await letters.store(command, cause, attempt);
+  return next;
+}
+
+function isDurable(arrived: Arrived): arrived is OpenCommand {
+  return arrived.sequence !== undefined;
 }
 
 /** Runs the handler and returns its outcome. Rejects only if the handler was stopped by a loss of ownership or by a halt. */
@@ -148,10 +193,14 @@ async function handle(
   scope: CommandScope,
   { key, name, command }: Arrived,
   execution: Execution,
-): Promise<Outcome> {
+): Promise<{ readonly output: unknown } | Failure> {
   const { host, handlers, partition } = context;
   const { contract } = host;
   const startedMs = nowMs();
+  let began = false;
+  const done = scope.unattended
+    ? host.services.runtime.metrics.work.running("command", contract.name)
+    : undefined;
   execution.scope = scope;
   try {
     if (execution.canceled) throw execution.canceled;
@@ -171,6 +220,7 @@ async function handle(
       warnOfDropped(host.services.runtime.log, parsing, parsed.data);
     }
     const traced = host.services.runtime.spans?.around(handler, scope, "command", contract, name);
+    began = true;
     const result = runInScope(scope, traced ?? handler, parsed.data, scope);
     return { output: isThenable(result) ? await orCanceled(scope, result) : result };
   } catch (thrown) {
@@ -182,9 +232,10 @@ async function handle(
       const error = new MeshError("TIMEOUT", `${name} did not end in time.`);
       host.failedAt({ key, partition }, name, error, startedMs);
     }
-    const error = scope.canceled && !isMeshError(thrown) ? scope.canceled : toMeshError(thrown);
-    return { error: error.toJSON() };
+    const cause = scope.canceled && !isMeshError(thrown) ? scope.canceled : toMeshError(thrown);
+    return { cause, began };
   } finally {
+    done?.();
     scope.ended = true;
     execution.scope = undefined;
     execution.watched = undefined;
@@ -219,12 +270,13 @@ async function untilTaken(
 }
 
 async function record(
+  context: ExecutionContext,
   active: ActiveKey,
   arrived: Arrived,
   result: CommandResult,
   state: unknown,
 ): Promise<Outcome> {
-  const durable = arrived.sequence !== undefined;
+  const durable = isDurable(arrived);
   try {
     await active.append(result.record, state, arrived.envelope.trace);
     return result.record.outcome;
@@ -233,16 +285,18 @@ async function record(
       throw cause;
     const { code, message } = toMeshError(cause); // the record cannot be encoded, or is too large
     const error = new MeshError(code, `It cannot be recorded: ${message}`);
-    return durable ? recordFailure(active, arrived, error) : { error: error.toJSON() };
+    return durable ? recordFailure(context, active, arrived, error) : { error: error.toJSON() };
   }
 }
 
-/** Records that a durable command has ended without being executed. */
+/** Records that a durable command has ended without being executed, and makes it a dead letter. */
 export async function recordFailure(
+  { letters }: ExecutionContext,
   active: ActiveKey,
-  arrived: Arrived,
+  arrived: OpenCommand,
   error: MeshError,
 ): Promise<Outcome> {
+  await letters.store(arrived, error, 1);
   const outcome = { error: error.toJSON() };
   const result = resultOf(active, arrived, [], outcome);
   await active.append(result.record, active.state, arrived.envelope.trace);

@@ -67,17 +67,26 @@ export class CommandFeed {
     this.#lookLater(FIRST_LOOK_MS);
   }
 
-  /** Waits for the next command. Resolves with undefined once the feed is closed. */
-  async next(): Promise<StoredCommand | undefined> {
-    while (!this.#closed) {
+  /** Waits for the next command. Resolves with undefined once the feed is closed, or if `interrupted()` is true after {@link wake}. */
+  async next(interrupted: () => boolean): Promise<StoredCommand | undefined> {
+    while (!this.#closed && !interrupted()) {
       const command = this.#buffer.shift();
       if (command) {
         this.#bytes -= command.data.length;
         return command;
       }
-      await (this.#behind ? this.#read() : new Promise<void>((resolve) => (this.#wake = resolve)));
+      await (this.#behind ? this.#read() : this.woken());
     }
     return undefined;
+  }
+
+  /** Resolves at the next {@link wake}, new command or poll, or when the feed is closed. */
+  woken(): Promise<void> {
+    return new Promise((resolve) => (this.#wake = resolve));
+  }
+
+  wake(): void {
+    this.#wake?.();
   }
 
   close(): void {

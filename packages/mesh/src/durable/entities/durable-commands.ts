@@ -2,6 +2,7 @@ import {
   MAX_DEATHS,
   MeshError,
   escapeKey,
+  ignoring,
   isMeshError,
   raceSignal,
   sleep,
@@ -9,8 +10,12 @@ import {
 } from "@plexus/core";
 import type { ActiveKeys } from "./active-keys.ts";
 import { nowMs } from "../../base/clock.ts";
-import { executeOnce, recordFailure, type ExecutionContext } from "./command-execution.ts";
-import type { Arrived } from "../../data/partitions/command.ts";
+import {
+  Postponed,
+  executeOnce,
+  recordFailure,
+  type ExecutionContext,
+} from "./command-execution.ts";
 import { CommandFeed, type StoredCommand } from "./command-feed.ts";
 import { decryptSent, executionOf, readSentCommand } from "../../data/partitions/command.ts";
 import { NOT_BEGUN, type Outcome } from "../../data/partitions/record.ts";
@@ -22,6 +27,10 @@ import type { Execution } from "../../data/partitions/in-flight.ts";
 import { isEncrypted } from "../../base/personal-key.ts";
 import { isRefusal } from "../../runtime/retry-until-decided.ts";
 import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
+import { PostponedCommands, type OpenCommand, type Postponement } from "./postponed-commands.ts";
+import { sendersId } from "./command-letters.ts";
+import type { ActiveKey } from "./active-key.ts";
+import { ifReadable } from "../../base/expected-errors.ts";
 
 /** The partition whose durable commands are executed. */
 export interface LaneContext extends ExecutionContext {
@@ -30,6 +39,7 @@ export interface LaneContext extends ExecutionContext {
 
 /** A direct command that is waiting for an earlier durable command. */
 interface Waiting {
+  readonly key: string;
   readonly after: number;
   readonly execution: Execution;
   readonly sinceMs: number;
@@ -37,17 +47,24 @@ interface Waiting {
 }
 
 const REFUSED_PAUSE_MS = 500;
+const STRICT_AFTER_DEATHS = 2;
 const SETTLE_AFTER = 64;
 const LOST_AFTER_MS = 2_000;
 const CLUSTER_LOST_AFTER_MS = 15_000; // long enough for a deposed stream leader to step down
 
-/** Executes one partition's durable commands one at a time, in stored order. */
+/** Executes one partition's durable commands one at a time, in stored order. A postponed command holds up only its own key. */
 export class DurableCommands {
   readonly #services: EntityServices;
   readonly #context: LaneContext;
   readonly #feed: CommandFeed;
   /** Resolves when execution is stopped. Rejects with any error that keeps execution from continuing. */
   readonly ended: Promise<void>;
+  readonly #postponed = new PostponedCommands(() => this.#feed.wake());
+  #lastRead: number;
+  /** Each command up to this sequence has ended or is among the postponed ones. */
+  #reached: number;
+  /** The sequence of this owner's first command, if several owners have died since it was first executed. */
+  #suspect: number | undefined;
   #waiting: Waiting[] = [];
   #execution: Execution | undefined;
   #begun = false;
@@ -60,14 +77,15 @@ export class DurableCommands {
     this.#context = context;
     const { entity, partition, journal } = context;
     this.#feed = new CommandFeed(this.#services, entity, partition, journal.cursor);
+    this.#lastRead = this.#reached = journal.cursor;
     this.ended = this.#work();
   }
 
-  /** Resolves when the durable command with sequence `after` has ended, or when `execution` is canceled. */
-  async passed(after: number, execution: Execution): Promise<void> {
-    if (after <= this.#context.journal.cursor) return;
+  /** Resolves when the key's durable commands up to sequence `after` have ended, or when `execution` is canceled. */
+  async passed(key: string, after: number, execution: Execution): Promise<void> {
+    if (this.#hasPassed(key, after)) return;
     const sinceMs = nowMs();
-    await new Promise<void>((go) => this.#waiting.push({ after, execution, sinceMs, go }));
+    await new Promise<void>((go) => this.#waiting.push({ key, after, execution, sinceMs, go }));
   }
 
   /** The error with which the broker refuses to let this process read the commands. */
@@ -85,10 +103,14 @@ export class DurableCommands {
     this.#feed.look();
   }
 
+  haltsChanged(): void {
+    this.#postponed.wake("halt");
+  }
+
   /** Call periodically. Releases canceled waiters, and checks whether a long-awaited command still exists. */
   tick(): void {
     this.#release(({ execution }) => execution.canceled !== undefined);
-    const [oldest] = this.#waiting;
+    const oldest = this.#waiting.find(({ after }) => after > this.#reached);
     const lostAfterMs = this.#services.runtime.link.clustered
       ? CLUSTER_LOST_AFTER_MS
       : LOST_AFTER_MS;
@@ -140,39 +162,102 @@ export class DurableCommands {
   /** Starts no further commands. Releases the waiting direct commands, which then find that the partition has moved. */
   stop(): void {
     this.#feed.close();
+    this.#postponed.wake();
     this.#release(() => true);
   }
 
   async #work(): Promise<void> {
     const { stopping, journal } = this.#context;
-    for (;;) {
-      const stored = await this.#feed.next();
-      if (stored === undefined || stopping.aborted) return;
-      await this.#execute(stored);
-      this.#release(({ after }) => after <= journal.cursor);
-      if (++this.#unsettled >= SETTLE_AFTER) this.settle();
+    const postponed = this.#postponed;
+    while (!stopping.aborted) {
+      const command = postponed.takeDue() ?? (await this.#next());
+      if (stopping.aborted) return;
+      const postponement = command && (await this.#execute(command));
+      if (postponement) this.#postpone(command, postponement);
+      else if (command) postponed.remove(command);
+      this.#reached = this.#lastRead;
+      const done = postponed.oldest?.previous ?? this.#reached;
+      const hasMoved = done > journal.cursor;
+      if (hasMoved) journal.pass(done);
+      this.#release(({ key, after }) => this.#hasPassed(key, after));
+      if (hasMoved && ++this.#unsettled >= SETTLE_AFTER) this.settle();
     }
   }
 
-  async #execute({ sequence, data }: StoredCommand): Promise<void> {
-    const { host, partition, keys, journal } = this.#context;
-    const startedMs = nowMs();
-    const arrived = this.#read(data, sequence);
-    if (arrived === undefined) {
-      journal.pass(sequence);
-      return;
+  /** Reads the next command. Resolves with undefined if it cannot run now, or if a postponed command becomes due first. */
+  async #next(): Promise<OpenCommand | undefined> {
+    const postponed = this.#postponed;
+    if (postponed.oldest && !this.#mayOvertake) return void (await this.#feed.woken());
+    const stored = await this.#feed.next(() => postponed.hasDue);
+    const command = stored && this.#read(stored);
+    if (!command || !postponed.firstOf(command.key)) return command;
+    postponed.add(command);
+    return undefined;
+  }
+
+  /**
+   * Whether other keys go on while a command is postponed. Deaths are counted only for an owner's first command, so after several deaths
+   * the commands run in strict order until the deadly one comes first.
+   */
+  get #mayOvertake(): boolean {
+    if (this.#postponed.isFull || this.#postponed.oldest?.sequence === this.#suspect) return false;
+    const hosts = this.#services.runtime.directory.instancesOf(this.#context.entity);
+    return hosts.every(({ info }) => info.features?.includes("postponed-commands"));
+  }
+
+  #postpone(command: OpenCommand, postponement: Postponement): void {
+    const { entity, log, stopping } = this.#context;
+    stopping.throwIfAborted();
+    const { waitsFor, cause } = postponement;
+    if (waitsFor !== command.postponed?.waitsFor) {
+      const about = {
+        entity,
+        command: command.name,
+        id: command.command.id,
+        code: cause.code,
+        waitsFor,
+      };
+      log.warn(about, `a durable command is postponed by ${cause.code}, which uses up no attempt`);
     }
-    const { key, name, command, envelope } = arrived;
+    const done = this.#services.runtime.metrics.work.waiting("command", entity, postponement);
+    this.#postponed.postpone(command, postponement, done);
+  }
+
+  #hasPassed(key: string, after: number): boolean {
+    return after <= this.#reached && after < (this.#postponed.firstOf(key)?.sequence ?? Infinity);
+  }
+
+  /** Whether a command has been recorded before. Behind a postponed command, a new owner reads more of those than a key remembers. */
+  async #hasEnded(active: ActiveKey, { command: { id }, sequence }: OpenCommand): Promise<boolean> {
+    if (active.remembers(id)) return true;
+    // An owner may have died after storing a dead letter, and the next owner may have completed that command.
+    const first = sendersId(id);
+    if (active.remembers(first) && "output" in (await active.recorded(first)).outcome) return true;
+    const last = active.lastDurable;
+    if (!last || last.sequence < sequence) return false;
+    // A stream that has lost writes uses sequences again, so check that the key's last command is still in its place.
+    const { js, store, runtime } = this.#services;
+    const { entity, partition, journal } = this.#context;
+    const subject = runtime.subjects.command(entity, partition);
+    const found = await journal.retryUntilDecided(() =>
+      js.next(store.commands, subject, last.sequence),
+    );
+    if (found?.sequence !== last.sequence) return false;
+    return ifReadable(() => readSentCommand(readEnvelope(found.data)).id) === last.id;
+  }
+
+  /** Resolves with undefined when the command has ended. */
+  async #execute(arrived: OpenCommand): Promise<Postponement | undefined> {
+    const { host, partition, keys, journal, letters } = this.#context;
+    const startedMs = nowMs();
+    const { key, name, command, envelope, sequence } = arrived;
     let outcome: Outcome;
     try {
       const { known, lost } = await keys.inTurn(key, async (active) => ({
-        known: active.remembers(command.id),
+        known: await this.#hasEnded(active, arrived),
         lost: active.lostHostOf(command.id),
       }));
-      if (known) {
-        journal.pass(sequence);
-        return;
-      }
+      if (known) return undefined;
       const clear = isEncrypted(command.input)
         ? {
             ...arrived,
@@ -181,8 +266,9 @@ export class DurableCommands {
         : arrived;
       outcome = await this.#executeUnhalted(clear, await this.#meet(sequence, lost));
     } catch (error) {
+      if (error instanceof Postponed) return error.postponement;
       if (isMoved(error) || this.#context.stopping.aborted) throw error;
-      if (isMeshError(error, "FORGOTTEN")) return journal.pass(sequence);
+      if (isMeshError(error, "FORGOTTEN")) return undefined;
       if (isRefusal(error)) {
         await sleep(REFUSED_PAUSE_MS); // the command stays stored, and the partition is reopened
         throw error;
@@ -194,14 +280,17 @@ export class DurableCommands {
         this.#context.log.error({ err: error, sequence }, "a command could not begin");
       outcome = { error: new MeshError(code, forgettable ? NOT_BEGUN : message).toJSON() };
       const record = { id: command.id, key, command: name, durable: sequence, events: [], outcome };
+      await letters
+        .store(arrived, toMeshError(error), 1)
+        .catch(ignoring("FORGOTTEN", "KEY_MISSING", "BAD_MESSAGE"));
       await journal.append(escapeKey(key), record, envelope.trace);
     }
-    if (journal.cursor < sequence) journal.pass(sequence); // a direct command with the same id ran first
     host.executed({ key, partition }, envelope, outcome, startedMs);
+    return undefined;
   }
 
   /** Waits until the command is not halted, and executes it. Starts over if a halt interrupts the command. */
-  async #executeUnhalted(arrived: Arrived, tries: number): Promise<Outcome> {
+  async #executeUnhalted(arrived: OpenCommand, tries: number): Promise<Outcome> {
     const { entity, stopping, journal } = this.#context;
     const { halts, quarantine } = this.#services.runtime;
     for (;;) {
@@ -211,7 +300,7 @@ export class DurableCommands {
         deaths: tries,
         describe: () => `command ${arrived.command.id} of ${entity}.${arrived.name}`,
         countDeath: (counts) =>
-          counts ? journal.meet(arrived.sequence!, false) : journal.settle({ guest: false }),
+          counts ? journal.meet(arrived.sequence, false) : journal.settle({ guest: false }),
       });
       try {
         if (permit.pending) await raceSignal(permit.pending, stopping);
@@ -224,7 +313,7 @@ export class DurableCommands {
     }
   }
 
-  #executeOnce(arrived: Arrived, tries: number): Promise<Outcome> {
+  #executeOnce(arrived: OpenCommand, tries: number): Promise<Outcome> {
     const { keys, underway } = this.#context;
     const { key, command } = arrived;
     return underway.durable(key, executionOf(command), (execution) => {
@@ -235,7 +324,7 @@ export class DurableCommands {
         this.#context.stopping.throwIfAborted();
         if (tries < MAX_DEATHS) return executeOnce(this.#context, active, arrived, execution);
         const text = `${tries} owners of its partition vanished while they executed it.`;
-        return recordFailure(active, arrived, new MeshError("AGENT_LOST", text));
+        return recordFailure(this.#context, active, arrived, new MeshError("AGENT_LOST", text));
       });
     });
   }
@@ -246,14 +335,18 @@ export class DurableCommands {
   async #meet(sequence: number, lost: boolean): Promise<number> {
     if (this.#begun) return 0;
     this.#begun = true;
-    return this.#context.journal.meet(sequence, lost);
+    const deaths = await this.#context.journal.meet(sequence, lost);
+    if (deaths >= STRICT_AFTER_DEATHS) this.#suspect = sequence;
+    return deaths;
   }
 
-  #read(data: Uint8Array, sequence: number): Arrived | undefined {
+  #read({ data, sequence }: StoredCommand): OpenCommand | undefined {
+    const previous = this.#lastRead;
+    this.#lastRead = sequence;
     try {
       const envelope = readEnvelope(data);
       const { name, recipient: key = "" } = envelope;
-      return { command: readSentCommand(envelope), envelope, key, name, sequence };
+      return { command: readSentCommand(envelope), envelope, key, name, sequence, previous, data };
     } catch (error) {
       this.#services.runtime.metrics.badMessages.with({ code: "BAD_MESSAGE" }).value++;
       this.#context.log.warn({ err: error, sequence }, "unreadable durable command passed over");

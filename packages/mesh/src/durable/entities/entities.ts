@@ -80,6 +80,7 @@ export class Entities {
     await this.#assertCanRecord(contract);
     await this.#leases.assertPermitted(layoutKey(contract.name));
     this.#hosts.add(host);
+    maker.hostedBy?.(host);
     host.listen();
     return host;
   }

@@ -13,6 +13,7 @@ import type { PartitionContext } from "../../data/partitions/hosted-partition.ts
 import type { Outcome } from "../../data/partitions/record.ts";
 import { isMoved, moved } from "../../data/partitions/partition-log.ts";
 import type { Execution } from "../../data/partitions/in-flight.ts";
+import type { CommandLetters } from "./command-letters.ts";
 
 const SWEEP_MS = 1_000;
 /** A command that has run for this long is finished here even if its partition moves. */
@@ -21,6 +22,7 @@ const SLOW_MS = 200;
 /** One partition of an entity while this process owns it: its log, its loaded keys, and its running and queued commands. */
 export class EntityPartition extends HostedPartition implements LaneContext {
   readonly handlers: ReadonlyMap<string, CommandHandler>;
+  readonly letters: CommandLetters;
   unrecorded: ExecutionContext["unrecorded"];
   readonly keys: ActiveKeys;
   readonly slow = new Map<Execution, SlowCommand>();
@@ -33,12 +35,14 @@ export class EntityPartition extends HostedPartition implements LaneContext {
   constructor(
     host: PartitionContext,
     handlers: ReadonlyMap<string, CommandHandler>,
+    letters: CommandLetters,
     passivateMs: number,
     partition: number,
     epoch: number,
   ) {
     super(host, partition, epoch);
     this.handlers = handlers;
+    this.letters = letters;
     this.keys = new ActiveKeys(this, passivateMs);
   }
 
@@ -119,6 +123,7 @@ export class EntityPartition extends HostedPartition implements LaneContext {
   }
 
   obeyHalts(): void {
+    this.#lane?.haltsChanged();
     this.underway.cancelFor((command) =>
       command === "" ? undefined : this.halts.stop(this.entity, command),
     );
@@ -153,7 +158,7 @@ export class EntityPartition extends HostedPartition implements LaneContext {
   async #executeDirect(arrived: Arrived, execution: Execution): Promise<Outcome> {
     // Start loading this key now, because the waiting durable commands load their keys only one at a time.
     if (arrived.command.after > this.journal.cursor) this.keys.use(arrived.key);
-    await this.#lane?.passed(arrived.command.after, execution);
+    await this.#lane?.passed(arrived.key, arrived.command.after, execution);
     try {
       return await this.keys.inTurn(arrived.key, (active) => {
         const execute = (): Promise<Outcome> => {

@@ -4,6 +4,7 @@ import type { EntityHostOptions } from "../../data/partitions/host-options.ts";
 import { EntityPartition } from "./entity-partition.ts";
 import type { PartitionMaker } from "../../data/partitions/hosted-partition.ts";
 import { pastOf } from "./history.ts";
+import { CommandLetters } from "./command-letters.ts";
 
 /** Returns the factory for an entity's partitions. Throws `INVALID_CONTRACT` if a command has no handler. */
 export function entityPartitions(
@@ -19,11 +20,13 @@ export function entityPartitions(
     }),
   );
   const passivateMs = toMs(passivateAfter);
+  let letters: CommandLetters;
   return {
     lasting: false,
     outlivesLease: true,
     stateAt: ({ services, contract }, key, at) => pastOf(services, contract, key).at(at),
+    hostedBy: (host) => void (letters = new CommandLetters(host)),
     make: (host, partition, epoch) =>
-      new EntityPartition(host, byName, passivateMs, partition, epoch),
+      new EntityPartition(host, byName, letters, passivateMs, partition, epoch),
   };
 }

@@ -4,11 +4,8 @@ import {
   decodePayload,
   encodePayload,
   isTopicAgent,
-  packLineage,
-  readLineage,
-  type Envelope,
-  unescapeKey,
   sharedForm,
+  unescapeKey,
 } from "@plexus/core";
 import { editedTaskId, isEventTask } from "../../base/event-task-id.ts";
 import { ifReadable } from "../../base/expected-errors.ts";
@@ -25,7 +22,7 @@ import {
   taskFields,
   type FailedAttempt,
 } from "./message.ts";
-import { envelopeBytes, readEnvelope } from "../../runtime/stored-envelope.ts";
+import { envelopeBytes, lastingLineage, readEnvelope } from "../../runtime/stored-envelope.ts";
 import { nowUs } from "../../base/clock.ts";
 import { keyedId } from "./keyed-task.ts";
 import { OWN_LANE } from "./placement.ts";
@@ -193,20 +190,6 @@ export function firstAttempt(letter: StoredMessage): Uint8Array {
     lineage: lastingLineage(envelope),
     seq: 1,
   });
-}
-
-/**
- * Keeps the tenant and the cost and token budgets for a retry. Drops the expired time limit, and the call limit, whose counting process may
- * be gone.
- */
-function lastingLineage({ lineage }: Envelope): Uint8Array | undefined {
-  if (typeof lineage !== "object") return undefined;
-  const { trail, limits, tenant } = readLineage(lineage);
-  const accounts = (limits?.accounts ?? []).flatMap(({ id, usd, tokens }) =>
-    (usd ?? tokens) === undefined ? [] : { id, usd, tokens },
-  );
-  if (accounts.length === 0 && tenant === undefined) return undefined;
-  return packLineage({ hops: 0, trail, limits: { accounts }, tenant });
 }
 
 /** The id of the task that replaces a dead letter with another input. It is deterministic, so that repeating the retry is idempotent. */

@@ -295,6 +295,9 @@ function own(allow: AllowedSubjects, grant: Grant): void {
   allow.subscribe(`${mesh}.ctl.${name}.p.*`, `${root}.stored.cmd.${name}.*`);
   allow.subscribe(`${mesh}.of.${name}.ctl.state.*`);
   allow.publish(`${mesh}.of.${name}.ctl.state.*`);
+  // A host starts its dead letters again, and asks the other hosts of a graph whether they can take a run.
+  if (kind === "entity") allow.publish(`${root}.cmd.${name}.*`);
+  if (kind === "graph") call(allow, { ...grant, only: ["goOn", "describe"] });
   if (kind === "graph" || kind === "assistant") allow.publish(streamsOf(allow, grant));
   if (kind === "assistant") allow.request("STREAM.PURGE", stream("journal")); // to delete a conversation
   if (kind !== "workspaces") return;

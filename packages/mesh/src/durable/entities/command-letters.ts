@@ -1,0 +1,124 @@
+import {
+  KINDS,
+  escapeKey,
+  keyBucket,
+  onAbort,
+  partitionOf,
+  withoutWords,
+  type ErrorCode,
+  type MeshError,
+} from "@plexus/core";
+import { nowUs } from "../../base/clock.ts";
+import type { FailedWork } from "../../base/failed-work.ts";
+import { isEncrypted } from "../../base/personal-key.ts";
+import {
+  commandPayload,
+  decryptSent,
+  encryptSent,
+  readSentCommand,
+} from "../../data/partitions/command.ts";
+import type { PartitionContext } from "../../data/partitions/hosted-partition.ts";
+import { unlessForgotten } from "../../runtime/personal-keys.ts";
+import { newId } from "../../runtime/runtime.ts";
+import { envelopeBytes, lastingLineage, readEnvelope } from "../../runtime/stored-envelope.ts";
+import type { OpenCommand } from "./postponed-commands.ts";
+
+/** A key remembers the failure under the command's id, so a retry is a new command whose id has this suffix. */
+const RETRY_SUFFIX = /#retry-\w{26}$/;
+const REJECTIONS = new Set<ErrorCode>([
+  "INVALID_INPUT",
+  "CONFLICT",
+  "DUPLICATE",
+  "UNAUTHORIZED",
+  "CANCELED",
+  "AGENT_FAILED",
+]);
+
+/** The id that the sender gave to a command, also if the command is the retry of a dead letter. */
+export function sendersId(id: string): string {
+  return id.replace(RETRY_SUFFIX, "");
+}
+
+/** True if a handler has thrown this error to say no. That is the command's answer, which an operator must not retry. */
+export function isRejection({ code, retryable, cause, details }: MeshError): boolean {
+  const { model, group } = Object(details) as Record<string, unknown>;
+  const isPassedOn = (cause ?? model ?? group) !== undefined;
+  return REJECTIONS.has(code) && !retryable && !isPassedOn;
+}
+
+/** The dead letters of one host's durable commands. A letter has the stored command, and its retry stores that command again. */
+export class CommandLetters {
+  readonly #host: PartitionContext;
+  readonly #letters: FailedWork<Uint8Array>;
+
+  constructor(host: PartitionContext) {
+    this.#host = host;
+    this.#letters = host.services.runtime.failedWork<Uint8Array>({
+      kind: "command",
+      owner: host.contract.name,
+      retry: (data, _signal, retryId) => unlessForgotten(this.#sendAgain(data, retryId)),
+    });
+    onAbort(host.closed, () => this.#letters.close());
+  }
+
+  async store(
+    { key, name, command, data }: OpenCommand,
+    cause: MeshError,
+    attempts: number,
+  ): Promise<void> {
+    const id = sendersId(command.id);
+    const { forgettable } = this.#host.contract;
+    const about = `command ${name} of key ${key}, id ${id}`;
+    const error = forgettable ? withoutWords(cause) : cause;
+    const ref = forgettable ? await this.#encode(data, command.id) : data;
+    await this.#letters.store({
+      key: JSON.stringify([key, id]),
+      name,
+      about,
+      ref,
+      error,
+      attempts,
+    });
+  }
+
+  async #sendAgain(data: Uint8Array, retryId: string): Promise<void> {
+    const { services, contract } = this.#host;
+    const envelope = readEnvelope(data);
+    const bytes = await this.#encode(
+      data,
+      `${sendersId(readSentCommand(envelope).id)}#retry-${retryId}`,
+    );
+    const partition = partitionOf(envelope.recipient ?? "", contract.partitions);
+    const subject = services.runtime.subjects.command(contract.name, partition);
+    const headers = { "Nats-Msg-Id": `${contract.name} ${retryId}` };
+    await services.retryUntilDecided(() => services.js.publish(subject, bytes, { headers }));
+  }
+
+  /** Copies a stored command under this id. The input of a forgettable entity is encrypted, even if its sender has not done that. */
+  async #encode(data: Uint8Array, id: string): Promise<Uint8Array> {
+    const { services, contract } = this.#host;
+    const envelope = readEnvelope(data);
+    const { name, sender, trace, recipient = "" } = envelope;
+    let command = { ...readSentCommand(envelope), id };
+    const encrypted = isEncrypted(command.input);
+    if (encrypted || contract.forgettable) {
+      const bucket = keyBucket("agent", contract.name);
+      const key = await services.runtime.personalKeys[encrypted ? "getOrThrow" : "ensure"](
+        bucket,
+        escapeKey(recipient),
+      );
+      command = encryptSent(key, encrypted ? { ...decryptSent(key, command), id } : command);
+    }
+    const fields = {
+      name,
+      sender,
+      trace,
+      recipient,
+      lineage: lastingLineage(envelope),
+      payload: commandPayload(command),
+    };
+    return Buffer.from(
+      envelopeBytes({ ...fields, kind: KINDS.task_delegation, id: newId(), sentAt: nowUs() }),
+    );
+  }
+}
