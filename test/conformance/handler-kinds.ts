@@ -149,7 +149,7 @@ export const follower: Kind = {
         await work(data, { signal });
         await mesh.journal(Receipts).append(data.piece, { type: "done", data: null });
       },
-      { name: "diary" },
+      { name: "diary", inheritBudget: true },
     ),
   ],
   async start(mesh, data) {
