@@ -2,7 +2,7 @@ import { MeshError } from "@plexus/core";
 import { expect, test } from "vitest";
 import { z } from "zod";
 import { useMeshes } from "../../../../test/support/mesh.ts";
-import { START, StateGraph, hostGraph, remoteGraph } from "../index.ts";
+import { END, START, StateGraph, hostGraph, remoteGraph } from "../index.ts";
 
 const meshes = useMeshes();
 const patient = { timeout: 30_000 };
@@ -16,6 +16,7 @@ test("a caller gets a quick error, and a run without one waits, and then is a de
       return {};
     })
     .addEdge(START, "print")
+    .addEdge("print", END)
     .compile();
   const mesh = await meshes.join();
   await hostGraph(mesh, graph);

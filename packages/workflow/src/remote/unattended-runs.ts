@@ -2,7 +2,7 @@ import { ChurnMap, onAbort, withoutWords } from "@plexus/core";
 import type { CompiledGraph } from "../graph/compiled-graph.ts";
 import type { RunState } from "../model/run.ts";
 import { failure } from "../runner/failure.ts";
-import type { Oversight } from "../runner/graph-options.ts";
+import type { Oversight } from "../model/oversight.ts";
 import { graphContract } from "./graph-contract.ts";
 import type { GraphMesh, RunLetters, RunReference } from "./graph-port.ts";
 import { taskOf } from "./task-thread.ts";

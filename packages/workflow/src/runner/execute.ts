@@ -30,7 +30,7 @@ import {
   viewAfter,
   viewOf,
 } from "./state-view.ts";
-import type { Oversight } from "./graph-options.ts";
+import type { Oversight } from "../model/oversight.ts";
 
 /** The services that all executions of a graph in this process share. */
 export interface Host {

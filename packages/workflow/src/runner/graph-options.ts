@@ -1,5 +1,5 @@
 import type { Answerer } from "../model/event.ts";
-import type { Checkpointer, NextAttempt } from "@plexus/core";
+import type { Checkpointer } from "@plexus/core";
 import type { BreakpointOptions } from "../model/breakpoint.ts";
 import type { BusyPolicy } from "../model/busy-policy.ts";
 import type { NodeLog } from "../model/context.ts";
@@ -9,18 +9,7 @@ import type { Listener } from "./recorder.ts";
 import type { Interrupt } from "../model/interrupt.ts";
 import type { Migration } from "../storage/migration.ts";
 import type { DurabilityMode } from "../threads/run-log.ts";
-import type { RunState } from "../model/run.ts";
-
-/** What the runner asks and tells the host of a graph. @internal */
-export interface Oversight {
-  awaitedBy(thread: string): "caller" | "task" | "nobody";
-  /** Counts a running node, or a node that pauses before its next attempt, in the metrics until the returned function is called. */
-  count(pause?: NextAttempt): () => void;
-  /** Called when the failure of a run is stored, before its thread is released. */
-  failed(thread: string, run: RunState): Promise<void>;
-  /** Called when a failed run has been continued, and has not failed again. */
-  continued(thread: string, run: string): Promise<void>;
-}
+import type { Oversight } from "../model/oversight.ts";
 
 /** Options of `StateGraph.compile`. */
 export interface CompileOptions extends BreakpointOptions {
