@@ -17,6 +17,7 @@ export const WAITING = [
   "suspects/bystanders",
   "assistant/conversations",
   "assistant/handoffs",
+  "assistant/job-endings",
   "assistant/teams",
   "assistant/deploys",
   "assistant/elections",

@@ -11,9 +11,11 @@ import { ConversationHost } from "./host/conversation-host.ts";
 import { FailedTurns } from "./host/failed-turns.ts";
 import { eraseRecordings } from "./host/recordings.ts";
 import { turnMetrics } from "./host/turn-metrics.ts";
-import { closingJobs, deleteJobs, jobHandlers } from "./jobs/commands.ts";
+import { jobHandlers } from "./jobs/commands.ts";
 import { JobHost } from "./jobs/host.ts";
 import { noteServed } from "./jobs/placement.ts";
+import { closingJobs } from "./jobs/remote-work.ts";
+import { reviewer } from "./jobs/review.ts";
 import { framesTopic } from "./log/frames.ts";
 import { shownBy } from "./log/shown.ts";
 import { outputChecker } from "./team/output-check.ts";
@@ -97,6 +99,7 @@ export async function serve(
         runTurn: executor.run,
         failures,
         afterTurn: titles.afterTurn,
+        review: reviewer(jobs),
         // A hand-off may reach the host of any assistant.
         keysByCall: () => !hasEarlierHost(mesh),
         observe: closingJobs(mesh, turnMetrics({ mesh, assistant })),
@@ -106,9 +109,12 @@ export async function serve(
         ),
         deleted: async (thread, command, colleagues, ofJobs) => {
           titles.cancel(thread);
-          await eraseRecordings(mesh, models, name, thread);
-          await team.deleted(thread, command, colleagues);
-          if (ofJobs) await deleteJobs(mesh, thread, command, ofJobs);
+          // A colleague without a host must not keep the other work from ending.
+          await Promise.all([
+            eraseRecordings(mesh, models, name, thread),
+            team.deleted(thread, command, colleagues),
+            ofJobs && jobs.deleted(thread, ofJobs),
+          ]);
         },
         moreHandlers: (access) => ({
           retry: (input, call) => retryTurn(access, input, call),

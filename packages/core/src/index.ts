@@ -401,9 +401,9 @@ export type {
   NextSpeaker,
   SharedBudget,
 } from "./conversations/team.ts";
-export { jobAgent, jobContracts } from "./conversations/job.ts";
-export type { Job, JobEntry, JobStatus, JobWork } from "./conversations/job.ts";
 export type { TurnRequest } from "./conversations/request.ts";
+export { assistantOfJobs, jobAgent, jobContracts } from "./conversations/job.ts";
+export type { Job, JobEntry, JobStatus, JobWork, RemoteWork } from "./conversations/job.ts";
 export { PartList } from "./conversations/parts.ts";
 export type { NativeReply } from "./base/native-reply.ts";
 export type { PartPiece, ReplyPart, SourcePart, ToolLabels } from "./conversations/parts.ts";

@@ -36,6 +36,7 @@ import type { ModelReply, ModelRequest } from "./base/model.ts";
 import { sorted } from "./answers/misplaced.ts";
 import { ownPrices } from "./providers/own-prices.ts";
 import { routesOf } from "./routing/routes-option.ts";
+import { OutageWaits } from "./resilience/outage-waits.ts";
 import { Route, type Call, type Check } from "./routing/route.ts";
 import { JsonForm, repairRequest } from "./answers/structured.ts";
 import { CallCost, UsageMeter } from "./routing/metering.ts";
@@ -188,7 +189,8 @@ class OpenModels implements Models {
         running.resolve();
         end(answer, error);
       };
-      const parts = this.#route.stream({ group, request, call, check: options.check });
+      const open = () => this.#route.stream({ group, request, call, check: options.check });
+      const parts = OutageWaits.of(options, call.signal)?.stream(open, call.time) ?? open();
       const opening = this.#groups.ready(group);
       return { call, parts: opening ? after(opening, parts) : parts, ended, relay: request.relay };
     });
@@ -266,7 +268,8 @@ class OpenModels implements Models {
     options: CallOptions,
     checking?: Check,
   ): Promise<VectorAnswer> {
-    const asked = this.#askNow(route, request, options, checking);
+    const ask = () => this.#askNow(route, request, options, checking);
+    const asked = OutageWaits.of(options, this.#closing.signal)?.answer(ask) ?? ask();
     this.#running.add(asked);
     try {
       return await asked;

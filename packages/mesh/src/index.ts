@@ -27,6 +27,8 @@ export type { MeshTasks } from "./api/tasks.ts";
 export type { MeshTopics } from "./api/topics.ts";
 export type { IssuedToken, IssueTokenOptions, MeshTokens, TokenSession } from "./api/tokens.ts";
 export { storedDataOf, type StoredData, type StoredEntry } from "./stored-data.ts";
+export { haltsOf } from "./session-of.ts";
+export { keyedId } from "./durable/tasks/keyed-task.ts";
 export { onClose } from "./on-close.ts";
 export { frontOf, type Front } from "./front.ts";
 export { replicaKey } from "./replication/keys.ts";

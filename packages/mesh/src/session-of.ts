@@ -1,4 +1,5 @@
 import { MeshError } from "@plexus/core";
+import type { Halts } from "./runtime/halts.ts";
 import type { Session } from "./session.ts";
 
 /** The session behind each `Mesh` that `connect()` has returned. */
@@ -9,4 +10,9 @@ export function sessionOf(mesh: object): Session {
   const session = sessions.get(mesh);
   if (session) return session;
   throw new MeshError("INVALID_INPUT", "Pass the mesh that `await connect()` returns.");
+}
+
+/** @internal The halts that a `Mesh` knows of, for the packages that host work on it. */
+export function haltsOf(mesh: object): Pick<Halts, "refusal" | "stop" | "watch" | "passed"> {
+  return sessionOf(mesh).requireOpen().halts;
 }

@@ -3,6 +3,7 @@ import type { Mesh } from "@plexus/mesh";
 import { Source } from "../client/source.ts";
 import { TurnFiles } from "../files/turn-files.ts";
 import { Effects } from "../host/effects.ts";
+import { closeOpenCalls } from "../host/open-calls.ts";
 import type { OwnedLog } from "../host/owned-log.ts";
 import { execute, type Admit } from "../host/session.ts";
 import type { SpeakRequest, SpeakResult } from "../log/commands.ts";
@@ -140,8 +141,11 @@ export class HandoffAttempt {
     // Store the pending record of the assistant's definition only if this assistant began the turn: `turn-end` names that definition.
     if (turn.earlier.length === 0 && effects.addAttached()) await log.stored();
     if (!("error" in outcome)) return { is: "ended", summary };
+    // Only this process knows which calls it has begun.
+    const closing = closeOpenCalls(turn, outcome, (effect) => effects.begun.has(effect));
+    for (const entry of closing) log.add(entry);
     // Flush the draft, because a stopped turn keeps the model's partial reply.
-    if (turn.ending) await log.stored();
+    if (turn.ending || closing.length > 0) await log.stored();
     return { is: "ended", error: outcome.error.toJSON(), summary };
   }
 

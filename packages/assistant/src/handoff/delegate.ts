@@ -65,7 +65,7 @@ export async function delegate(
     } catch (error) {
       if (signal.aborted) break;
       const fields = { err: error, assistant: home, conversation: thread };
-      // After a hand-off, only the receiving assistant has an approved call's tool. Giving up on it stores a failed result for the call.
+      // After a hand-off, only the receiving assistant has an approved call's tool. If the turn gives up on it, the call stays owed.
       const blocksChat = state.waiting.length > 0 && performance.now() - began > OWED_MS;
       const isRefused = lacksRight(error);
       const isOwed = owes(turn) && turn.ending !== "stopped" && !blocksChat && !isRefused;

@@ -1,13 +1,16 @@
 import {
   MeshError,
+  errorText,
   quote,
   type AnswerEntry,
   type OpenQuestion,
   type ThreadCall,
 } from "@plexus/core";
+import type { Assistant } from "../assistant.ts";
 import type { CheckOutput, CommandInput, GivenAnswer, Taken } from "../log/commands.ts";
 import { contextIn } from "../log/message-context.ts";
 import type { ConversationState } from "../log/state.ts";
+import { valuesOf } from "../turn/turn-values.ts";
 import { withAnswerAudit } from "./answer-audit.ts";
 import { INPUTS, parse } from "../log/command-inputs.ts";
 import type { OwnedLog } from "./owned-log.ts";
@@ -27,6 +30,25 @@ export function takeAnswers(log: OwnedLog, answers: readonly Answer[], command: 
   const after = log.position;
   for (const entry of entries) log.add(entry);
   return { after, repeated: false };
+}
+
+/** Throws `INVALID_INPUT` for a person's approval whose stored context no longer fits, so that the approval is not used up. */
+export function assertCanRun(assistant: Assistant, state: ConversationState, answer: Answer): void {
+  const isOpen = state.questions.some(({ id }) => id === answer.question);
+  if (!isOpen || !answer.approved || answer.ended || assistant.renewContext) return;
+  const question = questionFor(state, answer);
+  if (question.speaker ?? question.through) return;
+  try {
+    valuesOf(assistant, question);
+  } catch (error) {
+    const why = answer.asUser
+      ? "Try again later."
+      : `Give the new fields of the schema a default, and approve it again. ${errorText(error)}`;
+    throw new MeshError(
+      "INVALID_INPUT",
+      `The call cannot run now, so its question stays open. ${why}`,
+    );
+  }
 }
 
 /**

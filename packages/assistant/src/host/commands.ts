@@ -18,12 +18,12 @@ import type {
 } from "../log/commands.ts";
 import { detailsOf } from "../log/details.ts";
 import type { JobCommands } from "../log/job-commands.ts";
-import type { JobRecord } from "../log/jobs.ts";
+import { leftByJobs, type JobRecord } from "../log/jobs.ts";
 import type { Input } from "../log/running-turn.ts";
 import { contextIn } from "../log/message-context.ts";
 import { digestOf, lastContextOf } from "../log/state.ts";
 import { admitContext } from "../turn/turn-values.ts";
-import { takeAnswers } from "./answers.ts";
+import { assertCanRun, takeAnswers } from "./answers.ts";
 import { INPUTS, parse } from "../log/command-inputs.ts";
 import { stopJobs } from "./job-endings.ts";
 import type { OwnedLog } from "./owned-log.ts";
@@ -101,7 +101,11 @@ export function decisions(assistant: Assistant): { readonly [K in Change]: Decid
         const context = admitContext(assistant, { ...lastContextOf(log.state), ...given }, isAsked);
         log.add({ type: "regenerate", id, ...context, ...request() });
       }),
-    answer: (log, input, command) => takeAnswers(log, [parse(INPUTS.answer, input)], command),
+    answer(log, input, command) {
+      const given = parse(INPUTS.answer, input);
+      assertCanRun(assistant, log.state, given);
+      return takeAnswers(log, [given], command);
+    },
     report(log, input, id) {
       const given = parse(INPUTS.report, input);
       if (log.state.title === undefined) return false;
@@ -136,7 +140,7 @@ export function decisions(assistant: Assistant): { readonly [K in Change]: Decid
         !detailsOf(log.state).metadata
       )
         return false;
-      const jobConversations = log.state.jobs?.conversations;
+      const jobConversations = leftByJobs(log.state);
       const asked = {
         ...(colleagues && { colleagues }),
         ...(jobConversations && { jobConversations }),

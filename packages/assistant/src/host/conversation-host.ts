@@ -53,6 +53,8 @@ export interface HostParts {
   readonly runTurn: RunTurn;
   readonly failures?: FailedTurns;
   readonly afterTurn?: AfterTurn;
+  /** Called between turns, to end the work that has no host. */
+  readonly review?: (log: OwnedLog) => void;
   /** False while a host of an earlier release could continue a turn, and would give its tools different idempotency keys. */
   readonly keysByCall: () => boolean;
   publish(thread: string, frame: Frame): void;
@@ -296,6 +298,7 @@ export class ConversationHost implements ThreadKeeper {
         thread,
         runTurn,
         keysByCall,
+        review: this.#parts.review,
         failures,
         afterTurn: (turn, end) => afterTurn?.(log, thread, turn, end, this.handlers),
       });

@@ -21,6 +21,8 @@ export interface EffectLog extends Pick<OwnedLog, "state" | "add" | "stored"> {
 
 /** Runs the effects of one turn in this process. Each effect is recorded as an entry, and starts only after earlier entries are stored. */
 export class Effects implements TurnEffects {
+  /** The names of the effects that this execution has begun. */
+  readonly begun = new Set<string>();
   readonly #log: EffectLog;
   readonly #thread: string;
   readonly #turn: RunningTurn;
@@ -157,6 +159,7 @@ export class Effects implements TurnEffects {
     if (this.#refusal) throw this.#refusal as Error;
     const { id, earlier } = this.#turn;
     const key = earlier.length === 0 ? `${id}:${name}` : `${id}:${earlier.length}:${name}`;
+    this.begun.add(name);
     const work = this.#first(name, key, () => run(key));
     const entry = (await raceSignal(work, this.#abandoned.signal)) as E;
     try {

@@ -1,7 +1,7 @@
 import { randomUUID } from "node:crypto";
 import type { Job, JobEntry, SettledQuestion, TurnCost } from "@plexus/core";
 import type { JobOutcome } from "../log/job-commands.ts";
-import { MAX_BATCH, clipped, endingOf, resultsText } from "../log/job-words.ts";
+import { MAX_BATCH, clipped, effectOf, endingOf, resultsText } from "../log/job-words.ts";
 import {
   hasEnded,
   isWithin,
@@ -25,17 +25,21 @@ const ENDED = "The job has ended, so the request is withdrawn.";
 
 /** Ends a background job and the unfinished jobs that it has started, and closes its open approval requests. */
 export function endJob(log: Log, record: JobRecord, outcome: JobOutcome, delivery: Delivery): void {
-  const { status, text, attachments } = outcome;
-  const { id } = record.job;
+  const { status, text, attachments, fault } = outcome;
+  const {
+    job: { id },
+    task,
+    taskAgent,
+  } = record;
   for (const { job } of log.state.jobs!.records.values()) {
     if (job.id !== id && isWithin(job, id) && !hasEnded(job))
-      log.add({ type: "job", job: ended(job, "canceled", `Job ${id} has ended.`) });
+      log.add({ type: "job", job: ended(job, "canceled", `Job ${id} has ended.${effectOf(job)}`) });
   }
   const result = { text, ...(attachments?.length && { attachments }) };
   log.add({
     type: "job",
-    job: ended(record.job, status, text),
-    change: { result, unread: delivery },
+    job: { ...ended(record.job, status, text), ...(fault && { fault }) },
+    change: { result, unread: delivery, ...(task && { task }), ...(taskAgent && { taskAgent }) },
   });
   const settled = (record.asking ?? []).map(({ id: question, call }): SettledQuestion => {
     const answer = { type: "answer", id: question, command: `withdrawn ${question}` } as const;
@@ -81,7 +85,7 @@ export function stopJobs(log: Log, why: string, isMeant: (record: JobRecord) => 
   const meant = ownJobs(log.state).filter(isMeant).filter(wakes);
   for (const record of meant) {
     if (hasEnded(record.job)) change(log, record, { unread: "quiet" });
-    else endJob(log, record, { status: "canceled", text: why }, "quiet");
+    else endJob(log, record, { status: "canceled", text: why + effectOf(record.job) }, "quiet");
   }
   return meant.length > 0;
 }

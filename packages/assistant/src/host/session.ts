@@ -2,6 +2,7 @@ import { randomUUID } from "node:crypto";
 import {
   MAX_DEATHS,
   MeshError,
+  isMeshError,
   onAbort,
   toMeshError,
   type ConversationEntry,
@@ -12,7 +13,7 @@ import {
 } from "@plexus/core";
 import { Takeover } from "@plexus/workflow";
 import { answeredTogether, continuedBy } from "../log/continuation.ts";
-import { isEnding, owes, writtenOff } from "../log/deferred.ts";
+import { isEnding, owes } from "../log/deferred.ts";
 import { answersIn, newsIn } from "../log/relayed.ts";
 import { idsOf, type Input, type RunningTurn } from "../log/running-turn.ts";
 import type { ConversationState } from "../log/state.ts";
@@ -20,6 +21,7 @@ import { nextSpeaker, type RunTurn, type TurnContext, type TurnOutcome } from ".
 import { endOf } from "../turn/turn-end.ts";
 import { Effects } from "./effects.ts";
 import { afterTurnOfJobs, announceJobs } from "./job-endings.ts";
+import { closeOpenCalls } from "./open-calls.ts";
 import type { OwnedLog } from "./owned-log.ts";
 import { WITHHELD } from "../log/branch.ts";
 import {
@@ -42,6 +44,7 @@ interface SessionParts {
   readonly runTurn: RunTurn;
   readonly keysByCall: () => boolean;
   readonly failures: FailedTurns | undefined;
+  readonly review: ((log: OwnedLog) => void) | undefined;
   readonly afterTurn: (turn: RunningTurn, end: TurnEndEntry) => void;
 }
 
@@ -146,6 +149,7 @@ export class Session {
 
   #begin(): RunningTurn | undefined {
     const { state } = this.log;
+    this.#parts.review?.(this.log);
     announceJobs(this.log);
     const inputs = nextInputs(state);
     if (inputs.length === 0) return undefined;
@@ -196,10 +200,14 @@ export class Session {
     const progress: TurnContext["progress"] = (one) => broadcast.progress.set(one);
     const context = { ...place, state, turn, effects, beginDraft, progress };
     const outcome = await execute(this.#parts.runTurn, context, this.#admit);
+    const cutBy: unknown = "error" in outcome && !isEnding(turn) && effects.signal.reason;
     effects.abort(new MeshError("CANCELED", "The turn has ended."));
     await effects.settled();
     if (this.#closed || log.state.turn !== turn) return;
     if (this.#leaving && "error" in outcome && !isEnding(turn)) return;
+    // An assistant that the turn works for is halted, so the turn is taken up again and waits. Or it has called the work off.
+    if (isMeshError(cutBy, "HALTED")) return void log.add({ type: "takeover", lost: false });
+    if (isMeshError(cutBy, "CANCELED")) log.add({ type: "stop", id: `close ${turn.id}` });
     if ("error" in outcome && !turn.ending && !nextSpeaker(turn))
       return this.#afterFailure(turn, outcome);
     const { lastTurn, deadLetters } = state;
@@ -249,7 +257,9 @@ export class Session {
     const { log } = this;
     if (this.#closed || log.state.turn !== turn) return;
     this.#effects?.addAttached();
-    for (const entry of writtenOff(turn)) log.add(entry);
+    const hasBegun = (effect: string) =>
+      turn.attempt !== undefined || this.#effects?.begun.has(effect) === true;
+    for (const entry of closeOpenCalls(turn, outcome, hasBegun)) log.add(entry);
     const next = nextSpeaker(turn, outcome);
     const entries = next
       ? [this.#handoff(turn, next)]

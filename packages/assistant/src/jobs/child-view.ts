@@ -13,11 +13,11 @@ export class ChildView {
   readonly news: Pick<ReportEntry, "asked" | "settled">[] = [];
   /** The id of the last turn that has ended. */
   lastTurn: string | undefined;
-  /** The time of the last answer to a question. */
-  answeredAt = 0;
+  /** The time from which the deadline counts: that of the first message, or of the last answer to a question. */
+  clockStart = 0;
   isDeleted = false;
   /** True once the job's assistant has finished a turn or started jobs of its own, so that the job needs no concurrency slot. */
-  hasRested = false;
+  needsNoSlot = false;
   readonly #update: (update: JobUpdate) => void;
   readonly #watch: (event: ConversationEvent) => void;
   readonly #questions = new Map<string, { question: QuestionEntry; answer?: EventOf<"answer"> }>();
@@ -57,8 +57,9 @@ export class ChildView {
 
   handleEvent(event: ConversationEvent): void {
     this.#watch(event);
-    this.#hearOfQuestions(event);
+    this.#trackQuestions(event);
     if (event.type === "deleted") this.isDeleted ||= !event.restored;
+    else if (event.type === "message") this.clockStart ||= event.at;
     else if (event.type === "turn-start") this.#isInTurn = true;
     else if (event.type === "report" || event.type === "tool-result") {
       if (event.type === "report" && event.relays) this.#relays.add(event.id);
@@ -70,11 +71,11 @@ export class ChildView {
       if (!event.inputs.some((id) => this.#relays.delete(id))) this.#result = event;
       this.#ofTurns = plus(this.#ofTurns, minus(event, this.#counted));
       this.#ofRunningTurn = this.#counted = FREE;
-      [this.lastTurn, this.#isInTurn, this.hasRested] = [event.turn, false, true];
+      [this.lastTurn, this.#isInTurn, this.needsNoSlot] = [event.turn, false, true];
       this.#update({ cost: this.#cost() });
     } else if (event.type === "job") {
       const { job } = event;
-      this.hasRested = true;
+      this.needsNoSlot = true;
       if (hasEnded(job)) this.#openJobs.delete(job.id);
       else this.#openJobs.add(job.id);
       if (job.cost && !job.parent) this.#jobCosts.set(job.id, job.cost);
@@ -86,7 +87,7 @@ export class ChildView {
     return [...this.#jobCosts.values()].reduce(plus, plus(this.#ofTurns, this.#ofRunningTurn));
   }
 
-  #hearOfQuestions(event: ConversationEvent): void {
+  #trackQuestions(event: ConversationEvent): void {
     if (event.type === "question") {
       const { type, turn, id, call, answerer, from } = event;
       const question = { type, turn, id, call, answerer, ...(from && { from }) };
@@ -94,7 +95,7 @@ export class ChildView {
       this.news.push({ asked: [question], settled: [] });
     } else if (event.type === "answer" && this.#questions.has(event.id)) {
       const open = Object.assign(this.#questions.get(event.id)!, { answer: event });
-      this.answeredAt = event.at;
+      this.clockStart = event.at;
       // Settle without waiting for a tool result: a check's approval request gets none, and a withdrawn request may get none.
       if (open.question.call.id === event.id || event.ended === "withdrawn")
         this.#settle(event.id, !event.approved);

@@ -2,85 +2,28 @@ import type { ThreadCall, ThreadKeeper } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import type { z } from "zod";
 import { entriesBackwards } from "../client/backwards.ts";
-import type { Source } from "../client/source.ts";
 import { parse } from "../log/command-inputs.ts";
 import { costOfJobs } from "../host/job-endings.ts";
-import type { BroadcastObserver } from "../host/broadcast.ts";
 import type { HostAccess } from "../host/conversation-host.ts";
 import type { OwnedLog } from "../host/owned-log.ts";
 import type { CommandInput } from "../log/commands.ts";
 import { JOB_INPUTS, type JobCommands, type JobReading } from "../log/job-commands.ts";
 import { MAX_BATCH, resultsText } from "../log/job-words.ts";
-import {
-  JOBS_FEATURE,
-  hasEnded,
-  isUnlisted,
-  jobConversation,
-  ownJobs,
-  type JobConversations,
-  type JobRecord,
-} from "../log/jobs.ts";
+import { JOBS_FEATURE, hasEnded, isUnlisted, ownJobs, type JobRecord } from "../log/jobs.ts";
 import type { ConversationState } from "../log/state.ts";
-import { deleteAsked, sourceOfJob } from "../team/colleague.ts";
+import { sourceOfJob } from "../team/colleague.ts";
+import { isCalledOff } from "../team/callers.ts";
 import * as decide from "./decisions.ts";
 
-/** How many of a deleted conversation's job conversations are deleted concurrently. */
-const DELETING = 16;
 const WITHDRAWN = "The job was called off.";
 
 function inputOf<K extends keyof JobCommands>(command: K, input: unknown): CommandInput<K> {
   return parse(JOB_INPUTS[command] as z.ZodType, input) as CommandInput<K>;
 }
 
-/** Ends all work in the conversation of a job. */
-export async function closeJob(source: Source, signal?: AbortSignal): Promise<void> {
-  await source.sendCommand("closeJob", null, { feature: JOBS_FEATURE, signal });
-}
-
-const close = async (source: Source) =>
-  (await source.store.summary(source.thread)) && closeJob(source);
-
-/**
- * Wraps the observer of a conversation, so that its owner stops the assistant of a canceled job at once. The job's task does the same
- * and retries it, but may be waiting for a slot after its host has left.
- */
-export function closingJobs(mesh: Mesh, observe: (thread: string) => BroadcastObserver) {
-  return (thread: string): BroadcastObserver => {
-    const inner = observe(thread);
-    return {
-      text: () => inner.text(),
-      stored(recorded) {
-        inner.stored(recorded);
-        if (recorded.event.type !== "job") return;
-        const { job, change } = recorded.event;
-        if (change?.result && job.status === "canceled" && job.assistant && job.startedAt)
-          close(sourceOfJob(mesh, thread, job)).catch(() => undefined);
-      },
-    };
-  };
-}
-
-/** Deletes the conversations that the jobs of a deleted conversation have had. Each of them deletes those of its own jobs. */
-export async function deleteJobs(
-  mesh: Mesh,
-  thread: string,
-  command: string,
-  { seed, counts }: JobConversations,
-): Promise<void> {
-  for (const [assistant, count] of counts) {
-    let next = 1;
-    const work = async (): Promise<void> => {
-      while (next <= count) {
-        const conversation = jobConversation(seed, next++);
-        await deleteAsked(sourceOfJob(mesh, thread, { assistant, conversation }), command);
-      }
-    };
-    await Promise.all(Array.from({ length: DELETING }, work));
-  }
-}
-
 /** The handlers of the commands about jobs. Every assistant has them, because a hand-off's speaker may start jobs in its conversations. */
 export function jobHandlers(mesh: Mesh, conversationHost: HostAccess): ThreadKeeper["handlers"] {
+  const servingSince = Date.now();
   const handler =
     <K extends keyof JobCommands>(
       command: K,
@@ -129,7 +72,18 @@ export function jobHandlers(mesh: Mesh, conversationHost: HostAccess): ThreadKee
 
   return {
     openJobs: handler("openJobs", (log, jobs) => jobs.map((one) => decide.open(log, one))),
-    fetchJob: handler("fetchJob", decide.fetch),
+    async fetchJob(input, call) {
+      const given = inputOf("fetchJob", input);
+      const fetch = (log: OwnedLog) => ({ record: decide.fetch(log, given, call), ...log.state });
+      const { record, caller } = await conversationHost.decide(call, fetch);
+      // The job of this whole conversation may have been stopped while this assistant had no host.
+      const isInherited = record && !given.begins && record.job.askedAt < servingSince;
+      if (!isInherited || !(await isCalledOff(mesh, call.thread, caller))) return record;
+      return conversationHost.decide(call, (log) => {
+        if (log.state.jobs) decide.close(log);
+        return fetch(log).record;
+      });
+    },
     updateJob: handler("updateJob", decide.update),
     relayJob: handler("relayJob", decide.relayed),
     endJob: handler("endJob", decide.end),
@@ -158,7 +112,10 @@ export function jobHandlers(mesh: Mesh, conversationHost: HostAccess): ThreadKee
 const isPending = ({ job, unread }: JobRecord) => !job.dueAt && (!hasEnded(job) || unread);
 
 /** Selects the jobs that the model is waiting for. Returns null if the model has to keep waiting. */
-function waitedFor(state: ConversationState, { jobs, until, patient }: CommandInput<"readJobs">) {
+function waitedFor(
+  state: ConversationState,
+  { jobs, until, patient: ignoresInputs }: CommandInput<"readJobs">,
+) {
   const meant = jobs
     ? [...new Set(jobs)].map((id) => decide.ownJobNamed(state, id))
     : ownJobs(state).filter(isPending);
@@ -166,7 +123,7 @@ function waitedFor(state: ConversationState, { jobs, until, patient }: CommandIn
   const ended = meant.filter(({ job }) => hasEnded(job)).slice(0, MAX_BATCH);
   const isWorking = open.some(({ status }) => status === "queued" || status === "running");
   const isOver = !isWorking || until === "now" || (until === "any" && ended.length > 0);
-  const interrupted = !isOver && !patient && state.waiting.length > 0;
+  const interrupted = !isOver && !ignoresInputs && state.waiting.length > 0;
   if (!isOver && !interrupted) return null;
   // A tool's result cannot carry the files of a job, so such a job still starts a turn.
   const read = ended.filter(({ unread, result }) => unread && !result?.attachments);
@@ -174,7 +131,7 @@ function waitedFor(state: ConversationState, { jobs, until, patient }: CommandIn
     ended: ended.map((one) => Object.assign({}, one)),
     read: read.map(({ job }) => job.id),
     cost: costOfJobs(read),
-    hasError: ended.some(({ job }) => job.status === "failed"),
+    hasError: ended.some(({ job }) => job.status === "failed" || job.fault),
     open: open.map(({ id, status }) => ({ id, status })),
     interrupted,
   };

@@ -3,8 +3,8 @@ import { withdrawn } from "../branches/cut.ts";
 import { change, endJob, relay, stopJobs } from "../host/job-endings.ts";
 import type { OwnedLog } from "../host/owned-log.ts";
 import type { CommandInput, CommandOutput } from "../log/commands.ts";
-import type { JobUpdate, NewJob } from "../log/job-commands.ts";
-import { excerptOf } from "../log/job-words.ts";
+import type { JobOutcome, JobUpdate, NewJob } from "../log/job-commands.ts";
+import { effectOf, excerptOf } from "../log/job-words.ts";
 import { dueJobs, hasEnded, isAbandoned, jobsNote, ownJobs, type JobRecord } from "../log/jobs.ts";
 import type { ConversationState } from "../log/state.ts";
 import { nextConversation } from "./placement.ts";
@@ -18,6 +18,7 @@ import { nextConversation } from "./placement.ts";
 const GATHER_MS = { least: 5_000, most: 600_000 };
 const MAX_MESSAGES = 100;
 const CANCELED_TEXT = "The job was called off.";
+const FINISHED_TEXT = "The job was stopped, but its call has returned a result all the same.";
 
 function byKey(state: ConversationState, key: string): JobRecord | undefined {
   return ownJobs(state).find(({ work }) => work!.key === key);
@@ -59,7 +60,7 @@ export function fetch(
 ): JobRecord | null {
   const record = byKey(log.state, key);
   if (record === undefined) return null;
-  const { job } = record;
+  const { progress: _waitingFor, ...job } = record.job;
   if (begins && !hasEnded(job)) {
     const started = !job.startedAt && ({ status: "running", startedAt: Date.now() } as const);
     const { assistant } = job;
@@ -78,7 +79,7 @@ export function update(log: OwnedLog, given: JobUpdate & { readonly key: string 
   const record = byKey(log.state, given.key);
   if (record === undefined) return null;
   const { job } = record;
-  const { progress, cost, below = [], task } = given;
+  const { progress, cost, below = [], task, taskAgent, declinedBy } = given;
   const isOpen = !hasEnded(job);
   const under = (id: string) => `${job.id}.${id.slice("job-".length)}`;
   for (const one of isOpen ? below : []) {
@@ -90,7 +91,8 @@ export function update(log: OwnedLog, given: JobUpdate & { readonly key: string 
     ...(isOpen && progress !== undefined && { progress }),
     ...(cost && { cost }),
   });
-  if (task && record.task !== task) change(log, record, { task });
+  if (task && record.task !== task) change(log, record, { task, ...(taskAgent && { taskAgent }) });
+  if (declinedBy && !record.declinedBy?.includes(declinedBy)) change(log, record, { declinedBy });
   return null;
 }
 
@@ -116,10 +118,24 @@ export function end(log: OwnedLog, given: CommandInput<"endJob">): CommandOutput
     if ((given.sent ?? Infinity) < (record.messages?.length ?? 0)) return { ended: false };
     update(log, given);
     endJob(log, record, given, "wakes");
-  }
+  } else if (given.status === "completed") keepLateResult(log, record, given);
   if (record.unread !== "wakes" || dueJobs(log.state).includes(record)) return { ended: true };
   const took = record.job.endedAt! - record.job.askedAt;
   return { ended: true, wakeInMs: Math.min(Math.max(took, GATHER_MS.least), GATHER_MS.most) };
+}
+
+/** Stores the result of a tool that has finished although its job was given up. The model reads it with the next input. */
+function keepLateResult(log: OwnedLog, record: JobRecord, outcome: JobOutcome): void {
+  const { job, unread = "quiet" } = record;
+  if (job.status === "completed" || job.finishedAnyway || isAbandoned(record)) return;
+  const { text, attachments, fault } = outcome;
+  const result = {
+    text: `${FINISHED_TEXT} Result: ${text}`,
+    ...(attachments?.length && { attachments }),
+  };
+  const marks = fault && { fault: { userText: FINISHED_TEXT } };
+  const finished = { ...job, ...marks, error: FINISHED_TEXT, finishedAnyway: true } as const;
+  log.add({ type: "job", job: finished, change: { result, unread } });
 }
 
 export function wake(log: OwnedLog, { key }: CommandInput<"wakeJob">): null {
@@ -155,7 +171,7 @@ export function cancel(log: OwnedLog, record: JobRecord, byModel = false): boole
   // If another assistant awaits this one, the cancellation starts a turn, so that work goes on. A user who cancels expects no answer.
   const unread = !byModel && log.state.caller ? "wakes" : "quiet";
   const text = byModel ? "You have canceled it." : "A person has canceled it.";
-  endJob(log, record, { status: "canceled", text }, unread);
+  endJob(log, record, { status: "canceled", text: text + effectOf(record.job) }, unread);
   return true;
 }
 

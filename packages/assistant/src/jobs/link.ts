@@ -3,13 +3,14 @@ import type { ConversationEvent } from "../client/events.ts";
 import type { Source } from "../client/source.ts";
 import type { CommandInput, CommandOutput, ConversationCommands } from "../log/commands.ts";
 import type { JobUpdate } from "../log/job-commands.ts";
-import { JOBS_FEATURE, hasEnded } from "../log/jobs.ts";
+import { JOBS_FEATURE, hasEnded, type JobRecord } from "../log/jobs.ts";
+import { partitionsHere } from "./placement.ts";
 import { WakeSignal } from "./watch.ts";
 
 const RETRY_MS = 1_000;
 /** Bounds in ms on the pause between a job's progress updates. Updates are stored, so the pause grows: a tenth of the job's age. */
 const UPDATE_MS = { least: 250, most: 30_000 };
-const LASTING = [
+const PERMANENT_CODES = [
   "UNAUTHORIZED",
   "UNTRUSTED",
   "INVALID_CONTRACT",
@@ -18,6 +19,15 @@ const LASTING = [
   "UNENCODABLE",
   "MESSAGE_TOO_LARGE",
 ] as const;
+
+/** Whether a retry would fail in the same way. */
+export const isPermanent = (error: unknown): boolean =>
+  PERMANENT_CODES.some((code) => isMeshError(error, code));
+
+/** An error for which the mesh puts a job's task back into its queue, without counting an attempt. */
+export function postponement(text = "The host hands the job over.", retryAfterMs = 100): MeshError {
+  return new MeshError("OVERLOADED", text, { details: { retryAfterMs } });
+}
 
 /** Retries `work` through outages and rolling upgrades, until it succeeds, fails with a permanent error, or the signal fires. */
 export async function persistently<T>(
@@ -30,7 +40,7 @@ export async function persistently<T>(
       return await work();
     } catch (err) {
       signal.throwIfAborted();
-      if (mesh.closed || LASTING.some((code) => isMeshError(err, code))) throw err;
+      if (mesh.closed || isPermanent(err)) throw err;
       const fields = { err, assistant, conversation: thread };
       mesh.log[tries === 0 ? "warn" : "debug"](
         fields,
@@ -40,6 +50,9 @@ export async function persistently<T>(
     }
   }
 }
+
+const canceled = () => new MeshError("CANCELED", "The job was canceled.");
+const pauseAt = (ageMs: number) => Math.min(Math.max(ageMs / 10, UPDATE_MS.least), UPDATE_MS.most);
 
 /** The connection of one running job to the conversation that has started it. */
 export class JobLink implements Disposable {
@@ -51,19 +64,22 @@ export class JobLink implements Disposable {
   readonly wakeSignal = new WakeSignal();
   /** The number of follow-up messages that the parent conversation is known to have stored for the job. */
   sent = 0;
-  isDeleted = false;
+  /** The job as this host has last fetched it. */
+  record: JobRecord | undefined;
+  readonly #draining: AbortSignal;
+  readonly #deleted = new AbortController();
   readonly #left = new AbortController();
   readonly #ended = new AbortController();
   /** The events that have come before the job's id was known. */
   readonly #early: ConversationEvent[] = [];
   readonly #below = new Map<string, Job>();
-  #job: Job | undefined;
   #pending: JobUpdate | undefined;
   #timer: NodeJS.Timeout | undefined;
   #updating: Promise<unknown> = Promise.resolve();
   #isDisposed = false;
 
-  constructor(source: Source, key: string, leaving: AbortSignal) {
+  constructor(source: Source, key: string, leaving: AbortSignal, draining: AbortSignal) {
+    this.#draining = draining;
     this.source = source;
     this.key = key;
     this.leaving = AbortSignal.any([leaving, this.#left.signal]);
@@ -78,20 +94,47 @@ export class JobLink implements Disposable {
     return this.#ended.signal;
   }
 
-  begin(job: Job): void {
-    this.#job = job;
+  /** Fires when the conversation has been deleted, so that it takes no result any more. */
+  get deleted(): AbortSignal {
+    return this.#deleted.signal;
+  }
+
+  /** Reads the job. Resolves with null if the conversation does not have it any more. */
+  async fetch(input: Omit<CommandInput<"fetchJob">, "key"> = {}): Promise<JobRecord | null> {
+    const record = await this.sendCommand("fetchJob", input, this.#untilDrain);
+    this.record = record ?? this.record;
+    if (record === null || hasEnded(record.job)) this.#ended.abort(canceled());
     for (const event of this.#early.splice(0)) this.handleEvent(event);
+    return record;
+  }
+
+  /** Marks the job as running, just before it can take effect. Rejects with `CANCELED` if it has ended meanwhile. */
+  async begin(): Promise<JobRecord> {
+    const record = await this.fetch({ begins: true, partitions: partitionsHere(this.source.mesh) });
+    this.ended.throwIfAborted();
+    return record!;
+  }
+
+  /** Shows what the job waits for as its progress, and rejects with the error that puts its task back into the queue. */
+  async postpone(waitingFor: string, more: JobUpdate = {}): Promise<never> {
+    await this.sendCommand("updateJob", { progress: { waitingFor }, ...more }, this.#untilDrain);
+    const age = Date.now() - this.record!.job.askedAt;
+    throw postponement(`The job waits for ${waitingFor}.`, pauseAt(age));
+  }
+
+  get #untilDrain(): AbortSignal {
+    return AbortSignal.any([this.leaving, this.#draining]);
   }
 
   handleEvent(event: ConversationEvent): void {
     if (event.type !== "job" && event.type !== "deleted") return;
-    if (this.#job === undefined) return void this.#early.push(event);
+    const job = this.record?.job;
+    if (job === undefined) return void this.#early.push(event);
     if (event.type === "deleted") {
-      if (event.restored || event.at < this.#job.askedAt) return;
-      this.isDeleted = true;
-    } else if (event.job.id !== this.#job.id || event.job.askedAt !== this.#job.askedAt) return;
-    if (event.type === "deleted" || hasEnded(event.job))
-      this.#ended.abort(new MeshError("CANCELED", "The job was canceled."));
+      if (event.restored || event.at < job.askedAt) return;
+      this.#deleted.abort(canceled());
+    } else if (event.job.id !== job.id || event.job.askedAt !== job.askedAt) return;
+    if (event.type === "deleted" || hasEnded(event.job)) this.#ended.abort(canceled());
     else if (event.sent) {
       this.sent = Math.max(this.sent, event.sent);
       this.wakeSignal.notify();
@@ -118,7 +161,7 @@ export class JobLink implements Disposable {
   }
 
   /** Takes the progress changes that are still unsent, so that the command which ends the job can include them. */
-  async rest(): Promise<JobUpdate> {
+  async unsent(): Promise<JobUpdate> {
     await this.#updating;
     return this.#take();
   }
@@ -140,9 +183,8 @@ export class JobLink implements Disposable {
     const send = async (): Promise<void> => {
       if (this.#pending === undefined) return void (this.#timer = undefined);
       await (this.#updating = this.sendCommand("updateJob", this.#take()).catch(() => undefined));
-      const age = Date.now() - this.#job!.startedAt!;
-      if (!this.#isDisposed)
-        this.#schedule(Math.min(Math.max(age / 10, UPDATE_MS.least), UPDATE_MS.most));
+      const age = Date.now() - this.record!.job.startedAt!;
+      if (!this.#isDisposed) this.#schedule(pauseAt(age));
     };
     this.#timer = setTimeout(() => void send(), ms);
   }

@@ -1,6 +1,7 @@
-import { forModel, type JobWork } from "@plexus/core";
+import { forModel, type Job, type JobWork } from "@plexus/core";
 import type { JobOutcome } from "../log/job-commands.ts";
-import { MAX_RESULT } from "../log/job-words.ts";
+import { MAX_RESULT, effectOf } from "../log/job-words.ts";
+import type { CallResult } from "../turn/run-call.ts";
 
 /**
  * Stores a job's outcome in the parent conversation. Resolves to false if the job has unread follow-up messages, and must continue.
@@ -16,16 +17,31 @@ export function overdue({ deadlineMs }: JobWork): JobOutcome {
   return { status: "failed", text };
 }
 
-/** The outcome of a tool or a capability that has returned this value. */
-export function outcomeOfOutput(name: string, value: unknown): JobOutcome {
+/** The outcome of a job that Plexus cannot begin or continue. */
+export function failure(job: Pick<Job, "kind" | "startedAt">, why: string): JobOutcome {
+  return { status: "failed", text: why + effectOf(job) };
+}
+
+/**
+ * Converts the result of a call to the outcome of its job.
+ * @param showsExceptions the setting of the assistant that has the tool, which after a hand-off is not the conversation's own
+ */
+export function outcomeOfCall(
+  name: string,
+  result: CallResult,
+  showsExceptions = true,
+): JobOutcome {
   const { output, attachments, failed } = forModel({
     name,
-    output: value,
+    output: result.output,
     attachments: [],
-    failed: false,
+    failed: result.failed ?? false,
   });
   const text = typeof output === "string" ? output : JSON.stringify(output ?? null);
-  return { status: failed ? "failed" : "completed", text, attachments };
+  const { userText, diagnostic = showsExceptions ? undefined : "JOB" } = result;
+  const marks = { ...(userText !== undefined && { userText }), ...(diagnostic && { diagnostic }) };
+  const fault = (failed || result.errors) && { fault: marks };
+  return { status: failed ? "failed" : "completed", text, attachments, ...fault };
 }
 
 /** Truncates a job's result to the size that a conversation stores, and adds a notice of the truncation. */

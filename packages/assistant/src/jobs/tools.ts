@@ -9,6 +9,7 @@ import {
   type AskingAssistant,
   type Duration,
   type Job,
+  type JobWork,
 } from "@plexus/core";
 import { tool, type Tool, type ToolContext } from "@plexus/llm";
 import type { Mesh } from "@plexus/mesh";
@@ -21,8 +22,10 @@ import { askedIn, clipped } from "../log/job-words.ts";
 import { JOBS_FEATURE, hasEnded } from "../log/jobs.ts";
 import { contextOfTurn } from "../log/message-context.ts";
 import { requestOf } from "../log/running-turn.ts";
+import { callersOf } from "../team/callers.ts";
 import { assertProtected } from "../team/safeguards.ts";
 import { awaitRemote } from "../team/waiting.ts";
+import { readingOf } from "../turn/approved-input.ts";
 import type { BindableTool } from "../turn/bound-tool.ts";
 import { budgetsOf } from "../turn/budget.ts";
 import type { TurnContext } from "../turn/context.ts";
@@ -127,9 +130,9 @@ class JobCalls {
   starter(given: Tool, work: Background): BindableTool {
     const { caller } = this.#context.state;
     // A colleague that waits for this turn expects the whole answer from it.
-    const patient = caller !== undefined && caller.jobDepth === undefined;
+    const isColleague = caller !== undefined && caller.jobDepth === undefined;
     // So does a client of the gateway's protocols, but its next message ends the wait.
-    const isAwaited = patient || requestOf(this.#context.turn)?.awaitsJobs === true;
+    const isAwaited = isColleague || requestOf(this.#context.turn)?.awaitsJobs === true;
     const { name, description } = given;
     const named = {
       name,
@@ -141,12 +144,13 @@ class JobCalls {
       description: isAwaited ? description : `${description} ${IN_BACKGROUND}`,
       background: true,
       timeout: undefined,
-      startJob: async (input, call) => {
-        const id = await this.start(named, input, call, work.timeout);
+      startJob: async (input, call, approved) => {
+        const decided = { reading: readingOf(given, input), ...(approved && { approved }) };
+        const id = await this.start(named, input, call, work.timeout, decided);
         if (!isAwaited) return { job: id, note: RECEIPT };
         return {
           job: id,
-          ...(await this.#wait({ jobs: [id], until: "all", patient }, call)),
+          ...(await this.#wait({ jobs: [id], until: "all", patient: isColleague }, call)),
         };
       },
     };
@@ -215,6 +219,7 @@ class JobCalls {
     input: unknown,
     { key }: ToolContext,
     timeout?: Duration,
+    decided?: Pick<JobWork, "reading" | "approved">,
   ): Promise<string> {
     const [assistant, context, { mesh }] = [this.#assistant, this.#context, this.#services];
     const { home, thread, state, turn, about } = context;
@@ -223,13 +228,13 @@ class JobCalls {
     const { max = JOB_DEFAULTS.max, deadline = JOB_DEFAULTS.deadline } = assistant.jobs ?? {};
     const own = assistant.jobs?.depth ?? JOB_DEFAULTS.depth;
     const jobDepth = Math.min(own, state.caller?.jobDepth ?? own);
-    const chain = [...(state.caller?.chain ?? []), home];
+    const { chain, speakers = [] } = callersOf(context);
     if (chain.length > jobDepth) {
       const problem = `Jobs may be nested ${jobDepth} deep, so you cannot start one. Do the work yourself, or answer with what you know.`;
       throw new MeshError("STEP_LIMIT", problem);
     }
     const caller: AskingAssistant = {
-      chain,
+      ...callersOf(context),
       conversation: conversationAt(thread).id,
       turn: turn.id,
       budgets: budgetsOf({ ...context, mesh, assistant }),
@@ -241,6 +246,8 @@ class JobCalls {
       key,
       turn: turn.id,
       input,
+      ...decided,
+      owners: [...new Set([assistant.name, ...chain, ...speakers])],
       ...contextOfTurn(turn),
       request: this.#allowance.request,
       ...(named.assistant && { caller }),

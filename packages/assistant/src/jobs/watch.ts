@@ -3,15 +3,17 @@ import { Cursor } from "../client/cursor.ts";
 import type { ConversationEvent } from "../client/events.ts";
 import { Reader } from "../client/reader.ts";
 import type { Source } from "../client/source.ts";
+import { lacksRight } from "../team/rights-check.ts";
 
 const RETRY_MS = 1_000;
 
-/** Calls `hear` with each conversation event after a position, until the signal fires. Retries after errors, and never rejects. */
+/** Calls `onEvent` with each event after a position, until the signal fires. Retries after errors, unless `onRefused` takes them. */
 export async function readOn(
   source: Source,
   after: string,
   signal: AbortSignal,
   onEvent: (event: ConversationEvent) => void,
+  onRefused?: (error: unknown) => void,
 ): Promise<void> {
   const cursor = new Cursor(after);
   while (!signal.aborted && !source.mesh.closed) {
@@ -22,6 +24,7 @@ export async function readOn(
       if (signal.aborted || source.mesh.closed) return;
       if (isMeshError(err, "FORGOTTEN"))
         return onEvent({ type: "deleted", id: "", position: "0", at: Date.now() });
+      if (onRefused && lacksRight(err)) return onRefused(err);
       const fields = { err, assistant: source.assistant, conversation: source.thread };
       source.mesh.log.warn(fields, "a job cannot read a conversation; trying again");
       await sleep(RETRY_MS, signal).catch(() => undefined);

@@ -45,6 +45,7 @@ export const INPUTS = {
     caller: z
       .object({
         chain: z.array(z.string()).min(1),
+        speakers: z.array(z.string()).optional(),
         conversation: z.string(),
         turn: z.string(),
         budgets: budgets.optional(),

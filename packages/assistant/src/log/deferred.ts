@@ -14,6 +14,13 @@ export type AnswerInput = Extract<Input, { type: "answer" }>;
 const UNFINISHED =
   "This call was approved, but the turn ended before it had a result. It may have taken effect: find out before you repeat it.";
 
+/** The result of a call whose turn has ended before the call began. */
+export const NOT_BEGUN = "This call has not run: the turn ended before it began.";
+
+/** The result of an approved call that waits, as a new question, for a host that can run it. */
+export const STILL_OWED =
+  "This call has not run yet, because no host can run it now. It stays approved. Do not call it again: you will be told the outcome.";
+
 const UNREAD = "The turn ended before the user's answer could be read. Ask for it again.";
 
 /** Lists a turn's tool calls whose question (such as an approval request) is answered, but whose result is not stored yet. */
@@ -47,12 +54,17 @@ export function refusalText({ reason }: AnswerInput): string {
 }
 
 /** Builds failed results for answered calls that have no result yet. The owner stores them before it ends the turn or hands it off. */
-export function writtenOff(turn: RunningTurn): (ToolResultEntry & { readonly effect: string })[] {
+export function writtenOff(
+  turn: RunningTurn,
+  mayHaveBegun = (_effect: string) => true,
+): (ToolResultEntry & { readonly effect: string })[] {
   return owedCalls(turn).map((answer) => ({
     type: "tool-result",
     turn: turn.id,
     call: answer.question.call,
-    output: answer.approved ? unfinishedText(answer) : refusalText(answer),
+    output: answer.approved
+      ? unfinishedText(answer, mayHaveBegun(outcomeEffect(answer.id)))
+      : refusalText(answer),
     failed: true,
     question: answer.id,
     ms: 0,
@@ -60,13 +72,16 @@ export function writtenOff(turn: RunningTurn): (ToolResultEntry & { readonly eff
   }));
 }
 
-function unfinishedText({ question }: AnswerInput): string {
-  return question.outputSchema ? UNREAD : UNFINISHED;
+function unfinishedText({ question }: AnswerInput, mayHaveBegun: boolean): string {
+  if (question.outputSchema) return UNREAD;
+  return mayHaveBegun ? UNFINISHED : NOT_BEGUN;
 }
 
 /** Whether a tool result is the failure that {@link writtenOff} stores for an approved call which got no result of its own. */
-export function isWrittenOff({ failed, output }: ToolResultEntry): boolean {
-  return failed === true && output === UNFINISHED;
+export function isWrittenOff({ failed, output, question }: ToolResultEntry): boolean {
+  return (
+    failed === true && question !== undefined && (output === UNFINISHED || output === NOT_BEGUN)
+  );
 }
 
 /** Describes the outcomes of the deferred calls that started a turn. The texts contain no tool result and nothing that a check withheld. */
@@ -86,8 +101,9 @@ export function outcomeOf(
     const outcome = "What was withheld has been decided on, but no answer could be written.";
     return { outcome, failed: !approved };
   }
-  const { failed = false } = resultOf(call, recordOf(turn, outcomeEffect(id)));
-  const ran = failed ? "was approved, and has no result" : "was approved, and has run";
+  const { failed = false, output } = resultOf(call, recordOf(turn, outcomeEffect(id)));
+  const without = output === STILL_OWED ? "has not run yet" : "has no result";
+  const ran = `was approved, and ${failed ? without : "has run"}`;
   return { outcome: `The call ${shownCall(call)} ${approved ? ran : "was refused"}.`, failed };
 }
 

@@ -8,6 +8,7 @@ export interface JobOutcome {
   readonly status: "completed" | "failed" | "canceled";
   readonly text: string;
   readonly attachments?: readonly Attachment[] | undefined;
+  readonly fault?: Job["fault"];
 }
 
 /** An update of a running job's progress, cost or child jobs, which clients of the parent conversation see. */
@@ -17,6 +18,8 @@ export interface JobUpdate {
   /** The child jobs that have changed, with the ids that they have in this job's own conversation. */
   readonly below?: readonly Job[] | undefined;
   readonly task?: string | undefined;
+  readonly taskAgent?: string | undefined;
+  readonly declinedBy?: string | undefined;
 }
 
 /** A job that a turn wants to start, unless `max` jobs are open. */
@@ -32,6 +35,8 @@ const update = {
   cost: INPUTS.report.shape.cost.optional(),
   below: z.array(shaped<Job>(z.object({ id: z.string().startsWith("job-") }))).optional(),
   task: z.string().optional(),
+  taskAgent: z.string().optional(),
+  declinedBy: z.string().optional(),
 };
 const { asked, settled } = INPUTS.report.shape;
 
@@ -60,6 +65,7 @@ export const JOB_INPUTS = {
     status: z.enum(["completed", "failed", "canceled"]),
     text: z.string(),
     attachments: INPUTS.send.shape.attachments,
+    fault: z.object({ userText: z.string(), diagnostic: z.string() }).partial().optional(),
     sent: z.int().optional(),
   }),
   wakeJob: z.object({ key }),
@@ -70,7 +76,7 @@ export const JOB_INPUTS = {
     jobs: z.array(z.string()).optional(),
     /** When to return results: once `all` jobs have ended, once `any` has, or `now`. Until then the command returns null. */
     until: z.enum(["all", "any", "now"]),
-    /** If true, the model keeps waiting for the jobs even when another input, such as a user's message, is queued. */
+    /** If true, the model keeps waiting for the jobs even when another input is queued. Version 0.4.0 reads this name. */
     patient: z.boolean().optional(),
   }),
   listJobs: z.null(),

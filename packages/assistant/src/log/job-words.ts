@@ -81,3 +81,11 @@ function fairShare(lengths: readonly number[], total: number): number {
   }
   return total;
 }
+
+/** The sentence that follows the reason why a job has ended without a result. */
+export function effectOf({ kind, startedAt }: Pick<Job, "kind" | "startedAt">): string {
+  if (kind === "reminder") return "";
+  return startedAt
+    ? " The job had begun, so it may have taken effect: find out before you repeat it."
+    : " The job had not begun.";
+}

@@ -6,6 +6,7 @@ import type {
   JobEntry,
   JobWork,
   PromptMessage,
+  RemoteWork,
   ToolResultEntry,
 } from "@plexus/core";
 import type { Recorded } from "@plexus/workflow";
@@ -37,6 +38,9 @@ export interface JobRecord {
   /** Set in a fork, for a job that was still open and has stayed with the source. Its `result` only tells the model so. */
   inSource?: true;
   task?: string;
+  taskAgent?: string;
+  /** The instances whose version of the assistant cannot execute the job. */
+  declinedBy?: string[];
   executions?: number;
   /** The number of questions and outcomes that have been copied from the job's conversation. */
   relayed?: number;
@@ -49,6 +53,8 @@ export interface JobConversations {
   readonly seed: string;
   /** For each assistant, the highest sequence number in the ids of its job conversations. Lower numbers may have been skipped. */
   readonly counts: readonly (readonly [assistant: string, count: number])[];
+  /** After a deletion: the tasks and conversations that may still be working. */
+  readonly unfinished?: readonly RemoteWork[];
 }
 
 export interface JobsState {
@@ -64,6 +70,8 @@ export interface JobsState {
   open?: boolean;
   /** Set if this conversation runs a job that was canceled. The conversation makes no further model calls. */
   closed?: true;
+  /** When the owner has last looked for work that no host will end, in ms since the epoch. */
+  reviewedAt?: number;
 }
 
 /** The value of the hidden log entry (a `note` marked `jobs`) that updates a conversation's job bookkeeping. */
@@ -80,6 +88,7 @@ export interface JobsNote {
   /** The number of jobs that the original conversation had started, so that a fork continues the numbering. */
   readonly count?: number;
   readonly closed?: true;
+  readonly reviewedAt?: number;
 }
 
 interface State {
@@ -170,6 +179,8 @@ function applyChange(
   if (unread) record.unread = unread;
   if (message) (record.messages ??= []).push(message);
   if (task) record.task = task;
+  if (change.taskAgent) record.taskAgent = change.taskAgent;
+  if (change.declinedBy) (record.declinedBy ??= []).push(change.declinedBy);
   if (begun) record.executions = (record.executions ?? 0) + 1;
   if (result && record.work) {
     const { input: _, caller: __, ...rest } = record.work;
@@ -210,6 +221,7 @@ function applyNote(state: State, note: JobsNote, position: number): void {
   markRead(jobs, read, position);
   if (count !== undefined) jobs.count = count;
   if (closed) jobs.closed = true;
+  if (note.reviewedAt) jobs.reviewedAt = note.reviewedAt;
   if (inSource) {
     const job = { ...inSource.job, status: "canceled", endedAt: inSource.job.askedAt } as const;
     const change = { work: inSource.work, result: { text: IN_SOURCE }, unread: "quiet" } as const;
@@ -247,4 +259,21 @@ export function jobInReceipt({ output }: ToolResultEntry): string | undefined {
 /** Whether a job is the job `root` or one of its descendants. */
 export function isWithin({ id }: Job, root: string): boolean {
   return id === root || id.startsWith(`${root}.`);
+}
+
+/** The task or the conversation of a job that has not completed, if it has one. */
+export function remoteWorkOf({ job, work, task, taskAgent }: JobRecord): RemoteWork[] {
+  const { status, assistant, conversation } = job;
+  if (status === "completed" || work === undefined) return [];
+  if (task) return [{ key: work.key, task, ...(taskAgent && { taskAgent }) }];
+  return conversation ? [{ key: work.key, assistant, conversation }] : [];
+}
+
+/** The addresses that a `deleted` entry keeps, so that any host can end the work of the conversation's jobs. */
+export function leftByJobs(state: Pick<State, "jobs">): JobConversations | undefined {
+  const unfinished = ownJobs(state).flatMap(remoteWorkOf);
+  const conversations = state.jobs?.conversations;
+  return unfinished.length === 0
+    ? conversations
+    : { seed: "", counts: [], ...conversations, unfinished };
 }

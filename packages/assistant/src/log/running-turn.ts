@@ -50,6 +50,8 @@ export interface RunningTurn {
   readonly earlier: readonly RunningTurn[];
   /** The fencing token of the host that runs a handed-off turn. Entries from any other attempt are rejected. */
   attempt?: number;
+  /** Set once a second execution has taken this part of the turn up. The first may have begun calls that have no result. */
+  resumed?: true;
   readonly inputs: Input[];
   /** The user's messages that were injected into the turn while it ran (`whileBusy: "steer"`). */
   readonly steered: MessageEntry[];

@@ -28,6 +28,7 @@ import { colleaguesIn } from "./choice.ts";
 import { continuationOf, noteContinuable, type Continuable } from "./continuation.ts";
 import { contextIn, contextOfTurn } from "./message-context.ts";
 import type { Input, RunningTurn } from "./running-turn.ts";
+import { nextReview } from "./review-time.ts";
 import { loadedSkills } from "./skills.ts";
 import { admittedText, carriedOver, isNotice, messagesOf, recordOf } from "./transcript.ts";
 import { erase } from "./fates.ts";
@@ -120,7 +121,10 @@ export function threadStateOf(state: ConversationState): ThreadState {
   if (until !== undefined) return { until };
   if (turn !== undefined || waiting.length > 0 || seat === "taken" || state.jobs?.due)
     return "busy";
-  if (questions.length > 0 || state.jobs?.open) return "waiting";
+  if (questions.length > 0 || state.jobs?.open) {
+    const review = nextReview(state);
+    return review < Infinity ? { until: review } : "waiting";
+  }
   return title === undefined ? "canceled" : "over";
 }
 
@@ -190,11 +194,13 @@ export function apply(
       if (turn) turn.ending ??= "stopped";
       return;
     case "takeover":
+      if (turn && !turn.speaker) turn.resumed = true;
       if (turn && entry.lost) turn.lost++;
       if (turn?.lost && entry.excused) turn.lost--;
       return;
     case "attempt":
       addColleagues(state, entry.colleagues);
+      if (turn && (turn.attempt ?? entry.number) !== entry.number) turn.resumed = true;
       if (turn) turn.attempt = entry.number;
       if (turn && entry.lost) turn.lost++;
       return;

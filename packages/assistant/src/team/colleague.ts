@@ -18,6 +18,7 @@ import type { AssistantAsTool } from "../tool-list.ts";
 import { budgetsOf } from "../turn/budget.ts";
 import type { TurnContext } from "../turn/context.ts";
 import { FREE, plus } from "../turn/turn-end.ts";
+import { callersOf } from "./callers.ts";
 import type { TeamTool } from "./capabilities.ts";
 import { watcher } from "./colleague-progress.ts";
 import { mayReport } from "./rights-check.ts";
@@ -59,8 +60,8 @@ export class Colleague {
 
   async #ask(context: TurnContext, text: string, call: ToolContext): Promise<unknown> {
     const { key, signal } = call;
-    const { home, thread, state, turn, remarks, about } = context;
-    const chain = [...(state.caller?.chain ?? []), home];
+    const { home, thread, turn, remarks, about } = context;
+    const { chain, ...speakers } = callersOf(context);
     if (chain.includes(this.name)) {
       const circle = [...chain, this.name].join(" → ");
       const problem = `Assistants must not ask each other in a circle: ${circle}. Answer with what you know.`;
@@ -71,6 +72,7 @@ export class Colleague {
     const budgets = budgetsOf({ ...context, mesh: this.#mesh, assistant: this.#parent });
     const caller = {
       chain,
+      ...speakers,
       conversation: conversationAt(thread).id,
       turn: turn.id,
       budgets,

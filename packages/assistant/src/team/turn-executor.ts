@@ -13,6 +13,7 @@ import type { Served } from "../turn/setting.ts";
 import { runTurn } from "../turn/turn.ts";
 import { valuesOfTurn } from "../turn/turn-values.ts";
 import { hasEarlierHost } from "../upgraded.ts";
+import { obeyingCallers } from "./callers.ts";
 import { chosenDefinition } from "./chosen.ts";
 import { ModelPool } from "./model-pool.ts";
 import { withPerson } from "./person.ts";
@@ -88,7 +89,10 @@ export class TurnExecutor implements AsyncDisposable {
     const context = withPerson(mesh, assistant, given);
     using _ = { [Symbol.dispose]: mesh.tasks.openWork.running("turn", assistant.name) };
     const outcome = await renewContext(assistant, context).then(
-      () => (context.turn.speaker ? delegate(mesh, assistant, context) : this.runHere(context)),
+      () =>
+        context.turn.speaker
+          ? obeyingCallers(mesh, context, () => delegate(mesh, assistant, context))
+          : this.runHere(context),
       (error: unknown) => ({ error: toMeshError(error) }),
     );
     return report(mesh, context, outcome);
@@ -98,9 +102,11 @@ export class TurnExecutor implements AsyncDisposable {
   readonly runHere: RunTurn = async (given) => {
     const context = withPerson(this.#mesh, this.#assistant, given);
     await using opened = new AsyncDisposableStack();
-    const outcome = await this.#served(context, opened).then(
-      (served) => runTurn(served, context),
-      (error: unknown) => this.#unserved(context, error),
+    const outcome = await obeyingCallers(this.#mesh, context, () =>
+      this.#served(context, opened).then(
+        (served) => runTurn(served, context),
+        (error: unknown) => this.#unserved(context, error),
+      ),
     );
     await this.team.cancelIfEnded(context);
     return outcome;

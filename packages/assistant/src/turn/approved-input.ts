@@ -20,11 +20,19 @@ export function forApproval(
   // The tool would ignore a field that its schema lacks, so the person must not rely on one.
   const declared = declaredInput(tool, given);
   const input = "value" in tool.check(declared) ? declared : given;
-  return { input, reading: { schema: digestOf(tool.schema), value: valueOf(tool, input) } };
+  return { input, reading: readingOf(tool, input) };
+}
+
+/** The digests of a tool's schema and of the input as that schema parses it. */
+export function readingOf(tool: LoopTool, input: unknown): NonNullable<QuestionEntry["reading"]> {
+  return { schema: digestOf(tool.schema), value: valueOf(tool, input) };
 }
 
 /** Returns why an approved call must not run with the current tool. Undefined if it may run, or if the tool itself rejects the input. */
-export function changeSince({ call, reading }: QuestionEntry, tool: LoopTool): string | undefined {
+export function changeSince(
+  { call, reading }: Pick<QuestionEntry, "call" | "reading">,
+  tool: LoopTool,
+): string | undefined {
   if (reading?.schema === digestOf(tool.schema) || !("value" in tool.check(call.input))) {
     return undefined;
   }
@@ -38,7 +46,11 @@ export function changeSince({ call, reading }: QuestionEntry, tool: LoopTool): s
 
 function valueOf(tool: LoopTool, input: unknown): string {
   const checked = tool.check(input);
-  return digestOf("value" in checked ? checked.value : undefined);
+  try {
+    return digestOf("value" in checked ? checked.value : undefined);
+  } catch {
+    return digestOf(tool.schema); // a transform has made a value without a JSON form, so only the same schema counts as equal
+  }
 }
 
 function digestOf(value: unknown): string {

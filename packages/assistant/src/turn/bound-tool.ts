@@ -1,4 +1,5 @@
 import {
+  conversationAt,
   errorText,
   toJson,
   withTimeout,
@@ -7,12 +8,19 @@ import {
   type MessageContext,
   type PromptMessage,
   type ToolLabels,
+  type ToolResultEntry,
 } from "@plexus/core";
-import type { Tool, ToolSpec } from "@plexus/llm";
+import type { Tool, ToolContext, ToolSpec } from "@plexus/llm";
 import { messagesOf } from "../log/transcript.ts";
 import { declaredInput } from "./approved-input.ts";
-import { functionBounds, type TurnSetting } from "./setting.ts";
+import { errorsIn, withErrorTexts } from "../returned-errors.ts";
+import { functionBounds, type OptionSite, type TurnSetting } from "./setting.ts";
 import { PartWriter } from "./writer.ts";
+
+/** The place where a call runs: a turn, or the host of a job, which has no `turn` and no `state`. */
+export type CallScope = OptionSite &
+  Pick<TurnSetting, "mesh" | "about" | "progress"> &
+  Partial<Pick<TurnSetting, "state" | "turn">>;
 
 /** The information that a tool gets about one call before it runs. */
 export interface CallSite {
@@ -38,7 +46,7 @@ export interface BindableTool extends Tool {
   /** The tool only starts or manages jobs, so an eval needs no stub for it. */
   readonly managesJobs?: true;
   /** Replaces `run` in a turn. It gets the input as the model wrote it, because a parsed input may not be storable or parse twice. */
-  readonly startJob?: Tool["run"];
+  startJob?(input: unknown, context: ToolContext, isApproved: boolean): unknown;
   bind?(site: CallSite): Promise<Pick<Tool, "check" | "approve" | "run">>;
 }
 
@@ -46,6 +54,8 @@ export interface BindableTool extends Tool {
 export interface BoundTool extends LoopTool {
   /** The output for readers, set after the tool has run if it differs from the model's. */
   fullOutput?: unknown;
+  /** The errors in the output for readers, set after the tool has run. */
+  errors?: NonNullable<ToolResultEntry["errors"]>;
   readonly writer?: PartWriter;
 }
 
@@ -54,12 +64,12 @@ const MAX_PROGRESS_BYTES = 256 * 1024;
 
 /** Gives a tool the conversation, the context of the turn, and the way to report the progress of this call. */
 export async function bindTool(
-  setting: TurnSetting,
+  setting: CallScope,
   given: LoopTool,
   call: ConversationCall,
   isNew: boolean,
 ): Promise<BoundTool> {
-  const { conversation, values, state, turn } = setting;
+  const { thread, values, state, turn } = setting;
   const tool = given as BindableTool;
   const { name, description, schema, timeout } = tool;
   const described = { name, description, schema, timeout };
@@ -69,8 +79,10 @@ export async function bindTool(
     isNew,
     values,
     signal,
-    history: () => [...state.messages, ...messagesOf(turn).slice(0, isNew ? -2 : 0)],
-    keepFull: (output) => (bound.fullOutput = toJson(output)),
+    history: () =>
+      state && turn ? [...state.messages, ...messagesOf(turn).slice(0, isNew ? -2 : 0)] : [],
+    keepFull: (output) =>
+      Object.assign(bound, { fullOutput: toJson(output), errors: errorsIn(output) }),
   });
   let own: Pick<Tool, "check" | "approve" | "run"> = tool;
   try {
@@ -81,7 +93,7 @@ export async function bindTool(
     return { ...described, check: (value) => ({ value }), run: () => Promise.reject(error) };
   }
   const { approve } = own;
-  const scope = { conversation, ...values };
+  const scope = { conversation: conversationAt(thread), ...values };
   const writer = new PartWriter(call.id, setting.progress);
   const bound: BoundTool = {
     ...described,
@@ -91,27 +103,30 @@ export async function bindTool(
         ? (input, bounds) => approve(input, { ...scope, ...bounds! })
         : approve,
     check: (input) => own.check(input),
-    run(input, context) {
-      if (tool.startJob) return tool.startJob(call.input, context);
-      return own.run(input, {
+    async run(input, context) {
+      if (tool.startJob) return tool.startJob(call.input, context, !isNew);
+      const output = await own.run(input, {
         ...context,
         ...scope,
-        writer: { write: writer.write },
+        ...(turn && { writer: { write: writer.write } }), // a job belongs to no answer
         progress: reporter(setting, call, context.signal),
       });
+      bound.errors ??= errorsIn(output);
+      return output;
     },
   };
   return bound;
 }
 
 /** Sends copies of a call's progress to the readers. A value that cannot be sent is logged once, and does not fail the call. */
-function reporter(setting: TurnSetting, { id, name }: ConversationCall, signal: AbortSignal) {
+function reporter(setting: CallScope, { id, name }: ConversationCall, signal: AbortSignal) {
   const { assistant, mesh, thread } = setting;
   let hasWarned = false;
   return (given: unknown, from?: readonly string[]): void => {
     if (signal.aborted) return;
     try {
-      const value = toJson(given ?? null);
+      // Customers get progress unfiltered, and a generator may yield an error as its result.
+      const value = withErrorTexts(toJson(given ?? null), errorsIn(given), (one) => one.userText);
       if (Buffer.byteLength(JSON.stringify(value)) > MAX_PROGRESS_BYTES)
         throw new RangeError(`it has more than ${MAX_PROGRESS_BYTES} bytes`);
       setting.progress({ call: id, value, ...(from && { from }) });

@@ -1,5 +1,4 @@
 import {
-  callTool,
   outcomeOfResult,
   approvalDecisionOn,
   toJson,
@@ -8,29 +7,22 @@ import {
   type LoopTool,
   type PlannedCall,
   type QuestionEntry,
-  type ToolLimits,
   type ToolResultEntry,
 } from "@plexus/core";
 import type { UserOutput } from "@plexus/llm";
 import { owedCalls, refusalText } from "../log/deferred.ts";
 import { MAX_QUESTIONS } from "../log/state.ts";
 import { callEffect, outcomeEffect, recordOf, replyEffect, resultOf } from "../log/transcript.ts";
-import { marksOf } from "../user-facing-error.ts";
 import { changeSince, forApproval } from "./approved-input.ts";
-import { bindTool, type BoundTool } from "./bound-tool.ts";
+import { bindTool } from "./bound-tool.ts";
 import { approvedKey, callKey, isSameCall, questionId } from "./call-key.ts";
+import { runCall } from "./run-call.ts";
 import { functionBounds, type TurnSetting } from "./setting.ts";
-import { UNKNOWN_TOOL, countToolCall, reportToolFailure } from "./tool-outcomes.ts";
+import { countToolCall, reportToolFailure } from "./tool-outcomes.ts";
 import { admitOutput, resultOfOutput, whyUserCannotAnswer } from "./user-calls.ts";
 import { noteOf } from "../log/notes.ts";
 
 type CallEntry = ToolResultEntry | QuestionEntry;
-
-/** The limits of a tool's call. A stopped turn waits for a tool that ignores its signal, so that the conversation has its result. */
-export function limitsOf({ assistant, effects }: TurnSetting): ToolLimits {
-  const { toolTimeout } = assistant;
-  return { signal: effects.signal, toolTimeout, endsSilent: true, awaitsStopped: true };
-}
 
 /** Executes the calls that the model makes in one turn. A call that needs approval is deferred, with a `question` as its entry. */
 export class StepCalls {
@@ -73,7 +65,8 @@ export class StepCalls {
       if (ruling?.is === "refuse") return failedEntry(setting, call, ruling.why);
       if (named?.byUser) return this.#request(call, tool!, named.byUser, key);
       if (ruling?.is === "ask") return this.#question(call, tool!, key);
-      return { ...(await runCall(setting, tool, call, key)), ...remarks.get(key) };
+      const result = await runCall(setting, tool, call, key);
+      return { ...resultEntry(setting, call), ...result, ...remarks.get(key) };
     });
   }
 
@@ -140,40 +133,14 @@ export async function settleOwedCalls(setting: TurnSetting): Promise<void> {
       const entry = obstacle
         ? failedEntry(setting, question.call, obstacle)
         : await runCall(setting, tool, question.call, ownKey);
-      return { ...entry, ...setting.remarks.get(ownKey), question: id };
+      return {
+        ...resultEntry(setting, question.call),
+        ...entry,
+        ...setting.remarks.get(ownKey),
+        question: id,
+      };
     });
   }
-}
-
-async function runCall(
-  setting: TurnSetting,
-  tool: BoundTool | undefined,
-  call: ConversationCall,
-  key: string,
-): Promise<ToolResultEntry> {
-  const began = performance.now();
-  let thrown: { err: unknown } | undefined;
-  const { output, failed } = await callTool(tool, call, key, limitsOf(setting), (err) => {
-    thrown = { err };
-  });
-  const marks = thrown ? marksOf(thrown.err) : {};
-  const label = tool?.name ?? UNKNOWN_TOOL;
-  if (failed && marks.userText === undefined)
-    reportToolFailure(setting, { call, output }, { label, thrown });
-  else countToolCall(setting, label, failed ? "declined" : "ok");
-  const ms = Math.round(performance.now() - began);
-  const fullOutput = failed ? undefined : tool?.fullOutput;
-  const full = fullOutput !== undefined && { fullOutput };
-  const written = tool?.writer?.close() ?? [];
-  return {
-    ...resultEntry(setting, call),
-    output,
-    ...full,
-    ...(written.length > 0 && { written }),
-    ...(failed && { failed }),
-    ...marks,
-    ms,
-  };
 }
 
 function failedEntry(setting: TurnSetting, call: ConversationCall, why: string): ToolResultEntry {

@@ -31,6 +31,8 @@ export interface TurnEffects {
   ): Promise<E>;
   /** Queues a hidden log entry for the same write as the turn's next entry, replacing any hidden entry that is still queued. */
   attach(name: string, note: Note<unknown>): void;
+  /** Fires `signal`, and starts no further effect. */
+  abort(reason: Error): void;
   /** Runs a wait that another process could resume. During a drain, `signal` aborts once only such waits remain. */
   resumable<T>(wait: () => Promise<T>): Promise<T>;
 }

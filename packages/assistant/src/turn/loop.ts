@@ -13,13 +13,14 @@ import {
 import { openingOf, recordOf, replyEffect } from "../log/transcript.ts";
 import { readHandoffs, transferTool } from "../tool-list.ts";
 import type { BindableTool } from "./bound-tool.ts";
-import { StepCalls, limitsOf } from "./calls.ts";
+import { StepCalls } from "./calls.ts";
 import { checkedReply, holdsReplies, publishReply, releasedReply } from "./checks.ts";
 import { nextSpeaker } from "./context.ts";
 import type { DefinitionRecorder } from "./definition.ts";
 import { memoryOfTurn } from "./memory.ts";
 import { PromptSearch, type StepCall } from "./prompt-search.ts";
 import { askForDraft, askForReply, callOptions } from "./reply.ts";
+import { limitsOf } from "./run-call.ts";
 import { callOption, withCatalog, type TurnSetting } from "./setting.ts";
 import { steering } from "./steering.ts";
 import { summarizer, summaryOptions, notifyOfSummary } from "./summary.ts";

@@ -1,4 +1,4 @@
-import { MeshError, isObject, toJson, type MessageContext } from "@plexus/core";
+import { MeshError, isMeshError, isObject, toJson, type MessageContext } from "@plexus/core";
 import { z } from "zod";
 import type { Assistant } from "../assistant.ts";
 import { contextIn, contextOfTurn } from "../log/message-context.ts";
@@ -50,11 +50,16 @@ export function valuesOf(assistant: Schemas, given: MessageContext): MessageCont
     if (!parsed.success && value === undefined) parsed = schema.safeParse({});
     if (!parsed.success) {
       const text = `The ${name} of the message does not fit assistant ${assistant.name}: ${z.prettifyError(parsed.error)}`;
-      throw new MeshError("INVALID_INPUT", text);
+      throw new MeshError("INVALID_INPUT", text, { details: { mismatch: "context" } });
     }
     values[name] = parsed.data;
   }
   return values;
+}
+
+/** Whether {@link valuesOf} has thrown an error. */
+export function isContextMismatch(error: unknown): boolean {
+  return isMeshError(error) && isObject(error.details) && error.details["mismatch"] === "context";
 }
 
 /** Leaves out the fields that the schema has dropped. A page's request may hold anything, such as a token for another purpose. */

@@ -62,12 +62,12 @@ export function turnError(error: WireError, shown: Shown): WireError {
 }
 
 /** The `output` of a failed call for a customer. */
-export function toolError(result: ToolResultEntry, shown: Shown): string {
+export function toolError(result: Partial<ToolResultEntry>, shown: Shown): string {
   const { output, userText, diagnostic, question, call } = result;
   if (userText !== undefined) return userText;
   const text = typeof output === "string" ? output : JSON.stringify(output ?? null);
   // A person's refusal, and the outcome that another assistant has reported, hold no text of a tool.
-  const isOutcome = text.startsWith(REFUSED_CALL) || call.id === `call-${question}`;
+  const isOutcome = text.startsWith(REFUSED_CALL) || call?.id === `call-${question}`;
   if (question !== undefined && isOutcome) return text;
   return textIfShown(text, diagnostic === undefined, shown) ?? TOOL_FAILED;
 }

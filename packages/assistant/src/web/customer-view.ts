@@ -1,13 +1,15 @@
-import type {
-  ConversationCall,
-  Job,
-  PartPiece,
-  QuestionEntry,
-  ReplyPart,
-  TurnCost,
+import {
+  withoutSecrets,
+  type ConversationCall,
+  type Job,
+  type PartPiece,
+  type QuestionEntry,
+  type ReplyPart,
+  type TurnCost,
 } from "@plexus/core";
 import type { ConversationEvent, EventOf } from "../client/events.ts";
 import { DEFAULT_SHOWN, SHOW_OPTIONS, narrowed, type Shown } from "../log/shown.ts";
+import { withErrorTexts } from "../returned-errors.ts";
 import { toolError, turnError } from "./customer-errors.ts";
 
 /** The fields that are copied as they are. A type or a field that is not listed here or in {@link filtered} reaches no customer. */
@@ -87,13 +89,12 @@ function filtered(event: ConversationEvent, shown: Shown): object {
       const parts = event.parts && { parts: event.parts.flatMap((one) => shownPart(one, shown)) };
       return { toolCalls: event.toolCalls.map(call), ...parts, ...model, ...cost(event) };
     }
-    case "tool-result": {
-      // The results of jobs may quote an error, whose words are for operators.
-      const isHidden = event.jobs && event.diagnostic && !shown.includes("diagnostics");
-      const given = isHidden ? { jobs: event.jobs } : event.output;
-      const output = event.failed ? toolError(event, shown) : given;
-      return { call: call(event.call), output, ...costField(event.cost) };
-    }
+    case "tool-result":
+      return {
+        call: call(event.call),
+        output: shownOutput(event, shown),
+        ...costField(event.cost),
+      };
     case "question":
       return question(event);
     case "answer":
@@ -111,18 +112,31 @@ function filtered(event: ConversationEvent, shown: Shown): object {
   }
 }
 
+function shownOutput(event: EventOf<"tool-result">, shown: Shown): unknown {
+  const { failed, output, errors = [], jobs, diagnostic } = event;
+  if (failed) return toolError(event, shown);
+  if (!jobs || !diagnostic) return withErrorTexts(output, errors, (one) => toolError(one, shown));
+  // The results of these jobs quote an exception, or an error whose words are for operators.
+  if (!shown.includes("diagnostics") || !shown.includes("exceptions")) return { jobs };
+  const waited = output as { results: string };
+  return { ...waited, results: withoutSecrets(waited.results) };
+}
+
 // oxfmt-ignore
-const JOB_FIELDS = ["id", "parent", "kind", "name", "status", "assistant", "askedAt", "dueAt", "startedAt", "endedAt"];
+const JOB_FIELDS = ["id", "parent", "kind", "name", "status", "assistant", "askedAt", "dueAt", "startedAt", "endedAt", "finishedAnyway"];
 
 /** Customers see the calls of their own assistant anyway. The calls and the text of the assistants below it need `show.colleagues`. */
 function shownJob(job: Job, shown: Shown): object {
   const showsOwn = job.parent === undefined || shown.includes("colleagues");
   const showsProgress = job.kind === "assistant" ? shown.includes("colleagues") : showsOwn;
-  return pick(job, [
+  const { fault, error: output } = job;
+  const error = output && toolError({ output, ...(fault ?? { diagnostic: "JOB" }) }, shown);
+  const showsError = (showsOwn && fault) || shown.includes("diagnostics");
+  return pick({ ...job, error }, [
     ...JOB_FIELDS,
     ...(showsOwn ? ["input"] : []),
     ...(showsProgress ? ["progress"] : []),
-    ...(shown.includes("diagnostics") ? ["error"] : []),
+    ...(showsError ? ["error"] : []),
   ]);
 }
 

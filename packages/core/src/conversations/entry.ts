@@ -2,7 +2,7 @@ import type { WireError } from "../base/errors.ts";
 import type { NativeReply } from "../base/native-reply.ts";
 import type { Attachment } from "../media/attachment.ts";
 import type { TurnDefinition } from "./definition.ts";
-import type { JobEntry } from "./job.ts";
+import type { JobEntry, RemoteWork } from "./job.ts";
 import type { ReplyPart } from "./parts.ts";
 import type { TurnRequest } from "./request.ts";
 import type { AskingAssistant, HandoffEntry, NextSpeaker } from "./team.ts";
@@ -201,6 +201,10 @@ export interface ToolResultEntry {
   readonly userText?: string;
   /** @internal The code of the tool's error, if Plexus has worded that error for operators. */
   readonly diagnostic?: string;
+  /** @internal The errors that the tool has returned, each with its path in `output`. Customers get them filtered like exceptions. */
+  readonly errors?: readonly (Pick<ToolResultEntry, "output" | "userText" | "diagnostic"> & {
+    readonly path: readonly string[];
+  })[];
 }
 
 /** The user message or model reply that a guardrail check withholds until a person approves it. */
@@ -231,6 +235,8 @@ export interface QuestionEntry extends Spoken {
   readonly held?: HeldText;
   /** @internal Digests of the tool's schema and of the parsed input, taken when the question was asked. */
   readonly reading?: { readonly schema: string; readonly value: string };
+  /** @internal Set if the call was approved and could not begin. The owner repeats the approval for a host that starts after `since`. */
+  readonly owed?: { readonly since: number; readonly by?: string };
 }
 
 /** The answer to a question. It starts a turn, which runs the tool call if it was approved. */
@@ -321,6 +327,7 @@ export interface DeletedEntry {
   readonly jobConversations?: {
     readonly seed: string;
     readonly counts: readonly (readonly [assistant: string, count: number])[];
+    readonly unfinished?: readonly RemoteWork[];
   };
 }
 

@@ -41,6 +41,10 @@ export interface Job {
   };
   /** The reason why the job has failed or was canceled. */
   readonly error?: string;
+  /** Set if the job was canceled or given up, but its tool or task has returned a result all the same. */
+  readonly finishedAnyway?: true;
+  /** @internal Set if the job's tool has thrown or returned an error: the marks by which the customers' view filters that error. */
+  readonly fault?: { readonly userText?: string; readonly diagnostic?: string };
   readonly askedAt: number;
   /** For a reminder: when it is due, in ms since the epoch. */
   readonly dueAt?: number;
@@ -66,6 +70,12 @@ export interface JobWork {
   /** The id of the person whom the conversation is about, if the conversation is forgettable. */
   readonly about?: string;
   readonly deadlineMs: number;
+  /** The assistant whose hosts execute the job, and then all assistants that it works for. Version 0.4.0 did not store them. */
+  readonly owners?: readonly string[];
+  /** Digests of the tool's schema and of the parsed input, taken when the call passed the approval rule. */
+  readonly reading?: { readonly schema: string; readonly value: string };
+  /** Set if a person has approved the call. */
+  readonly approved?: true;
 }
 
 /** A job has started, has made progress or has ended. `job` replaces all that earlier events have said about the job of that id. */
@@ -85,9 +95,26 @@ export interface JobEntry {
     readonly message?: { readonly id: string; readonly text: string };
     /** If the job calls a durable capability: the id of the submitted task. */
     readonly task?: string;
+    readonly taskAgent?: string;
+    /** The id of an instance that cannot execute the job with its version of the assistant. */
+    readonly declinedBy?: string;
     /** A host has begun to execute the job. */
     readonly begun?: true;
   };
+}
+
+/** @internal The task or the conversation that a job has started outside its own task. */
+export interface RemoteWork {
+  readonly key: string;
+  readonly task?: string | undefined;
+  readonly taskAgent?: string | undefined;
+  readonly assistant?: string | undefined;
+  readonly conversation?: string | undefined;
+}
+
+/** The assistant whose jobs or timers an agent executes. Undefined for any other agent. */
+export function assistantOfJobs(name: string): string | undefined {
+  return /^(?:jobs|timers)-of-(.+)$/.exec(name)?.[1];
 }
 
 const input = z.object({ home: z.string(), thread: z.string(), key: z.string() });

@@ -2,6 +2,8 @@
 export interface AskingAssistant {
   /** The assistants that the request has passed through. The last of them sent the message. */
   readonly chain: readonly string[];
+  /** The assistants that have passed the request on after a hand-off. */
+  readonly speakers?: readonly string[] | undefined;
   readonly conversation: string;
   readonly turn: string;
   /** The calling assistant's budgets in the model layer, which are also charged for the answer. */

@@ -68,6 +68,8 @@ export interface ToolLimits {
   readonly endsSilent: boolean;
   /** Whether a tool that ignores `signal` is waited for, so that its result is recorded for the next attempt. */
   readonly awaitsStopped: boolean;
+  /** Replaces the text that the model reads after a timeout. */
+  readonly timeoutText?: string;
 }
 
 /** Throws `INVALID_CONTRACT` if two tools have the same name, or if a timeout is not a valid duration. */
@@ -128,7 +130,7 @@ export async function callTool(
   const late = new AbortController();
   const expire = (): void => {
     const text = `The tool has not answered within its timeout of ${waitMs} ms. It may have taken effect all the same.`;
-    late.abort(new DOMException(text, "TimeoutError"));
+    late.abort(new DOMException(limits.timeoutText ?? text, "TimeoutError"));
   };
   let timer = waitMs === undefined ? undefined : setTimeout(expire, waitMs);
   const waiter = { renew: (): void => void timer?.refresh() };

@@ -1,4 +1,10 @@
-import { MeshError, raceSignal, type Canary } from "@plexus/core";
+import {
+  ASSISTANT_PREFIX,
+  MeshError,
+  assistantOfJobs,
+  raceSignal,
+  type Canary,
+} from "@plexus/core";
 
 /** The retry delay in `HALTED` errors. A halt's length is unknown, so the delay is short enough to continue soon after a resume. */
 const RETRY_AFTER_MS = 1_000;
@@ -144,6 +150,9 @@ export class Halts {
 
 function covers(halt: Halt, agent: string, capability: string | undefined): boolean {
   if (halt.agent === undefined) return true;
+  // The halt of an assistant includes the agents that execute its jobs and timers.
+  const assistant = halt.capability === undefined && assistantOfJobs(agent);
+  if (assistant && halt.agent === ASSISTANT_PREFIX + assistant) return true;
   return halt.agent === agent && (halt.capability === undefined || halt.capability === capability);
 }
 

@@ -154,7 +154,8 @@ function costOf(jobs: readonly Job[]): string {
   return tokens > 0 ? `${tokens.toLocaleString()} tokens` : "";
 }
 
-function detailOf({ kind, dueAt, error, progress }: Job): string {
+function detailOf({ kind, dueAt, error, progress, finishedAnyway }: Job): string {
+  if (finishedAnyway) return "It has finished all the same.";
   if (dueAt !== undefined) return new Date(dueAt).toLocaleString();
   if (error !== undefined || kind !== "assistant") return error ?? glanceAt(progress);
   // An assistant reports the end of its text, the tools that it calls, or the progress of one of those.
