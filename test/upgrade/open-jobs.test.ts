@@ -73,6 +73,9 @@ it.runIf(hasRelease).each<[string, Build, Build[]]>([
         expect(await wakings(chat)).toEqual([["job-1"]]);
       }),
     );
+    const dug = open[0]!.chat;
+    await dug.send("Any newz?", { replaces: "typo", id: "typo" }).result;
+    expect(JSON.stringify(await dug.export())).toContain('"result":"gold"');
     if (later.includes(FOURTH_RELEASE)) return;
     for (const { chat, result } of open) {
       await chat.send("Any news?", { replaces: "typo" }).result;

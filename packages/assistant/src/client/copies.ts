@@ -3,10 +3,12 @@ import { exported } from "../formats/export.ts";
 import { importText } from "../formats/import.ts";
 import type { Json, MessageFormat } from "../formats/neutral-message.ts";
 import { isUnfinished } from "../log/copy.ts";
-import { branchBackwards } from "./backwards.ts";
+import { branchBackwards, entriesOf } from "./backwards.ts";
 import type { Source } from "./source.ts";
 import { hasCheckMark } from "../formats/check-marks.ts";
 import { allHostsHave, needsUpgrade } from "../upgraded.ts";
+import { ownJobs } from "../log/jobs.ts";
+import { readState } from "../log/state.ts";
 
 /** Options of `fork`: where the copy ends, and its id. */
 export interface ForkOptions {
@@ -46,5 +48,16 @@ export async function exportFrom(source: Source, options: ExportOptions): Promis
   const entries: { event: ConversationEntry }[] = await Array.fromAsync(branchBackwards(source));
   entries.reverse();
   const events = isUnfinished(entries) ? [] : entries.map(({ event }) => event);
-  return exported(events, options.format ?? "ui");
+  return exported([...events, ...(await resultsOffBranch(source, events))], options.format ?? "ui");
+}
+
+/** An edit on a host of version 0.4 abandons the entry with a job's result even if the job stays. The state still has its position. */
+async function resultsOffBranch(source: Source, branch: readonly ConversationEntry[]) {
+  const jobs = branch.filter((one) => one.type === "job");
+  if (jobs.length === 0) return [];
+  const found = new Set(jobs.flatMap(({ job, change }) => (change?.result ? job.id : [])));
+  const positions = ownJobs(readState(await source.store.read(source.thread))).flatMap(
+    ({ job, resultAt }) => (resultAt && !found.has(job.id) ? resultAt[1] : []),
+  );
+  return Array.fromAsync(entriesOf(source, positions), ({ event }) => event);
 }
