@@ -18,7 +18,7 @@ import { unpricedError } from "../providers/own-prices.ts";
 import { fileTokens } from "../providers/files/file-tokens.ts";
 import { writeFactor } from "../providers/history/cache-marks.ts";
 import { upperBound } from "../providers/price.ts";
-import { extentOf } from "../providers/wires/request-extent.ts";
+import { extentOf } from "./request-extent.ts";
 import type { UsageLedger } from "../spending/usage-ledger.ts";
 
 /** The accumulated cost of one call over all its attempts. */

@@ -64,6 +64,11 @@ export type Part = z.infer<typeof Part>;
 export type SavedStream = z.infer<typeof SavedStream>;
 export type Manifest = z.infer<typeof Manifest>;
 
+/** A stream that was restored from its snapshot, with its last sequence at that point. */
+export interface Restored extends SavedStream {
+  readonly last: number;
+}
+
 /** Appends bytes to a backup file. */
 export type Write = (bytes: Uint8Array) => Promise<void>;
 

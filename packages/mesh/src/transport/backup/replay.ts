@@ -2,16 +2,11 @@ import { MsgHdrsImpl, headers as newHeaders } from "@nats-io/transport-node";
 import { FIRST_STORED, isMeshError, isSealed } from "@plexus/core";
 import { isEventTask } from "../../base/event-task-id.ts";
 import { RECHECK } from "../stores/task-lane.ts";
-import { readTailFile, type Manifest, type SavedStream, type TailMessage } from "./folder.ts";
+import { readTailFile, type Manifest, type Restored, type TailMessage } from "./folder.ts";
 import { kindOf, overwrites, type Kind } from "./order.ts";
 import { MESSAGE_ID, rememberIds, resetConsumers, trimLog } from "./restored-log.ts";
 import { AT_ONCE, type BackupConnection } from "./backup-connection.ts";
 import type { TimestampSigner } from "./timestamp-signer.ts";
-
-/** A stream that was restored from its snapshot, with its last sequence at that point. */
-export interface Restored extends SavedStream {
-  readonly last: number;
-}
 
 /** The broker headers that a replay drops: write conditions and details of the old stream. Headers on how to store a message stay. */
 const SPENT = /^Nats-(?!(?:Schedule|Schedule-Target|TTL|Rollup|Msg-Id)$)/i;

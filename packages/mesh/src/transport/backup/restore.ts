@@ -5,7 +5,7 @@ import { MeshError, isMeshError, mapConcurrently, sleep, type Identity } from "@
 import { nowMs } from "../../base/clock.ts";
 import { restoreMark, restoreOf } from "../streams/restore-mark.ts";
 import { isLasting } from "./back-up.ts";
-import { readManifest, type Manifest } from "./folder.ts";
+import { readManifest, type Manifest, type Restored } from "./folder.ts";
 import {
   Meter,
   summaryOf,
@@ -13,7 +13,7 @@ import {
   type BackupOptions,
   type BackupSummary,
 } from "./progress.ts";
-import { Replay, type Restored } from "./replay.ts";
+import { Replay } from "./replay.ts";
 import { putSnapshot } from "./snapshot.ts";
 import { AT_ONCE, BackupConnection, type BrokerAccess } from "./backup-connection.ts";
 import { timestampSigner } from "./timestamp-signer.ts";

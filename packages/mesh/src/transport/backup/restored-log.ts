@@ -3,8 +3,7 @@ import { MeshError, isMeshError, readFrame } from "@plexus/core";
 import { ifReadable, ignoring } from "../../base/expected-errors.ts";
 import { brokerTime } from "../jetstream/broker-time.ts";
 import { AT_ONCE, type BackupConnection } from "./backup-connection.ts";
-import type { TailMessage } from "./folder.ts";
-import type { Restored } from "./replay.ts";
+import type { Restored, TailMessage } from "./folder.ts";
 import { headerOf, tailBatches } from "./tail.ts";
 
 export const MESSAGE_ID = "Nats-Msg-Id";

@@ -1,10 +1,10 @@
 import type { LanguageModelV4CallOptions } from "@ai-sdk/provider";
 import { isObject } from "@plexus/core";
-import type { ModelRequest } from "../../base/model.ts";
-import type { AiSdkModel, DeploymentSpec } from "../families/deployment-spec.ts";
-import { familyOf, wireOf } from "../families/table.ts";
-import { rulesOf } from "../request-rules.ts";
-import { CHAT_NAME, withProviderOptions } from "./provider-options.ts";
+import type { ModelRequest } from "../base/model.ts";
+import type { AiSdkModel, DeploymentSpec } from "../providers/families/deployment-spec.ts";
+import { familyOf, wireOf } from "../providers/families/table.ts";
+import { rulesOf } from "../providers/request-rules.ts";
+import { CHAT_NAME, withProviderOptions } from "../providers/wires/provider-options.ts";
 
 /** What a request allows the provider to bill, beyond its prompt. */
 interface RequestExtent {

@@ -1,8 +1,8 @@
 import { createAnthropic } from "@ai-sdk/anthropic";
 import { expect, test } from "vitest";
-import { deployment, useModels } from "../../../../../test/support/models.ts";
-import type { ModelRequest } from "../../base/model.ts";
-import type { DeploymentSpec } from "../families/deployment-spec.ts";
+import { deployment, useModels } from "../../../../test/support/models.ts";
+import type { ModelRequest } from "../base/model.ts";
+import type { DeploymentSpec } from "../providers/families/deployment-spec.ts";
 import { extentOf } from "./request-extent.ts";
 
 const models = useModels();
