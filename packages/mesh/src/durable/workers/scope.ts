@@ -93,6 +93,7 @@ export class TaskScope extends Scope {
 
   /** Runs a listener's handler, so that what it publishes, submits or commands takes effect once. */
   withFollowUps(handler: () => unknown): Promise<unknown> {
+    this.unattended = true; // also if the task was submitted without an event
     return (this.#followUps = new FollowUps(this, () => this.#records)).handle(handler);
   }
 
