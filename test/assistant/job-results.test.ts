@@ -5,6 +5,8 @@ import { beforeEach, expect, it } from "vitest";
 import { z } from "zod";
 import { useAssistants } from "../support/assistants.ts";
 import { ask, atRest, lastText, obedient, orders, untilJobs } from "../support/jobs.ts";
+import { sourceOfJob } from "../../packages/assistant/src/team/colleague.ts";
+import { Source } from "../../packages/assistant/src/client/source.ts";
 
 const rig = useAssistants();
 beforeEach(() => rig.provider.always(obedient));
@@ -98,4 +100,41 @@ it("an export keeps what the user wrote, and its import keeps from the model wha
     expect(lastPrompt()).toContain("It is ***");
     expect(lastPrompt()).not.toMatch(/PIN-7|image\/png/);
   }
+});
+
+it("an approved call that waits for a host stays owed through an edit of a later message", async () => {
+  const lead = (context: z.ZodType) => assistant("lead", { tools: [survey()], context });
+  const first = await rig.host(lead(z.string()));
+  const chat = conversation(await rig.meshes.join(), "lead", "c");
+  const { questions } = await chat.send(orders([["survey"]]), { context: "north" }).result;
+  await first.served[Symbol.asyncDispose]();
+  const second = await rig.host(lead(z.number()));
+  await chat.send("Hury", { id: "typo", context: 1 }).result;
+  await chat.answer(questions[0]!.id, true).accepted;
+  await atRest(chat);
+  await chat.send("Hurri", { replaces: "typo", id: "again", context: 1 }).result;
+  await second.served[Symbol.asyncDispose]();
+  await rig.host(lead(z.unknown()));
+  await untilJobs(chat, "completed");
+  await atRest(chat);
+
+  await chat.send("Hurry", { replaces: "again", context: 1 }).result;
+  expect(lastPrompt()).toContain(text);
+}, 90_000);
+
+it("the command of an answer succeeds if the job has relayed that answer first", async () => {
+  const { mesh } = await rig.host(assistant("scout", { tools: [survey()] }));
+  const chat = (await open({ tools: [{ assistant: "scout", background: true }] }))("c");
+  await chat.send(orders([ask("scout", [["survey"]])])).result;
+  await untilJobs(chat, "waiting");
+  const { id } = (await atRest(chat)).find((one) => one.type === "question")!;
+  const answer = { question: id, approved: true };
+  // An owner has forwarded the command, and has died before it stored the answer.
+  await sourceOfJob(mesh, "c", (await chat.jobs())[0]!).sendCommand("answer", answer, {
+    id: "yes",
+  });
+  await untilJobs(chat, "completed", "completed");
+
+  const repeated = new Source(mesh, "lead", "c").sendCommand("answer", answer, { id: "yes" });
+  expect(await repeated).toMatchObject({ repeated: true });
 });

@@ -121,6 +121,7 @@ export class HistoryChat implements AsyncDisposable {
       return { job: opened!.id, started: `job of ${tag}` };
     };
     const input = z.object({ tag: z.string(), risky: z.boolean().default(isRisky) });
-    return tool(name, { description: name, input, approve: ({ risky }) => risky, run });
+    const made = tool(name, { description: name, input, approve: ({ risky }) => risky, run });
+    return kind === "tool" ? { ...made, background: true, startJob: run } : made;
   }
 }

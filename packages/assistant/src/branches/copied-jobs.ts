@@ -38,15 +38,18 @@ export class CopiedJobs {
   }
 
   /** The copy has one entry for each job, in place of the entry that has started it. No host can execute a job from that entry. */
-  rewrite({ job, change }: StoredJob): ConversationEntry[] {
+  rewrite(entry: StoredJob): ConversationEntry[] {
+    const { job, change } = entry;
     const record = this.#state.jobs?.records.get(job.id);
-    if (!change?.work || (record && isAbandoned(record))) return [];
+    if (record && isAbandoned(record)) return [];
+    // A result that came after the job was given up keeps its own place, because the model may have read of the job's end before.
+    if (!change?.work) return job.finishedAnyway && change?.result ? [quiet(entry, change)] : [];
     const { key, turn, deadlineMs } = change.work;
     const work = { key: `copy of ${key}`, turn, deadlineMs };
     const end = this.#loaded.get(job.id);
     if (end === undefined) return [jobsNote({ inSource: { job, work } })];
-    const { conversation: _, ...ended } = end.job;
-    return [{ ...end, job: ended, change: { work, result: end.change!.result!, unread: "quiet" } }];
+    const result = end.job.finishedAnyway ? { text: end.job.error! } : end.change!.result!;
+    return [quiet(end, { work, result })];
   }
 
   /** Marks the results as read that the source's model had by `position`. After an edit, the copy lacks their abandoned reports. */
@@ -58,4 +61,10 @@ export class CopiedJobs {
     });
     return read.length > 0 ? [jobsNote({ read })] : [];
   }
+}
+
+/** Builds the entry of an ended job whose result starts no turn. */
+function quiet(end: StoredJob, change: JobEntry["change"]): StoredJob {
+  const { conversation: _, ...job } = end.job;
+  return { ...end, job, change: { ...change, unread: "quiet" } };
 }

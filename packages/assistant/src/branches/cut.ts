@@ -115,6 +115,8 @@ export function pendingAt({ state }: Cut): QuestionEntry[] {
 
 /** How the questions ended that were open at a cut: their entries after the cut, and the notes that tell the model. */
 export interface Outcomes {
+  /** The questions that have taken the place of approved ones, because no host could run the call. */
+  readonly owed: Recorded<QuestionEntry>[];
   readonly answers: Recorded<AnswerEntry>[];
   readonly results: Recorded<ToolResultEntry>[];
   readonly notes: PromptMessage[];
@@ -126,22 +128,35 @@ export interface Outcomes {
  */
 export async function outcomesBehind(log: StoredLog, cut: Cut, last: number): Promise<Outcomes> {
   const pending = new Map(pendingAt(cut).map((one) => [one.id, one]));
-  const { answers, results }: Omit<Outcomes, "notes"> = { answers: [], results: [] };
-  const steps: ConversationEntry[] = [];
-  const upTo = pending.size > 0 ? last : cut.position;
-  for await (const entry of entriesBackwards(log, cut.position, upTo)) {
+  const calls = new Set(pendingAt(cut).map(({ call }) => call.id));
+  const later: Placed[] = [];
+  for await (const entry of entriesBackwards(log, cut.position, calls.size > 0 ? last : 0)) {
     const { event } = entry;
-    if (event.type === "answer" && pending.has(event.id)) answers.push({ ...entry, event });
-    if (event.type !== "tool-result" || !pending.has(event.question ?? "")) continue;
-    results.push({ ...entry, event });
-    steps.push({ ...event, effect: outcomeEffect(event.question!) });
+    if (event.type === "answer" || ("call" in event && calls.has(event.call.id))) later.push(entry);
+  }
+  const { owed, answers, results }: Omit<Outcomes, "notes"> = {
+    owed: [],
+    answers: [],
+    results: [],
+  };
+  const steps: ConversationEntry[] = [];
+  for (const entry of later.toReversed()) {
+    const { event } = entry;
+    if (event.type === "question" && event.owed) {
+      pending.set(event.id, event);
+      owed.push({ ...entry, event });
+    } else if (event.type === "answer" && pending.has(event.id)) answers.push({ ...entry, event });
+    else if (event.type === "tool-result" && pending.has(event.question ?? "")) {
+      results.push({ ...entry, event });
+      steps.push({ ...event, effect: outcomeEffect(event.question!) });
+    }
   }
   const waiting = cut.state.waiting.filter((one) => one.type === "answer");
   const inputs = [...waiting, ...answers.map(({ event }) => event)].map(
     ({ reason: _reason, guarded: _guarded, ...answer }) =>
       Object.assign(answer, { question: pending.get(answer.id)! }),
   );
-  return { answers, results, notes: notesOf(inputs, steps) };
+  return { owed, answers, results, notes: notesOf(inputs, steps) };
 }
 
 /** Converts inputs that get no turn of their own, such as answers to approval requests, into messages for the model's history. */

@@ -23,7 +23,7 @@ const TEXTS = [
   `hold ${SECRET}`,
 ];
 // oxfmt-ignore
-const WEIGHTS = { send: 14, approve: 4, refuse: 1, finish: 6, edit: 6, regenerate: 1, redo: 2, fork: 3, reimport: 1, stop: 1, delete: 1, crash: 3 };
+const WEIGHTS = { send: 14, approve: 4, refuse: 1, finish: 6, edit: 6, regenerate: 1, redo: 2, fork: 3, reimport: 1, stop: 2, late: 2, delete: 1, crash: 3 };
 type Action = keyof typeof WEIGHTS;
 
 const anyStep = fc.record({
@@ -52,6 +52,9 @@ class History implements Record<Action, (step: Step) => Promise<unknown>>, Async
   readonly stopped = new Set<string>();
   /** For each copy, the tags of the jobs that had not ended when it was made. */
   readonly leftBehind = new Map<HistoryChat, Set<string>>();
+  /** For each result that came after a stop, the index of the first conversation that must have it. */
+  readonly lateFrom = new Map<string, number>();
+  readonly #ignoringStop: { key: string; tag: string; chat: HistoryChat }[] = [];
   readonly #finished = new Set<string>();
 
   get chat(): HistoryChat {
@@ -126,9 +129,19 @@ class History implements Record<Action, (step: Step) => Promise<unknown>>, Async
   }
 
   async stop() {
+    const open = await this.chat.openJobs();
+    this.#ignoringStop.push(...open.map((job) => ({ ...job, chat: this.chat })));
     await this.chat.turns.sendCommand("stop", {});
     for (const { job } of this.chat.turns.entries("job"))
       if (job.error?.includes("stopped")) this.stopped.add((job.input as { tag: string }).tag);
+  }
+
+  /** A tool that has ignored a stop returns its result. */
+  async late() {
+    const job = this.#ignoringStop.pop();
+    if (job?.chat !== this.chat || this.observed.jobs.get(job.tag) !== "tool") return;
+    await this.chat.finish(job);
+    this.lateFrom.set(job.tag, this.chats.length - 1);
   }
 
   async delete() {
@@ -198,7 +211,8 @@ async function expectEachJobOnce(history: History, chat: HistoryChat): Promise<v
       prompt,
       new RegExp(`${tag}"}\\): This job belongs|${tag}","note":"The job had not ended`),
     );
-    const reports = results + canceled + elsewhere;
+    const isLate = history.chats.indexOf(chat) >= (history.lateFrom.get(tag) ?? Infinity);
+    const reports = isLate ? results : results + canceled + elsewhere;
     if (kind === "tool") expect(count(prompt, `map of ${tag}`), about).toBe(results);
     if (!prompt.includes(`"input":{"tag":"${tag}"}`))
       expect(prompt.includes(tag), about).toBe(false);
@@ -243,6 +257,7 @@ it.each([
   "send call dig, send, finish, send, fork 3, edit",
   "send call dig, send, finish, edit, fork",
   "send call remind, send, edit, fork 3",
+  "send call dig, stop, send, late, fork 3, send, edit, fork 3, reimport",
   "send call dig, send call remind, finish, finish, redo 2",
   "send call dig, send, fork 3, edit, fork 3, reimport",
   "send block SECRET, send mask SECRET, send hold SECRET, fork 3, reimport, reimport 1",

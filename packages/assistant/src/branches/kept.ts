@@ -40,7 +40,7 @@ export function abandonedRange(
   const jobs = keptJobs(state, cut, outcomes);
   const { titledAt = 0, feedback } = detailsOf(state);
   const staying: Record<KindsWith<{ edit: "withCall" | "ifCurrent" }>, number[]> = {
-    question: positionsOf(questionsOf(state, jobs)),
+    question: positionsOf([...outcomes.owed, ...questionsOf(state, jobs)]),
     answer: positionsOf(outcomes.answers),
     "tool-result": positionsOf(outcomes.results),
     job: jobs.flatMap((one) => (one.inSource ? [] : [one.position, one.resultAt?.[1] ?? 0])),

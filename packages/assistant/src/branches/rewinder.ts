@@ -93,7 +93,11 @@ export async function rewind<T>(
     const done = await conversationHost.decide(call, (log) => {
       if (apartFromJobs(log) !== now.apartFromJobs) return undefined;
       const kept = keptJobs(log.state, cut, outcomes);
-      const open = [...staying, ...questionsOf(log.state, kept)];
+      const open = [
+        ...staying,
+        ...outcomes.owed.map(({ event }) => event),
+        ...questionsOf(log.state, kept),
+      ];
       const range = abandonedRange(log.state, cut, outcomes);
       return log.batch(() => {
         const gone = log.state.questions.filter(({ id }) => !open.some((one) => one.id === id));

@@ -171,7 +171,8 @@ function outcomeOfJob(
   if (end === undefined) return { output: { ...receipt, note: STILL_OPEN } };
   const { status } = end.job;
   const { text, attachments: files } = end.change!.result!;
-  if (status === "failed") return { state: "failed", output: `${endingOf(end.job)} ${text}` };
+  if (status === "failed" && !files)
+    return { state: "failed", output: `${endingOf(end.job)} ${text}` };
   // A call that has waited for its job has the text already.
   const hasText = typeof receipt["results"] === "string" && receipt["results"].includes(text);
   return {

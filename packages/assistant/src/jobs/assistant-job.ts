@@ -1,4 +1,10 @@
-import { ASSISTANT_PREFIX, errorText, isMeshError, type AskingAssistant } from "@plexus/core";
+import {
+  ASSISTANT_PREFIX,
+  errorText,
+  isMeshError,
+  type AskingAssistant,
+  type SettledQuestion,
+} from "@plexus/core";
 import type { ConversationEvent } from "../client/events.ts";
 import type { Source } from "../client/source.ts";
 import type { JobOutcome } from "../log/job-commands.ts";
@@ -108,8 +114,11 @@ async function follow(
       }
       link.sent = Math.max(link.sent, (sent = messages.length));
     }
-    while (relayed < view.news.length)
-      await link.sendCommand("relayJob", { ...view.news[relayed]!, count: ++relayed }, signal);
+    while (relayed < view.news.length) {
+      const news = view.news[relayed]!;
+      const settled = await persistently(child, signal, () => withCommandIds(child, news.settled));
+      await link.sendCommand("relayJob", { ...news, settled, count: ++relayed }, signal);
+    }
     // Decide this before looking for a result, which may be among the events that are read meanwhile.
     const isLate = await persistently(child, signal, isOverdue);
     if (view.isDeleted) return { status: "canceled", text: "The job's conversation was deleted." };
@@ -124,6 +133,19 @@ async function follow(
     const pauseMs = view.mayBeDone || leftMs <= 0 ? RECHECK_MS : leftMs;
     await link.wakeSignal.next(signal, pauseMs);
   }
+}
+
+/** Gives relayed answers the ids of their commands, which events lack. A command that its own answer has overtaken then still succeeds. */
+async function withCommandIds(
+  { store, thread }: Source,
+  settled: readonly SettledQuestion[],
+): Promise<SettledQuestion[]> {
+  if (settled.length === 0) return [];
+  const { receipts } = readState(await store.read(thread));
+  return settled.map((one) => {
+    const command = receipts.get(one.answer.id)?.[1];
+    return typeof command === "string" ? { ...one, answer: { ...one.answer, command } } : one;
+  });
 }
 
 async function isAtRest({ store, thread }: Source, view: ChildView): Promise<boolean> {

@@ -1,8 +1,8 @@
-import type { ConversationEntry, RewindEntry } from "@plexus/core";
-import { detailsOf } from "./details.ts";
+import type { ConversationEntry, PromptMessage, RewindEntry } from "@plexus/core";
+import { detailsOf, type DetailedState } from "./details.ts";
 import { markedNote } from "./notes.ts";
 import { fieldsThat, type FieldsWith } from "./fates.ts";
-import type { ConversationState } from "./state.ts";
+import type { Input } from "./running-turn.ts";
 
 /* docs/internals/decisions/branches.md explains how an edit abandons entries of a log that only grows. */
 
@@ -10,14 +10,16 @@ import type { ConversationState } from "./state.ts";
 export const WITHHELD = "unread";
 
 /** The earlier conversation state that an edit restores, and from which the conversation continues. */
-export interface Branch extends Pick<ConversationState, FieldsWith<{ edit: "restored" }>> {
+export interface Branch extends Partial<Record<FieldsWith<{ edit: "restored" }>, unknown>> {
+  messages: PromptMessage[];
+  waiting: Input[];
   /** Set if the conversation's title came from a message that the edit abandons. */
   untitled?: true;
 }
 
 /** Copies the fields of a branch out of a state. */
 export function branchOf(state: Omit<Branch, "untitled">): Branch {
-  const restored = new Set<string>(fieldsThat("edit", "restored"));
+  const restored = new Set(fieldsThat("edit", "restored"));
   const fields = Object.fromEntries(Object.entries(state).filter(([field]) => restored.has(field)));
   return { ...fields, messages: [...state.messages], waiting: [...state.waiting] };
 }
@@ -26,9 +28,9 @@ export function branchOf(state: Omit<Branch, "untitled">): Branch {
 export const BRANCH = markedNote<Branch>("branch");
 
 /** Replaces the fields of a state by those of a branch. */
-export function restore(state: ConversationState, branch: Branch): void {
+export function restore(state: DetailedState & { edits?: number }, branch: Branch): void {
   for (const field of [...fieldsThat("edit", "restored"), ...fieldsThat("edit", "erased")])
-    delete state[field];
+    Reflect.deleteProperty(state, field);
   if (branch.untitled && !detailsOf(state).isTitled) delete state.title;
   Object.assign(state, branchOf(branch), { edits: (state.edits ?? 0) + 1 });
 }

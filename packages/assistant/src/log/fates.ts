@@ -1,6 +1,5 @@
 import type { ConversationEntry } from "@plexus/core";
 import type { NoteMark } from "./notes.ts";
-import type { ConversationState } from "./state.ts";
 
 /* What an edit, a fork, an export and a deletion do with each part of a conversation. The compiler asks for a row for each new part. */
 
@@ -85,7 +84,9 @@ const FIELDS = {
   deletedAt:   { edit: "kept",     deletion: "kept" },
   colleagues:  { edit: "kept",     deletion: "kept" },
   deletedJobs: { edit: "kept",     deletion: "kept" },
-} as const satisfies Record<keyof ConversationState, FieldFate>;
+} as const satisfies Record<string, FieldFate>;
+
+type Field = keyof typeof FIELDS;
 
 type RowsWith<Table, Fate> = {
   [Row in keyof Table]: Table[Row] extends Fate ? Row : never;
@@ -129,14 +130,15 @@ export function handle<Result>(
 export function fieldsThat<Operation extends keyof FieldFate>(
   operation: Operation,
   fate: FieldFate[Operation],
-) {
-  const fields = Object.keys(FIELDS) as (keyof ConversationState)[];
-  return fields.filter((field) => FIELDS[field][operation] === fate);
+): string[] {
+  return Object.keys(FIELDS).filter((field) => FIELDS[field as Field][operation] === fate);
 }
 
-/** Erases the state of a deleted conversation, including the fields that a later release has added. */
-export function erase(state: ConversationState): void {
-  const kept = new Set<string>(fieldsThat("deletion", "kept"));
+/** Erases the state of a deleted conversation, including a later release's fields. The call compiles only if each field has its row. */
+export function erase<State extends object>(
+  state: State & Record<Exclude<keyof State, Field>, "needs a row in FIELDS">,
+): void {
+  const kept = fieldsThat("deletion", "kept");
   for (const field of Object.keys(state))
-    if (!kept.has(field)) Reflect.deleteProperty(state, field);
+    if (!kept.includes(field)) Reflect.deleteProperty(state, field);
 }

@@ -94,7 +94,7 @@ function handlerOn(
   assistantContract(nameOf(assistant)); // a malformed name fails now
 
   /** Reduces an error to the fields that are safe to send to a browser. */
-  function told(error: unknown): Pick<MeshError, "code" | "message" | "retryable"> {
+  function forCustomer(error: unknown): Pick<MeshError, "code" | "message" | "retryable"> {
     if (!isMeshError(error)) {
       log.error({ err: error }, "a chat handler has failed to answer a request");
       return { code: "AGENT_FAILED", message: "The server has failed.", retryable: false };
@@ -106,7 +106,7 @@ function handlerOn(
 
   const refuse = (error: unknown) =>
     Response.json(
-      { error: told(error) },
+      { error: forCustomer(error) },
       { status: statusOf(error), headers: { ...PRIVATE, ...headersOf(error) } },
     );
 
@@ -160,7 +160,7 @@ function handlerOn(
       if (answer === undefined) return new Response(null, { status: 204, headers: PRIVATE });
       if ("json" in answer) return Response.json(answer.json, { headers: PRIVATE });
       if (answer.endless) life.limitEndless();
-      body = await bodyOf(answer, (error) => answer.failed(told(error)), life);
+      body = await bodyOf(answer, (error) => answer.failed(forCustomer(error)), life);
       return new Response(body, { headers: { ...STREAM, ...answer.headers } });
     } catch (error) {
       post?.refused(error);

@@ -23,8 +23,8 @@ const fieldsOf = (error: unknown) => Object(error) as RequestError;
  */
 export function reword(error: Error): Error {
   const { statusCode } = fieldsOf(error);
-  const [told, chunk] = [errorIn(error.message), rejectedChunk(error)];
-  if (told) return Object.assign(error, told, { responseBody: error.message });
+  const [reported, chunk] = [errorIn(error.message), rejectedChunk(error)];
+  if (reported) return Object.assign(error, reported, { responseBody: error.message });
   if (chunk === "tool-approval-request") error.message = NO_APPROVALS;
   else if (chunk !== undefined) {
     error.message = `This page's version of the package "ai" cannot read the chunk "${chunk}". Upgrade it to the latest 6 or 7.`;
