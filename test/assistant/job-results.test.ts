@@ -107,13 +107,13 @@ it("an approved call that waits for a host stays owed through an edit of a later
   const first = await rig.host(lead(z.string()));
   const chat = conversation(await rig.meshes.join(), "lead", "c");
   const { questions } = await chat.send(orders([["survey"]]), { context: "north" }).result;
-  await first.served[Symbol.asyncDispose]();
+  await first.drain();
   const second = await rig.host(lead(z.number()));
   await chat.send("Hury", { id: "typo", context: 1 }).result;
   await chat.answer(questions[0]!.id, true).accepted;
   await atRest(chat);
   await chat.send("Hurri", { replaces: "typo", id: "again", context: 1 }).result;
-  await second.served[Symbol.asyncDispose]();
+  await second.drain();
   await rig.host(lead(z.unknown()));
   await untilJobs(chat, "completed");
   await atRest(chat);
