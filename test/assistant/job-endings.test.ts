@@ -15,6 +15,7 @@ import { useAssistants } from "../support/assistants.ts";
 import { PATIENT, ask, atRest, lastText, obedient, orders, untilJobs } from "../support/jobs.ts";
 
 const rig = useAssistants();
+const ANN = { user: "ann" };
 let runs: { input: unknown; signal: AbortSignal }[];
 let gate: PromiseWithResolvers<string>;
 beforeEach(() => {
@@ -51,7 +52,7 @@ const lastPrompt = () => JSON.stringify(rig.provider.calls.at(-1)!.messages);
 
 async function open(spec: AssistantOptions) {
   const lead = await host("lead", spec);
-  return { ...lead, chat: conversation(lead.mesh, "lead", "c") };
+  return { ...lead, chat: conversation(lead.mesh, "lead", "c", ANN) };
 }
 
 describe("a stop", () => {
@@ -65,7 +66,7 @@ describe("a stop", () => {
     await chat.send("And?").result;
     expect(lastPrompt()).toMatch(/job-1, .*may have taken effect.*job-2, .*had not begun/);
     gate.resolve("500 copies");
-    const shown = customerConversation(mesh, "lead", "c");
+    const shown = customerConversation(mesh, "lead", "c", ANN);
     await expect
       .poll(async () => (await shown.jobs())[0], PATIENT)
       .toMatchObject({ status: "canceled", finishedAnyway: true });
@@ -81,6 +82,21 @@ describe("a stop", () => {
     await chat.send("And?").result;
     expect(lastPrompt()).toContain("has not run");
   });
+
+  it("holds for a colleague that was asked in the foreground, and gets a host only later", async () => {
+    const mid = { tools: [print({ background: false })] };
+    const away = await host("mid", mid);
+    const { chat, mesh } = await open({ tools: [{ assistant: "mid" }] });
+    await chat.send(orders([ask("mid", [["print"]])])).accepted;
+    await untilRuns(false);
+    await away.drain();
+    await chat.stop();
+    await atRest(chat);
+    await mesh.close(); // so that no stop is on its way any more
+    const back = await host("mid", mid);
+    const events = await atRest(conversation(back.mesh, "mid", "lead:c", ANN));
+    expect([events.at(-1), runs.length]).toMatchObject([{ status: "stopped" }, 1]);
+  }, 90_000);
 
   it("reaches a tool that the last host is draining for", async () => {
     const { mesh, drain } = await rig.host(assistant("lead", { tools: [print()] }));
@@ -108,13 +124,15 @@ it.each(["stop", "delete"] as const)(
     await chat.send(orders([ask("mid", [ask("leaf", [["print"]]), ["press_print"]], [["print"]])]))
       .result;
     await untilRuns(false, false, false);
-    const ofMid = conversation(mesh, "mid", (await chat.jobs())[0]!.conversation!);
+    const ofMid = conversation(mesh, "mid", (await chat.jobs())[0]!.conversation!, ANN);
     await away.drain();
     await chat[end]();
     await untilRuns(true, true, true);
     await host("mid", mid);
     const left = async () => (await ofMid.jobs()).map(({ status }) => status);
-    await expect.poll(left, PATIENT).toEqual(end === "stop" ? ["canceled", "canceled"] : []);
+    await expect
+      .poll(left, PATIENT)
+      .toEqual(end === "stop" ? ["canceled", "canceled", "canceled"] : []);
     await atRest(ofMid);
     expect(runs).toHaveLength(3);
   },

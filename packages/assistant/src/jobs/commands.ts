@@ -77,7 +77,11 @@ export function jobHandlers(mesh: Mesh, conversationHost: HostAccess): ThreadKee
       const fetch = (log: OwnedLog) => ({ record: decide.fetch(log, given, call), ...log.state });
       const { record, caller } = await conversationHost.decide(call, fetch);
       // The job of this whole conversation may have been stopped while this assistant had no host.
-      const isInherited = record && !given.begins && record.job.askedAt < servingSince;
+      const isInherited =
+        caller?.jobDepth !== undefined &&
+        record &&
+        !given.begins &&
+        record.job.askedAt < servingSince;
       if (!isInherited || !(await isCalledOff(mesh, call.thread, caller))) return record;
       return conversationHost.decide(call, (log) => {
         if (log.state.jobs) decide.close(log);

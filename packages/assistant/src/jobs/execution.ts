@@ -58,7 +58,9 @@ export class JobExecution {
     this.#host = host;
     this.#address = address;
     this.#task = task;
-    this.#link = new JobLink(source, address.key, task.signal, host.draining);
+    this.#link = host.outsideTasks(
+      () => new JobLink(source, address.key, task.signal, host.draining),
+    );
   }
 
   async run(): Promise<void> {
@@ -80,7 +82,7 @@ export class JobExecution {
     opened.defer(onAbort(draining, leave));
     opened.adopt(setTimeout(leave, FOLLOW_MS), clearTimeout);
     if (!link.ended.aborted) await this.#orFail(() => this.#forJob(() => this.#follow(record!)));
-    if (!this.#hasCompleted) await this.#forJob(() => this.#cleanUp());
+    if (!this.#hasCompleted) await outsideTasks(() => this.#cleanUp());
   }
 
   /** Does a job's work, and fails the job for an error that no retry would mend, such as a revoked right. */

@@ -1,3 +1,4 @@
+import { AsyncLocalStorage } from "node:async_hooks";
 import { MeshError, isMeshError, sleep, type Job } from "@plexus/core";
 import type { ConversationEvent } from "../client/events.ts";
 import type { Source } from "../client/source.ts";
@@ -15,6 +16,7 @@ const PERMANENT_CODES = [
   "UNTRUSTED",
   "INVALID_CONTRACT",
   "INVALID_INPUT",
+  "BUDGET_EXCEEDED",
   "FORGOTTEN",
   "UNENCODABLE",
   "MESSAGE_TOO_LARGE",
@@ -67,6 +69,8 @@ export class JobLink implements Disposable {
   /** The job as this host has last fetched it. */
   record: JobRecord | undefined;
   readonly #draining: AbortSignal;
+  /** Commands run in the constructor's async context, so that a job which has spent its hops can still report. */
+  readonly #outsideJob = AsyncLocalStorage.snapshot();
   readonly #deleted = new AbortController();
   readonly #left = new AbortController();
   readonly #ended = new AbortController();
@@ -149,7 +153,7 @@ export class JobLink implements Disposable {
     const keyed = { ...input, key: this.key } as CommandInput<K>;
     const commandOptions = { feature: JOBS_FEATURE, signal };
     return persistently(this.source, signal, () =>
-      this.source.sendCommand(command, keyed, commandOptions),
+      this.#outsideJob(() => this.source.sendCommand(command, keyed, commandOptions)),
     );
   }
 

@@ -8,7 +8,9 @@ import {
 } from "@plexus/core";
 import { PartnerRights, haltsOf, type Mesh } from "@plexus/mesh";
 import { Source } from "../client/source.ts";
+import { isEnding } from "../log/deferred.ts";
 import { hasEnded, ownJobs } from "../log/jobs.ts";
+import { firstPart } from "../log/running-turn.ts";
 import { readState } from "../log/state.ts";
 import type { TurnContext, TurnOutcome } from "../turn/context.ts";
 
@@ -42,13 +44,13 @@ export function onHalt(
   return { [Symbol.dispose]: halts.watch(check) };
 }
 
-/** Whether the job that a conversation executes has been stopped or deleted. A host asks before it continues work that it has inherited. */
+/** Whether the job or the turn that has asked has been stopped or deleted. A host checks this before it continues inherited work. */
 export async function isCalledOff(
   mesh: Mesh,
   thread: string,
   caller: AskingAssistant | undefined,
 ): Promise<boolean> {
-  if (caller?.jobDepth === undefined) return false;
+  if (caller === undefined) return false;
   // A role gives no right to read the caller's conversation, so let a pending stop arrive first.
   if (new PartnerRights(mesh).role !== undefined) return sleep(PENDING_STOP_MS).then(() => false);
   const address = conversationAt(thread);
@@ -58,6 +60,7 @@ export async function isCalledOff(
     .catch(() => undefined);
   if (stored === undefined) return false;
   const state = readState(stored);
+  if (caller.jobDepth === undefined) return state.turn?.id !== caller.turn || isEnding(state.turn);
   const own = ownJobs(state).filter(({ job }) => job.conversation === address.id);
   return own.length > 0 ? own.every(({ job }) => hasEnded(job)) : state.deletedAt !== undefined;
 }
@@ -76,7 +79,11 @@ export async function obeyingCallers(
     await effects.resumable(() => Promise.all(names.map(passed)));
   }
   using _ = onHalt(mesh, names, (reason) => effects.abort(reason));
-  if (turn.resumed && !turn.ending && (await isCalledOff(mesh, thread, caller)))
-    effects.abort(new MeshError("CANCELED", "The job was called off."));
+  // A turn that follows an approval outlives the turn that has asked.
+  const [first] = firstPart(turn).inputs;
+  const asking = first?.type === "message" ? first.caller : undefined;
+  const awaiting = caller.jobDepth === undefined ? asking : caller;
+  if (turn.resumed && !turn.ending && (await isCalledOff(mesh, thread, awaiting)))
+    effects.abort(new MeshError("CANCELED", "The work was called off."));
   return await run();
 }
