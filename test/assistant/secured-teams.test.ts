@@ -2,7 +2,7 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { assistant, conversation, serve, type Assistant } from "@plexus/assistant";
-import { agent, role, type Role } from "@plexus/core";
+import { MeshError, agent, role, type Role } from "@plexus/core";
 import { memory, tool } from "@plexus/llm";
 import type { Logger } from "@plexus/mesh";
 import { scriptedModel, type ScriptedRequest } from "@plexus/testing";
@@ -229,4 +229,22 @@ it("answers without a memory that the role may not use, and fails only the memor
   expect(await say("Hello?")).toContain("Your memory cannot be read");
   expect(await say(call("remember", { text: "Likes tea" }))).toMatch(/may not|permission/i);
   expect(logged).toContainEqual(expect.stringContaining("answers without its memory"));
+});
+
+it("retries the dead letters of turns on hosts that may send no commands to each other", async () => {
+  let isBroken = true;
+  const instructions = () =>
+    isBroken ? Promise.reject(new MeshError("UNAUTHORIZED", "No key.")) : "Sort.";
+  const sorter = member("sorter", { instructions });
+  const { secured, chat } = await site([sorter], [hostOf(sorter)]);
+  await serve(await secured.join("second", "sorter"), sorter);
+  const chats = "abcdefgh".split("").map((id) => chat(id));
+  await Promise.allSettled(chats.map((one) => one.send("Mail", { unattended: true }).result));
+  isBroken = false;
+  const { deadLetters } = secured.admin.tasks;
+  for (const { id } of await deadLetters.list()) await deadLetters.retry(id);
+  for (const one of chats) {
+    const last = async () => (await one.history()).events.at(-1);
+    await expect.poll(last, PATIENT).toMatchObject({ status: "completed", text: "Mail" });
+  }
 });

@@ -44,7 +44,7 @@ export type { ConversationList, ListOptions, ListedConversation } from "@plexus/
 export type { AssistantTitle, ConversationDetails, ConversationMetadata, DetailOptions, Feedback } from "@plexus/assistant";
 export { listAllConversations, type ListAllOptions, type TurnEnding } from "@plexus/assistant";
 export type { ConversationOverview, ConversationOverviews } from "@plexus/assistant";
-export type { FeedbackEntry, Rating, TitleEntry } from "@plexus/core";
+export type { FeedbackEntry, Rating, TitleEntry, WaitReason } from "@plexus/core";
 export { onTopic, onWebhook } from "@plexus/assistant";
 // oxfmt-ignore
 export type { EventMessage, OnTopicOptions, OnWebhookOptions, UnverifiedWebhook, WebhookDelivery, WebhookVerifier } from "@plexus/assistant";

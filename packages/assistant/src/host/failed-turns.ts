@@ -13,7 +13,6 @@ import { Source } from "../client/source.ts";
 import type { RunningTurn } from "../log/running-turn.ts";
 import type { ConversationState } from "../log/state.ts";
 import { MAX_DEAD_LETTERS, leavesDeadLetter } from "../log/unattended.ts";
-import { lacksRight } from "../team/rights-check.ts";
 
 /** A dead letter only points to its turn, so it holds no message. */
 interface TurnRef {
@@ -96,7 +95,7 @@ export class FailedTurns implements Disposable {
       );
     } catch (cause) {
       if (isMeshError(cause, "FORGOTTEN")) return;
-      if (!lacksRight(cause)) throw cause;
+      if (!isMeshError(cause, "UNAUTHORIZED") && !isMeshError(cause, "UNTRUSTED")) throw cause;
       const text = "Another host owns the conversation, and has to take the retry.";
       throw new MeshError("FENCED", text, { cause });
     }
