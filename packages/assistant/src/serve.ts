@@ -6,6 +6,7 @@ import { colleagueRewinder } from "./branches/colleagues.ts";
 import { copyHandlers } from "./branches/copies.ts";
 import { editHandlers } from "./branches/edits.ts";
 import { retryTurn } from "./branches/retry.ts";
+import { dispatchTurn } from "./handoff/dispatch.ts";
 import { HandoffRunner } from "./handoff/runner.ts";
 import { ConversationHost } from "./host/conversation-host.ts";
 import { FailedTurns } from "./host/failed-turns.ts";
@@ -96,7 +97,7 @@ export async function serve(
       const host: ConversationHost = new ConversationHost({
         assistant,
         store,
-        runTurn: executor.run,
+        runTurn: (context) => dispatchTurn(mesh, assistant, executor, context),
         failures,
         afterTurn: titles.afterTurn,
         review: reviewer(jobs),
@@ -104,7 +105,7 @@ export async function serve(
         keysByCall: () => !hasEarlierHost(mesh),
         observe: closingJobs(mesh, turnMetrics({ mesh, assistant })),
         handoffRunner: new HandoffRunner(
-          { mesh, name, colleagues: team.colleagues, shown, runTurn: executor.runHere },
+          { mesh, name, colleagues: team.colleagues, shown, runTurn: executor.run },
           store,
         ),
         deleted: async (thread, command, colleagues, ofJobs) => {

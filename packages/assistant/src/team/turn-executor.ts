@@ -2,13 +2,11 @@ import { toMeshError } from "@plexus/core";
 import { JsonForm, openMemory, openModels, type Models, type Tool } from "@plexus/llm";
 import type { Mesh } from "@plexus/mesh";
 import type { Assistant } from "../assistant.ts";
-import { delegate } from "../handoff/delegate.ts";
 import { CHOICE, CHOICE_EFFECT, type Choice } from "../log/choice.ts";
 import { listOf } from "../options.ts";
 import { openSkills } from "../skills/open.ts";
 import type { RunTurn, TurnContext, TurnOutcome } from "../turn/context.ts";
 import { DefinitionRecorder } from "../turn/definition.ts";
-import { renewContext } from "../turn/renewed-context.ts";
 import type { Served } from "../turn/setting.ts";
 import { runTurn } from "../turn/turn.ts";
 import { valuesOfTurn } from "../turn/turn-values.ts";
@@ -17,7 +15,6 @@ import { obeyingCallers } from "./callers.ts";
 import { chosenDefinition } from "./chosen.ts";
 import { ModelPool } from "./model-pool.ts";
 import { withPerson } from "./person.ts";
-import { report } from "./report.ts";
 import { Team } from "./team.ts";
 
 /** Adds the tools about jobs to those of a turn. */
@@ -83,23 +80,8 @@ export class TurnExecutor implements AsyncDisposable {
     };
   }
 
-  /** Executes a turn of one of this assistant's conversations: here, or after a hand-off on a host of the speaker. */
-  readonly run: RunTurn = async (given) => {
-    const [mesh, assistant] = [this.#mesh, this.#assistant];
-    const context = withPerson(mesh, assistant, given);
-    using _ = { [Symbol.dispose]: mesh.tasks.openWork.running("turn", assistant.name) };
-    const outcome = await renewContext(assistant, context).then(
-      () =>
-        context.turn.speaker
-          ? obeyingCallers(mesh, context, () => delegate(mesh, assistant, context))
-          : this.runHere(context),
-      (error: unknown) => ({ error: toMeshError(error) }),
-    );
-    return report(mesh, context, outcome);
-  };
-
   /** Executes this assistant's part of a turn, in its own conversation or in one that was handed to it. */
-  readonly runHere: RunTurn = async (given) => {
+  readonly run: RunTurn = async (given) => {
     const context = withPerson(this.#mesh, this.#assistant, given);
     await using opened = new AsyncDisposableStack();
     const outcome = await obeyingCallers(this.#mesh, context, () =>
