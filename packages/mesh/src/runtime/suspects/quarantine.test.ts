@@ -66,7 +66,7 @@ async function execute(...pieces: Piece[]): Promise<void> {
     };
     for (const one of open) void run(one);
     await vi.runAllTimersAsync();
-    if (alive) expect(open.filter(({ end }) => !end)).toEqual([]);
+    if (alive && open.some(({ end }) => !end)) throw new Error("Work waits for ever.");
     for (const one of counted) one.deaths++;
   }
 }
