@@ -102,10 +102,10 @@ export class EventAttempts {
       attempt = next?.attempt ?? attempt + 1;
       const delayMs = isStopped(error) && facts.lineage ? STOPPED_MS : RETRY.backoff.maxMs;
       const pause = next ?? { delayMs };
-      const done = metrics.work.waiting("follower", this.#owner, pause);
+      const ended = metrics.work.waiting("follower", this.#owner, pause);
       await sleep(pause.delayMs, AbortSignal.any([stopping, this.#retried.signal])).then(
-        done,
-        done,
+        ended,
+        ended,
       );
     }
   }
@@ -115,10 +115,10 @@ export class EventAttempts {
     const text = `${count.deaths} processes have ended, one after the other, while they handled this event.`;
     const error = new MeshError("AGENT_LOST", text);
     await raceSignal(Promise.resolve(this.letter?.store(sequence, error, count.deaths)), stopping);
-    const done = this.#runtime.metrics.work.waiting("follower", this.#owner, {
+    const ended = this.#runtime.metrics.work.waiting("follower", this.#owner, {
       delayMs: STOPPED_MS,
     });
-    await sleep(STOPPED_MS, AbortSignal.any([stopping, this.#retried.signal])).then(done, done);
+    await sleep(STOPPED_MS, AbortSignal.any([stopping, this.#retried.signal])).then(ended, ended);
     // A leader that is stopped, as by a deploy, leaves that try to the next one, whose code may be mended.
     count.deaths = MAX_DEATHS - 1;
   }
@@ -148,7 +148,7 @@ export class EventAttempts {
     const { metrics, log, halts } = this.#runtime;
     const scope = (this.#running = new Scope(facts, Infinity, log));
     scope.unattended = true;
-    const done = metrics.work.running("follower", this.#owner);
+    const ended = metrics.work.running("follower", this.#owner);
     const unwatch = halts.watch(() => {
       const halted = this.letter && halts.stopProcess();
       if (halted) scope.cancel(halted);
@@ -160,7 +160,7 @@ export class EventAttempts {
       return toMeshError(error);
     } finally {
       unwatch();
-      done();
+      ended();
       this.#running = undefined;
     }
   }
