@@ -104,14 +104,16 @@ it("an export keeps what the user wrote, and its import keeps from the model wha
 
 it("an approved call that waits for a host stays owed through an edit of a later message", async () => {
   const lead = (context: z.ZodType) => assistant("lead", { tools: [survey()], context });
-  const first = await rig.host(lead(z.string()));
+  const first = await rig.host(lead(z.string()), { drainTimeout: "100ms" });
   const chat = conversation(await rig.meshes.join(), "lead", "c");
   const { questions } = await chat.send(orders([["survey"]]), { context: "north" }).result;
+  // The approval waits behind a turn, until a deploy has changed the context's schema.
+  await chat.send("hang", { id: "typo", context: "north" }).accepted;
+  await chat.answer(questions[0]!.id, true).accepted;
   await first.drain();
   const second = await rig.host(lead(z.number()));
-  await chat.send("Hury", { id: "typo", context: 1 }).result;
-  await chat.answer(questions[0]!.id, true).accepted;
   await atRest(chat);
+  expect(await chat.jobs()).toEqual([]);
   await chat.send("Hurri", { replaces: "typo", id: "again", context: 1 }).result;
   await second.drain();
   await rig.host(lead(z.unknown()));
