@@ -28,7 +28,7 @@ export const outageCampaign: Campaign = {
     await Promise.all(hosts.map((host) => host.waitForLine("ready", STUCK_MS)));
 
     provider.treat = () => 500;
-    const size = Math.ceil(PIECES * scale);
+    const size = Math.max(1, Math.round(PIECES * scale));
     const start = async (index: number) => {
       const kind = kinds[index % kinds.length]!;
       const piece = `piece-${kind}-${index}`;
@@ -44,6 +44,14 @@ export const outageCampaign: Campaign = {
     const probes = provider.received.filter(({ at }) => at >= opened).length;
     const early = provider.received.length - probes;
     const mostProbes = Math.ceil((ended - opened) / RESET_MS);
+    if (probes > mostProbes) {
+      const last = provider.received.slice(early).slice(-100);
+      log(
+        last
+          .map(({ at, host, step, piece }) => `${at - opened} ms: ${host} ${step} ${piece}`)
+          .join("\n"),
+      );
+    }
     provider.treat = () => undefined;
     const cpu = await Promise.all(hosts.map((host) => cpuShare(host, began, ended)));
     const half = (began + ended) / 2;

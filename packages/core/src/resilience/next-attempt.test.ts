@@ -63,7 +63,7 @@ test("an outage is given up after a day, and a wait for a budget is no part of t
   expect(decide(open, after(monthly))?.refusals).toEqual({ postponed: 1, since: 9 * DAY });
 });
 
-/** Simulates an outage of ten minutes. Returns the retries a second in its second half, and when the last piece runs after it. */
+/** Simulates an outage of ten minutes. Returns the retries a second after its first minute, and when the last piece runs after it. */
 function outage(pieces: number) {
   const pace = new RetryPace();
   const due: Refusals[][][] = [Array.from({ length: pieces }, () => [])];
@@ -73,12 +73,12 @@ function outage(pieces: number) {
       (due[second + Math.ceil(next.delayMs / 1_000)] ??= []).push([next.refusals!]);
     }
   }
-  return { rate: due.slice(300, 600).flat().length / 300, lateS: due.length - 600 };
+  return { rate: due.slice(60, 600).flat().length / 540, lateS: due.length - 600 };
 }
 
 test("thousands of pieces of work are retried rarely in an outage, and a few promptly", () => {
   const many = outage(10_000);
-  expect(many.rate).toBeLessThan(70);
+  expect(many.rate).toBeLessThan(50);
   expect(many.lateS).toBeLessThan(300);
   expect(outage(20).lateS).toBeLessThan(30);
 });

@@ -1,8 +1,8 @@
-const MS_PER_RETRY = 25;
+const MS_PER_RETRY = 70; // the retry of a turn or a run costs about 3 ms of CPU time
 const MAX_BACKLOG_MS = 300_000;
 
 /**
- * A leaky bucket that spreads the retries of one process during an outage, at about 40 a second. A few pieces of work are retried as soon
+ * A leaky bucket that spreads the retries of one process during an outage, at about 14 a second. A few pieces of work are retried as soon
  * as their breaker allows, and thousands leave the process nearly idle.
  */
 export class RetryPace {
