@@ -249,6 +249,10 @@ export class Driver {
   #ended(id: string, execution: Execution, event: RunEvent): void {
     if (!this.#executing.end(id, execution.context)) return;
     if (event.type === "failed") execution.report(event);
+    if (event.type === "failed" && event.refusedSince !== undefined && this.#executing.size === 0) {
+      this.#permit?.end(); // a suspect must not keep other work out while it waits
+      this.#permit = undefined;
+    }
     this.#queue.add(event);
     this.#leaveIfIdle();
   }
