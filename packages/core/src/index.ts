@@ -82,6 +82,12 @@ export type {
 } from "./loop/approval.ts";
 export type { Repeat, RepeatCause } from "./contracts/repeat.ts";
 export { EffectNames } from "./replay/effect-names.ts";
+export {
+  checkEffectOptions,
+  forPrompt,
+  inputDigest,
+  type EffectOptions,
+} from "./replay/effect-input.ts";
 export { EffectReplay, type NewEffect } from "./replay/effect-replay.ts";
 export {
   ANSWERED,

@@ -35,6 +35,11 @@ type Rule<Given extends unknown[]> = (
 /** The settings of `generateText`, `streamText` and an agent that this adapter uses. */
 interface Settings {
   readonly id?: string;
+  readonly instructions?: unknown;
+  readonly system?: unknown;
+  readonly prompt?: unknown;
+  readonly messages?: unknown;
+  readonly options?: unknown;
   readonly tools?: ToolSet;
   readonly abortSignal?: AbortSignal;
   readonly prepareStep?: PrepareStepFunction<ToolSet>;
@@ -52,13 +57,20 @@ export function recorded<T extends object>(agentOrOptions: T): T {
   if (!(agentOrOptions instanceof ToolLoopAgent)) return settingsIn(agentOrOptions) as T;
   const settings = agentOrOptions.settings as unknown as Settings;
   const prepareCall = async (call: Settings): Promise<Settings> => {
-    const scope = effectScopes.getStore()?.open(settings.id ?? "agent");
+    const scope = effectScopes.getStore()?.open(settings.id ?? "agent", requestOf(call));
     return settingsIn((await settings.prepareCall?.(call)) ?? call, scope);
   };
   return new ToolLoopAgent({ ...settings, prepareCall } as never) as T;
 }
 
-function settingsIn(settings: Settings, scope = effectScopes.getStore()?.open("agent")): Settings {
+function requestOf({ instructions, system, prompt, messages, options }: Settings): unknown {
+  return [instructions ?? system, prompt ?? messages, options];
+}
+
+function settingsIn(
+  settings: Settings,
+  scope = effectScopes.getStore()?.open("agent", requestOf(settings)),
+): Settings {
   if (scope === undefined) return settings;
   const tools = Object.entries(settings.tools ?? {}).map(
     ([name, tool]) => [name, toolIn(scope, name, tool as Tool)] as const,

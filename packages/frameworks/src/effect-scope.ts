@@ -8,6 +8,8 @@ import {
   quote,
   raceSignal,
   toJson,
+  forPrompt,
+  type EffectOptions,
 } from "@plexus/core";
 import { aborted, type Recording } from "./recording.ts";
 import type { Change, Tracked } from "./run-context.ts";
@@ -77,9 +79,13 @@ export class EffectScope {
     this.#nested = tool || (parent !== undefined && parent.#nested);
   }
 
-  /** Opens a scope for an agent that is invoked now. Effect replay distinguishes parallel invocations like any other branches. */
-  open(agent: string): EffectScope {
-    const id = this.inPlace(agent, () => `${agent} ${randomBytes(6).toString("base64url")}`);
+  /** Opens a scope for an agent that is invoked now. A replay tells parallel invocations apart by their prompts and places. */
+  open(agent: string, prompt: unknown): EffectScope {
+    const id = this.inPlace(
+      agent,
+      () => `${agent} ${randomBytes(6).toString("base64url")}`,
+      forPrompt(prompt),
+    );
     return new EffectScope(this.recording, id, this);
   }
 
@@ -96,25 +102,34 @@ export class EffectScope {
   }
 
   /** Runs an effect at the caller's own position in the replay order. If the effect rejects, the execution ends. */
-  inPlace<T>(name: string, run: (key: string) => T | Promise<T>): Promise<T> {
+  inPlace<T>(
+    name: string,
+    run: (key: string) => T | Promise<T>,
+    options?: EffectOptions,
+  ): Promise<T> {
     const { recording } = this;
-    return this.#guarded(() => recording.awaits(recording.context.effect(name, run)));
+    return this.#guarded(() => recording.awaits(recording.context.effect(name, run, options)));
   }
 
   /** Runs an effect that is named within this scope. If the effect rejects, the execution ends. */
   effect<T>(name: string, run: (key: string) => T | Promise<T>): Promise<T> {
     const { recording } = this;
-    return this.#atHome(name, (full) => recording.awaits(recording.context.effect(full, run)));
+    return this.#atHome(name, (full) =>
+      recording.awaits(recording.context.effect(full, run, { unique: true })),
+    );
   }
 
   /** Runs a segment of an agent's run in its own scope, and records the result. A `MeshError` from the segment ends the execution. */
   stretch<T>(run: (scope: EffectScope) => Promise<T>): Promise<T> {
     const { recording } = this;
     return this.#atHome(this.numbered("stretch"), (full) =>
-      recording.context.effect(full, () =>
-        new EffectScope(recording, full, this)
-          .#whole(run)
-          .catch((error: unknown) => this.#pass(error)),
+      recording.context.effect(
+        full,
+        () =>
+          new EffectScope(recording, full, this)
+            .#whole(run)
+            .catch((error: unknown) => this.#pass(error)),
+        { unique: true },
       ),
     );
   }

@@ -35,7 +35,7 @@ export function recorded<A extends MastraAgent>(given: A): A {
   for (const method of ["generate", "stream"] as const) {
     const original = agent[method].bind(agent) as (messages: unknown, options?: Options) => unknown;
     const own = async (messages: unknown, options?: Options) => {
-      const scope = effectScopes.getStore()?.open(agent.id);
+      const scope = effectScopes.getStore()?.open(agent.id, messages);
       return original(messages, scope ? await optionsIn(scope, agent, options ?? {}) : options);
     };
     Object.assign(agent, { [method]: own });

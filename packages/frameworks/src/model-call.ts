@@ -188,18 +188,22 @@ export function recorded<P>(
         shown++;
         tell(piece);
       };
-      const record = await effects.effect(name, async (key) => {
-        try {
-          await answering.run(true, ask, hear, key);
-          return { by, form: form.name, pieces: toStored(form.kept(pieces)) };
-        } catch (error) {
-          const spent = meshErrorIn(error, "BUDGET_EXCEEDED");
-          if (spent) throw spent;
-          noteModelFailure(error);
-          thrown = error;
-          return { by, error: storedError(error) };
-        }
-      });
+      const record = await effects.effect(
+        name,
+        async (key) => {
+          try {
+            await answering.run(true, ask, hear, key);
+            return { by, form: form.name, pieces: toStored(form.kept(pieces)) };
+          } catch (error) {
+            const spent = meshErrorIn(error, "BUDGET_EXCEEDED");
+            if (spent) throw spent;
+            noteModelFailure(error);
+            thrown = error;
+            return { by, error: storedError(error) };
+          }
+        },
+        { unique: true },
+      );
       if (record.by === by) {
         if (record.error) throw thrown;
         return pieces.slice(shown).forEach((piece) => tell(piece));

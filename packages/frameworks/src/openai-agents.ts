@@ -87,7 +87,7 @@ export async function recordedRun(
   input: string | AgentInputItem[],
   options: OpenAiRunOptions & { readonly onText?: ((text: string) => void) | undefined } = {},
 ): Promise<unknown> {
-  const scope = effectScopes.getStore()?.open(original.name);
+  const scope = effectScopes.getStore()?.open(original.name, input);
   if (scope === undefined)
     throw new MeshError(
       "INVALID_CONTRACT",

@@ -61,10 +61,11 @@ export function tryNodes(seed: number, count: number, build = current): Promise<
   });
 }
 
-function mortal(
+export function mortal(
   store: current.MemoryCheckpointer,
   seed: number,
   on: { stored(): void; killed(): void },
+  maxWrites = 2,
 ): Checkpointer {
   const draw = draws(seed);
   let barren = 0; // lives in a row that may have stored only their takeover; ten of them end a run
@@ -74,7 +75,7 @@ function mortal(
     async own(...what) {
       const owned = await store.own(...what);
       const append = owned.append.bind(owned);
-      let writes = barren >= 3 ? 3 : 1 + draw(2);
+      let writes = barren >= 3 ? 3 : 1 + draw(maxWrites);
       const lost = barren < 3 && draw(3) === 0;
       barren = barren >= 3 ? 0 : barren + 1;
       owned.append = async (...records) => {
@@ -110,8 +111,8 @@ export async function tryTasks(mesh: Mesh, seed: number, count: number): Promise
   });
 }
 
-function dying(
-  trial: Trial,
+export function dying(
+  trial: Pick<Trial, "execute">,
   context: TaskContext,
   draw: (n: number) => number,
   killed: () => void,
@@ -124,15 +125,19 @@ function dying(
     killed();
     death.reject(new Error("killed"));
   };
-  const effect = async <T>(name: string, run: (key: string) => T | Promise<T>): Promise<T> => {
+  const effect: TaskContext["effect"] = async (name, run, options) => {
     if (dead) return never;
     let ran = false;
-    const value = await context.effect(name, async (key) => {
-      const result = dead ? await never : await run(key);
-      if (!dead && draw(4) === 0) die(); // before the write
-      ran = true;
-      return dead ? never : result;
-    });
+    const value = await context.effect(
+      name,
+      async (key) => {
+        const result = dead ? await never : await run(key);
+        if (!dead && draw(4) === 0) die(); // before the write
+        ran = true;
+        return dead ? never : result;
+      },
+      options,
+    );
     if (ran && !dead && draw(2) === 0) die(); // after it
     return dead ? never : value;
   };

@@ -9,29 +9,44 @@ export async function outermostBranch<T>(handler: Promise<T>): Promise<T> {
   return await handler;
 }
 
+/** Runs an effect's function, and so marks the stack traces of the code that this function awaits. */
+export async function effectBody<T>(run: () => T): Promise<Awaited<T>> {
+  return await run();
+}
+
 /**
  * Returns the running async function's indexes in the enclosing `Promise.all`, `allSettled` or `any` calls, innermost first: `2.0.$`. They
- * are read from V8's async stack trace (https://v8.dev/docs/stack-trace-api). Returns undefined before the function's first `await`, and
- * for branches that are joined in another way.
+ * are read from V8's async stack trace (https://v8.dev/docs/stack-trace-api). Returns "" in code that the handler or an
+ * effect awaits directly, and undefined in branches that are joined in another way.
  */
 export function currentBranch(): string | undefined {
   // oxlint-disable-next-line typescript/unbound-method -- it is only put back
   const { prepareStackTrace, stackTraceLimit } = Error;
-  const holder: { stack?: string } = {};
+  const holder: { stack?: string | undefined } = {};
   try {
     Error.stackTraceLimit = MAX_FRAMES;
     Error.prepareStackTrace = (_, frames) => {
       const end = frames.findIndex((frame) => frame.getFunctionName() === outermostBranch.name);
       const own = end < 0 ? frames : frames.slice(0, end);
       const indexes = own.flatMap((frame) => frame.getPromiseIndex() ?? []).join(".");
-      return indexes && end >= 0 ? indexes + WHOLE : indexes;
+      if (indexes) return end >= 0 ? indexes + WHOLE : indexes;
+      const body = own.findIndex((frame) => frame.getFunctionName() === effectBody.name);
+      if (end < 0 && body < 0) return undefined;
+      return (body < 0 ? own : own.slice(0, body)).some(isInLibrary) ? undefined : "";
     };
     Error.captureStackTrace(holder);
-    return holder.stack || undefined;
+    return holder.stack;
   } finally {
     Error.prepareStackTrace = prepareStackTrace;
     Error.stackTraceLimit = stackTraceLimit;
   }
+}
+
+/** A library may run many branches whose stack traces all lead to the handler, as p-map does. */
+function isInLibrary(frame: NodeJS.CallSite): boolean {
+  const path = frame.getFileName()?.split(/[/\\]/) ?? [];
+  const at = path.lastIndexOf("node_modules");
+  return at >= 0 && !/^@?plexus$/.test(path[at + 1]!);
 }
 
 /** Returns a branch's `Promise.all` indexes, such as `2.0`, without the `.$` suffix that marks the list as complete. */

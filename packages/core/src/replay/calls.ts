@@ -1,5 +1,5 @@
 import { AsyncLocalStorage } from "node:async_hooks";
-import { currentBranch, outermostBranch } from "./branch.ts";
+import { currentBranch, effectBody, outermostBranch } from "./branch.ts";
 import type { Lead } from "./leads.ts";
 import { afterMicrotasks } from "./microtasks.ts";
 import type { Progress } from "./progress.ts";
@@ -34,6 +34,8 @@ export interface Call {
   readonly branch: string | undefined;
   /** The call's timing may differ in a replay, because it is the first inside an effect, or follows a timer or I/O outside any effect. */
   readonly loose: boolean;
+  /** The call is `loose`, and the handler awaits it neither directly nor through `Promise.all`, as in a pool library. */
+  readonly detached: boolean;
   /** The call is `loose` and branches run in parallel, so its order relative to their calls may differ in a replay. */
   readonly stray: boolean;
   readonly woken: string | undefined;
@@ -80,7 +82,7 @@ export function startReplayed<T>(handler: () => T): T {
 
 /** Returns the running branch's indexes in `Promise.all`. Undefined at a handler's start, when the stack is still its caller's. */
 export function runningBranch(): string | undefined {
-  return starting === 0 ? currentBranch() : undefined;
+  return (starting === 0 && currentBranch()) || undefined;
 }
 
 /** Tracks the parallel branches of one execution, to give each effect or wait a position that is the same in every replay. */
@@ -114,8 +116,9 @@ export class Calls {
     // A call's timing may differ in a replay if that is so for the previous call, and no timer or I/O lies between the two.
     const echoes = before?.loose === true && this.#turning && before.turn === this.#turn;
     const loose = joins ? before.loose : echoes || this.#isLoose(parent, before);
-    let branch = joins ? before.branch : undefined;
-    if (!joins && loose) branch = runningBranch();
+    const traced = !joins && loose && starting === 0 ? currentBranch() : "";
+    const branch = joins ? before.branch : traced || undefined;
+    const detached = joins ? before.detached : traced === undefined;
     if ((joins && before.open) || branch !== undefined) this.parallel = true;
     const stray = joins ? before.stray : loose && this.parallel;
     if (stray) this.unsteady = true;
@@ -126,7 +129,19 @@ export class Calls {
     const overtaken = (before ?? parent) !== this.#last;
     const turn = loose ? this.#currentTurn() : 0;
     const cause = joins ? before.cause : loose ? this.progress.lead() : this.waker!;
-    const call = { parent, before, burst, branch, loose, stray, woken, cause, overtaken, turn };
+    const call = {
+      parent,
+      before,
+      burst,
+      branch,
+      loose,
+      detached,
+      stray,
+      woken,
+      cause,
+      overtaken,
+      turn,
+    };
     burst.push(call);
     this.#last = call;
     branchStates.enterWith({ calls: this, parent, last: call });
@@ -134,8 +149,8 @@ export class Calls {
   }
 
   /** Runs the function of an effect, with that effect as the parent of the calls that it makes. */
-  inside<T>(parent: Call, run: () => T): T {
-    return branchStates.run({ calls: this, parent }, run);
+  inside<T>(parent: Call, run: () => T): Promise<T> {
+    return branchStates.run({ calls: this, parent }, () => effectBody(run));
   }
 
   #isLoose(parent: Call | undefined, before: Call | undefined): boolean {

@@ -1,12 +1,24 @@
-import type { Calls } from "./calls.ts";
+import type { Call, Calls } from "./calls.ts";
 import type { Lead } from "./leads.ts";
 import { afterMicrotasks } from "./microtasks.ts";
 import type { EffectOrigin, Entry, Records } from "./records.ts";
 
 /** How long a replay waits for a branch that is busy with something other than effects. After one such timeout, it never waits again. */
-const BRANCH_WAIT_MS = 2_000;
+export const BRANCH_WAIT_MS = 2_000;
 /** The wait is counted in timer ticks, so that it lasts longer when the process is too busy to run the awaited branch. */
 const TICK_MS = 50;
+
+/** Calls `then` after `ms`, counted in ticks. The count begins anew while `isEarly` holds. Returns the function that cancels the call. */
+export function afterTicks(ms: number, then: () => void, isEarly = () => false): () => void {
+  let leftMs = ms;
+  const timer = setInterval(() => {
+    leftMs = isEarly() ? ms : leftMs - TICK_MS;
+    if (leftMs > 0) return;
+    clearInterval(timer);
+    then();
+  }, TICK_MS);
+  return () => clearInterval(timer);
+}
 
 /** A handle on one effect result in the queue of results that wait for delivery to the handler. */
 export interface Turn {
@@ -17,7 +29,7 @@ export interface Turn {
 }
 
 interface Slot {
-  readonly id: string;
+  readonly call: Call;
   readonly origin: EffectOrigin;
   deliver?: () => void;
 }
@@ -37,17 +49,20 @@ export class DeliveryOrder {
   #patient = true;
   /** Describes the recorded call that the replaying handler must make again before it gets the next effect result. */
   #lead: Lead | undefined;
-  #timer: NodeJS.Timeout | undefined;
+  #cancelTimer: (() => void) | undefined;
+  readonly #holdMs: (call: Call) => number | undefined;
 
-  constructor(calls: Calls, records: Records) {
+  /** @param holdMs returns how long a result is expected to be held back while later ones pass it, or undefined if it is not */
+  constructor(calls: Calls, records: Records, holdMs: (call: Call) => number | undefined) {
+    this.#holdMs = holdMs;
     this.#calls = calls;
     this.#records = records;
   }
 
   /** Queues an effect's result in its recorded delivery order (`rank`). Results without a recorded order come first. */
-  enter(id: string, origin: EffectOrigin): Turn {
+  enter(call: Call, origin: EffectOrigin): Turn {
     const slots = this.#slots;
-    const slot: Slot = { id, origin };
+    const slot: Slot = { call, origin };
     const { rank = -1 } = origin;
     slots.splice(slots.findLastIndex((one) => (one.origin.rank ?? -1) <= rank) + 1, 0, slot);
     return {
@@ -66,7 +81,10 @@ export class DeliveryOrder {
   /** Resolves when another call has claimed this effect record, or when the wait for such a call has timed out. */
   untilTaken(entry: Entry): Promise<void> {
     return new Promise((release) => {
-      this.#doubts.push({ entry, release });
+      // The earliest record is given up first, because its branch may go on to claim a later one.
+      const rank = entry.origin?.rank ?? Infinity;
+      const at = this.#doubts.findLastIndex((one) => (one.entry.origin?.rank ?? Infinity) <= rank);
+      this.#doubts.splice(at + 1, 0, { entry, release });
       this.advance();
     });
   }
@@ -90,7 +108,8 @@ export class DeliveryOrder {
     this.#scheduled = false;
     this.#calls.waker = undefined;
     const decided = this.#doubts.findIndex(({ entry }) => entry.taken);
-    const [slot] = this.#slots;
+    const holdMs = (one?: Slot) => (one && this.#patient ? this.#holdMs(one.call) : undefined);
+    const slot = this.#slots.find((one) => holdMs(one) === undefined);
     // Also hold results back while calls wait in `untilIdle`, because one of them may be about to claim the missing result.
     const waits = this.#patient || this.#behind.length > 0;
     const { within, rank = -1, ordered } = slot?.origin ?? {};
@@ -98,30 +117,32 @@ export class DeliveryOrder {
     const early = waits && (this.#lead || (ordered && this.#records.awaitsBefore(slot!.origin)));
     if (decided >= 0) this.#doubts.splice(decided, 1)[0]!.release();
     else if (slot?.deliver && !early) {
-      this.#slots.shift();
-      this.#calls.waker = slot.id;
-      this.#calls.progress.delivered(slot.id, slot.origin.rank);
+      this.#slots.splice(this.#slots.indexOf(slot), 1);
+      this.#calls.waker = slot.call.id;
+      this.#calls.progress.delivered(slot.call.id!, slot.origin.rank);
       slot.deliver();
     } else if (this.#behind.length > 0) for (const release of this.#behind.splice(0)) release();
     else if (!this.#patient && this.#doubts.length > 0) this.#doubts.shift()!.release();
     else {
-      if (early || this.#doubts.length > 0) this.#timer ??= this.#tick(BRANCH_WAIT_MS);
+      const heldMs = holdMs(this.#slots[0]);
+      if (early || heldMs !== undefined || this.#doubts.length > 0)
+        this.#cancelTimer ??= this.#giveUpAfter(BRANCH_WAIT_MS + 2 * (heldMs ?? 0));
       return;
     }
-    clearTimeout(this.#timer);
-    this.#timer = undefined;
+    this.#cancelTimer?.();
+    this.#cancelTimer = undefined;
     this.advance();
   }
 
-  #tick(leftMs: number): NodeJS.Timeout {
-    return setTimeout(() => {
-      const isDue = !this.#lead || !this.#calls.progress.mayBeOnItsWay(this.#lead);
-      if (!isDue) this.#timer = this.#tick(BRANCH_WAIT_MS);
-      else if (leftMs > TICK_MS) this.#timer = this.#tick(leftMs - TICK_MS);
-      else {
-        this.#patient = false;
-        this.advance();
-      }
-    }, TICK_MS);
+  #giveUpAfter(ms: number): () => void {
+    const giveUp = (): void => {
+      this.#patient = false;
+      this.advance();
+    };
+    return afterTicks(
+      ms,
+      giveUp,
+      () => !!this.#lead && this.#calls.progress.mayBeOnItsWay(this.#lead),
+    );
   }
 }

@@ -1,22 +1,23 @@
-import { MeshError, quote } from "../base/errors.ts";
-import { indexesOf, mayBeOneBranch } from "./branch.ts";
-import { Calls, placeOf, predecessorOf, type Call, type Place } from "./calls.ts";
+import { quote, type MeshError } from "../base/errors.ts";
+import { getOrInsert } from "../base/objects.ts";
+import { hasStatedInput, type Active } from "./active-effect.ts";
+import { mayBeOneBranch } from "./branch.ts";
+import { Calls, placeOf, predecessorOf, type Call } from "./calls.ts";
 import { DeliveryOrder, type Turn } from "./delivery-order.ts";
+import { checkEffectOptions, type EffectOptions } from "./effect-input.ts";
 import { EffectNames } from "./effect-names.ts";
 import type { Lead } from "./leads.ts";
+import { Matching, adviceFor } from "./matching.ts";
 import { afterMicrotasks } from "./microtasks.ts";
+import { Pools } from "./pools.ts";
 import { Progress } from "./progress.ts";
 import {
   RESERVATION,
   Records,
-  hasSameCause,
-  nameKey,
-  placeKey,
   type EffectOrigin,
   type EffectRecord,
   type Entry,
 } from "./records.ts";
-import { hasOtherWinner, otherWinner } from "./winners.ts";
 
 /** An effect without a recorded result, as passed to the task's or run's store that executes it. */
 export interface NewEffect {
@@ -42,24 +43,14 @@ export interface EffectStore {
   earlier(): Iterable<EffectRecord> | Promise<Iterable<EffectRecord>>;
   /** Stores a record, and resolves when it is durable. */
   write(name: string, value: unknown): Promise<unknown>;
+  warn(text: string): void;
   /** Throws if the execution has been stopped and takes no more calls. */
   demandActive?(): void;
 }
 
-/** An effect of this execution. */
-interface Active {
-  readonly call: Call;
-  readonly name: string;
-  readonly use: number;
-  /** The id that earlier releases gave this effect, by counting the uses of its name. */
-  readonly counted: string;
-  readonly lead: Lead | undefined;
-  nth: number;
-  ambiguous?: true;
-  began?: true;
-  postponed?: true;
-  reserved?: Promise<unknown>;
-}
+/** The effect names that this process has warned of. */
+const warned = new Set<string>();
+const MAX_WARNINGS = 100;
 
 /**
  * Matches each effect of a handler or node to the result that an earlier execution recorded for the same call, and delivers the results in
@@ -74,9 +65,10 @@ export class EffectReplay {
   readonly #free = new EffectNames();
   readonly #given = new Set<string>();
   readonly #uses = new Map<Call | undefined, Map<string, number>>();
-  /** The effect names for which some call found no record. */
-  readonly #unrecorded = new Set<string>();
-  readonly #atPlace = new Map<string, Active[]>();
+  /** Counts the calls with the same parent, name and input. */
+  readonly #inputs = new EffectNames();
+  /** The effects whose ids contain an input: their own, or that of an enclosing effect. */
+  readonly #keyedByInput = new Set<Call | undefined>();
   /** The effects whose results the handler has not received yet, and their number per parent effect. */
   readonly #open = new Set<Active>();
   readonly #openWithin = new Map<Call | undefined, number>();
@@ -84,7 +76,8 @@ export class EffectReplay {
   #records!: Records;
   #order!: DeliveryOrder;
   #rank = 0;
-  #hasAssumed = false;
+  #pools!: Pools;
+  #matching!: Matching;
 
   constructor(store: EffectStore) {
     this.#store = store;
@@ -95,8 +88,24 @@ export class EffectReplay {
   }
 
   #read(earlier: Iterable<EffectRecord>): void {
-    this.#records = new Records(earlier);
-    this.#order = new DeliveryOrder(this.calls, this.#records);
+    const { calls } = this;
+    const records = (this.#records = new Records(earlier));
+    const pools = (this.#pools = new Pools(calls, records));
+    const order = (this.#order = new DeliveryOrder(calls, records, (call) =>
+      this.broken ? undefined : pools.holdMs(call),
+    ));
+    this.#matching = new Matching({
+      calls,
+      records,
+      pools,
+      order,
+      open: this.#open,
+      demandActive: () => {
+        if (this.broken) throw this.broken;
+        this.#store.demandActive?.();
+      },
+      stop: (error) => (this.broken ??= error),
+    });
     this.#rank = this.#records.nextRank;
     if (this.#records.hasReservations) this.calls.unsteady = true;
   }
@@ -109,21 +118,31 @@ export class EffectReplay {
     name: string,
     run: (key: string) => T | Promise<T>,
     carryOut: (effect: NewEffect) => Promise<unknown>,
+    options: EffectOptions = {},
   ): Promise<T> {
-    const active = this.#begin(name);
+    const active = this.#begin(name, options);
     const { call } = active;
     try {
       const entry = await (call.identified = this.#identify(active));
       const result = entry?.result;
       const value = await (result === undefined
         ? this.#execute(active, run, carryOut)
-        : this.#order.enter(call.id!, entry?.origin ?? {}).ready());
+        : this.#inTurn(active, entry?.origin ?? {}));
       call.open = false;
       return (result === undefined ? value : result.value()) as T;
     } finally {
+      active.ended = true;
       this.#open.delete(active);
       this.#openWithin.set(call.parent, this.#openWithin.get(call.parent)! - 1);
     }
+  }
+
+  /** Resolves when the handler may get a recorded result. */
+  async #inTurn({ call, cleared }: Active, origin: EffectOrigin): Promise<void> {
+    const turn = this.#order.enter(call, origin);
+    if (cleared) await cleared;
+    await turn.ready();
+    if (this.broken) throw this.broken;
   }
 
   /** Counts a use of an effect name, and returns the id that earlier releases gave that use: `name`, `name#2` and so on. */
@@ -134,7 +153,7 @@ export class EffectReplay {
   /** The first of `name`, `name#2` … that is not in use. */
   newId(name: string): string {
     let id = this.#free.next(name);
-    while (this.#records.has(id) || this.#given.has(id)) id = this.#free.next(name);
+    while (this.#records.get(id) || this.#given.has(id)) id = this.#free.next(name);
     this.#given.add(id);
     return id;
   }
@@ -160,7 +179,9 @@ export class EffectReplay {
     };
   }
 
-  #begin(name: string): Active {
+  #begin(name: string, options: EffectOptions): Active {
+    const stated = checkEffectOptions(name, options);
+    const digest = stated ?? options.prompt?.exact;
     const call = this.calls.add();
     const { parent } = call;
     const lead = this.leadOf(call);
@@ -169,37 +190,41 @@ export class EffectReplay {
     this.#openWithin.set(parent, open + 1);
     if (open > 0) this.calls.parallel = true;
     if (lead) this.calls.unsteady = true;
-    let uses = this.#uses.get(parent);
-    if (uses === undefined) this.#uses.set(parent, (uses = new Map()));
+    const uses = getOrInsert(this.#uses, parent, () => new Map<string, number>());
     const use = uses.get(name) ?? 0;
     uses.set(name, use + 1);
-    const active = { call, name, use, counted: this.count(name), lead, nth: 0 };
+    const scope = `${parent?.id}/${name}@`;
+    const active = {
+      call,
+      name,
+      use,
+      counted: this.count(name),
+      lead,
+      input: digest && this.#inputs.next(scope + digest).slice(scope.length),
+      timeless: stated ? undefined : options.prompt?.timeless,
+      detached: call.detached && !options.unique,
+      beganMs: performance.now(),
+      nth: 0,
+    };
     this.#open.add(active);
     return active;
   }
 
   /** Assigns an effect's call its id. Resolves with the record that an earlier execution stored for the call, if any. */
   async #identify(active: Active): Promise<Entry | undefined> {
-    const { call, name } = active;
+    const { call } = active;
     await this.#loading; // takes at least one microtask, by which time all synchronous calls have been made
     const predecessor = predecessorOf(call);
     if (predecessor !== undefined && predecessor.id === undefined) await predecessor.identified;
     if (this.broken) throw this.broken;
-    const place = placeOf(call);
-    let entry = this.#recognise(active, place);
-    if (entry !== undefined) entry.taken = "recognised";
-    else {
-      const near = this.#records.ofOtherTiming(name, place, call.loose);
-      const moved = this.calls.moved ? this.#records.ofBranch(name, place) : undefined;
-      const doubtful = near ?? moved ?? this.#records.ofUse(name, place, active.use);
-      const dueNow = call.loose && near !== undefined && !near.origin!.loose;
-      if (doubtful) entry = await this.#assume(active, place, doubtful, dueNow);
-    }
+    const entry = await this.#matching.find(active, placeOf(call));
+    if (!active.input && (active.ambiguous || (active.repeats && call.loose))) this.#warn(active);
+    active.round = entry?.origin?.round ?? active.round;
     // Let calls with a deterministic order take their effect ids first, because no stored record reserves those ids for them.
     if (entry === undefined && call.stray && this.#records.nextRank > 0)
       await this.#order.untilIdle();
-    if (entry === undefined) this.#unrecorded.add(nameKey(name, place));
-    call.id = entry?.id ?? this.newId(name);
+    if (hasStatedInput(active) || this.#keyedByInput.has(call.parent)) this.#keyedByInput.add(call);
+    call.id = entry?.id ?? this.newId(this.#baseId(active));
     if (entry !== undefined && entry.result === undefined) {
       active.reserved = Promise.resolve();
       this.#order.advance();
@@ -207,71 +232,18 @@ export class EffectReplay {
     return entry;
   }
 
-  /**
-   * Claims a record that matches only in part. Unless the code or the timing of plain I/O has changed, the record belongs to another
-   * branch, so that branch first gets time to claim it.
-   * @param dueNow the other branch would make its call without waiting for any I/O
-   */
-  async #assume(
-    active: Active,
-    place: Place,
-    entry: Entry,
-    dueNow: boolean,
-  ): Promise<Entry | undefined> {
-    this.calls.unsteady = true;
-    await (dueNow ? this.#order.untilIdle() : this.#order.untilTaken(entry));
-    this.#store.demandActive?.(); // if the execution was stopped, the record's own call may never have been made
-    if (entry.taken) return undefined;
-    if (!dueNow && this.#isContested(entry, active, place)) this.#stop(active.name);
-    if (hasOtherWinner(entry, active.call, place, this.calls.progress)) {
-      throw (this.broken ??= otherWinner(active.name));
-    }
-    this.#hasAssumed = true;
-    entry.taken = "assumed";
-    return entry;
+  #baseId(active: Active): string {
+    const { call, name, input } = active;
+    const within = call.parent && this.#keyedByInput.has(call) ? `${call.parent.id}/` : "";
+    return within + (hasStatedInput(active) ? `${name}@${input}` : name);
   }
 
-  /** Whether a record that no call has matched exactly could equally belong to another call. */
-  #isContested({ origin }: Entry, { name, call }: Active, place: Place): boolean {
-    if (this.#unrecorded.has(nameKey(name, place))) return true;
-    if (origin === undefined) return false;
-    const elsewhere = origin.after !== place.after;
-    if (this.calls.moved && elsewhere && !hasSameCause(origin, place, call.loose)) return true;
-    if (!origin.loose) return false;
-    if (this.#records.isShared(name, place)) return true;
-    if (indexesOf(origin.branch) === indexesOf(place.branch)) return false;
-    // The branch that made the record may itself be waiting to claim a partly matching record.
-    const isHeld = (other: Call): boolean => other.id === undefined && other.burst !== call.burst;
-    return this.#hasAssumed || [...this.#open].some((one) => isHeld(one.call));
-  }
-
-  /** Returns the record that certainly belongs to this call, if there is one. */
-  #recognise(active: Active, place: Place): Entry | undefined {
-    const { name, call } = active;
-    const records = this.#records;
-    const here = this.#arrive(active, place);
-    active.nth = here.length - 1;
-    const rival = here.at(-2);
-    if (rival && this.#open.has(rival) && call.loose && rival.call.turn !== call.turn) {
-      active.ambiguous = true;
-    }
-    if (call.loose && records.isAmbiguous(name, place)) this.#stop(name);
-    const old = records.withoutOrigin(active.counted);
-    if (old !== undefined && !old.taken) return old;
-    const inTurn = records.ofUse(name, place, active.use);
-    if (inTurn !== undefined && !inTurn.origin!.parallel) return inTurn;
-    const placed = records.atPlace(name, place, call.loose, active.nth);
-    if (placed?.taken === "assumed") this.#stop(name);
-    return placed?.taken ? undefined : placed;
-  }
-
-  /** Registers an effect's call at its position in the handler. Returns all calls of that name at that position, this call last. */
-  #arrive(active: Active, place: Place): Active[] {
-    const key = placeKey(active.name, place, active.call.loose);
-    const here = this.#atPlace.get(key) ?? [];
-    this.#atPlace.set(key, here);
-    here.push(active);
-    return here;
+  #warn({ name }: Active): void {
+    if (warned.has(name) || warned.size >= MAX_WARNINGS) return;
+    warned.add(name);
+    this.#store.warn(
+      `Parallel branches repeat the effect ${quote(name)} after plain I/O. If they take their items from one pool, a replay cannot tell which item a record belongs to. ${adviceFor(name)}`,
+    );
   }
 
   async #execute(
@@ -282,6 +254,8 @@ export class EffectReplay {
     const { call } = active;
     const { calls } = this;
     let turn: Turn | undefined;
+    if (active.cleared) await active.cleared;
+    if (this.broken) throw this.broken;
     try {
       const value = await carryOut({
         id: call.id!,
@@ -290,7 +264,8 @@ export class EffectReplay {
           active.began = true;
           // Store a nested effect's id in advance, because a replay skips the nested effect once its parent's result is recorded.
           const reserves = calls.unsteady || call.parent !== undefined;
-          return reserves && calls.parallel ? this.#reserveOpen() : undefined;
+          const mayBePooled = active.detached && !hasStatedInput(active);
+          return mayBePooled || (reserves && calls.parallel) ? this.#reserveOpen() : undefined;
         },
         postpone: () => void (active.began = active.postponed = true),
         run: async (key) => {
@@ -300,17 +275,20 @@ export class EffectReplay {
         },
         finished: () => {
           const origin = this.#originOf(active, this.#rank++);
-          turn = this.#order.enter(call.id!, origin);
+          turn = this.#order.enter(call, origin);
           return origin;
         },
         owns: (origin) => {
-          if (!origin?.parallel) return true;
+          if (hasStatedInput(active) || !(origin?.parallel || origin?.detached)) return true;
+          if (origin.timeless && active.timeless && origin.timeless !== active.timeless)
+            return false;
+          if (!origin.parallel) return true;
           const { within, after, branch } = placeOf(call);
           const samePlace = within === origin.within && after === origin.after;
           return samePlace && mayBeOneBranch(branch, origin.branch);
         },
       });
-      await (turn ??= this.#order.enter(call.id!, { rank: this.#rank++ })).ready();
+      await (turn ??= this.#order.enter(call, { rank: this.#rank++ })).ready();
       return value;
     } catch (error) {
       turn?.drop();
@@ -319,6 +297,7 @@ export class EffectReplay {
         if (calls.parallel) calls.unsteady = true;
         await this.#reserve(active).catch(() => undefined);
       }
+      if (this.#pools.holdMs(call) !== undefined) await this.#order.enter(call, {}).ready();
       await this.#order.untilIdle(); // so that calls made after catching the error count as timing-dependent in every execution
       calls.progress.failing = true;
       afterMicrotasks(() => (calls.progress.failing = false));
@@ -339,7 +318,7 @@ export class EffectReplay {
   }
 
   #originOf(active: Active, rank?: number): EffectOrigin {
-    const { call, name, use, nth, lead, ambiguous, postponed } = active;
+    const { call, name, use, nth, lead, ambiguous, postponed, input, timeless, round } = active;
     const { parallel } = this.calls;
     const origin = {
       ...(parallel ? placeOf(call) : { within: call.parent?.id }),
@@ -350,15 +329,14 @@ export class EffectReplay {
       parallel: parallel || undefined,
       ordered: parallel || call.overtaken || undefined,
       loose: (parallel && call.loose) || undefined,
+      detached: active.detached || undefined,
+      input,
+      timeless,
+      round,
       lead,
       ambiguous,
       postponed,
     };
     return Object.fromEntries(Object.entries(origin).filter(([, value]) => value !== undefined));
-  }
-
-  #stop(name: string): never {
-    const text = `Parallel branches use the effect name ${quote(name)}, and it is unknown which of them a recorded result belongs to. Give each branch its own name, such as \`${name} \${item.id}\`, or put everything that the branches await into effects.`;
-    throw (this.broken ??= new MeshError("INVALID_CONTRACT", text, { retryable: false }));
   }
 }

@@ -2,10 +2,25 @@ import { indexesOf, mayBeOneBranch } from "./branch.ts";
 import { ANSWERED, JOINED, type Place } from "./calls.ts";
 import { Leads, type Lead } from "./leads.ts";
 
+/** Describes a call whose branch has used the effect's name before, as other branches have. */
+export interface Round {
+  /** The order of the call among all such calls of the name. */
+  readonly number: number;
+  /** The id of the branch's previous effect with this name, and the milliseconds since its call. */
+  readonly previous: string;
+  readonly ms: number;
+}
+
 /** Stored beside an effect's result, so that a replay gives the result to the same call, in the same order. */
 export interface EffectOrigin extends Place {
   /** The name that the handler gave the effect, if it differs from the record's name. */
   readonly name?: string | undefined;
+  /** The hash of the effect's input or prompt, and that of the prompt without dates and times. */
+  readonly input?: string | undefined;
+  readonly timeless?: string | undefined;
+  readonly round?: Round | undefined;
+  /** The call followed plain I/O in a branch that `Promise.all` does not join. */
+  readonly detached?: true | undefined;
   /** `use` numbers the calls of this effect name within the parent effect, and `nth` those at the same position. Both start at 0. */
   readonly use?: number | undefined;
   readonly nth?: number | undefined;
@@ -78,6 +93,9 @@ export class Records {
   hasReservations = false;
   readonly leads = new Leads();
   readonly #byId = new Map<string, Entry>();
+  readonly #byName = new Map<string, Entry[]>();
+  readonly #byInput = new Map<string, Entry[]>();
+  readonly #byPredecessor = new Map<string | undefined, Entry[]>();
   readonly #byPlace = new Map<string, Entry>();
   readonly #followers = new Map<string, Entry[]>();
   /** The records of timing-dependent calls whose `Promise.all` branch is known, by effect name. */
@@ -95,6 +113,10 @@ export class Records {
       if (origin === undefined) continue;
       const { name = id, use = 0, nth = 0, rank } = origin;
       const [named, placed] = [nameKey(name, origin), placeKey(name, origin, origin.loose)];
+      add(this.#byName, named, entry);
+      add(this.#byInput, named + (origin.input ?? ""), entry);
+      if (origin.timeless) add(this.#byInput, `${named}~${origin.timeless}`, entry);
+      add(this.#byPredecessor, origin.after, entry);
       if (origin.parallel) this.#byPlace.set(placed + nth, entry);
       if (origin.parallel) add(this.#followers, followerKey(name, origin), entry);
       if (origin.postponed) continue;
@@ -125,8 +147,27 @@ export class Records {
     else Object.assign(entry, { result: record, origin: origin ?? entry.origin });
   }
 
-  has(id: string): boolean {
-    return this.#byId.has(id);
+  get isEmpty(): boolean {
+    return this.#byId.size === 0;
+  }
+
+  get(id: string): Entry | undefined {
+    return this.#byId.get(id);
+  }
+
+  /** The records of a name within one parent effect. */
+  named(name: string, place: Place): readonly Entry[] {
+    return this.#byName.get(nameKey(name, place)) ?? [];
+  }
+
+  /** The records of a name with this hash of an input, or without any. A `~` marks the hash of a prompt without its times. */
+  ofInput(name: string, place: Place, input: string | undefined): readonly Entry[] {
+    return this.#byInput.get(nameKey(name, place) + (input ?? "")) ?? [];
+  }
+
+  /** The records of the calls that directly followed an effect in its branch. */
+  after(id: string): readonly Entry[] {
+    return this.#byPredecessor.get(id) ?? [];
   }
 
   /** Returns the effect record with this id if it has no call position, which means that an earlier release stored it. */
@@ -177,6 +218,12 @@ export class Records {
   /** Whether several effects with this name were recorded within the same parent effect. */
   isShared(name: string, place: Place): boolean {
     return (this.#uses.get(nameKey(name, place)) ?? 0) > 1;
+  }
+
+  /** Whether two ids belong to different uses of one name without an input, such as `charge` and `charge#2`. */
+  areTwins(one = "", other = ""): boolean {
+    const [first, second] = [one, other].map((id) => id.replace(/#\d+$/, ""));
+    return one !== other && first === second && this.get(one)?.origin?.input === undefined;
   }
 
   isAmbiguous(name: string, place: Place): boolean {

@@ -6,6 +6,7 @@ import {
   type ApprovalAnswer,
   type ApprovalRequest,
   type ApprovalSite,
+  type EffectOptions,
 } from "@plexus/core";
 import type { z } from "zod";
 import type { Fleet } from "../base/fleet.ts";
@@ -22,7 +23,11 @@ export type OnApproval = (
 
 /** Records effects, and may be able to ask a person. The context of a workflow node implements this interface. */
 export interface Recorder {
-  effect<T>(name: string, run: (key: string) => T | Promise<T>): Promise<T>;
+  effect<T>(
+    name: string,
+    run: (key: string) => T | Promise<T>,
+    options?: EffectOptions,
+  ): Promise<T>;
   interrupt?<A>(question: unknown, schema: z.ZodType<A>, options: { readonly name: string }): A;
 }
 

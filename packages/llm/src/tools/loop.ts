@@ -1,5 +1,6 @@
 import {
   MeshError,
+  forPrompt,
   isMeshError,
   runToolLoop,
   type Duration,
@@ -92,6 +93,15 @@ interface LoopModels {
 /** Effects that record nothing. Idempotency keys are random, or a gateway would replay the answers of another loop. */
 const once: Effects = { effect: async (name, run) => run(`${crypto.randomUUID()}:${name}`) };
 
+/** Marks each effect of a loop with the loop's prompt, so that a replay tells it from the loops of other items. */
+function withPrompt(effects: Effects, prompt: unknown): Effects {
+  const options = forPrompt(prompt);
+  return {
+    effect: (name, run) => effects.effect(name, run, options),
+    ...(effects.interrupt && { interrupt: effects.interrupt.bind(effects) }),
+  };
+}
+
 /** The effect names under which the loop called `name` records its steps. */
 function recordsOf(name: string): LoopRecords<ToolResult> {
   return {
@@ -112,13 +122,14 @@ export async function runTools(
   options: LoopOptions,
   audit: Fleet["audit"],
 ): Promise<LoopAnswer> {
-  const { maxSteps = 10, maxCostUsd = Infinity, effects = once, name = "llm", onStep } = options;
+  const { maxSteps = 10, maxCostUsd = Infinity, effects: given, name = "llm", onStep } = options;
   const { tools, system, prompt: _prompt, attachments: _files, messages: _given, ...rest } = ask;
   checkNumber("INVALID_INPUT", "maxSteps", maxSteps, "1 or more");
   checkNumber("INVALID_INPUT", "maxCostUsd", maxCostUsd, "0 or more");
   const { signal, toolTimeout, live } = options;
-  const askPerson = personAsker(tools, effects, options.onApproval, signal, audit);
   const messages = conversationOf(ask);
+  const effects = given ? withPrompt(given, [route, system, messages]) : once;
+  const askPerson = personAsker(tools, effects, options.onApproval, signal, audit);
   let usage = NO_USAGE;
   let costUsd = 0;
   let unpriced: true | undefined;

@@ -12,6 +12,8 @@ import {
   type Heritage,
   type MeshError,
   tracing,
+  checkEffectOptions,
+  type EffectOptions,
 } from "@plexus/core";
 import { nowMs, nowUs } from "../base/clock.ts";
 import type { Once } from "../base/follow-up.ts";
@@ -49,9 +51,13 @@ export interface TaskContext extends Context {
    *
    * Always resolves with the value as it was recorded, even in the first execution: bytes are a Buffer, and `undefined` in a list is null.
    * Each use of the same name, in a loop or in parallel branches, is a separate effect. A later execution gets the results in the order in
-   * which they were recorded.
+   * which they were recorded. Where the order of the items may change, as in a pool of workers, state the item: `{ input: order.id }`.
    */
-  effect<T>(name: string, run: (key: string) => T | Promise<T>): Promise<T>;
+  effect<T>(
+    name: string,
+    run: (key: string) => T | Promise<T>,
+    options?: EffectOptions,
+  ): Promise<T>;
 }
 
 /** Version, trace id, parent span id and flags, in hexadecimal and with dashes (https://www.w3.org/TR/trace-context/). */
@@ -180,7 +186,12 @@ export class Scope implements TaskContext {
     // A direct call has no followers to report progress to.
   }
 
-  async effect<T>(name: string, run: (key: string) => T | Promise<T>): Promise<T> {
+  async effect<T>(
+    name: string,
+    run: (key: string) => T | Promise<T>,
+    options?: EffectOptions,
+  ): Promise<T> {
+    if (options !== undefined) checkEffectOptions(name, options);
     const value = await run(`${this.id}:${(this.#effects ??= new EffectNames()).next(name)}`);
     try {
       return asRecorded(value); // so that a handler sees the same value in a call as in a task

@@ -1,4 +1,4 @@
-import type { Duration } from "@plexus/core";
+import type { Duration, EffectOptions } from "@plexus/core";
 import type { z } from "zod";
 
 /** The second argument of a router, after the state. */
@@ -18,6 +18,8 @@ export type NodeLog = Readonly<
 
 /** Options of `ctx.interrupt`. */
 export interface QuestionOptions {
+  /** The item that the question is about, as plain data. The answer then counts for this item, whichever worker of a pool asks. */
+  readonly input?: unknown;
   /** How long the question stays open, counted from when it was first asked. Default: no timeout. */
   readonly timeout?: Duration | undefined;
   /** Distinguishes the question from other questions of the node that have the same value. */
@@ -74,9 +76,14 @@ export interface NodeContext extends RouteContext {
   ): Promise<void>;
   /**
    * Calls `run` and records the result under `name`. Later attempts of this execution get the recorded result instead. If the process dies
-   * during `run`, `run` is called again, so pass `key` to services that accept an idempotency key.
+   * during `run`, `run` is called again, so pass `key` to services that accept an idempotency key. Where the order of the items may
+   * change, as in a pool of workers, state the item: `{ input: order.id }`.
    */
-  effect<Value>(name: string, run: (key: string) => Value | Promise<Value>): Promise<Value>;
+  effect<Value>(
+    name: string,
+    run: (key: string) => Value | Promise<Value>,
+    options?: EffectOptions,
+  ): Promise<Value>;
   /** Sends a value to callers that stream the run in mode `custom`. The value is not recorded. */
   emit(value: unknown): void;
   /** Sends a piece of a model's answer to callers that stream the run in mode `tokens`. The text is not recorded. */

@@ -10,6 +10,7 @@ import {
   type LoopMemory,
   type MemoryUse,
   type PromptOptions,
+  forPrompt,
 } from "@plexus/core";
 import type { NodeContext } from "../model/context.ts";
 import type { AgentFunction, AgentInput } from "./agent.ts";
@@ -175,11 +176,14 @@ export function modelAgent(
         ...(specs.length === 0 ? {} : { tools: specs }),
       };
     };
+    const messages = input.messages.map((one) => forModel(input, one));
+    const prompted = forPrompt([system, messages, input.task]);
+    const effect: typeof context.effect = (name, run) => context.effect(name, run, prompted);
     const end = await runToolLoop({
       options,
       prompt: {
         system,
-        messages: input.messages.map((one) => forModel(input, one)),
+        messages,
         task: input.task,
         tools: unshadowed([...(live?.tools ?? []), ...(options.tools ?? [])]),
         pinned: live?.tools ?? [],
@@ -189,7 +193,7 @@ export function modelAgent(
         use: { ...use, source: `${input.agent}, thread ${context.thread}` },
         rank: models.rank && ((query, texts) => models.rank!(query, texts, use)),
         summarise: (name, ask) =>
-          context.effect(`${route}.${name}`, async (idempotencyKey) => {
+          effect(`${route}.${name}`, async (idempotencyKey) => {
             const writer = options.summary?.route ?? options.summary?.role ?? route;
             return (
               await models.generate(writer, ask.tools ? asStep(ask) : ask, {
@@ -204,7 +208,7 @@ export function modelAgent(
       maxSteps,
       outOfSteps: () =>
         new MeshError("STEP_LIMIT", `its model has not answered within ${maxSteps} calls`),
-      effects: context,
+      effects: { effect },
       durable: true,
       records: recordsOf(route),
       askPerson: (request, schema, name) => context.interrupt(request, schema, { name }),

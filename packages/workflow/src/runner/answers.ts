@@ -4,6 +4,7 @@ import {
   MeshError,
   asRecorded,
   fingerprint,
+  inputDigest,
   mayBeOneBranch,
   placeOf,
   quote,
@@ -12,11 +13,15 @@ import {
   type ReplayLead,
   type ReplayedCall,
 } from "@plexus/core";
+import type { QuestionOptions } from "../model/context.ts";
 import type { Asked, Offer, Task, Wait } from "../model/run.ts";
 import { isKept } from "../model/task.ts";
 
 /** How often a question may come back changed after its answer before the node fails. */
 const MAX_CHANGES = 3;
+
+/** Matches the `what` of a question that states its input. */
+const WITH_INPUT = /^question .* @[\w-]+$/;
 
 const CHANGED =
   "The question has changed since it was answered, so the answer does not count for it.";
@@ -96,8 +101,10 @@ export class Answers {
   }
 
   /** Finds the answer to a question. A named question's answer is stored among the effects, where earlier releases look for it. */
-  findQuestion(question: unknown, name: string | undefined): Waiting {
-    const what = `question ${JSON.stringify(name ?? null)} ${fingerprint(question)}`;
+  findQuestion(question: unknown, options: QuestionOptions): Waiting {
+    const { name } = options;
+    const input = inputDigest(name ?? question, options);
+    const what = `question ${JSON.stringify(name ?? null)} ${fingerprint(question)}${input ? ` @${input}` : ""}`;
     if (name === undefined) return this.find(what);
     const waiting = this.#arrive(what);
     const counted = this.replay.count(name);
@@ -131,6 +138,16 @@ export class Answers {
       to.branch === here.branch && typeof to.cause === typeof here.cause;
     let index = left.findIndex(({ to }) => isExact(to) && this.#isAt(to, here));
     if (index < 0) index = left.findIndex(({ to }) => this.#isAt(to, here));
+    if (index < 0 && WITH_INPUT.test(what)) index = left.findIndex(inParent);
+    // A pool may give an item to another worker. The item's previous effect then identifies the wait, and the worker's index does not.
+    if (index < 0 && followsOwnEffect(waiting)) {
+      const depth = here.branch!.split(".").length;
+      index = left.findIndex(
+        ({ to }) =>
+          to.branch?.split(".").length === depth &&
+          this.#isAt({ ...to, branch: here.branch! }, here),
+      );
+    }
     // In a node without branches, a different position only means that the code before the wait has changed.
     if (index < 0 && !this.replay.calls.parallel) {
       index = left.findIndex(
@@ -268,4 +285,13 @@ export class Answers {
       ...(this.replay.calls.parallel && { parallel: true }),
     };
   }
+}
+
+/** Whether a wait follows an effect that was called under the same `Promise.all` indexes, and so cannot be that of a sibling branch. */
+function followsOwnEffect({ call, branch }: Waiting): boolean {
+  let { before } = call;
+  while (before && !before.loose) ({ before } = before);
+  return (
+    before?.identified !== undefined && branch?.endsWith("$") === true && before.branch === branch
+  );
 }

@@ -7,6 +7,7 @@ import {
   type EffectReplay,
   type MeshError,
   type NewEffect,
+  type EffectOptions,
 } from "@plexus/core";
 import type { z } from "zod";
 import type { NodeContext, NodeLog, QuestionOptions } from "../model/context.ts";
@@ -17,8 +18,7 @@ import { Races } from "./races.ts";
 import { replayOf } from "./task-replay.ts";
 import type { Takeover } from "../threads/takeover.ts";
 import { Suspension, Suspensions } from "./suspension.ts";
-import { takeAnswer, type Take } from "./wait-answer.ts";
-import { describedSchema } from "../model/described-schema.ts";
+import { takeAnswer, takes, type Take } from "./wait-answer.ts";
 
 /** The record of an effect. */
 export interface Noted {
@@ -123,9 +123,10 @@ export class ExecutionContext implements NodeContext {
   interrupt<Answer = unknown>(
     question: unknown,
     schema?: z.ZodType<Answer>,
-    { name, timeout }: QuestionOptions = {},
+    options: QuestionOptions = {},
   ): Answer | undefined {
-    const waiting = this.#answers.findQuestion(question, name);
+    const { name, timeout } = options;
+    const waiting = this.#answers.findQuestion(question, options);
     const waitFor = (problem?: string): Wait => ({
       kind: "interrupt",
       op: 0,
@@ -210,12 +211,18 @@ export class ExecutionContext implements NodeContext {
     }));
   }
 
-  async effect<Value>(name: string, run: (key: string) => Value | Promise<Value>): Promise<Value> {
+  async effect<Value>(
+    name: string,
+    run: (key: string) => Value | Promise<Value>,
+    options?: EffectOptions,
+  ): Promise<Value> {
     if (this.#aborted !== undefined) throw this.#aborted;
     if (this.#left) throw new Suspension(`the attempt of node ${this.node} has ended`);
     const earlier = this.#suspension;
     if (earlier) this.#replay.calls.parallel = true;
-    return this.#track(this.#replay.effect(name, run, (one) => this.#carryOut(one, earlier)));
+    return this.#track(
+      this.#replay.effect(name, run, (one) => this.#carryOut(one, earlier), options),
+    );
   }
 
   async #carryOut(effect: NewEffect, earlier: Suspensions | undefined): Promise<unknown> {
@@ -345,7 +352,7 @@ export class ExecutionContext implements NodeContext {
     const task = this.#task;
     this.#given ??= new Answers(
       task,
-      replayOf(task, this.#around, () => this.#assertActive()),
+      replayOf(task, this.#around, this, () => this.#assertActive()),
     );
     return this.#given;
   }
@@ -392,9 +399,4 @@ export class ExecutionContext implements NodeContext {
     this.races.waits();
     throw this.#suspension.add(waiting.call);
   }
-}
-
-function takes(schema: z.ZodType | undefined): { takes?: unknown } {
-  const described = schema && describedSchema(schema);
-  return described === undefined ? {} : { takes: described };
 }

@@ -1,4 +1,5 @@
 import { EffectReplay, type EffectRecord } from "@plexus/core";
+import type { NodeContext } from "../model/context.ts";
 import type { Task } from "../model/run.ts";
 import { isKept } from "../model/task.ts";
 
@@ -9,7 +10,12 @@ interface Recorder {
 }
 
 /** Creates the effect replay for one attempt, from the task's recorded effects. */
-export function replayOf(task: Task, around: Recorder, demandActive: () => void): EffectReplay {
+export function replayOf(
+  task: Task,
+  around: Recorder,
+  node: Pick<NodeContext, "log">,
+  demandActive: () => void,
+): EffectReplay {
   const { effects, voids = [], origins = {}, offer, spare = [] } = task;
   const records: EffectRecord[] = [];
   const questions = [offer, ...spare].flatMap((one) => one?.asked?.name ?? []);
@@ -22,6 +28,7 @@ export function replayOf(task: Task, around: Recorder, demandActive: () => void)
     lastFailed: task.attempt - 1,
     earlier: () => records,
     write: (name, value) => around.note({ name, value }),
+    warn: (text) => node.log.warn({}, text),
     demandActive,
   });
   for (const name of questions) replay.exclude(name);

@@ -1,4 +1,5 @@
 import { z } from "zod";
+import { describedSchema } from "../model/described-schema.ts";
 import type { Offer } from "../model/run.ts";
 
 /** Decides whether a wait accepts a value or timeout that has arrived. Returns the wait's result, or the reason for refusing. */
@@ -16,4 +17,10 @@ export function takeAnswer<Answer>(
     const parsed = schema.safeParse(offer.value);
     return parsed.success ? { answer: parsed.data } : { refused: z.prettifyError(parsed.error) };
   };
+}
+
+/** Returns the field of a stored question that describes the answers which it accepts. */
+export function takes(schema: z.ZodType | undefined): { takes?: unknown } {
+  const described = schema && describedSchema(schema);
+  return described === undefined ? {} : { takes: described };
 }

@@ -1,4 +1,10 @@
-import { EffectReplay, type Envelope, type MeshError, type NewEffect } from "@plexus/core";
+import {
+  EffectReplay,
+  type Envelope,
+  type MeshError,
+  type NewEffect,
+  type EffectOptions,
+} from "@plexus/core";
 import {
   StoredEvent,
   type EventMessage,
@@ -47,13 +53,18 @@ export class EventScope extends StoredEvent<EventMessage> implements NamedEventC
     await this.#loaded?.load(() => this.#event.ended);
   }
 
-  override effect<T>(name: string, run: (key: string) => T | Promise<T>): Promise<T> {
+  override effect<T>(
+    name: string,
+    run: (key: string) => T | Promise<T>,
+    options?: EffectOptions,
+  ): Promise<T> {
     const event = this.#event;
     const opened = (this.#records ??= this.#open(event.repeated));
     const gate = (this.#gate ??= new EffectGate());
     this.#replay ??= new EffectReplay({
       lastFailed: event.lastFailed,
       earlier: () => this.#loaded?.earlier() ?? [],
+      warn: (text) => this.log.warn(text),
       write: async (id, value) => (await opened)?.write(id, value),
     });
     const carryOut = async (one: NewEffect): Promise<unknown> => {
@@ -62,7 +73,12 @@ export class EventScope extends StoredEvent<EventMessage> implements NamedEventC
       if (records) return records.carryOut(one);
       return super.effect(name, async () => one.run(`${await event.id()}:${one.id}`));
     };
-    return this.#replay.effect(name, run, (one) => gate.pass(noCheck, () => carryOut(one)));
+    return this.#replay.effect(
+      name,
+      run,
+      (one) => gate.pass(noCheck, () => carryOut(one)),
+      options,
+    );
   }
 
   /** In a drain, calls `handBack` as soon as that wastes no model call and no running effect. */

@@ -1,4 +1,4 @@
-import { ChurnSet, MeshError, toMeshError, type Topic } from "@plexus/core";
+import { ChurnSet, MeshError, startReplayed, toMeshError, type Topic } from "@plexus/core";
 import type { Cell } from "../../base/histogram.ts";
 import { eventSubject, readStored } from "../../messaging/topics/read-stored.ts";
 import type { TopicServices } from "../../messaging/topics/services.ts";
@@ -172,7 +172,7 @@ export class Executions {
     try {
       const traced = spans?.around(this.#handler, scope, "event", this.#topic);
       const result = event.permit!.run(() =>
-        runInScope(scope, traced ?? this.#handler, value, scope),
+        startReplayed(() => runInScope(scope, traced ?? this.#handler, value, scope)),
       );
       if (!isThenable(result)) return this.#returned(execution);
       this.#running.add(execution);

@@ -95,6 +95,10 @@ export class EffectRecords {
     await this.#store(name, this.#encode(name, encodePayload(value)));
   }
 
+  warn(text: string): void {
+    this.#services.runtime.log.warn({ task: this.#task.id }, text);
+  }
+
   /** Records a value that has no place in the order of a replay. Resolves with the first value that any execution has recorded. */
   keepFirst(id: string, value: unknown): Promise<unknown> {
     const unordered = { prepare: () => undefined, finished: () => undefined, owns: () => true };

@@ -1,4 +1,4 @@
-import { EffectReplay, type Envelope, type MeshError } from "@plexus/core";
+import { EffectReplay, type Envelope, type MeshError, type EffectOptions } from "@plexus/core";
 import { Scope } from "../../runtime/handler-context.ts";
 import type { Logger } from "../../base/log.ts";
 import type { CancelLink } from "../tasks/cancel-links.ts";
@@ -101,13 +101,20 @@ export class TaskScope extends Scope {
     return (this.#execution.records ??= new EffectRecords(this.#services, this.#execution, this));
   }
 
-  override effect<T>(name: string, run: (key: string) => T | Promise<T>): Promise<T> {
+  override effect<T>(
+    name: string,
+    run: (key: string) => T | Promise<T>,
+    options?: EffectOptions,
+  ): Promise<T> {
     const execution = this.#execution;
     const [records, followUps] = [this.#records, this.#followUps];
     const work: typeof run = followUps ? (key) => followUps.inside(key, () => run(key)) : run;
     this.#replay ??= new EffectReplay(records);
-    return this.#replay.effect(name, work, (one) =>
-      execution.ownership.effect(() => records.carryOut(one)),
+    return this.#replay.effect(
+      name,
+      work,
+      (one) => execution.ownership.effect(() => records.carryOut(one)),
+      options,
     );
   }
 }

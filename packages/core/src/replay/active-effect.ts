@@ -1,0 +1,36 @@
+import type { Call } from "./calls.ts";
+import type { Lead } from "./leads.ts";
+import type { Round } from "./records.ts";
+
+/** An effect of the running execution. */
+export interface Active {
+  readonly call: Call;
+  readonly name: string;
+  readonly use: number;
+  /** The id that earlier releases gave this effect, by counting the uses of its name. */
+  readonly counted: string;
+  readonly lead: Lead | undefined;
+  /** The hash of the input or prompt. The second call with the same name and hash has the suffix `#2`. */
+  readonly input: string | undefined;
+  /** Set for a model call: the hash of its prompt without dates and times. */
+  readonly timeless: string | undefined;
+  /** The call follows plain I/O, in code that the handler awaits neither directly nor through `Promise.all`. */
+  readonly detached: boolean;
+  readonly beganMs: number;
+  nth: number;
+  /** The call's branch has used the name before, and so have other branches. They may be the workers of a pool. */
+  repeats?: true;
+  round?: Round | undefined;
+  /** Resolves when the call may use its record, unless the replay has been stopped by then. */
+  cleared?: Promise<void> | undefined;
+  ambiguous?: true;
+  began?: true;
+  ended?: true;
+  postponed?: true;
+  reserved?: Promise<unknown>;
+}
+
+/** Whether the handler has stated the effect's input. */
+export function hasStatedInput({ input, timeless }: Active): boolean {
+  return input !== undefined && timeless === undefined;
+}

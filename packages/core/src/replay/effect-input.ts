@@ -1,0 +1,60 @@
+import { hash } from "node:crypto";
+import { MeshError, quote } from "../base/errors.ts";
+import { canonicalJson } from "../json/canonical-json.ts";
+import { toJson } from "../json/to-json.ts";
+import { fingerprint } from "../wire/fingerprint.ts";
+
+/** The third argument of `effect`. */
+export interface EffectOptions {
+  /**
+   * What the effect works on, as plain data, such as an order's id. The record and the idempotency key then belong to this input, in
+   * whichever order or branch a replay makes the call. Another input is another effect, so leave out what changes between executions.
+   */
+  readonly input?: unknown;
+  /** @internal The prompt of a model call. Unlike an input, it may change between executions, as when it contains the time. */
+  readonly prompt?: PromptDigests | undefined;
+  /** @internal The name already identifies the work, so no other item of a pool uses it. */
+  readonly unique?: true;
+}
+
+/** The hashes of a prompt, with and without its dates and times. */
+export interface PromptDigests {
+  readonly exact: string;
+  readonly timeless: string;
+}
+
+const TIME = /\d{4}-\d\d-\d\d|\d\d?:\d\d:\d\d(\.\d+)?|\b[1-3]\d{12}\b/g; // the last is `Date.now()`
+const LENGTH = 16; // characters of base64: 96 bits
+
+const digest = (text: string): string => hash("sha256", text, "base64url").slice(0, LENGTH);
+
+/** Returns the options for the effects that answer a prompt. A prompt without a JSON form identifies nothing. */
+export function forPrompt(prompt: unknown): EffectOptions {
+  try {
+    const text = canonicalJson(toJson(prompt));
+    return { prompt: { exact: digest(text), timeless: digest(text.replaceAll(TIME, "")) } };
+  } catch {
+    return {};
+  }
+}
+
+/** Hashes the input that an effect or a question states, if it states one. Throws `INVALID_INPUT` if that is not plain data. */
+export function inputDigest(
+  name: unknown,
+  options: Pick<EffectOptions, "input">,
+): string | undefined {
+  if (!("input" in options)) return undefined;
+  const hashed = options.input === undefined ? "" : fingerprint(options.input);
+  if (hashed !== "") return hashed.slice(0, LENGTH);
+  const text = `The input of ${quote(name)} must be plain data, such as an id, and not ${quote(options.input)}.`;
+  throw new MeshError("INVALID_INPUT", text);
+}
+
+/** Checks the third argument of `effect`, and returns the hash of its input, if it has one. */
+export function checkEffectOptions(name: string, options: EffectOptions): string | undefined {
+  const isKnown = (key: string): boolean => ["input", "prompt", "unique"].includes(key);
+  if (typeof options === "object" && options !== null && Object.keys(options).every(isKnown))
+    return inputDigest(name, options);
+  const text = `The third argument of the effect ${quote(name)} must be { input }, and not ${quote(options)}.`;
+  throw new MeshError("INVALID_INPUT", text);
+}

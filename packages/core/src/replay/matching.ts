@@ -1,0 +1,239 @@
+import { MeshError, quote } from "../base/errors.ts";
+import { getOrInsert } from "../base/objects.ts";
+import { hasStatedInput, type Active } from "./active-effect.ts";
+import { indexesOf } from "./branch.ts";
+import type { Calls, Place } from "./calls.ts";
+import type { DeliveryOrder } from "./delivery-order.ts";
+import type { Pools } from "./pools.ts";
+import { hasSameCause, nameKey, placeKey, type Entry, type Records } from "./records.ts";
+import { hasOtherWinner, otherWinner } from "./winners.ts";
+
+/** The parts of a replay that {@link Matching} uses. */
+interface Replay {
+  readonly calls: Calls;
+  readonly records: Records;
+  readonly order: DeliveryOrder;
+  readonly pools: Pools;
+  /** The effects whose results the handler has not received yet. */
+  readonly open: ReadonlySet<Active>;
+  /** Throws if the execution has been stopped. */
+  demandActive(): void;
+  /** Marks the execution as failed, and returns its first error. */
+  stop(error: MeshError): MeshError;
+}
+
+/** The advice for branches that share an effect's name. */
+export function adviceFor(name: string): string {
+  return `Give each branch its own name, or state what the effect works on: effect(${quote(name)}, run, { input: item.id }).`;
+}
+
+/** Finds the record that an earlier execution has stored for a call: by its input, by its prompt, or by its place in the handler. */
+export class Matching {
+  readonly #replay: Replay;
+  /** The effect names for which some call found no record. */
+  readonly #unrecorded = new Set<string>();
+  /** For the names of parallel model calls: whether their prompts have turned out to be the same as in the earlier execution. */
+  readonly #prompts = new Map<string, "same" | "changed">();
+  /** The prompts that have found their own record, or have begun as new work. Their later effects take no record of another prompt. */
+  readonly #settled = new Set<string>();
+  /** The records that a call with the same prompt has come for. */
+  readonly #wanted = new Set<Entry>();
+  readonly #atPlace = new Map<string, Active[]>();
+
+  constructor(replay: Replay) {
+    this.#replay = replay;
+  }
+
+  /** Claims the call's record, if it has one. Fails with `INVALID_CONTRACT` if a record may belong to this call or to another. */
+  find(active: Active, place: Place): Entry | undefined | Promise<Entry | undefined> {
+    const { records } = this.#replay;
+    const { name, input } = active;
+    this.#arrive(active, place);
+    if (records.isEmpty) return undefined;
+    if (input === undefined) return this.#byPlace(active, place);
+    if (!hasStatedInput(active)) return this.#byPrompt(active, place);
+    const [own] = records.ofInput(name, place, input);
+    if (own !== undefined) return own.taken ? this.#stop(name) : take(own);
+    if (!this.#hasBareRecords(active, place)) return undefined;
+    return this.#byPlace(active, place, ({ origin }) => origin?.input === undefined);
+  }
+
+  /** Whether records of the name are left that have no input, because an earlier release or an earlier deploy has stored them. */
+  #hasBareRecords({ name, counted }: Active, place: Place): boolean {
+    const { records } = this.#replay;
+    const bare = records.ofInput(name, place, undefined);
+    return records.withoutOrigin(counted) !== undefined || bare.some(({ taken }) => !taken);
+  }
+
+  async #byPrompt(active: Active, place: Place): Promise<Entry | undefined> {
+    const found = this.#recognise(active, place);
+    const placed = found?.taken ? undefined : found;
+    const entry =
+      (await this.#ofSamePrompt(active, place, placed)) ??
+      (await this.#ofOtherPrompt(active, place, placed));
+    if (entry === undefined || hasSamePrompt(entry, active)) this.#settled.add(promptOf(active)!);
+    return entry;
+  }
+
+  /** Claims the record of the same prompt, or else the only one whose prompt differs just in dates and times. */
+  async #ofSamePrompt(active: Active, place: Place, placed?: Entry): Promise<Entry | undefined> {
+    const { records, order, pools, calls } = this.#replay;
+    const { name, input, timeless } = active;
+    const exact =
+      placed && hasSamePrompt(placed, active) ? placed : records.ofInput(name, place, input)[0];
+    if (exact?.taken && !this.#wanted.has(exact)) this.#stop(name); // a call with another prompt has used the record
+    const alike = records.ofInput(name, place, `~${timeless}`);
+    const own = exact ?? (alike.length === 1 ? alike[0] : undefined);
+    if (own === undefined || own.taken) return undefined;
+    if (exact) this.#wanted.add(own);
+    if (calls.parallel || active.detached || own.origin!.parallel) {
+      getOrInsert(this.#prompts, nameKey(name, place), () => "same" as const);
+      // Another branch may have the same prompt, or be about another date, so that branch gets time to claim the record.
+      const mayHaveMoved = pools.mayHaveMoved(active);
+      if (own !== placed || (!exact && (mayHaveMoved || calls.moved)))
+        await (exact && mayHaveMoved ? order.untilIdle() : order.untilTaken(own));
+      this.#replay.demandActive();
+    }
+    return own.taken || (!exact && this.#wanted.has(own)) ? undefined : take(own);
+  }
+
+  /** A prompt that matches no record is either that of a new item, or has changed since it was recorded. */
+  async #ofOtherPrompt(active: Active, place: Place, placed?: Entry): Promise<Entry | undefined> {
+    const { records, order, pools, calls } = this.#replay;
+    const key = nameKey(active.name, place);
+    if (this.#hasBareRecords(active, place))
+      return this.#byPlace(active, place, ({ origin }) => origin?.input === undefined);
+    const isFree = (entry: Entry): boolean => !entry.taken && !this.#wanted.has(entry);
+    const other = placed ?? records.named(active.name, place).find(isFree);
+    const isSettled = this.#settled.has(promptOf(active)!);
+    if (other === undefined || (isSettled && !placed)) return undefined;
+    const isNewItem = (): boolean => isSettled || this.#prompts.get(key) === "same";
+    if (other.origin?.parallel) await order.untilIdle();
+    const mayHaveMoved = pools.mayHaveMoved(active);
+    if (mayHaveMoved && isNewItem()) return undefined;
+    if ((mayHaveMoved || active.call.stray || calls.moved) && this.#prompts.get(key) !== "changed")
+      await order.untilTaken(other);
+    this.#replay.demandActive();
+    if (placed && isFree(placed) && !mayHaveMoved) {
+      if (calls.parallel) this.#prompts.set(key, "changed");
+      return take(placed);
+    }
+    return isNewItem() ? undefined : this.#byPlace(active, place, isFree);
+  }
+
+  async #byPlace(
+    active: Active,
+    place: Place,
+    fits = (_: Entry): boolean => true,
+  ): Promise<Entry | undefined> {
+    const { records, calls, pools } = this.#replay;
+    const { call, name } = active;
+    if (call.loose && records.isAmbiguous(name, place)) this.#stop(name);
+    let entry = this.#recognise(active, place);
+    if (entry?.taken === "assumed") this.#stop(name);
+    if (entry && (entry.taken || !fits(entry))) entry = undefined;
+    const near = entry ? undefined : records.ofOtherTiming(name, place, call.loose);
+    if (pools.isUnsafe(active, entry ?? near)) this.#stop(name);
+    if (entry !== undefined) {
+      active.cleared = pools.watch(active)?.then(() => {
+        if (pools.isContested(active)) this.#replay.stop(unknownOwner(name));
+      });
+      return take(entry);
+    }
+    const moved = calls.moved ? records.ofBranch(name, place) : undefined;
+    const doubtful = near ?? moved ?? records.ofUse(name, place, active.use);
+    const dueNow = call.loose && near !== undefined && !near.origin!.loose;
+    if (doubtful && fits(doubtful)) entry = await this.#assume(active, place, doubtful, dueNow);
+    if (entry === undefined) this.#unrecorded.add(nameKey(name, place));
+    return entry;
+  }
+
+  /**
+   * Claims a record that matches only in part. Unless the code or the timing of plain I/O has changed, the record belongs to another
+   * branch, so that branch first gets time to claim it.
+   * @param dueNow the other branch would make its call without waiting for any I/O
+   */
+  async #assume(
+    active: Active,
+    place: Place,
+    entry: Entry,
+    dueNow: boolean,
+  ): Promise<Entry | undefined> {
+    const { calls, order } = this.#replay;
+    calls.unsteady = true;
+    await (dueNow ? order.untilIdle() : order.untilTaken(entry));
+    this.#replay.demandActive(); // if the execution was stopped, the record's own call may never have been made
+    if (entry.taken) return undefined;
+    if (!dueNow && this.#isContested(entry, active, place)) this.#stop(active.name);
+    // A pool starts an item when any other has ended, which is a race whose winner does not matter.
+    const isPooled = active.detached || entry.origin?.detached;
+    if (!isPooled && hasOtherWinner(entry, active.call, place, calls.progress))
+      throw this.#replay.stop(otherWinner(active.name));
+    entry.taken = "assumed";
+    return entry;
+  }
+
+  /** Whether a record that no call has matched exactly could equally belong to another call. */
+  #isContested({ origin }: Entry, { name, call }: Active, place: Place): boolean {
+    const { calls, records, open } = this.#replay;
+    if (this.#unrecorded.has(nameKey(name, place))) return true;
+    if (origin === undefined) return false;
+    if (origin.detached && records.areTwins(origin.after, place.after)) return true;
+    const isShared = records.isShared(name, place);
+    // The branch that made the record may itself be waiting to claim a partly matching record.
+    const rivals = [...open].filter(
+      (one) => one.name === name && one.call !== call && one.call.id === undefined,
+    );
+    const hasMoved =
+      calls.moved && origin.after !== place.after && !hasSameCause(origin, place, call.loose);
+    if (hasMoved) return isShared || rivals.length > 0;
+    if (!origin.loose) return false;
+    if (isShared) return true;
+    if (indexesOf(origin.branch) === indexesOf(place.branch)) return false;
+    return rivals.some((one) => one.call.burst !== call.burst);
+  }
+
+  /** Returns the record that was made at this call's place, or in sequential code by the same use of its name. */
+  #recognise({ name, call, counted, use, nth }: Active, place: Place): Entry | undefined {
+    const { records } = this.#replay;
+    const old = records.withoutOrigin(counted);
+    if (old !== undefined && !old.taken) return old;
+    const inTurn = records.ofUse(name, place, use);
+    if (inTurn !== undefined && !inTurn.origin!.parallel) return inTurn;
+    return records.atPlace(name, place, call.loose, nth);
+  }
+
+  /** Registers an effect's call at its position in the handler. */
+  #arrive(active: Active, place: Place): void {
+    const { name, call } = active;
+    const here = getOrInsert(this.#atPlace, placeKey(name, place, call.loose), () => []);
+    const rival = here.at(-1);
+    active.nth = here.push(active) - 1;
+    if (rival && !rival.ended && call.loose && rival.call.turn !== call.turn)
+      active.ambiguous = true;
+    this.#replay.pools.arrive(active);
+  }
+
+  #stop(name: string): never {
+    throw this.#replay.stop(unknownOwner(name));
+  }
+}
+
+function unknownOwner(name: string): MeshError {
+  const text = `Parallel branches use the effect name ${quote(name)}, and it is unknown which of them a recorded result belongs to. ${adviceFor(name)}`;
+  return new MeshError("INVALID_CONTRACT", text, { retryable: false });
+}
+
+/** The hash of a prompt, without the count of its uses. */
+function promptOf({ input }: { readonly input?: string | undefined } = {}): string | undefined {
+  return input?.split("#")[0];
+}
+
+function hasSamePrompt({ origin }: Entry, active: Active): boolean {
+  return promptOf(origin) === promptOf(active);
+}
+
+function take(entry: Entry): Entry {
+  entry.taken = "recognised";
+  return entry;
+}

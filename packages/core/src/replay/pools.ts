@@ -1,0 +1,189 @@
+import { getOrInsert } from "../base/objects.ts";
+import { MeshError, quote } from "../base/errors.ts";
+import type { Active } from "./active-effect.ts";
+import { indexesOf } from "./branch.ts";
+import type { Call, Calls } from "./calls.ts";
+import { afterTicks, BRANCH_WAIT_MS } from "./delivery-order.ts";
+import { nameKey, type Entry, type Records } from "./records.ts";
+import { Rounds } from "./rounds.ts";
+
+/** The calls of one effect name within one parent effect. */
+interface Uses {
+  readonly recorded: readonly Entry[];
+  readonly rounds: Rounds | undefined;
+  /** The `Promise.all` indexes of the calls that have followed plain I/O. */
+  readonly branches: Set<string>;
+  last?: Active;
+  /** True once several branches have used the name. */
+  shared: boolean;
+  /** True once a branch has repeated the name after plain I/O. `detached` is the same for a branch outside `Promise.all`. */
+  loose: boolean;
+  detached: boolean;
+  nextRound: number;
+}
+
+/** The detached calls that follow one effect. If they come from a pool, nothing but their names tells them apart. */
+interface Siblings {
+  readonly last: Map<string, Active>;
+  /** The names that two calls have used at the same time. */
+  readonly contested: Set<string>;
+  /** What holding back a call has shown: that another call came meanwhile, or that none did. */
+  seen?: "company" | "nothing";
+}
+
+/** Whether a replay also stops where parallel loops may be either independent or the workers of a pool. */
+function isStrict(): boolean {
+  const setting = process.env["PLEXUS_STRICT_REPLAY"] || "0";
+  if (setting === "0" || setting === "1") return setting === "1";
+  throw new MeshError("INVALID_CONTRACT", `PLEXUS_STRICT_REPLAY is 0 or 1, not ${quote(setting)}.`);
+}
+
+/** Detects calls whose place does not identify their item, because a pool gives each item to the worker that is free first. */
+export class Pools {
+  readonly #calls: Calls;
+  readonly #records: Records;
+  readonly #effects = new Map<Call, Active>();
+  readonly #uses = new Map<string, Uses>();
+  readonly #ordered: {
+    readonly name: string;
+    readonly parent: Call | undefined;
+    readonly rounds: Rounds;
+  }[] = [];
+  readonly #siblings = new Map<Call | undefined, Siblings>();
+  /** The turns of the event loop in which a pool has started several calls. No I/O lies between them, so their order is fixed. */
+  readonly #inStep = new Set<number>();
+  readonly #watchers = new Set<(arrived: Active) => void>();
+
+  constructor(calls: Calls, records: Records) {
+    this.#calls = calls;
+    this.#records = records;
+  }
+
+  /** Registers a call, and notes in it whether it begins another round of a loop. */
+  arrive(active: Active): void {
+    const { call, name } = active;
+    const uses = this.#usesOf(active);
+    const previous = uses.last && this.#latest(call.before, name);
+    const branch = call.burst[0] === call ? indexesOf(call.branch) : undefined;
+    uses.shared ||= uses.last !== undefined && (uses.last !== previous || !previous.ended);
+    const mayBeWorker = !call.loose || branch !== undefined || active.detached;
+    if (uses.shared && mayBeWorker && this.#calls.parallel && previous?.ended) {
+      const ms = Math.ceil(active.beganMs - previous.beganMs);
+      active.repeats = true;
+      if (!active.input)
+        active.round = { number: uses.nextRound++, previous: previous.call.id!, ms };
+    }
+    if (branch !== undefined && uses.branches.has(branch)) active.repeats = true;
+    if (branch !== undefined) uses.branches.add(branch);
+    uses.loose ||= active.repeats === true && call.loose;
+    uses.detached ||= active.repeats === true && active.detached;
+    uses.last = active;
+    this.#effects.set(call, active);
+    if (active.detached) {
+      const { last, contested } = this.#siblingsOf(call);
+      const rival = last.get(name);
+      if (rival && !rival.ended && rival.call.turn !== call.turn) contested.add(name);
+      if (rival?.call.turn === call.turn) this.#inStep.add(call.turn);
+      last.set(name, active);
+    }
+    for (const watcher of this.#watchers) watcher(active);
+  }
+
+  /** Whether another item may have been at this call's place in an earlier execution. */
+  mayHaveMoved({ call, repeats, detached }: Active): boolean {
+    const isInStep = this.#inStep.has(call.turn) && !this.#calls.moved;
+    return (
+      (detached && !isInStep) || (repeats === true && (this.#calls.unsteady || this.#calls.moved))
+    );
+  }
+
+  /** Whether a call without an input may neither use `entry`, which was found by its place, nor run as a new effect. */
+  isUnsafe(active: Active, entry: Entry | undefined): boolean {
+    const { recorded, rounds, loose, detached } = this.#usesOf(active);
+    if (!active.repeats && !active.detached) return false;
+    if (entry === undefined && recorded.every(({ taken }) => taken)) return false;
+    if (this.isContested(active)) return true;
+    if (!active.repeats) return false;
+    if (detached || ((loose || this.#calls.moved) && isStrict())) return true;
+    return rounds?.next !== undefined && rounds.next !== entry;
+  }
+
+  /** Whether two detached calls of this name and place have been open at the same time. */
+  isContested({ call, name, detached }: Active): boolean {
+    return detached && this.#siblingsOf(call).contested.has(name);
+  }
+
+  /**
+   * Holds back a detached call that has a record, to see whether a second call of its name arrives meanwhile. Sequential code cannot make
+   * that call, and a pool's other worker does. Returns undefined if there is nothing to wait for.
+   */
+  watch(active: Active): Promise<void> | undefined {
+    const { call, name } = active;
+    if (!active.detached || this.#inStep.has(call.turn) || this.#latest(call.before)?.detached)
+      return undefined;
+    const siblings = this.#siblingsOf(call);
+    const { recorded } = this.#usesOf(active);
+    const after = this.#latest(call.before)?.call.id;
+    const isAlone =
+      recorded.filter(({ origin }) => !origin!.parallel || origin!.after === after).length < 2;
+    if (isAlone && this.#watchers.size > 0) siblings.seen ??= "company";
+    if (siblings.seen === "nothing" || (siblings.seen && isAlone)) return undefined;
+    return new Promise((resolve) => {
+      const end = (): void => {
+        cancel();
+        this.#watchers.delete(watcher);
+        resolve();
+      };
+      const cancel = afterTicks(BRANCH_WAIT_MS, () => ((siblings.seen = "nothing"), end()));
+      const watcher = (other: Active): void => {
+        if (other.name !== name && !isAlone) return;
+        siblings.seen ??= "company";
+        end();
+      };
+      this.#watchers.add(watcher);
+    });
+  }
+
+  /** If another loop has to begin its next round before this call returns, returns how many ms that took when it was recorded. */
+  holdMs(call: Call): number | undefined {
+    for (const { name, parent, rounds } of this.#ordered) {
+      const round = parent === call.parent ? rounds.next?.origin!.round : undefined;
+      const head = round && this.#latest(call, name);
+      if (head && head.call.id !== round.previous && rounds.endsRound(call.id!)) return round.ms;
+    }
+    return undefined;
+  }
+
+  /** The latest effect of a branch, or its latest with this name. */
+  #latest(from: Call | undefined, name?: string): Active | undefined {
+    for (let call = from; call; call = call.before) {
+      const active = this.#effects.get(call);
+      if (active && (name ?? active.name) === active.name) return active;
+    }
+    return undefined;
+  }
+
+  #siblingsOf({ before, parent }: Call): Siblings {
+    const after = this.#latest(before)?.call ?? parent;
+    return getOrInsert(this.#siblings, after, () => ({ last: new Map(), contested: new Set() }));
+  }
+
+  #usesOf({ name, call: { parent } }: Active): Uses {
+    const place = { within: parent?.id };
+    return getOrInsert(this.#uses, nameKey(name, place), () => {
+      const recorded = this.#records.named(name, place);
+      const rounds = Rounds.of(recorded, this.#records);
+      if (rounds) this.#ordered.push({ name, parent, rounds });
+      const repeats = recorded.flatMap(({ origin }) => (origin!.round ? origin! : []));
+      return {
+        recorded,
+        rounds,
+        branches: new Set(),
+        shared: repeats.length > 0,
+        loose: repeats.some(({ loose }) => loose),
+        detached: repeats.some(({ detached }) => detached),
+        nextRound: repeats.reduce((next, { round }) => Math.max(next, round!.number + 1), 0),
+      };
+    });
+  }
+}

@@ -1,0 +1,52 @@
+import { JOINED } from "./calls.ts";
+import type { Entry, Records } from "./records.ts";
+
+/**
+ * The recorded rounds of parallel loops that begin each round with an effect of one name, and end it with plain I/O. If the loops are a
+ * pool's workers, the order of these calls is the order of the items. A replay that keeps it is right for pools and independent loops.
+ */
+export class Rounds {
+  /** The rounds that no call has matched yet, latest first. */
+  readonly #left: Entry[];
+  readonly #all: ReadonlySet<Entry>;
+  readonly #records: Records;
+
+  private constructor(rounds: Entry[], records: Records) {
+    this.#left = rounds.toSorted((a, b) => b.origin!.round!.number - a.origin!.round!.number);
+    this.#all = new Set(rounds);
+    this.#records = records;
+  }
+
+  /** Returns undefined unless the records of one name come from such loops. */
+  static of(named: readonly Entry[], records: Records): Rounds | undefined {
+    const rounds = named.filter(({ origin }) => origin!.round);
+    if (!rounds.some(({ origin }) => origin!.loose)) return undefined;
+    const beginsWithIo = named.some(
+      ({ origin }) => origin!.detached || (!origin!.round && origin!.branch !== undefined),
+    );
+    const previous = new Set(rounds.map(({ origin }) => origin!.round!.previous));
+    if (beginsWithIo || previous.size < rounds.length) return undefined;
+    // A round with branches of its own may contain a race, whose winner would change if a result were held back.
+    const later = new Set(rounds);
+    for (const { id, origin } of later) {
+      if (origin!.woken === JOINED) return undefined;
+      for (const next of records.after(id)) later.add(next);
+    }
+    return new Rounds(rounds, records);
+  }
+
+  /** The round that has to begin next, if its loop is running. */
+  get next(): Entry | undefined {
+    while (this.#left.at(-1)?.taken) this.#left.pop();
+    const next = this.#left.at(-1);
+    return next && this.#records.get(next.origin!.round!.previous)?.taken ? next : undefined;
+  }
+
+  /** Whether the effect with this id is the last recorded one of its round. */
+  endsRound(id: string): boolean {
+    return this.#records.after(id).every((next) => {
+      const { woken, loose, branch } = next.origin!;
+      return this.#all.has(next) || woken !== undefined || (loose && branch === undefined);
+    });
+  }
+}

@@ -1,0 +1,118 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import { forPrompt } from "@plexus/core";
+import { describe, expect, test } from "vitest";
+import { z } from "zod";
+import { StateGraph } from "../graph/graph.ts";
+import { END, START } from "../model/command.ts";
+import type { NodeContext } from "../model/context.ts";
+import { MemoryCheckpointer } from "../storage/memory-checkpointer.ts";
+
+/** Fails a node at the end of its first attempt, and returns the result of the second. */
+async function replayed(
+  node: (ctx: NodeContext, isFirst: boolean) => unknown,
+  warnings: string[] = [],
+) {
+  const work = async (_: unknown, ctx: NodeContext) => {
+    const result = await node(ctx, ctx.attempt === 1);
+    if (ctx.attempt === 1) throw new Error("once");
+    return { result };
+  };
+  const graph = new StateGraph({ result: z.unknown() })
+    .addNode("work", work, { retry: { attempts: 2, first: 0, max: 0 } })
+    .addEdge(START, "work")
+    .addEdge("work", END)
+    .compile({
+      checkpointer: new MemoryCheckpointer(),
+      log: { warn: (_, text) => void warnings.push(text) },
+    });
+  return (await graph.invoke({}, { thread: "t" })).output.result;
+}
+
+async function inTurn<T>(items: string, work: (item: string) => Promise<T>): Promise<T[]> {
+  const results: T[] = [];
+  for (const item of items) results.push(await work(item));
+  return results;
+}
+
+const book = (ctx: NodeContext, item: string, options?: object) =>
+  ctx.effect("book", () => item + ctx.attempt, options);
+
+describe.concurrent("a replay", () => {
+  test("finds records by their input when the list has changed", async () => {
+    const result = replayed((ctx, isFirst) =>
+      inTurn(isFirst ? "aab" : "cbaaa", (input) => book(ctx, input, { input })),
+    );
+    expect(await result).toEqual(["c2", "b1", "a1", "a1", "a2"]);
+  });
+
+  test("uses the records from before a deploy has added the input", async () => {
+    const result = replayed((ctx, isFirst) =>
+      inTurn(isFirst ? "ab" : "abc", (input) => book(ctx, input, isFirst ? {} : { input })),
+    );
+    expect(await result).toEqual(["a1", "b1", "c2"]);
+  });
+
+  test.each([{ input: undefined }, { input: () => 1 }, { id: 7 }])(
+    "refuses the options %o",
+    async (options) => {
+      await expect(replayed((ctx) => book(ctx, "a", options))).rejects.toMatchObject({
+        code: "INVALID_INPUT",
+      });
+    },
+  );
+
+  test("finds model calls by their prompts, also if these contain the time", async () => {
+    const result = replayed((ctx, isFirst) =>
+      inTurn(isFirst ? "ab" : "ba", (item) =>
+        book(ctx, item, forPrompt(`${item} at 9:00:0${ctx.attempt}`)),
+      ),
+    );
+    expect(await result).toEqual(["b1", "a1"]);
+  });
+
+  test("keeps the answers to prompts that change in every execution, where their place is certain", async () => {
+    const result = replayed(async (ctx) => {
+      const ask = (item: string) => book(ctx, item, forPrompt(Math.random()));
+      return [...(await inTurn("ab", ask)), ...(await Promise.all(["c", "d"].map(ask)))];
+    });
+    expect(await result).toEqual(["a1", "b1", "c1", "d1"]);
+  });
+
+  test.each(["before", "after"])(
+    "continues independent loops with plain I/O %s their effects, and warns",
+    async (when) => {
+      const warnings: string[] = [];
+      const result = replayed((ctx, isFirst) => {
+        const loop = (items: string, index: number) =>
+          inTurn(items, async (item) => {
+            const ms = (index === 0) === isFirst ? 1 : 40;
+            if (when === "before") await sleep(ms);
+            const seat = await ctx.effect(when, () => item + ctx.attempt);
+            return sleep(ms, seat);
+          });
+        return Promise.all(["abc", "xyz"].map(loop));
+      }, warnings);
+      expect(String(await result)).toBe("a1,b1,c1,x1,y1,z1");
+      expect(warnings.filter((text) => text.includes("{ input: item.id }"))).toHaveLength(1);
+    },
+  );
+
+  test("gives each worker of a pool the items that it had before", async () => {
+    const result = replayed(async (ctx, isFirst) => {
+      const [left, seats] = [["a", "b", "c", "d", "e"], {} as Record<string, string>];
+      const worker = async (ms: number) => {
+        for (let item; (item = left.shift()); await sleep(ms)) seats[item] = await book(ctx, item);
+      };
+      await Promise.all((isFirst ? [60, 1] : [1, 60]).map(worker));
+      return seats;
+    });
+    expect(await result).toEqual({ a: "a1", b: "b1", c: "c1", d: "d1", e: "e1" });
+  });
+
+  test("continues sequential effects that are called from callbacks", async () => {
+    const result = replayed((ctx) =>
+      inTurn("ab", (item) => new Promise((done) => setImmediate(() => done(book(ctx, item))))),
+    );
+    expect(await result).toEqual(["a1", "b1"]);
+  });
+});
