@@ -15,6 +15,7 @@ import type { StopCheck } from "./stop-check.ts";
 import type { Cache } from "../model/node-cache.ts";
 import type { RunEvent } from "../model/event.ts";
 import { ExecutionContext, type ExecutionServices } from "./execution-context.ts";
+import { warnOfRace } from "./races.ts";
 import type { Located } from "../model/task-lookup.ts";
 import { nodeAt, type Exits, type NodePlan, type Plan } from "../model/plan.ts";
 import { withSalvaged } from "../model/salvage.ts";
@@ -248,6 +249,11 @@ export class Execution {
   }
 
   #waits(): Outcome {
+    const { plan, task } = this.#located;
+    const code = task.undoes
+      ? nodeAt(plan, task.undoes.path)?.compensate
+      : plan.nodes.get(task.node)?.run;
+    warnOfRace(code, this.context);
     return { type: "waits", task: this.#id, ...this.context.leave()! };
   }
 

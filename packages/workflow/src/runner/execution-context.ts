@@ -396,7 +396,7 @@ export class ExecutionContext implements NodeContext {
 
   #suspend(waiting: Waiting, waitFor: () => Wait): never {
     this.#suspension ??= new Suspensions(this.node, { waiting, wait: waitFor() });
-    this.races.waits();
+    this.races.waits(waiting.what);
     throw this.#suspension.add(waiting.call);
   }
 }
