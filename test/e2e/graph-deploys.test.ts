@@ -1,4 +1,4 @@
-import { Command, END, START, StateGraph, hostGraph, remoteGraph } from "@plexus/workflow";
+import { Command, END, START, StateGraph, hostGraph, reduced, remoteGraph } from "@plexus/workflow";
 import { expect, test, vi } from "vitest";
 import { z } from "zod";
 import { plexus } from "../support/cli.ts";
@@ -141,4 +141,57 @@ test("a run keeps its new fields through a rollback of its hosts", async () => {
   }
   const whole = { urgent: true, team: "storage" };
   expect(outputs).toEqual([whole, { urgent: true }, whole]);
+});
+
+test("a new host warns of a default that waiting runs do not get", async () => {
+  const version = (address: z.ZodType<object, object>) =>
+    new StateGraph(
+      { address: address.transform((one) => ({ ...one, checked: true })) },
+      { name: "parcels" },
+    )
+      .addNode("confirm", (_, ctx) => void ctx.interrupt("Send it?"))
+      .addEdge(START, "confirm")
+      .addEdge("confirm", END)
+      .compile();
+  const Address = z.object({ city: z.string() });
+  const { mesh, about } = await watchedMesh();
+  await hostGraph(await meshes.join(), version(Address));
+  await remoteGraph(mesh, "parcels").invoke({ address: { city: "Oslo" } }, { thread: "t" });
+  await hostGraph(mesh, version(Address.extend({ floor: z.number().default(0) })));
+  await vi.waitFor(() => expect(about("new defaults of channel address")).toHaveLength(1), PATIENT);
+});
+
+test("a rollback that removes a reducer continues a working run, but not one that the reducer has failed", async () => {
+  const [working, drains] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const shipped: string[] = [];
+  const version = (channels: {}, weigh: (thread: string) => Promise<object>) =>
+    new StateGraph(channels, { name: "scales" })
+      .addNode("weigh", (_, ctx) => weigh(ctx.thread))
+      .addNode("ship", async (_, ctx) => {
+        if (!("heaviest" in channels)) return void shipped.push(ctx.thread);
+        working.resolve();
+        await drains.promise;
+      })
+      .addEdge(START, "weigh")
+      .addEdge("weigh", "ship")
+      .addEdge("ship", END)
+      .compile();
+  const heaviest = reduced(z.number(), {
+    initial: () => 0,
+    reducer: (most, next) => Math.max(most, z.number().positive().parse(next)),
+  });
+  const runs = remoteGraph(await meshes.join(), "scales");
+  const weigh = async (thread: string) => ({ heaviest: thread === "failed" ? -1 : 5 });
+  const newer = await hostGraph(await meshes.join(), version({ heaviest }, weigh));
+  await expect(runs.invoke({}, { thread: "failed" })).rejects.toThrow("reducer");
+  await runs.start({}, { thread: "working" });
+  await working.promise;
+  await hostGraph(
+    await meshes.join(),
+    version({}, async () => ({})),
+  );
+  await newer.drain({ timeout: 100 });
+  drains.resolve();
+  await vi.waitFor(() => expect(shipped).toEqual(["working"]), PATIENT);
+  await expect(runs.signal("failed", "go", 1)).rejects.toMatchObject({ code: "GRAPH_CHANGED" });
 });

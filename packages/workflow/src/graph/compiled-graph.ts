@@ -259,7 +259,7 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
 
   #run(thread: string, input: Input | Command | null, options: InvokeOptions): Promise<RunState> {
     if (input === null || input instanceof Command) {
-      return this.#sessions.run(thread, options, (driver) => {
+      return this.#sessions.run(thread, { ...options, retries: input === null }, (driver) => {
         takeWithListener(driver, options, () => {
           if (!wasTaken(driver, options.id)) this.#steer(driver, input, thread, options);
         });

@@ -6,7 +6,12 @@ import type { ThreadEvent } from "../model/event.ts";
 import type { Host } from "./execute.ts";
 import { wakesAt } from "../model/task-lookup.ts";
 import { lostCompensations } from "./cancel.ts";
-import { continuationOf, stuckError, undoingPlan } from "../storage/continuation.ts";
+import {
+  continuationOf,
+  type Continuation,
+  stuckError,
+  undoingPlan,
+} from "../storage/continuation.ts";
 import { canUndo } from "../storage/migration.ts";
 import type { Plan } from "../model/plan.ts";
 import { emptyRun, type RunState } from "../model/run.ts";
@@ -26,6 +31,8 @@ type Begin = (
 ) => "leave" | "record" | undefined | Promise<undefined>;
 
 interface SessionOptions extends InvokeOptions {
+  /** Set if the call retries a run that has failed. */
+  readonly retries?: boolean;
   readonly undone?: string | undefined;
   /** Set if the call will end the thread's run. Such a call may also acquire a thread that the graph cannot continue. */
   readonly ends?: "cancel" | "replace" | undefined;
@@ -112,7 +119,14 @@ export class Sessions {
     return acquireThread(checkpointer, thread, signal ? { signal } : {}, async (owned) => {
       const stored = await checkpointer.read(thread);
       const before = undone && (await readBefore(checkpointer, thread, undone));
-      const resumeState = this.#resumeState(thread, before || stored, Boolean(before), ends);
+      const read = (continues?: boolean) =>
+        continuationOf(before || stored, this.#plan, this.#options.migrations ?? [], continues);
+      let found = read(options.retries);
+      if (found.is === "stuck" && found.mayHaveFailed && !before) {
+        for await (const one of checkpointer.underWay?.(owned.signal) ?? [])
+          if (one === thread) found = read(true);
+      }
+      const resumeState = this.#resumeState(thread, before || stored, found, Boolean(before), ends);
       const { preface, stuck } = resumeState;
       const now = (): number => this.#host.now();
       const { maxPartBytes } = checkpointer;
@@ -125,12 +139,12 @@ export class Sessions {
   #resumeState(
     thread: string,
     stored: StoredThread,
+    found: Continuation,
     restored: boolean,
     ends: SessionOptions["ends"],
   ): ResumeState {
     const plan = this.#plan;
     const { migrations = [] } = this.#options;
-    const found = continuationOf(stored, plan, migrations);
     const { run } = found;
     if (found.is === "adapted" || (found.is === "same" && restored)) {
       return { run, preface: graphEvent(plan, run) };

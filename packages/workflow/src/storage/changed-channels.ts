@@ -1,5 +1,6 @@
 import { isDeepStrictEqual } from "node:util";
-import { toMeshError, unknownFields } from "@plexus/core";
+import { mapParts, toMeshError, unknownFields } from "@plexus/core";
+import { z } from "zod";
 import type { Channel } from "../model/channel.ts";
 import type { Plan } from "../model/plan.ts";
 import { isOpaque, isSameShape, type RecordedGraph } from "../model/recorded-graph.ts";
@@ -117,6 +118,40 @@ export function hasOtherFields({ values, tasks, foreign }: RunState, plan: Plan)
     const [child, nested] = [childOf(task), plan.nodes.get(task.node)?.nested];
     return child !== undefined && nested !== undefined && hasOtherFields(child, nested.plan);
   });
+}
+
+/** The channels whose stored value has come out of a transform, where the schema before that transform has changed and has defaults. */
+export function lackingDefaults(run: RunState, recorded: RecordedGraph, plan: Plan): string[] {
+  const own = recorded.channels.filter(({ key, transforms }) => {
+    const schema = plan.channels.get(key)?.schema;
+    if (!schema || !transforms || run.values[key] === undefined) return false;
+    const used = new Set<z.core.$ZodType>();
+    mapParts(schema, run.values[key], "output", (part, forms) => {
+      for (const form of forms) if (form["_zod"].def.type === "pipe") used.add(form);
+      return part;
+    });
+    return [...used].some(
+      (pipe) => !transforms.some((shape) => isSameShape(pipe, shape)) && hasDefault(pipe),
+    );
+  });
+  const inside = run.tasks.flatMap((task) => {
+    const [child, now] = [childOf(task), plan.nodes.get(task.node)?.nested?.plan];
+    const was = recorded.nodes.find(({ name }) => name === task.node)?.nested;
+    return child && was && now
+      ? lackingDefaults(child, was, now).map((key) => `${task.node}/${key}`)
+      : [];
+  });
+  return [...own.map(({ key }) => key), ...inside];
+}
+
+function hasDefault(schema: z.core.$ZodType): boolean {
+  try {
+    return JSON.stringify(z.toJSONSchema(schema, { io: "input", unrepresentable: "any" })).includes(
+      '"default":',
+    );
+  } catch {
+    return false; // without a JSON form, a change of the schema is unknown too
+  }
 }
 
 function foreignNames({ schema }: Channel, value: unknown): string[] {

@@ -2,16 +2,16 @@ import { MeshError, isMeshError, type StoredThread } from "@plexus/core";
 import type { NodePlan, Plan } from "../model/plan.ts";
 import { barePlan, planOf, type RecordedGraph } from "../model/recorded-graph.ts";
 import type { RunState } from "../model/run.ts";
-import { isOver } from "../model/task.ts";
+import { childOf, isOver } from "../model/task.ts";
 import { hasOtherFields } from "./changed-channels.ts";
 import { adapt, migrationFor, renamedBy, type Migration } from "./migration.ts";
 import { readThread, type ThreadReader } from "./thread.ts";
-import { COLLECTING } from "./unmerged.ts";
+import { COLLECTING, unmergedChannels } from "./unmerged.ts";
 
 /** Whether a graph can continue a thread, which another version may have recorded: unchanged, after adapting it, or not at all. */
 export type Continuation =
   | { readonly is: "same"; readonly run: RunState }
-  | { readonly is: "adapted"; readonly run: RunState }
+  | { readonly is: "adapted"; readonly run: RunState; readonly recorded: RecordedGraph }
   | Stuck;
 
 /** The result for a thread that the graph cannot continue. */
@@ -23,24 +23,52 @@ export interface Stuck {
   readonly problems: readonly string[];
   /** The part of the state that fits the current graph. Only a new run can start from it. */
   readonly remains: RunState;
+  /** True if a reducer that this graph lacks may have failed the run. */
+  readonly mayHaveFailed: boolean;
 }
 
-/** Reads a thread, even if its reducers have changed or are missing, and adapts its state to the graph. */
+/**
+ * Reads a thread, even if its reducers have changed or are missing, and adapts its state to the graph.
+ * @param continues the run is known not to have ended, or is to be retried if it has failed
+ */
 export function continuationOf(
   stored: StoredThread,
   plan: Plan,
   migrations: readonly Migration[],
+  continues = false,
 ): Continuation {
   const { run, graph: recorded, plan: readWith } = readAnyhow(stored, plan);
   if (recorded === undefined) return { is: "same", run };
   if (readWith === plan) {
     // Pass no migrations: a migration from this version must not apply to this version's own runs.
     const filled = hasOtherFields(run, plan) ? adapt(run, recorded, plan, []) : undefined;
-    return filled?.problems.length === 0 ? { is: "adapted", run: filled.run } : { is: "same", run };
+    return filled?.problems.length === 0
+      ? { is: "adapted", run: filled.run, recorded }
+      : { is: "same", run };
   }
-  const { run: adapted, problems } = adapt(run, recorded, plan, migrations);
-  if (problems.length === 0) return { is: "adapted", run: adapted };
-  return { is: "stuck", run, recorded, problems, remains: adapted };
+  const adapted = adapt(run, recorded, plan, migrations);
+  // A reducer's error is not recorded, so without the reducer, a run that it has failed appears to be running, even while it compensates.
+  const isInDoubt = run.status === "running" && (!continues || hasCompensations(run));
+  const lost = isInDoubt
+    ? unmergedChannels(run).filter(([, { updates }]) => updates.length > 0)
+    : [];
+  const problems = [
+    ...lost.map(([key]) => `channel ${key} has lost its reducer, which may have failed the run`),
+    ...adapted.problems,
+  ];
+  if (problems.length === 0) return { is: "adapted", run: adapted.run, recorded };
+  return {
+    is: "stuck",
+    run,
+    recorded,
+    problems,
+    remains: adapted.run,
+    mayHaveFailed: lost.length > 0,
+  };
+}
+
+function hasCompensations({ undo, tasks }: RunState): boolean {
+  return undo.length > 0 || tasks.flatMap((task) => childOf(task) ?? []).some(hasCompensations);
 }
 
 function readAnyhow(stored: StoredThread, plan: Plan): ThreadReader {

@@ -6,7 +6,7 @@ import type { RunState, Target, Task, TaskState, Undo } from "../model/run.ts";
 import type { RecordedGraph } from "../model/recorded-graph.ts";
 import { childOf, isOver, resultOf } from "../model/task.ts";
 import { fitted, restored, type Report } from "./changed-channels.ts";
-import { isUnmerged, unmergedChannels } from "./unmerged.ts";
+import { isUnmerged } from "./unmerged.ts";
 
 /** Converts a state that an older version of a graph has recorded to the current version. */
 export interface Migration {
@@ -40,10 +40,6 @@ export function adapt(
 ): { readonly run: RunState; readonly problems: readonly string[] } {
   const problems: string[] = [];
   const report: Report = (key, problem) => problems.push(`channel ${key} ${problem}`);
-  // A reducer's error is not recorded, so without the reducer, a run that it failed would appear to be still running.
-  for (const [key, { updates }] of run.status === "running" ? unmergedChannels(run) : []) {
-    if (updates.length > 0) report(key, "has lost its reducer in the middle of a step");
-  }
   const { run: whole, channels } = restored(run, recorded, plan, report);
   const migration = migrationFor(recorded, migrations);
   const migrated = migration && tryMigrating(whole, migration, problems);
