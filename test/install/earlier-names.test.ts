@@ -30,8 +30,7 @@ test("the built declarations have every released name, and an editor strikes thr
       .getSuggestionDiagnostics(path)
       .filter(({ reportsDeprecated }) => reportsDeprecated)
       .map(({ pos, end }) => text.slice(pos, end));
-    // The entries of assistants and frameworks are newer than both releases, and no name has moved there.
-    expect(names.length > 0).toBe(!/^(?:assistant|frameworks)/.test(file));
+    expect(names.length).toBeGreaterThan(0);
     expect(program.getSemanticDiagnostics(path)).toEqual([]);
     expect(new Set(struck)).toEqual(new Set(earlierNamesOf(file).keys()));
   }
