@@ -105,6 +105,12 @@ it.for([
   expect(() => chatHandler({}, "shop", { owner, ...options } as never)).toThrow(refusal);
 });
 
+it("warns of a field that is no option", async () => {
+  const warning = new Promise((resolve) => process.once("warning", resolve));
+  chatHandler({}, "shop", { owner, name: "storefront" } as never);
+  expect(String(await warning)).toContain('no option "name"');
+});
+
 it("refuses a promise in place of a mesh", () => {
   expect(() => chatHandler(Promise.resolve() as never, "shop", { owner })).toThrow(/await connect/);
 });

@@ -14,7 +14,7 @@ import {
 } from "@plexus/mesh";
 import { startModelServer } from "@plexus/testing";
 import { Command, END, START, StateGraph, hostGraph, remoteGraph } from "@plexus/workflow";
-import { describe, expect, onTestFinished, test } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
 import { plexus } from "../support/cli.ts";
 import { inTurn, silent, upTo, useMeshes } from "../support/mesh.ts";
@@ -165,7 +165,7 @@ test("a policy that could delete more than was meant is refused", async () => {
   expect(await refusal({ threads: "1d" }, { dryrun: true })).toContain("its options are");
 });
 
-test("a rule that names nothing that exists stops the prune before it deletes", async () => {
+test("a rule that names nothing that exists stops the prune if it may be meant to keep something, and otherwise warns", async () => {
   const mesh = await meshes.join();
   const graph = counter();
   await hostGraph(mesh, graph);
@@ -175,7 +175,9 @@ test("a rule that names nothing that exists stops the prune before it deletes", 
     'threads names "Count", but the mesh has no such graph. Did you mean count?',
   );
   await expect(prune({ conversations: { count: "1d" } })).rejects.toThrow("belongs in threads");
-  await expect(prune({ journals: { orders: "1d" } })).rejects.toThrow("no such journal");
+  using warn = vi.spyOn(mesh.log, "warn");
+  await prune({ threads: { "*": "1d", planned: "1h" }, journals: { orders: "1d" } });
+  expect(warn.mock.calls.join()).toMatch(/no such graph.*no such journal/);
   expect(deleted(await prune({ threads: { count: "0s" } }))).toEqual({ count: 1 });
 });
 

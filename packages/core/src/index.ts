@@ -88,6 +88,7 @@ export {
   inputDigest,
   type EffectOptions,
 } from "./replay/effect-input.ts";
+export { warnOfIgnoredOption } from "./contracts/unknown-options.ts";
 export { EffectReplay, type NewEffect } from "./replay/effect-replay.ts";
 export {
   ANSWERED,

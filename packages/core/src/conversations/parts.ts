@@ -64,7 +64,7 @@ export type PartPiece =
 
 /** @internal Assembles the streamed pieces of one reply into its parts. */
 export class PartList {
-  /** `undefined` is a placeholder for a tool call whose input is still streaming. */
+  /** `undefined` is a placeholder for a tool call whose input is still streaming, or for a dropped text. */
   readonly #parts: (ReplyPart | undefined)[] = [];
   readonly #reasonings = new Map<string, { text: string }>();
   /** The index in `#parts` of each unfinished call, by call id. */
@@ -80,6 +80,12 @@ export class PartList {
   addText(length: number): void {
     if (this.#text === undefined) this.#parts.push((this.#text = { type: "text", length: 0 }));
     this.#text.length += length;
+  }
+
+  /** Removes the open text part. */
+  dropText(): void {
+    if (this.#text) this.#parts[this.#parts.lastIndexOf(this.#text)] = undefined;
+    this.#text = undefined;
   }
 
   /** Appends a part that refers to the reply's next tool call. */

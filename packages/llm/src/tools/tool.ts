@@ -2,6 +2,7 @@ import { types } from "node:util";
 import {
   MeshError,
   closest,
+  warnOfIgnoredOption,
   type Agent,
   type ApprovalRule,
   type ConversationAddress,
@@ -233,7 +234,13 @@ const PORTED: Readonly<Record<string, string>> = {
   execute: "run",
 };
 
-/** Throws `INVALID_CONTRACT` for an unknown option. If `needsApproval` were ignored, the tool would run without asking. */
+/** The names with which other libraries ask for a person's consent. */
+const CONSENT = /^(?:needs?|requires?)_?(?:approv|confirm)|^approvals?_?required$/i;
+
+/**
+ * Warns of an unknown option. Throws `INVALID_CONTRACT` if ignoring it is unsafe: without `needsApproval` a tool would run unasked, and
+ * without `only` the model would get every capability. A tool that the user answers has never accepted unknown options.
+ */
 export function checkOptions(name: string, options: object, known: readonly string[]): void {
   for (const [option, value] of Object.entries(options)) {
     // Allow `tool(spec.name, spec)`, where ignoring `name` loses nothing.
@@ -242,6 +249,11 @@ export function checkOptions(name: string, options: object, known: readonly stri
     const meant = Object.hasOwn(PORTED, option) ? PORTED[option]! : closest(option, known);
     const hint =
       meant && known.includes(meant) ? `Did you mean ${meant}?` : `It takes ${known.join(", ")}.`;
-    throw new MeshError("INVALID_CONTRACT", `Tool ${name} has no option ${option}. ${hint}`);
+    const text = `Tool ${name} has no option ${option}. ${hint}`;
+    const guards =
+      meant === "approve" || CONSENT.test(option) || (meant === "only" && Array.isArray(value));
+    if ((guards && value !== false) || known.includes("by"))
+      throw new MeshError("INVALID_CONTRACT", text);
+    warnOfIgnoredOption(text);
   }
 }

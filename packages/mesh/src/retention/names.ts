@@ -1,26 +1,47 @@
-import { MeshError, didYouMean, quote } from "@plexus/core";
+import { MeshError, didYouMean, quote, toMs, type Duration } from "@plexus/core";
 import type { Retention } from "./policy.ts";
 
 /** The names of the mesh's graphs, assistants and journals, by the kind of retention rule that refers to them. */
 export type KnownNames = Record<keyof typeof NOUNS, readonly string[]>;
 
+type Age = Duration | "forever";
+
 const NOUNS = { threads: "graph", conversations: "assistant", journals: "journal" } as const;
 const KINDS = Object.keys(NOUNS) as (keyof KnownNames)[];
 
-/** Throws `INVALID_INPUT` if a rule has an unknown name. After a typo, the intended data would fall under the rule for `"*"`. */
-export function assertKnownNames(policy: Retention, known: KnownNames): void {
-  const problems = KINDS.flatMap((kind) => {
-    const rules = policy[kind];
-    return Object.keys(typeof rules === "object" ? rules : {})
-      .filter((name) => name !== "*" && !known[kind].includes(name))
-      .map(
-        (name) =>
-          `${kind} names ${quote(name)}, but the mesh has no such ${NOUNS[kind]}.${advice(name, kind, known)}`,
-      );
-  });
-  if (problems.length === 0) return;
-  const text = `retention: ${problems.join(" ")} Nothing was deleted. Correct the rule, or leave it out until the name is in use.`;
-  throw new MeshError("INVALID_INPUT", text);
+/**
+ * Returns a warning for each rule that names nothing. Throws `INVALID_INPUT` if the rule may be meant for something that a more general
+ * rule would delete sooner, as after a typo.
+ */
+export function checkNames(policy: Retention, known: KnownNames): string[] {
+  const warnings: string[] = [];
+  for (const kind of KINDS) {
+    for (const [name, age] of Object.entries(rulesOf(policy, kind))) {
+      if (name === "*" || known[kind].includes(name)) continue;
+      const text = `retention: ${kind} names ${quote(name)}, but the mesh has no such ${NOUNS[kind]}.${advice(name, kind, known)}`;
+      const isDeletedSooner = (one: keyof KnownNames): boolean => {
+        const rules = rulesOf(policy, one);
+        const meant = known[one].filter((other) => one === kind || other === name);
+        return msOf(rules["*"]) < msOf(age) && meant.some((other) => !Object.hasOwn(rules, other));
+      };
+      if (KINDS.some(isDeletedSooner))
+        throw new MeshError(
+          "INVALID_INPUT",
+          `${text} Nothing was deleted. Correct the rule, or leave it out until the name is in use.`,
+        );
+      warnings.push(text);
+    }
+  }
+  return warnings;
+}
+
+function rulesOf(policy: Retention, kind: keyof KnownNames): Readonly<Record<string, Age>> {
+  const rules = policy[kind] ?? {};
+  return typeof rules === "object" ? rules : { "*": rules };
+}
+
+function msOf(age: Age = "forever"): number {
+  return age === "forever" ? Infinity : toMs(age);
 }
 
 function advice(name: string, kind: keyof KnownNames, known: KnownNames): string {

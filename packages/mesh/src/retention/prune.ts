@@ -7,7 +7,7 @@ import { pruneBudgets } from "./budgets.ts";
 import { pruneContents } from "./contents.ts";
 import { pruneJournal } from "./journals.ts";
 import { pruneLocks } from "./locks.ts";
-import { assertKnownNames } from "./names.ts";
+import { checkNames } from "./names.ts";
 import { Pass, type Tally } from "./pass.ts";
 import {
   ageOf,
@@ -75,11 +75,12 @@ async function* jobsOf(pass: Pass, policy: Retention): AsyncGenerator<Job> {
   const { session } = pass;
   const askers = (policy.threads ?? policy.conversations) ? await new Askers(session).all() : [];
   const journals = policy.journals ? await session.journals.services.store.list() : [];
-  assertKnownNames(policy, {
+  const warnings = checkNames(policy, {
     threads: askers.filter(({ kind }) => kind === "graph").map(({ name }) => name),
     conversations: askers.filter(({ kind }) => kind === "assistant").map(({ name }) => name),
     journals: journals.map(({ journal }) => journal),
   });
+  for (const warning of warnings) session.runtime.log.warn({}, warning);
   for (const kind of ["results", "deadLetters"] as const) {
     const age = policy[kind];
     if (age === undefined) continue;

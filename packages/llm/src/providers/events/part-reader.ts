@@ -81,6 +81,11 @@ export class PartReader {
       return Object.assign({}, citation, { source });
     });
     this.#text = undefined;
+    // Some models open and close a text before a tool call without writing anything. Drop it, unless clients have seen its start.
+    if (!citations && this.#held.at(-1)?.type === "text-start") {
+      this.#held.pop();
+      return this.#list.dropText();
+    }
     this.#hold({ type: "text-end", ...(citations && { citations }) });
   }
 

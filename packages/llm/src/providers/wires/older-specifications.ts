@@ -23,9 +23,30 @@ type Part = Exclude<LanguageModelV4Message["content"], string>[number];
 /** Adapts a model of AI SDK 6. Among the features that Plexus uses, only files differ. */
 export function fromV3(model: Language): Language {
   return {
-    doGenerate: (options) => model.doGenerate(older(options, "v3") as LanguageModelV4CallOptions),
-    doStream: (options) => model.doStream(older(options, "v3") as LanguageModelV4CallOptions),
+    async doGenerate(options) {
+      const result = await model.doGenerate(older(options, "v3") as LanguageModelV4CallOptions);
+      return { ...result, content: result.content.map(withTaggedData) };
+    },
+    async doStream(options) {
+      const result = await model.doStream(older(options, "v3") as LanguageModelV4CallOptions);
+      return { ...result, stream: converted(result.stream, withTaggedData) };
+    },
   };
+}
+
+/** Before AI SDK 7, the `data` of a generated file is its bytes or their base64. */
+function withTaggedData<P extends { readonly type: string }>(part: P): P {
+  return part.type === "file" && "data" in part
+    ? { ...part, data: { type: "data", data: part.data } }
+    : part;
+}
+
+function converted<P>(stream: ReadableStream<P>, convert: (part: P) => object) {
+  return stream.pipeThrough(
+    new TransformStream<P, LanguageModelV4StreamPart>({
+      transform: (part, next) => next.enqueue(convert(part) as LanguageModelV4StreamPart),
+    }),
+  );
 }
 
 /** Adapts a model of AI SDK 5, in which usage, finish reasons and warnings also have other forms. */
@@ -38,20 +59,20 @@ export function fromV2(model: LanguageModelV2): Language {
   });
   const toPart = (part: LanguageModelV2StreamPart): object => {
     if (part.type === "finish") return { ...part, ...toEnd(part) };
-    return part.type === "stream-start" ? { ...part, warnings: warningsOf(part.warnings) } : part;
+    return part.type === "stream-start"
+      ? { ...part, warnings: warningsOf(part.warnings) }
+      : withTaggedData(part);
   };
   return {
     async doGenerate(options) {
       const result = await model.doGenerate(older(options, "v2") as LanguageModelV2CallOptions);
       const warnings = warningsOf(result.warnings);
-      return { ...result, ...toEnd(result), warnings } as LanguageModelV4GenerateResult;
+      const content = result.content.map(withTaggedData);
+      return { ...result, ...toEnd(result), content, warnings } as LanguageModelV4GenerateResult;
     },
     async doStream(options) {
       const result = await model.doStream(older(options, "v2") as LanguageModelV2CallOptions);
-      const parts = new TransformStream<LanguageModelV2StreamPart, LanguageModelV4StreamPart>({
-        transform: (part, next) => next.enqueue(toPart(part) as LanguageModelV4StreamPart),
-      });
-      return { ...result, stream: result.stream.pipeThrough(parts) };
+      return { ...result, stream: converted(result.stream, toPart) };
     },
   };
 }
