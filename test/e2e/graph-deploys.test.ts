@@ -182,15 +182,17 @@ test("a rollback that removes a reducer continues a working run, but not one tha
   });
   const runs = remoteGraph(await meshes.join(), "scales");
   const weigh = async (thread: string) => ({ heaviest: thread === "failed" ? -1 : 5 });
-  const newer = await hostGraph(await meshes.join(), version({ heaviest }, weigh));
+  const newer = await hostGraph(await meshes.join(), version({ heaviest }, weigh), {
+    drainTimeout: 100,
+  });
   await expect(runs.invoke({}, { thread: "failed" })).rejects.toThrow("reducer");
-  await runs.start({}, { thread: "working" });
+  runs.invoke({}, { thread: "working" }).catch(() => undefined);
   await working.promise;
   await hostGraph(
     await meshes.join(),
     version({}, async () => ({})),
   );
-  await newer.drain({ timeout: 100 });
+  await newer.drain();
   drains.resolve();
   await vi.waitFor(() => expect(shipped).toEqual(["working"]), PATIENT);
   await expect(runs.signal("failed", "go", 1)).rejects.toMatchObject({ code: "GRAPH_CHANGED" });
