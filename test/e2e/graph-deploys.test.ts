@@ -143,21 +143,22 @@ test("a run keeps its new fields through a rollback of its hosts", async () => {
   expect(outputs).toEqual([whole, { urgent: true }, whole]);
 });
 
+const parcels = (address: z.ZodType<object, object>) =>
+  new StateGraph(
+    { address: address.transform((one) => ({ ...one, checked: true })) },
+    { name: "parcels" },
+  )
+    .addNode("confirm", (_, ctx) => void ctx.interrupt("Send it?"))
+    .addEdge(START, "confirm")
+    .addEdge("confirm", END)
+    .compile();
+
 test("a new host warns of a default that waiting runs do not get", async () => {
-  const version = (address: z.ZodType<object, object>) =>
-    new StateGraph(
-      { address: address.transform((one) => ({ ...one, checked: true })) },
-      { name: "parcels" },
-    )
-      .addNode("confirm", (_, ctx) => void ctx.interrupt("Send it?"))
-      .addEdge(START, "confirm")
-      .addEdge("confirm", END)
-      .compile();
   const Address = z.object({ city: z.string() });
   const { mesh, about } = await watchedMesh();
-  await hostGraph(await meshes.join(), version(Address));
+  await hostGraph(await meshes.join(), parcels(Address));
   await remoteGraph(mesh, "parcels").invoke({ address: { city: "Oslo" } }, { thread: "t" });
-  await hostGraph(mesh, version(Address.extend({ floor: z.number().default(0) })));
+  await hostGraph(mesh, parcels(Address.extend({ floor: z.number().default(0) })));
   await vi.waitFor(() => expect(about("new defaults of channel address")).toHaveLength(1), PATIENT);
 });
 
@@ -170,7 +171,7 @@ test("a rollback that removes a reducer continues a working run, but not one tha
       .addNode("ship", async (_, ctx) => {
         if (!("heaviest" in channels)) return void shipped.push(ctx.thread);
         working.resolve();
-        await drains.promise;
+        return drains.promise;
       })
       .addEdge(START, "weigh")
       .addEdge("weigh", "ship")
@@ -181,10 +182,13 @@ test("a rollback that removes a reducer continues a working run, but not one tha
     reducer: (most, next) => Math.max(most, z.number().positive().parse(next)),
   });
   const runs = remoteGraph(await meshes.join(), "scales");
-  const weigh = async (thread: string) => ({ heaviest: thread === "failed" ? -1 : 5 });
-  const newer = await hostGraph(await meshes.join(), version({ heaviest }, weigh), {
-    drainTimeout: 100,
-  });
+  const newer = await hostGraph(
+    await meshes.join(),
+    version({ heaviest }, async (thread) => ({ heaviest: thread === "failed" ? -1 : 5 })),
+    {
+      drainTimeout: 100,
+    },
+  );
   await expect(runs.invoke({}, { thread: "failed" })).rejects.toThrow("reducer");
   runs.invoke({}, { thread: "working" }).catch(() => undefined);
   await working.promise;

@@ -177,7 +177,7 @@ test("a rule that names nothing that exists stops the prune if it may be meant t
   await expect(prune({ conversations: { count: "1d" } })).rejects.toThrow("belongs in threads");
   using warn = vi.spyOn(mesh.log, "warn");
   await prune({ threads: { "*": "1d", planned: "1h" }, journals: { orders: "1d" } });
-  expect(warn.mock.calls.join()).toMatch(/no such graph.*no such journal/);
+  expect(JSON.stringify(warn.mock.calls)).toMatch(/no such graph.*no such journal/);
   expect(deleted(await prune({ threads: { count: "0s" } }))).toEqual({ count: 1 });
 });
 

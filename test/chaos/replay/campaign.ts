@@ -9,6 +9,7 @@ const TASKS = 500;
 export const replayCampaign: Campaign = {
   summary: "10,000 generated nodes and 500 tasks with parallel effects, killed at their writes",
   async run({ seed, scale, log }) {
+    process.env["PLEXUS_CHECK_RACES"] = "1"; // the trials expect a wait in a race to be refused
     const nodes = await tryNodes(seed, Math.ceil(NODES * scale));
     log(describe("nodes", nodes));
     await using broker = await startBroker();

@@ -22,7 +22,7 @@ export interface Active {
   repeats?: true;
   round?: Round | undefined;
   /** Resolves when the call may use its record, unless the replay has been stopped by then. */
-  cleared?: Promise<void> | undefined;
+  cleared?: Promise<unknown> | undefined;
   ambiguous?: true;
   began?: true;
   ended?: true;

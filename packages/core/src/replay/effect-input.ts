@@ -23,6 +23,7 @@ export interface PromptDigests {
   readonly timeless: string;
 }
 
+const OPTIONS = new Set(["input", "prompt", "unique"]);
 const TIME = /\d{4}-\d\d-\d\d|\d\d?:\d\d:\d\d(\.\d+)?|\b[1-3]\d{12}\b/g; // the last is `Date.now()`
 const LENGTH = 16; // characters of base64: 96 bits
 
@@ -52,8 +53,11 @@ export function inputDigest(
 
 /** Checks the third argument of `effect`, and returns the hash of its input, if it has one. */
 export function checkEffectOptions(name: string, options: EffectOptions): string | undefined {
-  const isKnown = (key: string): boolean => ["input", "prompt", "unique"].includes(key);
-  if (typeof options === "object" && options !== null && Object.keys(options).every(isKnown))
+  if (
+    typeof options === "object" &&
+    options !== null &&
+    Object.keys(options).every((key) => OPTIONS.has(key))
+  )
     return inputDigest(name, options);
   const text = `The third argument of the effect ${quote(name)} must be { input }, and not ${quote(options)}.`;
   throw new MeshError("INVALID_INPUT", text);

@@ -124,7 +124,7 @@ export class Matching {
   async #byPlace(
     active: Active,
     place: Place,
-    fits = (_: Entry): boolean => true,
+    fits: (entry: Entry) => boolean = () => true,
   ): Promise<Entry | undefined> {
     const { records, calls, pools } = this.#replay;
     const { call, name } = active;
@@ -135,9 +135,9 @@ export class Matching {
     const near = entry ? undefined : records.ofOtherTiming(name, place, call.loose);
     if (pools.isUnsafe(active, entry ?? near)) this.#stop(name);
     if (entry !== undefined) {
-      active.cleared = pools.watch(active)?.then(() => {
-        if (pools.isContested(active)) this.#replay.stop(unknownOwner(name));
-      });
+      active.cleared = pools
+        .watch(active)
+        ?.then(() => pools.isContested(active) && this.#replay.stop(unknownOwner(name)));
       return take(entry);
     }
     const moved = calls.moved ? records.ofBranch(name, place) : undefined;

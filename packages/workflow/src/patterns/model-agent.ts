@@ -178,7 +178,7 @@ export function modelAgent(
     };
     const messages = input.messages.map((one) => forModel(input, one));
     const prompted = forPrompt([system, messages, input.task]);
-    const effect: typeof context.effect = (name, run) => context.effect(name, run, prompted);
+    const effect: typeof context.effect = (name, work) => context.effect(name, work, prompted);
     const end = await runToolLoop({
       options,
       prompt: {
