@@ -80,7 +80,7 @@ async function* jobsOf(pass: Pass, policy: Retention): AsyncGenerator<Job> {
     conversations: askers.filter(({ kind }) => kind === "assistant").map(({ name }) => name),
     journals: journals.map(({ journal }) => journal),
   });
-  for (const warning of warnings) session.runtime.log.warn({}, warning);
+  for (const warning of warnings) session.log.warn({}, warning);
   for (const kind of ["results", "deadLetters"] as const) {
     const age = policy[kind];
     if (age === undefined) continue;
