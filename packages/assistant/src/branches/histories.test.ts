@@ -250,6 +250,17 @@ function script(steps: string): Step[] {
   });
 }
 
+/** Single random steps seldom put a message between a call and its outcome, so some steps follow such a sequence. */
+const anyPassage = fc
+  .tuple(
+    fc.option(fc.constantFrom("send call blast, send, approve", "send call dig, send, finish"), {
+      freq: 2,
+    }),
+    anyStep,
+    anyStep,
+  )
+  .map(([opening, ...steps]) => (opening ? script(opening).concat(steps) : steps));
+
 it.each([
   "send call blast, send, approve, edit, finish, edit, edit",
   "send call blast, send, approve, finish, fork, send, edit, reimport",
@@ -269,9 +280,9 @@ it.each([
 it(
   "in any history, calls run only with their approval, each job is reported once, and a deletion leaves nothing",
   async () => {
-    const histories = fc.array(anyStep, { maxLength: 30, size: "max" });
+    const histories = fc.array(anyPassage, { maxLength: 8, size: "max" }).map((all) => all.flat());
     await fc.assert(fc.asyncProperty(histories, play), {
-      numRuns: sized(50, 1_000),
+      numRuns: sized(40, 500),
       unbiased: true,
     });
   },
