@@ -431,6 +431,7 @@ export {
 export {
   STORES_LETTERS,
   failedWorkAgent,
+  isFailedWorkAgent,
   failedWorkRecords,
   type WorkKind,
 } from "./roles/failed-work.ts";

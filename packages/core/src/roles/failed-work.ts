@@ -36,6 +36,11 @@ function agentOf({ right, kind, name, follower }: Grant): string | undefined {
   return right === "hosts" && isSharded ? name : undefined;
 }
 
+/** True for the agent name that stands for a follower or for a target's schedules, which has no tasks but retries. */
+export function isFailedWorkAgent(agent: string): boolean {
+  return /^_(follower|schedules)-[\w-]*-[\da-f]{10}$/.test(agent);
+}
+
 function internalAgent(prefix: string, owner: string): string {
   const words = owner.replaceAll(/[^\w-]/g, "-").slice(0, 40);
   return `_${prefix}-${words}-${hash("sha256", owner, "hex").slice(0, 10)}`;

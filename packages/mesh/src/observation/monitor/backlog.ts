@@ -1,4 +1,4 @@
-import { PRIORITIES, isToken } from "@plexus/core";
+import { PRIORITIES, isFailedWorkAgent, isToken } from "@plexus/core";
 import { getMessage } from "../../transport/jetstream/broker-api.ts";
 import { nowMs } from "../../base/clock.ts";
 import { noneWithoutStream } from "../../transport/jetstream/error.ts";
@@ -34,6 +34,7 @@ export class Backlogs {
     const all = await noneWithoutStream(count(services, "*", "*"));
     if (all === undefined) return [];
     const { owner } = services.runtime.subjects;
+    if (all.total === 0 && owner && isFailedWorkAgent(owner)) return [];
     const agents = owner === undefined ? await this.#sharing(services, all.total) : [owner];
     const backlogs: Backlog[] = [];
     const asking = all.total > 0 ? await askingOf(services, new Set(agents)) : [];
