@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
+import { isMeshError } from "@plexus/core";
 import type { DeadLetter } from "@plexus/mesh";
 import { Host, type HostOptions } from "./host.ts";
 import type { Input, IsDone, Kind } from "./kind.ts";
@@ -88,6 +89,13 @@ export class Cell implements AsyncDisposable {
     assert.match(`${letter.reason} ${letter.message}`, cause);
     assert.equal((await this.letters()).length, 1, "it has several dead letters");
     return letter;
+  }
+
+  /** Retries a dead letter. A follower cannot skip its event and keeps trying, so it may have removed the letter already. */
+  async retry(id: string): Promise<void> {
+    await this.row.site.mesh.tasks.deadLetters.retry(id).catch((error: unknown) => {
+      if (this.key !== "follower" || !isMeshError(error, "NO_TASK")) throw error;
+    });
   }
 
   /** Waits until the status of a task or the log of a host says that the work waits, and for what. */

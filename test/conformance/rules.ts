@@ -59,7 +59,7 @@ export const RULES: Readonly<Record<RuleName, Rule>> = {
       await cell.start("1");
       const { id } = await cell.letter(/BUDGET_EXCEEDED/);
       await raise(cell, "mesh");
-      await cell.row.site.mesh.tasks.deadLetters.retry(id);
+      await cell.retry(id);
       await cell.allDone();
     },
   },
@@ -98,7 +98,7 @@ export const RULES: Readonly<Record<RuleName, Rule>> = {
       await cell.start("1");
       const { id } = await cell.letter(/Synthetic|422/);
       cell.release();
-      await cell.row.site.mesh.tasks.deadLetters.retry(id);
+      await cell.retry(id);
       await cell.allDone();
     },
   },

@@ -308,20 +308,22 @@ describe.each(KINDS)("an agent of $name", ({ host, delegate }) => {
     const asked = vi.spyOn(llm, "generate").mock;
     const limits = { breaker: { minimumCalls: 1, reset: "1h" } } as const;
     await using clerk = await host(mesh, { url: server.url, tools: {} }, { llm, limits });
-    const requestsUntilRefused = async (prompt: string) => {
+    const postponed: object = { details: { retryAfterMs: expect.any(Number) } };
+    const requestsUntilRefused = async (prompt: string, error = postponed) => {
       const task = await mesh.submit(clerk.contract, "run", prompt);
       const outcomes = () =>
         asked.settledResults.filter((_, at) =>
           JSON.stringify((asked.calls[at]![1] as Ask).messages).includes(prompt),
         );
-      await expect.poll(() => outcomes().at(-1)?.value).toMatchObject({ code: "BREAKER_OPEN" });
+      await expect.poll(() => outcomes().at(-1)?.value).toMatchObject(error);
       await task.cancel();
       return server.count;
     };
     // It takes two requests that differ to open it for all.
     await requestsUntilRefused("Order one.");
     const open = await requestsUntilRefused("Order two.");
-    expect([open > 0, await requestsUntilRefused("Order three.")]).toEqual([true, open]);
+    const later = await requestsUntilRefused("Order three.", { code: "BREAKER_OPEN" });
+    expect([open > 0, later]).toEqual([true, open]);
   });
 });
 

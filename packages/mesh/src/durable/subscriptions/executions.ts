@@ -180,11 +180,11 @@ export class Executions {
       execution.handling = result.then(
         () => {
           ended();
-          this.#returned(execution);
+          return this.#returned(execution);
         },
         (error: unknown) => {
           ended();
-          this.#threw(execution, error);
+          return this.#threw(execution, error);
         },
       );
     } catch (error) {
