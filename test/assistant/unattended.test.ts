@@ -83,6 +83,7 @@ describe("a turn that nobody waits for", () => {
     trouble = FOR_AN_HOUR;
     await chat.send("Invoice 7", EVENT).accepted;
     await chat.send("Invoice 8", EVENT).accepted;
+    await chat.send("Invoice 9", EVENT).accepted;
     await untilPostponed();
     await expect(chat.send("Hello?").result).rejects.toMatchObject({ code: "RATE_LIMITED" });
     await untilPostponed();
@@ -93,6 +94,7 @@ describe("a turn that nobody waits for", () => {
       "Now",
       "Invoice 7",
       "Invoice 8",
+      "Invoice 9",
     ]);
     expect(await letters()).toEqual([]);
   });
