@@ -181,10 +181,14 @@ function weaver(host?: Host) {
     { ...inputSchema(host?.options.old).shape, done: z.boolean().default(false) },
     { name: "weaver" },
   )
-    .addNode("work", async (input, context) => {
-      await host!.work(input, context);
-      return { done: true };
-    })
+    .addNode(
+      "work",
+      async (input, context) => {
+        await host!.work(input, context);
+        return { done: true };
+      },
+      host?.options.retriesNodes ? retryOf(host.options) : {},
+    )
     .addEdge(START, "work")
     .addEdge("work", END)
     .compile();

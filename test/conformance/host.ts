@@ -9,8 +9,12 @@ import { TOKENS } from "./provider.ts";
 export interface HostOptions {
   /** Runs the code from before a deploy. */
   readonly old?: boolean;
-  /** Allows two attempts where the kind has such an option, and makes a model call give up within seconds. */
+  /** Allows two attempts where the kind has such an option, and lets an open breaker make two trials a second. */
   readonly hasty?: boolean;
+  /** Gives the node of a run a retry policy. By default it has none. */
+  readonly retriesNodes?: boolean;
+  /** Without it, a durable model call waits out a rate limit by itself for many minutes. */
+  readonly callTimeout?: Duration;
   readonly toolTimeout?: Duration;
   readonly budgets?: BudgetOptions;
 }
@@ -47,7 +51,7 @@ export class Host {
 
   /** Each call of the group `work` costs a dollar. The group `setup` is free, and has a breaker of its own. */
   static async open(name: string, mesh: Mesh, url: string, options: HostOptions): Promise<Host> {
-    const { hasty, budgets } = options;
+    const { hasty, callTimeout, budgets } = options;
     const deployment = (group: string, output: number) => ({
       model: `${group}-${new URL(url).port}`,
       baseUrl: `${url}/${group}`,
@@ -58,7 +62,7 @@ export class Host {
     const groups = {
       work: {
         deployments: [deployment("work", 1e6 / TOKENS)],
-        ...(hasty && { wait: "1s" as const }),
+        ...(callTimeout && { timeout: callTimeout }),
       },
       setup: { deployments: [deployment("setup", 0)] },
     };

@@ -91,7 +91,7 @@ export const RULES: Readonly<Record<RuleName, Rule>> = {
     when: "Its attempts are used up, or it fails for good.",
     work: "becomes a dead letter",
     async check(cell) {
-      await cell.host("a", { hasty: true });
+      await cell.host("a", { hasty: true, retriesNodes: true });
       // A tool loop shows the tool's error to the model, so the model refuses too.
       const statuses: Partial<Record<string, number>> = { tool: 500, second: 422 };
       cell.provider.treat = ({ step }) => statuses[step];
@@ -261,7 +261,7 @@ export const RULES: Readonly<Record<RuleName, Rule>> = {
 
 /** The provider refuses every request for longer than the attempts of the work would last. */
 async function outlasts(cell: Cell, status: number, cause: RegExp): Promise<void> {
-  await cell.host("a", { hasty: true });
+  await cell.host("a", { hasty: true, ...(status === 429 && { callTimeout: "15s" }) });
   cell.provider.treat = () => status;
   await Promise.all([cell.start("1"), cell.start("2")]);
   await cell.saysItWaits(cause);
