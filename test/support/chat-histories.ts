@@ -1,7 +1,7 @@
 // Conversations on logs in memory, with the real host, commands and turns. The test stands in for the tasks that execute jobs and timers.
 import { assistant } from "@plexus/assistant";
 import type { Attachment, ConversationEntry } from "@plexus/core";
-import { tool, type ToolContext } from "@plexus/llm";
+import { tool, type Tool, type ToolContext } from "@plexus/llm";
 import { scriptedModel, type ScriptedRequest } from "@plexus/testing";
 import { z } from "zod";
 import { branchBackwards } from "../../packages/assistant/src/client/backwards.ts";
@@ -122,6 +122,6 @@ export class HistoryChat implements AsyncDisposable {
     };
     const input = z.object({ tag: z.string(), risky: z.boolean().default(isRisky) });
     const made = tool(name, { description: name, input, approve: ({ risky }) => risky, run });
-    return kind === "tool" ? { ...made, background: true, startJob: run } : made;
+    return kind === "tool" ? ({ ...made, background: true, startJob: run } as Tool) : made;
   }
 }
