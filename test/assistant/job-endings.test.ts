@@ -40,6 +40,7 @@ const print = (more: object = {}) =>
     run: work,
     ...more,
   });
+const copies = (count: number) => z.object({ copies: z.number().default(count) });
 const Press = agent("press", {
   capabilities: { print: { input: z.object({}), output: z.string(), durable: true } },
 });
@@ -105,7 +106,7 @@ describe("a stop", () => {
     await untilRuns(false);
     const drained = drain();
     await sleep(500);
-    await chat.stop();
+    expect(await chat.stop()).toBe(true);
     await drained;
     await untilRuns(true);
   });
@@ -178,8 +179,6 @@ it("a tool's model calls wait out an outage, and the tool runs once", async () =
 }, 90_000);
 
 describe("a deploy", () => {
-  const copies = (count: number) => z.object({ copies: z.number().default(count) });
-
   it("leaves a job to the host that reads its input as the approval rule did", async () => {
     gate.resolve("done");
     const { chat, mesh } = await open({
@@ -191,7 +190,9 @@ describe("a deploy", () => {
     await host("lead", { jobs: {} });
     await mesh.queues.resume("jobs-of-lead");
     await untilJobs(chat, ...Array<string>(8).fill("completed"));
-    expect(runs.map(({ input }) => input)).toEqual(Array(8).fill({ copies: 1 }));
+    expect(runs.map(({ input }) => input)).toEqual(
+      Array.from({ length: 8 }, () => ({ copies: 1 })),
+    );
   }, 90_000);
 
   it.each([

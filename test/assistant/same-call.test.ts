@@ -50,7 +50,10 @@ const TOOLS: Record<string, { run(): unknown; model: string; customer?: string }
 };
 const CALLS = Object.keys(TOOLS).map((name): Call => [name, { cents: "12" }]);
 
-const PLACES: Record<string, { front?: AssistantOptions; message: string }> = {
+const PLACES: Record<
+  string,
+  { front?: Pick<AssistantOptions, "tools" | "handoffs">; message: string }
+> = {
   "in its own assistant": { message: orders(CALLS) },
   "in a colleague": {
     front: { tools: [{ assistant: "teller" }] },
@@ -106,20 +109,21 @@ it.each(WAYS)(
     await expect.poll(unread, PATIENT).toEqual([]);
     const given = [{ cents: 1_200, speed: "instant" }, { role: "clerk", region: "eu" }, "ann"];
     expect(ruled).toEqual(CALLS.map(() => given));
-    expect(ran).toEqual(CALLS.map(() => [...given, 300]));
+    const withTimeout = [...given, 300];
+    expect(ran).toEqual(CALLS.map(() => withTimeout));
 
     // A customer reads a colleague's calls in the colleague's own conversation.
     const [keeper, id] = front?.tools ? ["teller", "front:c"] : [home, "c"];
-    const events = await atRest(customerConversation(mesh, keeper, id, owner) as typeof chat);
+    const events = await atRest(customerConversation(mesh, keeper, id, owner));
     const calls = events.filter((one) => one.type === "job" || one.type === "tool-result");
     expect(JSON.stringify(calls)).not.toMatch(/hunter22|PIN-4711|ledger-7/);
     const errors = calls.flatMap((one) => {
       if (one.type === "job") return one.job.error ? [[one.job.name, one.job.error]] : [];
       return one.failed ? [[one.call.name, one.output]] : [];
     });
-    const expected = Object.entries(TOOLS).flatMap(([name, { customer }]) =>
-      customer ? [[name, expect.stringContaining(customer)]] : [],
-    );
+    const expected = Object.entries(TOOLS)
+      .filter(([, { customer }]) => customer)
+      .map(([name, { customer }]) => [name, expect.stringContaining(customer!)]);
     expect(Object.fromEntries(errors)).toEqual(Object.fromEntries(expected));
   },
 );

@@ -84,6 +84,7 @@ export class OutageWaits {
     const failed = { error, accident: false, attempt: 1, history: [{ ...this.#last?.refusals }] };
     const next = (this.#last = nextAttempt(failed, Infinity, NO_RETRY));
     if (next === undefined || Date.now() + next.delayMs >= this.#work.endsAt) throw error;
-    await sleep(next.delayMs, this.#signal).finally(this.#work.onWait(next, error));
+    using _ = { [Symbol.dispose]: this.#work.onWait(next, error) };
+    await sleep(next.delayMs, this.#signal);
   }
 }
