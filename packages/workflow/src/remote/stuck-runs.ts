@@ -72,7 +72,7 @@ export async function tryRun(
   migrations: readonly Migration[],
   store: Checkpointer,
   thread: string,
-  lacking: Set<string>,
+  lacking = new Set<string>(),
 ): Promise<StuckRun | undefined> {
   const stored = await store.read(thread).catch((error: unknown) => {
     if (isMeshError(error, "FORGOTTEN")) return undefined;

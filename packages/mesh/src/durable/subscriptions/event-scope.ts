@@ -64,7 +64,7 @@ export class EventScope extends StoredEvent<EventMessage> implements NamedEventC
     this.#replay ??= new EffectReplay({
       lastFailed: event.lastFailed,
       earlier: () => this.#loaded?.earlier() ?? [],
-      warn: (text) => this.log.warn(text),
+      warn: (text) => this.log.warn({}, text),
       write: async (id, value) => (await opened)?.write(id, value),
     });
     const carryOut = async (one: NewEffect): Promise<unknown> => {
