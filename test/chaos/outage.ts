@@ -13,6 +13,8 @@ const HOSTS = ["a", "b"];
 const MAX_CPU = 0.1;
 /** The default `reset` of a breaker, which lets one trial through in each such period. */
 const RESET_MS = 10_000;
+/** The hosts settle for this long, and are then measured without any work for as long. */
+const REST_MS = 15_000;
 /** The campaign gives up when no piece has ended for this long. */
 const STUCK_MS = 420_000;
 
@@ -26,6 +28,11 @@ export const outageCampaign: Campaign = {
     const providers = kinds.map((kind) => [kind, provider.url] as const);
     const hosts = await Promise.all(HOSTS.map((name) => site.spawn(name, providers)));
     await Promise.all(hosts.map((host) => host.waitForLine("ready", STUCK_MS)));
+
+    const restAt = Date.now() + REST_MS;
+    const restCpu = await Promise.all(
+      hosts.map((host) => cpuShare(host, restAt, restAt + REST_MS)),
+    );
 
     provider.treat = () => 500;
     const size = Math.max(1, Math.round(PIECES * scale));
@@ -80,7 +87,7 @@ export const outageCampaign: Campaign = {
       lines: [
         `${size} pieces of ${kinds.length} kinds waited for ${seconds} s on ${hosts.length} hosts with default options`,
         `the provider got ${early} requests in the first 10 s, and then ${probes} (at most ${mostProbes}: one in 10 s)`,
-        `the hosts used ${percents(cpu)} of a core (at most ${percents([MAX_CPU])}), and ${percents(lateCpu)} in the second half`,
+        `the hosts used ${percents(cpu)} of a core (at most ${percents([MAX_CPU])}); ${percents(lateCpu)} in the second half; ${percents(restCpu)} before any work`,
         `${size - open.length} completed within ${recoverySeconds} s, ${letters} dead letters${left.join("")}`,
       ],
       figures: {
@@ -90,6 +97,7 @@ export const outageCampaign: Campaign = {
         probes,
         cpu,
         lateCpu,
+        restCpu,
         open: open.length,
         letters,
         recoverySeconds,

@@ -77,7 +77,7 @@ export class Provider implements AsyncDisposable {
     while (!request.end && (treatment = this.treat(request)) === "hold") await sleep(HELD_MS);
     request.end ??= typeof treatment === "number" ? treatment : 200;
     if (typeof treatment === "number") {
-      response.writeHead(treatment, treatment === 429 ? { "retry-after": "3" } : {});
+      response.writeHead(treatment, treatment === 429 ? { "retry-after": "10" } : {});
       response.end(JSON.stringify({ error: { message: `Synthetic ${treatment}.` } }));
     } else if (step === "tool") response.end(treatment ?? "");
     else if (step === "first" && "tools" in body) answer(response, body, "act", { piece });

@@ -150,11 +150,6 @@ export const RULES: Readonly<Record<RuleName, Rule>> = {
       await cell.until("continue on the second host", () => provider.of(piece, "second")[1]);
       await sleep(1_000);
       const cells = await row.together(cell, async (all) => all);
-      // A suspect keeps the others waiting for 5 s at most, which a slow machine may reach.
-      const isOnTrial = ({ provider: { received } }: Cell): boolean => {
-        const own = received.filter(({ host }) => host === "c");
-        return own.some(({ end }) => !end) && Date.now() < own[0]!.at + 1_000;
-      };
       let most = 0;
       provider.treat = ({ host, step, at }) => {
         most = Math.max(most, cells.filter(isOnTrial).length);
@@ -261,7 +256,7 @@ export const RULES: Readonly<Record<RuleName, Rule>> = {
 
 /** The provider refuses every request for longer than the attempts of the work would last. */
 async function outlasts(cell: Cell, status: number, cause: RegExp): Promise<void> {
-  await cell.host("a", { hasty: true, ...(status === 429 && { callTimeout: "15s" }) });
+  await cell.host("a", { hasty: true, ...(status === 429 && { callTimeout: "8s" as const }) });
   cell.provider.treat = () => status;
   await Promise.all([cell.start("1"), cell.start("2")]);
   await cell.saysItWaits(cause);
@@ -274,6 +269,12 @@ async function outlasts(cell: Cell, status: number, cause: RegExp): Promise<void
   await cell.allDone();
 }
 
+/** Whether a suspect has just begun on the third host. It keeps the others waiting for 5 s at most, which a slow machine may reach. */
+function isOnTrial({ provider }: Cell): boolean {
+  const own = provider.received.filter(({ host }) => host === "c");
+  return own.some(({ end }) => !end) && Date.now() < own[0]!.at + 1_000;
+}
+
 function assertPaidOnce({ provider }: Cell, piece: string): void {
   const requests = provider.of(piece).map(({ step, end }) => `${step} ${end}`);
   assert.equal(requests.join(", "), "first 200, tool 200, second 200");
@@ -281,7 +282,7 @@ function assertPaidOnce({ provider }: Cell, piece: string): void {
 
 function raise(cell: Cell, budget: string): Promise<void> {
   return cell.row.together(cell, async () => {
-    await setBudget(await budgetBucket(cell.row.site.mesh), budget, { usd: 1_000 });
+    await setBudget(budgetBucket(cell.row.site.mesh), budget, { usd: 1_000 });
     await sleep(1_500); // a host remembers a refusal for a moment
   });
 }
@@ -303,10 +304,7 @@ async function hostErrands(cells: Cell[]): Promise<Map<string, string>> {
         const { provider } = cellOf(piece);
         try {
           assert(provider.of(piece, "child").length < MAX_CHILDREN, "nothing");
-          const host = await Host.open("errands", mesh, provider.url, {});
-          await host
-            .ask(`Child of ${piece}.`, signal)
-            .finally(() => host.llm[Symbol.asyncDispose]());
+          await askOnce(await Host.open("errands", mesh, provider.url, {}), piece, signal);
           await mesh.get(Errands).spend(piece);
         } catch (error) {
           ends.set(piece, `${(error as { code?: string }).code} ${String(error)}`);
@@ -316,4 +314,10 @@ async function hostErrands(cells: Cell[]): Promise<Map<string, string>> {
     { concurrency: 1_000 },
   );
   return ends;
+}
+
+/** Closes the models after the call, so that they hold no part of the request's budget. */
+async function askOnce(host: Host, piece: string, signal: AbortSignal): Promise<void> {
+  await using _models = host.llm;
+  await host.ask(`Child of ${piece}.`, signal);
 }
