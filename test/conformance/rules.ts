@@ -318,6 +318,7 @@ async function hostErrands(cells: Cell[]): Promise<Map<string, string>> {
 
 /** Closes the models after the call, so that they hold no part of the request's budget. */
 async function askOnce(host: Host, piece: string, signal: AbortSignal): Promise<void> {
-  await using _models = host.llm;
+  await using opened = new AsyncDisposableStack();
+  opened.use(host.llm);
   await host.ask(`Child of ${piece}.`, signal);
 }
