@@ -49,7 +49,7 @@ export interface FollowOptions {
   readonly from?: "all" | "new" | Place;
   /** Makes the subscription durable: the broker stores its position, and one process at a time follows under this name. */
   readonly name?: string;
-  /** How long `stop()` waits for a running handler before it cancels the handler. Default 30 s. */
+  /** How long `stop()` waits for a running handler before it cancels the handler. Default 30 s, and 5 min for a model call. */
   readonly drainTimeout?: Duration;
   /**
    * The handler works within the `usd`, `tokens` and `hops` of the request that caused the event. A follower skips no event, so one spent

@@ -60,6 +60,11 @@ export class EventAttempts {
       );
   }
 
+  /** True while the handler is waiting for a model. */
+  get receiving(): boolean {
+    return this.#running?.receiving === true;
+  }
+
   cancel(reason: MeshError): void {
     this.#running?.cancel(reason);
   }
@@ -148,6 +153,7 @@ export class EventAttempts {
     const { metrics, log, halts } = this.#runtime;
     const scope = (this.#running = new Scope(facts, Infinity, log));
     scope.unattended = true;
+    scope.durable = true; // its model calls wait for a slot and for a slow answer
     const ended = metrics.work.running("follower", this.#owner);
     const unwatch = halts.watch(() => {
       const halted = this.letter && halts.stopProcess();

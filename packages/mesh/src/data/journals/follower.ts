@@ -4,11 +4,11 @@ import {
   readLineage,
   settledWithin,
   toMeshError,
-  toTimerMs,
   type Duration,
   type Heritage,
   type Journal,
 } from "@plexus/core";
+import { drainLimits, type DrainLimits } from "../../base/drain-limits.ts";
 import { EventAttempts, type DeathCount, type FollowHandler } from "./event-attempts.ts";
 import { clearEventsOf } from "./record.ts";
 import type { JournalServices } from "./services.ts";
@@ -49,7 +49,7 @@ interface Following {
   readonly deaths: DeathCount | undefined;
 }
 
-const DEFAULT_DRAIN_MS = 30_000;
+const POLL_MS = 250;
 
 /**
  * Passes a journal's events to a handler one at a time: first the stored events, then new ones as they arrive. A failed handler is retried
@@ -61,7 +61,7 @@ export class Follower implements JournalSubscription {
   readonly #attempts: EventAttempts;
   readonly #inheritsBudget: boolean;
   readonly #handled: (position: TimedPosition) => void;
-  readonly #drainMs: number;
+  readonly #limits: DrainLimits;
   readonly #cursor: StreamCursor;
   /** Journal records that await the handler. A number in the queue means that the broker has lost the records after that sequence. */
   readonly #queue: (Delivery | number)[] = [];
@@ -74,6 +74,7 @@ export class Follower implements JournalSubscription {
   #position: TimedPosition;
   #target = Infinity;
   #working: Promise<void> | undefined;
+  #drained: Promise<void> | undefined;
   #stopped: Promise<void> | undefined;
 
   /** @param after the follower starts with the event after this position */
@@ -89,7 +90,7 @@ export class Follower implements JournalSubscription {
     this.#services = services;
     this.#journal = journal;
     this.#handled = handled;
-    this.#drainMs = drainTimeout === undefined ? DEFAULT_DRAIN_MS : toTimerMs(drainTimeout);
+    this.#limits = drainLimits(drainTimeout);
     this.#attempts = new EventAttempts(services.runtime, journal, name, handler, deaths);
     this.#inheritsBudget = inheritBudget;
     this.#position = after;
@@ -133,15 +134,25 @@ export class Follower implements JournalSubscription {
   }
 
   async #stop(): Promise<void> {
-    this.#stopping.abort();
-    const timer = setTimeout(() => {
-      this.#attempts.cancel(new MeshError("CANCELED", "The subscription has ended."));
-    }, this.#drainMs);
-    await Promise.all([this.#cursor.end(), this.#working]);
-    clearTimeout(timer);
+    await Promise.all([this.drain(), this.#cursor.end(), this.#working]);
     this.#attempts.letter?.close();
     this.#ended.resolve();
     this.#caughtUp.reject(new MeshError("CANCELED", "The subscription has ended."));
+  }
+
+  /** Begins no further event. Resolves when the running handler has ended, or has been canceled at the drain's limit. */
+  drain(): Promise<void> {
+    return (this.#drained ??= this.#drain());
+  }
+
+  async #drain(): Promise<void> {
+    this.#stopping.abort();
+    const { workMs, effectsMs } = this.#limits;
+    const working = this.#working;
+    if (!working || (await settledWithin(working, workMs))) return;
+    for (let ms = workMs; ms < effectsMs && this.#attempts.receiving; ms += POLL_MS)
+      if (await settledWithin(working, POLL_MS)) return;
+    this.#attempts.cancel(new MeshError("CANCELED", "The subscription has ended."));
   }
 
   #enqueue(next: Delivery | number): void {
@@ -170,7 +181,7 @@ export class Follower implements JournalSubscription {
     } catch (error) {
       if (this.#stopping.signal.aborted) return;
       const storing = this.#attempts.letter?.store(this.#position.sequence, toMeshError(error));
-      if (storing) await settledWithin(storing, this.#drainMs);
+      if (storing) await settledWithin(storing, this.#limits.workMs);
       this.#fail(toMeshError(error));
     } finally {
       this.#working = undefined;

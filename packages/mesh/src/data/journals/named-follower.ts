@@ -33,6 +33,7 @@ export class NamedFollower implements JournalSubscription {
   readonly caughtUp = this.#caughtUp.promise;
   readonly ended = this.#ended.promise;
   #position: Position = { sequence: 0, index: 0 };
+  #follower: Follower | undefined;
   #election: Election | undefined;
   #stopped: Promise<void> | undefined;
 
@@ -86,6 +87,8 @@ export class NamedFollower implements JournalSubscription {
   }
 
   async #stop(): Promise<void> {
+    // Keep the lease until the handler has ended, or the next leader would handle the same event beside it.
+    await this.#follower?.drain();
     await this.#election?.resign();
     this.#ended.resolve();
     this.#caughtUp.reject(new MeshError("CANCELED", "The subscription has ended."));
@@ -117,6 +120,7 @@ export class NamedFollower implements JournalSubscription {
         stored.note(position);
       };
       const follower = await this.#context.follow(after, handled, stored);
+      this.#follower = follower;
       this.#begun.resolve();
       follower.caughtUp.then(this.#caughtUp.resolve, () => undefined);
       try {
