@@ -35,11 +35,11 @@ test("a person's turn waits while the brokers elect a leader for the budgets", a
       return { per: "conversation", usd: 1 };
     },
   });
-  await using _served = await serve(mesh, clerk, { llm });
+  await serve(mesh, clerk, { llm });
   await Array.fromAsync(conversation(mesh, clerk, "c0").send("This turn creates the streams."));
   // Only the budgets may lose their leader. A wait for another stream would outlast their election.
-  for await (const name of streams.names())
-    while (name !== BUDGETS && (await leaderOf(cluster, name)) === leader)
+  for (const name of (await streams.names().next()).filter((one) => one !== BUDGETS))
+    while ((await leaderOf(cluster, name)) === leader)
       await nats.request(`$JS.API.STREAM.LEADER.STEPDOWN.${name}`, "", { timeout: 10_000 });
   freezes = true;
   try {

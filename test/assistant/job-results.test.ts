@@ -78,13 +78,12 @@ it("an assistant's job keeps its question through an edit, and only a job is tol
     expect(JSON.stringify(body).includes("only your last answer")).toBe(tools.includes("survey"));
 });
 
+const before = ({ text: said }: { text: string }) =>
+  said.startsWith("Look") ? { block: `Not "${said}"` } : { rewrite: said.replace("PIN-7", "***") };
+
 it("an export keeps what the user wrote, and its import keeps from the model what a check did", async () => {
   const input = z.object({});
   const pin = tool("pin", { description: "Asks", input, output: z.string(), by: "user" });
-  const before = ({ text: said }: { text: string }) =>
-    said.startsWith("Look")
-      ? { block: `Not "${said}"` }
-      : { rewrite: said.replace("PIN-7", "***") };
   const named = await open({ tools: [pin], checks: { before } });
   const chat = named("c");
   await chat.send("Look, PIN-7", { attachments: [{ mediaType: "image/png", data }] }).result;
@@ -102,21 +101,22 @@ it("an export keeps what the user wrote, and its import keeps from the model wha
   }
 });
 
+const leadWith = (context: z.ZodType) => assistant("lead", { tools: [survey()], context });
+
 it("an approved call that waits for a host stays owed through an edit of a later message", async () => {
-  const lead = (context: z.ZodType) => assistant("lead", { tools: [survey()], context });
-  const first = await rig.host(lead(z.string()), { drainTimeout: "100ms" });
+  const first = await rig.host(leadWith(z.string()), { drainTimeout: "100ms" });
   const chat = conversation(await rig.meshes.join(), "lead", "c");
   const { questions } = await chat.send(orders([["survey"]]), { context: "north" }).result;
   // The approval waits behind a turn, until a deploy has changed the context's schema.
   await chat.send("hang", { id: "typo", context: "north" }).accepted;
   await chat.answer(questions[0]!.id, true).accepted;
   await first.drain();
-  const second = await rig.host(lead(z.number()));
+  const second = await rig.host(leadWith(z.number()));
   await atRest(chat);
   expect(await chat.jobs()).toEqual([]);
   await chat.send("Hurri", { replaces: "typo", id: "again", context: 1 }).result;
   await second.drain();
-  await rig.host(lead(z.unknown()));
+  await rig.host(leadWith(z.unknown()));
   await untilJobs(chat, "completed");
   await atRest(chat);
 

@@ -132,19 +132,19 @@ describe("a turn that nobody waits for", () => {
   });
 });
 
-describe("the dead letter of a turn", () => {
-  async function failed(more?: AssistantOptions) {
-    const opened = await open(more);
-    trouble = new MeshError("UNAUTHORIZED", "No access to Invoice 7.");
-    const attachments = [{ mediaType: "text/plain", data: Buffer.from("42 euros. ".repeat(500)) }];
-    await expect(opened.chat.send("Invoice 7", { ...EVENT, attachments }).result).rejects.toThrow(
-      /No access|A check/,
-    );
-    trouble = undefined;
-    expect(await opened.letters()).toHaveLength(1);
-    return opened;
-  }
+async function failed(more?: AssistantOptions) {
+  const opened = await open(more);
+  trouble = new MeshError("UNAUTHORIZED", "No access to Invoice 7.");
+  const attachments = [{ mediaType: "text/plain", data: Buffer.from("42 euros. ".repeat(500)) }];
+  await expect(opened.chat.send("Invoice 7", { ...EVENT, attachments }).result).rejects.toThrow(
+    /No access|A check/,
+  );
+  trouble = undefined;
+  expect(await opened.letters()).toHaveLength(1);
+  return opened;
+}
 
+describe("the dead letter of a turn", () => {
   it.each([0, 1])("is answered by its retry after %i other turns", async (others) => {
     const { chat, retry, letters, ends } = await failed();
     if (others > 0) await chat.send("Hello").result;

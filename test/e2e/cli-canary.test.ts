@@ -64,7 +64,8 @@ test("a graph's threads follow the share of its hosts and of an operator, and a 
 
 test("an assistant's share covers its jobs", async () => {
   const mesh = await meshes.join();
-  for (const version of ["1.0.0", "2.0.0"]) await mesh.host({ ...desk(version), name: "jobs-of-help" }, { ask: () => version });
+  for (const version of ["1.0.0", "2.0.0"])
+    await mesh.host({ ...desk(version), name: "jobs-of-help" }, { ask: () => version });
   await mesh.canaries.set("assistant-help", { version: "2.0.0", share: 0 });
   await expect
     .poll(() => mesh.canaries.list())

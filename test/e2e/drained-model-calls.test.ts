@@ -53,11 +53,11 @@ test("a drain waits for the model call of a command, and cancels a command that 
 test("a drain waits for a node that asks a model outside an effect", async () => {
   const { server, ask } = await slowModel();
   const graphOf = (name: string) =>
-    new StateGraph({ by: z.string() })
+    new StateGraph({ by: z.string() }, { name: "asking" })
       .addNode("ask", async (_, { signal }) => (await ask(signal), { by: name }))
       .addEdge(START, "ask")
       .addEdge("ask", END)
-      .compile({ name: "asking" });
+      .compile();
   const old = await hostGraph(await meshes.join(), graphOf("old"));
   const run = remoteGraph(await meshes.join(), graphOf("")).invoke({ by: "" });
   await expect.poll(() => server.count).toBe(1);

@@ -71,7 +71,8 @@ test("failed work is listed once, and a host that starts later takes its retry, 
 
 test("work that cannot be started again stays a dead letter, until its owner drops it", async () => {
   const { deadLetters } = site.admin.tasks;
-  const retry = () => Promise.reject(new MeshError("INVALID_INPUT", "No such command."));
+  const refusal = new MeshError("INVALID_INPUT", "No such command.");
+  const retry = () => Promise.reject(refusal);
   const letters = (await site.join("host-2", "host")).tasks.failedWork<string>({ ...OWNER, retry });
   const id = (await letters.store(failure("t2", "ref")))!;
   await expect((await deadLetters.retry(id)).result()).rejects.toThrow("No such command.");

@@ -2,6 +2,7 @@ import type { ConversationEntry, ThreadCall } from "@plexus/core";
 import type { OwnedLog } from "../../packages/assistant/src/host/owned-log.ts";
 import * as decide from "../../packages/assistant/src/jobs/decisions.ts";
 import type { NewJob } from "../../packages/assistant/src/log/job-commands.ts";
+import type { JobRecord } from "../../packages/assistant/src/log/jobs.ts";
 import { apply } from "../../packages/assistant/src/log/state.ts";
 import { fold, start } from "./entries.ts";
 
@@ -18,5 +19,6 @@ export function logWithJob(given: Partial<NewJob> = {}) {
   const job: NewJob = { kind: "tool", name: "print", work, max: 1, ...given };
   decide.open(log, job);
   const begin = () => decide.fetch(log, { key: "k", begins: true }, { thread: "c" } as ThreadCall);
-  return { log, entries, job, begin, record: state.jobs!.records.get("job-1")! };
+  const record: JobRecord = state.jobs!.records.get("job-1")!;
+  return { log, entries, job, begin, record };
 }

@@ -62,6 +62,11 @@ export const Commands = entity("receipts", {
 /** Two keys that quick tasks overwrite: the submitter sets `asked` before each task, and the task sets `counted`. */
 export const Counter = state("counter", { schema: z.number() });
 
+const step: ScriptStep = ({ messages }) => {
+  const order = /^Deliver (\w+)$/.exec(messages.at(-1)!.text)?.[1];
+  return order ? { toolCalls: [{ name: "deliver", input: { order } }] } : "Done.";
+};
+
 /** Hosts all stages. @param delivered is called at the end of an order's last stage */
 export async function hostShop(mesh: Mesh, delivered: (order: string) => void) {
   const issue = async (order: string, stage: (typeof STAGES)[number]): Promise<null> => {
@@ -80,14 +85,10 @@ export async function hostShop(mesh: Mesh, delivered: (order: string) => void) {
     background: true,
     run: ({ order }) => issue(order, "job").then(() => delivered(order)),
   });
-  const step: ScriptStep = ({ messages }) => {
-    const order = /^Deliver (\w+)$/.exec(messages.at(-1)!.text)?.[1];
-    return order ? { toolCalls: [{ name: "deliver", input: { order } }] } : "Done.";
-  };
   const model = scriptedModel(Array.from({ length: MODEL_CALLS }, () => step));
   const courier = assistant("courier", { model, tools: [deliver], title: false });
   const graph = new StateGraph({ order: z.string() }, { name: "bill" })
-    .addNode("bill", async ({ order = "" }, context) => {
+    .addNode("bill", async ({ order }, context) => {
       await context.effect("receipt", () => issue(order, "run"));
       const chat = conversation(mesh, courier, order);
       await context.effect("tell", () => chat.send(`Deliver ${order}`, { id: order }).accepted);

@@ -37,7 +37,7 @@ export async function runTrial(from: Brokers, to: Brokers, random: () => number)
       .status()
       .catch(() => broken.push(`task ${counted} is lost`));
     const unfinished = new Set<string>();
-    await using _served = await hostShop(mesh, (order) => unfinished.add(order));
+    await using _ = await hostShop(mesh, (order) => unfinished.add(order));
     let found = await audit(mesh, confirmed);
     for (const until = Date.now() + PATIENCE_MS; found.broken.length > 0 && Date.now() < until;) {
       await sleep(1_000);
@@ -57,7 +57,7 @@ async function backUpUnderLoad(kind: Brokers, folder: string, random: () => numb
   await using brokers = await startBrokers(kind);
   await using mesh = await joinAt(brokers.servers);
   const waiting = new Map<string, () => void>();
-  await using _served = await hostShop(mesh, (order) => waiting.get(order)?.());
+  await using _ = await hostShop(mesh, (order) => waiting.get(order)?.());
   const [placed, countTasks]: [string[], string[]] = [[], []];
   const [ended, warm] = [new AbortController(), Promise.withResolvers<void>()];
   const customer = async (): Promise<void> => {

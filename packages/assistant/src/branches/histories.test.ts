@@ -130,7 +130,7 @@ class History implements Record<Action, (step: Step) => Promise<unknown>>, Async
 
   async stop() {
     const open = await this.chat.openJobs();
-    this.#ignoringStop.push(...open.map((job) => ({ ...job, chat: this.chat })));
+    for (const job of open) this.#ignoringStop.push({ ...job, chat: this.chat });
     await this.chat.turns.sendCommand("stop", {});
     for (const { job } of this.chat.turns.entries("job"))
       if (job.error?.includes("stopped")) this.stopped.add((job.input as { tag: string }).tag);
@@ -150,15 +150,7 @@ class History implements Record<Action, (step: Step) => Promise<unknown>>, Async
     await turns.sendCommand("delete", null);
     for (const job of jobs) await this.chat.finish(job);
     await turns.rest();
-    const { deletedAt: _, receipts, ...state } = await turns.state();
-    expect(state).toEqual({ messages: [], waiting: [], questions: [] });
-    expect(receipts.size).toBeLessThanOrEqual(1);
-    const { records, snapshot } = await turns.log.read(turns.log.thread, { whole: true });
-    const stored = Buffer.concat([
-      ...records.map(({ bytes }) => bytes),
-      ...(snapshot?.parts ?? []),
-    ]);
-    expect(stored.toString()).not.toMatch(/<\d+>|Hello|call |SECRET|Noted/);
+    await expectNothingLeft(this.chat);
   }
 
   async crash({ choice, waits }: Step) {
@@ -213,17 +205,27 @@ async function expectEachJobOnce(history: History, chat: HistoryChat): Promise<v
     );
     const isLate = history.chats.indexOf(chat) >= (history.lateFrom.get(tag) ?? Infinity);
     const reports = isLate ? results : results + canceled + elsewhere;
-    if (kind === "tool") expect(count(prompt, `map of ${tag}`), about).toBe(results);
+    if (kind === "tool") expect(count(prompt, `map of ${tag}`), `Job: ${about}`).toBe(results);
     if (!prompt.includes(`"input":{"tag":"${tag}"}`))
-      expect(prompt.includes(tag), about).toBe(false);
+      expect(prompt.includes(tag), `Job: ${about}`).toBe(false);
     // A turn that was cut off has told the model that the call's outcome is unknown.
-    else if (!prompt.includes(`job of ${tag}`)) expect(reports, about).toBeLessThanOrEqual(1);
+    else if (!prompt.includes(`job of ${tag}`))
+      expect(reports, `Job: ${about}`).toBeLessThanOrEqual(1);
     else {
-      expect(reports, about).toBe(1);
-      if (canceled) expect(history.stopped, about).toContain(tag);
-      if (elsewhere) expect(history.leftBehind.get(chat), about).toContain(tag);
+      expect(reports, `Job: ${about}`).toBe(1);
+      if (canceled) expect(history.stopped, `Job: ${about}`).toContain(tag);
+      if (elsewhere) expect(history.leftBehind.get(chat), `Job: ${about}`).toContain(tag);
     }
   }
+}
+
+async function expectNothingLeft({ turns }: HistoryChat): Promise<void> {
+  const { deletedAt: _, receipts, ...state } = await turns.state();
+  expect(state).toEqual({ messages: [], waiting: [], questions: [] });
+  expect(receipts.size).toBeLessThanOrEqual(1);
+  const { records, snapshot } = await turns.log.read(turns.log.thread, { whole: true });
+  const stored = Buffer.concat([...records.map(({ bytes }) => bytes), ...(snapshot?.parts ?? [])]);
+  expect(stored.toString()).not.toMatch(/<\d+>|Hello|call |SECRET|Noted/);
 }
 
 function unlessRefused(error: unknown): void {
@@ -232,14 +234,14 @@ function unlessRefused(error: unknown): void {
   if (!isMeshError(error) || !refusals.test(error.message)) throw error;
 }
 
-async function play(steps: readonly Step[]): Promise<void> {
+async function play(steps: readonly Step[]): Promise<unknown[]> {
   await using history = new History();
   for (const step of steps) {
     await history[step.action](step).catch(unlessRefused);
     if (step.waits) await history.chat.turns.rest();
   }
   for (const chat of history.chats) await expectEachJobOnce(history, chat);
-  expect(history.observed.violations).toEqual([]);
+  return history.observed.violations;
 }
 
 /** Reads steps such as "send call dig" or "fork 3". */
@@ -273,18 +275,23 @@ it.each([
   "send call dig, send, fork 3, edit, fork 3, reimport",
   "send block SECRET, send mask SECRET, send hold SECRET, fork 3, reimport, reimport 1",
   "send call pay, refuse, send call pay, refuse 1, reimport, regenerate, reimport, reimport 1",
-])("the model gets each result once, and no withheld text, after: %s", (steps) =>
-  play(script(steps)),
-);
+])("the model gets each result once, and no withheld text, after: %s", async (steps) => {
+  expect(await play(script(steps))).toEqual([]);
+});
 
 it(
   "in any history, calls run only with their approval, each job is reported once, and a deletion leaves nothing",
   async () => {
     const histories = fc.array(anyPassage, { maxLength: 8, size: "max" }).map((all) => all.flat());
-    await fc.assert(fc.asyncProperty(histories, play), {
-      numRuns: sized(40, 500),
-      unbiased: true,
-    });
+    await fc.assert(
+      fc.asyncProperty(histories, async (steps) => {
+        expect(await play(steps)).toEqual([]);
+      }),
+      {
+        numRuns: sized(40, 500),
+        unbiased: true,
+      },
+    );
   },
   sized(300_000, 1_200_000),
 );

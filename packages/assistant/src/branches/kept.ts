@@ -79,7 +79,7 @@ export async function repeatedResults(
       whole.set(event.job.id, withReferences(event.change?.result, position));
   }
   return Array.from(Map.groupBy(lost, ({ readAt }) => readAt).values(), (batch) => {
-    const records = batch.map(({ readAt: _, ...record }) =>
+    const records = batch.map(({ readAt: _readAt, ...record }) =>
       Object.assign(record, { result: whole.get(record.job.id) ?? record.result! }),
     );
     return systemNote(resultsText(records), filesOf(records));

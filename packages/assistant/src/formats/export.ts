@@ -164,10 +164,8 @@ class ExportedBranch {
 }
 
 /** Puts a job's whole result into the receipt of its call. Neither format has a place for the report that the model has read. */
-function outcomeOfJob(
-  { note: _, open: __, ...receipt }: Json,
-  end: JobEntry | undefined,
-): Partial<Call> {
+function outcomeOfJob(started: Json, end: JobEntry | undefined): Partial<Call> {
+  const { note: _note, open: _open, ...receipt } = started;
   if (end === undefined) return { output: { ...receipt, note: STILL_OPEN } };
   const { status } = end.job;
   const { text, attachments: files } = end.change!.result!;

@@ -38,6 +38,8 @@ it("an ordinary text, and the file that stands for a missing one, stay as they a
   expect(withQuotedFiles(messages)).toBe(messages);
 });
 
+const before = ({ text }: { text: string }) => !text.startsWith("Hold") || { ask: "Look." };
+
 it("the marker reaches the model only where Plexus has put it, whichever way a user's text takes", async () => {
   const requests: ScriptedRequest[] = [];
   const reply = async (request: ScriptedRequest) => {
@@ -53,7 +55,6 @@ it("the marker reaches the model only where Plexus has put it, whichever way a u
     run: () => 1,
   });
   const model = scriptedModel(Array.from({ length: 9 }, () => reply));
-  const before = ({ text }: { text: string }) => !text.startsWith("Hold") || { ask: "Look." };
   await using chat: MemoryTurns = new MemoryTurns(
     assistant("shop", { model, tools: [pay], userApproves: ["pay"], checks: { before } }),
   );

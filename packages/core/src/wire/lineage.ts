@@ -16,7 +16,7 @@ export interface Lineage {
   /** The tenant on whose behalf the request was made. Earlier releases ignore this field, and do not pass it on. */
   readonly tenant?: string | undefined;
   /** How many handlers of the chain have waited for a model or appended to a journal. Earlier releases do not pass this on either. */
-  readonly rounds?: number;
+  readonly rounds?: number | undefined;
 }
 
 /** The limits that the sender of a request sets for all messages that the request causes. */

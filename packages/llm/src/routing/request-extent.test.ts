@@ -1,7 +1,6 @@
 import { createAnthropic } from "@ai-sdk/anthropic";
 import { expect, test } from "vitest";
 import { deployment, useModels } from "../../../../test/support/models.ts";
-import type { ModelRequest } from "../base/model.ts";
 import type { DeploymentSpec } from "../providers/families/deployment-spec.ts";
 import { extentOf } from "./request-extent.ts";
 
@@ -18,7 +17,7 @@ const search = (id: `${string}.${string}`, args = {}) => ({
   provider: { id, args, executes: true },
 });
 const extent = (spec: DeploymentSpec, request: object) =>
-  extentOf({ messages: [], ...request } as ModelRequest, spec);
+  extentOf({ messages: [], ...request }, spec);
 
 test.each<[string, DeploymentSpec, object, number]>([
   ["a deployment's thinking", { ...claude, ...thinks }, {}, 9_500],

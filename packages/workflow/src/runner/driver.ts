@@ -231,8 +231,8 @@ export class Driver {
       run.spending?.run === run.run ? runningHandler.within(run.spending.budgets, step) : step();
     if (located.plan.nodes.get(task.node)?.compensate) stoppedNodes.began(task, outcome);
     if (!(outcome instanceof Promise)) return this.#ended(id, execution, outcome);
-    const done = this.#host.oversight?.count();
-    void outcome.then((event) => (done?.(), this.#ended(id, execution, event)));
+    const uncount = this.#host.oversight?.count();
+    void outcome.then((event) => (uncount?.(), this.#ended(id, execution, event)));
   }
 
   #admit(): Permit | undefined {

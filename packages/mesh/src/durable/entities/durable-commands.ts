@@ -187,7 +187,7 @@ export class DurableCommands {
   /** Reads the next command. Resolves with undefined if it cannot run now, or if a postponed command becomes due first. */
   async #next(): Promise<OpenCommand | undefined> {
     const postponed = this.#postponed;
-    if (postponed.oldest && !this.#mayOvertake) return void (await this.#feed.woken());
+    if (postponed.oldest && !this.#mayOvertake) return this.#feed.woken().then(() => undefined);
     const stored = await this.#feed.next(() => postponed.hasDue);
     const command = stored && this.#read(stored);
     if (!command || !postponed.firstOf(command.key)) return command;
