@@ -6,7 +6,7 @@ import {
   onTopic,
   type AssistantOptions,
 } from "@plexus/assistant";
-import { MeshError, topic } from "@plexus/core";
+import { MeshError, agent, topic } from "@plexus/core";
 import { tool, type RunContext } from "@plexus/llm";
 import { beforeEach, describe, expect, it } from "vitest";
 import { z } from "zod";
@@ -132,6 +132,23 @@ describe("a turn that nobody waits for", () => {
   });
 });
 
+it("a task that awaits the answer gets the error, also if its message has an id", async () => {
+  const { mesh, chat, letters } = await open();
+  const Desk = agent("desk", {
+    capabilities: { ask: { input: z.string(), output: z.string(), durable: true } },
+  });
+  await mesh.host(Desk, {
+    ask: (text, { id }) =>
+      chat.send(text, { id }).result.then(
+        () => "answered",
+        () => "passed to staff",
+      ),
+  });
+  trouble = FOR_AN_HOUR;
+  expect(await (await mesh.submit(Desk, "ask", "Invoice 7")).result()).toBe("passed to staff");
+  expect(await letters()).toEqual([]);
+});
+
 async function failed(more?: AssistantOptions) {
   const opened = await open(more);
   trouble = new MeshError("UNAUTHORIZED", "No access to Invoice 7.");
@@ -163,6 +180,15 @@ describe("the dead letter of a turn", () => {
     await retry();
     expect(await lastText(chat)).toContain("Invoice X");
     expect(JSON.stringify(rig.provider.calls)).not.toContain("Invoice 7");
+  });
+
+  it("is not retried with the context of a person who has written since", async () => {
+    const context = z.object({ role: z.string().default("guest") });
+    const { chat, retry } = await failed({ context });
+    await chat.send("Hello", { context: { role: "admin" } }).result;
+    rig.provider.next(calling("stamp"));
+    await retry();
+    await expect.poll(() => stamps, PATIENT).toEqual([{ role: "guest" }]);
   });
 
   it("goes with its conversation", async () => {

@@ -63,4 +63,5 @@ test("a subscriber without the right to keep records handles its events, and war
   await expect.poll(() => ran).toEqual([1, 1, 2]);
   expect(member.lost).toBe(1);
   expect(warnings.filter((text) => String(text).includes("plexus auth push"))).toHaveLength(1);
+  expect(warnings.join()).not.toContain("suspected");
 });

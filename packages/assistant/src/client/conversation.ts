@@ -70,7 +70,7 @@ export interface SendOptions<Context = unknown> extends TurnOptions<Context> {
   readonly whileBusy?: WhileBusy | undefined;
   /**
    * True if no person waits for the answer. The turn then waits out an outage, and its final failure is a dead letter. Default: true in a
-   * task or a durable subscriber that gives an `id` or does not read the answer.
+   * task or a durable subscriber that does not begin to read the answer at once.
    */
   readonly unattended?: boolean | undefined;
   /** @internal The sender reads only the answer to this message, so a background call returns its result in place of a receipt. */
@@ -188,8 +188,7 @@ export class Conversation<Output = unknown, Context = unknown> {
     const edit = replaces !== undefined && { replaces };
     const message = { text, attachments, whileBusy, awaitsJobs, ...edit, ...contextIn(options) };
     const submit = (isRead: boolean) => {
-      // A handler that is retried under the same id would only read the same failed turn again.
-      const { unattended = runningHandler.inTask() && (!isRead || id === options.id) } = options;
+      const { unattended = runningHandler.inTask() && !isRead } = options;
       const commandOptions = { id, signal, feature: featureOf(options) };
       return sendMessage(
         this.#source,

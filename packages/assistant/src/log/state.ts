@@ -173,7 +173,8 @@ export function apply(
     case "report":
     case "regenerate":
       receive(state, entry.id, [before]);
-      state.waiting.push({ ...lastContextOf(state), ...entry });
+      // Resumed work has its own turn's context, even an empty one, and never that of a person who has written since.
+      state.waiting.push(entry.request?.resumes ? entry : { ...lastContextOf(state), ...entry });
       return;
     case "answer": {
       const [question] = take(state.questions, [entry.id]);

@@ -55,6 +55,11 @@ export class EventRecords {
     return keyedId(this.agent, this.subscription, `${epoch} ${sequence} ${storedAt}`);
   }
 
+  /** True if the broker has refused this process the records when it last asked. */
+  get refused(): boolean {
+    return this.#refusedUntilMs > -Infinity;
+  }
+
   /** Creates the streams on first use. Resolves false, after a warning, if the broker does not let this process keep records. */
   async open(): Promise<boolean> {
     if (nowMs() < this.#refusedUntilMs) return false;
@@ -73,6 +78,7 @@ export class EventRecords {
     try {
       await assertCanPublish(link, written);
       await this.services.retryUntilDecided(() => store.open());
+      this.#refusedUntilMs = -Infinity;
       this.#sweep();
       return true;
     } catch (err) {

@@ -78,7 +78,8 @@ export class Executions {
     if (event.state !== "running") return undefined;
     const { attempt, lastFailed, delivery, records } = event;
     event.permit ??= this.#runtime.quarantine.admit({
-      deaths: Math.max(0, attempt - 1 - lastFailed),
+      // Without notes, each failure of the handler would pass for a death.
+      deaths: records.refused ? 0 : Math.max(0, attempt - 1 - lastFailed),
       limit: this.failures.maxDeliveries - lastFailed,
       describe: () =>
         `event ${delivery.sequence} of ${this.#topic.name} for ${records.subscription}`,
