@@ -34,6 +34,10 @@ beforeAll(async () => {
 });
 afterAll(() => site[Symbol.asyncDispose]());
 
+test("the empty queue for an entity's retries is not listed", async () => {
+  expect(await site.admin.queues.list()).toEqual([]);
+});
+
 test("failed work is listed once, and a host that starts later takes its retry, as often as the work fails", async () => {
   const { tasks } = await site.join("operator", "operator");
   const host = await site.join("host", "host");

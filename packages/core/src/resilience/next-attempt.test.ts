@@ -46,6 +46,12 @@ test.each([
   }
 });
 
+test("only work that an answer can reach waits for one", () => {
+  const asks = new MeshError("INPUT_REQUIRED", "Which shelf?");
+  expect(decide(asks, { attempt: 3, answerable: true })?.waitsFor).toBe("answer");
+  expect(decide(asks, { attempt: 3 })).toBeUndefined();
+});
+
 test("a spent budget is final unless it renews in time", () => {
   const daily = spent({ renewsAt: DAY });
   expect(decide(spent(), { accident: true })).toBeUndefined();

@@ -40,6 +40,8 @@ export interface FailedExecution {
   readonly history: readonly (Partial<Refusals> & { readonly code?: string })[];
   /** True if a caller may be waiting for the result. Such work waits for a budget only if it has a deadline after the renewal. */
   readonly awaited?: boolean;
+  /** True if `INPUT_REQUIRED` makes the work wait for a person. Other work would repeat forever, because no answer can reach it. */
+  readonly answerable?: boolean;
 }
 
 /** The next execution of work that has failed. */
@@ -81,7 +83,8 @@ export function nextAttempt(
   { now = Date.now(), random = Math.random, pace = processPace }: RetryEnvironment = {},
 ): NextAttempt | undefined {
   const { error, attempt } = failed;
-  const waitsFor = waitReasonOf(error);
+  const asks = failed.answerable === true && error.code === "INPUT_REQUIRED";
+  const waitsFor = asks ? "answer" : waitReasonOf(error);
   if (waitsFor === undefined) {
     const again = (error.retryable || failed.accident) && !isSpent(decisiveError(error));
     if (!again || attempt >= attempts) return undefined;
@@ -118,7 +121,6 @@ export function nextAttempt(
 
 /** What work that has failed with this error has to wait for. Undefined if the failure is the work's own, or if waiting cannot help. */
 export function waitReasonOf(error: MeshError): WaitReason | undefined {
-  if (error.code === "INPUT_REQUIRED") return "answer";
   const cause = decisiveError(error);
   if (cause.code === "NOT_CONNECTED" && cause.retryable) return "broker";
   if (cause.code === "TIMEOUT" && detailsOf(cause)["broker"] === true) return "broker";

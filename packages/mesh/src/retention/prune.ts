@@ -1,4 +1,4 @@
-import { MeshError, toMeshError, toMs, type Entity } from "@plexus/core";
+import { MeshError, ignoring, toMeshError, toMs, type Entity } from "@plexus/core";
 import { validateKey } from "../base/key.ts";
 import { Askers } from "../durable/questions/askers.ts";
 import type { Session } from "../session.ts";
@@ -21,6 +21,8 @@ import { limitAge, taskStreams } from "./tasks.ts";
 import { ThreadEraser } from "./threads.ts";
 
 type Job = readonly [kind: keyof Retention, name: string, work: (tally: Tally) => Promise<void>];
+
+const MAX_LETTERS = 10_000; // the limit of one list
 
 /** Implements `mesh.prune`. A failure in one store is reported, and does not stop the others from being pruned. */
 export async function prune(
@@ -56,7 +58,7 @@ export async function prune(
   return { dryRun, places };
 }
 
-/** Deletes one thread whose run has ended. Returns false if the thread does not exist. */
+/** Deletes one thread whose run has ended, and the dead letters of its runs. Returns false if the thread does not exist. */
 export async function deleteThread(
   session: Session,
   contract: Entity,
@@ -67,6 +69,12 @@ export async function deleteThread(
   await session.registry.ensureExists();
   const deleted = await new ThreadEraser(pass, contract, { deleted: 0, bytes: 0 }).delete(thread);
   if (deleted) session.audit?.record({ action: "workflow.delete", target: contract.name });
+  const { deadLetters } = session.tasks;
+  const letters = await deadLetters
+    .list({ agent: contract.name, capability: "run", limit: MAX_LETTERS })
+    .catch(ignoring("UNAUTHORIZED"));
+  for (const { id, about } of letters ?? [])
+    if (about === `thread ${thread}`) await deadLetters.discard(id).catch(ignoring("NO_TASK"));
   return deleted;
 }
 

@@ -1,8 +1,9 @@
-import { MeshError } from "@plexus/core";
-import { expect, test } from "vitest";
+import { MeshError, ignoring } from "@plexus/core";
+import { expect, test, vi } from "vitest";
 import { z } from "zod";
 import { useMeshes } from "../../../../test/support/mesh.ts";
 import { END, START, StateGraph, hostGraph, remoteGraph } from "../index.ts";
+import type { RunLetters } from "./graph-port.ts";
 
 const meshes = useMeshes();
 const patient = { timeout: 30_000 };
@@ -29,4 +30,34 @@ test("a caller gets a quick error, and a run without one waits, and then is a de
   await expect.poll(() => deadLetters.list(), patient).toMatchObject([letter]);
   await press.invoke(null, { thread });
   expect(await deadLetters.list()).toEqual([]);
+});
+
+test("a run's dead letter is stored before its failure, and is deleted with its thread", async () => {
+  const graph = new StateGraph({ page: z.number() }, { name: "bindery" })
+    .addNode("bind", () => Promise.reject(new MeshError("INPUT_REQUIRED", "Which cover?")))
+    .addEdge(START, "bind")
+    .addEdge("bind", END)
+    .compile();
+  const mesh = await meshes.join();
+  const [bindery, { deadLetters }] = [remoteGraph(mesh, graph), mesh.tasks];
+  const opened = vi.spyOn(mesh.tasks, "failedWork");
+  await hostGraph(mesh, graph);
+  const letters = opened.mock.results[0]!.value as RunLetters;
+  const store = letters.store.bind(letters);
+  const failedFirst: boolean[] = [];
+  letters.store = async (failure) => {
+    const state = await bindery.getState(failure.ref.thread).catch(ignoring("NO_RUN"));
+    failedFirst.push(state?.status === "failed");
+    return store(failure);
+  };
+  const threads: string[] = [];
+  for (const name of ["first", "second"]) {
+    await mesh.schedules.set(name, { every: "365d", graph: "bindery", input: { page: 1 } });
+    const thread = await mesh.schedules.trigger(name);
+    await expect.poll(() => bindery.getState(thread), patient).toMatchObject({ status: "failed" });
+    threads.push(thread);
+  }
+  expect(failedFirst).toEqual([false, false]);
+  await expect.poll(() => bindery.delete(threads[0]!), patient).toBe(true);
+  expect(await deadLetters.list()).toMatchObject([{ about: `thread ${threads[1]!}` }]);
 });

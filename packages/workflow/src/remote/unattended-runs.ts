@@ -62,7 +62,7 @@ export class UnattendedRuns implements Oversight {
     await this.#letters?.store({
       key: JSON.stringify([thread, run]),
       name: NAME,
-      about: `thread ${thread}`,
+      about: `thread ${thread}`, // the deletion of a thread finds its letters by this text
       ref: { thread, run },
       error: this.#plan.forgettable ? withoutWords(cause) : cause,
       attempts: attempt - before,

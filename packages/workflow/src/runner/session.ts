@@ -182,7 +182,15 @@ export class Sessions {
     const setting = { thread, host: this.#host, log, wakes };
     const driver = new Driver(stuck?.plan ?? this.#plan, run, setting);
     const lost = stuck ? lostCompensations(stuck.plan, run) : [];
-    const failedBefore = run.status === "failed" ? { run: run.run, error: run.error } : undefined;
+    const { oversight } = this.#host;
+    let reported = run.status === "failed" ? { run: run.run, error: run.error } : undefined;
+    if (log && oversight) {
+      log.beforeFailure = () => {
+        if (driver.run.error === reported?.error) return undefined;
+        reported = { run: driver.run.run, error: driver.run.error };
+        return oversight.failed(thread, driver.run);
+      };
+    }
     register(driver);
     const ignore = onAbort(log?.thread.signal, () => driver.stop(log?.thread.signal.reason));
     try {
@@ -201,10 +209,8 @@ export class Sessions {
       await driver.rest();
       const left = lost.filter((node) => driver.run.uncompensated.includes(node)).join(", ");
       if (left) this.#warn(thread, `the graph has changed, and could not undo ${left}`);
-      const [{ oversight }, { status, error, run: id }] = [this.#host, driver.run];
-      if (status === "failed") {
-        if (error !== failedBefore?.error) await oversight?.failed(thread, driver.run);
-      } else if (id === failedBefore?.run) await oversight?.continued(thread, id);
+      const { status, run: id } = driver.run;
+      if (status !== "failed" && id === reported?.run) await oversight?.continued(thread, id);
       return driver.run;
     } catch (error) {
       driver.stop(error);

@@ -64,6 +64,8 @@ export async function acquireThread<T>(
 /** Writes the events of runs, or the entries of a conversation, to an owned thread. One write is in flight at a time, and events added meanwhile form the next batch. */
 export class RunLog {
   readonly thread: OwnedThread;
+  /** Called before each write that leaves the thread failed. That write waits for the returned promise. */
+  beforeFailure: (() => Promise<void> | undefined) | undefined;
   readonly #mode: DurabilityMode;
   readonly #now: () => number;
   readonly #maxPartBytes: number;
@@ -282,6 +284,11 @@ export class RunLog {
 
   async #append(batch: readonly Uint8Array[], state: ThreadState): Promise<void> {
     try {
+      const reporting = state === "failed" ? this.beforeFailure?.() : undefined;
+      if (reporting !== undefined) {
+        await reporting;
+        this.thread.signal.throwIfAborted();
+      }
       await this.thread.append(batch, state, this.#overviewOf?.());
       this.#ahead -= sizeOf(batch);
     } catch (error) {

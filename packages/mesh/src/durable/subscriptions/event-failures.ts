@@ -63,7 +63,7 @@ export class EventFailures {
     const { metrics, log, client: instance } = this.#services.runtime;
     metrics.handlerErrors.with({ topic }).value++;
     // `maxDeliveries` applies to every error, also to one that is not `retryable`.
-    const failed = { error, accident: true, attempt, history };
+    const failed = { error, accident: true, attempt, history, answerable: true };
     const policy = { attempts: this.maxDeliveries, backoff: this.#backoff };
     const next = final ? undefined : nextAttempt(failed, Infinity, policy);
     const [code, message] = [error.code, withRootCause(error)];

@@ -138,8 +138,9 @@ export class TaskOutcome {
     }
     const { error, accident = false } = outcome;
     const { attempt, delivered } = this.#run;
+    const awaited = !isUnattended(delivered);
     const next = nextAttempt(
-      { error, accident, attempt, history: this.history(), awaited: !isUnattended(delivered) },
+      { error, accident, attempt, history: this.history(), awaited, answerable: true },
       deadlineOf(envelope) - nowMs(),
       submittedPolicy(delivered.headers?.get(RETRY)) ?? policy,
     );

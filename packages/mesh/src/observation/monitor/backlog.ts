@@ -1,4 +1,4 @@
-import { PRIORITIES, isFailedWorkAgent, isToken } from "@plexus/core";
+import { PRIORITIES, STORES_LETTERS, isFailedWorkAgent, isToken } from "@plexus/core";
 import { getMessage } from "../../transport/jetstream/broker-api.ts";
 import { nowMs } from "../../base/clock.ts";
 import { noneWithoutStream } from "../../transport/jetstream/error.ts";
@@ -34,7 +34,7 @@ export class Backlogs {
     const all = await noneWithoutStream(count(services, "*", "*"));
     if (all === undefined) return [];
     const { owner } = services.runtime.subjects;
-    if (all.total === 0 && owner && isFailedWorkAgent(owner)) return [];
+    if (all.total === 0 && owner && onlyRetries(services, owner)) return [];
     const agents = owner === undefined ? await this.#sharing(services, all.total) : [owner];
     const backlogs: Backlog[] = [];
     const asking = all.total > 0 ? await askingOf(services, new Set(agents)) : [];
@@ -63,6 +63,12 @@ export class Backlogs {
     }
     return new Set([...this.#found.agents, ...(await store.lanes()).map(({ agent }) => agent)]);
   }
+}
+
+/** True if a task stream exists only for the retries of dead letters, as that of an entity, a graph or an assistant does. */
+function onlyRetries({ runtime }: TaskServices, owner: string): boolean {
+  const roles = Object.values(runtime.trust?.directory.roles ?? {});
+  return isFailedWorkAgent(owner) || roles.some((scopes) => STORES_LETTERS + owner in scopes);
 }
 
 /** Asks the hosts which handlers wait for a person, because the broker takes their tasks for running ones. */
