@@ -140,6 +140,38 @@ it.each(["stop", "delete"] as const)(
   90_000,
 );
 
+it.each(["stop", "delete"] as const)(
+  "%s ends the jobs of a foreground colleague without a host",
+  async (end) => {
+    const mid = { tools: [{ agent: Press, background: true }, print()] };
+    const away = await host("mid", mid);
+    await (await rig.meshes.join()).host(Press, { print: work });
+    const { chat, mesh } = await open({ tools: [{ assistant: "mid" }] });
+    await chat.send(orders([ask("mid", [["press_print"], ["print"]])])).accepted;
+    await untilRuns(false, false);
+    await away.drain();
+    const ending = Promise.allSettled([chat[end]()]);
+    await untilRuns(true, true);
+    await mesh.close(); // so that no command is on its way any more
+    await ending;
+    const ofMid = conversation((await host("mid", mid)).mesh, "mid", "lead:c", ANN);
+    const openJobs = async () => (await ofMid.jobs()).filter(({ endedAt }) => !endedAt);
+    await expect.poll(openJobs, PATIENT).toEqual([]);
+    expect(runs).toHaveLength(2);
+  },
+  90_000,
+);
+
+it("a job's exception is hidden from customers by default", async () => {
+  const { chat, mesh } = await open({
+    tools: [print({ run: () => Promise.reject(new Error("Tray 9 of Bob")) })],
+  });
+  await chat.send(orders([["print"]])).result;
+  await untilJobs(chat, "failed");
+  const events = await atRest(customerConversation(mesh, "lead", "c", ANN));
+  expect(events.findLast((one) => one.type === "job")?.job.error).toBe("The tool has failed.");
+});
+
 it("a halt stops the whole tree, and all but a canceled task continues afterwards", async () => {
   const inTurn = { ...print({ background: false }), name: "bind" };
   const { mesh } = await host("mid", { tools: [print(), inTurn] });

@@ -91,13 +91,13 @@ async function bind(name: string, tool: SdkToolFields, input: Schema, site: Call
     check,
     approve:
       typeof needsApproval === "function"
-        ? async (value: unknown, told?: { readonly signal: AbortSignal }) =>
-            Boolean(await needsApproval(value, optionsOf(told!)))
+        ? async (value: unknown, scope?: { readonly signal: AbortSignal }) =>
+            Boolean(await needsApproval(value, optionsOf(scope!)))
         : Boolean(needsApproval),
-    async run(value: unknown, told: ToolContext) {
-      const returned = tool.execute!(value, optionsOf(told));
+    async run(value: unknown, scope: ToolContext) {
+      const returned = tool.execute!(value, optionsOf(scope));
       const iterate = (Object(returned) as Partial<AsyncIterable<unknown>>)[Symbol.asyncIterator];
-      const output = await (iterate ? resultOfGenerator(iterate.call(returned), told) : returned);
+      const output = await (iterate ? resultOfGenerator(iterate.call(returned), scope) : returned);
       if (tool.toModelOutput === undefined) return output;
       const result = await tool.toModelOutput({ toolCallId: call.id, input: value, output });
       site.keepFull(output ?? null);

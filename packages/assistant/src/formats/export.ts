@@ -47,8 +47,10 @@ class ExportedBranch {
   /** The message of each turn. A turn that continues another shares its message. */
   readonly #turns = new Map<string | undefined, NeutralMessage & { readonly role: "assistant" }>();
   readonly #questions = new Map<string | undefined, QuestionEntry & ConversationEntry>();
+  readonly #askedCalls = new Map<string, Call | undefined>();
   readonly #answers = new Map<string | undefined, AnswerEntry>();
-  readonly #results: ToolResultEntry[] = [];
+  /** Each result with its call. A provider may use a call's id again once a summary has replaced that call. */
+  readonly #results: [ToolResultEntry, Call | undefined][] = [];
   /** The texts of the user as the checks have left them, by {@link admissionEffect}. Null if the model may not read the text. */
   readonly #admitted = new Map<string, string | null>();
   /** The messages whose turns have not ended. */
@@ -96,22 +98,25 @@ class ExportedBranch {
         .get(turn)
         ?.steps.push({ text, calls, parts: entry.parts && [...entry.parts], isWithheld });
     },
-    question: (entry) => void this.#questions.set(entry.id, entry),
+    question: (entry) => {
+      this.#questions.set(entry.id, entry);
+      this.#askedCalls.set(entry.id, this.#calls.get(entry.call.id));
+    },
     answer: (entry) => {
       const { id, approved, reason } = entry;
       this.#answers.set(id, entry);
       const question = this.#questions.get(id);
       if (question === undefined || question.outputSchema || question.from) return;
-      const { call, held, effect = "" } = question;
+      const { held, effect = "" } = question;
       const approval = { id, approved, ...(reason && { reason }) };
-      Object.assign(this.#calls.get(call.id) ?? {}, { approval });
+      Object.assign(this.#askedCalls.get(id) ?? {}, { approval });
       if (approved && held && "message" in held)
         this.#admitted.set(
           admissionEffect(effect.slice("question.message.".length)),
           held.message.text,
         );
     },
-    "tool-result": (entry) => void this.#results.push(entry),
+    "tool-result": (entry) => void this.#results.push([entry, this.#calls.get(entry.call.id)]),
     "turn-end": ({ inputs }) => inputs.forEach((id) => this.#unanswered.delete(id)),
     job: (entry) => {
       const { job, change } = entry;
@@ -133,10 +138,9 @@ class ExportedBranch {
 
   /** Returns the messages, once all entries have been read. */
   messages(): NeutralMessage[] {
-    for (const result of this.#results)
-      Object.assign(this.#calls.get(result.call.id) ?? {}, this.#outcomeOf(result));
+    for (const [result, call] of this.#results) Object.assign(call ?? {}, this.#outcomeOf(result));
     for (const { id, guarded, approved, reason } of this.#answers.values()) {
-      const call = this.#calls.get(this.#questions.get(id)?.call.id ?? "");
+      const call = this.#askedCalls.get(id);
       const admitted = this.#admitted.get(admissionEffect(id)) ?? undefined;
       if (call && guarded && !approved && admitted !== reason) call.forModel = deniedText(admitted);
     }
@@ -164,8 +168,7 @@ class ExportedBranch {
 }
 
 /** Puts a job's whole result into the receipt of its call. Neither format has a place for the report that the model has read. */
-function outcomeOfJob(started: Json, end: JobEntry | undefined): Partial<Call> {
-  const { note: _note, open: _open, ...receipt } = started;
+function outcomeOfJob(receipt: Json, end: JobEntry | undefined): Partial<Call> {
   if (end === undefined) return { output: { ...receipt, note: STILL_OPEN } };
   const { status } = end.job;
   const { text, attachments: files } = end.change!.result!;
@@ -173,7 +176,17 @@ function outcomeOfJob(started: Json, end: JobEntry | undefined): Partial<Call> {
     return { state: "failed", output: `${endingOf(end.job)} ${text}` };
   // A call that has waited for its job has the text already.
   const hasText = typeof receipt["results"] === "string" && receipt["results"].includes(text);
+  const current = {
+    ...("note" in receipt && { note: endingOf(end.job) }),
+    ...("open" in receipt && { open: [] }),
+  };
   return {
-    output: { ...receipt, status, ...(!hasText && { result: text }), ...(files && { files }) },
+    output: {
+      ...receipt,
+      ...current,
+      status,
+      ...(!hasText && { result: text }),
+      ...(files && { files }),
+    },
   };
 }

@@ -90,6 +90,11 @@ export function stopJobs(log: Log, why: string, isMeant: (record: JobRecord) => 
   return meant.length > 0;
 }
 
+/** Cancels the jobs of a turn whose caller has stopped it while this assistant had no host. */
+export function callOffJobs(log: Log, turn: string): void {
+  stopJobs(log, "The work was called off.", ({ work }) => work!.turn === turn);
+}
+
 /** Adds an entry that changes only the owner's bookkeeping. */
 export function change(log: Log, { job }: JobRecord, to: NonNullable<JobEntry["change"]>): void {
   log.add({ type: "job", job, change: to });

@@ -20,7 +20,7 @@ import type { ConversationState } from "../log/state.ts";
 import { nextSpeaker, type RunTurn, type TurnContext, type TurnOutcome } from "../turn/context.ts";
 import { endOf } from "../turn/turn-end.ts";
 import { Effects } from "./effects.ts";
-import { afterTurnOfJobs, announceJobs } from "./job-endings.ts";
+import { afterTurnOfJobs, announceJobs, callOffJobs } from "./job-endings.ts";
 import { closeOpenCalls } from "./open-calls.ts";
 import type { OwnedLog } from "./owned-log.ts";
 import { WITHHELD } from "../log/branch.ts";
@@ -207,7 +207,10 @@ export class Session {
     if (this.#leaving && "error" in outcome && !isEnding(turn)) return;
     // An assistant that the turn works for is halted, so the turn is taken up again and waits. Or it has called the work off.
     if (isMeshError(cutBy, "HALTED")) return void log.add({ type: "takeover", lost: false });
-    if (isMeshError(cutBy, "CANCELED")) log.add({ type: "stop", id: `close ${turn.id}` });
+    if (isMeshError(cutBy, "CANCELED")) {
+      callOffJobs(log, turn.id);
+      log.add({ type: "stop", id: `close ${turn.id}` });
+    }
     if ("error" in outcome && !turn.ending && !nextSpeaker(turn))
       return this.#afterFailure(turn, outcome);
     const { lastTurn, deadLetters } = state;

@@ -3,13 +3,14 @@ import type { Mesh } from "@plexus/mesh";
 import type { z } from "zod";
 import { entriesBackwards } from "../client/backwards.ts";
 import { parse } from "../log/command-inputs.ts";
-import { costOfJobs } from "../host/job-endings.ts";
+import { callOffJobs, costOfJobs } from "../host/job-endings.ts";
 import type { HostAccess } from "../host/conversation-host.ts";
 import type { OwnedLog } from "../host/owned-log.ts";
 import type { CommandInput } from "../log/commands.ts";
 import { JOB_INPUTS, type JobCommands, type JobReading } from "../log/job-commands.ts";
 import { MAX_BATCH, resultsText } from "../log/job-words.ts";
 import { JOBS_FEATURE, hasEnded, isUnlisted, ownJobs, type JobRecord } from "../log/jobs.ts";
+import { firstPart } from "../log/running-turn.ts";
 import type { ConversationState } from "../log/state.ts";
 import { sourceOfJob } from "../team/colleague.ts";
 import { isCalledOff } from "../team/callers.ts";
@@ -75,16 +76,17 @@ export function jobHandlers(mesh: Mesh, conversationHost: HostAccess): ThreadKee
     async fetchJob(input, call) {
       const given = inputOf("fetchJob", input);
       const fetch = (log: OwnedLog) => ({ record: decide.fetch(log, given, call), ...log.state });
-      const { record, caller } = await conversationHost.decide(call, fetch);
-      // The job of this whole conversation may have been stopped while this assistant had no host.
-      const isInherited =
-        caller?.jobDepth !== undefined &&
-        record &&
-        !given.begins &&
-        record.job.askedAt < servingSince;
-      if (!isInherited || !(await isCalledOff(mesh, call.thread, caller))) return record;
+      const { record, caller, turn } = await conversationHost.decide(call, fetch);
+      if (!record || given.begins || record.job.askedAt >= servingSince) return record;
+      // The job of this whole conversation, or the turn that has asked it, may have been stopped while this assistant had no host.
+      const isJob = caller?.jobDepth !== undefined;
+      const startedIn = record.work!.turn;
+      const first = turn?.id === startedIn ? firstPart(turn).inputs[0] : undefined;
+      const asking = first?.type === "message" ? first.caller : undefined;
+      if (!(await isCalledOff(mesh, call.thread, isJob ? caller : asking))) return record;
       return conversationHost.decide(call, (log) => {
-        if (log.state.jobs) decide.close(log);
+        if (!isJob) callOffJobs(log, startedIn);
+        else if (log.state.jobs) decide.close(log);
         return fetch(log).record;
       });
     },

@@ -17,12 +17,12 @@ import { remoteWorkOf, type JobRecord } from "../log/jobs.ts";
 import { readState } from "../log/state.ts";
 import { haltOf, onHalt } from "../team/callers.ts";
 import { lacksRight } from "../team/rights-check.ts";
+import { endRemoteWork } from "../team/work-below.ts";
 import { evalLimitsOf } from "../turn/setting.ts";
 import { followAssistant } from "./assistant-job.ts";
 import { runJobCall } from "./job-call.ts";
 import { JobLink, isPermanent, persistently, postponement } from "./link.ts";
 import { bounded, failure, type Finish } from "./outcomes.ts";
-import { endRemoteWork } from "./remote-work.ts";
 import type { JobAddress, JobServices } from "./tools.ts";
 
 /** A tool's result that the conversation has not taken within this time is recorded in the task, so that a drain does not lose it. */

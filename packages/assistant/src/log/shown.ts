@@ -2,7 +2,7 @@ import type { ConversationEntry } from "@plexus/core";
 
 /** The parts of a conversation that its customers get only if the assistant shows them. Staff and your own code get all of them. */
 export interface AssistantShow {
-  /** The text of an exception that a tool or the `instructions` have thrown, without passwords and keys. Default true. */
+  /** The text of an exception that a tool or the `instructions` have thrown, without passwords and keys. Default true, for jobs false. */
   readonly exceptions?: boolean;
   /** The dollars and tokens of replies and turns. Default true. */
   readonly cost?: boolean;

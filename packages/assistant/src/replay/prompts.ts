@@ -190,9 +190,9 @@ export function inertTool({
 /** A stand-in memory for a replay: it offers the memory's tools and supplies the recorded facts, but has no store. */
 function recordedMemory(name: string, { briefing }: Prefix): Memory {
   const storeless = memoryNamed({ state: () => undefined }, name);
-  const told = {
+  const briefings = {
     briefing: async () => briefing?.text ?? "",
     fullBriefing: async () => (briefing?.isFull ? briefing.text : undefined),
   };
-  return { about: (id, options) => Object.assign(storeless.about(id, options), told) };
+  return { about: (id, options) => Object.assign(storeless.about(id, options), briefings) };
 }

@@ -145,7 +145,7 @@ async function readFacts(
 ): Promise<Recording["facts"]> {
   const memories = new Map<string, string | undefined>();
   /** For each assistant that answered in the conversation: its memory's name, and the ids of the facts that its prompts included. */
-  const told = new Map<string, { readonly memory: string; readonly ids: Set<string> }>();
+  const factsBySpeaker = new Map<string, { readonly memory: string; readonly ids: Set<string> }>();
   let speaker = assistant;
   for (const { event } of entries) {
     if (event.type === "turn-start") speaker = event.speaker ?? assistant;
@@ -154,12 +154,12 @@ async function readFacts(
     if (body) memories.set(digest, body.memory);
     const name = memories.get(digest);
     if (briefing === undefined || name === undefined) continue;
-    const ids = told.get(speaker)?.ids ?? new Set<string>();
+    const ids = factsBySpeaker.get(speaker)?.ids ?? new Set<string>();
     for (const { id } of briefing.facts) ids.add(id);
-    told.set(speaker, { memory: name, ids });
+    factsBySpeaker.set(speaker, { memory: name, ids });
   }
   const facts: Record<string, Recording["facts"][string]> = {};
-  for (const [name, { memory: stored, ids }] of told) {
+  for (const [name, { memory: stored, ids }] of factsBySpeaker) {
     const about = { memory: memoryNamed(mesh, stored), assistant: { name }, conversation };
     const kept = await factsOf(about)!
       .list()

@@ -120,8 +120,8 @@ export class Colleague {
 /** The name of the tool that asks an assistant. */
 export const askTool = (assistant: string): string => `ask_${assistant}`;
 
-/** Cancels the work of an assistant that was called as a tool, on one message or on all messages of a turn, begun or not. */
-export async function withdraw(source: Source, asked: string): Promise<void> {
+/** Cancels the work of an assistant that was called as a tool, on one message, begun or not. */
+async function withdraw(source: Source, asked: string): Promise<void> {
   await awaitCancellation(source.sendCommand("stop", { asked }));
 }
 

@@ -18,10 +18,11 @@ import type { TurnContext } from "../turn/context.ts";
 import { screened } from "../turn/reason.ts";
 import { capabilityTools, type TeamTool } from "./capabilities.ts";
 import { recordedChoice } from "./chosen.ts";
-import { Colleague, askTool, askedBy, deleteAsked, sourceOfJob, withdraw } from "./colleague.ts";
+import { Colleague, askTool, askedBy, deleteAsked, sourceOfJob } from "./colleague.ts";
 import { LiveAgent } from "./live-agent.ts";
 import { transferTools } from "./transfer.ts";
 import { awaitCancellation, isCanceled } from "./waiting.ts";
+import { stopAsked, withWorkBelow } from "./work-below.ts";
 
 /** Maximum number of cached live agents. A function in `tools` may name a different agent for each customer. */
 const MAX_LIVE_AGENTS = 1_000;
@@ -90,9 +91,9 @@ export class Team {
     const end = (name: string) => {
       const source = askedBy(this.#mesh, context, name);
       // A message may have been on its way while the conversation was deleted.
-      return state.turn === turn
-        ? withdraw(source, turn.id)
-        : awaitCancellation(deleteAsked(source));
+      return awaitCancellation(
+        state.turn === turn ? stopAsked(source, turn.id) : deleteAsked(source),
+      );
     };
     await Promise.all([...names].filter((name) => open.has(askTool(name))).map(end));
   }
@@ -100,7 +101,8 @@ export class Team {
   /** Deletes a deleted conversation's conversations with other assistants: this team's colleagues, and `others`. */
   async deleted(thread: string, command: string, others: readonly string[]): Promise<void> {
     const names = [...new Set([...this.colleagues, ...others])];
-    await Promise.all(names.map((name) => deleteAsked(this.#askedIn(thread, name), command)));
+    const asked = names.map((name) => this.#askedIn(thread, name));
+    await Promise.all(asked.map((one) => withWorkBelow(one, deleteAsked(one, command), "delete")));
   }
 
   /** Forwards an answer to the colleague that raised the question. A user's reason first passes this assistant's checks. */

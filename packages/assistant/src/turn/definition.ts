@@ -106,7 +106,7 @@ export class DefinitionRecorder {
   }
 
   #watching(memory: LoopMemory | undefined): LoopMemory | undefined {
-    const told = <Text extends string | undefined>(text: Text, isFull: boolean): Text => {
+    const recordBriefing = <Text extends string | undefined>(text: Text, isFull: boolean): Text => {
       if (text !== undefined)
         this.#add({ briefing: text ? withoutTexts(text, isFull) : undefined });
       return text;
@@ -114,8 +114,9 @@ export class DefinitionRecorder {
     return (
       memory && {
         tools: (options) => memory.tools(options),
-        briefing: async (request, use) => told(await memory.briefing(request, use), false),
-        fullBriefing: async (use) => told(await memory.fullBriefing?.(use), true),
+        briefing: async (request, use) =>
+          recordBriefing(await memory.briefing(request, use), false),
+        fullBriefing: async (use) => recordBriefing(await memory.fullBriefing?.(use), true),
       }
     );
   }

@@ -56,8 +56,8 @@ export function draftWriter(setting: TurnSetting, ids: StepIds): DraftWriter {
     return { ...piece, id: shown.get(piece.id)!, ...tool?.labels };
   };
   return (piece) => {
-    const told = typeof piece === "string" ? piece : forReaders(piece);
-    if (told !== undefined) write(told);
+    const visible = typeof piece === "string" ? piece : forReaders(piece);
+    if (visible !== undefined) write(visible);
   };
 }
 
