@@ -1,8 +1,9 @@
 import { jetstreamManager } from "@nats-io/jetstream";
 import { sleep } from "@plexus/core";
-import { expect, test } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
 import { plexus } from "../../../../test/support/cli.ts";
 import { silent, useMeshes } from "../../../../test/support/mesh.ts";
+import { Pass } from "./pass.ts";
 
 const t = useMeshes();
 const intent = "pack";
@@ -32,4 +33,19 @@ test("a prune deletes the names of free locks and leases, and their fencing toke
     second.token,
   ]);
   expect(complaints).toEqual([]);
+});
+
+test("a prune of locks keeps the halts, which are stored among the leases", async () => {
+  const mesh = await t.join();
+  await (await mesh.lease("import")).release();
+  await mesh.halt("desk");
+  const { streams } = await jetstreamManager(await t.nats());
+  const query = { last_by_subj: `$KV.${t.name}-leases.halts` };
+  const halts = async () => (await streams.getMessage(`KV_${t.name}-leases`, query))?.string();
+  await expect.poll(halts, { timeout: 30_000 }).toContain("desk");
+  const allOld = { cutoff: Infinity, bytes: 0, first: 0, last: 0 };
+  const spy = vi.spyOn(Pass.prototype, "aged").mockResolvedValue(allOld);
+  onTestFinished(() => spy.mockRestore());
+  expect((await mesh.prune({ locks: "1h" })).places).toMatchObject([{ deleted: 1 }]);
+  expect(await halts()).toContain("desk");
 });

@@ -23,6 +23,7 @@ export async function pruneLocks(pass: Pass, ageMs: number, tally: Tally): Promi
       if (message === undefined || message.storedAt > aged.cutoff) break;
       const { subject, sequence, storedAt, data } = message;
       next = sequence + 1;
+      if (subject === `$KV.${bucket}.halts`) continue; // the key of `HaltArchive`, which is no lease
       const record = decodeRecord(data);
       const isFree = record
         ? isAbandoned(storedAt, record.ttlMs, aged.cutoff)
