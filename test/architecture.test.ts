@@ -145,7 +145,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     pbft: ["wire"],
     loop: ["media", "json", "base"],
     media: ["json", "base"],
-    replay: ["json", "wire", "base"],
+    replay: ["contracts", "json", "wire", "base"],
     shards: ["placement", "base"],
     placement: ["base"],
     wire: ["base"],

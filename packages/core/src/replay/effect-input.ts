@@ -1,5 +1,7 @@
 import { hash } from "node:crypto";
+import { closest } from "../base/closest.ts";
 import { MeshError, quote } from "../base/errors.ts";
+import { warnOfIgnoredOption } from "../contracts/unknown-options.ts";
 import { canonicalJson } from "../json/canonical-json.ts";
 import { toJson } from "../json/to-json.ts";
 import { fingerprint } from "../wire/fingerprint.ts";
@@ -51,14 +53,17 @@ export function inputDigest(
   throw new MeshError("INVALID_INPUT", text);
 }
 
-/** Checks the third argument of `effect`, and returns the hash of its input, if it has one. */
+/** Returns the hash of an effect's input, if it has one. Other options get only a warning, because earlier releases have ignored them. */
 export function checkEffectOptions(name: string, options: EffectOptions): string | undefined {
-  if (
-    typeof options === "object" &&
-    options !== null &&
-    Object.keys(options).every((key) => OPTIONS.has(key))
-  )
-    return inputDigest(name, options);
-  const text = `The third argument of the effect ${quote(name)} must be { input }, and not ${quote(options)}.`;
-  throw new MeshError("INVALID_INPUT", text);
+  if (typeof options !== "object" || options === null) {
+    warnOfIgnoredOption("The third argument of an effect must be { input }.");
+    return undefined;
+  }
+  for (const key of Object.keys(options)) {
+    if (OPTIONS.has(key)) continue;
+    const text = `An effect has no option ${quote(key)}. It takes { input }.`;
+    if (closest(key, ["input"])) throw new MeshError("INVALID_INPUT", text);
+    warnOfIgnoredOption(text);
+  }
+  return inputDigest(name, options);
 }

@@ -118,9 +118,9 @@ export class EffectReplay {
     name: string,
     run: (key: string) => T | Promise<T>,
     carryOut: (effect: NewEffect) => Promise<unknown>,
-    options: EffectOptions = {},
+    options?: EffectOptions,
   ): Promise<T> {
-    const active = this.#begin(name, options);
+    const active = this.#begin(name, options ?? {});
     const { call } = active;
     try {
       const entry = await (call.identified = this.#identify(active));

@@ -34,10 +34,12 @@ export class Matching {
   readonly #unrecorded = new Set<string>();
   /** For the names of parallel model calls: whether their prompts have turned out to be the same as in the earlier execution. */
   readonly #prompts = new Map<string, "same" | "changed">();
-  /** The prompts that have found their own record, or have begun as new work. Their later effects take no record of another prompt. */
+  /** The prompts that have found their own record, or have begun as new work. In a pool, they take no record of another prompt. */
   readonly #settled = new Set<string>();
   /** The records that a call with the same prompt has come for. */
   readonly #wanted = new Set<Entry>();
+  /** For the prompt of a tool loop that has failed before: the effect that failed, and the prompts of the loops that came after it. */
+  readonly #failed = new Map<string, { name: string; later: Set<string | undefined> }>();
   readonly #atPlace = new Map<string, Active[]>();
 
   constructor(replay: Replay) {
@@ -68,11 +70,35 @@ export class Matching {
   async #byPrompt(active: Active, place: Place): Promise<Entry | undefined> {
     const found = this.#recognise(active, place);
     const placed = found?.taken ? undefined : found;
+    this.#noteFailure(active, place);
     const entry =
       (await this.#ofSamePrompt(active, place, placed)) ??
       (await this.#ofOtherPrompt(active, place, placed));
     if (entry === undefined || hasSamePrompt(entry, active)) this.#settled.add(promptOf(active)!);
     return entry;
+  }
+
+  /** In sequential code, a use of a name has failed if it has no result although later uses have records. Those belong to other loops. */
+  #noteFailure(active: Active, place: Place): void {
+    const { records, calls } = this.#replay;
+    const { name, use } = active;
+    const prompt = promptOf(active)!;
+    if (this.#failed.get(prompt)?.name === name) this.#failed.delete(prompt); // another loop has the same prompt
+    const own = records.ofUse(name, place, use);
+    if (calls.parallel || active.detached || own?.result) return;
+    const named = records.named(name, place);
+    const later = new Set<string | undefined>();
+    for (const { origin, taken } of named) {
+      const { use: other = 0, parallel } = origin!;
+      if (other === use && taken) return;
+      if (other > use && !taken && !parallel) later.add(promptOf(origin));
+    }
+    later.delete(promptOf(own?.origin));
+    if (later.size > 0) this.#failed.set(prompt, { name, later });
+  }
+
+  #isOfLaterLoop({ origin }: Entry, active: Active): boolean {
+    return this.#failed.get(promptOf(active)!)?.later.has(promptOf(origin)) === true;
   }
 
   /** Claims the record of the same prompt, or else the only one whose prompt differs just in dates and times. */
@@ -86,6 +112,7 @@ export class Matching {
     const own = exact ?? (alike.length === 1 ? alike[0] : undefined);
     if (own === undefined || own.taken) return undefined;
     if (exact) this.#wanted.add(own);
+    else if (this.#isOfLaterLoop(own, active)) return undefined;
     if (calls.parallel || active.detached || own.origin!.parallel) {
       getOrInsert(this.#prompts, nameKey(name, place), () => "same" as const);
       // Another branch may have the same prompt, or be about another date, so that branch gets time to claim the record.
@@ -103,7 +130,8 @@ export class Matching {
     const key = nameKey(active.name, place);
     if (this.#hasBareRecords(active, place))
       return this.#byPlace(active, place, ({ origin }) => origin?.input === undefined);
-    const isFree = (entry: Entry): boolean => !entry.taken && !this.#wanted.has(entry);
+    const isFree = (entry: Entry): boolean =>
+      !entry.taken && !this.#wanted.has(entry) && !this.#isOfLaterLoop(entry, active);
     const other = placed ?? records.named(active.name, place).find(isFree);
     const isSettled = this.#settled.has(promptOf(active)!);
     if (other === undefined || (isSettled && !placed)) return undefined;

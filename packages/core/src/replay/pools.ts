@@ -31,6 +31,9 @@ interface Siblings {
   seen?: "company" | "nothing";
 }
 
+/** After this many holds in vain, a replay stops holding calls that look sequential. Otherwise each item of a loop would take 2 s. */
+const MAX_VAIN_HOLDS = 2;
+
 /** Whether a replay also stops where parallel loops may be either independent or the workers of a pool. */
 function isStrict(): boolean {
   const setting = process.env["PLEXUS_STRICT_REPLAY"] || "0";
@@ -52,6 +55,8 @@ export class Pools {
   readonly #siblings = new Map<Call | undefined, Siblings>();
   /** The turns of the event loop in which a pool has started several calls. No I/O lies between them, so their order is fixed. */
   readonly #inStep = new Set<number>();
+  /** The name of each call that was held back without another call arriving. */
+  readonly #heldInVain: string[] = [];
   readonly #watchers = new Set<(arrived: Active) => void>();
 
   constructor(calls: Calls, records: Records) {
@@ -128,13 +133,23 @@ export class Pools {
       recorded.filter(({ origin }) => !origin!.parallel || origin!.after === after).length < 2;
     if (isAlone && this.#watchers.size > 0) siblings.seen ??= "company";
     if (siblings.seen === "nothing" || (siblings.seen && isAlone)) return undefined;
+    const vain = this.#heldInVain;
+    if (
+      vain.length >= MAX_VAIN_HOLDS &&
+      (isAlone || (vain.includes(name) && !this.#calls.parallel))
+    )
+      return undefined;
     return new Promise((resolve) => {
       const end = (): void => {
         cancel();
         this.#watchers.delete(watcher);
         resolve();
       };
-      const cancel = afterTicks(BRANCH_WAIT_MS, () => ((siblings.seen = "nothing"), end()));
+      const cancel = afterTicks(BRANCH_WAIT_MS, () => {
+        siblings.seen = "nothing";
+        vain.push(name);
+        end();
+      });
       const watcher = (other: Active): void => {
         if (other.name !== name && !isAlone) return;
         siblings.seen ??= "company";

@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { forPrompt } from "@plexus/core";
-import { describe, expect, test } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import { z } from "zod";
 import { StateGraph } from "../graph/graph.ts";
 import { END, START } from "../model/command.ts";
@@ -52,7 +52,7 @@ describe.concurrent("a replay", () => {
     expect(await result).toEqual(["a1", "b1", "c2"]);
   });
 
-  test.each([{ input: undefined }, { input: () => 1 }, { id: 7 }])(
+  test.each([{ input: undefined }, { input: () => 1 }, { inputs: 7 }])(
     "refuses the options %o",
     async (options) => {
       await expect(replayed((ctx) => book(ctx, "a", options))).rejects.toMatchObject({
@@ -68,6 +68,31 @@ describe.concurrent("a replay", () => {
       ),
     );
     expect(await result).toEqual(["b1", "a1"]);
+  });
+
+  test.each([
+    ["Oslo", "Lima"],
+    ["on 2031-05-01", "on 2031-05-02"],
+  ])("gives the failed tool loop %s no record of the next one, %s", async (a, b) => {
+    const result = replayed((ctx, isFirst) =>
+      inTurn("ab", async (item) => {
+        const prompt = forPrompt(item === "a" ? a : b);
+        const ask = () => (isFirst && item === "a" ? Promise.reject(new Error("down")) : item);
+        const answer = await ctx.effect("ask", ask, prompt).catch(() => undefined);
+        return answer && answer + (await book(ctx, item, prompt));
+      }),
+    );
+    expect(await result).toEqual(["aa2", "bb1"]);
+  });
+
+  test("does not look for a pool again at each item of a sequential loop", async () => {
+    const result = replayed((ctx) =>
+      inTurn("a".repeat(200), async (item) => {
+        await ctx.effect("look", () => item);
+        return new Promise((done) => setImmediate(() => done(book(ctx, item))));
+      }),
+    );
+    expect(await result).toEqual(Array.from({ length: 200 }, () => "a1"));
   });
 
   test("keeps the answers to prompts that change in every execution, where their place is certain", async () => {
@@ -115,4 +140,10 @@ describe.concurrent("a replay", () => {
     );
     expect(await result).toEqual(["a1", "b1"]);
   });
+});
+
+test("an effect ignores an unknown option with a warning", async () => {
+  using warn = vi.spyOn(process, "emitWarning").mockReturnValue();
+  expect(await replayed((ctx) => book(ctx, "a", { retries: 3 }))).toBe("a1");
+  expect(warn).toHaveBeenCalledWith(expect.stringContaining("retries"), expect.anything());
 });
