@@ -135,6 +135,15 @@ export class Matching {
     const other = placed ?? records.named(active.name, place).find(isFree);
     const isSettled = this.#settled.has(promptOf(active)!);
     if (other === undefined || (isSettled && !placed)) return undefined;
+    const mayBePooled = active.detached || placed?.origin?.detached;
+    if (placed && mayBePooled && !calls.parallel && this.#prompts.get(key) === "same") {
+      // No calls have overlapped yet. In a pool, another worker's call arrives during the wait. Otherwise the prompt has changed.
+      if (isSettled || records.named(active.name, place).some(({ origin }) => origin!.parallel))
+        return undefined;
+      await order.untilTaken(placed);
+      this.#replay.demandActive();
+      return !this.#replay.calls.parallel && isFree(placed) ? take(placed) : undefined;
+    }
     const isNewItem = (): boolean => isSettled || this.#prompts.get(key) === "same";
     if (other.origin?.parallel) await order.untilIdle();
     const mayHaveMoved = pools.mayHaveMoved(active);

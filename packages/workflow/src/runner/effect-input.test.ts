@@ -37,6 +37,10 @@ async function inTurn<T>(items: string, work: (item: string) => Promise<T>): Pro
 const book = (ctx: NodeContext, item: string, options?: object) =>
   ctx.effect("book", () => item + ctx.attempt, options);
 
+/** Calls `work` as a library does, so that its stack trace does not lead to the node. */
+const detached = <T>(work: () => Promise<T>) =>
+  new Promise<T>((done) => setImmediate(() => done(work())));
+
 describe.concurrent("a replay", () => {
   test("finds records by their input when the list has changed", async () => {
     const result = replayed((ctx, isFirst) =>
@@ -85,11 +89,30 @@ describe.concurrent("a replay", () => {
     expect(await result).toEqual(["aa2", "bb1"]);
   });
 
+  test("keeps the answer to a changed prompt after an unchanged one in callbacks", async () => {
+    const result = replayed((ctx) =>
+      inTurn("ab", (item) =>
+        detached(() => book(ctx, item, forPrompt(item === "a" || ctx.attempt))),
+      ),
+    );
+    expect(await result).toEqual(["a1", "b1"]);
+  });
+
+  test("gives a worker's second prompt no record of a slower worker in callbacks", async () => {
+    const result = replayed(async (ctx, isFirst) => {
+      const worker = (items: string) =>
+        detached(() => inTurn(items, (item) => book(ctx, item, forPrompt(item))));
+      if (isFirst) return inTurn("ax", worker);
+      return (await Promise.all([worker("ab"), sleep(100, "x").then(worker)])).flat();
+    });
+    expect(await result).toEqual(["a1", "b2", "x1"]);
+  });
+
   test("does not look for a pool again at each item of a sequential loop", async () => {
     const result = replayed((ctx) =>
       inTurn("a".repeat(200), async (item) => {
         await ctx.effect("look", () => item);
-        return new Promise((done) => setImmediate(() => done(book(ctx, item))));
+        return detached(() => book(ctx, item));
       }),
     );
     expect(await result).toEqual(Array.from({ length: 200 }, () => "a1"));
@@ -135,9 +158,7 @@ describe.concurrent("a replay", () => {
   });
 
   test("continues sequential effects that are called from callbacks", async () => {
-    const result = replayed((ctx) =>
-      inTurn("ab", (item) => new Promise((done) => setImmediate(() => done(book(ctx, item))))),
-    );
+    const result = replayed((ctx) => inTurn("ab", (item) => detached(() => book(ctx, item))));
     expect(await result).toEqual(["a1", "b1"]);
   });
 });
