@@ -88,3 +88,10 @@ test("thousands of pieces of work are retried rarely in an outage, and a few pro
   expect(many.lateS).toBeLessThan(300);
   expect(outage(20).lateS).toBeLessThan(30);
 });
+
+test("the retries of a backlog come in batches", () => {
+  const given = { history: [{ postponed: 1, since: 0 }], pace: new RetryPace() };
+  const times = Array.from({ length: 2_000 }, (_, index) => 60_000 + index);
+  const due = times.map((now) => now + decide(open, { ...given, now })!.delayMs);
+  expect(new Set(due.slice(1_000)).size).toBeLessThan(50);
+});

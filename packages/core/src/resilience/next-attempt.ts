@@ -8,6 +8,8 @@ const POLL = { firstMs: 1_000, maxMs: 300_000, factor: 4 };
 const BUDGET_POLL = { firstMs: 2_000, maxMs: 60_000 };
 /** A paced pause is at most this multiple of the time waited so far, so that a short outage does not delay a backlog for minutes. */
 const PACED_GROWTH = 8;
+/** Paced pauses end at multiples of this time, because retries that run together share their round trips to the broker. */
+const BATCH_MS = 2_000;
 const PAST_MS = 50; // schedule just after the deadline, since a check just before it would be cut off
 
 /** What postponed work waits for. `provider` stands for an open breaker or an outage, and `capacity` for any other temporary refusal. */
@@ -93,11 +95,11 @@ export function nextAttempt(
   }
   const refusals = countRefusal(failed, waitsFor, now);
   const { postponed, since } = refusals;
-  const paced = (ms: number, mostMs: number): number =>
-    Math.max(
-      ms,
-      Math.ceil(Math.min(pace.add(now), PACED_GROWTH * (now - since), mostMs) * (1 - random() / 4)),
-    );
+  const paced = (ms: number, mostMs: number): number => {
+    const spreadMs =
+      Math.min(pace.add(now), PACED_GROWTH * (now - since), mostMs) * (1 - random() / 4);
+    return Math.max(ms, Math.ceil(Math.floor((now + spreadMs) / BATCH_MS) * BATCH_MS - now));
+  };
   if (waitsFor === "answer") {
     // An answer normally wakes the work. Also poll with back-off, in case the wake-up is lost.
     const delayMs = Math.max(0, Math.min(backoffMs(POLL, postponed), leftMs + PAST_MS));

@@ -72,6 +72,11 @@ export function onlyAsks(run: RunState): boolean {
   return outstanding(run).every((effect) => effect.type === "timer" && asking.has(effect.task));
 }
 
+/** True if a waiting run has a timer although no node has asked to wait, so that it only pauses between attempts. */
+export function onlyBacksOff(run: RunState): boolean {
+  return wakesAt(run) < Infinity && Array.from(waitingTasks(run)).length === 0;
+}
+
 /** When the run next continues by itself, in ms since the epoch. Infinity if only an answer or an event can wake it. */
 export function wakesAt(run: RunState): number {
   const times = outstanding(run).map((effect) => (effect.type === "timer" ? effect.until : 0));

@@ -22,6 +22,8 @@ interface Waits {
   readonly waitMs: number;
   /** Set if the sender does not need a quick error: it only starts the run, or is the run's own task. */
   readonly caller?: "none";
+  /** Set if the sender waits by itself while the run pauses between attempts. The owner then replies at once, with `pauseMs`. */
+  readonly pauses?: true;
   readonly durability?: DurabilityMode;
   readonly watcher?: Watcher;
   /** The concurrency limits in which the waiting caller holds a slot. Nodes pass them on to their tasks, to detect deadlocks. */
@@ -68,6 +70,8 @@ export interface RunStatusReply {
   readonly run: string;
   /** Set if the run is executing and one of its nodes is waiting for a model. */
   readonly receiving?: true;
+  /** The time until the next attempt of a node. Only a sender that has set `pauses` gets it. */
+  readonly pauseMs?: number;
   readonly output?: unknown;
   readonly interrupts: readonly Interrupt[];
   /** Set if the output and interrupts are too large for a message. The caller reads them from the thread's records. */

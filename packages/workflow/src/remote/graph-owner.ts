@@ -266,6 +266,10 @@ export class GraphOwner implements ThreadKeeper {
       const rested = await Promise.race([pending.result, late.promise]);
       const asked = rested !== undefined && (rested.interrupts.length > 0 || rested.paused);
       const asleep = rested?.until !== undefined && !asked;
+      if (asleep && waits.pauses && rested.backsOff) {
+        const pauseMs = Math.max(0, rested.until - Date.now());
+        return { status: "running", run: rested.run, interrupts: [], pauseMs };
+      }
       if (asleep) await late.promise; // the run will wake by itself, and the caller polls again
       if (!asleep && rested !== undefined) return this.#reply(rested);
       if (pending.run === "") this.#forget(pending);

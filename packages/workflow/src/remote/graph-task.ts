@@ -58,8 +58,13 @@ export function graphTask<Input, Output>(
   graph: CompiledGraph<Input, Output>,
 ): (input: Input, context: TaskContext) => Promise<Output> {
   const remote = remoteGraph(mesh, graph);
-  const follow = async (input: Input, id: string, wasReported: Reported): Promise<Output> => {
+  const follow = async (
+    input: Input,
+    { id, signal }: TaskContext,
+    wasReported: Reported,
+  ): Promise<Output> => {
     const thread = taskThread(id);
+    const options = { thread, ...(signal && { detach: signal }) };
     const look = () =>
       remote.getState(thread).catch((error: unknown) => {
         if (isMeshError(error, "NO_RUN")) return undefined;
@@ -71,8 +76,8 @@ export function graphTask<Input, Output>(
     }
     const again = before?.status === "failed" && (await wasReported(before.checkpoint));
     const running = again
-      ? remote.invoke(null, { thread, id: `${id}.${before.checkpoint}` })
-      : remote.invoke(input, { thread, id });
+      ? remote.invoke(null, { ...options, id: `${id}.${before.checkpoint}` })
+      : remote.invoke(input, { ...options, id });
     const run = await running.catch(async (error: unknown) => {
       if (!isMeshError(error) || isUnreachable(error)) throw error;
       const { status, checkpoint = 0 } = (await look()) ?? {};
@@ -97,12 +102,12 @@ export function graphTask<Input, Output>(
     throw new MeshError("INVALID_INPUT", text);
   };
   const handler = async (input: Input, context: TaskContext): Promise<Output> => {
-    const { id, signal } = context;
+    const { signal } = context;
     const wasReported = reportedBefore(context);
     await runningHandler.followsRun(remote.name);
     for (;;) {
       try {
-        return await follow(input, id, wasReported);
+        return await follow(input, context, wasReported);
       } catch (error) {
         if (!isUnreachable(error)) throw error;
         await sleep(PAUSE_MS, signal); // the signal fires at the deadline of the task or call

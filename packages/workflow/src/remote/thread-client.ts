@@ -52,6 +52,7 @@ const WAIT_MS = 10_000; // after this long, the owner replies that the run is st
 const UNOWNED_MS = 20_000; // how long a thread may be without an owner
 const GIVE_UP_MS = 60_000; // how long calls may fail before the caller gets the last failure
 const PAUSE_MS = 100;
+const MAX_PAUSE_MS = 60_000; // a task learns within this time that its pausing run was canceled
 const CANCEL_MS = 5_000; // how long a caller that gives up waits for the run to be canceled
 const UNBOUNDED: Bounds = { untilMs: Infinity };
 
@@ -137,19 +138,29 @@ export class ThreadClient {
     bounds: Bounds,
     watcher: Watcher | undefined,
   ): Promise<RunStatusReply> {
-    const id = newId();
+    const [id, beganMs] = [newId(), now()];
+    const { signal, detach, untilMs } = bounds;
+    // An open request is resent twice a second, which is too costly for the thousands of tasks that wait through an outage.
+    const pauses = callerOf(thread).caller && detach && !signal && !watcher && untilMs === Infinity;
     for (;;) {
       const message = {
+        ...(pauses && { pauses: true as const }),
         waitMs: waitMs(thread, bounds),
         ...heldLimits(),
         ...callerOf(thread),
         ...(run && { run }),
         ...(watcher && { watcher }),
       };
-      const reply = await this.#orCancel(thread, run, bounds.signal, () =>
+      const reply = await this.#orCancel(thread, run, signal, () =>
         this.tell(thread, "wait", message, id, bounds),
       );
       if (reply.status !== "running") return reply;
+      if (reply.pauseMs === undefined) continue;
+      const mostMs = Math.min(WAIT_MS + now() - beganMs, MAX_PAUSE_MS);
+      const leftMs = reply.pauseMs + PAUSE_MS;
+      // The pause is cut into equal parts, because a request shortly before its end would keep the run in memory.
+      const partMs = leftMs / Math.ceil(leftMs / mostMs);
+      await sleep(partMs, detach).catch(() => undefined); // the next command reports the abort
     }
   }
 

@@ -1,8 +1,8 @@
-import { MeshError, ignoring } from "@plexus/core";
+import { MeshError, agent, ignoring } from "@plexus/core";
 import { expect, test, vi } from "vitest";
 import { z } from "zod";
 import { useMeshes } from "../../../../test/support/mesh.ts";
-import { END, START, StateGraph, hostGraph, remoteGraph } from "../index.ts";
+import { END, START, StateGraph, graphTask, hostGraph, remoteGraph, taskThread } from "../index.ts";
 import type { RunLetters } from "./graph-port.ts";
 
 const meshes = useMeshes();
@@ -61,3 +61,25 @@ test("a run's dead letter is stored before its failure, and is deleted with its 
   await expect.poll(() => bindery.delete(threads[0]!), patient).toBe(true);
   expect(await deadLetters.list()).toMatchObject([{ about: `thread ${threads[1]!}` }]);
 });
+
+test("a task keeps no request open while its run is postponed, and still learns that the run was canceled", async () => {
+  const graph = new StateGraph({ page: z.number() }, { name: "binder" })
+    .addNode("bind", () => {
+      throw new MeshError("BREAKER_OPEN", "no", { details: { retryAfterMs: 600_000 } });
+    })
+    .addEdge(START, "bind")
+    .compile();
+  const page = z.object({ page: z.number() });
+  const Shop = agent("shop", {
+    capabilities: { bind: { input: page, output: page, durable: true } },
+  });
+  const [mesh, nats] = [await meshes.join(), await meshes.nats()];
+  const waits = nats.subscribe(`${meshes.name}.rpc.workflow-binder.wait.>`);
+  await hostGraph(mesh, graph);
+  await mesh.host(Shop, { bind: graphTask(mesh, graph) });
+  const task = await mesh.submit(Shop, "bind", { page: 1 });
+  await expect.poll(() => waits.getReceived(), patient).toBeGreaterThan(0);
+  await remoteGraph(mesh, graph).cancel(taskThread(task.id));
+  await expect.poll(() => task.status(), patient).toMatchObject({ state: "canceled" });
+  expect(waits.getReceived()).toBeLessThan(15); // an open request is sent more than 20 times
+}, 90_000);

@@ -76,4 +76,6 @@ export interface RunResult<Output> {
   readonly paused?: readonly string[];
   /** If the run also has a timer: when it continues by itself, in ms since the epoch. */
   readonly until?: number;
+  /** @internal Set if the run only pauses between attempts of its nodes, so that no answer or event wakes it before `until`. */
+  readonly backsOff?: true;
 }

@@ -118,6 +118,7 @@ export class InFlightCommands {
 
   /** Cancels commands whose callers have run out of time. */
   tick(now: number): void {
+    if (this.#executions.size === 0) return;
     for (const execution of this.#executions) {
       if (execution.deadlineMs > now || (execution.scope?.deadlineMs ?? 0) > now) continue;
       const text = "The caller's deadline passed before the command had ended.";

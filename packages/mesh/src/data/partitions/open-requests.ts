@@ -59,6 +59,7 @@ export class OpenRequests {
   /** Expires old answers. Called every 100 ms. */
   tick(): void {
     this.#ticks++;
+    if (this.#quick.length + this.#answered.size === 0) return;
     for (const [at, quick] of this.#quick.entries()) {
       if (quick === undefined || quick.until > this.#ticks) continue;
       this.#requests.delete(quick.id);

@@ -28,6 +28,7 @@ import {
 } from "./shard-record.ts";
 import { isRefusal, logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import { OwnerlessPartitions } from "./ownerless-partitions.ts";
+import { onTick } from "./ticks.ts";
 
 /** The callbacks through which the driver starts and stops an entity's partitions in this process. */
 export interface ShardWork {
@@ -43,11 +44,10 @@ export interface ShardWork {
   tick(now: number): void;
 }
 
-const TICK_MS = 100;
 const WRITE_TIMEOUT_MS = 1_000;
 const RETRY_MS = 250;
 const CHECKED = 32; // the most hosts that one process checks for liveness after a host has failed
-const RENEWALS = 4; // how many partition leases are renewed at a time, unless more are needed to renew all in time
+const RENEWALS = 16; // how many partition leases are renewed at a time, unless more are needed to renew all in time
 const RENEWALS_MS = 4; // pause between two batches of lease renewals
 
 /** Runs an entity's {@link ShardMachine}: feeds it leases, members and ticks, and executes its effects on leases and partitions. */
@@ -84,7 +84,6 @@ export class ShardDriver {
   #syncing = false;
   #syncAgain = false;
   #ended = false;
-  #timer: NodeJS.Timeout | undefined;
   #cleanup: (() => void)[] = [];
 
   constructor(
@@ -135,11 +134,12 @@ export class ShardDriver {
     }
     this.#updateMembers();
     this.sync();
-    this.#timer = setInterval(() => {
+    const stopTicks = onTick(this.#runtime, () => {
       this.#input({ type: "tick" });
       this.#work.tick(nowMs());
       this.#ownerless.expire(nowMs());
-    }, TICK_MS);
+    });
+    this.#cleanup.push(stopTicks);
   }
 
   /** Whether this process may act for the partition under this epoch. */
@@ -179,7 +179,6 @@ export class ShardDriver {
     if (this.#ended) return;
     this.#ended = true;
     this.#ownerless.expire(Infinity);
-    clearInterval(this.#timer);
     clearTimeout(this.#giveUp);
     clearTimeout(this.#memberUpdate);
     clearTimeout(this.#renewing);

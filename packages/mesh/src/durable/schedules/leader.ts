@@ -10,6 +10,7 @@ import type { FailedWork } from "../../base/failed-work.ts";
 const TICK_MS = 100;
 const CLOCK_MS = 2_000;
 const REREAD_MS = 30_000; // reread as a fallback, because a change notification can be lost
+const UNCHANGED_MS = 270_000; // a bucket without new writes is reread this much later
 const REST_MS = 500;
 const AT_ONCE = 64;
 
@@ -59,17 +60,24 @@ export class ScheduleLeader {
     const pattern = `${this.#agent}.*`;
     const news = this.#store.follow(pattern, (stored) => this.#learn(stored));
     const ticks = setInterval(() => this.#tick(), TICK_MS);
-    const sealed = (schedule: string, err: unknown): void =>
+    /** The bucket's newest revision before the last complete read. While that stays the newest, no notification can have been lost. */
+    let readUpTo: number | undefined;
+    const sealed = (schedule: string, err: unknown): void => {
+      readUpTo = undefined;
       log.error({ err, schedule }, "a schedule cannot be read, so it does not fire");
+    };
     let rereadAt = 0;
     const unwatch = this.#store.history.watch(() => {
       this.#known.clear();
-      rereadAt = 0;
+      [rereadAt, readUpTo] = [0, undefined];
     });
     try {
       for (let reconnects = 0; ; await sleep(CLOCK_MS, this.#term)) {
-        this.#offsetMs = (await this.#store.open()).now - nowMs();
-        if (nowMs() < rereadAt && reconnects === metrics.reconnects.value) continue;
+        const { now, upTo } = await this.#store.open();
+        this.#offsetMs = now - nowMs();
+        const isCurrent = nowMs() < rereadAt + (upTo === readUpTo ? UNCHANGED_MS : 0);
+        if (isCurrent && reconnects === metrics.reconnects.value) continue;
+        readUpTo = upTo;
         [rereadAt, reconnects] = [nowMs() + REREAD_MS, metrics.reconnects.value];
         for (const stored of await this.#store.find(pattern, sealed)) this.#learn(stored);
       }

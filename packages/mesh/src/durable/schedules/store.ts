@@ -41,15 +41,19 @@ export class ScheduleStore {
     return this.#values.history;
   }
 
-  /** Returns the broker's time and the number of keys, or undefined if the bucket does not exist. Does not create the bucket. */
-  async look(): Promise<{ now: number; keys: number } | undefined> {
+  /** Returns the broker's time, the number of keys and the newest revision, or undefined if the bucket does not exist. */
+  async look(): Promise<{ now: number; keys: number; upTo: number } | undefined> {
     const info = await this.#values.info();
-    return info && { now: Date.parse(info.ts!), keys: info.state.messages };
+    return (
+      info && { now: Date.parse(info.ts!), keys: info.state.messages, upTo: info.state.last_seq }
+    );
   }
 
   /** Like {@link look}, but creates the bucket if it is missing. */
-  async open(): Promise<{ now: number; keys: number }> {
-    return (await this.look()) ?? { now: Date.parse((await this.#values.make()).ts!), keys: 0 };
+  async open(): Promise<{ now: number; keys: number; upTo: number }> {
+    return (
+      (await this.look()) ?? { now: Date.parse((await this.#values.make()).ts!), keys: 0, upTo: 0 }
+    );
   }
 
   async read(key: string): Promise<Stored> {

@@ -44,6 +44,7 @@ export class DueThreads {
 
   /** Starts resuming the due threads, as many as this process has capacity for. */
   resume(): void {
+    if (!this.#table.mayBeDue(Date.now())) return;
     const { isOpen, lapsed, entity, host } = this.#partition;
     const { halts, saturation } = host.services.runtime;
     if (!isOpen || lapsed || halts.of(entity)) return;

@@ -71,7 +71,7 @@ export class ThreadTable {
 
   /** Takes up to `most` threads that are busy or whose timer has expired, and that have not been taken before. */
   takeDue(nowMs: number, most: number): string[] {
-    if (nowMs < this.#nextMs || most <= 0) return [];
+    if (!this.mayBeDue(nowMs) || most <= 0) return [];
     const due: string[] = [];
     this.#nextMs = Infinity;
     for (const [thread, at] of this.#open) {
@@ -86,6 +86,11 @@ export class ThreadTable {
       } else this.#nextMs = Math.min(this.#nextMs, at);
     }
     return due;
+  }
+
+  /** False if no thread is due. It is cheap enough for every tick of an idle partition. */
+  mayBeDue(nowMs: number): boolean {
+    return nowMs >= this.#nextMs;
   }
 
   /** Returns when the thread is due, in ms since the epoch: 0 for now, or `Infinity` if it is not scheduled. */

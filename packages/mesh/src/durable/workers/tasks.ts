@@ -45,6 +45,8 @@ export interface TaskOptions {
 }
 
 const LONG_MS = 5_000;
+/** A task that has followed its run for this many checks is then checked only once in as many. The run checks before each node itself. */
+const FOLLOWER_CHECKS = 6;
 
 let made = 0; // numbers the `Tasks` objects of isolated agents, which each need their own reply subjects
 
@@ -73,7 +75,14 @@ export class Tasks {
   #sweeper: Sweeper | undefined;
   #looking: NodeJS.Timeout | undefined;
   /** Stops long-running tasks that already have a result. The cancel message may have been lost, or another execution was faster. */
-  readonly #lookAtLongRuns = singleFlight(() => this.#stopEnded(nowMs() - LONG_MS));
+  #checks = 0;
+  readonly #lookAtLongRuns = singleFlight(() => {
+    const skipsFollowers = ++this.#checks % FOLLOWER_CHECKS !== 0;
+    return this.#stopEnded(({ startedMs, follows }) => {
+      const checks = (nowMs() - startedMs) / LONG_MS;
+      return checks > 1 && !(skipsFollowers && follows && checks > FOLLOWER_CHECKS);
+    });
+  });
 
   constructor(runtime: Runtime, options: TaskOptions, cancellation: Cancellation) {
     this.#runtime = runtime;
@@ -164,7 +173,7 @@ export class Tasks {
   connectionRestored(): void {
     this.services.store.forget();
     this.#submitter.watch.restored();
-    void this.#stopEnded(Infinity);
+    void this.#stopEnded(() => true);
     for (const worker of this.#workers) {
       void this.services
         .retryUntilDecided(() => worker.restart())
@@ -196,7 +205,9 @@ export class Tasks {
     }
   }
 
-  async #stopEnded(begunBeforeMs: number): Promise<void> {
+  async #stopEnded(
+    isDue: (run: { startedMs: number; follows: boolean }) => boolean,
+  ): Promise<void> {
     const runs = [...this.#workers].flatMap((worker) => Array.from(worker.runs.values()));
     const look = async ({ id }: { id: string }): Promise<void> => {
       const result = await this.services.store.result(id);
@@ -204,7 +215,7 @@ export class Tasks {
       this.#stop(id, finalState(readResult(result)) === "canceled");
     };
     // Ignore failed lookups, which the periodic check of long-running tasks will repeat.
-    await Promise.allSettled(runs.filter(({ startedMs }) => startedMs < begunBeforeMs).map(look));
+    await Promise.allSettled(runs.filter((run) => isDue(run)).map(look));
   }
 
   #answer(envelope: Envelope, reply: string | undefined): void {
