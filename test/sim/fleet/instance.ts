@@ -102,6 +102,11 @@ export class Instance {
       ...site,
       directory: this.#process.directory,
       liveness,
+      halts: { watch: () => () => undefined }, // the model has no halts and no canaries
+      canaries: {
+        weigh: (owners: readonly InstanceInfo[]) =>
+          owners.map(({ instance: id, weight }) => ({ id, weight })),
+      },
       stalls: new Stalls(site),
     };
     const self = { id: this.info.instance, weight: this.info.weight };
