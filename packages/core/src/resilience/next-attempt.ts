@@ -9,7 +9,7 @@ const BUDGET_POLL = { firstMs: 2_000, maxMs: 60_000 };
 /** A paced pause is at most this multiple of the time waited so far, so that a short outage does not delay a backlog for minutes. */
 const PACED_GROWTH = 8;
 /** Paced pauses end at multiples of this time, because retries that run together share their round trips to the broker. */
-const BATCH_MS = 2_000;
+const BATCH_MS = 5_000;
 const PAST_MS = 50; // schedule just after the deadline, since a check just before it would be cut off
 
 /** What postponed work waits for. `provider` stands for an open breaker or an outage, and `capacity` for any other temporary refusal. */

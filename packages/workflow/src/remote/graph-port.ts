@@ -75,7 +75,9 @@ export interface GraphMesh {
     keep: (store: Checkpointer) => ThreadKeeper,
     options: { readonly weight?: number; readonly drainTimeout?: Duration },
   ): Promise<HostedGraph>;
-  threads(contract: Entity): Checkpointer;
+  threads(contract: Entity): Checkpointer & {
+    summary?(thread: string): Promise<{ readonly state: unknown } | undefined>;
+  };
   deleteThread?(contract: Entity, thread: string): Promise<boolean>;
   get(contract: Entity, key: string): unknown;
   publish(topic: Topic, value: unknown): Promise<void>;

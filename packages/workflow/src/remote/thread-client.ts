@@ -48,20 +48,23 @@ interface Bounds {
   readonly patient?: boolean;
 }
 
+type ClientMesh = Pick<GraphMesh, "get" | "connected" | "mesh"> &
+  Partial<Pick<GraphMesh, "threads">>;
+
 const WAIT_MS = 10_000; // after this long, the owner replies that the run is still executing
 const UNOWNED_MS = 20_000; // how long a thread may be without an owner
 const GIVE_UP_MS = 60_000; // how long calls may fail before the caller gets the last failure
 const PAUSE_MS = 100;
-const MAX_PAUSE_MS = 60_000; // a task learns within this time that its pausing run was canceled
+const CHECK_MS = 60_000; // a task learns within this time that its pausing run was canceled
 const CANCEL_MS = 5_000; // how long a caller that gives up waits for the run to be canceled
 const UNBOUNDED: Bounds = { untilMs: Infinity };
 
 /** Sends commands to the owners of a graph's threads, and waits until the runs end or begin to wait. */
 export class ThreadClient {
-  readonly #mesh: Pick<GraphMesh, "get" | "connected" | "mesh">;
+  readonly #mesh: ClientMesh;
   readonly #contract: Entity;
 
-  constructor(mesh: Pick<GraphMesh, "get" | "connected" | "mesh">, contract: Entity) {
+  constructor(mesh: ClientMesh, contract: Entity) {
     this.#mesh = mesh;
     this.#contract = contract;
   }
@@ -138,7 +141,7 @@ export class ThreadClient {
     bounds: Bounds,
     watcher: Watcher | undefined,
   ): Promise<RunStatusReply> {
-    const [id, beganMs] = [newId(), now()];
+    const id = newId();
     const { signal, detach, untilMs } = bounds;
     // An open request is resent twice a second, which is too costly for the thousands of tasks that wait through an outage.
     const pauses = callerOf(thread).caller && detach && !signal && !watcher && untilMs === Infinity;
@@ -155,13 +158,22 @@ export class ThreadClient {
         this.tell(thread, "wait", message, id, bounds),
       );
       if (reply.status !== "running") return reply;
-      if (reply.pauseMs === undefined) continue;
-      const mostMs = Math.min(WAIT_MS + now() - beganMs, MAX_PAUSE_MS);
-      const leftMs = reply.pauseMs + PAUSE_MS;
-      // The pause is cut into equal parts, because a request shortly before its end would keep the run in memory.
-      const partMs = leftMs / Math.ceil(leftMs / mostMs);
-      await sleep(partMs, detach).catch(() => undefined); // the next command reports the abort
+      if (reply.pauseMs !== undefined)
+        await this.#pause(thread, reply.pauseMs, detach).catch(() => undefined); // the next command reports an abort or an outage
     }
+  }
+
+  /** Waits until a run's pause is over, or its last record shows that it was canceled. The owner would load the whole run to tell that. */
+  async #pause(thread: string, pauseMs: number, signal: AbortSignal | undefined): Promise<void> {
+    const endMs = now() + pauseMs + PAUSE_MS;
+    const store = this.#mesh.threads?.(this.#contract);
+    // After the first check, all tasks of a process check at the same times, and so share their round trips to the broker.
+    for (let checkMs = now() + WAIT_MS; checkMs < endMs;) {
+      await sleep(Math.max(0, checkMs - now()), signal);
+      if (typeof (await store?.summary?.(thread))?.state !== "object") return;
+      checkMs = (Math.floor(Math.max(checkMs, now()) / CHECK_MS) + 1) * CHECK_MS;
+    }
+    await sleep(Math.max(0, endMs - now()), signal);
   }
 
   /** Awaits `work`, and cancels the run if the caller's signal has fired, as a local graph does. */

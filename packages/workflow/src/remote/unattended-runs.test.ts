@@ -68,6 +68,7 @@ test("a task keeps no request open while its run is postponed, and still learns 
       throw new MeshError("BREAKER_OPEN", "no", { details: { retryAfterMs: 600_000 } });
     })
     .addEdge(START, "bind")
+    .addEdge("bind", END)
     .compile();
   const page = z.object({ page: z.number() });
   const Shop = agent("shop", {
