@@ -126,6 +126,7 @@ it.each(["stop", "delete"] as const)(
       .result;
     await untilRuns(false, false, false);
     const ofMid = conversation(mesh, "mid", (await chat.jobs())[0]!.conversation!, ANN);
+    await expect.poll(() => ofMid.jobs(), PATIENT).toHaveLength(3); // the job below `leaf` is reported later
     await away.drain();
     await chat[end]();
     await untilRuns(true, true, true);

@@ -5,6 +5,7 @@ import {
   ShardDriver,
   type ShardWork,
 } from "../../../packages/mesh/src/data/partitions/shard-driver.ts";
+import { Canaries } from "../../../packages/mesh/src/runtime/canaries.ts";
 import type { InstanceInfo } from "../../../packages/mesh/src/runtime/directory.ts";
 import type { Broker } from "./broker.ts";
 import { FleetProcess, LOG } from "./process.ts";
@@ -98,15 +99,13 @@ export class Instance {
       onDeath: () => () => undefined,
     };
     const site = { link: { connected: true }, saturation: { saturated: false }, log: LOG };
+    const halts = { watch: () => () => undefined };
     const runtime = {
       ...site,
       directory: this.#process.directory,
       liveness,
-      halts: { watch: () => () => undefined }, // the model has no halts and no canaries
-      canaries: {
-        weigh: (owners: readonly InstanceInfo[]) =>
-          owners.map(({ instance: id, weight }) => ({ id, weight })),
-      },
+      halts,
+      canaries: new Canaries(this.#process.directory, halts as never),
       stalls: new Stalls(site),
     };
     const self = { id: this.info.instance, weight: this.info.weight };

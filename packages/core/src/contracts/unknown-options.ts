@@ -4,5 +4,5 @@ const warned = new Set<string>();
 export function warnOfIgnoredOption(text: string): void {
   if (warned.has(text)) return;
   warned.add(text);
-  process.emitWarning(`${text} The option is ignored.`, { code: "PLEXUS_UNKNOWN_OPTION" });
+  process.emitWarning(`${text} The option is ignored.`, "PlexusWarning");
 }
