@@ -102,7 +102,7 @@ describe("about assistants,", () => {
   });
   describePage("docs/guides/conversations.md", 2, { env });
   describePage("docs/guides/titles-and-feedback.md", 1, { env });
-  describePage("docs/guides/message-context.md", 1, { env, fragments: 2 });
+  describePage("docs/guides/message-context.md", 1, { env, fragments: 3 });
   describePage("docs/guides/ai-sdk-tools.md", 1, { env, fragments: 3 });
   describePage("docs/guides/evals.md", 1, {
     env: () => ({ ...env(), PLEXUS_LLM_PRICE: "1,1" }),

@@ -89,6 +89,8 @@ export interface ShownJob {
   readonly dueAt?: number;
   readonly startedAt?: number;
   readonly endedAt?: number;
+  /** Set if the job was canceled or had failed, and its tool has returned a result all the same. */
+  readonly finishedAnyway?: true;
 }
 
 export function partsOf(message: ShownMessage): readonly Part[] {
