@@ -1,5 +1,5 @@
 import { types } from "node:util";
-import { raceSignal } from "../base/abort.ts";
+import { onAbort, raceSignal } from "../base/abort.ts";
 import { toTimerMs, type Duration } from "../base/duration.ts";
 import { MeshError, quote } from "../base/errors.ts";
 import { awaitedBy, silence } from "../base/silence.ts";
@@ -135,6 +135,8 @@ export async function callTool(
   let timer = waitMs === undefined ? undefined : setTimeout(expire, waitMs);
   const waiter = { renew: (): void => void timer?.refresh() };
   const signal = limits.signal ? AbortSignal.any([limits.signal, late.signal]) : late.signal;
+  // A stopped tool that ignores its signal must not keep a drained process alive until the timeout.
+  const ignoreStop = onAbort(signal, () => void timer?.unref());
   try {
     signal.throwIfAborted();
     const checked = tool.check(call.input);
@@ -153,6 +155,7 @@ export async function callTool(
     onError?.(error);
     return failedCall(call, errorText(error));
   } finally {
+    ignoreStop();
     clearTimeout(timer);
     timer = undefined; // so that work which the tool left running cannot restart the timer
   }
