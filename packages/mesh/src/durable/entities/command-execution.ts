@@ -132,7 +132,7 @@ async function attempts(
     const startedMs = nowMs();
     const scope = new CommandScope(active, id, arrived.envelope, deadlineMs, context.log);
     scope.agent = context.entity;
-    if (durable) scope.unattended = true;
+    if (durable) scope.durable = scope.unattended = true;
     scope.renewable(arrived.renewal);
     execution.watched = { sinceMs: startedMs, slow };
     const handled = await handle(context, scope, arrived, execution).catch((error: unknown) => {
