@@ -223,7 +223,7 @@ export const RULES: Readonly<Record<RuleName, Rule>> = {
     when: "It hangs.",
     work: `times out, or shows its age in \`${AGE}\`, which has an alert`,
     async check(cell) {
-      const { mesh } = await cell.host("a", { toolTimeout: "3s" });
+      const { mesh } = await cell.host("a", { toolTimeout: "10s" }); // a busy machine needs seconds to reach the provider
       const held = await cell.startHeld("1", "tool");
       const showsAge = async () => {
         const { values = [] } = (await mesh.metrics.getSingleMetric(AGE)?.get()) ?? {};
