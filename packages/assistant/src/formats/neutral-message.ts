@@ -23,7 +23,7 @@ export interface Call {
   readonly name: string;
   readonly input: unknown;
   output?: unknown;
-  /** What the model reads in place of `output`, if that holds a text of the user which a check may have changed. */
+  /** The value that the model reads in place of `output`, if that holds a text of the user which a check may have changed. */
   forModel?: unknown;
   /** `open` means that the call has no result, which occurs only in an export. */
   state: "done" | "failed" | "open";

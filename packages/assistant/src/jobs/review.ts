@@ -8,7 +8,7 @@ import { jobHostsOf } from "./execution.ts";
 import type { JobHost } from "./host.ts";
 import { failure, overdue } from "./outcomes.ts";
 
-/** What the owner of a conversation knows about the hosts of an assistant. An undefined name stands for the conversation's own. */
+/** The conversation owner's view of the hosts of an assistant. An undefined name stands for the conversation's own. */
 export interface Hosts {
   /** `absent`: the assistant has no host now. `removed`: its hosts lack the option or the right to execute jobs. */
   ofJobs(assistant: string | undefined): "present" | "absent" | "removed";

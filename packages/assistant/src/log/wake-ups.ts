@@ -6,7 +6,7 @@ import { noticeEffect } from "./transcript.ts";
 /** From these times in ms on, a wake-up follows a wait, and not just work. An assistant's job only waits for its model. */
 const LONG_WAIT_MS = { reminder: 750, tool: 60_000, capability: 60_000, assistant: Infinity };
 
-/** What the user and the model read when a message has used up its wake-ups or its jobs. */
+/** The notice for the user and the model when a message has used up its wake-ups or its jobs. */
 export const LIMIT_REACHED =
   "The limit of background work for one message has been reached, so no further job was started. Send a new message to go on.";
 

@@ -27,7 +27,7 @@ interface Siblings {
   readonly last: Map<string, Active>;
   /** The names that two calls have used at the same time. */
   readonly contested: Set<string>;
-  /** What holding back a call has shown: that another call came meanwhile, or that none did. */
+  /** The outcome of holding back a call: another call came meanwhile, or none did. */
   seen?: "company" | "nothing";
 }
 

@@ -12,7 +12,7 @@ const PACED_GROWTH = 8;
 const BATCH_MS = 5_000;
 const PAST_MS = 50; // schedule just after the deadline, since a check just before it would be cut off
 
-/** What postponed work waits for. `provider` stands for an open breaker or an outage, and `capacity` for any other temporary refusal. */
+/** The reason for a postponement. `provider` stands for an open breaker or an outage, and `capacity` for any other temporary refusal. */
 export type WaitReason =
   | "provider"
   | "rate-limit"
@@ -121,7 +121,7 @@ export function nextAttempt(
   return { delayMs, attempt, refusals, waitsFor };
 }
 
-/** What work that has failed with this error has to wait for. Undefined if the failure is the work's own, or if waiting cannot help. */
+/** Returns the reason to wait after this error. Undefined if the failure is the work's own, or if waiting cannot help. */
 export function waitReasonOf(error: MeshError): WaitReason | undefined {
   const cause = decisiveError(error);
   if (cause.code === "NOT_CONNECTED" && cause.retryable) return "broker";

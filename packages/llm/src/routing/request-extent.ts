@@ -6,7 +6,7 @@ import { familyOf, wireOf } from "../providers/families/table.ts";
 import { rulesOf } from "../providers/request-rules.ts";
 import { CHAT_NAME, withProviderOptions } from "../providers/wires/provider-options.ts";
 
-/** What a request allows the provider to bill, beyond its prompt. */
+/** The usage that a request allows the provider to bill, beyond its prompt. */
 interface RequestExtent {
   /** The most output tokens, thinking included, if the request is sent with this `maxTokens`. */
   outputFor(this: void, maxTokens: number): number;

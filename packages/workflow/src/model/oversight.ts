@@ -1,7 +1,7 @@
 import type { NextAttempt } from "@plexus/core";
 import type { RunState } from "./run.ts";
 
-/** What the runner asks and tells the host of a graph. @internal */
+/** The runner's interface to the host of a graph. @internal */
 export interface Oversight {
   awaitedBy(thread: string): "caller" | "task" | "nobody";
   /** Counts a running node, or a node that pauses before its next attempt, in the metrics until the returned function is called. */
