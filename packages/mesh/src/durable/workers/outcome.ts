@@ -39,7 +39,12 @@ import {
   type TaskNotification,
 } from "../tasks/message.ts";
 import { envelopeBytes } from "../../runtime/stored-envelope.ts";
-import { isLargeLane, type TaskLane, type TaskAddress } from "../../transport/stores/task-lane.ts";
+import {
+  addressOf,
+  isLargeLane,
+  type TaskLane,
+  type TaskAddress,
+} from "../../transport/stores/task-lane.ts";
 import { openLane } from "../tasks/open-lane.ts";
 import type { RequeueTarget } from "./requeue-target.ts";
 import { NewBlob, dropBlob } from "../../data/blobs/blob.ts";
@@ -208,7 +213,9 @@ export class TaskOutcome {
   ): Promise<boolean> {
     const { services, agent } = this.#run.owner;
     const { runtime, store } = services;
-    const { capability, tenant, id } = this.#run.address;
+    const { capability, id } = this.#run.address;
+    const target = this.#run.requeueTarget.subject(placed);
+    const { tenant } = addressOf(target); // a signature covers this token, so it must not change when the broker moves the task
     const next = envelopeBytes({
       ...taskFields(envelope),
       kind: KINDS.task_delegation,
@@ -219,7 +226,7 @@ export class TaskOutcome {
     const subject = runtime.subjects.task(agent, capability, "retry", tenant, id);
     const headers = {
       "Nats-Schedule": `@at ${brokerTime((await store.clock.now()) + delayMs)}`,
-      "Nats-Schedule-Target": this.#run.requeueTarget.subject(placed),
+      "Nats-Schedule-Target": target,
       [RECHECK]: "1", // the task may be canceled while it is being requeued
       [HISTORY]: formatHistory(this.#historyWith(error, refusals)),
       ...(!refusals && stackHeader(this.#run, error)),
