@@ -20,6 +20,6 @@ test("a task's signature holds when its retry goes to another queue", async () =
       return attempt;
     },
   });
-  const task = await mesh.submit(Desk, "work", undefined, { placement: "random", key: "k" });
+  const task = await mesh.submit(Desk, "work", undefined, { placement: "roundRobin" });
   expect(await task.result()).toBe(2);
 });
