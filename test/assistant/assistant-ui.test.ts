@@ -61,7 +61,7 @@ function streamTextRoute(): Route {
 
 async function assistantRoute(): Promise<Route> {
   const { mesh } = await rig.host(assistant("bank", { tools }));
-  return chatHandler(mesh, "bank", { owner: () => ({ user: "ada" }) });
+  return chatHandler(mesh, "bank", { owner: () => ({ user: "ada" }), pageHistory: "strict" });
 }
 
 /** The texts of the provider's last request. */

@@ -78,7 +78,9 @@ it.each<[string, ToolApprovalConfiguration<typeof tools, unknown>]>([
   const { mesh } = await rig.host(assistant("shop", { tools, toolApproval }));
   const page = pageOf(mesh, "shop");
   calling("pay", { usd: 5 });
-  expect(outcome(await page.send().done)).toEqual(expected);
+  const { done, chunks } = page.send();
+  expect(outcome(await done)).toEqual(expected);
+  expect(chunks.filter(({ type }) => type === "tool-input-available")).toHaveLength(1);
   expect(outcome(await page.reload())).toEqual(expected);
 });
 

@@ -122,6 +122,7 @@ class Follower<Message extends ShownMessage> {
         this.#stops.renew();
         this.#refusal = undefined;
       },
+      posting: (messages) => this.#withPage(messages),
       streaming: () => server.signedIn(),
       ended: (error) => this.#ended(error),
     };
@@ -133,6 +134,7 @@ class Follower<Message extends ShownMessage> {
       this.#isBehind = true; // catching up clears the error after the next login
     };
     const clickFailed = (error: Error) => (isFinal(error) ? showError(chat, error) : failed(error));
+    void server.repeat(async () => this.#noteSeen(), failed);
     void server.repeat(() => this.#catchUp(), failed);
     void server.repeat((works) => this.#listen(works), failed);
     void server.repeat(() => this.#approvals.send(server), clickFailed);
@@ -145,8 +147,25 @@ class Follower<Message extends ShownMessage> {
     if (this.#position !== undefined) await this.#jobs!.show(this.#server);
   }
 
-  #ended(error: Error | undefined): void {
+  #noteSeen(): void {
     for (const { id } of this.#chat.messages) this.#seen.add(id);
+  }
+
+  /**
+   * Adds what the page shows and has shown, so that the route can tell an edit from a stale tab. The user's last message carries it,
+   * because a page's `prepareSendMessagesRequest` may drop the other messages and the fields of the body.
+   */
+  #withPage(messages: readonly ShownMessage[]): readonly ShownMessage[] {
+    this.#noteSeen();
+    const at = messages.findLastIndex(({ role }) => role === "user");
+    if (at < 0) return messages;
+    const earlier = messages.slice(0, at).map(({ id, role }) => ({ id, role }));
+    const last = { ...messages[at]!, plexusPage: { earlier, seen: [...this.#seen] } };
+    return [...messages.slice(0, at), last, ...messages.slice(at + 1)];
+  }
+
+  #ended(error: Error | undefined): void {
+    this.#noteSeen();
     this.#newest = error ? undefined : this.#chat.messages.at(-1)?.id;
     // A replay of the turn would overwrite a click, and the user's next message clears the error.
     this.#approvals.collect();
@@ -225,8 +244,10 @@ class Follower<Message extends ShownMessage> {
       if (at < unseen && this.#unsent.delete(id)) this.#refusal = new Error(OUTDATED_EDIT);
       this.#seen.add(id);
     }
-    // Messages that the server has refused stay on the page.
-    const refused = before.slice(known + 1).filter(({ id }) => !this.#unsent.has(id));
+    // Messages that the server has refused stay on the page, unlike those that an edit has abandoned.
+    const refused = before
+      .slice(known + 1)
+      .filter(({ id }) => !this.#unsent.has(id) && !this.#stored.has(id));
     const loaded = this.#outputs.keptIn(this.#approvals.keptIn(page.messages));
     chat.messages = [...before.slice(0, Math.max(0, first)), ...loaded, ...refused];
     return true;

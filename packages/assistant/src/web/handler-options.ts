@@ -32,10 +32,10 @@ export interface ChatHandlerOptions<Context = unknown> {
   /** Adds fields to the `metadata` of a turn's message, at the turn's start and at its end. It runs again for each reload. */
   readonly messageMetadata?: MessageMetadata;
   /**
-   * How the posted `messages` are compared with the stored ones. A list that differs gets `CONFLICT`. With `"recent"`, the default, a
-   * list may hold only the new message. With `"whole"`, such a list counts as a cleared page. `"ignored"` compares nothing.
+   * A page whose messages differ from the stored ones gets `CONFLICT`. `"strict"` also refuses what may come from a cleared page or a
+   * stale tab. `"recent"` accepts that, and so does the default, which warns once. `"ignored"` compares nothing.
    */
-  readonly pageHistory?: "recent" | "whole" | "ignored";
+  readonly pageHistory?: "strict" | "recent" | "ignored";
   /** Maximum request body size in bytes. `useChat` sends all of its messages each time, with their files. Default 16 MiB. */
   readonly maxBodyBytes?: number;
   /**

@@ -52,6 +52,7 @@ const STREAM = {
  *
  * const handler = chatHandler({ name: "web" }, "support", {
  *   owner: async (request) => ({ user: await signedIn(request) }),
+ *   pageHistory: "strict",
  * });
  * export { handler as DELETE, handler as GET, handler as POST };
  * ```

@@ -6,6 +6,7 @@ import type { ConversationEvent } from "../client/events.ts";
 import { DETAIL_INPUTS, checkDetail } from "../log/detail-inputs.ts";
 import { customerConversation, customerConversations } from "./customer-conversation.ts";
 import type { MessageMetadata } from "./message-metadata.ts";
+import { doubtsOf } from "./ui-doubts.ts";
 import { uiHistory } from "./ui-history.ts";
 import { parseUiRequest, type PageHistory } from "./ui-request.ts";
 import { resumed, streamOf, type UiStream } from "./ui-turns.ts";
@@ -140,6 +141,7 @@ export const CHAT_ROUTES: readonly ChatRoute[] = [
           uiRequest,
           request.signal,
           request.context,
+          doubtsOf(request.mesh, request.pageHistory),
         ),
       );
     },

@@ -1,9 +1,10 @@
-import { MeshError } from "@plexus/core";
 import { findOnAnyBranch } from "../client/backwards.ts";
 import type { Conversation } from "../client/conversation.ts";
-import type { PageList } from "./ui-request.ts";
+import { userParts } from "../formats/to-ui.ts";
+import { outOfStep, type OnDoubt } from "./ui-doubts.ts";
+import { textIn, type PageList } from "./ui-request.ts";
 
-/* Compares the list of a page with the stored conversation. Only the list's ids are read, so a page can choose a branch but not write one. */
+/* Compares the list of a page with the stored conversation. Nothing of the list is stored, so a page can choose a branch but not write one. */
 
 /** A message of the user, or a turn, on the current branch. */
 interface Stored {
@@ -11,16 +12,8 @@ interface Stored {
   /** A `wake-up` is the turn of a job's result or of a reminder. */
   kind: "message" | "answer" | "regeneration" | "wake-up";
   readonly inputs?: readonly string[];
-}
-
-/** The number of the page's user messages that are compared, so that the cost of a request does not grow with its conversation. */
-const COMPARED = 20;
-
-/** The error for a page whose list is not the conversation's current branch. */
-export function outOfStep(): MeshError {
-  const text =
-    "This page does not show the conversation as it is stored, so nothing was sent. Reload the page.";
-  return new MeshError("CONFLICT", text, { retryable: false });
+  /** The text of a message, or of a completed turn. */
+  readonly text: string | undefined;
 }
 
 /**
@@ -31,19 +24,35 @@ export function outOfStep(): MeshError {
 export async function alignWithPage(
   chat: Conversation,
   id: string,
-  { earlier, isWhole, seen }: PageList,
+  { earlier, isListed, isWhole, seen }: PageList,
   mayBeAbandoned: boolean,
   comparedAt: number | undefined,
+  onDoubt: OnDoubt | undefined,
 ): Promise<string | undefined> {
-  if (earlier.length === 0 && !isWhole && !mayBeAbandoned) return undefined;
+  const doubt = isListed ? onDoubt : undefined;
+  if (earlier.length === 0 && !isWhole && !mayBeAbandoned && !doubt) return undefined;
   const shown = new Set(earlier.map((one) => one.id));
   const { branch, hasMessage } = await branchUntil(chat, id, earlier);
   const shared = branch.findIndex((one) => shown.has(one.id));
+  const anchor = branch[shared];
   const later = shared < 0 ? branch : branch.slice(0, shared);
   const messages = later.filter(isMessage);
   const compared = branch.slice(later.length, branch.findLastIndex((one) => shown.has(one.id)) + 1);
   if (compared.some((one) => isMessage(one) && !shown.has(one.id))) throw outOfStep();
-  if (hasMessage) return undefined;
+
+  /** Checks the part of the branch that the model will read. */
+  function checkKept(kept: readonly Stored[]): undefined {
+    const missing = missingAnswers(kept, shown);
+    if (anchor && missing.some((one) => seen?.has(one))) throw outOfStep();
+    const texts = new Map(kept.filter(isMessage).map((one) => [one.id, one.text]));
+    const isChanged = earlier.some(
+      (one) => one.text && one.text !== (texts.get(one.id) ?? one.text),
+    );
+    if (isChanged || missing.length > 0 || messages.some((one) => texts.has(one.id)))
+      doubt?.("list");
+  }
+  const current = [...later, ...compared];
+  if (hasMessage) return checkKept(current);
 
   const stored = new Set(branch.map((one) => one.id));
   const others = earlier.slice(earlier.findLastIndex((one) => stored.has(one.id)) + 1);
@@ -52,44 +61,70 @@ export async function alignWithPage(
   const abandoned = await source.viewed(findOnAnyBranch(source, wanted));
   // A greeting and a refused message exist only on the page. An answered message must be stored.
   const hasExchange = others.some((one, at) => one.isUser && others[at + 1]?.isUser === false);
-  if (!abandoned && hasExchange && (isWhole || others.some((one) => one.wasStored)))
-    throw outOfStep();
+  if (!abandoned && hasExchange) {
+    if (isWhole || others.some((one) => one.wasStored)) throw outOfStep();
+    doubt?.("list");
+  }
 
-  const anchor = branch[shared];
   const answers = later.slice(later.findLastIndex(isMessage) + 1);
   // A regeneration after a wake-up that the page has missed replaces nothing that the page shows.
   const rewritten = answers
     .slice(answers.findLastIndex(({ kind }) => kind === "wake-up") + 1)
     .find(({ kind }) => kind === "regeneration");
-  // The page has removed an answer, but not the message that it answers.
-  if (!abandoned && anchor?.kind === "message" && answers[0] && seen?.has(answers[0].id))
-    throw outOfStep();
   const target =
     abandoned?.id ?? (rewritten && anchor?.kind !== "message" ? anchor?.id : undefined);
-  if (target === undefined && (messages.length === 0 || (!anchor && !isWhole))) return undefined;
+  if (target === undefined && (messages.length === 0 || (!anchor && !isWhole)))
+    return checkKept(current);
 
   // An edit and a stale tab post the same list. Only the page that has edited has seen the messages that it leaves out.
   const leaving = messages.length > 0 ? messages : rewritten ? [rewritten] : answers.slice(-1);
   if (!seen || !leaving.every((one) => seen.has(one.id))) throw outOfStep();
-  if (target === undefined) return messages.at(-1)!.id;
+  if (target === undefined) {
+    checkKept([...answers, ...compared]);
+    return messages.at(-1)!.id;
+  }
   const input = { to: target, replaces: later.at(-1)?.id ?? target, comparedAt };
   await source.sendCommand("switchBranch", input, { feature: "A switch of branches" });
   return undefined;
 }
 
-/** Reads as much of the current branch as the comparison needs, newest first. If the message `id` is on it, only the part before counts. */
+/** The ids of the completed turns that answer a message of `branch`, and that the page shows in no version. */
+function missingAnswers(branch: readonly Stored[], shown: ReadonlySet<string>): string[] {
+  const messages = new Set(branch.filter(isMessage).map(({ id }) => id));
+  const missing: string[] = [];
+  let versions: Stored[] = [];
+  for (const turn of branch.filter((one) => !isMessage(one))) {
+    versions.push(turn);
+    if (!turn.inputs?.some((input) => messages.has(input))) continue;
+    const newest = versions.find(({ kind }) => kind === "regeneration") ?? turn;
+    if (newest.text && !versions.some(({ id }) => shown.has(id))) missing.push(newest.id);
+    versions = [];
+  }
+  return missing;
+}
+
+/** Reads the current branch back to the page's first message, newest first. If the message `id` is on it, only the part before counts. */
 async function branchUntil(
   chat: Conversation,
   id: string,
   earlier: PageList["earlier"],
 ): Promise<{ branch: Stored[]; hasMessage: boolean }> {
-  const shown = new Set(earlier.map((one) => one.id));
+  // The first message may be a greeting that only the page has.
+  const firsts = new Set([earlier[0]?.id, earlier.find(({ isUser }) => isUser)?.id]);
   const branch: Stored[] = [];
-  let [matches, hasMessage] = [0, false];
+  const texts = new Map<string, string | undefined>();
+  let hasMessage = false;
   for await (const event of chat.backwards()) {
-    if (event.type === "turn-start") {
+    if (event.type === "turn-end" && event.status === "completed") {
+      texts.set(event.turn, event.text);
+    } else if (event.type === "turn-start") {
       const kind = event.regenerates ? "regeneration" : "answer";
-      branch.push({ id: event.continues ?? event.turn, kind, inputs: event.inputs });
+      branch.push({
+        id: event.continues ?? event.turn,
+        kind,
+        inputs: event.inputs,
+        text: texts.get(event.turn),
+      });
     } else if (event.type === "report") {
       const woken = branch.findLast(({ inputs }) => inputs?.includes(event.id));
       if (woken) woken.kind = "wake-up";
@@ -98,10 +133,9 @@ async function branchUntil(
       branch.length = 0;
       if (earlier.length === 0) break;
     } else if (event.type === "message") {
-      branch.push({ id: event.id, kind: "message" });
-      if (matches > 0 || shown.has(event.id)) matches++;
-    } else continue;
-    if (matches === COMPARED || branch.at(-1)?.id === (earlier[0]?.id ?? id)) break;
+      branch.push({ id: event.id, kind: "message", text: textIn(userParts(event)) });
+    }
+    if (branch.length > 0 && firsts.has(branch.at(-1)!.id)) break;
   }
   return { branch, hasMessage };
 }

@@ -1,3 +1,4 @@
+import { isDeepStrictEqual } from "node:util";
 import type { ConversationCall, LeftOut, ToolLabels, WrittenPart } from "@plexus/core";
 import type { ConversationEvent, EventOf } from "../client/events.ts";
 import { UiParts, type Made, type PartChunk } from "./ui-parts.ts";
@@ -59,6 +60,8 @@ interface OpenCall {
   answerer?: "staff" | "user";
   approved?: boolean;
   isProviders?: true;
+  /** The input that the page has got, until a question is asked about the call. */
+  input?: unknown;
   /** A call for the page whose input is held back. A page runs a call when it gets the input, so the server must have accepted it. */
   held?: ConversationCall;
 }
@@ -208,7 +211,7 @@ export class UiChunks {
   }
 
   #show({ id, name, input }: ConversationCall, waiting?: { waitingFor: "staff" }): UiChunk {
-    this.#calls.set(id, {});
+    this.#calls.set(id, { input: input ?? null });
     const labels = this.#labels.get(id);
     const call = { ...ofCall(id), toolName: name, input: input ?? null, ...labels };
     const marked = waiting && { toolMetadata: { ...labels?.toolMetadata, ...waiting } };
@@ -230,7 +233,9 @@ export class UiChunks {
   #question({ id, call, answerer, reason }: EventOf<"question">): UiChunk[] {
     // An approval request from a content check has no tool call to show, and gets no result. A separate reply informs the user.
     if (call.id === id) return [];
-    const chunks = [this.#show(call, answerer === "user" ? undefined : { waitingFor: "staff" })];
+    const waiting = answerer === "user" ? undefined : ({ waitingFor: "staff" } as const);
+    const isShown = isDeepStrictEqual(this.#calls.get(call.id)?.input, call.input ?? null);
+    const chunks = isShown && !waiting ? [] : [this.#show(call, waiting)];
     this.#calls.set(call.id, { question: id, answerer });
     if (answerer !== "user") return chunks;
     this.#asksUser = true;

@@ -9,9 +9,11 @@ import { entriesAt, entriesBackwards } from "../client/backwards.ts";
 import type { Conversation, TurnOptions } from "../client/conversation.ts";
 import type { EventOf } from "../client/events.ts";
 import type { TurnStream } from "../client/turn-stream.ts";
+import { rewindReceipt } from "../log/branch.ts";
 import { readState } from "../log/state.ts";
-import { alignWithPage, outOfStep } from "./ui-branch.ts";
-import type { UserMessage, UiRequest } from "./ui-request.ts";
+import { alignWithPage } from "./ui-branch.ts";
+import { outOfStep, type OnDoubt } from "./ui-doubts.ts";
+import type { PageList, UserMessage, UiRequest } from "./ui-request.ts";
 
 type MessageRequest = Exclude<UiRequest, { type: "approve" }>;
 
@@ -24,6 +26,8 @@ interface Found {
   readonly lastEnd?: EventOf<"turn-end">;
   /** The ids of the user's later messages. */
   readonly later: string[];
+  /** The ids of the answers after the message. */
+  readonly answers: string[];
   /** The position of the newest event. */
   readonly position?: string;
 }
@@ -32,23 +36,29 @@ interface Found {
 export async function turnStarter(
   chat: Conversation,
   uiRequest: MessageRequest,
+  onDoubt: OnDoubt | undefined,
 ): Promise<(options: TurnOptions) => TurnStream> {
   const { type, said, list, messageId } = uiRequest;
   const isKnown =
     type === "regenerate" ||
     messageId === said?.id ||
     (type === "infer" && (await wasReceived(chat, said!.id)));
-  const comparedAt = list && (isKnown || list.seen) ? await lastPosition(chat) : undefined;
+  const comparedAt =
+    list && (isKnown || hasLeftOut(list, said!.id)) ? await lastPosition(chat) : undefined;
   const send = (replaces?: string) => (options: TurnOptions) => {
     const { text, ...message } = said!;
     return chat.send(text, { ...options, ...message, replaces, comparedAt });
   };
   const regenerate = (given: { id?: string; replaces?: string }) => (options: TurnOptions) =>
     chat.regenerate({ ...options, ...given, comparedAt });
-  const replaced = said && list && (await alignWithPage(chat, said.id, list, isKnown, comparedAt));
+  const replaced =
+    said && list && (await alignWithPage(chat, said.id, list, isKnown, comparedAt, onDoubt));
   if (replaced !== undefined || !isKnown) return send(replaced);
 
-  const { message, answer, lastTurn, lastEnd, later, position } = await find(chat, uiRequest);
+  const { message, answer, answers, lastTurn, lastEnd, later, position } = await find(
+    chat,
+    uiRequest,
+  );
   if (message === undefined) {
     // The message has never arrived, as when a client tries again.
     if (said) return send();
@@ -64,6 +74,13 @@ export async function turnStarter(
   const isNamed = messageId === id || answer !== undefined;
   const mayAbandon = (one: string) => list?.seen?.has(one) ?? (isEdit || isNamed);
   if (list && !later.every(mayAbandon)) throw outOfStep();
+  if (!isLast && !list?.seen) onDoubt?.("edit");
+  // An edit keeps its message's id, so only the answer proves that the page has seen an earlier edit.
+  const hasSeenAnswer = answers.some((one) => list?.seen?.has(one));
+  if (list && isEdit && !hasSeenAnswer && (await wasReceived(chat, rewindReceipt(id)))) {
+    if (!list.seen) onDoubt?.("edit");
+    else if (answers.length > 0) throw outOfStep();
+  }
   if (isEdit) return send(id);
   if (type === "send") return send(isLast ? undefined : id);
   const hasEnded = lastEnd !== undefined && lastEnd.turn === lastTurn?.turn;
@@ -79,6 +96,12 @@ export async function turnStarter(
   return regenerate(
     isLast && answer === lastTurn ? command : { ...command, replaces: answer.turn },
   );
+}
+
+/** Whether the page has seen messages that it no longer shows. Only then can a new message abandon any. */
+function hasLeftOut({ earlier, seen = new Set() }: PageList, id: string): boolean {
+  const shown = new Set([id, ...earlier.map((one) => one.id)]);
+  return [...seen].some((one) => !shown.has(one));
 }
 
 /** Asks the receipts of the recent commands, because a search for a new message would read the whole log. */
@@ -102,13 +125,15 @@ async function wasStored({ source }: Conversation, said: UserMessage): Promise<b
 }
 
 async function find(chat: Conversation, { said, messageId }: MessageRequest): Promise<Found> {
-  const found: { -readonly [Key in keyof Found]: Found[Key] } = { later: [] };
+  const found: { -readonly [Key in keyof Found]: Found[Key] } = { later: [], answers: [] };
   for await (const event of chat.backwards()) {
     found.position ??= event.position;
     if (event.type === "turn-end") found.lastEnd ??= event;
-    if (event.type === "turn-start") found.lastTurn ??= event;
-    if (event.type === "turn-start" && (event.continues ?? event.turn) === messageId)
-      found.answer ??= event;
+    if (event.type === "turn-start") {
+      found.lastTurn ??= event;
+      found.answers.push(event.continues ?? event.turn);
+      if (found.answers.at(-1) === messageId) found.answer ??= event;
+    }
     if (event.type !== "message") continue;
     const isMeant = said
       ? event.id === said.id

@@ -11,7 +11,7 @@ export interface UserMessage {
   readonly ui: Pick<MessageEntry, "parts" | "metadata">;
 }
 
-export const PAGE_HISTORIES = ["recent", "whole", "ignored"] as const;
+export const PAGE_HISTORIES = ["recent", "strict", "ignored"] as const;
 export type PageHistory = (typeof PAGE_HISTORIES)[number];
 
 /** A request's account of the messages that its page shows. */
@@ -22,11 +22,15 @@ export interface PageList {
     readonly isUser: boolean;
     /** True if the message has the status with which a route ends a stored answer. */
     readonly wasStored: boolean;
+    /** The text of a user's message. Empty if the request has only its id. */
+    readonly text: string;
   }[];
   /** True if an empty list means an empty page. Other clients drop the earlier messages to keep their requests small. */
   readonly isWhole: boolean;
   /** The ids of the messages that the page has shown, on any branch. */
   readonly seen: ReadonlySet<string> | undefined;
+  /** True if the request lists its page's messages, unlike a bare `{ id, message }`. */
+  readonly isListed: boolean;
 }
 
 /** The user's response to a request for approval. */
@@ -67,6 +71,8 @@ const Message = z.object({
   role: z.string(),
   parts: z.array(z.looseObject({ type: z.string() })),
   metadata: z.unknown().optional(),
+  /** `followChat` adds the ids and roles of the messages before this one, and the ids of all that the page has shown. */
+  plexusPage: z.object({ earlier: z.array(z.unknown()), seen: z.array(z.string()) }).optional(),
 });
 /** The POST body. A page posts its `messages` or one `message`. Only one is validated in full. */
 const Body = z.looseObject({
@@ -111,13 +117,24 @@ export function parseUiRequest(body: unknown, history: PageHistory = "recent"): 
   const pageContext = Object.keys(added).length > 0 ? added : undefined;
   const read = (at: number) =>
     parse(Message, messages[at], posted ? `body.messages.${at}` : "body.message");
-  const seen = seenMessageIds && new Set(seenMessageIds);
   // assistant-ui's transport adds these two fields when it posts its whole list.
   const isAssistantUi = "tools" in added && "metadata" in added;
-  const isWhole =
-    posted !== undefined && (history === "whole" || seen !== undefined || isAssistantUi);
-  const listBefore = (at: number) =>
-    history === "ignored" ? undefined : { earlier: idsIn(messages.slice(0, at)), isWhole, seen };
+  function listBefore(at: number): PageList | undefined {
+    if (history === "ignored") return undefined;
+    const followed = at < 0 ? undefined : read(at).plexusPage;
+    const inBody = idsIn(messages.slice(0, at));
+    const byId = new Map(inBody.map((one) => [one.id, one]));
+    const earlier = followed
+      ? idsIn(followed.earlier).map((one) => byId.get(one.id) ?? one)
+      : inBody;
+    const seen = seenMessageIds ?? followed?.seen;
+    const isListed = posted !== undefined || followed !== undefined;
+    // A followed page that has removed nothing may be empty because it is still loading.
+    const hasRemoved = followed !== undefined && followed.seen.length > earlier.length + 1;
+    const isWhole =
+      history === "strict" || seenMessageIds !== undefined || isAssistantUi || hasRemoved;
+    return { earlier, isListed, isWhole: isListed && isWhole, seen: seen && new Set(seen) };
+  }
   if (trigger === "regenerate-message") {
     const at = messages.findLastIndex((one) => fieldOf(one, "role") === "user");
     const said = at < 0 && !posted ? undefined : userMessageIn(at < 0 ? undefined : read(at));
@@ -184,8 +201,18 @@ function idsIn(messages: readonly unknown[]): PageList["earlier"] {
   return messages.flatMap((one) => {
     const id = fieldOf(one, "id");
     const wasStored = fieldOf(fieldOf(one, "metadata"), "status") === "completed";
-    return typeof id === "string" ? { id, isUser: fieldOf(one, "role") === "user", wasStored } : [];
+    const isUser = fieldOf(one, "role") === "user";
+    const text = isUser ? textIn(fieldOf(one, "parts")) : "";
+    return typeof id === "string" ? { id, isUser, wasStored, text } : [];
   });
+}
+
+/** Joins the text parts of a message that has not been validated. */
+export function textIn(parts: unknown): string {
+  return (Array.isArray(parts) ? parts : [])
+    .map((part) => fieldOf(part, "type") === "text" && fieldOf(part, "text"))
+    .filter((text) => typeof text === "string")
+    .join("\n");
 }
 
 function fieldOf(message: unknown, key: string): unknown {
@@ -214,9 +241,7 @@ function userMessageIn(message: z.output<typeof Message> | undefined): UserMessa
   return {
     id: message.id,
     ui: { ...(!isPlain && { parts }), ...(metadata !== undefined && { metadata }) },
-    text: all("text", Text)
-      .map(({ text }) => text)
-      .join("\n"),
+    text: textIn(parts),
     attachments: all("file", File).map(({ mediaType, url, name, filename = name }) =>
       filename === undefined ? { mediaType, url } : { mediaType, url, name: filename },
     ),

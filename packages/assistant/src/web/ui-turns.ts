@@ -3,6 +3,7 @@ import { MeshError, isMeshError } from "@plexus/core";
 import type { Conversation } from "../client/conversation.ts";
 import type { ConversationEvent } from "../client/events.ts";
 import { UiChunks, type ShownResponse, type UiChunk } from "./ui-chunks.ts";
+import type { OnDoubt } from "./ui-doubts.ts";
 import { turnStarter } from "./ui-edits.ts";
 import { backwards, isTurnStart } from "./ui-history.ts";
 import {
@@ -31,6 +32,7 @@ export async function* streamOf(
   uiRequest: UiRequest,
   signal: AbortSignal,
   contextOf?: () => unknown,
+  onDoubt?: OnDoubt,
 ): UiStream {
   if (uiRequest.type === "approve") {
     const { shown, events, others } = await giveOutputs(
@@ -43,7 +45,7 @@ export async function* streamOf(
     return;
   }
   const options = { context: await contextOf?.(), pageContext: uiRequest.pageContext, signal };
-  const start = await turnStarter(chat, uiRequest);
+  const start = await turnStarter(chat, uiRequest, onDoubt);
   if (uiRequest.outputs?.length) await giveOutputsQuietly(chat, uiRequest.outputs, signal);
   yield* chunksOf(start(options).outline());
 }

@@ -53,6 +53,7 @@ async function answer(
       mesh: edge.mesh,
       assistant: name,
       owner: admitted.owner,
+      pageHistory: edge.settings.pageHistory,
       id: c.req.param("id") ?? "",
       job: c.req.param("job"),
       query: new URL(c.req.url).searchParams,

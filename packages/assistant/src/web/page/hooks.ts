@@ -1,6 +1,6 @@
 // A `Chat` has no public way to observe it or to give it an error. This file holds all use of its other members, which are the same
 // in versions 5 to 7 of `ai`. test/install/ai-versions.test.ts runs them.
-import { isReading, type ApprovalResponse, type ToolOutput } from "./chat.ts";
+import { isReading, type ApprovalResponse, type ShownMessage, type ToolOutput } from "./chat.ts";
 import { isInterrupted, isReplaceable, reword } from "./errors.ts";
 
 interface Status {
@@ -8,9 +8,14 @@ interface Status {
   readonly error?: Error | undefined;
 }
 
+interface Transport {
+  readonly resumeStreamIsReplay?: boolean | undefined;
+  sendMessages(request: { readonly messages: readonly ShownMessage[] }): unknown;
+}
+
 interface Members {
   readonly status: string;
-  readonly transport?: { readonly resumeStreamIsReplay?: boolean };
+  transport?: Transport;
   /** Counts the calls of `stop()`. */
   readonly stopGeneration?: number;
   stop?: (() => Promise<void>) | undefined;
@@ -30,6 +35,8 @@ export interface ChatObserver {
   answered(output: ToolOutput): void;
   /** The chat has begun a request. */
   submitted(): void;
+  /** The chat hands these messages to its transport. Returns those that the transport gets instead. */
+  posting(messages: readonly ShownMessage[]): readonly ShownMessage[];
   /** The server has accepted a request of the chat. */
   streaming(): void;
   /** A request or its stream has ended, with this error if it has failed. */
@@ -49,6 +56,7 @@ export function observe(chat: Members, observer: ChatObserver, signal: AbortSign
     });
   }
 
+  wrapTransport(chat, observer, signal);
   wrap("stop", (stop) => async () => {
     observer.stopped();
     await stop?.();
@@ -79,6 +87,23 @@ export function observe(chat: Members, observer: ChatObserver, signal: AbortSign
     if (next.status === "submitted") observer.submitted();
     else if (next.status === "streaming") observer.streaming();
     else if (next.error || (wasReading && !isReading(next))) observer.ended(next.error);
+  });
+}
+
+/** Gives the chat a proxy of its transport. The transport itself stays as it is, because several chats may share it. */
+function wrapTransport(chat: Members, observer: ChatObserver, signal: AbortSignal): void {
+  const { transport } = chat;
+  if (!transport) return;
+  const send: Transport["sendMessages"] = (request) =>
+    transport.sendMessages({ ...request, messages: observer.posting(request.messages) });
+  const proxy = (chat.transport = new Proxy(transport, {
+    get(_, key): unknown {
+      const member: unknown = key === "sendMessages" ? send : Reflect.get(transport, key);
+      return typeof member === "function" ? member.bind(transport) : member;
+    },
+  }));
+  signal.addEventListener("abort", () => {
+    if (chat.transport === proxy) chat.transport = transport;
   });
 }
 

@@ -18,7 +18,10 @@ const visitorOf = (request: Request) =>
   /\bvisitor=([\w-]{36})/.exec(request.headers.get("cookie") ?? "")?.[1];
 
 const mesh = await connect({ name: "chat" });
-const chat = chatHandler(mesh, support, { owner: (request) => ({ user: visitorOf(request) }) });
+const chat = chatHandler(mesh, support, {
+  owner: (request) => ({ user: visitorOf(request) }),
+  pageHistory: "strict", // a stale tab gets an error, and erases nothing
+});
 
 async function answer(request: Request): Promise<Response> {
   const { pathname } = new URL(request.url);

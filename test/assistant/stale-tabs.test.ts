@@ -1,0 +1,214 @@
+import { Chat } from "@ai-sdk/react";
+import { assistant, chatHandler, conversation, type ChatHandlerOptions } from "@plexus/assistant";
+import { followChat } from "@plexus/assistant/browser";
+import { startGateway } from "@plexus/gateway";
+import { scriptedModel } from "@plexus/testing";
+import { DefaultChatTransport, type UIMessage } from "ai";
+import { expect, it, onTestFinished, vi } from "vitest";
+import { useAssistants } from "../support/assistants.ts";
+
+type Page = Chat<UIMessage>;
+type Trim = (messages: UIMessage[]) => object;
+
+const rig = useAssistants();
+const api = "http://shop.invalid/chat";
+const STRICT = { pageHistory: "strict" } as const;
+const all: Trim = (messages) => ({ messages });
+const last: Trim = (messages) => ({ messages: messages.slice(-1) });
+const single: Trim = (messages) => ({
+  message: messages.at(-1),
+  trigger: undefined,
+  messageId: undefined,
+});
+const textsOf = (messages: UIMessage[]) =>
+  messages.flatMap(({ parts }) => parts.flatMap((one) => (one.type === "text" ? one.text : [])));
+const edit = (page: Page, at: number, text: string) =>
+  page.sendMessage({ text, messageId: page.messages[at]!.id });
+
+async function site(options: Pick<ChatHandlerOptions, "pageHistory"> = {}) {
+  const model = scriptedModel(Array.from({ length: 20 }, (_, at) => `A${at + 1}`));
+  const { mesh } = await rig.host(assistant("shop", { model }));
+  const route = chatHandler(mesh, "shop", { owner: () => ({ user: "ada" }), ...options });
+  const fetch = (url: string | URL | Request, init?: RequestInit) => route(new Request(url, init));
+  const chat = conversation(mesh, "shop", "c", { user: "ada" });
+  function open(shown: UIMessage[] = [], trim = all): Page {
+    const transport = new DefaultChatTransport({
+      api,
+      fetch,
+      prepareSendMessagesRequest: ({ id, messages, trigger, messageId }) => ({
+        body: { id, trigger, messageId, ...trim(messages) },
+      }),
+    });
+    return new Chat({ id: "c", messages: [...shown], transport });
+  }
+  return {
+    mesh,
+    chat,
+    open,
+    warn: vi.spyOn(mesh.log, "warn"),
+    stored: async () => textsOf(await chat.export<UIMessage>()),
+    read: () => model.requests.at(-1)!.messages.map(({ text }) => text),
+    talked: async (...texts: string[]) => {
+      const page = open();
+      for (const text of texts) await page.sendMessage({ text });
+      return page;
+    },
+    /** Opens a page with `followChat` that loads, but gets no events. */
+    followed: async (trim = all) => {
+      const page = open([], trim);
+      const resume = vi.spyOn(page, "resumeStream");
+      const deaf: typeof fetch = (url, init) =>
+        (url as string).includes("/events") ? new Promise(() => {}) : fetch(url, init);
+      onTestFinished(followChat(page, { api, fetch: deaf }));
+      await expect.poll(() => resume.mock.settledResults[0]?.type).toBe("fulfilled");
+      return page;
+    },
+  };
+}
+
+/** Requests that look like those of a page which is up to date. Each begins with a page of two exchanges. */
+const DOUBTFUL: [string, (shown: UIMessage[]) => UIMessage[], ((page: Page) => Promise<void>)?][] =
+  [
+    ["a stale edit", (shown) => shown.slice(0, 2), (page) => edit(page, 0, "Uno")],
+    [
+      "a stale regeneration",
+      (shown) => shown.slice(0, 2),
+      (page) => page.regenerate({ messageId: page.messages[1]!.id }),
+    ],
+    ["a cleared list", () => []],
+    ["a removed answer", (shown) => shown.toSpliced(1, 1)],
+    [
+      "a text changed in place",
+      (shown) => shown.with(0, { ...shown[0]!, parts: [{ type: "text", text: "Uno" }] }),
+    ],
+  ];
+
+it.each(DOUBTFUL)("a strict route refuses %s", async (_, change, act) => {
+  const { talked, open, stored } = await site(STRICT);
+  const tab = open(change((await talked("One", "Two")).messages));
+  await (act?.(tab) ?? tab.sendMessage({ text: "Three" }));
+  expect(tab.error?.message).toContain("CONFLICT");
+  expect(await stored()).toEqual(["One", "A1", "Two", "A2"]);
+});
+
+it.each(DOUBTFUL)("the default accepts %s, and warns once", async (_, change, act) => {
+  const { talked, open, warn } = await site();
+  const tab = open(change((await talked("One", "Two")).messages));
+  expect(warn).not.toHaveBeenCalled();
+  await (act?.(tab) ?? tab.sendMessage({ text: "Three" }));
+  expect(tab.error).toBeUndefined();
+  expect(warn.mock.lastCall?.[1]).toContain('pageHistory: "strict"');
+  await talked("Four");
+  expect(warn).toHaveBeenCalledOnce();
+});
+
+it("accepts trimmed lists without a warning if the route has chosen to", async () => {
+  const { open, read, warn } = await site({ pageHistory: "recent" });
+  const page = open([], last);
+  for (const text of ["One", "Two"]) await page.sendMessage({ text });
+  expect([read(), warn.mock.calls]).toEqual([["One", "A1", "Two"], []]);
+});
+
+it.each([
+  ["a list", all],
+  ["one message", single],
+])(
+  "a plain page that posts %s changes its last exchange, but no other tab's edit",
+  async (_, trim) => {
+    const { open, stored } = await site(STRICT);
+    const page = open(
+      [{ id: "hi", role: "assistant", parts: [{ type: "text", text: "Hi" }] }],
+      trim,
+    );
+    await page.sendMessage({ text: "One" });
+    await page.regenerate();
+    await page.regenerate();
+    await page.sendMessage({ text: "Two" });
+    const tab = open(page.messages, trim);
+    await edit(page, 3, "Due");
+    await edit(tab, 3, "Zwei");
+    expect(tab.error?.message).toContain("CONFLICT");
+    expect(await stored()).toEqual(["One", "A3", "Due", "A5"]);
+  },
+);
+
+it.each([
+  ["all messages", all, STRICT],
+  ["the last message", last, STRICT],
+  ["one message", single, STRICT],
+  ["the last message to the default", last, {}],
+])("follows a page with followChat that posts %s", async (_, trim, options) => {
+  const { talked, followed, read, stored, warn } = await site(options);
+  await talked("One", "Two");
+  const page = await followed(trim);
+  const first = [...page.messages];
+  const sendAfter = (messages: UIMessage[]) => {
+    page.messages = messages;
+    return page.sendMessage({ text: "More" });
+  };
+  for (const act of [
+    () => edit(page, 0, "Uno"),
+    () => edit(page, 0, "Eins"),
+    () => sendAfter(first),
+    () => page.regenerate({ messageId: first[1]!.id }),
+    () => sendAfter([]),
+  ]) {
+    await act();
+    const shown = textsOf(page.messages);
+    expect([page.error, read(), await stored()]).toEqual([undefined, shown.slice(0, -1), shown]);
+  }
+  expect(warn).not.toHaveBeenCalled();
+});
+
+it.each([
+  ["a later message", (page: Page) => page.sendMessage({ text: "Three" })],
+  ["an edit of the same message", (page: Page) => edit(page, 2, "Due")],
+  ["an edit of an earlier message", (page: Page) => edit(page, 0, "Uno")],
+])("a tab with followChat that has missed %s erases nothing, and catches up", async (_, act) => {
+  const { talked, followed, stored, read } = await site();
+  const page = await talked("One", "Two");
+  const tab = await followed(last);
+  await act(page);
+  const before = await stored();
+  await edit(tab, 2, "Zwei");
+  expect(tab.error).toMatchObject({ code: "CONFLICT" });
+  await expect.poll(() => textsOf(tab.messages)).toEqual(before);
+  await tab.sendMessage({ text: "More" });
+  expect(read()).toEqual([...before, "More"]);
+});
+
+const exchanges = (length: number) =>
+  Array.from({ length }, (_, at) => [
+    { role: "user" as const, content: `Q${at}` },
+    { role: "assistant" as const, content: `R${at}` },
+  ]).flat();
+
+it("finds a gap at the start of a long list", async () => {
+  const { chat, open } = await site(STRICT);
+  await chat.import(exchanges(40));
+  const shown = await chat.export<UIMessage>();
+  const [tab, page] = [open(shown.toSpliced(2, 2)), open(shown)];
+  for (const one of [tab, page]) await one.sendMessage({ text: "More" });
+  expect([tab.error?.message, page.error]).toEqual([
+    expect.stringContaining("CONFLICT"),
+    undefined,
+  ]);
+});
+
+it("takes { id, message } with the id of an imported message for an edit", async () => {
+  const { chat, open, read } = await site();
+  await chat.import(exchanges(2));
+  await edit(open(await chat.export<UIMessage>(), single), 0, "Uno");
+  expect(read()).toEqual(["Uno"]);
+});
+
+it("a strict gateway refuses a cleared list", async () => {
+  const { mesh } = await site();
+  await using gateway = await startGateway(mesh, { port: 0, ...STRICT });
+  const transport = new DefaultChatTransport({ api: `${gateway.address}/assistants/shop` });
+  const page = new Chat({ transport });
+  await page.sendMessage({ text: "One" });
+  page.messages = [];
+  await page.sendMessage({ text: "Two" });
+  expect(page.error?.message).toContain("CONFLICT");
+});
