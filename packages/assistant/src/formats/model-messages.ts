@@ -2,14 +2,25 @@ import { quote, type Attachment } from "@plexus/core";
 import { z } from "zod";
 import { outputForModel } from "../ai-sdk/output.ts";
 import {
+  Part,
+  Text,
+  addCall,
+  addReply,
   addText,
-  deniedText,
+  asObject,
+  contentIn,
+  fileOf,
   notRun,
+  providerResult,
   read,
-  refusal,
+  takeCall,
   unkept,
-  urlOf,
   userMessage,
+} from "./reading.ts";
+import {
+  deniedText,
+  refusal,
+  urlOf,
   type Call,
   type Json,
   type NeutralMessage,
@@ -18,15 +29,12 @@ import {
 
 /* The fields `args`, `result`, `isError` and `mimeType` are those of the AI SDK's version 4. */
 
-const Part = z.looseObject({ type: z.string() });
-type Part = z.output<typeof Part>;
 const Message = z.strictObject({
   id: z.string().max(200).nullish(),
   role: z.enum(["system", "user", "assistant", "tool"]),
   content: z.union([z.string(), z.array(Part)]),
   providerOptions: z.unknown().optional(),
 });
-const Text = z.object({ text: z.string() });
 const Named = z.object({ toolCallId: z.string(), toolName: z.string().min(1) });
 const Output = z.discriminatedUnion("type", [
   z.object({
@@ -61,7 +69,7 @@ export function isModelMessage(message: unknown): boolean {
   );
 }
 
-/** Reads the AI SDK's `ModelMessage`s. The replies and results between two messages of the user become one turn. Throws `INVALID_INPUT`. */
+/** Reads the AI SDK's `ModelMessage`s. Throws `INVALID_INPUT`. */
 export function fromModelMessages(messages: readonly unknown[]): NeutralMessage[] {
   const all: NeutralMessage[] = [];
   const answers = new AnswerReader();
@@ -69,38 +77,31 @@ export function fromModelMessages(messages: readonly unknown[]): NeutralMessage[
     const place = `messages.${at}`;
     const { id: own, role, content } = read(Message, given, place);
     const id = own || `imported-${at}`;
-    const parts = typeof content === "string" ? [{ type: "text", text: content }] : content;
-    const step: Step = { text: "", calls: [], parts: [] };
-    const [texts, files]: [string[], Attachment[]] = [[], []];
-    for (const [index, part] of parts.entries()) {
-      const here = `${place}.content.${index}`;
-      if (role === "assistant") answers.addToReply(step, part, here);
-      else if (role === "tool") answers.addOutcome(part, here);
-      else if (part.type === "text") texts.push(read(Text, part, here).text);
-      else if (role === "user" && ["file", "image"].includes(part.type))
-        files.push(fileIn(part, here));
-      else throw unkept(part, here);
+    if (role === "user") {
+      all.push(userMessage(id, contentIn(content, place, attachmentIn), place));
+    } else if (role === "system") {
+      const { text } = contentIn(content, place);
+      const original = { format: "openai" as const, messages: [{ role, content: text }] };
+      all.push({ role, id, text, original });
+    } else {
+      const parts = typeof content === "string" ? [{ type: "text", text: content }] : content;
+      const step: Step = { text: "", calls: [], parts: [] };
+      for (const [index, part] of parts.entries()) {
+        if (role === "tool") answers.addOutcome(part, `${place}.content.${index}`);
+        else answers.addToReply(step, part, `${place}.content.${index}`);
+      }
+      if (role === "assistant") addReply(all, id, step);
     }
-    const [last, text] = [all.at(-1), texts.join("\n")];
-    if (role === "user") all.push(userMessage(id, texts, files, place));
-    if (role === "system")
-      all.push({
-        role,
-        id,
-        text,
-        original: { format: "openai", messages: [{ role, content: text }] },
-      });
-    if (role !== "assistant") continue;
-    if (last?.role === role) last.steps.push(step);
-    else all.push({ role, id, steps: [step] });
   }
   return all;
 }
 
 /** Reads the parts of replies, and gives each call the approval and the result that later parts have for it. */
 class AnswerReader {
-  /** The calls without a result, with the step of each that a provider has executed. */
-  readonly #open: { readonly call: Call; readonly ofProvider?: Step }[] = [];
+  /** The calls without a result. */
+  readonly #open: Call[] = [];
+  /** The step of each call that a provider has executed. */
+  readonly #ofProvider = new Map<Call, Step>();
   readonly #asked = new Map<string, Call | undefined>();
 
   addToReply(step: Step, part: Part, place: string): void {
@@ -112,20 +113,21 @@ class AnswerReader {
       parts.push({ type, mediaType: file.mediaType, url: urlOf(file) });
     } else if (type === "tool-call") {
       const { toolCallId: id, toolName: name } = read(Named, part, place);
-      const given = part["input"] ?? part["args"] ?? {};
-      const input = typeof given === "object" ? given : { input: given };
-      const [call, isOwn] = [notRun({ id, name, input }), part["providerExecuted"] !== true];
-      parts.push(
-        isOwn
-          ? { type: "call", index: step.calls.push(call) - 1 }
-          : { type: "provider-call", id, name, input },
-      );
+      const input = asObject(part["input"] ?? part["args"] ?? {});
+      const call = notRun({ id, name, input });
+      if (part["providerExecuted"] === true) {
+        parts.push({ type: "provider-call", id, name, input });
+        this.#ofProvider.set(call, step);
+      } else addCall(step, call);
       // A result belongs to the newest reply that has its id, and there to the first such call.
-      const newest = this.#open.findLastIndex((one) => step.calls.includes(one.call));
-      this.#open.splice(newest + 1, 0, { call, ...(!isOwn && { ofProvider: step }) });
+      const newest = this.#open.findLastIndex((one) => step.calls.includes(one));
+      this.#open.splice(newest + 1, 0, call);
     } else if (type === "tool-approval-request") {
       const { approvalId, toolCallId } = read(Request, part, place);
-      this.#asked.set(approvalId, this.#open.find(({ call }) => call.id === toolCallId)?.call);
+      this.#asked.set(
+        approvalId,
+        this.#open.find(({ id }) => id === toolCallId),
+      );
     } else if (type !== "custom") this.addOutcome(part, place);
   }
 
@@ -140,18 +142,10 @@ class AnswerReader {
     }
     if (part.type !== "tool-result") throw unkept(part, place);
     const { toolCallId: id } = read(Named, part, place);
-    const at = this.#open.findIndex(({ call }) => call.id === id);
-    if (at < 0) throw refusal(place, `No call waits for the result ${quote(id)}.`);
-    const { call, ofProvider } = this.#open.splice(at, 1)[0]!;
-    const { output = null, state } = Object.assign(call, resultIn(part, place));
-    const parts = ofProvider?.parts ?? [];
+    const call = Object.assign(takeCall(this.#open, "id", id, place), resultIn(part, place));
+    const parts = this.#ofProvider.get(call)?.parts ?? [];
     const after = parts.findLastIndex((one) => one.type === "provider-call" && one.id === id);
-    parts.splice(after + 1, 0, {
-      type: "provider-result",
-      id,
-      output,
-      ...(state !== "done" && { failed: true }),
-    });
+    parts.splice(after + 1, 0, providerResult(call));
   }
 }
 
@@ -169,6 +163,10 @@ function resultIn(part: Part, place: string): Pick<Call, "output" | "state"> {
   }
 }
 
+function attachmentIn(part: Part, place: string): Attachment | undefined {
+  return ["file", "image"].includes(part.type) ? fileIn(part, place) : undefined;
+}
+
 function fileIn(part: Part, place: string): Attachment {
   const source = part["image"] ?? part["data"];
   const { data: bytes, url, text } = Object(source) as Json;
@@ -181,10 +179,6 @@ function fileIn(part: Part, place: string): Attachment {
     { ...part, data: given, mediaType: named },
     place,
   );
-  return {
-    mediaType:
-      /^data:([^;,]+)/.exec(data)?.[1] ?? (mediaType.includes("/") ? mediaType : `${mediaType}/*`),
-    ...(data.includes(":") ? { url: data } : { data }),
-    ...(filename !== undefined && { name: filename }),
-  };
+  const type = mediaType.includes("/") ? mediaType : `${mediaType}/*`;
+  return fileOf(data.includes(":") ? { url: data } : { data }, type, filename);
 }

@@ -1,15 +1,11 @@
 import {
   MeshError,
-  checkAttachments,
-  quote,
-  textProblem,
   type Attachment,
   type MessageEntry,
   type ReplyPart,
   type ToolResultEntry,
   type WrittenPart,
 } from "@plexus/core";
-import type { z } from "zod";
 import { markedNote } from "../log/notes.ts";
 
 /** `ui`: the `UIMessage`s of the AI SDK. `openai`: the messages of OpenAI's Chat Completions API. */
@@ -42,26 +38,12 @@ export interface Step {
   readonly parts?: ReplyPart[] | undefined;
 }
 
-/** Adds a text part to a step that has `parts`. */
-export function addText(
-  step: Step,
-  { text, ...cited }: { text: string; citations?: object[] },
-): void {
-  step.text += text;
-  step.parts!.push({ type: "text", length: text.length, ...cited });
-}
-
 /** The result of an imported call that had none. */
 export const NOT_RUN =
   "This call was imported without a result. It has not run here, and never will.";
 /** The result of an imported call whose approval was refused. */
 export function deniedText(reason: string | undefined): string {
   return `A person has refused this call.${reason ? ` Reason: ${JSON.stringify(reason)}` : ""}`;
-}
-
-/** Closes a call that has no result, because providers refuse a history with an open one. */
-export function notRun(call: Omit<Call, "state">): Call {
-  return { ...call, output: NOT_RUN, state: "failed" };
 }
 
 /** A format-neutral message of a user, an assistant's turn or the system. */
@@ -86,33 +68,6 @@ export type NeutralMessage = {
 /** Builds the error for an invalid imported message. `place` is the path of the invalid value, such as `messages.3.parts.0`. */
 export function refusal(place: string, problem: string): MeshError {
   return new MeshError("INVALID_INPUT", `Nothing was imported. ${place}: ${problem}`);
-}
-
-/** The {@link refusal} of a part whose type is unknown, or does not fit its message's role. */
-export function unkept({ type }: { readonly type: string }, place: string): MeshError {
-  return refusal(place, `A part of the type ${quote(type)} cannot be kept here. Remove it.`);
-}
-
-/** Throws a {@link refusal} that names the first field which does not fit. */
-export function read<T>(schema: z.ZodType<T>, value: unknown, place: string): T {
-  const parsed = schema.safeParse(value);
-  if (parsed.success) return parsed.data;
-  const { path, message } = parsed.error.issues[0]!;
-  throw refusal([place, ...path].join("."), `${message}.`);
-}
-
-/** Checks the files of a user's message as `send` does. */
-export function userMessage(
-  id: string,
-  texts: string[],
-  files: Attachment[],
-  place: string,
-): NeutralMessage & { readonly role: "user" } {
-  const text = texts.join("\n");
-  const attachments = checkAttachments(files, place);
-  const [undecodable] = attachments.flatMap((file) => textProblem(file) ?? []);
-  if (undecodable) throw refusal(place, undecodable);
-  return { role: "user", id, text, attachments };
 }
 
 /** The URL of a file, or its bytes as a `data:` URL. */

@@ -1,21 +1,28 @@
-import { isObject, outputText, quote, type Attachment } from "@plexus/core";
+import { isObject, outputText, type Attachment } from "@plexus/core";
 import { z } from "zod";
 import {
-  NO_RESULT,
+  Part,
+  addCall,
+  addReply,
   addText,
+  asObject,
+  contentIn,
+  fileOf,
   notRun,
   read,
-  refusal,
-  unkept,
-  urlOf,
+  takeCall,
   userMessage,
+} from "./reading.ts";
+import {
+  NO_RESULT,
+  urlOf,
   type Call,
   type Json,
   type NeutralMessage,
   type Step,
 } from "./neutral-message.ts";
 
-const Content = z.union([z.string(), z.array(z.looseObject({ type: z.string() }))]).nullish();
+const Content = z.union([z.string(), z.array(Part)]).nullish();
 type Content = z.output<typeof Content>;
 const Unused = z.null("This field cannot be kept. Remove it").optional();
 const name = z.string().nullish();
@@ -63,7 +70,6 @@ const Message = z.discriminatedUnion("role", [
       .nullish(),
   }),
 ]);
-const Text = z.object({ text: z.string() });
 const Refusal = z.object({ refusal: z.string() });
 const Image = z.object({
   image_url: z.object({ url: z.string(), detail: z.enum(["auto", "low", "high"]).optional() }),
@@ -76,7 +82,7 @@ const File = z.object({
 });
 const Audio = z.object({ input_audio: z.object({ data: z.string(), format: z.string() }) });
 
-/** Reads OpenAI's chat messages. The replies and results between two messages of the user become one turn. Throws `INVALID_INPUT`. */
+/** Reads OpenAI's chat messages. Throws `INVALID_INPUT`. */
 export function fromOpenAi(messages: readonly unknown[]): NeutralMessage[] {
   const all: NeutralMessage[] = [];
   /** The calls of the last reply that have no result yet. */
@@ -85,33 +91,23 @@ export function fromOpenAi(messages: readonly unknown[]): NeutralMessage[] {
     const [place, id] = [`messages.${at}`, `imported-${at}`];
     const message = read(Message, withoutNulls(given), place);
     const original = { format: "openai" as const, messages: [given as Json] };
-    const last = all.at(-1);
     if (message.role === "tool" || message.role === "function") {
-      const [field, wanted] =
+      const call =
         message.role === "tool"
-          ? (["id", message.tool_call_id] as const)
-          : (["name", message.name] as const);
-      const index = open.findIndex((call) => call[field] === wanted);
-      if (index < 0) throw refusal(place, `No call waits for the result ${quote(wanted)}.`);
-      const output = outputIn(textsIn(message.content, place).join("\n"));
-      Object.assign(open.splice(index, 1)[0]!, { output, state: "done" });
-      last!.original!.messages.push(given as Json);
+          ? takeCall(open, "id", message.tool_call_id, place)
+          : takeCall(open, "name", message.name, place);
+      Object.assign(call, { output: outputIn(textIn(message.content, place)), state: "done" });
+      all.at(-1)!.original!.messages.push(given as Json);
       continue;
     }
     open = [];
     if (message.role === "assistant") {
       const step = stepOf(message, id, place);
       open = [...step.calls];
-      if (last?.role === "assistant") {
-        last.steps.push(step);
-        last.original!.messages.push(given as Json);
-      } else all.push({ role: "assistant", id, steps: [step], original });
+      addReply(all, id, step, original);
     } else if (message.role === "user") {
-      const files: Attachment[] = [];
-      const texts = textsIn(message.content, place, files);
-      all.push({ ...userMessage(id, texts, files, place), original });
-    } else
-      all.push({ role: "system", id, text: textsIn(message.content, place).join("\n"), original });
+      all.push({ ...userMessage(id, contentIn(message.content, place, fileIn), place), original });
+    } else all.push({ role: "system", id, text: textIn(message.content, place), original });
   }
   return all;
 }
@@ -132,7 +128,7 @@ function stepOf(
   const parts = step.parts!;
   const reasoning = message.reasoning_content || message.reasoning;
   if (reasoning) parts.push({ type: "reasoning", id, text: reasoning });
-  const texts = [...textsIn(message.content, place), message.refusal].filter(Boolean);
+  const texts = [textIn(message.content, place), message.refusal].filter(Boolean);
   if (texts.length > 0) addText(step, { text: texts.join("\n") });
   for (const [index, { url_citation: cited }] of (message.annotations ?? []).entries()) {
     if (!cited) continue;
@@ -142,19 +138,17 @@ function stepOf(
   const older = message.function_call
     ? [{ id: `call-${id}`, function: message.function_call }]
     : [];
-  for (const { id: callId, function: called } of [...older, ...(message.tool_calls ?? [])]) {
-    const call = notRun({ id: callId, name: called.name, input: called.arguments });
-    parts.push({ type: "call", index: step.calls.push(call) - 1 });
-  }
+  for (const { id: callId, function: called } of [...older, ...(message.tool_calls ?? [])])
+    addCall(step, notRun({ id: callId, name: called.name, input: called.arguments }));
   return step;
 }
 
-/** Parses a call's arguments, which may be garbled or cut off. Invalid JSON is wrapped, because providers accept only objects. */
+/** Parses a call's arguments, which may be garbled or cut off. */
 function inputIn(text: string): unknown {
   try {
     return text === "" ? {} : JSON.parse(text);
   } catch {
-    return { input: text };
+    return asObject(text);
   }
 }
 
@@ -164,37 +158,27 @@ function outputIn(text: string): unknown {
   return "files" in Object(parsed) ? parsed : text;
 }
 
-/** @param files collects the files, if the message may have any */
-function textsIn(content: Content, place: string, files?: Attachment[]): string[] {
-  if (typeof content === "string") return [content];
-  return (content ?? []).flatMap((part, index) => {
-    const here = `${place}.content.${index}`;
-    if (part.type === "text") return read(Text, part, here).text;
-    if (part.type === "refusal") return read(Refusal, part, here).refusal;
-    const file = files && fileIn(part, here);
-    if (file) return (files.push(file), []);
-    throw unkept(part, here);
-  });
+function textIn(content: Content, place: string): string {
+  return contentIn(content, place, refusalIn).text;
 }
 
-const typeOf = (url: string) => /^data:([^;,]+)/.exec(url)?.[1];
+function refusalIn(part: Part, place: string): string | undefined {
+  return part.type === "refusal" ? read(Refusal, part, place).refusal : undefined;
+}
 
-function fileIn(part: { readonly type: string }, place: string): Attachment | undefined {
+function fileIn(part: Part, place: string): Attachment | string | undefined {
   if (part.type === "image_url") {
     const { url, detail } = read(Image, part, place).image_url;
     const given = detail !== undefined && detail !== "auto" && { detail };
-    return { mediaType: typeOf(url) ?? "image/*", url, ...given };
+    return { ...fileOf({ url }, "image/*"), ...given };
   }
   if (part.type === "input_audio") {
     const { data, format } = read(Audio, part, place).input_audio;
     return { mediaType: `audio/${format === "mp3" ? "mpeg" : format}`, data };
   }
-  if (part.type !== "file") return undefined;
+  if (part.type !== "file") return refusalIn(part, place);
   const { file_data: data, filename } = read(File, part, place).file;
-  const [mediaType, named] = [typeOf(data), filename !== undefined && { name: filename }];
-  return mediaType
-    ? { mediaType, url: data, ...named }
-    : { mediaType: "application/pdf", data, ...named };
+  return fileOf(data.startsWith("data:") ? { url: data } : { data }, "application/pdf", filename);
 }
 
 /**

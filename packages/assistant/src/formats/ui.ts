@@ -1,13 +1,19 @@
 import { omissible, type Attachment, type MessageEntry, type ReplyPart } from "@plexus/core";
 import { z } from "zod";
 import {
+  Part,
+  addCall,
   addText,
-  deniedText,
+  asObject,
   notRun,
+  providerResult,
   read,
-  refusal,
   unkept,
   userMessage,
+} from "./reading.ts";
+import {
+  deniedText,
+  refusal,
   type Call,
   type Json,
   type NeutralMessage,
@@ -15,8 +21,6 @@ import {
 } from "./neutral-message.ts";
 import { checkMarkIn } from "./check-marks.ts";
 
-const Part = z.looseObject({ type: z.string() });
-type Part = z.output<typeof Part>;
 const Message = z.strictObject({
   /** May be empty: `streamText` sets no id unless it is given `generateMessageId`. */
   id: z.string().max(200),
@@ -90,7 +94,7 @@ export function fromUi(messages: readonly unknown[]): NeutralMessage[] {
       `${place}.parts.providerMetadata.plexus.forModel`,
     );
     return {
-      ...userMessage(id, texts, files, place),
+      ...userMessage(id, { text: texts.join("\n"), files }, place),
       forModel,
       ...(hasOrder && { parts: shown }),
       ...kept,
@@ -126,7 +130,7 @@ function stepsIn(parts: readonly Part[], place: string): Step[] {
     isOver = false;
     if (type === "text" && checkMarkIn(part) === null) step.isWithheld = true;
     if (type === "text") addText(step, read(Text, part, here));
-    else if (type === "dynamic-tool" || type.startsWith("tool-")) addCall(step, part, here);
+    else if (type === "dynamic-tool" || type.startsWith("tool-")) addToolPart(step, part, here);
     else step.parts!.push(wholePart(part, index, here));
   }
   return steps;
@@ -154,17 +158,15 @@ function isData(type: string): type is `data-${string}` {
   return type.startsWith("data-");
 }
 
-function addCall({ calls, parts }: Step, part: Part, place: string): void {
+function addToolPart(step: Step, part: Part, place: string): void {
   const call = { ...callIn(part, place), forModel: checkMarkIn(part) };
   const dynamic = part.type === "dynamic-tool" && { dynamic: true as const };
   const labels = { ...read(Labels, part, place), ...dynamic };
-  if (part["providerExecuted"] !== true)
-    return void parts!.push({ type: "call", index: calls.push(call) - 1, ...labels });
+  if (part["providerExecuted"] !== true) return addCall(step, call, labels);
   // A model reads only `calls`. It would take a provider's call for one of the assistant's own tools.
-  const { id, name, input, output = null, state } = call;
-  parts!.push({ type: "provider-call", id, name, input, ...labels });
-  if (part["state"] === "input-available") return;
-  parts!.push({ type: "provider-result", id, output, ...(state !== "done" && { failed: true }) });
+  const { id, name, input } = call;
+  step.parts!.push({ type: "provider-call", id, name, input, ...labels });
+  if (part["state"] !== "input-available") step.parts!.push(providerResult(call));
 }
 
 function callIn(part: Part, place: string): Call {
@@ -176,8 +178,7 @@ function callIn(part: Part, place: string): Call {
   const input = part["input"] ?? part["rawInput"] ?? {};
   if (state === "output-available" && part["preliminary"] !== true)
     return { id, name, input, approval, output: part["output"], state: "done" };
-  // The SDK stores an input that is not JSON as text, and providers take only objects.
-  const call = { id, name, input: typeof input === "object" ? input : { input }, approval };
+  const call = { id, name, input: asObject(input), approval };
   if (approved === false) return { ...call, output: deniedText(asked?.reason), state: "failed" };
   if (state === "output-error") return { ...call, output: errorText ?? "", state: "failed" };
   return notRun(call);
