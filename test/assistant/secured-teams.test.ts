@@ -142,6 +142,28 @@ it.each([
   await expect(resultOf(tasks[1]!)).rejects.toMatchObject({ code: "FORGOTTEN" });
 });
 
+it("has the host of a named hand-off convert imported results, with derived rights", async () => {
+  const converted: unknown[] = [];
+  const chart = {
+    inputSchema: z.object({}),
+    execute: () => SECRET,
+    toModelOutput({ output }: { output: string }) {
+      converted.push(output);
+      return { type: "text", value: "On file." };
+    },
+  };
+  const spec = { protection: "confidential", forgettable: true } as const;
+  const team = [
+    member("desk", { ...spec, handoffs: [{ assistant: "sales" }] }),
+    member("sales", { handoffs: [{ assistant: "ward" }] }),
+    member("ward", { tools: { chart } }),
+  ];
+  const { chat, logged, inClear } = await site(team, team.map(hostOf));
+  const part = { type: "tool-chart", toolCallId: "c", state: "output-available", output: SECRET };
+  await chat("c", "ada").import([{ id: "a", role: "assistant", parts: [part] }]);
+  expect([converted, logged, await inClear(SECRET)]).toEqual([[SECRET], [], []]);
+});
+
 it("refuses a partner that a function chooses if it would store a confidential text in the clear", async () => {
   const billing = member("billing");
   const desk = member("desk", { protection: "confidential", tools: () => [billing, Depot] });

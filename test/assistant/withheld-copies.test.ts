@@ -97,3 +97,25 @@ it("an import applies toModelOutput, and is refused if that fails", async () => 
   expect(prompts().join()).not.toContain("PIN-");
   expect((await withoutContext.export()).slice(0, 2)).toEqual(fromPage(output));
 });
+
+it("an import asks the hosts of hand-offs that it knows by name, and withholds results while one has none", async () => {
+  rig.provider.always(obedient);
+  await rig.host(assistant("floor", { handoffs: [{ assistant: "desk" }, { assistant: "vault" }] }));
+  const { mesh } = await rig.host(assistant("desk", { handoffs: [{ assistant: "floor" }] }));
+  const readAfter = async (id: string, messages: unknown[]) => {
+    const chat = conversation(mesh, "desk", id);
+    await chat.import(messages);
+    expect(await chat.export()).toEqual(messages);
+    await chat.send("And?").result;
+    return prompts()
+      .at(-1)!
+      .match(/IDA|PIN-|withheld/g);
+  };
+  expect(await readAfter("early", fromPage(output))).toEqual(["withheld"]);
+  await rig.host(assistant("vault", { tools }));
+  await mesh.agents.waitFor("assistant-vault");
+  expect(await readAfter("late", fromPage(output))).toEqual(["IDA"]);
+  await expect(readAfter("bad", fromPage({}))).rejects.toThrow(/"c1": toModelOutput of account/);
+  const retired = JSON.stringify(fromPage(output)).replace("tool-account", "tool-retired");
+  expect(await readAfter("retired", JSON.parse(retired) as unknown[])).toEqual(["PIN-"]);
+});

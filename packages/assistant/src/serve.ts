@@ -122,7 +122,7 @@ export async function serve(
         },
         moreHandlers: (access) => ({
           retry: (input, call) => retryTurn(access, input, call),
-          ...copyHandlers(access, assistant, mesh.log),
+          ...copyHandlers(access, assistant, mesh.log, mesh),
           ...jobHandlers(mesh, access, name),
           ...editHandlers(assistant, access, colleagueRewinder(mesh, name, team.colleagues)),
         }),

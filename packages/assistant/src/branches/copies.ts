@@ -10,6 +10,7 @@ import {
   type ThreadKeeper,
 } from "@plexus/core";
 import type { Log } from "@plexus/llm";
+import type { Mesh } from "@plexus/mesh";
 import type { Assistant } from "../assistant.ts";
 import { importedEntries } from "../formats/import.ts";
 import { INPUTS, parse } from "../log/command-inputs.ts";
@@ -17,6 +18,7 @@ import type { HostAccess } from "../host/conversation-host.ts";
 import type { OwnedLog } from "../host/owned-log.ts";
 import { COPIED, COPYING, type Origin } from "../log/copy.ts";
 import { withModelOutputs } from "../team/imported-results.ts";
+import { definedTools } from "../team/imported-tools.ts";
 import { forkOf } from "./fork.ts";
 
 /** The entries that fill an empty conversation. */
@@ -28,11 +30,12 @@ export interface Copy {
 
 const ENTRIES_PER_WRITE = 2_000;
 
-/** The commands `import` and `fork`, which go to the conversation that they fill. */
+/** The commands `import` and `fork`, which go to the conversation that they fill, and the part of a hand-off in an import. */
 export function copyHandlers(
   conversationHost: HostAccess,
   assistant: Assistant,
   logger: Log,
+  mesh?: Mesh,
 ): ThreadKeeper["handlers"] {
   /** The running copies by thread. A caller resends its command if the response is slow, and the retry then joins the same work. */
   const running = new Map<string, { readonly digest: string; readonly done: Promise<null> }>();
@@ -52,10 +55,19 @@ export function copyHandlers(
       const { messages: text, context } = parse(INPUTS.import, input);
       const messages = JSON.parse(text) as unknown[];
       return once(call, hash("sha256", canonicalJson(messages)), async () => {
-        const site = { assistant, thread: call.thread, context, log: logger };
+        const site = { assistant, thread: call.thread, context, log: logger, mesh };
         const entries = await withModelOutputs(site, importedEntries(messages));
         return { writes: (log) => inWrites(log, entries) };
       });
+    },
+    async modelOutputs(input) {
+      const { results, ...given } = parse(INPUTS.modelOutputs, input);
+      await using opened = new AsyncDisposableStack();
+      const { convert, ...tools } = await definedTools(
+        { ...given, assistant, log: logger },
+        opened,
+      );
+      return { ...tools, outputs: await convert(results) };
     },
     async fork(input, call) {
       const { source, before } = parse(INPUTS.fork, input);

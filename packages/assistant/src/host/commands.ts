@@ -38,6 +38,7 @@ export type Change = Exclude<
   | "checkOutput"
   | "draft"
   | "greet"
+  | "modelOutputs"
   | "speak"
   | "upgraded"
   | keyof DetailCommands

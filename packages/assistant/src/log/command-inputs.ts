@@ -112,6 +112,18 @@ export const INPUTS = {
     quiet: z.boolean().optional(),
   }),
   checkOutput: z.object({ ...contexts, thread: z.string(), tool: z.string(), output: z.unknown() }),
+  modelOutputs: z.object({
+    thread: z.string(),
+    context: contexts.context,
+    results: z.array(
+      z.object({
+        tool: z.string(),
+        toolCallId: z.string(),
+        input: z.unknown(),
+        output: z.unknown(),
+      }),
+    ),
+  }),
   stop: z.object({
     turn: z.string().optional(),
     /** Stops only the work on this message, or on the messages sent by this turn of a calling assistant, even if they still wait. */

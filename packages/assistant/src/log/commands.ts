@@ -103,6 +103,16 @@ export interface ConversationCommands extends DetailCommands, JobCommands {
   rewind(input: InputOf<"rewind">): null;
   /** Fills an empty conversation with messages of the AI SDK or of OpenAI, which are given as JSON text. */
   import(input: InputOf<"import">): null;
+  /** Sent to the target of a hand-off during an import. Lists its tools, and applies their `toModelOutput` to the given results. */
+  modelOutputs(input: InputOf<"modelOutputs">): {
+    readonly outputs: readonly unknown[];
+    /** The names of the tools with `toModelOutput`. `plain` has those without it. */
+    readonly converting: readonly string[];
+    readonly plain: readonly string[];
+    readonly handoffs: readonly string[];
+    /** Why the assistant may have further tools. */
+    readonly problem?: string | undefined;
+  };
   /** Fills an empty conversation with a copy of another one of the same owner. */
   fork(input: InputOf<"fork">): null;
   answer(input: InputOf<"answer">): Taken;

@@ -58,7 +58,8 @@ export async function fileSource(assistant: string, options: ReplayOptions): Pro
       const one = recordingOf(parse(), assistant, basename(place));
       // Only entries without a time have come from a list of messages.
       if (copy === undefined || one.entries[0]?.at !== 0) return one;
-      const site = { ...copy, thread: conversationThread(one.conversation), context, log };
+      const thread = conversationThread(one.conversation);
+      const site = { ...copy, home: assistant, thread, context, log };
       const events = await withModelOutputs(
         site,
         one.entries.map(({ event }) => event),

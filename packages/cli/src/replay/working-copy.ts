@@ -16,7 +16,10 @@ const FILE_NAMES = ["assistant.ts", "assistant.mts", "assistant.js", "assistant.
 export async function workingCopy(
   name: string,
   { definition, recorded, model, meshFile = findMeshFile() }: ReplayOptions,
-): Promise<{ readonly path: string; readonly assistant: Assistant } | undefined> {
+): Promise<
+  | { readonly path: string; readonly assistant: Assistant; readonly definitions: Assistant[] }
+  | undefined
+> {
   if (recorded) return undefined;
   const folder = relative(".", meshFile ? dirname(meshFile) : ".");
   const path = definition ?? FILE_NAMES.map((one) => join(folder, one)).find(existsSync);
@@ -29,7 +32,7 @@ export async function workingCopy(
   await assertFile(path);
   const all = Object.values(await loadModule(path)).filter(isAssistant);
   const assistant = all.find((one) => one.name === name);
-  if (assistant) return { path, assistant };
+  if (assistant) return { path, assistant, definitions: all };
   const others = all.length > 0 ? ` It exports ${all.map((one) => one.name).join(", ")}.` : "";
   throw new UsageError(
     `${path} exports no assistant ${name}.${others} Give --definition <module>, or --recorded with --model.`,
