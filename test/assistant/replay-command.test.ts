@@ -54,7 +54,7 @@ it("the cap holds with 16 calls at once, and the next run pays only for the rest
   expect(readdirSync(join(project.folder, ".plexus", "replay"))).toEqual([]);
 });
 
-it("calls wait for the cap with their requests unchanged, and an answer beyond the cap is not compared", async () => {
+it("calls wait for the cap with their requests unchanged, and stop before a likely answer would exceed it", async () => {
   using project = shop(2);
   project.write("assistant.ts", project.read("assistant.ts").replace("maxTokens: 100,", ""));
   answer((request) => {
@@ -64,27 +64,58 @@ it("calls wait for the cap with their requests unchanged, and an answer beyond t
   });
   // The longest answer costs $0.033, so this cap has room for two of the four calls at once.
   expect(await project.json(...FROM, "--usd", "0.09")).toMatchObject({ verdict: "unchanged" });
-  expect(rig.provider.calls.filter(({ maxTokens }) => maxTokens !== undefined)).toEqual([]);
 
   const capped = await project.json(...FROM, "--usd", "0.025");
   expect(capped).toMatchObject({ stopped: "cap", counts: { replayed: 2, changed: 0, failed: 0 } });
   expect(capped.spentUsd).toBeLessThanOrEqual(0.025);
   expect(await project.json(...FROM)).toMatchObject({ verdict: "unchanged", reused: 2 });
+  expect(rig.provider.calls.filter(({ maxTokens }) => maxTokens !== undefined)).toEqual([]);
 });
 
-it("an answer is not compared if the cap may have shortened its thinking", async () => {
-  using project = shop(1, { usage: { inputTokens: 0, outputTokens: 4_000 } });
+/** Gives the project a model whose longest answer costs more than the default cap. */
+function useClaude(project: ReturnType<typeof shop>, settings = ""): void {
   Object.assign(project.env, {
     PLEXUS_LLM_PROVIDER: "anthropic",
     PLEXUS_LLM_MODEL: "claude-sonnet-4-5",
     PLEXUS_LLM_API_KEY: "synthetic",
+    PLEXUS_LLM_PRICE: "5,25",
   });
-  const definition = project.read("assistant.ts");
-  project.write("assistant.ts", definition.replace("maxTokens: 100", 'reasoningEffort: "low"'));
-  const { stdout, stderr } = await project.run(...FROM, "--json", "--usd", "0.02");
-  expect(JSON.parse(stdout)).toMatchObject({ stopped: "cap", counts: { replayed: 0 } });
-  expect(stderr).toContain("one at a time");
-  expect(await project.json(...FROM)).toMatchObject({ verdict: "unchanged" });
+  project.write("assistant.ts", project.read("assistant.ts").replace("maxTokens: 100,", settings));
+}
+
+it("a model that thinks gets the same requests under any cap, one at a time under a small one", async () => {
+  using project = shop(1);
+  useClaude(project, 'reasoningEffort: "low",');
+  const [small, large] = [await project.run(...FROM), await project.run(...FROM, "--usd", "100")];
+  expect([small.code, large.code]).toEqual([0, 0]);
+  expect(small.stderr).toContain("one at a time");
+  expect(large.stderr).not.toContain("one at a time");
+  const bodies = rig.provider.calls.map(({ body }) => JSON.stringify(body));
+  expect(bodies[0]).toContain('"budget_tokens":16000');
+  expect(bodies.slice(0, 3).toSorted()).toEqual(bodies.slice(3).toSorted());
+});
+
+it("a model that streams all its output runs four calls at once under the default cap", async () => {
+  using project = shop(2);
+  useClaude(project);
+  rig.provider.next({ kind: "reply", text: "Hello." });
+  rig.provider.always({ kind: "stall" });
+  await using replay = startPlexus(["replay", "support", ...FROM], project.env, project.folder);
+  await expect.poll(() => rig.provider.count, { timeout: 30_000 }).toBe(1 + 4);
+  await replay.kill("SIGKILL");
+  expect(new Set(rig.provider.calls.map(({ maxTokens }) => maxTokens))).toEqual(new Set([64_000]));
+}, 60_000);
+
+it("an answer that reaches the cap is abandoned, charged, and neither compared nor kept", async () => {
+  using project = shop(1);
+  useClaude(project);
+  rig.provider.next({ kind: "reply", text: `${"la".repeat(50)} `.repeat(600) });
+  const capped = await project.json(...FROM, "--usd", "0.15");
+  expect(capped).toMatchObject({ code: 1, stopped: "cap", counts: { replayed: 0, failed: 0 } });
+  expect(capped.spentUsd).toBeGreaterThan(0.1);
+  expect(capped.spentUsd).toBeLessThanOrEqual(0.15);
+  expect(rig.provider.count).toBe(1);
+  expect(await project.json(...FROM)).toMatchObject({ verdict: "unchanged", reused: 0 });
 });
 
 it("a killed replay pays again only for the 16 calls that were under way", async () => {
@@ -246,15 +277,29 @@ it("skips the lines that it cannot read if told to, and applies toModelOutput to
   project.write("page.jsonl", `{"messages":\n${JSON.stringify(messages)}\n[{"role":"robot"}]`);
   const card = `{ inputSchema: { [Symbol.for("vercel.ai.schema")]: true, jsonSchema: {}, validate: undefined },
     execute: run, toModelOutput: () => ({ type: "text", value: "masked" }) }`;
-  project.write(
-    "assistant.ts",
-    project.read("assistant.ts").replace("})),", `})).concat({ card: ${card} }),`),
-  );
+  const plain = project.read("assistant.ts");
+  const handing = plain.replace("maxTokens:", 'handoffs: [{ assistant: "cards" }], maxTokens:');
+  const definitions = [
+    [plain.replace("})),", `})).concat({ card: ${card} }),`), "masked"],
+    [`${handing} export const cards = assistant("cards", { tools: { card: ${card} } });`, "masked"],
+    [handing, "withheld"],
+  ] as const;
   answer(() => ({ text: "On file." }));
-  const { stderr } = await project.run("--from", "page.jsonl", "--skip-invalid");
-  expect(stderr).toMatch(/Skipped page.jsonl:1[^]*Skipped page.jsonl:3/);
-  const prompts = JSON.stringify(rig.provider.calls.map((one) => one.messages));
-  expect(prompts.match(/masked|4111/g)).toEqual(["masked"]);
+  for (const [at, [source, read]] of definitions.entries()) {
+    project.write(`${at}.ts`, source);
+    const before = rig.provider.count;
+    const { stderr } = await project.run(
+      "--from",
+      "page.jsonl",
+      "--skip-invalid",
+      "--definition",
+      `${at}.ts`,
+    );
+    expect(stderr).toMatch(/Skipped page.jsonl:1[^]*Skipped page.jsonl:3/);
+    expect(stderr.includes("Export assistant cards")).toBe(read === "withheld");
+    const prompts = JSON.stringify(rig.provider.calls.slice(before).map((one) => one.messages));
+    expect(prompts.match(/masked|withheld|4111/g)).toEqual([read]);
+  }
 });
 
 it("staff who may only read replay protected conversations, the riskiest step first", async () => {

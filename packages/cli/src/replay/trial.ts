@@ -58,7 +58,13 @@ export class Trials {
   readonly #options: ReplayOptions;
   readonly #models: ReplayModels;
   readonly #paid: PaidAnswers;
-  readonly #cap = new WaitingCap();
+  readonly #cap = new WaitingCap((model) => {
+    if (!this.#hasRunAlone)
+      note(
+        `The cap does not cover the longest answer of ${model}, so its calls run one at a time, and the last may exceed the cap. Raise the cap, or set maxTokens.`,
+      );
+    this.#hasRunAlone = true;
+  });
   readonly #signal: AbortSignal;
   #hasRunAlone = false;
 
@@ -138,44 +144,15 @@ export class Trials {
     const name = quote.models.map(({ model }) => model).join();
     const budget = capOf(this.#options, quote.usd === undefined ? [name] : []).capsOf(name);
     const { timeout = "5m" } = this.#options;
-    // Some models think for a share of their limit. One that comes near a lowered share may have thought less, without being cut off.
-    let [loweredThinking, wasHurried] = [Infinity, false];
-    const onCharge: CallOptions["onCharge"] = ({ costUsd, usage, unpriced = false }) => {
-      wasHurried ||= usage.outputTokens > loweredThinking / 2;
+    const onCharge: CallOptions["onCharge"] = ({ costUsd, unpriced = false }) => {
       this.spent.usd += costUsd;
       this.spent.unpriced ||= unpriced;
     };
     const place = toJson([conversation, turn, number, name]);
-    let isLimited = false;
-    const reserve: Reserve = async (limits, wish, signal) => {
-      const reserved = await this.#cap.reserve(
-        limits,
-        wish,
-        AbortSignal.any([signal, this.#signal]),
-      );
-      isLimited = reserved.tokens !== undefined;
-      loweredThinking = (reserved.tokens ?? 0) * wish.thinkingShare || Infinity;
-      if (isLimited && !this.#hasRunAlone)
-        note(
-          `The cap does not cover the longest answer of ${name}, so its calls run one at a time. Raise the cap, or set maxTokens.`,
-        );
-      this.#hasRunAlone ||= isLimited;
-      return reserved;
-    };
-    // An answer that has used up the rest of the cap says nothing about the candidate, so it is neither compared nor stored.
-    const stopAtCap = (isCut: boolean) => {
-      if (wasHurried || (isCut && isLimited))
-        throw new MeshError("BUDGET_EXCEEDED", "The cap does not cover the answer.");
-    };
-    return await this.#paid.get(place, toJson(question), async () => {
-      const options = { budget, reserve, timeout, onCharge, cache: false };
-      const answer = await ask(models, route, options).catch((error: unknown) => {
-        stopAtCap(isCutOff(error));
-        throw error;
-      });
-      stopAtCap("cutOff" in answer);
-      return answer;
-    });
+    const reserve: Reserve = (limits, attempt, signal) =>
+      this.#cap.reserve(limits, attempt, AbortSignal.any([signal, this.#signal]));
+    const options = { budget, reserve, timeout, onCharge, cache: false };
+    return await this.#paid.get(place, toJson(question), () => ask(models, route, options));
   }
 }
 

@@ -62,15 +62,6 @@ function nearest(asked: string, efforts: RequestRules["efforts"]): string | unde
   return efforts.toSorted((a, b) => distance(a) - distance(b))[0];
 }
 
-/** The share of `maxTokens` that becomes a request's thinking budget, or 0 if the limit does not affect its thinking. */
-export function thinkingShare(
-  { reasoningEffort = "none", sdkReasoning }: Pick<SentRequest, "reasoningEffort" | "sdkReasoning">,
-  rules: RequestRules,
-): number {
-  const isDerived = rules.thinkingBudget && !sdkReasoning && EFFORTS.includes(reasoningEffort);
-  return isDerived ? SHARES[reasoningEffort as keyof typeof SHARES] : 0;
-}
-
 /** Translates an effort for formats other than OpenAI's. A thinking budget that is derived here stays within `maxTokens`. */
 function thinking(effort: string, request: SentRequest, { wire, rules }: TargetModel): Options {
   const { maxTokens = 0, toolChoice } = request;

@@ -1,4 +1,4 @@
-import { raceSignal, settledWithin } from "@plexus/core";
+import { MeshError, raceSignal, settledWithin } from "@plexus/core";
 import type { Answer, Charge, CheapFirstOutcome } from "../answers/answer.ts";
 import { abortFailure } from "../resilience/attempt.ts";
 import { BudgetExceeded } from "../spending/budget-exceeded.ts";
@@ -17,9 +17,6 @@ import { NO_USAGE, addUsage } from "../base/usage.ts";
 import { unpricedError } from "../providers/own-prices.ts";
 import { fileTokens } from "../providers/files/file-tokens.ts";
 import { writeFactor } from "../providers/history/cache-marks.ts";
-import { thinkingShare } from "../providers/effort.ts";
-import { familyOf } from "../providers/families/table.ts";
-import { rulesOf } from "../providers/request-rules.ts";
 import { upperBound } from "../providers/price.ts";
 import { extentOf } from "./request-extent.ts";
 import type { UsageLedger } from "../spending/usage-ledger.ts";
@@ -133,7 +130,7 @@ export class UsageMeter {
     request: ModelRequest,
     call: MeteredCall,
   ): Promise<ModelReply> {
-    const attempt = await this.#begin(deployment, request, call);
+    const attempt = await this.#begin(deployment, request, call, false);
     try {
       return await attempt.end(
         await deployment.generate(attempt.request, attempt.options, call.time),
@@ -151,11 +148,11 @@ export class UsageMeter {
     request: ModelRequest,
     call: MeteredCall,
   ): AsyncGenerator<AnswerPart> {
-    const attempt = await this.#begin(deployment, request, call);
+    const attempt = await this.#begin(deployment, request, call, true);
     try {
       for await (const part of deployment.stream(attempt.request, attempt.options, call.time)) {
         if (part.type === "end") await attempt.end(part.reply);
-        else attempt.made(part);
+        else if (!attempt.made(part)) throw attempt.abandon();
         if (part.type !== "alive") yield part;
       }
     } catch (error) {
@@ -172,6 +169,7 @@ export class UsageMeter {
     deployment: Deployment,
     request: ModelRequest,
     call: MeteredCall,
+    streams: boolean,
   ): Promise<MeteredAttempt> {
     const { signal, time } = call;
     for (;;) {
@@ -181,7 +179,7 @@ export class UsageMeter {
       try {
         if (queued && (deployment.locked || deployment.gate.pausedMs > 0))
           throw new DeploymentUnavailable();
-        const open = () => this.#open(deployment, request, call);
+        const open = () => this.#open(deployment, request, call, streams);
         return await time.withBrokerRetry(open, signal, this.#parts.onOutage);
       } catch (error) {
         deployment.leave();
@@ -195,9 +193,10 @@ export class UsageMeter {
     deployment: Deployment,
     asked: ModelRequest,
     call: MeteredCall,
+    streams: boolean,
   ): Promise<MeteredAttempt> {
     const { budgets } = this.#parts;
-    const { output, pricing, spec } = deployment;
+    const { output, pricing, id: model } = deployment;
     const named = this.maxTokens(asked);
     const { reserve } = call.scope;
     const most =
@@ -218,8 +217,8 @@ export class UsageMeter {
         nanoUsd: pricing({ ...bound, inputTokens, outputTokens: outputFor(limit) }) ?? 0,
         tokens: bound.inputTokens + outputFor(limit),
       });
-    const thinking = reserve ? thinkingShare(asked, rulesOf(familyOf(spec), spec.model)) : 0;
-    const wish = { least, most, needFor, thinkingShare: thinking };
+    const isVisible = !!reserve && streams && searches === 0 && !deployment.thinks(asked);
+    const wish = { least, most, needFor, model, isVisible };
     const reservation = await (
       reserve
         ? reserve(budgets.limits(call.scope), wish, call.signal).finally(call.time.pause(true))
@@ -228,7 +227,8 @@ export class UsageMeter {
       if (factor === 1 || !(error instanceof BudgetExceeded)) throw error;
     });
     // Retry without prompt caching: the budget may cover the call without the surcharge for cache writes.
-    if (!reservation) return this.#open(deployment, { ...asked, promptCache: false }, call);
+    if (!reservation)
+      return this.#open(deployment, { ...asked, promptCache: false }, call, streams);
     const maxTokens = reservation.tokens ?? named ?? (output.told ? most : undefined);
     const request = maxTokens === undefined ? asked : { ...asked, maxTokens };
     const estimate = guessFrom(text, asked) + (named ?? LEAST_OUTPUT);
@@ -314,7 +314,7 @@ class MeteredAttempt {
       signal,
       lowers,
       thread: call.thread,
-      onMade: (part) => this.made(part),
+      onMade: (part) => void this.made(part),
       onProbe: (reply) => void (this.#probe = reply),
       ...(idempotencyKey === undefined ? {} : { idempotencyKey }),
     };
@@ -360,13 +360,21 @@ class MeteredAttempt {
       this.#call.cost.add(usage, cost, unpriced);
     }
     const actual = usage === undefined ? NOTHING : { nanoUsd: cost, tokens };
-    return this.#reservation.settle(actual);
+    return this.#reservation.settle(actual, usage);
   }
 
-  made(part: Exclude<ModelPart, { type: "end" }>): void {
-    if (part.type === "piece") return;
+  /** Counts a chunk of the answer. Returns false if the answer has outgrown its cap. */
+  made(part: Exclude<ModelPart, { type: "end" }>): boolean {
+    if (part.type === "piece") return true;
     const bytes = part.type === "text" ? Buffer.byteLength(part.text) : part.bytes;
     this.#madeBytes = (this.#madeBytes ?? 0) + bytes;
+    return this.#reservation.covers?.(this.#madeBytes) ?? true;
+  }
+
+  /** Charges what has arrived of an answer that has outgrown its cap, and returns the call's error. */
+  abandon(): MeshError {
+    this.fail(STOPPED_READING);
+    return new MeshError("BUDGET_EXCEEDED", "The answer has reached the cap.");
   }
 
   /** Ends a failed attempt. If the model had begun to answer, the attempt is charged whatever the failure. */
