@@ -43,7 +43,7 @@ export async function openChat(
       const response = await fetch(`${url}/api/chat`, {
         method: "POST",
         headers: { cookie, "content-type": "application/json" },
-        body: JSON.stringify({ id: "one", messages: [message] }),
+        body: JSON.stringify({ id: "one", message }),
       });
       expect(response.status).toBe(200);
       await response.body!.cancel();

@@ -185,7 +185,7 @@ describe.skipIf(noBrowser)("the chat page of plexus init", { timeout: 300_000 },
         parts: [{ type: "text", text: `Repeat ${turn}` }],
       };
       await page.request.post(`${desk.url}/api/chat`, {
-        data: { id: "long", messages: [message] },
+        data: { id: "long", message },
       });
     }
     await page.request.post(`${desk.url}/api/chat/long/title`, { data: { title: "Counting" } });
