@@ -34,6 +34,8 @@ test("the load tells of waits, pauses, schedules, and runs for which no caller w
   await expect.poll(() => load("clerk")).toMatchObject({ ended: 1, held: false });
   await (await mesh.submit(Clerk, "file", 2)).result();
   expect(await load("clerk")).toMatchObject({ waitMs: expect.toSatisfy((ms: number) => ms > 0) });
+  await mesh.submit(Clerk, "file", 3, { delay: "1h" });
+  await expect.poll(() => load("clerk")).toMatchObject({ backlog: 0, blocked: 1 });
 
   let store: Checkpointer;
   await mesh.hostThreads(Threads, (one) => {

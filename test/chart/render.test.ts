@@ -25,6 +25,7 @@ describe("plexus deploy render", () => {
     project.write("chart/templates/ingress.yaml", "");
 
     const again = await render("--brokers", "tls://a:4222", "--scaler", "keda", "--no-gateway");
+    expect(again.stderr).toContain("PLEXUS_MAX_FILE_STORE");
     expect(again.stdout).not.toContain("dependency");
     expect(read("chart", "Chart.yaml")).not.toHaveProperty("dependencies");
     expect(readdirSync(project.path("chart", "charts"))).toEqual([]);

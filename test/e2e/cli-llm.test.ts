@@ -231,6 +231,26 @@ describe("plexus llm usage, budget and breakers", () => {
     );
   });
 
+  it("show the lock after a refused key, and lift it", async () => {
+    server.always({ kind: "status", status: 401, message: "Incorrect API key provided" });
+    const groups = { default: { deployments: [deployment(server)] } };
+    await using llm = await openModels({ fleet: await meshes.join(), groups });
+    const ask = () =>
+      llm.generate("clerk", "Hello").then(
+        ({ text }) => text,
+        () => "refused",
+      );
+    await ask();
+    server.always({ kind: "reply", text: "Hi" });
+    await expect
+      .poll(async () => (await run(["breakers"])).stdout, { timeout: 30_000 })
+      .toMatch(/^main +[0-9a-f]{12} +locked: the provider refuses the API key/m);
+    expect(await ask()).toBe("refused");
+
+    expect(await json("breakers", "--close", "main")).toEqual([]);
+    await expect.poll(ask, { timeout: 20_000 }).toBe("Hi");
+  });
+
   it("show what a provider's cache of prompts has saved", async () => {
     const rawUsage = { prompt_tokens_details: { cached_tokens: 8_000 } };
     server.next({ kind: "reply", usage: { inputTokens: 9_000, outputTokens: 500 }, rawUsage });

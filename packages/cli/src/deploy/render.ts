@@ -72,6 +72,10 @@ async function render(given: string | undefined, options: RenderOptions): Promis
     draft.notes.push(
       "The chart deletes what is older than the retention, unless you set pruner.enabled: false.",
     );
+  if (brokers !== undefined)
+    draft.notes.push(
+      "Set monitor.pod.env.PLEXUS_MAX_FILE_STORE to your brokers' max_file_store, such as 20Gi. Otherwise no alert warns you before their store is full.",
+    );
   const isScaled = Object.values(definition.agents).some(({ scale }) => scale);
   const { logins, without } = secure
     ? await loginsOf(draft, isScaled && scaler === "plexus")

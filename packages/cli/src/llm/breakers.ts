@@ -13,7 +13,7 @@ export function llmBreakersCommand(): Command {
     .option("--close <model>", "let the agents call this model again now")
     .addHelpText(
       "after",
-      "\nLists only models whose breaker has ever opened, or whose provider has asked for a pause. KEY tells API keys apart. With --json: one array.",
+      "\nLists only models whose breaker has ever opened, or whose provider has just asked for a pause or refused the key, the account or the model. KEY tells API keys apart. With --json: one array.",
     )
     .inspectAction(async (mesh, { close, ...options }: MeshOptions & { close?: string }) => {
       if (close !== undefined) {
@@ -29,16 +29,17 @@ export function llmBreakersCommand(): Command {
     });
 }
 
-function cells({ model, key, breaker, by, coolingMs }: HealthReport): string[] {
+function cells({ model, key, breaker, by, coolingMs, locked }: HealthReport): string[] {
   const shown = {
     closed: paint("green", "closed"),
     open: paint("red", "open"),
     probing: paint("yellow", `half-open, tried by ${by}`),
   };
+  const pause = coolingMs === undefined ? "-" : `${coolingMs} ms when told`;
   return [
     paint("bold", model),
     key,
-    shown[breaker],
-    coolingMs === undefined ? "-" : `${coolingMs} ms when told`,
+    locked ? paint("red", `locked: ${locked}`) : shown[breaker],
+    locked ? "up to a minute" : pause,
   ];
 }

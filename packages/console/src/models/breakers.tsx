@@ -18,13 +18,18 @@ export function BreakerTable({ rows }: { rows: Breakers | Breakers["rows"] }) {
         { title: "Key", wide: true, cell: ({ key }) => <code>{key}</code> },
         {
           title: "Breaker",
-          cell: ({ breaker }) => <Badge>{breaker === "probing" ? "half-open" : breaker}</Badge>,
+          cell: ({ breaker, locked }) =>
+            locked ? (
+              `locked: ${locked}`
+            ) : (
+              <Badge>{breaker === "probing" ? "half-open" : breaker}</Badge>
+            ),
         },
         { title: "Provider's pause", cell: ({ coolingMs }) => duration(coolingMs) },
         {
           title: "Action",
-          cell: ({ model, key, breaker }) =>
-            breaker !== "closed" && (
+          cell: ({ model, key, breaker, locked }) =>
+            (breaker !== "closed" || locked !== undefined) && (
               <Action
                 confirm={`Let all agents call ${model} again now? Otherwise one of them tries it from time to time.`}
                 run={() => call("models/close-breaker", { model, key })}

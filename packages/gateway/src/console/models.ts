@@ -99,7 +99,9 @@ export function modelRoutes({ mesh }: Backend) {
       z.object({ open: z.boolean().optional(), page: pageNumber }),
       async ({ open, page }) =>
         paged(
-          (await readHealth(mesh)).filter(({ breaker }) => breaker !== "closed" || !open),
+          (await readHealth(mesh)).filter(
+            ({ breaker, locked }) => breaker !== "closed" || locked !== undefined || !open,
+          ),
           page,
         ),
     ),

@@ -162,6 +162,10 @@ export class Deployment implements Candidate {
     this.#lock = { untilMs: performance.now() + ms, failure, content: contentKey(request) };
   }
 
+  unlock(): void {
+    this.#lock = undefined;
+  }
+
   /** Records a failure that counts against the deployment or pauses it. */
   troubled(failure: Failure, request: ModelRequest): void {
     this.#lastFailure = { failure, content: contentKey(request) };

@@ -1,5 +1,6 @@
 import { isMeshError, oneAtATime, type InTurn } from "@plexus/core";
 import { isBrokerTransient } from "../base/call-time.ts";
+import { TO_MEND, type FailureKind } from "../base/failure.ts";
 import type { Deployment } from "./deployment.ts";
 import type { Bucket, Entry, Fleet } from "../base/fleet.ts";
 import type { Log } from "../base/log.ts";
@@ -20,9 +21,14 @@ export interface HealthReport {
   readonly by?: string;
   /** The length of the pause that the provider asked for, counted from when it asked. */
   readonly coolingMs?: number;
+  /** Set while a process skips the deployment: the fault that an operator has to fix, such as a refused key. */
+  readonly locked?: string;
 }
 
 const MAX_COOL_MS = 3_600_000;
+/** A lock is stored among the cool-downs, under its deployment's key with this suffix. So it pauses no other process. */
+const LOCK = /-locked-\w+$/;
+const lockKey = (sharedKey: string, kind: string): string => `${sharedKey}-locked-${kind}`;
 
 interface Shared {
   readonly deployment: Deployment;
@@ -89,6 +95,11 @@ export class Health {
     const listen = async (bucket: Bucket, hear: Hear) => {
       this.#stops.push(
         await bucket.watch((entry) => {
+          if (LOCK.test(entry.key)) {
+            if (entry.value === undefined)
+              this.#shared.get(entry.key.replace(LOCK, ""))?.deployment.unlock();
+            return;
+          }
           if (entry.value === undefined) return void this.#unused.get(entry.key)?.delete(bucket);
           const shared = this.#shared.get(entry.key);
           if (shared !== undefined) return hear(shared, entry, 0);
@@ -116,6 +127,13 @@ export class Health {
     this.#cooling
       .put(deployment.sharedKey, bounded, { ttl: bounded })
       .catch((error: unknown) => this.#log.warn({ err: error }, "a cool-down could not be shared"));
+  }
+
+  /** Shows operators that this process skips the deployment for `ms`. */
+  reportLock({ sharedKey }: Deployment, kind: FailureKind, ms: number): void {
+    this.#cooling
+      .put(lockKey(sharedKey, kind), ms, { ttl: ms })
+      .catch((error: unknown) => this.#log.info({ err: error }, "a lock could not be reported"));
   }
 
   /** Decides whether this process makes the fleet's one trial call through a half-open breaker. */
@@ -197,11 +215,12 @@ function buckets(fleet: Pick<Fleet, "bucket">): { breakers: Bucket; cooling: Buc
   };
 }
 
-/** All deployments that have ever tripped, or are cooling down. */
+/** All deployments that have ever tripped, are cooling down, or are locked. */
 export async function readHealth(fleet: Pick<Fleet, "bucket">): Promise<HealthReport[]> {
   const { breakers, cooling } = buckets(fleet);
   if ((await breakers.exists?.()) === false) return [];
-  const keys = new Set([...(await breakers.keys()), ...(await cooling.keys())]);
+  const paused = await cooling.keys();
+  const keys = new Set([...(await breakers.keys()), ...paused.map((key) => key.replace(LOCK, ""))]);
   return Promise.all(
     [...keys].toSorted().map(async (sharedKey) => {
       const [state, cool] = await Promise.all([breakers.get(sharedKey), cooling.get(sharedKey)]);
@@ -210,19 +229,31 @@ export async function readHealth(fleet: Pick<Fleet, "bucket">): Promise<HealthRe
       const [model, key] = [sharedKey.slice(0, at), sharedKey.slice(at + 1)];
       const report: HealthReport = { model, key, breaker: record.state };
       const trial = record.state === "probing" ? { by: record.by } : {};
-      return Object.assign(report, trial, cool && { coolingMs: cool.value as number });
+      const lock = Object.entries(TO_MEND).find(([kind]) =>
+        paused.includes(lockKey(sharedKey, kind)),
+      );
+      return Object.assign(
+        report,
+        trial,
+        cool && { coolingMs: cool.value as number },
+        lock && { locked: lock[1] },
+      );
     }),
   );
 }
 
-/** Closes a deployment's breaker in all processes, without a trial call. Returns false if the breaker has never tripped. */
+/** Closes a deployment's breaker in all processes, without a trial call, and lifts its lock. Returns false if it has neither. */
 export async function closeBreaker(
   fleet: Pick<Fleet, "bucket" | "audit">,
   { model, key }: Pick<HealthReport, "model" | "key">,
 ): Promise<boolean> {
-  const { breakers } = buckets(fleet);
-  if ((await breakers.get(`${model}.${key}`)) === undefined) return false;
-  await breakers.put(`${model}.${key}`, { state: "closed" } satisfies SharedState);
+  const { breakers, cooling } = buckets(fleet);
+  const sharedKey = `${model}.${key}`;
+  const locks = (await cooling.keys()).filter((one) => one.startsWith(lockKey(sharedKey, "")));
+  for (const lock of locks) await cooling.put(lock, undefined);
+  if (await breakers.get(sharedKey))
+    await breakers.put(sharedKey, { state: "closed" } satisfies SharedState);
+  else if (locks.length === 0) return false;
   fleet.audit?.record({ action: "breaker.close", target: model });
   return true;
 }

@@ -285,6 +285,7 @@ export class Route {
       const counts = rule.breaker === "failure" && !error.ofRequest;
       if (error.busy || counts) deployment.troubled(error, candidates.request);
       if (rule.locks) {
+        health.reportLock(deployment, kind, LOCKED_MS);
         deployment.lock(LOCKED_MS, error, candidates.request);
         log.warn(told, TO_MEND[kind]!);
       } else if (counts && !error.busy && deployment.unavailable === "open") {

@@ -67,6 +67,14 @@ describe("a decision", () => {
     );
   });
 
+  test("tells work that cannot run from no work", () => {
+    const reasons = [0, 7].map((blocked) => {
+      const loads = [{ ...IDLE, blocked }];
+      return decide([{ name: "a", policy: policyOf({}), replicas: 1, loads }], 0)[0]!.reasons[0];
+    });
+    expect(reasons).toEqual(["no work: needs 0", expect.stringMatching(/7 waiting.*needs 0/)]);
+  });
+
   test("follows only a need that lasts", () => {
     const loads = [50, 20, 50, 50, 10, 10, 10].map((backlog) => ({ backlog }));
     expect(course({ stabilize: { up: "2s", down: "3s" } }, 2, loads)).toEqual([

@@ -198,9 +198,14 @@ function greatestNeed({ policy, replicas, loads }: Situation, trends: Memory["tr
     const any = { replicas: 1, why: `${agent} has work` };
     return [...needsOf(policy, replicas, load, trends.get(agent)!), any];
   });
+  const blocked = loads.reduce((sum, load) => sum + (load.blocked ?? 0), 0);
+  const idle =
+    blocked > 0
+      ? `no work can run now (${blocked} waiting, such as for a provider, a retry or a person)`
+      : "no work";
   return needs.reduce(
     (most, one) => (one.replicas > most.replicas ? one : most),
-    needs[0] ?? { replicas: 0, why: "no work" },
+    needs[0] ?? { replicas: 0, why: idle },
   );
 }
 

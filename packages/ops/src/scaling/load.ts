@@ -25,6 +25,8 @@ export interface Load {
   readonly missing?: string;
   /** True if an operator has paused or halted all or part of the agent. */
   readonly held?: boolean;
+  /** The number of tasks or events that cannot run now, for example during the outage of a provider. */
+  readonly blocked?: number;
   /** True if the agent has delayed tasks, or a schedule that needs a host. */
   readonly expecting?: boolean;
   /** True if no queued task could wake the agent from zero replicas. */

@@ -89,6 +89,7 @@ export class Observer {
           Math.ceil(performance.now() - (earliest.get(agent) ?? askedMs)),
         ),
         held: stops.some((stop) => (stop.agent ?? agent) === agent),
+        blocked: delayed + asking,
         expecting: delayed + asking > 0 || scheduled.has(agent),
         queueless: !queues.has(agent) || done.partitions > 0,
       };

@@ -37,6 +37,7 @@ export class Subscriptions {
     return {
       agent: `subscription ${name}`,
       backlog: runnable(own),
+      blocked: own.reduce((sum, lag) => sum + lag.pending + lag.ackPending, 0) - runnable(own),
       oldestMs: 0,
       ready: own.length > 0 ? replicas : 0,
       slots: 0,
