@@ -1,4 +1,5 @@
 import {
+  ByteCache,
   MeshError,
   decodePayload,
   encodePayload,
@@ -44,13 +45,14 @@ class LocalBucket implements Bucket {
   readonly #kept = new Map<string, Kept>();
   readonly #watchers = new Set<(entry: Entry) => void>();
   readonly #ttlMs: number;
-  readonly #maxBytes: number;
-  #bytes = 0;
+  /** Set for a bucket with a size limit, which may lose its oldest values. */
+  readonly #sizes: ByteCache<string, null> | undefined;
   #revision = 0;
 
-  constructor({ ttl, maxBytes = Infinity }: BucketOptions) {
+  constructor({ ttl, maxBytes }: BucketOptions) {
     this.#ttlMs = ttl === undefined ? Infinity : toMs(ttl);
-    this.#maxBytes = maxBytes;
+    const evicted = (_: null, key: string) => void this.#kept.delete(key);
+    this.#sizes = maxBytes === undefined ? undefined : new ByteCache({ maxBytes, evicted });
   }
 
   async get(key: string): Promise<Entry | undefined> {
@@ -73,8 +75,8 @@ class LocalBucket implements Bucket {
       const untilMs = performance.now() + ttlMs;
       const bytes = encodePayload(value).slice();
       this.#kept.set(key, { bytes, revision: written, untilMs });
-      this.#bytes += bytes.length;
-      this.#makeRoom();
+      this.#sizes?.set(key, null, bytes.length);
+      this.#dropExpired();
     }
     const entry = { key, value: structuredClone(value), revision: written };
     for (const tell of this.#watchers) queueMicrotask(() => tell(entry));
@@ -107,17 +109,16 @@ class LocalBucket implements Bucket {
     return undefined;
   }
 
-  /** Evicts expired values, and the oldest values while the bucket exceeds `maxBytes`. */
-  #makeRoom(): void {
+  #dropExpired(): void {
     const now = performance.now();
     for (const [key, { untilMs }] of this.#kept) {
-      if (untilMs > now && this.#bytes <= this.#maxBytes) return;
+      if (untilMs > now) return;
       this.#drop(key);
     }
   }
 
   #drop(key: string): void {
-    this.#bytes -= this.#kept.get(key)?.bytes.length ?? 0;
+    this.#sizes?.delete(key);
     this.#kept.delete(key);
   }
 }

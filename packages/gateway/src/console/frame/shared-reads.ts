@@ -1,4 +1,4 @@
-import { BoundedMap, onAbort } from "@plexus/core";
+import { ByteCache, bytesInMemory, onAbort } from "@plexus/core";
 
 const FRESH_MS = 1_000;
 const MAX_KEPT = 64;
@@ -12,11 +12,11 @@ interface Read {
 
 /** Caches pending and recent answers, so that many tabs cost as much as one. */
 export class SharedReads {
-  readonly #kept: BoundedMap<string, Read>;
+  readonly #kept: ByteCache<string, Read>;
   readonly #freshMs: number;
 
   constructor({ freshMs, most } = { freshMs: FRESH_MS, most: MAX_KEPT }) {
-    this.#kept = new BoundedMap(most);
+    this.#kept = new ByteCache({ maxEntries: most });
     this.#freshMs = freshMs;
   }
 
@@ -44,10 +44,12 @@ export class SharedReads {
     const read = { answer, abandoned, callers: 0 };
     const own = new WeakRef(read); // weak, so that the timer does not retain an evicted answer
     const drop = () => this.#kept.get(key) === own.deref() && this.#kept.delete(key);
-    this.#kept.set(key, read);
+    this.#kept.set(key, read, 0);
     answer.then((given) => {
       // Do not cache a partial result (marked `reading`), because the browser asks again at once for the rest.
       if ((given as { reading?: unknown } | undefined)?.reading === true) return drop();
+      const kept = this.#kept.get(key);
+      if (kept && kept === own.deref()) this.#kept.set(key, kept, bytesInMemory(given));
       return setTimeout(drop, this.#freshMs).unref();
     }, drop);
     return read;
