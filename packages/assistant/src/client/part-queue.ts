@@ -36,6 +36,10 @@ export class PartQueue<Item extends { readonly progress: Progress }> {
     this.#maxBytes = maxBytes;
   }
 
+  get size(): number {
+    return this.#all.size;
+  }
+
   /** Returns false if the queue has no room for the item. */
   add(item: Item): boolean {
     const key = progressKey(item.progress);

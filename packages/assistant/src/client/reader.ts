@@ -100,7 +100,8 @@ export class Reader implements AsyncDisposable {
       if (untilIdle && !this.#busy) return;
       this.#signal.throwIfAborted();
       // A `yield*` would pause after the last part, and the wake-up of a part that arrived then would be lost.
-      for (const event of this.#data(cursor, cursor.entry)) yield event;
+      if (this.#parts.size > 0 || this.#hasLostParts)
+        for (const event of this.#data(cursor, cursor.entry)) yield event;
       const frame = this.#frames.shift();
       // The connection may have moved to a restored broker since the store was last read.
       if (frame && !("text" in frame) && !(await this.#isChecked(cursor)))

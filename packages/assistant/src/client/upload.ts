@@ -2,7 +2,10 @@ import { isMeshError, raceSignal } from "@plexus/core";
 import { assertMessageFits, sizeOfMessage } from "../files/limits.ts";
 import type { CommandInput, Taken } from "../log/commands.ts";
 import type { Source, CommandOptions } from "./source.ts";
-import { LARGE_UPLOAD_BYTES, UploadQueue } from "./upload-queue.ts";
+import { UploadQueue } from "./upload-queue.ts";
+
+/** Even in base64, such a message fits into one message of a default broker, so its owner learns its id at once. */
+const UNANNOUNCED_BYTES = 720 * 1024;
 
 const uploads = new UploadQueue();
 
@@ -23,7 +26,7 @@ export async function sendMessage(
           { ...message, replaces },
           { ...commandOptions, feature: "An edit" },
         );
-  if (size.text + size.files <= LARGE_UPLOAD_BYTES) return submit();
+  if (size.text + size.files <= UNANNOUNCED_BYTES) return submit();
   assertMessageFits(size);
   const entering = uploads.enter(`${source.assistant} ${source.thread}`);
   try {

@@ -29,6 +29,7 @@ import { withAnswerAudit } from "./answer-audit.ts";
 import { answerAll } from "./answers.ts";
 import type { BroadcastObserver } from "./broadcast.ts";
 import { addErasures, decisions, isOutdated } from "./commands.ts";
+import { DelayedInputs } from "./delayed-inputs.ts";
 import { detailCommands } from "./detail-commands.ts";
 import { INPUTS, parse, type InputOf } from "../log/command-inputs.ts";
 import type { FailedTurns } from "./failed-turns.ts";
@@ -100,7 +101,8 @@ export interface HostParts {
   };
 }
 
-const STARTS_TURN = new Set(["send", "edit", "regenerate", "retry", "answer", "answerAll"]);
+const STOPPABLE = new Set(["send", "edit", "redo", "regenerate"]);
+const STARTS_TURN = new Set([...STOPPABLE, "retry", "answer", "answerAll"]);
 const RECENT_DELETIONS = 256;
 
 /** Executes the commands for the conversations that this process owns. Only active and recently active conversations stay in memory. */
@@ -113,6 +115,7 @@ export class ConversationHost implements ThreadKeeper {
   readonly #parts: HostParts;
   readonly #threads = new OpenThreads<Session>();
   readonly #recent = new RecentStates();
+  readonly #delayed = new DelayedInputs();
   readonly #deletions = new BoundedSet<string>(RECENT_DELETIONS);
   /** Runs a function outside the command's async context, because a session outlives that command and runs turns for other callers. */
   readonly #outsideCommands = AsyncLocalStorage.snapshot();
@@ -123,19 +126,25 @@ export class ConversationHost implements ThreadKeeper {
     this.shows = shownBy(parts.assistant.show);
     const decideIfWhole: HostAccess["decide"] = (call, decide) =>
       this.#decide(call, (log) => (assertCopyComplete(log.state), decide(log)));
-    const { answer, delete: remove, report, ...others } = decisions(parts.assistant);
+    const { answer, delete: remove, report, stop, ...others } = decisions(parts.assistant);
     const changes = Object.entries(others).map(([name, decide]) => [
       name,
       async (input: unknown, call: ThreadCall) => {
         // Admission control: a saturated process makes new turns wait.
-        if (name === "send" && !this.#threads.get(call.thread)?.session)
-          await call.admit?.(call.signal);
+        const isNew = name === "send" && !this.#threads.get(call.thread)?.session;
+        const admitted = isNew ? call.admit?.(call.signal) : undefined;
+        if (admitted) this.delayed(call.thread, call.id, name, input);
+        if (admitted) await admitted;
         const about = name === "send" && (input as CommandInput<"send"> | null)?.caller?.about;
         const encrypt =
           typeof about === "string" && (await parts.admitPerson?.(call.thread, about));
         return decideIfWhole(call, (log) => {
+          this.#delayed.end(call.thread, call.id);
           if (encrypt) encrypt(log);
-          return decide(log, input, call.id);
+          const output = decide(log, input, call.id);
+          if ((input as CommandInput<"send"> | null)?.announces)
+            this.delayed(call.thread, call.id, name, input);
+          return output;
         });
       },
     ]);
@@ -155,6 +164,16 @@ export class ConversationHost implements ThreadKeeper {
         const decide = (log: OwnedLog) => answer(log, input, call.id);
         return withAnswerAudit(call, [given], (note) => this.#answer(call, given, decide, note));
       },
+      stop: (input, call) =>
+        decideIfWhole(call, (log) => {
+          const { thread, id } = call;
+          const isRepeated = log.state.receipts.has(id);
+          const hasStopped = stop(log, input, id);
+          if (isRepeated || !this.#delayed.stop(log, thread, parse(INPUTS.stop, input)))
+            return hasStopped;
+          if (!log.state.receipts.has(id)) log.add({ type: "stop", id });
+          return true;
+        }),
       report: async (input, call) => {
         if (!("inquiry" in Object(input)))
           return decideIfWhole(call, (log) => report(log, input, call.id));
@@ -167,9 +186,11 @@ export class ConversationHost implements ThreadKeeper {
       delete: async (input, call) => {
         const { thread, id } = call;
         // Remove the dead letters first, because the deletion erases their list.
-        const letters = await this.#decide(call, ({ state }) =>
-          isOutdated(state, input) ? undefined : (state.deadLetters ?? []),
-        );
+        const letters = await this.#decide(call, (log) => {
+          if (isOutdated(log.state, input)) return undefined;
+          if (!log.state.receipts.has(id)) this.#delayed.delete(log, thread);
+          return log.state.deadLetters ?? [];
+        });
         if (letters === undefined) return false;
         await parts.failures?.drop(thread, letters);
         for (;;) {
@@ -230,12 +251,15 @@ export class ConversationHost implements ThreadKeeper {
 
   /** A question from a colleague does not wait behind the turns of people, because those may be waiting for its answer. */
   memoryQueue(command: string, input: unknown): string | undefined {
-    const wrapped =
-      command === "upgraded" ? (input as { command?: string; input?: unknown } | null) : null;
-    if (!STARTS_TURN.has(wrapped?.command ?? command)) return undefined;
-    const { chain, jobDepth = 0 } =
-      ((wrapped?.input ?? input) as CommandInput<"send"> | null)?.caller ?? {};
+    const [name, given] = unwrap(command, input);
+    if (!STARTS_TURN.has(name)) return undefined;
+    const { chain, jobDepth = 0 } = (given as CommandInput<"send"> | null)?.caller ?? {};
     return `${chain?.length ?? 0} ${jobDepth}`;
+  }
+
+  delayed(thread: string, id: string, command: string, input: unknown): void {
+    const [name, given] = unwrap(command, input);
+    if (STOPPABLE.has(name)) this.#delayed.add(thread, id, given);
   }
 
   async resume(thread: string): Promise<void> {
@@ -338,4 +362,11 @@ export class ConversationHost implements ThreadKeeper {
       if (recent) this.#recent.keep(thread, recent);
     });
   }
+}
+
+/** Returns the command that `upgraded` carries, or else the command itself. */
+function unwrap(command: string, input: unknown): [name: string, input: unknown] {
+  const wrapped =
+    command === "upgraded" ? (input as { command?: string; input?: unknown } | null) : null;
+  return [wrapped?.command ?? command, wrapped?.input ?? input];
 }

@@ -19,6 +19,7 @@ import { idsOf, type Input, type RunningTurn } from "../log/running-turn.ts";
 import type { ConversationState } from "../log/state.ts";
 import { nextSpeaker, type RunTurn, type TurnContext, type TurnOutcome } from "../turn/context.ts";
 import { endOf } from "../turn/turn-end.ts";
+import { wasStopped } from "./delayed-inputs.ts";
 import { Effects } from "./effects.ts";
 import { afterTurnOfJobs, announceJobs, callOffJobs, endReminders } from "./job-endings.ts";
 import { closeOpenCalls, pauseOf } from "./open-calls.ts";
@@ -176,8 +177,9 @@ export class Session {
         ? [...answersIn(first, state), start, ...newsIn(first, turn)]
         : [start];
     for (const entry of entries) this.log.add(entry);
-    // In a canceled job's conversation, stop the turn at once: it still records the results of decided calls, but calls no model.
-    if (state.jobs?.closed) this.log.add({ type: "stop", id: `close ${turn}` });
+    // A canceled job or an earlier stop ends the turn at once: it still records the results of decided calls, but calls no model.
+    if (state.jobs?.closed || inputs.every((one) => wasStopped(state, one)))
+      this.log.add({ type: "stop", id: `close ${turn}` });
     return state.turn;
   }
 

@@ -64,6 +64,11 @@ export interface ThreadKeeper {
    * @internal
    */
   memoryQueue?(command: string, input: unknown): string | undefined;
+  /**
+   * Called when a command begins to wait for memory. Later commands may overtake it.
+   * @internal
+   */
+  delayed?(thread: string, id: string, command: string, input: unknown): void;
   /** Handlers for the commands of the contract, by name. Work that a command has begun continues when its caller has gone. */
   readonly handlers: Readonly<
     Record<string, (input: unknown, call: ThreadCall) => Promise<unknown>>

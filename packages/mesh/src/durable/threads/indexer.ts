@@ -18,6 +18,8 @@ import {
 import { isFence } from "./record.ts";
 
 const PAUSE_MS = 1_000;
+/** After a host has died, the turns that continue here need the processor first. */
+const TAKEOVER_MS = 2_000;
 /** How often the indexer looks for other hosts' writes while this host stores little or nothing. */
 const IDLE_MS = 30_000;
 /** Lists read up to this many new messages, or bytes, from the journal, so that a single turn causes no write to the index. */
@@ -68,6 +70,7 @@ export class ThreadIndexer {
   /** Keeps the index current until the signal fires. */
   async run(until: AbortSignal): Promise<void> {
     for (let dueMs = 0; !until.aborted; await sleep(PAUSE_MS, until).catch(() => undefined)) {
+      if (nowMs() < this.#owner.host.formers.vanishedMs + TAKEOVER_MS) continue;
       if (nowMs() < dueMs && (this.#upTo === undefined || !this.isBehind)) continue;
       await this.catchUp();
       dueMs = nowMs() + IDLE_MS;

@@ -43,6 +43,7 @@ export class ThreadTable {
   #tail = 0;
   #tailBytes = 0;
   #quietTicks = 0;
+  #writtenByHost = 0;
   readonly #writeNow = singleFlight(() => this.#write());
 
   constructor(log: PartitionLog) {
@@ -131,8 +132,9 @@ export class ThreadTable {
     if (isLong) void this.write().catch(() => undefined); // after a failure, a later write catches up
   }
 
-  /** Called every 100 ms while the partition is open. */
-  tick(): void {
+  /** Called every 100 ms while the partition is open. A tick in which the host has written to any partition does not count as quiet. */
+  tick(writtenByHost: number): void {
+    if (writtenByHost !== this.#writtenByHost) return void (this.#writtenByHost = writtenByHost);
     if (++this.#quietTicks === QUIET_TICKS && this.#tail >= Math.max(QUIET_TAIL, this.size))
       void this.write().catch(() => undefined);
   }

@@ -308,7 +308,7 @@ export class ThreadPartition
 
   override tick(now: number): void {
     super.tick(now);
-    if (this.isOpen) this.#table.tick();
+    if (this.isOpen) this.#table.tick(this.#registry.written);
     this.#due.resume();
   }
 
@@ -345,6 +345,7 @@ export class ThreadPartition
       const { handler, input } = parseCommand(this.host.contract, this.#keeper, arrived);
       const queue = this.#keeper.memoryQueue?.(name, input);
       const waiting = this.rooms.forCommand(envelope, queue, execution.deadlineMs, canceled.signal);
+      if (waiting) this.#keeper.delayed?.(key, command.id, name, input);
       if (waiting) await waiting.then(() => this.executes(key) || this.assertOpen());
       const { audit, spans } = this.host.services.runtime;
       const call: ThreadCall = {
@@ -385,9 +386,7 @@ export class ThreadPartition
 
   protected async awaitIdle(successor: Promise<void>): Promise<void> {
     for (let held; (held = this.#holds.of());) await held;
-    if (this.#keeper.handsOver !== true) {
-      return this.#keeper.leave([...this.#writers.keys()], moved(this));
-    }
+    if (!this.#keeper.handsOver) return this.#keeper.leave([...this.#writers.keys()], moved(this));
     const movable = () => Promise.all([...this.#writers.values()].map((one) => one.movable()));
     await Promise.race([this.#leave(), successor.then(movable)]);
   }

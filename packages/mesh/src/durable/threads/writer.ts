@@ -44,6 +44,9 @@ export interface WriterContext extends HostedPartition {
   readonly rooms: ThreadRooms;
 }
 
+/** The memory budget learns only of larger changes of a thread's size, so that a small step costs nothing. */
+const RESIZE_BYTES = 16 * 1024;
+
 /** Writes the records and snapshots of a thread that this process is executing. */
 export class ThreadWriter implements OwnedThread, RightHolder {
   readonly thread: string;
@@ -63,6 +66,7 @@ export class ThreadWriter implements OwnedThread, RightHolder {
   #marks: { readonly end: number; readonly sequence: number }[];
   /** Resolves when all pending writes are stored or have failed. */
   #writing: Promise<unknown> = Promise.resolve();
+  #countedBytes = -Infinity;
   #returned: Promise<void> | undefined;
   /** True if the thread's last record names this process as its executor. */
   #named = false;
@@ -144,6 +148,8 @@ export class ThreadWriter implements OwnedThread, RightHolder {
   }
 
   resize(bytes: number): void {
+    if (Math.abs(bytes - this.#countedBytes) < RESIZE_BYTES) return;
+    this.#countedBytes = bytes;
     if (!this.#returned && !this.signal.aborted) this.#partition.rooms.resize(this.thread, bytes);
   }
 
