@@ -63,6 +63,46 @@ test("a turn waits for room for the files in its history, can be stopped, and le
   await allReleased();
 });
 
+test("a stop or a deletion reaches a message that waits for room", async () => {
+  const { mesh } = await assistants.host(assistant("viewer"));
+  const chat = conversation(mesh, "viewer", "one");
+  using full = memoryBudget.reserve("thread", "assistant-viewer.send 0 0 0", LIMIT);
+
+  const stopped = chat.send("Book it.");
+  await waiting(mesh, "thread").toBe(1);
+  expect(await chat.stop()).toBe(true);
+  expect(await stopped.result).toMatchObject({ status: "stopped" });
+
+  const other = conversation(mesh, "viewer", "other");
+  const deleted = other.send("Book it.");
+  await waiting(mesh, "thread").toBe(1);
+  await other.delete();
+  await expect(deleted.accepted).rejects.toMatchObject({ code: "CANCELED" });
+
+  expect(assistants.provider.calls).toEqual([]);
+  full[Symbol.dispose]();
+  expect(await chat.stop()).toBe(false);
+  expect(await chat.send("Hello").result).toMatchObject({ status: "completed" });
+});
+
+test("a stopped upload stays stopped behind a later message, and on the next owner", async () => {
+  const viewer = assistant("viewer");
+  const first = await assistants.host(viewer);
+  const chat = conversation(await meshes.join(), "viewer", "one");
+  using full = memoryBudget.reserve("request", "other", LIMIT, { leaf: true });
+  const stopped = chat.send("Look.", { attachments: [photo(900_000)] });
+  await waiting(first.mesh, "request").toBe(1);
+
+  expect(await chat.stop()).toBe(true);
+  expect(await chat.send("Hello").result).toMatchObject({ status: "completed" });
+  await assistants.host(viewer);
+  await first.drain();
+  full[Symbol.dispose]();
+
+  expect(await stopped.result).toMatchObject({ status: "stopped" });
+  expect(assistants.provider.calls).toHaveLength(1);
+});
+
 test("tasks with large inputs wait and say why, and those with room get their children's results", async () => {
   const input = z.object({ text: z.string(), depth: z.number() });
   const Reader = agent("reader", {
@@ -91,6 +131,26 @@ test("tasks with large inputs wait and say why, and those with room get their ch
     tasks.map(() => text.length),
   );
   expect(begun).toBe(8);
+  await allReleased();
+});
+
+test("a child that does not fit beside its parent waits, and is offered to other hosts", async () => {
+  const count = { input: z.string(), output: z.number(), durable: true } as const;
+  const Nest = agent("nest", { capabilities: { outer: count, inner: count } });
+  const mesh = await meshes.join();
+  const outer = async (input: string) => (await mesh.submit(Nest, "inner", input)).result();
+  await mesh.host(Nest, { outer, inner: (input) => input.length });
+  const container = vi.spyOn(process, "constrainedMemory").mockReturnValue(1);
+  const reserve = vi.spyOn(memoryBudget, "reserve");
+  const task = await mesh.submit(Nest, "outer", text);
+  await waiting(mesh, "task").toBe(1);
+
+  await (await meshes.join()).host(Nest, { outer, inner: (input) => input.length });
+  const deliveries = () => reserve.mock.calls.filter(([, queue]) => queue.startsWith("nest.inner"));
+  await expect.poll(() => deliveries().length, PATIENTLY).toBeGreaterThan(1);
+  container.mockRestore();
+
+  expect(await task.result()).toBe(text.length);
   await allReleased();
 });
 

@@ -4,14 +4,15 @@ import { MemoryBudget, type Room } from "./memory-budget.ts";
 
 const KB = 1_000;
 let measured: number;
+let free: number;
 let budget: MemoryBudget;
 const reserve = (...sizes: number[]) => sizes.map((kb) => budget.reserve("task", "a", kb * KB));
 const running = (rooms: Room[]) => rooms.map(({ pending }) => pending === undefined);
 
 beforeEach(() => {
   vi.useFakeTimers();
-  measured = Infinity;
-  budget = new MemoryBudget(100 * KB, () => measured);
+  measured = free = Infinity;
+  budget = new MemoryBudget(100 * KB, { used: () => measured, free: () => free });
 });
 
 test("work waits in its order until earlier work ends, shrinks or gives up", () => {
@@ -63,6 +64,38 @@ test("oversized pieces of different queues take turns for a while, but a child d
   expect(running(rooms)).toEqual([true, true, true, true]);
 });
 
+test("an oversized child waits until the free memory holds it beside its parent", () => {
+  budget.reserve("task", "parent", 500 * KB, { depth: 0 });
+  free = 200 * KB;
+  const child = budget.reserve("request", "child", 500 * KB, { depth: 1 });
+  vi.advanceTimersByTime(120_000);
+  expect(running([child])).toEqual([false]);
+  free = 300 * KB;
+  vi.advanceTimersByTime(1_000);
+  expect(running([child])).toEqual([true]);
+});
+
+test("a stream of small pieces does not starve a large one", () => {
+  measured = 50 * KB;
+  const [first, large] = reserve(1, 500);
+  const small = [first!];
+  for (let round = 0; round < 8; round++) {
+    small.push(...reserve(1));
+    vi.advanceTimersByTime(3_000);
+    if (!small[0]!.pending) small.shift()![Symbol.dispose]();
+  }
+  expect(running([large!])).toEqual([true]);
+});
+
+test("a large piece runs beside an idle holder that never ends, unless the memory is in use", () => {
+  const rooms = reserve(1, 500);
+  vi.advanceTimersByTime(60_000);
+  expect(running(rooms)).toEqual([true, false]);
+  measured = 50 * KB;
+  vi.advanceTimersByTime(1_000);
+  expect(running(rooms)).toEqual([true, true]);
+});
+
 test("caches keep small entries beside a piece that is larger than the budget", () => {
   const cache = new ByteCache<string, number>({ budget });
   reserve(500);
@@ -72,7 +105,7 @@ test("caches keep small entries beside a piece that is larger than the budget", 
 
 test("a stalled queue admits its newest work, as far as the measured memory allows", () => {
   const rooms = reserve(70, 30, 30);
-  vi.advanceTimersByTime(60_000);
+  vi.advanceTimersByTime(5_000);
   expect(running(rooms)).toEqual([true, false, false]);
   measured = 50 * KB;
   vi.advanceTimersByTime(1_000);

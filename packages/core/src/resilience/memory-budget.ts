@@ -18,10 +18,18 @@ export interface CacheAccount {
   evict(): void;
 }
 
-interface Reservation {
+interface Reservation extends Room {
   bytes: number;
   state: "waiting" | "held" | "released";
-  admitted?: PromiseWithResolvers<void> | undefined;
+  pending: Promise<void> | undefined;
+  endWait: (() => void) | undefined;
+}
+
+/** Measures the process, in bytes. */
+interface Gauges {
+  used(): number;
+  /** The distance to the limit at which the process would die. */
+  free(): number;
 }
 
 interface QueueOptions {
@@ -39,6 +47,8 @@ interface Queue extends QueueOptions {
   holders: number;
   /** True if no work of this queue has begun or ended since the last check. */
   stalled: boolean;
+  /** How long the first waiting piece has been the first. */
+  firstMs: number;
 }
 
 const MIB = 1024 * 1024;
@@ -56,8 +66,14 @@ const CACHE_SHARE = 1 / 3;
 const MIN_CACHE_SHARE = 0.05;
 /** Larger work begins with a garbage collection. */
 const LARGE_SHARE = 0.25;
+/** The part of its estimate that a piece needs in any case: for its bytes, its decoded value and the buffers of the transfer. */
+const CERTAIN_SHARE = 0.6;
 const STALL_MS = 1_000;
-/** How long an oversized piece holds back those of other queues. The time is bounded, because the piece may depend on one of them. */
+/** For so long, the measured memory may not show a piece that has begun. */
+const LOADING_MS = 5_000;
+/** How long later work may overtake the first piece of a stalled queue. */
+const OVERTAKE_MS = 10_000;
+/** How long a piece waits for others to end although it could run beside them. The time is bounded, because they may depend on it. */
 const ALONE_MS = 30_000;
 
 const heapStatistics = () => process.getBuiltinModule("node:v8").getHeapStatistics();
@@ -68,10 +84,13 @@ function limitOfProcess(): number {
   return Math.floor(Math.max(MIN_BYTES, Math.min(ofMemory, ofHeap)));
 }
 
-function bytesInUse(): number {
-  const { used_heap_size, external_memory } = heapStatistics();
-  return used_heap_size + external_memory;
-}
+const ofProcess: Gauges = {
+  used() {
+    const { used_heap_size, external_memory } = heapStatistics();
+    return used_heap_size + external_memory;
+  },
+  free: () => (process.constrainedMemory() || Infinity) - process.memoryUsage.rss(),
+};
 
 let collectGarbage: (() => void) | undefined;
 
@@ -83,6 +102,10 @@ function collectGarbageSoon(): void {
   }
   setImmediate(collectGarbage);
 }
+
+/** The pauses between overtakings double, so that the first piece gets its turn, and so does later work that a holder needs. */
+const mayOvertake = (firstMs: number): boolean =>
+  firstMs < OVERTAKE_MS || Number.isInteger(Math.log2(firstMs / OVERTAKE_MS));
 
 const firstOf = ({ waiting }: Queue): Reservation => waiting.values().next().value!;
 
@@ -98,22 +121,21 @@ export class MemoryBudget {
     thread: { bytes: 0, waiting: 0 },
     task: { bytes: 0, waiting: 0 },
   };
-  readonly #measure: () => number;
+  readonly #gauges: Gauges;
   readonly #queues = new Map<string, Queue>();
   /** The queues in which work waits. */
   readonly #blocked = new Set<Queue>();
   readonly #caches = new Set<CacheAccount>();
-  readonly #oversized = new Map<Reservation, { readonly queue: Queue; readonly untilMs: number }>();
+  readonly #oversized = new Map<Reservation, { readonly queue: Queue; readonly sinceMs: number }>();
   #limit: number | undefined;
   #held = 0;
   #heldByLeaves = 0;
   #cached = 0;
   #timer: NodeJS.Timeout | undefined;
 
-  /** @param measure returns the bytes that the process really uses */
-  constructor(limit?: number, measure = bytesInUse) {
+  constructor(limit?: number, gauges = ofProcess) {
     this.#limit = limit;
-    this.#measure = measure;
+    this.#gauges = gauges;
   }
 
   get limit(): number {
@@ -127,24 +149,30 @@ export class MemoryBudget {
   /** Asks for room. Work that other work may wait for needs a `queueName` of its own. */
   reserve(use: MemoryUse, queueName: string, bytes: number, options: QueueOptions = {}): Room {
     const queue = this.#queue(use, queueName, options);
-    const reservation: Reservation = { bytes, state: "waiting" };
+    const reservation = this.#reservation(queue, bytes);
     if (queue.waiting.size === 0 && this.#fits(queue, bytes)) this.#admit(queue, reservation);
     else {
-      reservation.admitted = Promise.withResolvers();
+      reservation.pending = new Promise((resolve) => (reservation.endWait = resolve));
+      if (this.#isOversized(queue, bytes) && queue.waiting.size === 0) this.#collectFor(bytes);
       queue.waiting.add(reservation);
       queue.use.waiting++;
       this.#blocked.add(queue);
       this.#timer ??= setInterval(() => this.#relieveStalls(), STALL_MS).unref();
     }
-    return this.#roomOf(queue, reservation);
+    return reservation;
   }
 
   /** Counts bytes that are in memory already, and so cannot wait. */
   take(use: MemoryUse, bytes: number): Room {
     const queue = this.#queue(use, "", {});
-    const reservation: Reservation = { bytes, state: "waiting" };
+    const reservation = this.#reservation(queue, bytes);
     this.#admit(queue, reservation);
-    return this.#roomOf(queue, reservation);
+    return reservation;
+  }
+
+  /** Whether the process could hold the least that a piece needs beside what it holds now. */
+  couldHold(bytes: number): boolean {
+    return bytes * CERTAIN_SHARE <= this.#gauges.free();
   }
 
   /** Notes that a cache has grown or shrunk by `bytes`. */
@@ -164,15 +192,17 @@ export class MemoryBudget {
       waiting: new Set<Reservation>(),
       holders: 0,
       stalled: false,
+      firstMs: 0,
       ...options,
     }));
   }
 
-  #roomOf(queue: Queue, reservation: Reservation): Room {
-    return {
-      get pending() {
-        return reservation.admitted?.promise;
-      },
+  #reservation(queue: Queue, estimate: number): Reservation {
+    const reservation: Reservation = {
+      bytes: estimate,
+      state: "waiting",
+      pending: undefined,
+      endWait: undefined,
       resize: (bytes) => {
         const growth = bytes - reservation.bytes;
         reservation.bytes = bytes;
@@ -181,17 +211,19 @@ export class MemoryBudget {
       },
       [Symbol.dispose]: () => this.#release(queue, reservation),
     };
+    return reservation;
   }
 
   #fits(queue: Queue, bytes: number): boolean {
-    const [{ limit }, { holders, use, leaf }] = [this, queue];
+    const { limit } = this;
+    const { holders, use, leaf } = queue;
     if (leaf) {
       // A queue that runs nothing goes first, so that a stream of small leaves cannot starve a large one.
       const starved = [...this.#blocked].find((one) => one.leaf && one.holders === 0) ?? queue;
       if (starved !== queue) return false;
       if (this.#heldByLeaves > 0 && this.#heldByLeaves + bytes > limit) return false;
     }
-    if (this.#isOversized(queue, bytes) && this.#hasOversizedPeer(queue)) return false;
+    if (this.#meetsOversized(queue, bytes)) return false;
     if (holders === 0 || use.bytes + bytes <= limit * OWN_SHARE) return true;
     return this.#held + bytes <= limit * COMMON_SHARE;
   }
@@ -200,11 +232,21 @@ export class MemoryBudget {
     return depth !== undefined && bytes > this.limit * COMMON_SHARE;
   }
 
-  #hasOversizedPeer({ use, depth }: Queue): boolean {
-    return [...this.#oversized.values()].some(
-      ({ queue, untilMs }) =>
-        queue.use === use && queue.depth === depth && performance.now() < untilMs,
-    );
+  /** Whether an oversized piece must wait for others. Peers take turns. A possible child runs as soon as the free memory has room for it. */
+  #meetsOversized(queue: Queue, bytes: number): boolean {
+    if (this.#oversized.size === 0 || !this.#isOversized(queue, bytes)) return false;
+    let needed = bytes;
+    for (const [other, { queue: its, sinceMs }] of this.#oversized) {
+      const ageMs = performance.now() - sinceMs;
+      if (its.use === queue.use && its.depth === queue.depth && ageMs < ALONE_MS) return true;
+      if (ageMs < LOADING_MS) needed += other.bytes;
+    }
+    const isOverdue = queue.firstMs >= OVERTAKE_MS && needed === bytes;
+    return isOverdue ? !this.couldHold(bytes) : needed > this.#gauges.free();
+  }
+
+  #collectFor(bytes: number): void {
+    if (bytes > Math.max(MIN_BYTES, this.limit * LARGE_SHARE)) collectGarbageSoon();
   }
 
   #admit(queue: Queue, reservation: Reservation): void {
@@ -214,8 +256,8 @@ export class MemoryBudget {
     queue.stalled = false;
     this.#count(queue, reservation.bytes);
     if (this.#isOversized(queue, reservation.bytes))
-      this.#oversized.set(reservation, { queue, untilMs: performance.now() + ALONE_MS });
-    if (reservation.bytes > Math.max(MIN_BYTES, this.limit * LARGE_SHARE)) collectGarbageSoon();
+      this.#oversized.set(reservation, { queue, sinceMs: performance.now() });
+    this.#collectFor(reservation.bytes);
   }
 
   #release(queue: Queue, reservation: Reservation): void {
@@ -233,9 +275,11 @@ export class MemoryBudget {
   }
 
   #endWait(queue: Queue, reservation: Reservation): void {
-    if (!queue.waiting.delete(reservation)) return;
-    reservation.admitted?.resolve();
-    reservation.admitted = undefined;
+    if (reservation.pending === undefined) return;
+    if (firstOf(queue) === reservation) queue.firstMs = 0;
+    queue.waiting.delete(reservation);
+    reservation.endWait?.();
+    reservation.pending = undefined;
     queue.use.waiting--;
     if (queue.waiting.size === 0) this.#blocked.delete(queue);
     if (this.#blocked.size > 0) return;
@@ -263,15 +307,21 @@ export class MemoryBudget {
   /**
    * The holders of a stalled queue may be waiting for a person, or for work behind them. Idle work uses less than its estimate, so more
    * work is admitted as far as the measured memory allows. The newest goes first, because a child arrives after its parent.
+   * If the holders have not ended long after the overtaking has stopped, the first piece runs beside them.
    */
   #relieveStalls(): void {
-    let spare = this.limit - this.#measure();
+    let spare = this.limit - this.#gauges.used();
     for (const queue of this.#blocked) {
-      for (const reservation of queue.stalled && !queue.leaf
-        ? [...queue.waiting].toReversed()
-        : []) {
-        if (reservation.bytes > spare) continue;
-        spare -= reservation.bytes;
+      const firstMs = (queue.firstMs += STALL_MS);
+      if ((firstMs + STALL_MS) % OVERTAKE_MS === 0) this.#collectFor(firstOf(queue).bytes);
+      const first = firstOf(queue);
+      const next = mayOvertake(firstMs) ? [...queue.waiting].toReversed() : [first];
+      for (const reservation of queue.stalled && !queue.leaf ? next : []) {
+        const { bytes } = reservation;
+        const isDue =
+          reservation === first && firstMs >= ALONE_MS && spare > 0 && this.couldHold(bytes);
+        if ((bytes > spare && !isDue) || this.#meetsOversized(queue, bytes)) continue;
+        spare -= bytes;
         this.#admit(queue, reservation);
       }
       queue.stalled = true;
@@ -281,6 +331,7 @@ export class MemoryBudget {
 
   /** Evicts from the largest cache until the caches fit beside the work. */
   #trimCaches(): void {
+    if (this.#cached === 0) return;
     const free = Math.max(this.limit * MIN_CACHE_SHARE, this.limit - this.#held);
     const most = Math.min(this.limit * CACHE_SHARE, free);
     while (this.#cached > most && this.#caches.size > 0)

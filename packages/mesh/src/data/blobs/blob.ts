@@ -1,4 +1,4 @@
-import { MeshError, demandValueSize, isMeshError, sleep } from "@plexus/core";
+import { MeshError, demandValueSize, isMeshError, lasting, sleep } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import type { RequestOptions, StoreClient } from "../../runtime/store-client.ts";
 import type { ObjectBucket, StoredObject } from "../../transport/stores/object-bucket.ts";
@@ -27,12 +27,12 @@ export class NewBlob {
   /**
    * Throws `MESSAGE_TOO_LARGE` if the value exceeds the size limit.
    * @param owner the name of the record that refers to the blob
-   * @param encoded the encoded value, which is copied
+   * @param encoded the result of `encodePayload`
    * @param what the start of error messages, such as `The input of risk.check`
    */
   constructor({ store }: BlobContext, owner: string, encoded: Uint8Array, what: string) {
     demandValueSize(what, encoded.length);
-    this.content = Buffer.from(encoded);
+    this.content = lasting(encoded);
     this.reference = Reference.to(this.content).bytes;
     this.#objects = store.objects;
     this.#owner = owner;

@@ -247,7 +247,7 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
         const text = `It was delivered ${lost + 1} times, and each time its instance was lost or fell silent.`;
         throw new MeshError("AGENT_LOST", text);
       }
-      let clear = this.key ? this.key.decrypt(envelope.payload) : envelope.payload;
+      const clear = this.key ? this.key.decrypt(envelope.payload) : envelope.payload;
       if (!ownership.released && !this.#canceled)
         this.room = new TaskRoom(this.slot, agent, envelope);
       const waiting = this.room?.reserve(clear);
@@ -255,8 +255,7 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
       if (deadlineOf(envelope) <= nowMs()) {
         throw new MeshError("DEADLINE_EXCEEDED", "The deadline passed in the queue.");
       }
-      if (isReference(clear)) clear = await this.#fetchInput(clear);
-      const value = decodePayload(clear);
+      const value = isReference(clear) ? await this.#fetchInput(clear) : decodePayload(clear);
       const reading = readInput(served, value, envelope.contentType);
       if (reading.is !== "understood") {
         if (await this.#passOn(reading, value, envelope, durability)) return;
@@ -337,13 +336,13 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
     this.key = await personalKeys.getOrThrow(bucket, token, patience);
   }
 
-  /** Fetches a large input. The blob may be gone if the task was canceled or another execution has finished it. */
-  async #fetchInput(reference: Uint8Array): Promise<Uint8Array> {
+  /** Fetches and decodes a large input, so that the execution keeps no bytes. The blob is gone if the task was canceled or has ended. */
+  async #fetchInput(reference: Uint8Array): Promise<unknown> {
     const { services } = this.owner;
     const unneeded = (): boolean => this.ownership.released || this.#canceled !== undefined;
     const patience = { untilMs: Infinity, unneeded };
     try {
-      return await readBlob(services, inputOwner(this.id), reference, patience);
+      return decodePayload(await readBlob(services, inputOwner(this.id), reference, patience));
     } catch (error) {
       if (services.closed) this.ownership.abandon();
       else if (await services.retryUntilDecided(() => services.store.result(this.id)))

@@ -17,6 +17,7 @@ const LOOK_MS = 250;
 
 /** The slots of this process's tasks that hold room. */
 const holders = new Set<Slot>();
+const hasIdleHolder = (): boolean => [...holders].some((slot) => slot.vacated);
 
 /** The memory that one execution of a task has reserved for its large values. */
 export class TaskRoom {
@@ -35,6 +36,11 @@ export class TaskRoom {
 
   get pending(): boolean {
     return this.#room?.pending !== undefined;
+  }
+
+  /** True if the task cannot begin here while an idle holder stays, which may be its own parent. */
+  get isStuck(): boolean {
+    return this.pending && hasIdleHolder() && !memoryBudget.couldHold(this.#bytes);
   }
 
   /**
@@ -72,8 +78,7 @@ export class TaskRoom {
   /** A waiting task keeps its slot, so that the backlog stays at the broker. But a holder that waits for a child needs free slots to end. */
   async #wait(room: Room): Promise<void> {
     while (room.pending) {
-      const needsSlots = [...holders].some((slot) => slot.vacated);
-      if (needsSlots) await this.#slot.waiting(this.#hold(room), undefined);
+      if (hasIdleHolder()) await this.#slot.waiting(this.#hold(room), undefined);
       else await settledWithin(room.pending, LOOK_MS);
     }
     await this.#hold(room);

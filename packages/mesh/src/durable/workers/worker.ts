@@ -166,7 +166,16 @@ export class TaskWorker implements RunOwner {
     await this.#assertPermissions();
     await this.#lanes.open();
     await this.refresh();
-    this.#refreshing = setInterval(() => void this.refresh().catch(() => undefined), REFRESH_MS);
+    this.#refreshing = setInterval(() => {
+      void this.refresh().catch(() => undefined);
+      for (const { room, ownership, address } of this.runs.values()) {
+        if (
+          room?.isStuck &&
+          runtime.directory.candidates(this.agent, address.capability).length > 1
+        )
+          ownership.handBack(new MeshError("OVERLOADED", "Another host may have room."), "stopped");
+      }
+    }, REFRESH_MS);
     this.#refreshing.unref();
     this.flow.sweep.soon();
     this.tenants.start();
