@@ -5,7 +5,8 @@ import { BudgetExceeded } from "../spending/budget-exceeded.ts";
 import { NOTHING, nanoUsd, plus, share, smaller, usd, type Amount } from "../base/amount.ts";
 import { attachedTokens } from "../base/attachments.ts";
 import type { BudgetScope } from "../spending/budget-limits.ts";
-import type { Budgets, Reservation } from "../spending/budgets.ts";
+import type { Budgets } from "../spending/budgets.ts";
+import type { Reservation } from "../spending/reservation.ts";
 import type { CallTime } from "../base/call-time.ts";
 import type { AttemptContext, Deployment } from "./deployment.ts";
 import { LEAST_OUTPUT } from "./output-limit.ts";
@@ -296,23 +297,19 @@ class MeteredAttempt {
     deployment: Deployment,
     request: ModelRequest,
     call: MeteredCall,
-    {
-      reservation,
-      lowers,
-      estimate,
-    }: { reservation: Reservation; lowers: boolean; estimate: number },
+    terms: { reservation: Reservation; lowers: boolean; estimate: number },
   ) {
     this.#parts = parts;
     this.#deployment = deployment;
     this.#call = call;
-    this.#reservation = reservation;
-    this.#estimate = estimate;
+    this.#reservation = terms.reservation;
+    this.#estimate = terms.estimate;
     this.request = request;
     const { signal, idempotencyKey } = call;
     this.#unsent = signal.aborted;
     this.options = {
       signal,
-      lowers,
+      lowers: terms.lowers,
       thread: call.thread,
       onMade: (part) => void this.made(part),
       onProbe: (reply) => void (this.#probe = reply),

@@ -1,6 +1,6 @@
 import { raceSignal } from "@plexus/core";
 import { NOTHING, smaller, type Amount } from "../base/amount.ts";
-import type { Usage } from "../base/model.ts";
+import type { Reservation } from "./reservation.ts";
 import type { Bucket, Fleet } from "../base/fleet.ts";
 import type { Log } from "../base/log.ts";
 import { InFlightCounter, longestWithin, type AnswerLength } from "./answer-length.ts";
@@ -25,14 +25,6 @@ export interface BudgetAlert {
   readonly budget: string;
   readonly threshold: number;
   readonly used: number;
-}
-
-/** An amount that a call has reserved in its budgets. */
-export interface Reservation {
-  /** Charges the call's actual cost and frees the rest at once. Resolves when the charge is recorded, and never rejects. */
-  settle(actual: Amount, usage?: Usage): Promise<void> | undefined;
-  /** Whether an answer may go on after it has streamed so many bytes. A budget needs no such check, because it limits the request. */
-  covers?(bytes: number): boolean;
 }
 
 const MAX_HOLDERS = 1_024; // the most budgets for which one process keeps a holder

@@ -1,7 +1,7 @@
 import { setImmediate } from "node:timers/promises";
 import { expect, it } from "vitest";
 import { NO_USAGE } from "../base/usage.ts";
-import type { Reservation } from "./budgets.ts";
+import type { Reservation } from "./reservation.ts";
 import { WaitingCap } from "./waiting-cap.ts";
 
 const needFor = (tokens: number) => ({ nanoUsd: tokens, tokens });

@@ -10,7 +10,7 @@ import {
   type Amount,
 } from "../base/amount.ts";
 import type { AnswerLength } from "./answer-length.ts";
-import type { Reservation } from "./budgets.ts";
+import type { Reservation } from "./reservation.ts";
 import { WaitingCalls } from "./waiting-calls.ts";
 
 /** An attempt that asks a {@link WaitingCap} for room. */
