@@ -100,7 +100,12 @@ it("an import applies toModelOutput, and is refused if that fails", async () => 
 
 it("an import asks the hosts of hand-offs that it knows by name, and withholds results while one has none", async () => {
   rig.provider.always(obedient);
-  await rig.host(assistant("floor", { handoffs: [{ assistant: "desk" }, { assistant: "vault" }] }));
+  await rig.host(
+    assistant("floor", {
+      tools: [{ agent: "wiki" }],
+      handoffs: [{ assistant: "desk" }, { assistant: "vault" }],
+    }),
+  );
   const { mesh } = await rig.host(assistant("desk", { handoffs: [{ assistant: "floor" }] }));
   const readAfter = async (id: string, messages: unknown[]) => {
     const chat = conversation(mesh, "desk", id);
@@ -112,10 +117,13 @@ it("an import asks the hosts of hand-offs that it knows by name, and withholds r
       .match(/IDA|PIN-|withheld/g);
   };
   expect(await readAfter("early", fromPage(output))).toEqual(["withheld"]);
+  const ofTool = (name: string) =>
+    JSON.parse(JSON.stringify(fromPage(output)).replace("account", name)) as unknown[];
+  for (const plain of ["find_tools", "wiki_read"])
+    expect(await readAfter(plain, ofTool(plain))).toEqual(["PIN-"]);
   await rig.host(assistant("vault", { tools }));
   await mesh.agents.waitFor("assistant-vault");
   expect(await readAfter("late", fromPage(output))).toEqual(["IDA"]);
   await expect(readAfter("bad", fromPage({}))).rejects.toThrow(/"c1": toModelOutput of account/);
-  const retired = JSON.stringify(fromPage(output)).replace("tool-account", "tool-retired");
-  expect(await readAfter("retired", JSON.parse(retired) as unknown[])).toEqual(["PIN-"]);
-});
+  expect(await readAfter("retired", ofTool("retired"))).toEqual(["PIN-"]);
+}, 90_000);

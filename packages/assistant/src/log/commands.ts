@@ -109,6 +109,8 @@ export interface ConversationCommands extends DetailCommands, JobCommands {
     /** The names of the tools with `toModelOutput`. `plain` has those without it. */
     readonly converting: readonly string[];
     readonly plain: readonly string[];
+    /** The live agents, whose tools are known only by their prefix. */
+    readonly agents: readonly string[];
     readonly handoffs: readonly string[];
     /** Why the assistant may have further tools. */
     readonly problem?: string | undefined;

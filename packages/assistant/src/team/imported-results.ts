@@ -56,7 +56,10 @@ export async function withModelOutputs(
   }
   const problems = team.flatMap(({ problem }) => problem ?? []);
   const known = new Set(team.flatMap(({ converting, plain }) => converting.concat(plain)));
-  const unknown = results.filter(({ turn, call }) => fromPage.has(turn) && !known.has(call.name));
+  const agents = team.flatMap((tools) => tools.agents);
+  const isKnown = (tool: string) =>
+    known.has(tool) || agents.some((one) => tool.startsWith(`${one}_`));
+  const unknown = results.filter(({ turn, call }) => fromPage.has(turn) && !isKnown(call.name));
   if (problems.length > 0 && unknown.length > 0) {
     for (const one of unknown) forModel.set(one, WITHHELD);
     const names = [...new Set(unknown.map(({ call }) => call.name))].join(", ");

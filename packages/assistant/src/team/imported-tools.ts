@@ -41,9 +41,17 @@ const APPEAR_MS = 1_000;
 /** Timeout in ms for listing the tools: longer than a host takes to replace a dead host. */
 const LIST_MS = 10_000;
 
+/** The tools that Plexus adds, by the option that adds them. None has a `toModelOutput`. */
+const BUILT_IN = {
+  always: ["find_tools", "list_jobs", "cancel_job", "wait_for_jobs", "message_job"],
+  memory: ["recall", "remember", "correct_fact", "delete_fact"],
+  skills: ["load_skill", "read_skill_file"],
+  reminders: ["current_time", "set_reminder"],
+};
+
 /** Stands for tools that could not be read. */
 export function unreadTools(problem: string): ImportedTools {
-  return { converting: [], plain: [], handoffs: [], problem, convert: async () => [] };
+  return { converting: [], plain: [], agents: [], handoffs: [], problem, convert: async () => [] };
 }
 
 /**
@@ -101,7 +109,12 @@ export async function definedTools(
           : Object.keys(agent.capabilities).map((one) => `${agent.name}_${one}`),
       ),
       ...handoffs.map(transferTool),
+      ...BUILT_IN.always,
+      ...(["memory", "skills", "reminders"] as const).flatMap((one) =>
+        assistant[one] ? BUILT_IN[one] : [],
+      ),
     ],
+    agents: list.agents.flatMap(({ agent }) => (typeof agent === "string" ? agent : [])),
     handoffs,
     problem,
     convert: (results) => Array.fromAsync(results, convert),
