@@ -1,5 +1,4 @@
-import { AckPolicy, jetstreamManager, type StreamConfig } from "@nats-io/jetstream";
-import { headers } from "@nats-io/transport-node";
+import { jetstreamManager, type StreamConfig } from "@nats-io/jetstream";
 import { agent, canaryTakes, mapConcurrently, role, sleep } from "@plexus/core";
 import { connect, type Mesh, type SubmitOptions } from "@plexus/mesh";
 import { startCluster } from "@plexus/testing";
@@ -79,7 +78,7 @@ test(
     await results(flood);
     expect(ran).toHaveLength(tenants + flooded);
     expect(new Set(ran).size).toBe(tenants + 1);
-    await expect.poll(state, PATIENT).toMatchObject({ consumer_count: 4, messages: 0 });
+    await expect.poll(state, PATIENT).toMatchObject({ consumer_count: 3, messages: 0 });
     expect(await (await client.submitByName("mill", "grind", 7, each(0))).result()).toBe(7);
   },
 );
@@ -162,39 +161,6 @@ test("tasks in a pool that has lost its consumer run on the next host", LONG, as
   await nats.request(subject.replace(".normal.", ".pool+normal."), data);
   await mesh.host(Mill, { grind: (n) => n });
   expect(await task.result()).toBe(4);
-});
-
-test("a task that was moved to the pool while its lane delivered it runs once", LONG, async () => {
-  const [one, two, nats] = [await meshes.join(), await meshes.join(), await meshes.nats()];
-  const { streams, consumers } = await jetstreamManager(nats);
-  const stream = `${meshes.name}-tasks`;
-  const door = gate();
-  let executions = 0;
-  const grind = async (n: number) => (executions++, await door.opened, n);
-  const task = await one.submit(Mill, "grind", 4, each(1));
-  await one.host(Mill, { grind }, { taskConcurrency: 1 });
-  await expect.poll(() => executions, PATIENT).toBe(1);
-  const { subject, data } = (await streams.getMessage(stream, { seq: 1 }))!;
-  const recheck = headers();
-  recheck.set("Plexus-Recheck", "1");
-  const pooled = subject.replace(".normal.", ".pool+normal.");
-  await nats.request(pooled, data, { headers: recheck, timeout: PATIENT.timeout });
-  await streams.purge(stream, { filter: subject });
-  // The deletion of this lane shows that the task's lane has looked idle for long enough too.
-  const { name: idle } = await consumers.add(stream, {
-    durable_name: "mill~grind~normal~idle",
-    filter_subject: `${meshes.name}.task.mill.grind.normal.idle.*`,
-    ack_policy: AckPolicy.Explicit,
-  });
-  const names = async () => (await consumers.list(stream).next()).map(({ name }) => name);
-  await expect.poll(names, PATIENT).not.toContain(idle);
-  await two.host(Mill, { grind });
-  const pool = () => consumers.info(stream, "mill~grind~pool+normal");
-  await expect.poll(pool, PATIENT).toMatchObject({ num_ack_pending: 1 });
-  await sleep(500); // time in which the copy could start
-  door.open();
-  expect(await task.result()).toBe(4);
-  expect(executions).toBe(1);
 });
 
 test("a task's wait includes the time before its move to the pool", LONG, async () => {

@@ -37,7 +37,7 @@ it.runIf(hasRelease)(
     await expect.poll(() => mesh.agents(Mill).length, PATIENT).toBe(1);
     await mesh.host(agent("bakery", { capabilities }), { grind: (n) => n });
     expect(await waiting.result()).toBe(2);
-    await expect.poll(consumers, PATIENT).toBeLessThanOrEqual(7);
+    await expect.poll(consumers, PATIENT).toBe(6);
 
     // The submitter of 0.4.0 believes that this tenant's lane still exists.
     expect(await mesh.get(Farmer).grind(3, { timeout: "60s" })).toBe(3);

@@ -29,6 +29,7 @@ export const EVENT = "Plexus-Event"; // JSON of the event that the task handles
 export const UNREADABLE = "Plexus-Unreadable"; // why the task's event cannot be read; only a retry with another input drops this
 export const UNATTENDED = "Plexus-Unattended"; // present if a schedule has submitted the task
 export const DUE = "Plexus-Due"; // when a task in a pool became due, in ms since the epoch
+export const COPY_OF = "Plexus-Copy-Of"; // the sequence of the message that a task in a pool was copied from
 /** The headers that a task keeps through its attempts and as a dead letter. */
 export const KEPT_HEADERS = [RETRY, INPUT, EVENT, UNREADABLE, UNATTENDED];
 export { RECHECK } from "../../transport/stores/task-lane.ts";

@@ -5,11 +5,11 @@ import { brokerTime } from "../../transport/jetstream/broker-time.ts";
 import { isDecidedConflict } from "../../transport/jetstream/error.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
-import { RECHECK, carriedHeaders, finalState, readResult, headersOf } from "./message.ts";
+import { COPY_OF, RECHECK, carriedHeaders, finalState, readResult, headersOf } from "./message.ts";
 import { taskId } from "./negative-ack.ts";
 import type { TaskServices } from "./services.ts";
 import { awaitsInput } from "./status.ts";
-import { addressOf } from "../../transport/stores/task-lane.ts";
+import { addressOf, poolAt } from "../../transport/stores/task-lane.ts";
 
 const WAKE_MS = 30_000;
 
@@ -50,10 +50,11 @@ export async function moveQueued(
  * @returns `queued` if this or a later message is stored, `ended` if the task has a result, `full` if the queue has no room
  */
 export async function supersede(
-  { store, runtime }: TaskServices,
+  services: TaskServices,
   delivered: Pick<StoredMessage, "subject" | "sequence">,
   next: Parameters<TaskServices["store"]["requeue"]>[0],
 ): Promise<"queued" | "ended" | "full"> {
+  const { store, runtime } = services;
   const id = taskId(delivered);
   const subject = runtime.subjects.task("*", "*", "*", "*", id);
   try {
@@ -63,6 +64,9 @@ export async function supersede(
     if (!isDecidedConflict(error)) throw error;
     const found = await store.find(id);
     if (found && "result" in found) return "ended";
+    // A pool's copy that waits for this delivery is the same attempt, so the next attempt replaces both.
+    if (found?.queued.header(COPY_OF) === String(delivered.sequence) && !poolAt(next.subject))
+      return supersede(services, found.queued, next);
     if (found && found.queued.sequence > delivered.sequence) return "queued";
     throw error;
   }

@@ -1,15 +1,16 @@
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
-import {
-  CANARY_POOL,
-  POOL,
-  addressOf,
-  laneName,
-  unpooled,
-  type TaskLane,
-} from "../../transport/stores/task-lane.ts";
-import { DUE, RECHECK, carriedHeaders } from "../tasks/message.ts";
+import { addressOf, laneName, unpooled, type TaskLane } from "../../transport/stores/task-lane.ts";
+import { COPY_OF, DUE, RECHECK, carriedHeaders } from "../tasks/message.ts";
 import { supersede } from "../tasks/requeue.ts";
 import type { TaskServices } from "../tasks/services.ts";
+
+/*
+ * A move leaves two messages for a moment, and the tenant may get a lane in that moment. Three rules keep the task from running twice,
+ * however late any process acts:
+ * 1. The copy runs only once the original has left the queue.
+ * 2. A process purges the original only if it finds no lane after the copy is stored. Otherwise the lane's host acknowledges it.
+ * 3. A lane that is created after that look may still deliver the original. So a host looks for copies of the first tasks of a lane.
+ */
 
 /** Moves a task from its tenant's subject to a pool. The copy is stored first. Returns false if the queue has no room for the copy. */
 export async function moveToPool(
@@ -17,45 +18,44 @@ export async function moveToPool(
   task: StoredMessage,
   pool: string,
 ): Promise<boolean> {
-  const { js, store, runtime } = services;
+  const { runtime } = services;
   const { agent, capability, priority, tenant, id } = addressOf(task.subject);
   const subject = runtime.subjects.task(agent, capability, pool + priority, tenant, id);
-  const headers = { ...carriedHeaders(task), [RECHECK]: "1", [DUE]: String(task.storedAt) };
+  const headers = {
+    ...carriedHeaders(task),
+    [RECHECK]: "1",
+    [DUE]: String(task.storedAt),
+    [COPY_OF]: String(task.sequence),
+  };
   const copy = { subject, data: task.data, headers };
   const outcome = await services.retryUntilDecided(() => supersede(services, task, copy));
   if (outcome === "full") return false;
-  await services.retryUntilDecided(() => js.purge(store.tasks, task.subject, task.sequence));
+  await services.retryUntilDecided(() => purgeWithoutLane(services, task));
   return true;
 }
 
-/**
- * Completes the move of a task that a pool has delivered, because the mover may have died before its purge. Returns true if the tenant has
- * got a lane meanwhile, which may have delivered the original to another host.
- */
+/** Completes the move of a task that a pool has delivered, because the mover may have died. Returns false while a lane has the original. */
 export function dropOriginal(
   services: TaskServices,
-  { subject, sequence }: Pick<StoredMessage, "subject" | "sequence">,
+  copy: Pick<StoredMessage, "subject" | "sequence">,
 ): Promise<boolean> {
   const { js, store } = services;
-  const original = unpooled(subject);
-  const { agent, capability, priority, tenant } = addressOf(subject);
-  const consumer = laneName({ agent, capability, priority, tenant } as TaskLane);
   return services.retryUntilDecided(async () => {
-    if (await js.last(store.tasks, original)) await js.purge(store.tasks, original, sequence);
-    return (await store.laneLoad(consumer)) !== undefined;
+    const subject = unpooled(copy.subject);
+    const original = await js.next(store.tasks, subject, 1);
+    if (original === undefined || original.sequence > copy.sequence) return true;
+    return purgeWithoutLane(services, { subject, sequence: copy.sequence });
   });
 }
 
-/** True if a pool holds a task from this tenant's queue. */
-export async function hasPooled(
-  { js, store, runtime }: TaskServices,
-  { agent, capability, priority, tenant }: TaskLane,
+/** Purges a task from its tenant's subject, up to a sequence. Returns false instead if the tenant has a lane. */
+async function purgeWithoutLane(
+  { js, store }: TaskServices,
+  { subject, sequence }: Pick<StoredMessage, "subject" | "sequence">,
 ): Promise<boolean> {
-  for (const pool of [POOL, CANARY_POOL]) {
-    const filter = runtime.subjects.task(agent, capability, pool + priority, tenant, "*");
-    if ((await js.subjects(store.tasks, filter)).length > 0) return true;
-  }
-  return false;
+  if (await store.laneLoad(laneName(addressOf(subject) as TaskLane))) return false;
+  await js.purge(store.tasks, subject, sequence);
+  return true;
 }
 
 /** Counts each tenant's waiting and running tasks in a pool. */

@@ -2,7 +2,7 @@ import { mapConcurrently, sleep } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { sendTaskControl } from "../../runtime/control-message.ts";
 import { newId } from "../../runtime/runtime.ts";
-import { isOfTenant, laneName, type TaskLane } from "../../transport/stores/task-lane.ts";
+import { isOfTenant, isPool, laneName, type TaskLane } from "../../transport/stores/task-lane.ts";
 import { poolsTenants } from "../tasks/open-lane.ts";
 import type { TaskServices } from "../tasks/services.ts";
 
@@ -19,32 +19,45 @@ const PAUSE_MS = 50;
 const BATCH = 50;
 
 /** False while a capability has a host that depends on the lanes of tenants, and would create them again. */
-export function allPool({ runtime }: TaskServices, { agent, capability }: TaskLane): boolean {
+export function allPool(
+  { runtime }: TaskServices,
+  { agent, capability }: Pick<TaskLane, "agent" | "capability">,
+): boolean {
   return runtime.directory.candidates(agent, capability).every(poolsTenants);
 }
 
-/** Deletes those of the tenants' lanes that are empty. */
+/** True for the lanes that no host needs while they are empty. */
+export function mayRetire(services: TaskServices, lane: TaskLane): boolean {
+  return isPool(lane.tenant) || (isOfTenant(lane.tenant) && allPool(services, lane));
+}
+
+/** Deletes those of the lanes that are empty. */
 export async function retire(services: TaskServices, lanes: readonly TaskLane[]): Promise<void> {
   for (let from = 0; from < lanes.length; from += BATCH)
     await retireBatch(services, lanes.slice(from, from + BATCH), () => false);
 }
 
-/** Deletes some lanes of tenants, of any agent, for a host of `agent` that is refused a consumer. Returns false if it finds none. */
+/** Deletes some lanes of tenants or empty pools, of any agent, for a host of `agent` that is refused a consumer. Returns false if it finds none. */
 export async function makeRoom(services: TaskServices, agent: string): Promise<boolean> {
   const { store, runtime } = services;
   const lanes = (await store.lanes())
-    .filter((lane) => isOfTenant(lane.tenant) && allPool(services, lane))
-    .toSorted((a, b) => Number(b.agent === agent) - Number(a.agent === agent));
-  const isHosted = (lane: TaskLane): boolean =>
-    lane.agent === agent || runtime.directory.countOf(lane.agent) > 0;
+    .filter((lane) => mayRetire(services, lane))
+    .toSorted(
+      (a, b) =>
+        Number(isPool(a.tenant)) - Number(isPool(b.tenant)) ||
+        Number(b.agent === agent) - Number(a.agent === agent),
+    );
+  const evicts = (lane: TaskLane): boolean =>
+    !isPool(lane.tenant) && (lane.agent === agent || runtime.directory.countOf(lane.agent) > 0);
   for (let from = 0; from < lanes.length; from += BATCH)
-    if (await retireBatch(services, lanes.slice(from, from + BATCH), isHosted)) return true;
+    if (await retireBatch(services, lanes.slice(from, from + BATCH), evicts)) return true;
   return false;
 }
 
 /**
  * Deletes the lanes that have no running task, and returns true if any is gone. The broker has no conditional deletion, and a task that it
- * delivered just before one would run twice. So the hosts stop pulling first, and the broker must show that no pull request is open.
+ * delivered just before one would run twice. So news precedes each look at a lane, and a host starts no task that reaches it after the
+ * news. The broker must also show that no pull request is open, because a host may have missed the news.
  * @param evicts whether a lane goes even if tasks wait in it
  */
 async function retireBatch(
@@ -53,22 +66,27 @@ async function retireBatch(
   evicts: (lane: TaskLane) => boolean,
 ): Promise<boolean> {
   const consumers = lanes.map(laneName);
+  const id = newId();
   const untilMs = nowMs() + PATIENCE_MS;
-  const remove = async (lane: TaskLane): Promise<boolean> => {
-    for (let pauseMs = PAUSE_MS; ; pauseMs *= 2) {
-      await sleep(pauseMs);
-      const load = await store.laneLoad(laneName(lane));
-      if (load === undefined) return true;
-      if (load.working > 0 || (load.waiting > 0 && !evicts(lane))) return false;
-      if (load.pulls === 0 && nowMs() < untilMs + PATIENCE_MS) break;
-      if (nowMs() > untilMs) return false;
+  const undecided = new Set(lanes);
+  let removed = false;
+  const look = async (lane: TaskLane): Promise<void> => {
+    const load = await store.laneLoad(laneName(lane));
+    const stays = load && (load.working > 0 || (load.waiting > 0 && !evicts(lane)));
+    if (load && !stays) {
+      if (load.pulls > 0 || nowMs() > untilMs + PATIENCE_MS) return;
+      await store.removeLane(laneName(lane));
     }
-    await store.removeLane(laneName(lane));
-    return true;
+    removed ||= !stays;
+    undecided.delete(lane);
   };
-  sendTaskControl(runtime, "retire", newId(), { consumers, done: false } satisfies Retiring);
-  // After a failure, a deletion may still be under way, so the hosts keep away for the whole of `RETIRING_MS`.
-  const removed = await mapConcurrently(lanes, BATCH, remove);
-  sendTaskControl(runtime, "retire", newId(), { consumers, done: true } satisfies Retiring);
-  return removed.includes(true);
+  for (let pauseMs = PAUSE_MS; undecided.size > 0 && nowMs() < untilMs; pauseMs *= 2) {
+    await sleep(pauseMs - PAUSE_MS);
+    sendTaskControl(runtime, "retire", id, { consumers, done: false } satisfies Retiring);
+    await sleep(PAUSE_MS);
+    // After a failure, a deletion may still be under way, so the hosts keep away for the whole of `RETIRING_MS`.
+    await mapConcurrently([...undecided], BATCH, look);
+  }
+  sendTaskControl(runtime, "retire", id, { consumers, done: true } satisfies Retiring);
+  return removed;
 }

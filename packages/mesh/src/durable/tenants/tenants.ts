@@ -1,19 +1,21 @@
 import { mapConcurrently, type ResolvedDurability } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
+import { sendTaskControl } from "../../runtime/control-message.ts";
+import { newId } from "../../runtime/runtime.ts";
 import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
 import {
   CANARY_POOL,
   LANE_PRIORITIES,
   POOL,
   isOfTenant,
+  isTransient,
   laneName,
   laneOf,
   type TaskLane,
 } from "../../transport/stores/task-lane.ts";
 import { poolsTenants } from "../tasks/open-lane.ts";
 import type { TaskServices } from "../tasks/services.ts";
-import { hasPooled } from "./pool.ts";
-import { allPool, retire } from "./retirement.ts";
+import { mayRetire, retire } from "./retirement.ts";
 import { MAX_LANES, Rotation } from "./rotation.ts";
 import { scanQueues } from "./scan.ts";
 
@@ -27,7 +29,6 @@ interface Worker {
 
 /** The consumers of the worker's agent. */
 interface Consumers {
-  refresh(): Promise<void>;
   exists(consumer: string): boolean;
   settle(lane: TaskLane): Promise<void>;
 }
@@ -36,6 +37,10 @@ const TICK_MS = 250;
 /** The pause between two scans: for an agent that has had no tenant yet, and for each subject that the last scan has read. */
 const SCAN_MS = { withoutTenants: 5_000, perSubject: 0.1 };
 const FEW = 1_000; // in a stream with no more subjects, one request for all of them is cheapest
+/** The priority tokens of due tasks. Those of pools are among them, because a task may reach a pool just as its consumer is deleted. */
+const DUE_TOKENS = ["", POOL, CANARY_POOL].flatMap((pool) =>
+  LANE_PRIORITIES.map((one) => pool + one),
+);
 const IDLE_MS = 4_000;
 const AT_ONCE = 16;
 
@@ -54,7 +59,6 @@ export class Tenants {
   /** The state of the stream at the last scan that found nothing to do. */
   #scanned: string | undefined;
   #hasTenants = false;
-  #knowsPools = false;
   /** When each of the periodic jobs has last ended, plus any pause that it has asked for. Infinity while it runs. */
   readonly #endedMs = { scan: -Infinity, retire: -Infinity };
   #timer: NodeJS.Timeout | undefined;
@@ -150,32 +154,28 @@ export class Tenants {
     const now = [state.last_seq, state.messages, state.consumer_count, ...led].join();
     if (now === this.#scanned) return TICK_MS;
     this.#scanned = now;
-    // Hosts keep the pools that they know, so only the first scan must look for one that a restore has left without a consumer.
-    const pools = this.#knowsPools ? [""] : ["", POOL, CANARY_POOL];
-    const priorities = pools.flatMap((pool) => LANE_PRIORITIES.map((one) => pool + one));
-    const scan = await scanQueues(services, agent, state.messages <= FEW ? ["*"] : priorities);
+    const scan = await scanQueues(services, agent, state.messages <= FEW ? ["*"] : DUE_TOKENS);
     const lanes = await services.store.lanes(agent);
-    this.#hasTenants ||= scan.hasTenants || lanes.some(({ tenant }) => isOfTenant(tenant));
+    this.#hasTenants ||= scan.hasTenants || lanes.some(isTransient);
     for (const lane of lanes) scan.queues.delete(laneName(lane));
     for (const { lane } of scan.queues.values()) {
       if (isOfTenant(lane.tenant)) this.#serve(lane);
       else if (led.includes(lane.capability)) {
         await this.#consumers.settle(lane);
-        await this.#consumers.refresh();
+        sendTaskControl(services.runtime, "lane", newId(), agent);
       }
     }
     // A host that has lost the lead during the scan has skipped queues, and may get the lead back before the stream changes.
     if (!led.every((capability) => this.#leads(capability))) this.#scanned = undefined;
-    this.#knowsPools = true;
     return scan.read * SCAN_MS.perSubject;
   }
 
-  /** Deletes the lanes that have had no task since the last look, or all empty ones if there are too many. */
+  /** Deletes the lanes and pools that have had no task since the last look, or all empty ones if there are too many. */
   async #retire(): Promise<void> {
     const { services, agent } = this.#worker;
-    const all = (await services.store.lanes()).filter(({ tenant }) => isOfTenant(tenant));
+    const all = (await services.store.lanes()).filter(isTransient);
     const own = all.filter(
-      (lane) => lane.agent === agent && this.#leads(lane.capability) && allPool(services, lane),
+      (lane) => lane.agent === agent && this.#leads(lane.capability) && mayRetire(services, lane),
     );
     const before = this.#empty;
     const idle: TaskLane[] = [];
@@ -186,8 +186,7 @@ export class Tenants {
       if (load === undefined || load.waiting + load.working > 0) return;
       this.#empty.set(name, load.delivered);
       if (before.get(name) !== load.delivered && all.length <= MAX_LANES.busy) return;
-      // The original of a pooled task may still run, and the copy's host asks about that only while the lane exists.
-      if (!(await hasPooled(services, lane))) idle.push(lane);
+      if (!this.#rotations.has(name)) idle.push(lane);
     });
     if (idle.length === 0 || this.#closed) return;
     await retire(services, idle);

@@ -13,9 +13,11 @@ import {
   isLargeLane,
   isOfTenant,
   isPool,
+  isTransient,
   laneName,
   laneOf,
   largeLane,
+  poolAt,
   priorityOf,
   type TaskLane,
 } from "../../transport/stores/task-lane.ts";
@@ -23,6 +25,8 @@ import type { InstanceInfo } from "../../runtime/directory.ts";
 import type { Pulling } from "./pull-breaker.ts";
 import { OWN_LANE } from "../tasks/placement.ts";
 import type { TaskServices } from "../tasks/services.ts";
+import type { HeldRun } from "./task-ownership.ts";
+import { MovedTasks } from "../tenants/moved-tasks.ts";
 import { RETIRING_MS, makeRoom, type Retiring } from "../tenants/retirement.ts";
 
 /** The capabilities that take tasks, by name. */
@@ -44,8 +48,9 @@ export class Lanes implements Pulling {
   readonly #avoided = new Set<string>();
   /** The capabilities that have too many waiting tasks on this worker. */
   readonly #crowded = new Set<string>();
-  /** The consumers that a host is about to delete, and until when this worker keeps away from each. */
-  readonly #retiring = new Map<string, number>();
+  /** The deletions that are under way, by id, and until when this worker keeps away from their consumers. Several may share a consumer. */
+  readonly #retiring = new Map<string, { consumers: readonly string[]; untilMs: number }>();
+  readonly #movedTasks = new Map<string, MovedTasks>();
   #listed = new Set<string>();
   #makingRoom: Promise<boolean> | undefined;
 
@@ -66,22 +71,37 @@ export class Lanes implements Pulling {
   }
 
   /** Stops pulling from consumers that a host is about to delete, or pulls again from those that it has kept. */
-  retiring({ consumers, done }: Retiring): void {
+  retiring(id: string, { consumers, done }: Retiring): void {
     const own = consumers.filter((consumer) => laneOf(consumer)?.agent === this.#info.agent);
-    for (const consumer of own) {
-      if (done) this.#retiring.delete(consumer);
-      else {
-        this.#retiring.set(consumer, nowMs() + RETIRING_MS);
-        this.#drop(consumer);
-      }
+    if (own.length === 0) return;
+    if (done) {
+      this.#retiring.delete(id);
+      void this.refresh().catch(() => undefined);
+    } else {
+      this.#retiring.set(id, { consumers: own, untilMs: nowMs() + RETIRING_MS });
+      for (const consumer of own) this.#drop(consumer);
     }
-    if (done && own.length > 0) void this.refresh().catch(() => undefined);
+  }
+
+  /** True if a task comes from a tenant's lane or a pool that this worker has left. Its consumer may be deleted, so it must not start. */
+  hasLeft({ address, delivered }: HeldRun): boolean {
+    if (!isOfTenant(address.tenant)) return false;
+    const tenant = poolAt(delivered.subject) ?? address.tenant;
+    return !this.#lanes.has(laneName({ ...address, tenant } as TaskLane));
+  }
+
+  /** Returns the check for a task that comes from a tenant's lane and may have moved to a pool. */
+  movedTasks({ address, delivered }: HeldRun): MovedTasks | undefined {
+    if (!isOfTenant(address.tenant) || poolAt(delivered.subject)) return undefined;
+    const moved = this.#movedTasks.get(laneName(address as TaskLane));
+    return moved?.mayInclude(delivered) ? moved : undefined;
   }
 
   #drop(consumer: string): void {
     this.#puller.remove(consumer);
     this.#lanes.delete(consumer);
     this.#avoided.delete(consumer);
+    this.#movedTasks.delete(consumer);
   }
 
   rest(lane: TaskLane, resting: boolean): void {
@@ -131,15 +151,16 @@ export class Lanes implements Pulling {
       operation,
       store.lanes(operation.agent),
     );
-    for (const [consumer, untilMs] of this.#retiring) {
-      if (untilMs < nowMs()) this.#retiring.delete(consumer);
-    }
+    for (const [id, { untilMs }] of this.#retiring)
+      if (untilMs < nowMs()) this.#retiring.delete(id);
+    const retiring = new Set([...this.#retiring.values()].flatMap(({ consumers }) => consumers));
     const lanes = listed.filter((lane) => this.#concerned(lane));
     const unsettled: TaskLane[] = [];
     for (const lane of lanes) {
       const consumer = laneName(lane);
-      if (this.#lanes.has(consumer) || this.#retiring.has(consumer)) continue;
+      if (this.#lanes.has(consumer) || retiring.has(consumer)) continue;
       this.#lanes.set(consumer, lane);
+      if (isOfTenant(lane.tenant)) this.#movedTasks.set(consumer, new MovedTasks(this.#services));
       const filter = store.filter(lane);
       this.#puller.add({
         stream: store.tasks,
@@ -154,7 +175,7 @@ export class Lanes implements Pulling {
     const names = new Set(listed.map(laneName));
     this.#listed = names;
     for (const [consumer, lane] of this.#lanes) {
-      const lost = !names.has(consumer) && !isOfTenant(lane.tenant) && this.#concerned(lane, true);
+      const lost = !names.has(consumer) && !isTransient(lane) && this.#concerned(lane, true);
       if (lost) unsettled.push(lane);
       else if (!names.has(consumer) || !this.#concerned(lane)) {
         this.#drop(consumer); // the task queue was deleted, or the lost instance that owns it has returned
@@ -182,10 +203,10 @@ export class Lanes implements Pulling {
     return [...this.#lanes.values()].some(({ tenant }) => tenant === OWN_LANE + instance);
   }
 
-  /** Updates the queues' consumers one at a time, because there may be hundreds. Skips a tenant's that was deleted meanwhile. */
+  /** Updates the queues' consumers one at a time, because there may be hundreds. Skips a transient one that was deleted meanwhile. */
   async #settle(lanes: readonly TaskLane[]): Promise<void> {
     for (const lane of lanes) {
-      if (!isOfTenant(lane.tenant) || this.#lanes.has(laneName(lane))) await this.settle(lane);
+      if (!isTransient(lane) || this.#lanes.has(laneName(lane))) await this.settle(lane);
     }
   }
 

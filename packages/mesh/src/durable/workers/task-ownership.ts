@@ -4,7 +4,7 @@ import type { Delivery } from "../../transport/jetstream/delivery.ts";
 import { noteRepeat } from "../../runtime/repeats.ts";
 import { SUSPECT_FROM } from "../../runtime/suspects/quarantine.ts";
 import { Claim, type Verdict } from "./claim.ts";
-import { otherCopy } from "./copies.ts";
+import { otherCopy, type Copy } from "./copies.ts";
 import { EffectGate } from "./effect-gate.ts";
 import type { WorkerPeers } from "./worker-peers.ts";
 import { RECHECK } from "../tasks/message.ts";
@@ -23,13 +23,16 @@ import type { RequeueTarget } from "./requeue-target.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import type { ExecutionRank } from "../tasks/host-query.ts";
 import { poolAt, type TaskAddress } from "../../transport/stores/task-lane.ts";
+import type { MovedTasks } from "../tenants/moved-tasks.ts";
 import { dropOriginal } from "../tenants/pool.ts";
+import { allPool } from "../tenants/retirement.ts";
 
 /** The parts of the worker that `TaskOwnership` uses. */
 export interface OwningWorker {
   readonly services: TaskServices;
   readonly agent: string;
   readonly peers: WorkerPeers;
+  readonly lanes: { movedTasks(run: HeldRun): MovedTasks | undefined };
   /** If this worker is moving the task to its own lane, resolves when the task has left the old lane. Otherwise undefined. */
   moved(task: string): Promise<unknown> | undefined;
 }
@@ -62,6 +65,8 @@ export class TaskOwnership {
   readonly #owner: OwningWorker;
   readonly #run: HeldRun;
   readonly #claim: Claim;
+  /** Set if a tenant's lane has delivered the task, and a pool may have it too. */
+  readonly #movedTasks: MovedTasks | undefined;
   #gate: EffectGate | undefined;
   #phase: "taken" | "handling" | "concluding" = "taken";
   /** The reason why this execution repeats an earlier one. Cleared once the repeat is counted in the metrics. */
@@ -75,6 +80,7 @@ export class TaskOwnership {
     this.#owner = owner;
     this.#run = run;
     this.#claim = new Claim(owner.services, owner.peers, delivered);
+    this.#movedTasks = owner.lanes.movedTasks(run);
     this.contested = delivered.deliveries > 1 || delivered.header(RECHECK) !== undefined;
   }
 
@@ -84,7 +90,7 @@ export class TaskOwnership {
 
   /** Claims the task at once if no other execution can have it, which is the usual case. Returns false if checks are needed. */
   takeAtOnce(): boolean {
-    if (this.contested || this.#claim.doubtful) return false;
+    if (this.contested || this.#movedTasks || this.#claim.doubtful) return false;
     this.#claim.own();
     return true;
   }
@@ -99,16 +105,19 @@ export class TaskOwnership {
     const claim = this.#claim;
     const moved = this.#owner.moved(address.id);
     this.contested = true;
-    if (poolAt(delivered.subject) && (await dropOriginal(services, delivered))) claim.doubt();
     // Look for duplicates before reading the result, because a duplicate leaves the queue only after its result is recorded.
     if (mayBeCopy) await moved;
-    const copy = mayBeCopy ? await otherCopy(services, delivered) : undefined;
+    const [copy, isReplaced] = await Promise.all([
+      this.#otherCopy(mayBeCopy),
+      this.#movedTasks?.includes(delivered),
+    ]);
     const [result, past] = await Promise.all([
       services.retryUntilDecided(() => services.store.result(address.id)),
       delivered.deliveries > 1 ? pastOf(services, delivered) : NO_PAST,
       moved,
     ]);
-    if (result) this.done();
+    // A host that seems lost may still run the task, so the claim asks it before the later message takes over.
+    if (result || (isReplaced && past.cause !== "host_lost")) this.done();
     // Return the duplicate with a delay instead of dropping it, since the earlier message's host may be yielding to this one.
     if (copy === "earlier" && this.#release())
       void giveBack(services, delivered, undefined, NAK_LATER).then(() => this.#run.ended());
@@ -120,11 +129,22 @@ export class TaskOwnership {
     else if (moved || copy === "superseded") claim.doubt();
     if (claim.doubtful) {
       const verdict = claim.settle();
-      const early = await claim.soon(verdict);
+      const early = await (isReplaced ? verdict : claim.soon(verdict));
       if (early === undefined) this.#verdict = verdict;
       else this.#obey(early);
     } else claim.own();
     return !this.released;
+  }
+
+  async #otherCopy(mayBeCopy: boolean): Promise<Copy> {
+    const { services } = this.#owner;
+    const { delivered, address } = this.#run;
+    if (!poolAt(delivered.subject)) return mayBeCopy ? otherCopy(services, delivered) : undefined;
+    if (!(await dropOriginal(services, delivered))) return "earlier";
+    if (!allPool(services, address)) this.#claim.doubt(); // a host of an earlier release does not look for the copy
+    // The original may have run and requeued the task.
+    const copy = await otherCopy(services, delivered);
+    return mayBeCopy || copy === "superseded" ? copy : undefined;
   }
 
   /** Asks the quarantine whether the task may begin. Returns a promise if it must wait. @param limit the capability's `deliveries` */

@@ -245,7 +245,8 @@ export class Tasks {
       return;
     }
     if (envelope.name === "retire") {
-      for (const worker of this.#workers) worker.retiring(envelope.value as Retiring);
+      for (const { lanes } of this.#workers)
+        lanes.retiring(envelope.id, envelope.value as Retiring);
       return;
     }
     if (envelope.name === "lane") {

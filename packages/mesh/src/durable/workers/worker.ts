@@ -21,7 +21,6 @@ import type { LocalFaults } from "../../runtime/membership/local-faults.ts";
 import { laneName } from "../../transport/stores/task-lane.ts";
 import type { Served } from "../../messaging/calls/served-call.ts";
 import { FlowControl } from "../flow/flow-control.ts";
-import type { Retiring } from "../tenants/retirement.ts";
 import { Tenants } from "../tenants/tenants.ts";
 import { WorkerPeers } from "./worker-peers.ts";
 import { Lanes } from "./lanes.ts";
@@ -76,7 +75,7 @@ export class TaskWorker implements RunOwner {
   readonly #durable = new Map<string, NonNullable<ReturnType<RunOwner["served"]>>>();
   readonly #ackWaitMs: number;
   readonly #puller: Puller;
-  readonly #lanes: Lanes;
+  readonly lanes: Lanes;
   readonly #turns = new TimeSlicer(() => this.#puller.schedule());
   readonly #pullBreaker: PullBreaker;
   readonly #acks: LateAck;
@@ -115,10 +114,10 @@ export class TaskWorker implements RunOwner {
     this.peers = new WorkerPeers(services.runtime, this.agent, this.instance, ackWaitMs);
     this.flow = new FlowControl(this, this.#durable.keys());
     this.#puller = this.#makePuller();
-    this.#lanes = new Lanes(services, host.info, this.#durable, this.#puller);
-    this.tenants = new Tenants(this, [...this.#durable.keys()], this.#lanes);
-    this.#pullBreaker = new PullBreaker(host.faults, this.#lanes);
-    this.slots = new WaitingTasks(this, this.#puller, this.#lanes, host);
+    this.lanes = new Lanes(services, host.info, this.#durable, this.#puller);
+    this.tenants = new Tenants(this, [...this.#durable.keys()], this.lanes);
+    this.#pullBreaker = new PullBreaker(host.faults, this.lanes);
+    this.slots = new WaitingTasks(this, this.#puller, this.lanes, host);
   }
 
   #makePuller(): Puller {
@@ -164,7 +163,7 @@ export class TaskWorker implements RunOwner {
     this.#beats = setInterval(() => this.#beat(), this.#ackWaitMs / 3);
     await store.open();
     await this.#assertPermissions();
-    await this.#lanes.open();
+    await this.lanes.open();
     await this.refresh();
     this.#refreshing = setInterval(() => {
       void this.refresh().catch(() => undefined);
@@ -186,7 +185,7 @@ export class TaskWorker implements RunOwner {
         this.peers.left(instance);
         this.flow.sweep.soon();
       }
-      if (turned() || type === "left" || (type === "joined" && this.#lanes.rescues(instance))) {
+      if (turned() || type === "left" || (type === "joined" && this.lanes.rescues(instance))) {
         this.#membershipChanged.ask();
       }
     });
@@ -215,11 +214,7 @@ export class TaskWorker implements RunOwner {
   }
 
   refresh(): Promise<void> {
-    return this.#lanes.refresh();
-  }
-
-  retiring(news: Retiring): void {
-    this.#lanes.retiring(news);
+    return this.lanes.refresh();
   }
 
   /** The number of finished tasks whose result the broker refuses to store. */
@@ -293,7 +288,7 @@ export class TaskWorker implements RunOwner {
     this.peers.disturbed();
     this.#beat();
     await this.services.store.open();
-    await this.#lanes.open();
+    await this.lanes.open();
     await this.refresh();
     this.#puller.restart();
   }
@@ -333,7 +328,7 @@ export class TaskWorker implements RunOwner {
     store.forget();
     void store
       .open()
-      .then(() => this.#lanes.open())
+      .then(() => this.lanes.open())
       .then(() => this.refresh())
       .catch((error: unknown) => runtime.log.warn({ err: error }, "tasks cannot be fetched"));
   }
@@ -358,7 +353,8 @@ export class TaskWorker implements RunOwner {
       return;
     }
     const run = new TaskRun(this, delivered);
-    if (this.services.runtime.halts.holdsTasks(this.agent, run.address.capability)) {
+    const { halts } = this.services.runtime;
+    if (halts.holdsTasks(this.agent, run.address.capability) || this.lanes.hasLeft(run)) {
       void giveBack(this.services, delivered).then(() => this.#puller.release());
       return;
     }

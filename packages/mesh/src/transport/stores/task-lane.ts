@@ -34,6 +34,11 @@ export function isOfTenant(tenant: string): boolean {
   return tenant !== DEFAULT_TENANT && !/[@+]/.test(tenant);
 }
 
+/** True if a lane exists only while it has work, as those of tenants and the pools do. */
+export function isTransient({ tenant }: TaskLane): boolean {
+  return isOfTenant(tenant) || isPool(tenant);
+}
+
 /** The pool that holds a queued task, if any. */
 export function poolAt(subject: string): string | undefined {
   return subject.includes("+") ? POOLED.exec(subject.split(".").at(-3) ?? "")?.[0] : undefined;
