@@ -27,6 +27,8 @@ export const WAITING = [
   "assistant/route-streams",
   "stopped-hosts",
   "e2e/leases",
+  "schedules/quiet",
+  "tenants/pool",
   "jetstream/quorum",
   "entities/entity",
   "agents/search",
