@@ -215,18 +215,19 @@ export class Lanes implements Pulling {
     const services = this.#services;
     const { durability } = this.#durable.get(lane.capability)!;
     if (isOfTenant(lane.tenant)) return services.store.settleLane(lane, durability);
-    for (;;) {
+    // A search for room that finds nothing is followed by a last try, because another host may just have deleted the lanes.
+    for (let isLast = false; ;) {
       try {
         return await services.store.settleLane(lane, {
           ...durability,
           tenantConcurrency: Infinity,
         });
       } catch (error) {
-        if (!isConsumerLimit(error)) throw error;
+        if (isLast || !isConsumerLimit(error)) throw error;
         this.#makingRoom ??= makeRoom(services, lane.agent).finally(
           () => (this.#makingRoom = undefined),
         );
-        if (!(await this.#makingRoom)) throw error;
+        isLast = !(await this.#makingRoom);
       }
     }
   }
