@@ -7,6 +7,8 @@ import { sendTaskControl } from "../../runtime/control-message.ts";
 import { newId } from "../../runtime/runtime.ts";
 import { sessionOf } from "../../session-of.ts";
 import { POOL, laneName } from "../../transport/stores/task-lane.ts";
+import { OWN_LANE } from "../tasks/placement.ts";
+import { moveQueued } from "../tasks/requeue.ts";
 import { moveToPool } from "./pool.ts";
 import { makeRoom } from "./retirement.ts";
 
@@ -81,6 +83,38 @@ test.each(["keeps the original", "has purged the original"])(
     door.open();
     await task.result();
     await expect.poll(queued, PATIENT).toBe(0);
+    expect(attempts).toEqual([1]);
+  },
+);
+
+test(
+  "a task that its pool delivers late runs once, if a parent's host has taken it",
+  SLOW,
+  async () => {
+    const { services, door, attempts, handlers, submit, pool, open, move } = await stage();
+    const { store, runtime } = services;
+    await using proxy = await startProxy({ target: meshes.broker.url });
+    await using late = await meshes.join({ servers: proxy.url });
+    await late.host(Till, handlers);
+    await open(POOLED);
+    await expect.poll(pool, PATIENT).toMatchObject({ pulls: 1 });
+    proxy.hold("toClient");
+    const task = await submit();
+    await move(task.id);
+    await expect.poll(pool, PATIENT).toMatchObject({ working: 1 });
+    const { instance } = await (await meshes.join()).host(Till, handlers);
+    const tenant = OWN_LANE + instance;
+    await moveQueued(
+      services,
+      (await store.queued(task.id))!,
+      runtime.subjects.task("till", "charge", "normal", tenant, task.id),
+    );
+    await open({ ...LANE, tenant });
+    await expect.poll(() => attempts, PATIENT).toEqual([1]);
+    await proxy.heal();
+    await sleep(700); // time in which the late delivery could start
+    door.open();
+    await task.result();
     expect(attempts).toEqual([1]);
   },
 );

@@ -1,5 +1,6 @@
 import { CONFIRM_MS } from "../../transport/jetstream/conditions.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
+import { addressOf, isOfTenant, poolAt } from "../../transport/stores/task-lane.ts";
 import { EVENT, FLOW, HISTORY, INPUT, RECHECK } from "../tasks/message.ts";
 import { taskId } from "../tasks/negative-ack.ts";
 import type { TaskServices } from "../tasks/services.ts";
@@ -36,7 +37,10 @@ export async function otherCopy(services: TaskServices, delivered: Delivery): Pr
   const history = delivered.header(HISTORY);
   if (last && last.sequence > delivered.sequence) {
     const isRetry = ![undefined, history].includes(last.header(HISTORY));
-    if (isRetry || last.header(FLOW) !== undefined) return "superseded";
+    // The host of a waiting parent moves a child to its own lane.
+    const hasLeftPool =
+      poolAt(delivered.subject) !== undefined && !isOfTenant(addressOf(last.subject).tenant);
+    if (isRetry || hasLeftPool || last.header(FLOW) !== undefined) return "superseded";
   }
   if (first === undefined || first.sequence >= delivered.sequence) return undefined;
   // The older message may be the previous attempt, which is not acknowledged yet. Only equal histories mean a duplicate.
