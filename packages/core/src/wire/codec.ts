@@ -158,6 +158,7 @@ function decode(bytes: Uint8Array, level: number): unknown {
     throw bad("There are extra bytes after the payload's value");
   }
   const decoder = (decoders[level] ??= new Decoder({ extensionCodec }));
+  if (bytes.length > MAX_KEPT_BYTES) decoders.length = 0; // a decoder retains its last input
   return decoder.decode(bytes);
 }
 
