@@ -23,16 +23,23 @@ export async function explain(
   options: { readonly graph?: string | undefined; readonly signal?: AbortSignal } = {},
 ): Promise<Explanation> {
   if (id.trim() === "") throw new MeshError("INVALID_INPUT", "The id to explain is empty.");
-  return raceSignal(gather(mesh, id, options.graph), options.signal);
+  return raceSignal(gather(mesh, id, options.graph, options.signal), options.signal);
 }
 
-async function gather(mesh: Mesh, id: string, graph: string | undefined): Promise<Explanation> {
+async function gather(
+  mesh: Mesh,
+  id: string,
+  graph: string | undefined,
+  signal?: AbortSignal,
+): Promise<Explanation> {
   const found = new Findings();
-  const { task, place } = await findSubject(mesh, id, graph, found).catch((error: unknown) => {
-    if (!isMeshError(error, "NO_TASK") || !found.denied.has("Tasks")) throw error;
-    const text = `${quote(id)} is in nothing that this user may read.`;
-    throw new MeshError("UNAUTHORIZED", [text, ...found.missing].join(" "));
-  });
+  const { task, place } = await findSubject(mesh, id, graph, found, signal).catch(
+    (error: unknown) => {
+      if (!isMeshError(error, "NO_TASK") || !found.denied.has("Tasks")) throw error;
+      const text = `${quote(id)} is in nothing that this user may read.`;
+      throw new MeshError("UNAUTHORIZED", [text, ...found.missing].join(" "));
+    },
+  );
   const run = place && (await found.read("Its run", () => ofRun(mesh, place, found)));
   const traceId = task && (await ofTask(mesh, task, found));
   const trace = await found.read("Traces", async () => {

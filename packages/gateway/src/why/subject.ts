@@ -40,6 +40,7 @@ export async function findSubject(
   id: string,
   graph: string | undefined,
   found: Findings,
+  signal?: AbortSignal,
 ): Promise<Subject> {
   const graphs = graph ? [graph] : ((await found.read("Runs", () => knownGraphs(mesh))) ?? []);
   const placeOf = async (thread: string): Promise<RunPlace | undefined> => {
@@ -65,7 +66,8 @@ export async function findSubject(
   }
   if (!task && !place) {
     const traced = await found.read("Traces", () => inTrace(mesh, id));
-    place = traced?.place ?? (await found.read("Runs", () => searchThreads(mesh, graphs, id)));
+    place =
+      traced?.place ?? (await found.read("Runs", () => searchThreads(mesh, graphs, id, signal)));
     task = await taskWith(traced?.task ?? taskOf(place?.thread ?? ""));
   }
   if (task) place ??= await placeOf(taskThread(task.id));
@@ -116,16 +118,21 @@ async function searchThreads(
   mesh: Mesh,
   graphs: readonly string[],
   id: string,
+  signal: AbortSignal | undefined,
 ): Promise<RunPlace | undefined> {
   const all = [];
   for (const graph of graphs) {
     const store = mesh.threads(graphContract(graph));
-    for await (const { thread, at } of store.summaries()) all.push({ graph, thread, at, store });
+    for await (const { thread, at } of store.summaries()) {
+      signal?.throwIfAborted();
+      all.push({ graph, thread, at, store });
+    }
   }
   const named = all.filter(({ thread }) => PART.test(thread) && isPart(id, thread));
   if (named.length > 1) throw several(id, `any of ${named.length} threads: write more of the id`);
   if (named[0]) return named[0];
   for (const { graph, thread, store } of all.toSorted((a, b) => b.at - a.at).slice(0, NEWEST)) {
+    signal?.throwIfAborted();
     const [first] = (await readCourse(store, thread, id)).events;
     if (first?.type === "start" && first.run === id) return { graph, thread, run: id };
   }

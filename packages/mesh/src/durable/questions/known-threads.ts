@@ -1,11 +1,6 @@
 import { hash } from "node:crypto";
 import { mapConcurrently, oneAtATime } from "@plexus/core";
-import {
-  newestSubjects,
-  subjectAt,
-  subjectsNamed,
-  type ThreadJournal,
-} from "../threads/journal.ts";
+import { newestThreads, subjectAt, subjectsNamed, type ThreadJournal } from "../threads/journal.ts";
 import { isFinal } from "../threads/record.ts";
 import type { ThreadSummary } from "../threads/summary.ts";
 import type { ThreadStore } from "../threads/threads.ts";
@@ -122,8 +117,11 @@ export class KnownThreads {
 
   async #addEnded(notes: readonly Note[], signal: AbortSignal | undefined): Promise<void> {
     if (this.#searched === undefined) {
-      const newest = await newestSubjects(await this.store.journal(signal), RECENT);
-      this.#add((await this.store.summariesOf(newest, signal)).map((one) => this.#current(one)));
+      const journal = await this.store.journal(signal);
+      const newest =
+        (await newestThreads(journal, RECENT)) ??
+        (await this.store.summariesOf(await subjectsNamed(journal, () => true), signal));
+      this.#add(newest.filter(({ state }) => isFinal(state)).map((one) => this.#current(one)));
     }
     const unknown = notes.filter(({ id }) => !this.#searched?.has(id));
     this.#add(await this.#search(unknown, signal));

@@ -18,14 +18,19 @@ export async function* backwards<T>(
 ): AsyncGenerator<T, void> {
   const { js, stream, subject, ask } = records;
   let size = MIN_BATCH; // grows with what has been read, so that a short read wastes little
+  let density = 1; // the share of the stream's sequences that matched in the last batch
   async function batchIn(start: number, end: number): Promise<[picked: T[], rest: number]> {
-    // A batch cannot be told where to end, so one message shows first whether the range is empty.
-    const from = start < end ? ((await nextMessage(records, start))?.sequence ?? end) : end;
-    if (from >= end) return [[], end];
-    const batch = await ask(() => js.page(stream, subject, from, Math.min(size, end - from)));
+    // A batch cannot be told where to end. So one message shows first whether the range is empty, and the density says how many follow.
+    const head = start < end ? await nextMessage(records, start) : undefined;
+    if (head === undefined || head.sequence >= end) return [[], end];
+    const from = head.sequence + 1;
+    const count = Math.min(size, Math.ceil((end - from) * density));
+    const batch = count > 0 ? await ask(() => js.page(stream, subject, from, count)) : [];
+    const rest = (batch.at(-1)?.sequence ?? end) + 1;
+    if (batch.length > 0) density = batch.length / (rest - from);
     size = Math.min(MAX_BATCH, size + (batch.length >> 3));
-    const inside = batch.filter((one) => one.sequence < end && !isFence(one.subject));
-    return [inside.map(pick), (batch.at(-1)?.sequence ?? end) + 1];
+    const inside = [head, ...batch].filter((one) => one.sequence < end && !isFence(one.subject));
+    return [inside.map(pick), rest];
   }
   async function* within(start: number, end: number): AsyncGenerator<T, void> {
     const [picked, rest] = await batchIn(start, end);

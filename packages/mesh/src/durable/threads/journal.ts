@@ -1,9 +1,12 @@
-import { partitionOf, unescapeKey } from "@plexus/core";
+import { mapConcurrently, partitionOf, unescapeKey } from "@plexus/core";
 import type { PersonalKey } from "../../base/personal-key.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { nextMessage, type SubjectSource } from "../../transport/jetstream/subject-source.ts";
 import { backwards, type Range } from "./backwards.ts";
-import { groupSuffix, isFence, readThreadMessage, recordsSuffix } from "./record.ts";
+import { groupSuffix, isFence, positionOf, readThreadMessage, recordsSuffix } from "./record.ts";
+import type { ThreadSummary } from "./summary.ts";
+
+const AT_ONCE = 4;
 
 /** One request's access to the stored threads of a graph or assistant. Every read rejects once that request is abandoned. */
 export interface ThreadJournal {
@@ -58,29 +61,47 @@ export async function newestMessages(
   return found.toReversed();
 }
 
-/** Returns the subjects of the `count` most recently written threads, or of all threads if they are few and long. */
-export async function newestSubjects(journal: ThreadJournal, count: number): Promise<string[]> {
-  const { js, stream, ask } = journal.records;
+/** Summarizes the last records of the `count` most recently written threads. Undefined if they are so few and long that reading all is cheaper. */
+export async function newestThreads(
+  { records }: ThreadJournal,
+  count: number,
+): Promise<ThreadSummary[] | undefined> {
+  const { js, stream, ask } = records;
   const { state } = await ask(() => js.info(stream));
-  const range = [state.first_seq, state.last_seq + 1] as const;
-  const found = new Set<string>();
+  const writes = backwards(records, [state.first_seq, state.last_seq + 1], (stored) => {
+    const message = readThreadMessage(stored);
+    const { thread } = message;
+    return { thread, state: message.state, position: positionOf(message), at: stored.storedAt };
+  });
+  const found = new Map<string, ThreadSummary>();
   let budget = state.num_subjects ?? 0;
-  for await (const subject of backwards(journal.records, range, (one) => one.subject)) {
-    if (found.add(subject).size === count) break;
-    if (--budget < 0) return subjectsNamed(journal, () => true);
+  for await (const write of writes) {
+    if (!found.has(write.thread) && found.set(write.thread, write).size === count) break;
+    if (--budget < 0) return undefined;
   }
-  return [...found];
+  return [...found.values()];
 }
 
-/** Searches the subjects of all threads by name. The result also has every thread whose name is too long to stand in its subject. */
+/**
+ * Searches the subjects of all threads by name. The result also has every thread whose name is too long to stand in its subject.
+ * It asks for each partition apart, because the broker's answer to one request cannot be stopped.
+ */
 export async function subjectsNamed(
-  { records: { js, stream, subject, ask } }: ThreadJournal,
+  journal: ThreadJournal,
   isWanted: (thread: string) => boolean,
 ): Promise<string[]> {
-  return (await ask(() => js.subjects(stream, subject))).filter((one) => {
-    const thread = unescapeKey(one.slice(one.lastIndexOf(".") + 1));
-    return !isFence(one) && (thread === undefined || isWanted(thread));
-  });
+  const partitions = Array.from({ length: journal.partitions }, (_, partition) => partition);
+  const found = await mapConcurrently(partitions, AT_ONCE, async (partition) =>
+    (await subjectsOf(journal.source(partition, "*"))).filter((one) => {
+      const thread = unescapeKey(one.slice(one.lastIndexOf(".") + 1));
+      return !isFence(one) && (thread === undefined || isWanted(thread));
+    }),
+  );
+  return found.flat();
+}
+
+function subjectsOf({ js, stream, subject, ask }: SubjectSource): Promise<string[]> {
+  return ask(() => js.subjects(stream, subject));
 }
 
 /** Returns the sequence of a thread's last message, or 0 if it has none. */
@@ -101,8 +122,8 @@ export async function subjectAt(
 
 /** Returns the subjects of the threads that are filed under a group. */
 export async function groupSubjects({ records }: ThreadJournal, group: string): Promise<string[]> {
-  const { js, stream, subject, ask } = records;
-  const filed = await ask(() => js.subjects(stream, subject.slice(0, -1) + groupSuffix(group)));
+  const subject = records.subject.slice(0, -1) + groupSuffix(group);
+  const filed = await subjectsOf({ ...records, subject });
   return filed.map((one) => one.replace(/=o\.l\.[^.]+\./, ""));
 }
 

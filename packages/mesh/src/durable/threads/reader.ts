@@ -94,11 +94,18 @@ async function* batchesAfter(
   { records, lastRecord }: ThreadSource,
   after: number,
 ): AsyncGenerator<ThreadMessage[], void> {
-  const last = lastRecord?.sequence ?? 0;
-  for (let next = after + 1; next <= last;) {
+  if (lastRecord === undefined || lastRecord.sequence <= after) return;
+  // The last message is at hand, so only those before it are requested.
+  const last = readThreadMessage(lastRecord);
+  const { previous = lastRecord.sequence - 1 } = last;
+  if (previous <= after) yield [last];
+  for (let next = after + 1; next <= previous;) {
     const batch = await nextBatch(records, next, BATCH, gone);
     next = batch.at(-1)!.sequence + 1;
-    yield batch.filter(({ sequence }) => sequence <= last).map((one) => readThreadMessage(one));
+    const read = batch
+      .filter(({ sequence }) => sequence <= previous)
+      .map((one) => readThreadMessage(one));
+    yield next > previous ? [...read, last] : read;
   }
 }
 

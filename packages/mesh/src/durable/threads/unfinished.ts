@@ -4,7 +4,7 @@ import { readParts } from "../../data/partitions/parted-record.ts";
 import type { ThreadJournal } from "./journal.ts";
 import { TABLE, hasEnded, isFence, readThreadMessage, recordsSuffix } from "./record.ts";
 
-const BATCH = 256;
+const [MIN_BATCH, MAX_BATCH] = [4, 256];
 const AT_ONCE = 8;
 
 /**
@@ -20,20 +20,19 @@ export async function readUnfinished(
   const table = await readParts<number>(tables, await ask(() => js.last(stream, tables.subject)));
   const entries = (table ? decodePayload(Buffer.concat(table.parts)) : []) as [string, number][];
   const threads = new Set(entries.map(([thread]) => thread));
+  let size = MIN_BATCH; // grows with what has been read, so that an abandoned read wastes little
   // Only the leader can tell that no record follows.
   for (let upTo = table?.meta ?? 0, first; (first = await nextMessage(records, upTo + 1));) {
     upTo = first.sequence;
     if (isFence(first.subject)) continue;
-    for (const stored of [
-      first,
-      ...(await ask(() => js.batch(stream, subject, upTo + 1, BATCH))),
-    ]) {
+    for (const stored of [first, ...(await ask(() => js.batch(stream, subject, upTo + 1, size)))]) {
       upTo = stored.sequence;
       if (isFence(stored.subject)) continue;
       const message = readThreadMessage(stored);
       if (hasEnded(message)) threads.delete(message.thread);
       else threads.add(message.thread);
     }
+    size = Math.min(MAX_BATCH, size * 2);
   }
   return threads;
 }
