@@ -112,7 +112,7 @@ it("pages, filters and the inbox read a small part of 4,000 conversations, which
       for (let seen = -1; seen < reads.getReceived(); await sleep(300)) seen = reads.getReceived();
       reads.unsubscribe();
       return [];
-    }, 6_000_000);
+    }, 1_500_000);
   }
 
   const host = await indexed();
@@ -142,7 +142,7 @@ it("pages, filters and the inbox read a small part of 4,000 conversations, which
   expect(
     await cheaply(
       async ({ questions }) => (await questions.list({ state: "closed" })).questions,
-      5_000_000,
+      2_500_000,
     ),
   ).toEqual([closed]);
   const owned = async (staff: Mesh) =>
@@ -195,7 +195,7 @@ it("unknown ids of questions share one search of all names, which hides no later
   let searches = 0;
   nats.subscribe(`$JS.API.STREAM.INFO.${mesh.mesh}-journal`, {
     callback(_, request) {
-      if (request.string().includes('support.*.*"')) searches++;
+      if (request.string().includes('support.0.*"')) searches++;
     },
   });
   await nats.flush();
@@ -218,4 +218,43 @@ it("unknown ids of questions share one search of all names, which hides no later
     upTo(210).map((n) => ({ id: `d${n}`, tenant: "large" })),
   );
   expect((await questions.get(id)).state).toBe("answered");
+}, 180_000);
+
+it("an abandoned search of all names stops, and the next one is complete", async () => {
+  const { mesh, nats } = await seeded(1);
+  const { questions } = await rig.meshes.join();
+  const left = new AbortController();
+  let partitions = 0;
+  nats.subscribe(`$JS.API.STREAM.INFO.${mesh.mesh}-journal`, {
+    callback(_, request) {
+      if (!/support\.\d+\.\*"/.test(request.string())) return;
+      partitions++;
+      left.abort(new Error("left"));
+    },
+  });
+  await nats.flush();
+  await expect(questions.get("4".repeat(16), { signal: left.signal })).rejects.toThrow("left");
+  await expect(questions.get("4".repeat(16))).rejects.toMatchObject({ code: "NO_QUESTION" });
+  await nats.flush();
+  expect(partitions).toBeGreaterThan(64);
+  expect(partitions).toBeLessThan(128);
+}, 180_000);
+
+it("filters read only the matches among conversations that have no overview, as those of 0.3.0", async () => {
+  const { mesh, nats, chat } = await seeded(1);
+  let host = await rig.host(support);
+  await chat("liked").feedback({
+    turn: (await chat("liked").send("Hi").result).turn,
+    rating: "up",
+  });
+  await host.drain();
+  await copyConversation(mesh, nats, "liked", [{ id: "old" }], false);
+  const copies = upTo(200).map((n) => ({ id: `o${n}` }));
+  const sequence = await copyConversation(mesh, nats, "plain", copies, false);
+  host = await rig.host(support);
+  await untilIndexed(mesh, nats, sequence);
+  await host.drain();
+  const liked = async (staff: Mesh) =>
+    (await listAllConversations(staff, support, { feedback: "up" })).conversations;
+  expect(await cheaply(liked)).toEqual(["old", "liked"]);
 }, 180_000);

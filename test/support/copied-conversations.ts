@@ -26,6 +26,7 @@ export async function copyConversation(
   nats: NatsConnection,
   original: string,
   copies: readonly ConversationAddress[],
+  withOverview = true,
 ): Promise<number> {
   const { streams } = await jetstreamManager(nats);
   const last_by_subj = subjectOf(mesh, original, escapeKey(original));
@@ -40,7 +41,7 @@ export async function copyConversation(
     nats.publish(subjectOf(mesh, thread, filed), Buffer.from(encodePayload(null)));
     const subject = subjectOf(mesh, thread, escapeKey(thread));
     const data = Buffer.from(
-      encodePayload([version, thread, 0, 0, end, state, entries, 0, overview]),
+      encodePayload([version, thread, 0, 0, end, state, entries, 0, withOverview && overview]),
     );
     if ((copies.length - 1 - at) % 1_000 > 0) nats.publish(subject, data);
     else

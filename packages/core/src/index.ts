@@ -261,6 +261,7 @@ export type {
   ThreadClassifier,
   ThreadTerms,
   ThreadHost,
+  ThreadIndexing,
   ThreadKeeper,
 } from "./contracts/thread-keeper.ts";
 export {

@@ -14,7 +14,7 @@ import type { Assistant } from "../assistant.ts";
 import { parse } from "../log/command-inputs.ts";
 import type { ConversationMetadata } from "../log/detail-inputs.ts";
 import type { TurnEnding } from "../log/details.ts";
-import { classify, flagsOf, overviewOf, ratingFilters, type Overview } from "../log/overview.ts";
+import { flagsOf, indexing, overviewOf, ratingFilters, type Overview } from "../log/overview.ts";
 import { readState } from "../log/state.ts";
 import { nameOf } from "./conversation.ts";
 import type { ListedConversation } from "./list.ts";
@@ -97,7 +97,7 @@ export async function listAllConversations(
   signal?.throwIfAborted();
   const flags = flagsOf([parsed.outcome, parsed.feedback]);
   const unfinished = parsed.outcome === "waiting" || parsed.outcome === "running";
-  const query = { classify, group: tenant, flags, unfinished, since, until, asOf: given, before };
+  const query = { indexing, group: tenant, flags, unfinished, since, until, asOf: given, before };
   const { batches, asOf } = await store.listing(query, signal);
   const found: { order: number; one: ConversationOverview }[] = [];
   for await (const batch of batches) {

@@ -10,7 +10,7 @@ import type { Mesh, ThreadSummary } from "@plexus/mesh";
 import type { Assistant } from "../assistant.ts";
 import type { ConversationMetadata } from "../log/detail-inputs.ts";
 import { detailsOf } from "../log/details.ts";
-import { classify } from "../log/overview.ts";
+import { indexing } from "../log/overview.ts";
 import { isBusy, readState } from "../log/state.ts";
 import { nameOf, ownerOf } from "./conversation.ts";
 
@@ -118,7 +118,7 @@ async function threadsOf(
   const group = conversationGroup(owner);
   let budget = (await store.groupSize(group, signal)) / SEARCH_COST;
   if (budget < 2 * Math.max(limit, LIMIT)) return store.ofGroup(group, signal);
-  const query = { classify, group: owner.tenant, flags: 0, until: (last?.at ?? Infinity) + 1 };
+  const query = { indexing, group: owner.tenant, flags: 0, until: (last?.at ?? Infinity) + 1 };
   const found: ThreadSummary[] = [];
   for await (const batch of (await store.listing(query, signal)).batches) {
     for (const one of batch) {

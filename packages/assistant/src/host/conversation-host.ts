@@ -34,7 +34,7 @@ import { detailCommands } from "./detail-commands.ts";
 import { INPUTS, parse, type InputOf } from "../log/command-inputs.ts";
 import type { FailedTurns } from "./failed-turns.ts";
 import { OwnedLog } from "./owned-log.ts";
-import { classify } from "../log/overview.ts";
+import { indexing } from "../log/overview.ts";
 import { RecentStates } from "./recent-states.ts";
 import { Session } from "./session.ts";
 
@@ -108,7 +108,7 @@ const RECENT_DELETIONS = 256;
 /** Executes the commands for the conversations that this process owns. Only active and recently active conversations stay in memory. */
 export class ConversationHost implements ThreadKeeper {
   readonly handsOver = true;
-  readonly classify = classify;
+  readonly indexing = indexing;
   readonly shows: Shown;
   readonly version: string | undefined;
   readonly handlers: ThreadKeeper["handlers"];

@@ -1,6 +1,11 @@
-import { conversationAt, isHandoffLock, type ThreadClassifier } from "@plexus/core";
+import {
+  conversationAt,
+  isHandoffLock,
+  type ThreadClassifier,
+  type ThreadIndexing,
+} from "@plexus/core";
 import { detailsOf, type Details } from "./details.ts";
-import type { ConversationState } from "./state.ts";
+import { readState, type ConversationState } from "./state.ts";
 
 /** The facts that staff's lists show and filter by. Each write stores them beside its entries, so a list reads no conversation. */
 export interface Overview extends Pick<Details, "outcomes" | "metadata"> {
@@ -43,10 +48,16 @@ export function ratingFilters({ up, down }: Pick<Overview, "up" | "down">) {
 }
 
 /** Files a conversation under its tenant and its filters. Without a readable overview, it may match every filter. */
-export const classify: ThreadClassifier = (thread, state, stored) => {
+const classify: ThreadClassifier = (thread, state, stored) => {
   if (state === "canceled" || isHandoffLock(thread)) return undefined;
   const overview = stored ? (JSON.parse(stored) as Overview) : undefined;
   const holds = overview && { ...overview.outcomes, ...ratingFilters(overview) };
   const flags = flagsOf(FILTERS.filter((one) => !holds || holds[one]));
   return { group: conversationAt(thread).tenant, flags };
+};
+
+export const indexing: ThreadIndexing = {
+  classify,
+  usualFlags: flagsOf(["completed", "none"]),
+  overview: (stored) => JSON.stringify(overviewOf(readState(stored))),
 };

@@ -1,5 +1,5 @@
 import type { AuditEvent } from "./audit-event.ts";
-import type { ThreadState } from "./checkpointer.ts";
+import type { StoredThread, ThreadState } from "./checkpointer.ts";
 import type { EffectGrace } from "./thread-handover.ts";
 
 /** A command to a thread. */
@@ -34,12 +34,21 @@ export interface ThreadTerms {
   readonly flags: number;
 }
 
-/** Returns a thread's terms after a write, or undefined if no list shows it. An encrypted write has no `overview` here. @internal */
+/** Returns a thread's terms after a write, or undefined if no list shows it. Without an `overview`, all flags are set. @internal */
 export type ThreadClassifier = (
   thread: string,
   state: ThreadState,
   overview: string | undefined,
 ) => ThreadTerms | undefined;
+
+/** How the threads of a keeper are indexed for lists. @internal */
+export interface ThreadIndexing {
+  readonly classify: ThreadClassifier;
+  /** The flags that most threads have. The index gives them to every encrypted thread, so an ordinary one needs no entry of its own. */
+  readonly usualFlags: number;
+  /** Builds the overview of a thread whose last write has none. Returns undefined if no list shows the thread. */
+  overview(stored: StoredThread): string | undefined;
+}
 
 /** Executes the threads that a process owns. The mesh decides which threads those are, and stores them. */
 export interface ThreadKeeper {
@@ -53,7 +62,7 @@ export interface ThreadKeeper {
   /** @internal For an assistant: the names of the `show` options that are enabled. The host announces them. */
   readonly shows?: readonly string[];
   /** @internal If set, the hosts keep an index of the threads for lists. */
-  readonly classify?: ThreadClassifier;
+  readonly indexing?: ThreadIndexing;
   /**
    * Called before the host gets its first partition.
    * @internal

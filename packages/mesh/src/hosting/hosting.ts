@@ -200,8 +200,8 @@ export class Hosting {
           giveWay: () => health.giveWay(),
         }),
       make: (host, partition, epoch) =>
-        keeper.classify && partition === INDEX_PARTITION
-          ? new IndexedPartition(keeper.classify, host, keeper, store, partition, epoch)
+        keeper.indexing && partition === INDEX_PARTITION
+          ? new IndexedPartition(keeper.indexing, host, keeper, store, partition, epoch)
           : new ThreadPartition(host, keeper, store, partition, epoch),
     };
     return this.#partitions(contract, maker, options, keeper);

@@ -367,6 +367,7 @@ export class PartitionLog {
         const sequence = await this.#attempt("write", writes.publish(subject, bytes, expect));
         this.#newest = { subject, sequence };
         this.#history.saw(this.#newest);
+        this.#services.store.ownWrites.note(this.#owner.entity, subject, sequence, bytes);
         return sequence;
       } catch (error) {
         if (!isUndecided(error)) throw error;

@@ -1,4 +1,4 @@
-import { settledWithin, type ThreadClassifier } from "@plexus/core";
+import { settledWithin, type ThreadIndexing } from "@plexus/core";
 import { ThreadIndexer } from "./indexer.ts";
 import { ThreadPartition } from "./thread-partition.ts";
 
@@ -9,14 +9,15 @@ const HANDOVER_MS = 500;
 export class IndexedPartition extends ThreadPartition {
   readonly #indexer: ThreadIndexer;
 
-  constructor(classify: ThreadClassifier, ...rest: ConstructorParameters<typeof ThreadPartition>) {
+  constructor(indexing: ThreadIndexing, ...rest: ConstructorParameters<typeof ThreadPartition>) {
     super(...rest);
-    const [, , partitions] = rest;
-    this.#indexer = new ThreadIndexer(this, classify, () => partitions.written);
+    const [, , threads] = rest;
+    this.#indexer = new ThreadIndexer(this, indexing, threads);
   }
 
   protected override async begin(): Promise<void> {
     await super.begin();
+    this.onForgotten(this.gone, (token) => this.#indexer.forget(token));
     void this.#indexer.run(this.gone);
   }
 

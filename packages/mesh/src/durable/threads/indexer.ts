@@ -1,8 +1,18 @@
-import { getOrInsert, sleep, type ThreadClassifier, type ThreadTerms } from "@plexus/core";
+import {
+  getOrInsert,
+  sleep,
+  type Checkpointer,
+  type ThreadClassifier,
+  type ThreadIndexing,
+  type ThreadTerms,
+} from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
+import { ifReadable } from "../../base/expected-errors.ts";
 import { singleFlight } from "../../base/single-flight.ts";
 import type { HostedPartition } from "../../data/partitions/hosted-partition.ts";
 import { logBackgroundFailure } from "../../runtime/retry-until-decided.ts";
+import type { Written } from "../../transport/jetstream/stored-message.ts";
+import { HiddenFlags, type PendingPosting } from "./hidden-flags.ts";
 import {
   INDEXED,
   UNPRUNED,
@@ -15,7 +25,7 @@ import {
   readIndexed,
   type Posting,
 } from "./postings.ts";
-import { isFence } from "./record.ts";
+import { isFence, readThreadMessage } from "./record.ts";
 
 const PAUSE_MS = 1_000;
 /** After a host has died, the turns that continue here need the processor first. */
@@ -27,6 +37,9 @@ const [MIN_MESSAGES, MIN_BYTES] = [64, 64 * 1024];
 const BATCH = 1_024;
 const BLOCK = 128;
 
+/** The store of the threads. `written` counts this host's writes to them. */
+type IndexedThreads = Pick<Checkpointer, "read"> & { readonly written: number };
+
 /**
  * Indexes the threads of all partitions in the background. It reads the journal, so it covers the writes of earlier releases too, and no
  * turn waits for it. Lists read the journal beyond the index, so an indexer that lags or is missing hides nothing.
@@ -34,37 +47,50 @@ const BLOCK = 128;
 export class ThreadIndexer {
   readonly #owner: HostedPartition;
   readonly #classify: ThreadClassifier;
-  readonly #written: () => number;
+  readonly #hidden: HiddenFlags;
+  readonly #threads: IndexedThreads;
   #writtenAtLastRound = 0;
   /** The sequence up to which the journal has been read. Undefined until it is loaded, and after a failure. */
   #upTo: number | undefined;
   #isStored = false;
-  #pending: (Posting & ThreadTerms)[] = [];
+  #pending: PendingPosting[] = [];
   #bytes = 0;
   /** True if the last round found much. The next one then indexes the rest of that burst, however little it is. */
   #inBurst = false;
 
-  /** @param written counts this host's writes to threads */
-  constructor(owner: HostedPartition, classify: ThreadClassifier, written: () => number) {
-    this.#written = written;
+  constructor(owner: HostedPartition, indexing: ThreadIndexing, threads: IndexedThreads) {
+    this.#threads = threads;
     this.#owner = owner;
-    this.#classify = classify;
+    this.#classify = indexing.classify;
+    this.#hidden = new HiddenFlags(owner, indexing, threads);
   }
 
   /** Indexes the messages that are stored by now. It logs a failure, and the next call starts again from the stored index. */
   readonly catchUp = singleFlight(() =>
     this.#catchUp().catch((err: unknown) => {
       [this.#upTo, this.#pending, this.#bytes] = [undefined, [], 0];
-      const { log, entity } = this.#owner;
-      logBackgroundFailure(log, { err, entity }, "the index for lists is not updated");
+      this.#hidden.clear();
+      this.#failed(err);
     }),
   );
+
+  /** Removes a forgotten thread from the index. */
+  forget(token: string): void {
+    this.#hidden.forget(token).catch((err: unknown) => this.#failed(err));
+  }
+
+  #failed(err: unknown): void {
+    const { log, entity } = this.#owner;
+    logBackgroundFailure(log, { err, entity }, "the index for lists is not updated");
+  }
 
   /** Whether enough has been stored to be worth indexing, if every host has written as much as this one. */
   get isBehind(): boolean {
     const { host, entity } = this.#owner;
     const hosts = host.services.runtime.directory.instancesOf(entity).length || 1;
-    return this.#inBurst || (this.#written() - this.#writtenAtLastRound) * hosts >= MIN_MESSAGES;
+    return (
+      this.#inBurst || (this.#threads.written - this.#writtenAtLastRound) * hosts >= MIN_MESSAGES
+    );
   }
 
   /** Keeps the index current until the signal fires. */
@@ -75,13 +101,14 @@ export class ThreadIndexer {
       await this.catchUp();
       dueMs = nowMs() + IDLE_MS;
     }
+    this.#owner.host.services.store.ownWrites.drop(this.#owner.entity);
   }
 
   async #catchUp(): Promise<void> {
     const { journal, host, entity } = this.#owner;
     const { js, stream, ask } = journal.source(INDEXED);
     const subject = host.services.runtime.subjects.logOf(entity);
-    this.#writtenAtLastRound = this.#written();
+    this.#writtenAtLastRound = this.#threads.written;
     if (this.#upTo === undefined) {
       this.#upTo = readIndexed(await journal.last(INDEXED));
       this.#isStored = this.#upTo > 0;
@@ -89,31 +116,44 @@ export class ThreadIndexer {
     const end = (await ask(() => js.info(stream))).state.last_seq;
     const endsBurst = this.#inBurst;
     this.#inBurst = false;
-    for (let upTo: number = this.#upTo; upTo < end; this.#upTo = upTo) {
+    const own = host.services.store.ownWrites.take(entity, this.#upTo);
+    const depth = subject.split(".").length;
+    this.#add(own.messages.filter((one) => one.subject.split(".").length === depth));
+    for (let upTo: number = own.upTo; ;) {
+      this.#upTo = upTo;
+      const isLarge = this.#pending.length >= MIN_MESSAGES || this.#bytes >= MIN_BYTES;
+      this.#inBurst ||= isLarge;
+      if (upTo >= end) break;
+      if (this.#pending.length >= BATCH) await this.#store(upTo);
       journal.assertOwned();
       const batch = await ask(() => js.page(stream, subject, upTo + 1, BATCH));
-      for (const message of batch) {
-        if (isFence(message.subject)) continue;
-        const posting = postingOf(message, this.#classify);
-        if (posting) this.#pending.push(posting);
-        this.#bytes += message.data.length;
-      }
+      this.#add(batch);
       const last = batch.at(-1);
       // If the broker loses this message and reuses its sequence, the owner must stop before it stores that sequence as indexed.
       if (last) js.history(stream).saw({ subject: last.subject, sequence: last.sequence });
       upTo = last?.sequence ?? end;
-      if (this.#pending.length < MIN_MESSAGES && this.#bytes < MIN_BYTES) continue;
-      this.#inBurst = true;
-      await this.#store(upTo);
     }
-    if ((endsBurst || this.#inBurst) && this.#pending.length > 0) await this.#store(this.#upTo);
+    if (((endsBurst || this.#inBurst) && this.#bytes > 0) || this.#hidden.hasDeletions)
+      await this.#store(this.#upTo);
+  }
+
+  #add(messages: readonly Written[]): void {
+    for (const stored of messages) {
+      if (isFence(stored.subject)) continue;
+      const message = ifReadable(() => readThreadMessage(stored));
+      const posting = postingOf(stored, this.#classify, message);
+      if (posting) this.#pending.push(posting);
+      if (message) this.#hidden.add(stored.subject, message, posting);
+      this.#bytes += stored.data.length;
+    }
   }
 
   async #store(upTo: number): Promise<void> {
     const { journal } = this.#owner;
+    if (!this.#isStored) await journal.write(UNPRUNED, encodeIndexed(0));
+    await this.#hidden.resolve();
     const chains = [...chainsOf(this.#pending)];
     [this.#pending, this.#bytes] = [[], 0];
-    if (!this.#isStored) await journal.write(UNPRUNED, encodeIndexed(0));
     for (let some; (some = chains.splice(0, BLOCK)).length > 0;) {
       const lasts = await journal.lastOf(some.map(([place]) => place));
       for (const [at, [place, all]] of some.entries()) {

@@ -1,9 +1,10 @@
-import { mapConcurrently, type ThreadClassifier, type ThreadTerms } from "@plexus/core";
+import { mapConcurrently, type ThreadIndexing, type ThreadTerms } from "@plexus/core";
 import { unlessForgotten } from "../../runtime/personal-keys.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { nextMessage, type SubjectSource } from "../../transport/jetstream/subject-source.ts";
 import { backwards, type Range } from "./backwards.ts";
 import { storedRange, subjectAt, type ThreadJournal } from "./journal.ts";
+import { mergePostings, personalChain, readPersonal } from "./personal-postings.ts";
 import {
   INDEXED,
   INDEX_PARTITION,
@@ -30,8 +31,8 @@ export interface ListedThread extends ThreadSummary {
 
 /** Selects the threads of a listing: those of the group, if one is given, that have all the flags. */
 export interface ThreadQuery extends ThreadTerms {
-  /** The function with which the hosts index the threads. */
-  readonly classify: ThreadClassifier;
+  /** How the hosts index the threads. */
+  readonly indexing: ThreadIndexing;
   /** True if no thread that has ended is wanted. */
   readonly unfinished?: boolean;
   /** Bounds of the last write's time: at or after `since`, and before `until`. */
@@ -144,10 +145,10 @@ class Listing {
   }
 
   async *#postings([start, end]: Range): AsyncGenerator<Candidate | undefined, void> {
-    const { classify, group, flags } = this.#query;
+    const { indexing, group, flags } = this.#query;
     const border = Math.min(Math.max(start, this.#indexed + 1), end);
     yield* backwards(this.#journal.records, [border, end], (stored) => {
-      const posting = postingOf(stored, classify);
+      const posting = postingOf(stored, indexing.classify);
       return posting && this.#isInGroup(posting)
         ? { ...posting, subject: stored.subject }
         : undefined;
@@ -161,7 +162,11 @@ class Listing {
     });
     // Each of these chains has all selected threads, so the shortest is enough.
     const { chain, last } = (await Promise.all(reads)).toSorted((a, b) => a.total - b.total)[0]!;
-    if (last) yield* readChain(chain, last, [start, border]);
+    const shared = last ? readChain(chain, last, [start, border]) : [];
+    const unusual = flags & ~indexing.usualFlags;
+    const personal =
+      unusual && this.#journal.source(INDEX_PARTITION, personalChain(unusual, group));
+    yield* personal ? mergePostings(shared, readPersonal(personal, [start, border])) : shared;
   }
 
   async #read(candidates: readonly Candidate[]): Promise<ListedThread[]> {
@@ -174,12 +179,12 @@ class Listing {
 
   /** Reads a thread's last message. Returns nothing if the query does not select the thread. */
   async #describe(subject: string): Promise<ListedThread[]> {
-    const { classify, flags, since = 0, until = Infinity } = this.#query;
+    const { indexing, flags, since = 0, until = Infinity } = this.#query;
     const { records } = this.#journal;
     const stored = await lastOn({ ...records, subject });
     if (stored === undefined || stored.storedAt < since || stored.storedAt >= until) return [];
     const message = readThreadMessage(stored);
-    const terms = classify(message.thread, message.state, message.overview);
+    const terms = indexing.classify(message.thread, message.state, message.overview);
     if (!terms || !this.#isInGroup(terms) || (terms.flags & flags) !== flags) return [];
     const order = await lastUpTo(records, stored, message, this.asOf);
     return order > 0 ? [listed(message, stored.storedAt, order, this.#journal)] : [];

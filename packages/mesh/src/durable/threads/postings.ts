@@ -2,17 +2,17 @@ import {
   MeshError,
   decodePayload,
   encodePayload,
-  isMeshError,
   jsonDigest,
   unescapeKey,
   type ThreadClassifier,
   type ThreadTerms,
 } from "@plexus/core";
+import { ifReadable } from "../../base/expected-errors.ts";
 import { FENCE } from "../../data/partitions/record.ts";
-import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
+import type { StoredMessage, Written } from "../../transport/jetstream/stored-message.ts";
 import { nextMessage, type SubjectSource } from "../../transport/jetstream/subject-source.ts";
 import type { Range } from "./backwards.ts";
-import { readThreadMessage } from "./record.ts";
+import { readThreadMessage, type ThreadMessage } from "./record.ts";
 
 /*
  * The stored form of the inverted index from which threads are listed: for each term, a chain of blocks with the sequences of the writes
@@ -24,7 +24,7 @@ export const INDEX_PARTITION = 0;
 /** The subject suffix of the sequence up to which the index is complete. */
 export const INDEXED = `${FENCE}.indexed`;
 /** Matches the subject suffixes of all blocks, and {@link UNPRUNED}. */
-export const BLOCKS = `${FENCE}.i.*`;
+export const BLOCKS = `${FENCE}.i.>`;
 /** The subject suffix of a message that precedes all blocks, so that a prune of any block removes it too. */
 export const UNPRUNED = `${FENCE}.i.unpruned`;
 
@@ -51,7 +51,11 @@ const VERSION = 1;
 
 /** The subject suffix of the chain of a group's threads, or of all threads. */
 export function groupChain(group?: string): string {
-  return `${FENCE}.i.${group === undefined ? "all" : jsonDigest(group).slice(0, 16)}`;
+  return `${FENCE}.i.${groupToken(group)}`;
+}
+
+export function groupToken(group: string | undefined): string {
+  return group === undefined ? "all" : jsonDigest(group).slice(0, 16);
 }
 
 /** The subject suffixes of the chains of each bit in `flags`. */
@@ -64,20 +68,14 @@ export function flagChains(flags: number): string[] {
 
 /** Describes a thread's message for the index. Returns undefined if no list shows the thread after it. */
 export function postingOf(
-  stored: StoredMessage,
+  stored: Written,
   classify: ThreadClassifier,
+  message: ThreadMessage | undefined = ifReadable(() => readThreadMessage(stored)),
 ): (Posting & ThreadTerms) | undefined {
-  const { sequence, subject } = stored;
-  try {
-    const { thread, state, overview, previous = 0 } = readThreadMessage(stored);
-    const terms = classify(thread, state, overview);
-    return terms && { sequence, previous, ...terms };
-  } catch (error) {
-    if (!isMeshError(error)) throw error;
-    // An unreadable message must not stop the index. The list reports it if it is its thread's last.
-    const terms = classify(unescapeKey(subject.split(".").at(-1)!) ?? "", "busy", undefined);
-    return terms && { sequence, previous: 0, ...terms };
-  }
+  // An unreadable message must not stop the index. The list reports it if it is its thread's last.
+  const thread = message?.thread ?? unescapeKey(stored.subject.split(".").at(-1)!) ?? "";
+  const terms = classify(thread, message?.state ?? "busy", message?.overview);
+  return terms && { sequence: stored.sequence, previous: message?.previous ?? 0, ...terms };
 }
 
 /** Stores sequences as differences, which take a byte or two each. */

@@ -169,7 +169,10 @@ export function encodeThreadMessage(message: ThreadMessage): Uint8Array {
 }
 
 /** Decodes a message of a thread's records. Throws `BAD_MESSAGE`. */
-export function readThreadMessage({ data, subject }: StoredMessage): ThreadMessage {
+export function readThreadMessage({
+  data,
+  subject,
+}: Pick<StoredMessage, "data" | "subject">): ThreadMessage {
   const value = decodePayload(data);
   if (!Array.isArray(value) || value[0] !== VERSION || !Array.isArray(value[6])) {
     throw new MeshError("BAD_MESSAGE", `No record of a thread is stored on ${subject}.`);

@@ -13,6 +13,9 @@ export interface StoredMessage {
   header(name: string): string | undefined;
 }
 
+/** A stored message as its writer knows it. */
+export type Written = Pick<StoredMessage, "subject" | "sequence" | "data">;
+
 /** A message as the JetStream API writes it. */
 export interface ApiMessage {
   readonly subject: string;

@@ -6,6 +6,7 @@ import { singleFlight } from "../../base/single-flight.ts";
 import type { JetStream } from "../jetstream/jetstream.ts";
 import { GroupCommit } from "../streams/group-commit.ts";
 import { assertMoved, markedIf, unmark } from "../streams/move-mark.ts";
+import { OwnWrites } from "../streams/own-writes.ts";
 
 const NS_PER_MS = 1_000_000;
 const DEDUPE_MS = 120_000;
@@ -18,6 +19,8 @@ export class EntityStore extends LazyStore {
   readonly journal: string;
   readonly commands: string;
   readonly snapshots: string;
+  /** This process's latest writes to the journal. */
+  readonly ownWrites = new OwnWrites();
   readonly #link: Link;
   readonly #subjects: Subjects;
   #writes: GroupCommit | undefined;

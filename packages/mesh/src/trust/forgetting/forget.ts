@@ -118,6 +118,7 @@ export async function forget(
       // Mark the id as forgotten first: otherwise the erased key would look lost, and a writer would create a new one.
       await ask(() => store.addMark(token, keyId));
       await ask(() => store.erase(token));
+      if (place.kind === "assistant") await search.unindex(name, keyId);
     } catch (error) {
       runtime.audit?.record({ ...entry, outcome: toMeshError(error).code });
       throw error;

@@ -21,6 +21,8 @@ import { ciphertextOf } from "../../data/partitions/encrypted-event.ts";
 import { NOT_BEGUN, readCommand } from "../../data/partitions/record.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import { readEnvelope } from "../../runtime/stored-envelope.ts";
+import { personalOf } from "../../durable/threads/personal-postings.ts";
+import { INDEX_PARTITION } from "../../durable/threads/postings.ts";
 import { readThreadMessage } from "../../durable/threads/record.ts";
 import { threadCiphertext } from "../../durable/threads/reader.ts";
 
@@ -120,6 +122,17 @@ export class Search {
       yield* this.#log(`${root}.log.*.*.${token}`);
     }
     for (const { subject } of threads) yield* this.#log(subject);
+  }
+
+  /** Purges the outcomes and ratings that an assistant's index for lists holds under a key. */
+  async unindex(entity: string, keyId: string): Promise<void> {
+    const { mesh } = this.#runtime.subjects;
+    for (const root of [mesh, `${mesh}.of.${entity}`]) {
+      const subject = `${root}.log.${entity}.${INDEX_PARTITION}.${personalOf(keyId)}`;
+      for (const stream of await this.#streams(subject))
+        if (await this.#ask(() => this.#js.last(stream, subject)))
+          await this.#ask(() => this.#js.purge(stream, subject));
+    }
   }
 
   async *#log(subject: string): AsyncGenerator<Finding> {
