@@ -44,7 +44,10 @@ export class PartQueue<Item extends { readonly progress: Progress }> {
   add(item: Item): boolean {
     const key = progressKey(item.progress);
     const bytes = Buffer.byteLength(JSON.stringify(item.progress)) + FRAME_BYTES;
-    const replaced = this.#bytes > REPLACING_BYTES ? this.#newest.get(key) : undefined;
+    // A page may add up the transient parts of one id, so they replace each other only in a queue that is nearly full.
+    const isTransient = item.progress.slot?.startsWith("transient ");
+    const replacingBytes = isTransient ? this.#maxBytes - MIB : REPLACING_BYTES;
+    const replaced = this.#bytes > replacingBytes ? this.#newest.get(key) : undefined;
     const total = this.#bytes + bytes - (replaced?.bytes ?? 0);
     if (total > this.#maxBytes) return false;
     this.#bytes = total;
