@@ -280,9 +280,17 @@ describe("renewContext", () => {
     await expect.poll(letters, PATIENT).toHaveLength(1);
     expect(rig.provider.calls).toHaveLength(2);
     await untilJobs(chat, "failed");
+    await retry();
+    const statuses = async () =>
+      (await chat.history()).events.flatMap((one) => (one.type === "job" ? one.job.status : []));
+    await expect
+      .poll(statuses, PATIENT)
+      .toEqual(["scheduled", "running", "failed", "running", "failed"]);
     role = "guest";
     await retry();
-    expect(await lastText(chat)).toContain("Your reminder");
+    await untilJobs(chat, "completed");
+    expect((await chat.jobs())[0]).not.toHaveProperty("error");
+    expect(await lastText(chat)).toMatch(/is late[^]*Your reminder/);
   });
 });
 

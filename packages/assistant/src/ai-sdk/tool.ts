@@ -20,6 +20,7 @@ interface Schema {
 }
 
 const MAX_PROBLEM = 1_000;
+const INPUT_HOOKS = ["onInputStart", "onInputDelta", "onInputAvailable"];
 const schemas = new WeakMap<object, Promise<Schema>>();
 
 /** A tool of the AI SDK as a tool of one turn. Rejects with `INVALID_CONTRACT` if its schema cannot be sent to a model. */
@@ -43,6 +44,7 @@ export async function sdkTool(
     description: typeof description === "function" ? description({ context }) : description,
     schema: input.json,
     approve: Boolean(needsApproval),
+    ...(INPUT_HOOKS.some((hook) => hook in tool) && { hasInputHooks: true as const }),
     check: (value) => ({ value }),
     run: () => {
       throw new Error(`Tool ${name} runs only when it is bound to a call.`);

@@ -5,6 +5,7 @@ import type { HostAccess } from "../host/conversation-host.ts";
 import { resuming, resumptionOf } from "../host/resumption.ts";
 import { WITHHELD } from "../log/branch.ts";
 import { INPUTS, parse } from "../log/command-inputs.ts";
+import { ownJobs } from "../log/jobs.ts";
 import { stateAt } from "./cut.ts";
 
 /** The command `retry`, which takes up the work of a dead letter. It does nothing if that work was deleted, abandoned or done since. */
@@ -28,7 +29,9 @@ export async function retryTurn(host: HostAccess, input: unknown, call: ThreadCa
     const isLast = state.lastTurn === id && !state.turn && state.waiting.length === 0;
     // A refused turn has left the history, so a regeneration would answer the message before it.
     const isKept = state.messages.length > before.messages.length || state[WITHHELD]?.turn === id;
-    if (isLast && isKept) log.add({ type: "regenerate", ...fields });
+    // A regeneration would not tell the model that a reminder is late.
+    const isReminder = ownJobs(state).some(({ failedIn }) => failedIn === id);
+    if (isLast && isKept && !isReminder) log.add({ type: "regenerate", ...fields });
     else for (const entry of inputs) log.add(entry);
     return null;
   });

@@ -128,6 +128,7 @@ export class HandoffAttempt {
     using _ = memoryBudget.take("thread", bytesInMemory(state));
     const effects = new Effects(log, thread, turn);
     [this.#log, this.#effects] = [log, effects];
+    await effects.holdCalls();
     const beginDraft = () => log.beginDraft();
     const { withFiles } = new TurnFiles(source.store, thread);
     const progress = log.progress.bind(log);

@@ -7,10 +7,11 @@ import {
   type Permit,
 } from "@plexus/core";
 import { offerResult, type Takeover } from "@plexus/workflow";
-import { isEnding } from "../log/deferred.ts";
+import { PAUSE, isEnding, pauseEffect } from "../log/deferred.ts";
 import type { RunningTurn } from "../log/running-turn.ts";
-import { recordOf } from "../log/transcript.ts";
+import { openCalls, recordOf } from "../log/transcript.ts";
 import type { TurnEffects } from "../turn/context.ts";
+import { pauseOf } from "./open-calls.ts";
 import type { OwnedLog } from "./owned-log.ts";
 import type { Note } from "../log/notes.ts";
 
@@ -34,6 +35,8 @@ export class Effects implements TurnEffects {
   #refusal: Error | undefined;
   #attached: ConversationEntry | undefined;
   #hasRecorded = false;
+  /** True from `holdCalls` until the next reply. */
+  #holdsCalls = false;
   #resumable = 0;
   #permit: Permit | undefined;
 
@@ -72,6 +75,33 @@ export class Effects implements TurnEffects {
       this.#running.delete(running);
       this.#endWaits();
     }
+  }
+
+  async holdCalls(): Promise<void> {
+    if (this.notePause()) await this.#log.stored();
+  }
+
+  /** Like {@link holdCalls}, without waiting for the write. Returns false if no call is waiting to begin. */
+  notePause(): boolean {
+    const turn = this.#turn;
+    const pause = !this.isOver && pauseOf(turn, this.begun);
+    if (!pause) return false;
+    this.#holdsCalls = true;
+    if (turn.pausedAt !== turn.steps.length) this.#log.add(pause);
+    return true;
+  }
+
+  beginCall<T>(name: string, run: () => Promise<T>): Promise<T> {
+    if (!this.#holdsCalls) return run();
+    const begun = openCalls(this.#turn).flatMap(({ effect }) =>
+      this.begun.has(effect) ? effect : [],
+    );
+    this.#log.add({ ...PAUSE.of(begun), effect: pauseEffect(this.#turn) });
+    return this.#log.stored().then(() => {
+      if (this.signal.aborted) this.begun.delete(name);
+      this.signal.throwIfAborted();
+      return run();
+    });
   }
 
   /** Runs the turn once the quarantine permits it. A turn that may start no more effects does not wait. */
@@ -167,6 +197,8 @@ export class Effects implements TurnEffects {
       if (log.state.turn !== this.#turn) throw this.#refusal as unknown as Error; // deleted
       this.addAttached();
       const recorded = log.add({ ...entry, effect: name });
+      if (entry.type === "reply") this.#holdsCalls = false;
+      else if (this.#holdsCalls) this.notePause();
       await log.stored();
       this.#hasRecorded = true;
       this.stopIfDue();

@@ -11,7 +11,7 @@ import {
   type JobRecord,
 } from "../log/jobs.ts";
 import { contextIn } from "../log/message-context.ts";
-import type { RunningTurn } from "../log/running-turn.ts";
+import type { Input, RunningTurn } from "../log/running-turn.ts";
 import { requestOfWakeUp } from "../log/wake-ups.ts";
 import { FREE, plus } from "../turn/turn-end.ts";
 import type { OwnedLog } from "./owned-log.ts";
@@ -150,7 +150,32 @@ export function announceJobs(log: Log): void {
 export function endReminders(log: Log, hasFailed: boolean): void {
   if (log.state.waiting.some(resumes)) return;
   for (const { job } of ownJobs(log.state).filter((one) => one.undelivered && !one.unread))
-    log.add({ type: "job", job: hasFailed ? ended(job, "failed", TURN_FAILED) : job, change: {} });
+    log.add(
+      hasFailed
+        ? {
+            type: "job",
+            job: ended(job, "failed", TURN_FAILED),
+            change: { failedIn: log.state.turn!.id },
+          }
+        : { type: "job", job, change: {} },
+    );
+}
+
+/** Sets the reminders of a failed turn running again, if the turn that has just begun retries or regenerates that one. */
+export function reopenReminders(
+  log: Log,
+  inputs: readonly Input[],
+  regenerates: string | undefined,
+): void {
+  for (const { job, failedIn } of log.state.jobs?.records.values() ?? []) {
+    if (failedIn === undefined || job.status !== "failed") continue;
+    const isRetried = inputs.some(
+      (one) => one.type !== "carried" && one.request?.resumes === failedIn,
+    );
+    if (!isRetried && regenerates !== failedIn) continue;
+    const { error: _, ...due } = job;
+    log.add({ type: "job", job: { ...due, status: "completed" }, change: { undelivered: true } });
+  }
 }
 
 /** The cost of the jobs that no turn has counted yet. */

@@ -21,7 +21,13 @@ import { nextSpeaker, type RunTurn, type TurnContext, type TurnOutcome } from ".
 import { endOf } from "../turn/turn-end.ts";
 import { wasStopped } from "./delayed-inputs.ts";
 import { Effects } from "./effects.ts";
-import { afterTurnOfJobs, announceJobs, callOffJobs, endReminders } from "./job-endings.ts";
+import {
+  afterTurnOfJobs,
+  announceJobs,
+  callOffJobs,
+  endReminders,
+  reopenReminders,
+} from "./job-endings.ts";
 import { closeOpenCalls, pauseOf } from "./open-calls.ts";
 import type { OwnedLog } from "./owned-log.ts";
 import { WITHHELD } from "../log/branch.ts";
@@ -177,6 +183,7 @@ export class Session {
         ? [...answersIn(first, state), start, ...newsIn(first, turn)]
         : [start];
     for (const entry of entries) this.log.add(entry);
+    reopenReminders(this.log, inputs, regenerates);
     // A canceled job or an earlier stop ends the turn at once: it still records the results of decided calls, but calls no model.
     if (state.jobs?.closed || inputs.every((one) => wasStopped(state, one)))
       this.log.add({ type: "stop", id: `close ${turn}` });
@@ -185,7 +192,7 @@ export class Session {
 
   async #take(turn: RunningTurn): Promise<void> {
     const { log } = this;
-    const takeover = turn === this.#inherited ? await this.#takeOver() : undefined;
+    const takeover = turn === this.#inherited ? await this.#takeOver(turn) : undefined;
     if (this.#closed || log.state.turn !== turn) return;
     if (this.#leaving) return this.#pause(turn);
     this.#inherited = undefined;
@@ -196,6 +203,7 @@ export class Session {
       log.add(POSTPONED.of(awake));
     }
     const effects = (this.#effects = new Effects(log, this.#parts.thread, turn, takeover));
+    if (!turn.speaker) effects.notePause();
     const { state, broadcast } = log;
     const beginDraft = () => broadcast.beginDraft();
     const place = {
@@ -307,10 +315,11 @@ export class Session {
     });
 
   /** Records the takeover before the turn resumes, because the turn may crash this process too. */
-  async #takeOver(): Promise<Takeover | undefined> {
+  async #takeOver(turn: RunningTurn): Promise<Takeover | undefined> {
     const { handover } = this.log.thread;
     const cause = handover?.interrupted;
     this.log.add({ type: "takeover", lost: cause === "host_lost" });
+    this.#pause(turn);
     await this.log.stored();
     if (cause === undefined) return undefined;
     const takeover = new Takeover(handover!, cause);

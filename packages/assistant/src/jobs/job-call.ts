@@ -8,6 +8,7 @@ import {
   type NextAttempt,
 } from "@plexus/core";
 import { withOutageWaits, type Tool } from "@plexus/llm";
+import { keyedId } from "@plexus/mesh";
 import { asStep } from "@plexus/workflow";
 import type { Assistant } from "../assistant.ts";
 import type { JobOutcome } from "../log/job-commands.ts";
@@ -88,8 +89,16 @@ async function findTool(
   const own = real && stub ? stubbed(job.name, real, stub) : real;
   if (own === undefined || own.kind === "assistant" || own.kind !== job.kind)
     return { mismatch: `There is no background tool ${job.name} any more.` };
+  if (own.kind === "capability" && !(task && job.startedAt)) {
+    // Store the task's id before the job begins, so that a stop or a deletion finds the task whatever happens to this host.
+    const taskAgent = own.contract.name;
+    await link.sendCommand("updateJob", {
+      task: keyedId(taskAgent, own.capability, work!.key),
+      taskAgent,
+    });
+  }
   const tool = own.kind === "tool" ? own.tool : taskTool(link, own);
-  if (stub ?? task) return { tool, values };
+  if (stub ?? (task && job.startedAt)) return { tool, values };
   const { input, reading, approved } = work!;
   const checked = tool.check(input);
   if (!("value" in checked)) return { mismatch: `The input does not match: ${checked.problem}` };

@@ -1,6 +1,6 @@
 import { MAX_TIMER_MS, MeshError, assistantOf, isMeshError } from "@plexus/core";
 import { agentTool, type Tool } from "@plexus/llm";
-import { haltsOf, keyedId, type Halt, type TaskHandle } from "@plexus/mesh";
+import { haltsOf, type Halt, type TaskHandle } from "@plexus/mesh";
 import { effectOf } from "../log/job-words.ts";
 import { submitFor } from "../team/safeguards.ts";
 import type { Background } from "./background.ts";
@@ -15,11 +15,7 @@ export function taskTool(
   const { mesh, assistant: home, thread } = source;
 
   const run: Tool["run"] = async (input, { key, signal, progress }) => {
-    // Store the task's id before submitting it, so that a stop or a deletion finds the task whatever happens to this host.
-    const address = { task: keyedId(contract.name, capability, key), taskAgent: contract.name };
-    link.record = { ...link.record!, ...address };
-    await link.sendCommand("updateJob", address, signal);
-    const origin = { home, thread, about: link.record.work!.about };
+    const origin = { home, thread, about: link.record!.work!.about };
     const options = { key, cancelWithParent: false, anyInput: true };
     const submit = () => submitFor(mesh, origin, contract, capability, input, options);
     const task = await persistently(source, signal, submit);

@@ -37,6 +37,8 @@ export interface JobRecord {
   /** Set for a due reminder until its turn ends. `deliveredAt` is the position of the entry that says so. */
   undelivered?: true;
   deliveredAt?: number;
+  /** The id of the last turn with which the reminder has failed. */
+  failedIn?: string;
   messages?: NonNullable<Change["message"]>[];
   /** Set in a fork, for a job that was still open and has stayed with the source. Its `result` only tells the model so. */
   inSource?: true;
@@ -191,6 +193,7 @@ function applyChange(
     delete record.undelivered;
     record.deliveredAt = position;
   }
+  if (change.failedIn) record.failedIn = change.failedIn;
   if (message) (record.messages ??= []).push(message);
   if (task) record.task = task;
   if (change.taskAgent) record.taskAgent = change.taskAgent;

@@ -16,7 +16,6 @@ import { chosenDefinition } from "./chosen.ts";
 import { ModelPool } from "./model-pool.ts";
 import { withPerson } from "./person.ts";
 import { Team } from "./team.ts";
-import { pauseBefore } from "../turn/call-gates.ts";
 
 /** Adds the tools about jobs to those of a turn. */
 type Equip = (chosen: Assistant, turn: TurnContext, tools: readonly Tool[]) => readonly Tool[];
@@ -109,7 +108,6 @@ export class TurnExecutor implements AsyncDisposable {
       const tools = this.#equip(defined, context, await this.team.toolsOf(context, values));
       return { ...common, assistant: defined, tools, ...(await this.route(defined, opened)) };
     }
-    await pauseBefore(context, CHOICE_EFFECT);
     const site = { ...context, assistant: defined, values };
     const assistant = await chosenDefinition(site, opened, mesh.log);
     const team = this.team.with(assistant);

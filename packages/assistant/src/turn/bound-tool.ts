@@ -54,6 +54,8 @@ export interface BindableTool extends Tool {
   readonly managesJobs?: true;
   /** Replaces `run` in a turn. It gets the input as the model wrote it, because a parsed input may not be storable or parse twice. */
   startJob?(input: unknown, context: ToolContext, isApproved: boolean): unknown;
+  /** `bind` calls functions of the application, such as `onInputAvailable`. */
+  readonly hasInputHooks?: true;
   bind?(site: CallSite): Promise<Pick<Tool, "check" | "approve" | "run">>;
 }
 

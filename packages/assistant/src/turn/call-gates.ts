@@ -1,11 +1,11 @@
-import type { ReplyEntry } from "@plexus/core";
-import { PAUSE, owedCalls, pauseEffect } from "../log/deferred.ts";
-import { recordOf } from "../log/transcript.ts";
-import type { BindableTool } from "./bound-tool.ts";
-import type { TurnContext } from "./context.ts";
+import type { ConversationCall, LoopTool, ReplyEntry } from "@plexus/core";
+import { bindTool, type BindableTool, type BoundTool } from "./bound-tool.ts";
 import type { TurnSetting } from "./setting.ts";
 
-/* A call's start is not stored, which would cost a write. These marks tell the next host which calls were still waiting for another step. */
+/* A call usually begins right after its reply is stored, with no write of its own. These marks tell the next host which calls had to wait. */
+
+/** An input check that takes this many ms is waiting for I/O. */
+const SLOW_CHECK_MS = 10;
 
 /** Marks a reply's calls whose tools have an approval rule. */
 export function withGates({ tools }: TurnSetting, reply: ReplyEntry): ReplyEntry {
@@ -15,8 +15,17 @@ export function withGates({ tools }: TurnSetting, reply: ReplyEntry): ReplyEntry
   return gated.length > 0 ? { ...reply, gated } : reply;
 }
 
-/** Records that the turn's approved calls wait for `effect`, which must be the next step. */
-export async function pauseBefore({ turn, effects }: TurnContext, effect: string): Promise<void> {
-  if (recordOf(turn, effect) || !owedCalls(turn).some(({ approved }) => approved)) return;
-  await effects.record(pauseEffect(turn), () => PAUSE.of([]));
+/** Binds a tool to a call that the model has just made. The log shows that the call has not begun while its hooks or a slow check run. */
+export function bindNewCall(
+  setting: TurnSetting,
+  tool: LoopTool,
+  call: ConversationCall,
+): Promise<BoundTool> {
+  const { effects } = setting;
+  const bind = () => bindTool(setting, tool, call, true);
+  if (!("bind" in tool)) return bind();
+  if ("hasInputHooks" in tool) return effects.holdCalls().then(bind);
+  // If this write fails, the call's own write reports the error.
+  const timer = setTimeout(() => void effects.holdCalls().catch(() => undefined), SLOW_CHECK_MS);
+  return bind().finally(() => clearTimeout(timer));
 }

@@ -16,6 +16,7 @@ import { MAX_QUESTIONS } from "../log/state.ts";
 import { callEffect, outcomeEffect, recordOf, replyEffect, resultOf } from "../log/transcript.ts";
 import { changeSince, forApproval } from "./approved-input.ts";
 import { bindTool, type BoundTool } from "./bound-tool.ts";
+import { bindNewCall } from "./call-gates.ts";
 import { approvedKey, callKey, isSameCall, questionId } from "./call-key.ts";
 import { runCall } from "./run-call.ts";
 import { functionBounds, type TurnSetting } from "./setting.ts";
@@ -59,7 +60,7 @@ export class StepCalls {
     // Some servers ignore the choice.
     if (assistant.toolChoice === "none")
       return effects.record(name, () => failedEntry(setting, call, "No tool may be called now."));
-    const tool = named && (await bindTool(setting, named, call, true));
+    const tool = named && (await bindNewCall(setting, named, call));
     const ruling = tool && (await decisionOn(setting, tool, call, name));
     return effects.record(name, async (effectKey): Promise<CallEntry> => {
       const key = callKey(setting, name) ?? effectKey;
@@ -67,7 +68,7 @@ export class StepCalls {
       if (ruling?.is === "refuse") return { ...refusedEntry(setting, call, ruling), ...automatic };
       if (named?.byUser) return this.#request(call, tool!, named.byUser, key);
       if (ruling?.is === "ask") return this.#question(call, tool!, key, ruling.status);
-      const result = await runCall(setting, tool, call, key);
+      const result = await effects.beginCall(name, () => runCall(setting, tool, call, key));
       return { ...resultEntry(setting, call), ...result, ...automatic, ...remarks.get(key) };
     });
   }
@@ -154,7 +155,9 @@ export async function settleOwedCalls(setting: TurnSetting): Promise<void> {
       const ownKey = approvedKey(setting, id) ?? key;
       const entry = obstacle
         ? failedEntry(setting, question.call, obstacle)
-        : await runCall(setting, tool, question.call, ownKey);
+        : await setting.effects.beginCall(outcomeEffect(id), () =>
+            runCall(setting, tool, question.call, ownKey),
+          );
       return {
         ...resultEntry(setting, question.call),
         ...entry,

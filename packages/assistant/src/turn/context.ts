@@ -17,6 +17,10 @@ import type { Note } from "../log/notes.ts";
 
 /** Executes and records the effects of a turn. */
 export interface TurnEffects {
+  /** Stores that the open calls are still being prepared. Until the next reply, each call then stores its own start. */
+  holdCalls(): Promise<void>;
+  /** Runs a tool within the effect `name`, as soon as the log shows that it may have begun. */
+  beginCall<T>(name: string, run: () => Promise<T>): Promise<T>;
   /** Fires when the turn is stopped, or cannot be finished by this process. */
   readonly signal: AbortSignal;
   /** True once no further effect may start. An exception from then on does not count as a failure of the turn. */

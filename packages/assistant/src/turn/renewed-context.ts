@@ -4,7 +4,6 @@ import { requestOf } from "../log/running-turn.ts";
 import type { TurnContext } from "./context.ts";
 import { callOption } from "./setting.ts";
 import { admitContext } from "./turn-values.ts";
-import { pauseBefore } from "./call-gates.ts";
 
 /** Records the result of the option `renewContext`, if the turn has inherited its context from an earlier one. */
 export async function renewContext(assistant: Assistant, context: TurnContext): Promise<void> {
@@ -13,7 +12,6 @@ export async function renewContext(assistant: Assistant, context: TurnContext): 
   const [first] = turn.inputs;
   const isWoken = first?.type === "answer" || (first?.type === "report" && !first.relays);
   if (!renew || turn.earlier.length > 0 || !(isWoken || requestOf(turn)?.resumes)) return;
-  await pauseBefore(context, RENEWED_EFFECT);
   await effects.record(RENEWED_EFFECT, async () => {
     const values = contextOfTurn(turn);
     const renewed = await callOption({ ...context, assistant, values }, "renewContext", renew);

@@ -102,6 +102,8 @@ export interface JobEntry {
     readonly begun?: true;
     /** The reminder is due, and its turn has not ended. Readers see it as running until the job's next entry. */
     readonly undelivered?: true;
+    /** The id of the turn with which a reminder has failed. */
+    readonly failedIn?: string;
   };
 }
 
