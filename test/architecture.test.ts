@@ -190,6 +190,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
       ...MESH_BASE,
     ],
     "trust/roles": [
+      "runtime/halts",
       ".",
       "durable/isolation",
       "transport/streams",
@@ -286,6 +287,7 @@ const FOLDERS: Record<string, Record<string, string[]>> = {
     "durable/flow": ["durable/tasks", ...MESH_BASE],
     "durable/tenants": ["durable/tasks", ...MESH_BASE],
     "durable/workers": [
+      "runtime/halts",
       "runtime/parts",
       "durable/tenants",
       "durable/flow",

@@ -11,8 +11,9 @@ import {
 import { agent, assistantContract, conversationThread } from "@plexus/core";
 import { openModels, tool, type RunContext } from "@plexus/llm";
 import { startModelServer } from "@plexus/testing";
-import { beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it, vi } from "vitest";
 import { z } from "zod";
+import { Source } from "../../packages/assistant/src/client/source.ts";
 import { useAssistants } from "../support/assistants.ts";
 import { PATIENT, ask, atRest, lastText, obedient, orders, untilJobs } from "../support/jobs.ts";
 
@@ -214,6 +215,55 @@ it("a colleague erases deleted conversations when it is back, and keeps what a r
     JSON.stringify(rig.provider.calls.slice(before).map(({ messages }) => messages)),
   ).not.toContain("gout");
 }, 90_000);
+
+it("an id that is reused while its deletion waits keeps the new work, also if the command is repeated", async () => {
+  const away = await host("mid", {});
+  const { chat, mesh } = await open({ tools: [{ assistant: "mid" }] });
+  const say = (message: string) => chat.send(orders([["ask_mid", { message }]])).result;
+  const source = new Source(mesh, "lead", conversationThread({ ...ANN, id: "c" }));
+  await say("gout");
+  await away.drain();
+  const deleting = source.sendCommand("delete", null, { id: "d" });
+  await expect.poll(() => chat.export(), PATIENT).toEqual([]);
+  const before = rig.provider.count;
+  const saying = say("tulips");
+  await expect.poll(() => rig.provider.count, PATIENT).toBe(before + 1);
+  await host("mid", {});
+  await Promise.all([deleting, saying]);
+  await source.sendCommand("delete", null, { id: "d" });
+  const thread = conversationThread({ ...ANN, id: "lead:c" });
+  expect(await new Source(mesh, "mid", thread).sendCommand("delete", { upTo: 0 })).toBe(false);
+  expect(JSON.stringify(await conversation(mesh, "mid", "lead:c", ANN).export())).toContain(
+    "tulips",
+  );
+  expect(
+    JSON.stringify(rig.provider.calls.slice(before).map(({ messages }) => messages)),
+  ).not.toContain("gout");
+}, 90_000);
+
+it("gives up the deletion of a job's conversation after 30 days, with an error and a dead letter", async () => {
+  await host("mid", { tools: [print({ background: false })] });
+  const { chat, mesh } = await open({ tools: [below("mid")] });
+  const errors = vi.spyOn(mesh.log, "error");
+  const now = Date.now;
+  using clock = vi.spyOn(Date, "now");
+  const pass = (days: number) => clock.mockImplementation(() => now() + days * 86_400_000);
+  const letters = () => mesh.tasks.deadLetters.list();
+  const logged = () => errors.mock.calls.map(([, text]) => text).join();
+  await chat.send(orders([ask("mid", [["print"]])])).result;
+  await untilRuns(false);
+  await mesh.halt("assistant-mid");
+  await chat.delete();
+  await sleep(5_000);
+  expect([await letters(), logged()]).toEqual([[], ""]);
+  let days = 0;
+  await expect
+    .poll(() => (pass((days += 31)), letters()), { ...PATIENT, interval: 2_000 })
+    .toMatchObject([{ agent: "jobs-of-lead" }]);
+  await expect
+    .poll(() => (pass((days += 1)), logged()), { ...PATIENT, interval: 2_000 })
+    .toContain("for 30 days");
+}, 120_000);
 
 it("a reminder is running until its turn has ended", async () => {
   const { chat } = await open({

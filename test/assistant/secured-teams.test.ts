@@ -2,9 +2,9 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { assistant, conversation, serve, type Assistant } from "@plexus/assistant";
-import { MeshError, agent, role, sleep, type Role } from "@plexus/core";
+import { MeshError, agent, conversationThread, role, sleep, type Role } from "@plexus/core";
 import { memory, tool } from "@plexus/llm";
-import type { Logger } from "@plexus/mesh";
+import { PartnerRights, type Logger } from "@plexus/mesh";
 import { scriptedModel, type ScriptedRequest } from "@plexus/testing";
 import { expect, it, onTestFinished } from "vitest";
 import { z } from "zod";
@@ -301,3 +301,84 @@ it("does not continue a colleague's turn that was stopped while it had no host, 
   await expect.poll(last, PATIENT).toMatchObject({ status: "stopped" });
   expect(runs).toBe(1);
 }, 90_000);
+
+it.each([
+  ["stop", false],
+  ["stop", true],
+  ["delete", false],
+  ["delete", true],
+] as const)(
+  "%s ends the work below a colleague without a host (jobs: %s), which only its callers may ask for",
+  async (end, background) => {
+    const signals: AbortSignal[] = [];
+    let task = "";
+    const work = (signal: AbortSignal) => (
+      signals.push(signal),
+      sleep(80_000, signal).then(() => "")
+    );
+    const dig = tool("dig", {
+      description: "Digs",
+      input: z.object({}),
+      run: (_, { signal }) => work(signal),
+    });
+    const leaf = member("leaf", { tools: [dig] });
+    const toolCalls = [
+      { name: "ask_leaf", input: { message: call("dig") } },
+      { name: "depot_ship", input: { to: "Lyon" } },
+    ];
+    const mid = member("mid", {
+      model: scriptedModel([{ toolCalls }, "Started."]),
+      tools: [
+        { assistant: "leaf", background },
+        { agent: Depot, background },
+      ],
+    });
+    const lead = member("lead", {
+      tools: [{ assistant: "mid", background }],
+      protection: "confidential",
+    });
+    const roles = [lead, mid, leaf, member("other", { tools: [mid] })].map(hostOf);
+    await using secured = await startSecured([...roles, role("depot", { hosts: [Depot] })], {
+      log: silent,
+    });
+    const start = async (one: Assistant, name = one.name) =>
+      serve(await secured.join(name, one.name), one, { drainTimeout: "100ms" });
+    await start(leaf);
+    if (end === "stop") await start(leaf, "leaf-2");
+    const [away] = await Promise.all([start(mid), start(lead)]);
+    const depot = await secured.join("depot", "depot");
+    await depot.host(Depot, { ship: (_, { id, signal }) => ((task = id), work(signal)) });
+    const chat = conversation(secured.admin, lead, "c");
+    await chat.send(ask("mid", "Go")).accepted;
+    const running = () => signals.filter(({ aborted }) => !aborted).length;
+    await expect.poll(running, PATIENT).toBe(2);
+    const idOfLeaf = async () =>
+      background
+        ? (await chat.jobs()).find((job) => job.assistant === "leaf")?.conversation
+        : "mid:lead:c";
+    await expect.poll(idOfLeaf, PATIENT).toBeDefined();
+    const id = (await idOfLeaf())!;
+    const events = async () => (await conversation(secured.admin, leaf, id).history()).events;
+    await away.drain();
+
+    const other = new PartnerRights(await secured.join("other", "other"));
+    await other.requestCancel("depot", task);
+    await other.requestCancel("assistant-leaf", {
+      thread: conversationThread({ id }),
+      command: "delete",
+      input: null,
+    });
+    expect(await events()).not.toEqual([]);
+    await expect.poll(running, PATIENT).toBe(2);
+
+    const ending = chat[end]();
+    await expect.poll(running, PATIENT).toBe(0);
+    const isOver = async () =>
+      end === "stop"
+        ? (await events()).at(-1)?.type === "turn-end"
+        : !JSON.stringify(await events()).includes("dig");
+    await expect.poll(isOver, PATIENT).toBe(true);
+    expect(await ending).toBe(true);
+  },
+  120_000,
+);

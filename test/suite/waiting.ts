@@ -19,6 +19,7 @@ export const WAITING = [
   "assistant/conversations",
   "assistant/handoffs",
   "assistant/job-endings",
+  "assistant/secured-teams",
   "assistant/teams",
   "assistant/deploys",
   "assistant/elections",

@@ -13,7 +13,7 @@ import { FailedTurns } from "./host/failed-turns.ts";
 import { eraseRecordings } from "./host/recordings.ts";
 import { turnMetrics } from "./host/turn-metrics.ts";
 import { jobHandlers } from "./jobs/commands.ts";
-import { Erasures } from "./jobs/erasures.ts";
+import { Erasures, erasuresOf } from "./jobs/erasures.ts";
 import { JobHost } from "./jobs/host.ts";
 import { noteServed } from "./jobs/placement.ts";
 import { closingJobs } from "./jobs/remote-work.ts";
@@ -21,6 +21,7 @@ import { reviewer } from "./jobs/review.ts";
 import { framesTopic } from "./log/frames.ts";
 import { shownBy } from "./log/shown.ts";
 import { hasCalledOff } from "./team/callers.ts";
+import { takeCancelRequests } from "./team/cancel-requests.ts";
 import { outputChecker } from "./team/output-check.ts";
 import { admitPerson } from "./team/person.ts";
 import { checkTeamRights, assertSpeakerRight } from "./team/rights-check.ts";
@@ -111,11 +112,13 @@ export async function serve(
           { mesh, name, colleagues: team.colleagues, shown, runTurn: executor.run },
           store,
         ),
-        deleted: async (thread, command, colleagues, ofJobs) => {
+        erasuresOf: (state, command) => erasuresOf(state, command, team.colleagues),
+        storesErasures: () => erasures.areStored,
+        deleted: async (thread, parts) => {
           titles.cancel(thread);
           // A colleague without a host must not keep the other work from ending.
           const [pending] = await Promise.all([
-            erasures.begin(thread, command, [...team.colleagues, ...colleagues], ofJobs),
+            erasures.begin(thread, parts),
             eraseRecordings(mesh, models, name, thread),
           ]);
           return pending;
@@ -137,6 +140,7 @@ export async function serve(
         publish: (thread, frame) =>
           void mesh.publish(topic, { thread, frame }).catch(() => undefined),
       });
+      opened.use(takeCancelRequests(mesh, name, host.handlers));
       return host;
     },
     hosting,

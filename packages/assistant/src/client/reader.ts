@@ -67,7 +67,7 @@ export class Reader implements AsyncDisposable {
     ];
     return reader;
   }
-  /** The position at which the store last told whether the conversation is busy. */
+  /** The position at which the store last showed whether the conversation is busy. */
   #polled = 0;
 
   private constructor(source: Source, signal: AbortSignal) {

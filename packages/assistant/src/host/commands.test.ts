@@ -189,11 +189,10 @@ describe("delete", () => {
 it("a late deletion erases only the use of the id that it means", async () => {
   await using shop = new WatchedShop();
   const { chat } = shop;
-  await chat.ask("Hi");
-  const upTo = chat.log.recorded.at(-1)!.position;
-  await chat.ask("Hi");
+  const [caller, upTo] = [{ chain: ["lead"], conversation: "c", turn: "t" }, 7];
+  await chat.ask("Hi", { caller: { ...caller, generation: upTo } });
   expect(await chat.sendCommand("delete", { upTo })).toBe(true);
-  await chat.ask("Hi");
+  await chat.ask("Hi", { caller: { ...caller, generation: upTo + 1 } });
   expect(await chat.sendCommand("delete", { upTo })).toBe(false);
   expect((await chat.state()).messages).toHaveLength(2);
 });

@@ -21,7 +21,7 @@ import type { JobCommands } from "../log/job-commands.ts";
 import { leftByJobs, type JobRecord } from "../log/jobs.ts";
 import type { Input } from "../log/running-turn.ts";
 import { contextIn } from "../log/message-context.ts";
-import { digestOf, lastContextOf } from "../log/state.ts";
+import { digestOf, isReused, lastContextOf } from "../log/state.ts";
 import { admitContext } from "../turn/turn-values.ts";
 import { assertCanRun, takeAnswers } from "./answers.ts";
 import { INPUTS, parse } from "../log/command-inputs.ts";
@@ -154,27 +154,23 @@ export function decisions(assistant: Assistant): { readonly [K in Change]: Decid
         ...(jobConversations && { jobConversations }),
       };
       log.add({ type: "deleted", id, ...asked });
-      if (erasures?.length) addErasures(log, erasures);
+      setErasures(log, erasures ?? []);
       return true;
     },
   };
 }
 
 /** Whether a deletion means an earlier use of the conversation's id, which has been deleted already. */
-export function isOutdated(
-  { deletedAt = 0, title, caller }: OwnedLog["state"],
-  input: unknown,
-): boolean {
-  const { upTo = Infinity, asked } = parse(INPUTS.delete, input) ?? {};
-  return deletedAt > upTo && title !== undefined && (asked === undefined || asked !== caller?.turn);
+export function isOutdated(state: OwnedLog["state"], input: unknown): boolean {
+  return isReused(state, parse(INPUTS.delete, input)?.upTo);
 }
 
 const targetOf = (one: Erasure) => ("jobs" in one ? `jobs ${one.jobs.seed}` : one.colleague);
 
-/** Stores pending erasures. Each replaces an earlier one of the same conversations. */
-export function addErasures(log: OwnedLog, added: readonly Erasure[]): void {
-  const all = [...(log.state.erasures ?? []), ...added];
-  log.add(ERASURES.of([...new Map(all.map((one) => [targetOf(one), one])).values()]));
+/** Stores all pending erasures. Each replaces an earlier one of the same conversations. */
+export function setErasures(log: OwnedLog, all: readonly Erasure[]): void {
+  if (all.length > 0 || log.state.erasures?.length)
+    log.add(ERASURES.of([...new Map(all.map((one) => [targetOf(one), one])).values()]));
 }
 
 function once(log: OwnedLog, id: string, add: () => void): Taken {

@@ -19,20 +19,18 @@ import type {
 } from "../log/commands.ts";
 import { assertCopyComplete } from "../log/copy.ts";
 import type { Frame } from "../log/frames.ts";
-import type { JobConversations } from "../log/jobs.ts";
 import { contextIn } from "../log/message-context.ts";
-import type { Erasure } from "../log/review-time.ts";
 import { shownBy, type Shown } from "../log/shown.ts";
 import type { AfterTurn, RunTurn } from "../turn/context.ts";
 import { needsUpgrade } from "../upgraded.ts";
 import { withAnswerAudit } from "./answer-audit.ts";
 import { answerAll } from "./answers.ts";
 import type { BroadcastObserver } from "./broadcast.ts";
-import { addErasures, decisions, isOutdated } from "./commands.ts";
+import { decisions } from "./commands.ts";
 import { DelayedInputs } from "./delayed-inputs.ts";
+import { deleteConversation, type DeletionParts } from "./deletion.ts";
 import { detailCommands } from "./detail-commands.ts";
 import { INPUTS, parse, type InputOf } from "../log/command-inputs.ts";
-import type { FailedTurns } from "./failed-turns.ts";
 import { OwnedLog } from "./owned-log.ts";
 import { indexing } from "../log/overview.ts";
 import { RecentStates } from "./recent-states.ts";
@@ -50,11 +48,10 @@ export interface HostAccess {
 }
 
 /** The dependencies of a `ConversationHost`. */
-export interface HostParts {
+export interface HostParts extends DeletionParts {
   readonly assistant: Assistant;
   readonly store: Checkpointer;
   readonly runTurn: RunTurn;
-  readonly failures?: FailedTurns;
   readonly afterTurn?: AfterTurn;
   /** Called between turns, to end the work that has no host. */
   readonly review?: (log: OwnedLog, thread: string) => void;
@@ -64,13 +61,6 @@ export interface HostParts {
   /** Whether a host of an earlier release serves the assistant too. */
   hasEarlierHost(): boolean;
   observe?(thread: string): BroadcastObserver;
-  /** Deletes a deleted conversation's data, and returns what has to wait. The command is answered afterwards, so a retry finishes it. */
-  deleted(
-    thread: string,
-    command: string,
-    colleagues: readonly string[],
-    jobs?: JobConversations,
-  ): Promise<readonly Erasure[] | undefined>;
   /** Whether this conversation has stopped or deleted the work that a colleague asks about. */
   hasCalledOff?(
     thread: string,
@@ -185,39 +175,16 @@ export class ConversationHost implements ThreadKeeper {
       checkOutput: async (input) => parts.checkOutput(parse(INPUTS.checkOutput, input)),
       delete: async (input, call) => {
         const { thread, id } = call;
-        // Remove the dead letters first, because the deletion erases their list.
-        const letters = await this.#decide(call, (log) => {
-          if (isOutdated(log.state, input)) return undefined;
-          if (!log.state.receipts.has(id)) this.#delayed.delete(log, thread);
-          return log.state.deadLetters ?? [];
+        const isDeleted = await deleteConversation(parts, input, call, {
+          decide: (decide) => this.#decide(call, decide),
+          begin: (log) => this.#delayed.delete(log, thread),
+          remove: (log) => remove(log, input, id),
+          eraseBefore: (at) =>
+            this.#within(thread, async ({ log }) => log.thread.eraseBefore?.(at)),
         });
-        if (letters === undefined) return false;
-        await parts.failures?.drop(thread, letters);
-        for (;;) {
-          // Wait until the `deleted` entry can start its own write: entries in the same write would survive the erasure.
-          const decided = await this.#decide(call, (log) =>
-            log.isBehind
-              ? undefined
-              : {
-                  failed: log.state.deadLetters ?? [],
-                  output: remove(log, input, id),
-                  ...log.state,
-                },
-          );
-          if (decided === undefined) continue;
-          const { output, deletedAt, colleagues = [], deletedJobs } = decided;
-          await parts.failures?.drop(
-            thread,
-            decided.failed.filter((one) => !letters.includes(one)),
-          );
-          if (deletedAt)
-            await this.#within(thread, async ({ log }) => log.thread.eraseBefore?.(deletedAt));
-          const pending = await parts.deleted(thread, id, colleagues, deletedJobs);
-          if (pending?.length) await this.#decide(call, (log) => addErasures(log, pending));
-          if (output && this.#isNewDeletion(id))
-            call.audit?.({ action: "conversation.delete", details: { command: id } });
-          return output;
-        }
+        if (isDeleted && this.#isNewDeletion(id))
+          call.audit?.({ action: "conversation.delete", details: { command: id } });
+        return isDeleted;
       },
       greet: async (input) => {
         const home = parse(INPUTS.greet, input)?.home;

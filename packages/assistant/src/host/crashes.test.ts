@@ -4,6 +4,7 @@ import type { WritePoint } from "../../../../test/support/memory-log.ts";
 import type { MemoryTurns } from "../../../../test/support/memory-turns.ts";
 import { SCENARIOS, outlineOf, type Scenario } from "../../../../test/support/turn-scenarios.ts";
 import { WatchedShop, type Execution } from "../../../../test/support/watched-shop.ts";
+import { PAUSE } from "../log/deferred.ts";
 import { visible } from "../log/frames.ts";
 
 /** Called before and after each write, and as each model call, tool, rule or check begins. */
@@ -101,7 +102,8 @@ describe.each(Object.entries(SCENARIOS))("a conversation with %s", (_, scenario)
 
   it("ends alike if every owner dies after its first progress", async () => {
     const { end, lost } = await play(scenario, (chat, point) => {
-      if (point?.when === "after" && chat.entries().at(-1)?.type !== "takeover") chat.crash();
+      const last = chat.entries().findLast((one) => !PAUSE.in(one));
+      if (point?.when === "after" && last?.type !== "takeover") chat.crash();
     });
     expect(end).toEqual(calm.end);
     expect(lost).toBeGreaterThan(0);

@@ -5,6 +5,7 @@ import { z } from "zod";
 import { MemoryTurns } from "../../../../test/support/memory-turns.ts";
 import { outlineOf } from "../../../../test/support/turn-scenarios.ts";
 import { WatchedShop } from "../../../../test/support/watched-shop.ts";
+import { sdkTool } from "../ai-sdk/tool.ts";
 import { assistant } from "../assistant.ts";
 
 /** Kills the owner in each execution for which `kills` is true. It gets the execution and how often that has begun. */
@@ -91,6 +92,61 @@ it.each([
   await chat.sendCommand("stop", {});
   await chat.rest();
   expect((await chat.ask("And?")).text).toContain(words);
+});
+
+it.each([
+  ["an input hook", "hook", "has not run"],
+  ["a slow input check", "check", "has not run"],
+  ["a tool with an input hook", "tool", "may have taken effect"],
+])("a stop after a crash in %s says whether the call has begun", async (_, place, words) => {
+  const reached = Promise.withResolvers<void>();
+  const at = (here: string) => void (here === place && reached.resolve(chat.crash()));
+  const isPaused = () => chat.entries("note").some(({ effect }) => effect?.startsWith("pause."));
+  const check = async () => {
+    if (place === "check") await expect.poll(isPaused, { timeout: 20_000 }).toBe(true);
+    at("check");
+    return true;
+  };
+  const pay = await sdkTool(
+    "pay",
+    {
+      inputSchema: z.object({}).refine(check),
+      ...(place !== "check" && { onInputAvailable: () => at("hook") }),
+      execute: () => at("tool"),
+    } as never,
+    {},
+  );
+  const model = scriptedModel([
+    { toolCalls: [{ name: "pay", input: {} }] },
+    ({ messages }) => JSON.stringify(messages),
+  ]);
+  await using chat: MemoryTurns = new MemoryTurns(assistant("shop", { model, tools: [pay] }));
+  await chat.sendCommand("send", { text: "Pay" });
+  await reached.promise;
+  await chat.sendCommand("stop", {});
+  await chat.rest();
+  expect((await chat.ask("And?")).text).toContain(words);
+});
+
+it("hosts that die while they prepare an inherited call do not count as having begun it", async () => {
+  let isInherited = false;
+  const pay = tool("pay", { description: "Pays", input: z.object({}), run: () => "Paid" });
+  const model = scriptedModel([
+    () => {
+      isInherited = true;
+      void chat.leave();
+      return { toolCalls: [{ name: "pay", input: {} }] };
+    },
+  ]);
+  const instructions = (): string => {
+    if (isInherited) chat.crash();
+    return "Sell.";
+  };
+  await using chat: MemoryTurns = new MemoryTurns(
+    assistant("shop", { model, instructions, tools: [pay] }),
+  );
+  expect(await chat.ask("Pay")).toMatchObject({ status: "failed" });
+  expect(chat.entries("tool-result")[0]?.output).toContain("has not run");
 });
 
 describe("a drain", () => {

@@ -1,10 +1,9 @@
 import { BoundedMap, isMeshError, raceSignal } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import type { OwnedLog } from "../host/owned-log.ts";
-import type { JobConversations } from "../log/jobs.ts";
 import { ERASURES, REMOVED_MS, nextReview, type Erasure } from "../log/review-time.ts";
-import { askedBy, deleteAsked } from "../team/colleague.ts";
-import { withWorkBelow } from "../team/work-below.ts";
+import { askedBy } from "../team/colleague.ts";
+import { deleteColleague } from "../team/work-below.ts";
 import { allHostsHave } from "../upgraded.ts";
 import { isPermanent } from "./link.ts";
 import { deleteJobs } from "./remote-work.ts";
@@ -13,6 +12,22 @@ import { deleteJobs } from "./remote-work.ts";
 const DELETE_MS = 10_000;
 /** An erasure whose attempt is no longer remembered is repeated, which is harmless. */
 const MAX_ATTEMPTS = 100_000;
+
+/** Lists the conversations that a deleted conversation may have had with these colleagues, with others, and for its jobs. */
+export function erasuresOf(
+  { deletedAt = Number.MAX_SAFE_INTEGER, colleagues = [], deletedJobs: jobs }: OwnedLog["state"],
+  command: string,
+  team: readonly string[],
+): Erasure[] {
+  const [since, upTo] = [Date.now(), deletedAt - 1];
+  const asked = Array.from(new Set([...team, ...colleagues]), (colleague) => ({
+    command,
+    since,
+    colleague,
+    upTo,
+  }));
+  return jobs ? [...asked, { command, since, jobs }] : asked;
+}
 
 /** Deletes the conversations that a deleted conversation has had with other assistants, at once or when those have a host again. */
 export class Erasures {
@@ -25,23 +40,14 @@ export class Erasures {
     this.#home = home;
   }
 
+  /** Whether every host of this assistant would finish a stored erasure. */
+  get areStored(): boolean {
+    return allHostsHave(this.#mesh, this.#home, "job-cleanup");
+  }
+
   /** Resolves with the erasures that are still pending, for the owner to store. */
-  async begin(
-    thread: string,
-    command: string,
-    colleagues: readonly string[],
-    jobs: JobConversations | undefined,
-  ): Promise<Erasure[]> {
-    const [mesh, home, since] = [this.#mesh, this.#home, Date.now()];
-    const parts = Array.from(new Set(colleagues), async (colleague) => {
-      const child = askedBy(mesh, { home, thread }, colleague);
-      const last = await child.store.summary(child.thread);
-      if (last === undefined) return [];
-      const erasure = { command, since, colleague, upTo: last.position };
-      return this.#unlessDone(erasure, withWorkBelow(child, deleteAsked(child, erasure), "delete"));
-    });
-    if (jobs)
-      parts.push(this.#unlessDone({ command, since, jobs }, deleteJobs(mesh, thread, jobs)));
+  async begin(thread: string, erasures: readonly Erasure[]): Promise<Erasure[]> {
+    const parts = erasures.map((one) => this.#unlessDone(one, this.#erase(one, thread)));
     return (await Promise.all(parts)).flat();
   }
 
@@ -53,8 +59,15 @@ export class Erasures {
     if (pending.length < erasures.length) log.add(ERASURES.of(pending));
   }
 
+  #erase(erasure: Erasure, thread: string): Promise<void> {
+    const [mesh, home] = [this.#mesh, this.#home];
+    return "jobs" in erasure
+      ? deleteJobs(mesh, thread, erasure.jobs)
+      : deleteColleague(askedBy(mesh, { home, thread }, erasure.colleague), erasure);
+  }
+
   async #unlessDone(erasure: Erasure, deleting: Promise<void>): Promise<Erasure[]> {
-    if (!allHostsHave(this.#mesh, this.#home, "job-cleanup")) return deleting.then(() => []);
+    if (!this.areStored) return deleting.then(() => []);
     try {
       await raceSignal(deleting, AbortSignal.timeout(DELETE_MS));
       return [];
@@ -82,11 +95,7 @@ export class Erasures {
       return false;
     }
     attempts.set(key, "running");
-    const deleting =
-      "jobs" in erasure
-        ? deleteJobs(mesh, thread, erasure.jobs)
-        : deleteAsked(askedBy(mesh, { home, thread }, erasure.colleague), erasure);
-    deleting.then(
+    this.#erase(erasure, thread).then(
       () => attempts.set(key, "done"),
       (err: unknown) => {
         attempts.set(key, isMeshError(err, "FORGOTTEN") ? "done" : "failed");

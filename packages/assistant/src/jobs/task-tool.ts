@@ -1,4 +1,4 @@
-import { MAX_TIMER_MS, MeshError, assistantOf, isMeshError } from "@plexus/core";
+import { ASSISTANT_PREFIX, MAX_TIMER_MS, MeshError, assistantOf, isMeshError } from "@plexus/core";
 import { agentTool, type Tool } from "@plexus/llm";
 import { haltsOf, type Halt, type TaskHandle } from "@plexus/mesh";
 import { effectOf } from "../log/job-words.ts";
@@ -15,8 +15,10 @@ export function taskTool(
   const { mesh, assistant: home, thread } = source;
 
   const run: Tool["run"] = async (input, { key, signal, progress }) => {
-    const origin = { home, thread, about: link.record!.work!.about };
-    const options = { key, cancelWithParent: false, anyInput: true };
+    const { about, owners = [] } = link.record!.work!;
+    const origin = { home, thread, about };
+    const onBehalfOf = owners.map((name) => ASSISTANT_PREFIX + name);
+    const options = { key, cancelWithParent: false, anyInput: true, onBehalfOf };
     const submit = () => submitFor(mesh, origin, contract, capability, input, options);
     const task = await persistently(source, signal, submit);
     try {

@@ -55,6 +55,7 @@ export const INPUTS = {
         conversation: z.string(),
         turn: z.string(),
         budgets: budgets.optional(),
+        generation: count.optional(),
         jobDepth: count.optional(),
         tree: z.object({ id: z.string(), total: z.number() }).optional(),
         about: z.string().min(1).optional(),
@@ -129,13 +130,13 @@ export const INPUTS = {
     /** Stops only the work on this message, or on the messages sent by this turn of a calling assistant, even if they still wait. */
     asked: z.string().optional(),
   }),
-  /** Limits a deletion to the use of the id that had the position `upTo`, or that the calling assistant's turn `asked` has begun. */
-  delete: z.object({ upTo: count.optional(), asked: z.string().optional() }).nullish(),
-  /** A colleague's work for the asking `turn`, or as the job with the conversation `job`. `deletedAt` is that of its own conversation. */
+  /** Spares a colleague's conversation if its caller has a later generation than `upTo`. */
+  delete: z.object({ upTo: count.optional() }).nullish(),
+  /** A colleague's work for the asking `turn`, or as the job with the conversation `job`. */
   inquiry: z.object({
     inquiry: z.object({
       assistant: z.string(),
-      deletedAt: count,
+      generation: count,
       turn: z.string().optional(),
       job: z.string().optional(),
     }),

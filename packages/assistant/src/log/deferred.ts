@@ -30,7 +30,7 @@ export const NOT_BEGUN = "This call has not run: the turn ended before it began.
 export const STILL_OWED =
   "This call has not run yet, because no host can run it now. It stays approved. Do not call it again: you will be told the outcome.";
 
-const UNREAD = "The turn ended before the user's answer could be read. Ask for it again.";
+const ANSWER_LOST = "The turn ended before the user's answer could be read. Ask for it again.";
 
 /** Lists a turn's tool calls whose question (such as an approval request) is answered, but whose result is not stored yet. */
 export function owedCalls(turn: RunningTurn): AnswerInput[] {
@@ -120,7 +120,7 @@ export function writtenOff(
 }
 
 function unfinishedText({ question }: AnswerInput, mayHaveBegun: boolean): string {
-  if (question.outputSchema) return UNREAD;
+  if (question.outputSchema) return ANSWER_LOST;
   return mayHaveBegun ? UNFINISHED : NOT_BEGUN;
 }
 

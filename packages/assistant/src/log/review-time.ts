@@ -15,7 +15,7 @@ const LOOK_MS = { least: 3_000, most: 3_600_000 };
 /** An assistant that takes no stop or deletion for 30 days counts as removed. */
 export const REMOVED_MS = 30 * 24 * 3_600_000;
 
-/** A part of a deletion that waits for a host of another assistant: a colleague's conversation up to a position, or those of jobs. */
+/** A part of a deletion that another assistant has yet to do: a colleague's conversation up to a generation, or those of jobs. */
 export type Erasure = { readonly command: string; readonly since: number } & (
   | { readonly colleague: string; readonly upTo: number }
   | { readonly colleague?: undefined; readonly jobs: JobConversations }

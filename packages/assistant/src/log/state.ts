@@ -135,6 +135,11 @@ export function isBusy(state: ConversationState): boolean {
   return threadStateOf(state) === "busy" || sleepsUntil(state) !== undefined;
 }
 
+/** Whether a deletion of the generations up to `upTo` comes too late: the caller has reused its id, and asked this colleague again. */
+export function isReused({ caller }: ConversationState, upTo = Infinity): boolean {
+  return (caller?.generation ?? 0) > upTo;
+}
+
 /** Hashes a message's content, to distinguish two messages with the same id. */
 export function digestOf({
   text,

@@ -29,6 +29,13 @@ export function callersOf({ state: { caller }, home, turn }: TurnContext) {
   return { chain: [...(caller?.chain ?? []), home], ...(speakers.length > 0 && { speakers }) };
 }
 
+/** The entities of the assistants that a conversation works for. */
+export function callingAgents({ caller }: Conversation["state"]): string[] {
+  return [...(caller?.chain ?? []), ...(caller?.speakers ?? [])].map(
+    (one) => ASSISTANT_PREFIX + one,
+  );
+}
+
 /** The `HALTED` error with which new work for these assistants has to wait, if one of them is halted. */
 export function haltOf(mesh: Mesh, assistants: readonly string[]): MeshError | undefined {
   return assistants.map((name) => haltsOf(mesh).refusal(ASSISTANT_PREFIX + name)).find(Boolean);
@@ -65,14 +72,14 @@ export async function isCalledOff(
   own: string | undefined,
   signal?: AbortSignal,
 ): Promise<boolean> {
-  const { caller, turn, deletedAt = 0 } = state;
+  const { caller, turn } = state;
   if (caller === undefined) return false;
   const address = conversationAt(thread);
   const work =
     caller.jobDepth === undefined
       ? { turn: askingTurn(turn?.id === own ? turn : undefined) }
       : { job: address.id };
-  const inquiry = { assistant: home, deletedAt, ...work };
+  const inquiry = { assistant: home, generation: caller.generation ?? 0, ...work };
   const parent = {
     home: caller.chain.at(-1)!,
     thread: conversationThread({ ...address, id: caller.conversation }),
@@ -99,7 +106,7 @@ export async function isCalledOff(
 export async function hasCalledOff(
   mesh: Mesh,
   parent: Conversation,
-  { assistant, deletedAt, turn, job }: InputOf<"inquiry">["inquiry"],
+  { assistant, generation, turn, job }: InputOf<"inquiry">["inquiry"],
 ): Promise<boolean> {
   const { state } = parent;
   if (job !== undefined) {
@@ -111,7 +118,7 @@ export async function hasCalledOff(
   }
   const isDeleted = state.title === undefined && state.deletedAt !== undefined;
   const isErased = state.erasures?.some(
-    (one) => "upTo" in one && one.colleague === assistant && deletedAt <= one.upTo,
+    (one) => "upTo" in one && one.colleague === assistant && generation <= one.upTo,
   );
   const isStopped = turn !== undefined && (state.turn?.id !== turn || isEnding(state.turn));
   return isDeleted || isErased === true || isStopped || isCalledOff(mesh, parent, turn);

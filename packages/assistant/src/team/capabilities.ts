@@ -5,6 +5,7 @@ import { openCalls } from "../log/transcript.ts";
 import type { AgentAsTools } from "../tool-list.ts";
 import { approvedKey, callKey } from "../turn/call-key.ts";
 import type { TurnContext } from "../turn/context.ts";
+import { callingAgents } from "./callers.ts";
 import { submitFor } from "./safeguards.ts";
 import { awaitCancellation, hasTimedOut, isCanceled, awaitRemote } from "./waiting.ts";
 
@@ -27,7 +28,7 @@ export function capabilityTools(mesh: Mesh, contract: Agent, item: AgentAsTools)
       timeout, // the capability's own timeout bounds one attempt, not the task
       runIn: (turn, input, { key, signal }) =>
         awaitRemote(turn, async () => {
-          const options = { key, cancelWithParent: false };
+          const options = { key, cancelWithParent: false, onBehalfOf: callingAgents(turn.state) };
           const task = await submitFor(mesh, turn, contract, name, input, options);
           try {
             return await task.result({ signal, timeout: MAX_TIMER_MS });
@@ -43,20 +44,23 @@ export function capabilityTools(mesh: Mesh, contract: Agent, item: AgentAsTools)
 }
 
 /**
- * Cancels the tasks that another process has submitted for a turn's open calls. The tool's name and the call's key give a task's id.
+ * Lists the tasks that another process may have submitted for a turn's open calls. The tool's name and the call's key give a task's id.
  * @param known the names of agents that may have no host now
  */
-export async function cancelOpenTasks(
+export function openTasks(
   mesh: Mesh,
   context: Pick<TurnContext, "home" | "thread" | "state" | "turn">,
   known: readonly string[] = [],
-): Promise<void> {
+): { task: string; taskAgent: string }[] {
   const agents = [...new Set([...known, ...mesh.agents.list().map(({ agent }) => agent)])];
-  const canceling = openCalls(context.turn).flatMap(({ name, effect, question }) => {
+  return openCalls(context.turn).flatMap(({ name, effect, question }) => {
     const key = question ? approvedKey(context, question) : callKey({ ...context, mesh }, effect);
-    const cancel = async (agent: string) =>
-      key && mesh.tasks.get(keyedId(agent, name.slice(agent.length + 1), key), { agent }).cancel();
-    return agents.filter((agent) => name.startsWith(`${agent}_`)).map(cancel);
+    if (key === undefined) return [];
+    return agents
+      .filter((agent) => name.startsWith(`${agent}_`))
+      .map((agent) => ({
+        task: keyedId(agent, name.slice(agent.length + 1), key),
+        taskAgent: agent,
+      }));
   });
-  await Promise.allSettled(canceling); // a call that is not durable, or has not begun, has no task
 }

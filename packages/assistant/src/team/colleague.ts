@@ -70,11 +70,13 @@ export class Colleague {
     assertProtected(this.#mesh, context, ASSISTANT_PREFIX + this.name);
     const source = askedBy(this.#mesh, context, this.name);
     const budgets = budgetsOf({ ...context, mesh: this.#mesh, assistant: this.#parent });
+    const generation = context.state.deletedAt;
     const caller = {
       chain,
       ...speakers,
       conversation: conversationAt(thread).id,
       turn: turn.id,
+      ...(generation !== undefined && { generation }),
       budgets,
       ...(about && { about }),
     };
@@ -148,12 +150,11 @@ export function sourceOfJob(
 /** Deletes the child conversation of an assistant that was called as a tool. Needs no host if that conversation never started. */
 export async function deleteAsked(
   source: Source,
-  { command: id, upTo, asked }: { command?: string; upTo?: number; asked?: string } = {},
+  { command: id, upTo }: { command?: string; upTo?: number } = {},
   signal?: AbortSignal,
 ): Promise<void> {
-  const last = await source.store.summary(source.thread);
-  if (last)
-    await source.sendCommand("delete", { upTo: upTo ?? last.position, asked }, { id, signal });
+  if (await source.store.summary(source.thread))
+    await source.sendCommand("delete", { upTo }, { id, signal });
 }
 
 function shortened(id: string): string {

@@ -17,14 +17,14 @@ import { asserterFor } from "../options.ts";
 import { readHandoffs, readToolList, type AgentAsTools, type ToolList } from "../tool-list.ts";
 import type { TurnContext } from "../turn/context.ts";
 import { screened } from "../turn/reason.ts";
-import { cancelOpenTasks, capabilityTools, type TeamTool } from "./capabilities.ts";
+import { capabilityTools, openTasks, type TeamTool } from "./capabilities.ts";
 import { recordedChoice } from "./chosen.ts";
 import { Colleague, askTool, askedBy, deleteAsked, sourceOfJob } from "./colleague.ts";
 import { LiveAgent } from "./live-agent.ts";
 import { approvalRuleOf, checkApprovable, withToolApproval } from "./tool-approval.ts";
 import { transferTools } from "./transfer.ts";
 import { awaitCancellation, isCanceled } from "./waiting.ts";
-import { stopAsked } from "./work-below.ts";
+import { endRemoteWork, stopAsked } from "./work-below.ts";
 
 /** Maximum number of cached live agents. A function in `tools` may name a different agent for each customer. */
 const MAX_LIVE_AGENTS = 1_000;
@@ -103,16 +103,25 @@ export class Team {
     const { state, turn } = context;
     const open = new Set(openCalls(turn).map(({ name }) => name));
     const names = new Set([...this.colleagues, ...(recordedChoice(context)?.colleagues ?? [])]);
+    // A speaker's copy of the state does not have the deletion that has ended its turn.
+    const upTo = Math.max(0, (state.deletedAt ?? 0) - (turn.speaker ? 0 : 1));
     const end = (name: string) => {
       const source = askedBy(this.#mesh, context, name);
       // A message may have been on its way while the conversation was deleted.
       return awaitCancellation(
-        state.turn === turn ? stopAsked(source, turn.id) : deleteAsked(source, { asked: turn.id }),
+        state.turn === turn ? stopAsked(source, turn.id) : deleteAsked(source, { upTo }),
       );
     };
     await Promise.all([
       ...[...names].filter((name) => open.has(askTool(name))).map(end),
-      turn.resumed && awaitCancellation(cancelOpenTasks(this.#mesh, context, this.#agents)),
+      turn.resumed &&
+        awaitCancellation(
+          Promise.allSettled(
+            openTasks(this.#mesh, context, this.#agents).map((one) =>
+              endRemoteWork(this.#mesh, context.thread, one, "stop"),
+            ),
+          ),
+        ),
     ]);
   }
 
@@ -149,9 +158,9 @@ export class Team {
     const { name, toolApproval, perTurn } = this.#assistant;
     if (typeof toolApproval !== "object") return;
     const names = [...this.#names, ...live];
-    const unread = this.#live.filter((agent) => !live.some((one) => agent.owns(one)));
+    const unlisted = this.#live.filter((agent) => !live.some((one) => agent.owns(one)));
     for (const one of Object.keys(toolApproval)) {
-      if (names.includes(one) || unread.some((agent) => agent.owns(one))) continue;
+      if (names.includes(one) || unlisted.some((agent) => agent.owns(one))) continue;
       const text = `toolApproval names ${quote(one)}, which is not in tools.${didYouMean(one, names)}`;
       asserterFor(name)(perTurn?.tools !== undefined, text);
       // A function may offer the tool in another turn.

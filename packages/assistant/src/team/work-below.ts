@@ -1,17 +1,24 @@
-import { isMeshError, settledWithin, type RemoteWork } from "@plexus/core";
+import { ASSISTANT_PREFIX, isMeshError, settledWithin, type RemoteWork } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import type { Source } from "../client/source.ts";
 import { JOBS_FEATURE, ownJobs, remoteWorkOf } from "../log/jobs.ts";
-import { readState, type ConversationState } from "../log/state.ts";
+import { isReused, readState, type ConversationState } from "../log/state.ts";
 import { messagesOf, openCalls } from "../log/transcript.ts";
 import { askingTurn } from "./callers.ts";
-import { cancelOpenTasks } from "./capabilities.ts";
+import { orRequest } from "./cancel-requests.ts";
+import { openTasks } from "./capabilities.ts";
 import { askTool, askedBy, deleteAsked, sourceOfJob } from "./colleague.ts";
 
 /* Stops and deletions that reach the work below a colleague, even if that colleague has no host. */
 
 /** The time in ms that a colleague gets to end its own jobs, before this process ends them in its place. */
 const ANSWER_MS = 2_000;
+
+/** Limits a stop to the work for the caller's turn `asked`, or a deletion to the caller's generations up to `upTo`. */
+interface Scope {
+  readonly asked?: string;
+  readonly upTo?: number;
+}
 
 /** Cancels the task of a job, or stops or deletes its conversation. */
 export async function endRemoteWork(
@@ -32,29 +39,38 @@ export async function endRemoteWork(
 
 /** Stops the work that one turn has asked of a colleague in the foreground. */
 export function stopAsked(child: Source, asked: string): Promise<void> {
-  return withWorkBelow(child, child.sendCommand("stop", { asked }), "stop", asked);
+  return withWorkBelow(child, child.sendCommand("stop", { asked }), "stop", { asked });
 }
 
-/**
- * Waits for the command that ends a colleague's work. If the colleague does not answer, this process ends the work below it.
- * @param asked limits this to the work for one turn of the caller
- */
-export async function withWorkBelow(
+/** Deletes the conversation with a colleague that was asked in the foreground. */
+export function deleteColleague(
+  child: Source,
+  erasure: { command?: string; upTo: number },
+): Promise<void> {
+  return withWorkBelow(child, deleteAsked(child, erasure), "delete", erasure);
+}
+
+/** Waits for the command that ends a colleague's work. If the colleague does not answer, this process ends the work below it. */
+async function withWorkBelow(
   child: Source,
   ending: Promise<unknown>,
   how: "stop" | "delete",
-  asked?: string,
+  scope: Scope = {},
 ): Promise<void> {
-  const hasEnded =
-    (await settledWithin(ending, ANSWER_MS)) &&
-    (await ending.then(
-      () => true,
-      () => false,
-    ));
-  if (hasEnded) return;
-  // The assistant has no host or is halted. The work below it runs elsewhere, and reading its state needs no host.
-  const stored = await child.store.read(child.thread).catch(() => undefined); // the command reports its own error
-  if (stored) await Promise.allSettled(endWorkBelow(child, readState(stored), how, asked));
+  const succeeds = ending.then(
+    () => true,
+    () => false,
+  );
+  for (let isLast = false; !isLast;) {
+    isLast = await settledWithin(ending, ANSWER_MS);
+    if (isLast && (await succeeds)) return;
+    // The assistant has no host or is halted. The work below it runs elsewhere, and reading its state needs no host.
+    const stored = await child.store.read(child.thread).catch(() => undefined); // the command reports its own error
+    const ends = await Promise.allSettled(
+      stored ? endWorkBelow(child, readState(stored), how, scope) : [],
+    );
+    isLast ||= ends.every(({ status }) => status === "fulfilled");
+  }
   await ending;
 }
 
@@ -62,10 +78,10 @@ function endWorkBelow(
   { mesh, assistant: home, thread }: Source,
   state: ConversationState,
   how: "stop" | "delete",
-  asked: string | undefined,
+  { asked, upTo }: Scope,
 ): Promise<unknown>[] {
-  const { turn, messages, colleagues = [] } = state;
-  if (asked !== undefined && askingTurn(turn) !== asked) return [];
+  const { turn, messages, colleagues = [], title, deletedAt = 0 } = state;
+  if (isReused(state, upTo) || (asked !== undefined && askingTurn(turn) !== asked)) return [];
   const jobs = ownJobs(state).filter(({ work }) => asked === undefined || work!.turn === turn!.id);
   const names = colleaguesOf(turn ? openCalls(turn) : []);
   if (how === "delete") {
@@ -75,18 +91,39 @@ function endWorkBelow(
       ...colleaguesOf(said.flatMap((one) => (one.role === "tool" ? one.results : []))),
     );
   }
-  const end = async (name: string): Promise<void> => {
+  const endColleague = (name: string): Promise<void> => {
     const below = askedBy(mesh, { home, thread }, name);
-    // The name of an ordinary tool may look like that of a colleague.
-    if (!(await below.store.summary(below.thread))) return;
-    await (how === "stop"
-      ? stopAsked(below, turn!.id)
-      : withWorkBelow(below, deleteAsked(below), how));
+    // A colleague that is deleted already has begun its next generation.
+    const own = { upTo: title === undefined ? Math.max(0, deletedAt - 1) : deletedAt };
+    const input = how === "stop" ? { asked: turn!.id } : own;
+    const end = async (): Promise<void> => {
+      // The name of an ordinary tool may look like that of a colleague.
+      if (!(await below.store.summary(below.thread))) return;
+      await (how === "stop" ? stopAsked(below, turn!.id) : deleteColleague(below, own));
+    };
+    return orRequest(end(), mesh, ASSISTANT_PREFIX + name, {
+      thread: below.thread,
+      command: how,
+      input,
+    });
   };
+  const endWork = (work: Omit<RemoteWork, "key">): Promise<void> => {
+    const ending = endRemoteWork(mesh, thread, work, how);
+    const { task, taskAgent, assistant, conversation } = work;
+    if (task && taskAgent) return orRequest(ending, mesh, taskAgent, task);
+    if (!assistant || !conversation) return ending;
+    const below = sourceOfJob(mesh, thread, { assistant, conversation });
+    const command = how === "stop" ? "closeJob" : how;
+    return orRequest(ending, mesh, ASSISTANT_PREFIX + assistant, {
+      thread: below.thread,
+      command,
+      input: null,
+    });
+  };
+  const tasks = turn ? openTasks(mesh, { home, thread, state, turn }) : [];
   return [
-    ...jobs.flatMap(remoteWorkOf).map((one) => endRemoteWork(mesh, thread, one, how)),
-    ...Array.from(new Set(names), end),
-    ...(turn ? [cancelOpenTasks(mesh, { home, thread, state, turn })] : []),
+    ...[...jobs.flatMap(remoteWorkOf), ...tasks].map(endWork),
+    ...Array.from(new Set(names), endColleague),
   ];
 }
 

@@ -6,6 +6,8 @@ export interface AskingAssistant {
   readonly speakers?: readonly string[] | undefined;
   readonly conversation: string;
   readonly turn: string;
+  /** Tells the uses of the calling conversation's id apart: the position of its last deletion, if it has had one. */
+  readonly generation?: number | undefined;
   /** The calling assistant's budgets in the model layer, which are also charged for the answer. */
   readonly budgets?: readonly SharedBudget[] | undefined;
   /** Present if the message is a job, for which the sender does not wait: how long `chain` may become for further jobs. */

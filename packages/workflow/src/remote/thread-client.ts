@@ -82,12 +82,12 @@ export class ThreadClient {
     const bounds = this.#throughOutages(boundsOf(options));
     const id = options.id === undefined ? newId() : idOf(verb, options.id);
     const run = verb === "invoke" ? id : undefined;
-    const told = { ...message, ...(watcher && { watcher }), ...(durability && { durability }) };
+    const fixed = { ...message, ...(watcher && { watcher }), ...(durability && { durability }) };
     const tie = this.#tieToParent(thread, run, options);
     if (tie) await tie.stored;
     for (;;) {
       const whole = {
-        ...told,
+        ...fixed,
         waitMs: waitMs(thread, bounds),
         ...heldLimits(),
         ...callerOf(thread),

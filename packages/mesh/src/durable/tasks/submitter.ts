@@ -25,7 +25,16 @@ import { brokerTime } from "../../transport/jetstream/broker-time.ts";
 import type { StoredMessage } from "../../transport/jetstream/stored-message.ts";
 import { laneTenant, largeLane } from "../../transport/stores/task-lane.ts";
 import { newId } from "../../runtime/runtime.ts";
-import { INPUT, RECHECK, RETRY, START, UNATTENDED, finalState, readResult } from "./message.ts";
+import {
+  INPUT,
+  ON_BEHALF_OF,
+  RECHECK,
+  RETRY,
+  START,
+  UNATTENDED,
+  finalState,
+  readResult,
+} from "./message.ts";
 import { envelopeBytes } from "../../runtime/stored-envelope.ts";
 import { OWN_LANE, TaskPlacement } from "./placement.ts";
 import type { TaskServices } from "./services.ts";
@@ -217,6 +226,7 @@ export class TaskSubmitter implements HandleOwner {
       headers[RETRY] = JSON.stringify(options.retry);
     }
     if (options.unattended) headers[UNATTENDED] = "1";
+    if (options.onBehalfOf?.length) headers[ON_BEHALF_OF] = options.onBehalfOf.join();
     if (print !== undefined) headers[INPUT] = print;
     const start = key === undefined ? undefined : startOf(options);
     if (start !== undefined) headers[START] = start;

@@ -7,6 +7,11 @@ import {
   type Grant,
   type Protection,
 } from "@plexus/core";
+import {
+  onCancelRequest,
+  requestCancel,
+  type CancelHandler,
+} from "../../runtime/halts/cancel-requests.ts";
 import { sessionOf } from "../../session-of.ts";
 import { inDomain } from "../../transport/connection/permissions.ts";
 import { exampleOf, trySubjects } from "../../transport/diagnosis/permission-probe.ts";
@@ -91,6 +96,16 @@ export class PartnerRights {
   /** Keeps prompts out of the log of model calls from now on, as the use of a forgettable contract does. */
   noteForgettable(): void {
     sessionOf(this.#mesh).usesForgettable = true;
+  }
+
+  /** Asks the hosts of an agent that this role does not reach to end work which they do on its behalf. */
+  requestCancel(agent: string, work: unknown): Promise<void> {
+    return requestCancel(this.#runtime, agent, work);
+  }
+
+  /** Takes such requests for an entity that this process hosts. */
+  onCancelRequest(entity: string, handler: CancelHandler): Disposable | undefined {
+    return onCancelRequest(this.#runtime, entity, handler);
   }
 
   get #runtime() {

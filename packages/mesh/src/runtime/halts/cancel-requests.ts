@@ -1,0 +1,59 @@
+// Agent A has given work to B, and B has passed some of it on to C. If B has no host, A has to end that work itself, but its role has no
+// right on C. So A sends a signed request to the hosts of C, which end the work only if B has marked it as done on behalf of A.
+import { KINDS, MeshError, Verifier, allowedUntil, type Envelope } from "@plexus/core";
+import { askAt } from "../control-request.ts";
+import { sendAnswer } from "../reply.ts";
+import type { Runtime } from "../runtime.ts";
+import { visitFrame } from "../visit-frame.ts";
+
+const ANSWER_MS = 5_000;
+
+/**
+ * Ends the work that a request names, or rejects to leave the request to another host.
+ * @param senderHosts tells whether the sender's role hosts an agent or an entity
+ */
+export type CancelHandler = (
+  work: unknown,
+  senderHosts: (agent: string) => boolean,
+) => Promise<void>;
+
+/** Every role may publish on a control subject of one token, and every host may subscribe to it. */
+const subjectOf = ({ subjects }: Runtime, agent: string) => subjects.control(`cancel~${agent}`);
+
+/** Asks the hosts of an agent to end work. The answer does not reveal whether it exists. Rejects with `NO_AGENT` or `TIMEOUT`. */
+export async function requestCancel(runtime: Runtime, agent: string, work: unknown): Promise<void> {
+  if (runtime.trust === undefined)
+    throw new MeshError("UNAUTHORIZED", `This process needs an identity to end work of ${agent}.`);
+  const [subject, text] = [subjectOf(runtime, agent), JSON.stringify(work)];
+  const proof = runtime.trust.sign(subject, Buffer.from(text));
+  await askAt(runtime, { subject }, "cancel", ANSWER_MS, { text, proof });
+}
+
+/** Takes the requests of {@link requestCancel}, if this process has an identity with which to verify them. */
+export function onCancelRequest(
+  runtime: Runtime,
+  agent: string,
+  handler: CancelHandler,
+): Disposable | undefined {
+  const { trust, link, log, client } = runtime;
+  if (trust === undefined) return undefined;
+  const subject = subjectOf(runtime, agent);
+  const take = async (request: Envelope, reply: string | undefined): Promise<void> => {
+    const [{ id, name }, { directory }, now] = [request, trust, Date.now()];
+    const { text, proof } = request.value as { text: string; proof: Uint8Array };
+    const sender = new Verifier(directory).verify(subject, Buffer.from(text), proof, now);
+    if (Math.abs(now - sender.signedAt) > directory.skewMs)
+      throw new MeshError("UNTRUSTED", "The request is too old.");
+    await handler(
+      JSON.parse(text),
+      (one) => allowedUntil(directory, sender.role, `agent:${one}`, "serve") === Infinity,
+    );
+    log.info({ agent, principal: sender.name }, "an indirect caller has asked to end its work");
+    sendAnswer(runtime, client, 0, { id, name, reply, kind: KINDS.response, value: null });
+  };
+  const skip = (err: unknown) => log.debug({ err, agent }, "a request to end work is not taken");
+  const subscription = link.subscribe(subject, (data, _subject, reply) =>
+    visitFrame(runtime, data, (request) => void take(request, reply).catch(skip)),
+  );
+  return { [Symbol.dispose]: () => subscription.unsubscribe() };
+}
