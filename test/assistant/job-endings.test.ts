@@ -11,7 +11,7 @@ import {
 import { agent, assistantContract, conversationThread } from "@plexus/core";
 import { openModels, tool, type RunContext } from "@plexus/llm";
 import { startModelServer } from "@plexus/testing";
-import { beforeEach, describe, expect, it, vi } from "vitest";
+import { beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { z } from "zod";
 import { Source } from "../../packages/assistant/src/client/source.ts";
 import { useAssistants } from "../support/assistants.ts";
@@ -247,6 +247,7 @@ it("gives up the deletion of a job's conversation after 30 days, with an error a
   const errors = vi.spyOn(mesh.log, "error");
   const now = Date.now;
   using clock = vi.spyOn(Date, "now");
+  onTestFinished(() => sleep(1_100)); // the timestamps of messages follow the clock back within a second
   const pass = (days: number) => clock.mockImplementation(() => now() + days * 86_400_000);
   const letters = () => mesh.tasks.deadLetters.list();
   const logged = () => errors.mock.calls.map(([, text]) => text).join();

@@ -160,11 +160,11 @@ export class Prompter {
     // Recalled facts and tool hints change each turn, so put them late to keep the prompt cache: before the user's request or its summary.
     const first = shown.findIndex(isUsers);
     const latest = asked && shown.includes(asked) ? shown.indexOf(asked) : first;
-    const noted = withNotes({ system: own, told: shown }, notes, cached ? latest : -1);
-    const { system, told } = withNotes(noted, [this.#fullBriefing], cached ? first : -1);
+    const noted = withNotes({ system: own, transcript: shown }, notes, cached ? latest : -1);
+    const { system, transcript } = withNotes(noted, [this.#fullBriefing], cached ? first : -1);
     const tools = [...this.#always, ...(offered ?? [])];
     const step = {
-      messages: acceptable(toolSearch?.asOffered(told) ?? told),
+      messages: acceptable(toolSearch?.asOffered(transcript) ?? transcript),
       ...(system === undefined ? {} : { system }),
       tools: tools.map(({ name, description, schema }) => ({ name, description, input: schema })),
     };
@@ -216,19 +216,19 @@ export function checkPromptOptions({ summary, maxTools = 20 }: PromptOptions): v
 
 /** Prepends extra texts to the user message at index `at`. If there is no such message, appends them to the system prompt. */
 function withNotes(
-  prompt: { readonly system: string | undefined; readonly told: readonly PromptMessage[] },
+  prompt: { readonly system: string | undefined; readonly transcript: readonly PromptMessage[] },
   notes: readonly (string | undefined)[],
   at: number,
 ): typeof prompt {
-  const { system, told } = prompt;
-  const [said, message] = [notes.filter(Boolean), told[at]];
+  const { system, transcript } = prompt;
+  const [said, message] = [notes.filter(Boolean), transcript[at]];
   if (said.length === 0) return prompt;
   if (message?.role !== "user") {
-    return { system: [system, ...said].filter(Boolean).join("\n\n"), told };
+    return { system: [system, ...said].filter(Boolean).join("\n\n"), transcript };
   }
   return {
     system,
-    told: told.with(at, { ...message, text: [...said, message.text].join("\n\n") }),
+    transcript: transcript.with(at, { ...message, text: [...said, message.text].join("\n\n") }),
   };
 }
 

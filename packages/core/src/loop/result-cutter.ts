@@ -114,8 +114,8 @@ function narrow(fitted: Fitted, room: number): void {
 /** True if any deployment of the group found the prompt too long, even if another failed later for a different reason. */
 function isTooLong(error: unknown): boolean {
   if (!isMeshError(error)) return false;
-  const told = (error.details ?? {}) as { kind?: unknown; others?: { kind?: unknown }[] };
-  return [told, ...(told.others ?? [])].some(({ kind }) => kind === "tooLong");
+  const failure = (error.details ?? {}) as { kind?: unknown; others?: { kind?: unknown }[] };
+  return [failure, ...(failure.others ?? [])].some(({ kind }) => kind === "tooLong");
 }
 
 /** A result's output as the text that the model reads. */

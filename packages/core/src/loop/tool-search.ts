@@ -101,7 +101,7 @@ export class ToolSearch {
     const best = (await this.#matching(request)).slice(0, MAX_SUGGESTED);
     const lines = best
       .filter((one) => !this.#offer.includes(one))
-      .map((one) => JSON.stringify(this.#told(one)));
+      .map((one) => JSON.stringify(this.#specOf(one)));
     const head = `Further tools that may fit this request. Call them with ${this.#caller.name}:`;
     return (this.#suggestions = lines.length === 0 ? "" : [head, ...lines].join("\n"));
   }
@@ -125,7 +125,7 @@ export class ToolSearch {
     return throughCaller(messages, this.#caller.name, JSON.stringify(shelved));
   }
 
-  #told({ name, description, schema }: PromptTool): object {
+  #specOf({ name, description, schema }: PromptTool): object {
     return this.#caller
       ? { name, description, input: schema }
       : { name, description: clipped(description, 300) };
@@ -146,7 +146,7 @@ export class ToolSearch {
     const found = query.trim() === "" ? this.#tools : await this.#matching(query);
     const size = Math.min(MAX_FOUND, this.#room);
     return {
-      tools: found.slice((page - 1) * size, page * size).map((tool) => this.#told(tool)),
+      tools: found.slice((page - 1) * size, page * size).map((tool) => this.#specOf(tool)),
       pages: Math.ceil(found.length / size),
       ...(found.length === 0 && { hint: "Try other words, or an empty query for all." }),
     };

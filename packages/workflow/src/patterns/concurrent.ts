@@ -70,7 +70,7 @@ export function concurrent(options: ConcurrentOptions): PatternGraph<ConcurrentC
     const { name: agent } = member;
     addMember(graph, member, {
       shown: ({ messages }) => shownTo(agent, messages, options),
-      told: (turn, id) => ({
+      toUpdate: (turn, id) => ({
         messages: working(id, agent, turn),
         answers: collect(agent, answerOf(name, turn)),
       }),

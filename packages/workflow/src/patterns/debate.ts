@@ -90,7 +90,7 @@ export function debate(options: DebateOptions): PatternGraph<DebateChannels> {
     const { name: agent } = member;
     addMember(graph, member, {
       shown: ({ messages }) => shownTo(agent, fromInside(agent, messages), options),
-      told: (turn, id) => ({
+      toUpdate: (turn, id) => ({
         messages: working(id, agent, turn),
         statements: collect(agent, answerOf(name, turn)),
       }),

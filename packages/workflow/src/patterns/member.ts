@@ -21,7 +21,7 @@ export interface Wiring {
   shown(state: ConversationOutput): readonly ChatMessage[];
   readonly handoffs?: readonly Peer[];
   /** Converts the agent's turn to an update of the pattern's channels, or to a command that also routes. */
-  told(turn: Turn, id: string): object | Command<object>;
+  toUpdate(turn: Turn, id: string): object | Command<object>;
   /** Called before each turn. Throws if the agent may not have another turn. */
   admit?(state: ConversationOutput, context: NodeContext): void;
   /** Converts the agent's failure to an update. Without this function, the run fails. */
@@ -45,7 +45,7 @@ export function addMember(graph: PatternGraph, { name, spec }: Member, wiring: W
       map: (state) => ({ messages: wiring.shown(state) }),
       merge: (output, state) => {
         const turn = turnOf(name, output, wiring.shown(state));
-        return wiring.told(turn, turn.id) as UpdateOf<ConversationChannels>; // may be a command, which is also a valid node result
+        return wiring.toUpdate(turn, turn.id) as UpdateOf<ConversationChannels>; // may be a command, which is also a valid node result
       },
     });
     return;
@@ -57,7 +57,7 @@ export function addMember(graph: PatternGraph, { name, spec }: Member, wiring: W
       const messages = wiring.shown(state);
       const input = { agent: name, messages, task: taskFor(name, state.messages), handoffs };
       const turn = readReply(await run(input, context), messages);
-      return wiring.told(turn, context.execution);
+      return wiring.toUpdate(turn, context.execution);
     },
     {
       ...common,

@@ -83,7 +83,7 @@ export function network(options: NetworkOptions): PatternGraph<NetworkChannels> 
           `no agent has answered after ${maxHandoffs} hand-offs (${pathOf(messages)}): raise maxHandoffs, or let an agent answer`,
         );
       },
-      told: (turn, id) => {
+      toUpdate: (turn, id) => {
         if (turn.handoff === undefined) {
           const update = { messages: record(id, agent, turn), active: agent };
           return new Command({ update, goto: END });

@@ -42,7 +42,7 @@ export function sequential(options: SequentialOptions): PatternGraph {
     const next = members[i + 1]?.name;
     addMember(graph, member, {
       shown: ({ messages }) => shownTo(agent, messages, options),
-      told: (turn, id) => {
+      toUpdate: (turn, id) => {
         const calls = next === undefined ? [] : [transfer(id, 0, { to: next })];
         return { messages: record(id, agent, answerOf(name, turn), calls) };
       },

@@ -81,7 +81,7 @@ export function supervisor(options: SupervisorOptions): PatternGraph {
     const { name: agent } = member;
     addMember(graph, member, {
       shown: ({ messages }) => shownTo(agent, messages, options),
-      told: (turn, id) => ({
+      toUpdate: (turn, id) => ({
         messages: record(id, agent, answerOf(name, turn), [transferBack(id, SELF)]),
       }),
       failed:

@@ -66,11 +66,11 @@ function recordedCalls(task: Task, ids: CallIds): ChatMessage[] {
     if (made.length === 0) return [];
     const own = made.map((one) => ids.own(one));
     const common = { name: task.node, scratch: task.node };
-    const told = own.map(({ result }) => ({ ...result, output: toJson(result.output) }));
+    const storable = own.map(({ result }) => ({ ...result, output: toJson(result.output) }));
     const toolCalls = own.map(({ call }) => call);
     return [
       { ...common, id: newId(), role: "assistant", text, toolCalls },
-      { ...common, id: newId(), role: "tool", results: told },
+      { ...common, id: newId(), role: "tool", results: storable },
     ];
   });
 }

@@ -9,20 +9,20 @@ export function audited<T extends RunResult<unknown>>(
   { audit, id: command }: ThreadCall,
   action: string,
   about: AuditEvent["details"],
-  tell: (told: InvokeOptions) => Promise<T>,
-): (told: InvokeOptions) => Promise<T> {
+  tell: (runOptions: InvokeOptions) => Promise<T>,
+): (runOptions: InvokeOptions) => Promise<T> {
   if (audit === undefined) return tell;
-  return async (told) => {
+  return async (runOptions) => {
     let id: string | undefined;
     const record = (outcome: string) =>
       audit({ action, outcome, details: { ...about, id, command } });
     const begun = (run: string): void => {
       id = run;
       record("ok");
-      told.begun?.(run);
+      runOptions.begun?.(run);
     };
     try {
-      const result = await tell({ ...told, begun });
+      const result = await tell({ ...runOptions, begun });
       const askedAgain = result.interrupts.some(
         (one) => one.problem !== undefined && one.id === (about?.["question"] ?? one.id),
       );

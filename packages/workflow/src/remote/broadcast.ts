@@ -93,13 +93,13 @@ export class Broadcasts {
   }
 
   /** Keeps a streaming caller's publisher registered until the promise `told` settles, because a run is using the publisher. */
-  keep({ watch }: Watcher, told: Promise<unknown>): void {
+  keep({ watch }: Watcher, answered: Promise<unknown>): void {
     const watched = this.#watched.get(watch)!;
     watched.calls++;
     const ended = (): void => {
       if (--watched.calls === 0 && watched.broadcast.muted) this.#watched.delete(watch);
     };
-    told.then(ended, ended);
+    answered.then(ended, ended);
   }
 
   /** Returns a large stream item and removes it. Null if it has expired or was already fetched. */

@@ -43,7 +43,7 @@ type Handler<K extends keyof GraphCommands> = (
   call: ThreadCall,
 ) => Promise<unknown>;
 
-type Begin = (told: InvokeOptions) => Promise<RunResult<unknown>>;
+type Begin = (runOptions: InvokeOptions) => Promise<RunResult<unknown>>;
 
 /** A call that is executing or queued. */
 interface Pending {
@@ -87,7 +87,8 @@ export class GraphOwner implements ThreadKeeper {
     const handlers: { readonly [K in keyof GraphCommands]: Handler<K> } = {
       invoke: ({ input, busy, strays, ...waits }, call) => {
         const options = { ...breakpointsIn(waits), ...(busy && { busy }), strays };
-        const begin = (told: InvokeOptions) => this.#graph.invoke(input, { ...told, ...options });
+        const begin = (runOptions: InvokeOptions) =>
+          this.#graph.invoke(input, { ...runOptions, ...options });
         return this.#follow(call, waits, admitted(call, begin), input).catch(
           async (error: unknown) => {
             if (
@@ -110,10 +111,10 @@ export class GraphOwner implements ThreadKeeper {
             call,
             "workflow.answer",
             { approved: approvalIn(value), question: interrupt },
-            (told) => {
+            (runOptions) => {
               const command = new Command({ resume: value, ...(interrupt && { interrupt }) });
               return this.#graph.invoke(command, {
-                ...told,
+                ...runOptions,
                 answerer,
                 question,
                 ...breakpointsIn(waits),
@@ -125,15 +126,15 @@ export class GraphOwner implements ThreadKeeper {
         this.#continue(
           call,
           waits,
-          audited(call, "workflow.signal", { name }, (told) =>
-            this.#graph.signal(call.thread, name, value, told),
+          audited(call, "workflow.signal", { name }, (runOptions) =>
+            this.#graph.signal(call.thread, name, value, runOptions),
           ),
         ),
       goOn: async ({ run, ...waits }, call) => {
         if (run !== undefined && (await this.#graph.getState(call.thread)).run !== run)
           throw new MeshError("NO_RUN", `Another run has followed run ${run} on its thread.`);
-        return this.#continue(call, waits, (told) =>
-          this.#graph.invoke(null, { ...told, ...breakpointsIn(waits) }).finally(() => {
+        return this.#continue(call, waits, (runOptions) =>
+          this.#graph.invoke(null, { ...runOptions, ...breakpointsIn(waits) }).finally(() => {
             const task = taskOf(call.thread);
             if (task !== undefined && !call.id.includes(task)) reviveTask(mesh, task); // skip if the task sent this command
           }),
@@ -143,8 +144,8 @@ export class GraphOwner implements ThreadKeeper {
       wait: ({ run, ...waits }, call) =>
         this.#follow(call, run ? waits : { ...waits, caller: "none" }, ({ listener, begun }) => {
           begun?.(run ?? UNKNOWN);
-          const told = { ...(run && { id: run }), ...(listener && { listener }) };
-          return this.#graph.resume(call.thread, told);
+          const runOptions = { ...(run && { id: run }), ...(listener && { listener }) };
+          return this.#graph.resume(call.thread, runOptions);
         }),
       cancel: ({ reason, run, question }, { thread, id, audit }) => {
         const waiting = run === undefined ? undefined : this.#pending.get(keyOf(thread, run));
@@ -246,8 +247,8 @@ export class GraphOwner implements ThreadKeeper {
       if (canceled || (await this.#graph.getState(thread)).status === "canceled")
         throw new MeshError("CANCELED", text);
     }
-    return this.#follow(call, waits, (told) =>
-      begin(told).finally(() => wakeTask(this.#mesh, thread)),
+    return this.#follow(call, waits, (runOptions) =>
+      begin(runOptions).finally(() => wakeTask(this.#mesh, thread)),
     );
   }
 
@@ -267,18 +268,18 @@ export class GraphOwner implements ThreadKeeper {
     const timer = setTimeout(() => late.resolve(undefined), Math.min(waits.waitMs, MAX_WAIT_MS));
     const ignore = onAbort(signal, () => late.reject(signal.reason));
     try {
-      const rested = await Promise.race([pending.result, late.promise]);
-      const asked = rested !== undefined && (rested.interrupts.length > 0 || rested.paused);
-      const asleep = rested?.until !== undefined && !asked;
-      if (asleep && waits.pauses && rested.backsOff) {
-        const pauseMs = Math.max(0, rested.until - Date.now());
-        return { status: "running", run: rested.run, interrupts: [], pauseMs };
+      const reached = await Promise.race([pending.result, late.promise]);
+      const asked = reached !== undefined && (reached.interrupts.length > 0 || reached.paused);
+      const asleep = reached?.until !== undefined && !asked;
+      if (asleep && waits.pauses && reached.backsOff) {
+        const pauseMs = Math.max(0, reached.until - Date.now());
+        return { status: "running", run: reached.run, interrupts: [], pauseMs };
       }
       if (asleep) await late.promise; // the run will wake by itself, and the caller polls again
-      if (!asleep && rested !== undefined) return this.#reply(rested);
+      if (!asleep && reached !== undefined) return this.#reply(reached);
       if (pending.run === "") this.#forget(pending);
       const receiving = isReceiving(this.#graph.plan.name, call.thread);
-      const run = rested?.run ?? pending.run;
+      const run = reached?.run ?? pending.run;
       return { status: "running", run, interrupts: [], ...(receiving && { receiving }) };
     } catch (error) {
       if (!isFailure(error)) throw error;
@@ -314,7 +315,7 @@ export class GraphOwner implements ThreadKeeper {
     if (owned.aborted) abandon.abort(owned.reason);
     this.#abandonWith(owned);
     const about = { abandon, owned, input, run: "", forget: undefined };
-    const told = {
+    const runOptions = {
       thread,
       id,
       detach: abandon.signal,
@@ -324,7 +325,7 @@ export class GraphOwner implements ThreadKeeper {
       ...(listener && { listener }),
       ...(durability && { durability }),
     };
-    const result = begin(told);
+    const result = begin(runOptions);
     const pending: Pending = Object.assign(about, { result });
     this.#pending.set(key, pending);
     const ended = (): void => {
@@ -381,7 +382,8 @@ export class GraphOwner implements ThreadKeeper {
 
 /** Applies admission control: a saturated process queues the call. Meanwhile the caller is told that it is not accepted yet. */
 function admitted({ admit }: ThreadCall, begin: Begin): Begin {
-  return (told) => admit?.(told.detach!)?.then(() => begin(told)) ?? begin(told);
+  return (runOptions) =>
+    admit?.(runOptions.detach!)?.then(() => begin(runOptions)) ?? begin(runOptions);
 }
 
 function tooLarge(thread: string, checkpoint: number): MeshError {

@@ -125,8 +125,12 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
 
   /** Cancels a thread's run and compensates it. Resolves to false if no run was in progress. */
   async cancel(thread: string, reason?: string): Promise<boolean> {
-    const told = await this.#owners.tell(thread, "cancel", reason === undefined ? {} : { reason });
-    return told as boolean;
+    const response = await this.#owners.tell(
+      thread,
+      "cancel",
+      reason === undefined ? {} : { reason },
+    );
+    return response as boolean;
   }
 
   /**
@@ -208,8 +212,8 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
    */
   async checkRuns({ within = "5s" }: { readonly within?: Duration } = {}): Promise<RunsCheck[]> {
     const checkMs = Math.min(MAX_CHECK_MS, Math.max(1, toMs(within)));
-    const told = await new HostedVersions(this.#mesh, this.name).ask({ checkMs });
-    return told.flatMap(({ check }) => check ?? []);
+    const response = await new HostedVersions(this.#mesh, this.name).ask({ checkMs });
+    return response.flatMap(({ check }) => check ?? []);
   }
 
   #give(
@@ -260,8 +264,14 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
 
   /** Fetches a large stream item. Undefined if the item is lost, as happens when the thread's owner changes. */
   async #fetch(thread: string, item: GraphCommands["item"]): Promise<StreamItem | undefined> {
-    const told = this.#owners.tell(thread, "item", item, newId(), boundsOf({ timeout: FETCH_MS }));
-    const bytes = await told.catch(() => null);
+    const response = this.#owners.tell(
+      thread,
+      "item",
+      item,
+      newId(),
+      boundsOf({ timeout: FETCH_MS }),
+    );
+    const bytes = await response.catch(() => null);
     return bytes instanceof Uint8Array ? (decodePayload(bytes) as StreamItem) : undefined;
   }
 

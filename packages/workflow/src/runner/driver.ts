@@ -47,7 +47,7 @@ export class Driver {
   #stopped: { readonly error: unknown } | undefined;
   #leaving: { readonly error: unknown } | undefined;
   readonly #rest = Promise.withResolvers<void>();
-  #rested = false;
+  #isIdle = false;
   #permit: Permit | undefined;
 
   constructor(plan: Plan, run: RunState, options: RunSetting) {
@@ -130,13 +130,13 @@ export class Driver {
 
   /** False once the run has ended, suspended or been abandoned in this process. The driver then executes nothing more. */
   get active(): boolean {
-    return !this.#rested && this.#stopped === undefined;
+    return !this.#isIdle && this.#stopped === undefined;
   }
 
   /** Applies an external event. Returns false if the event is stale. Throws `UNENCODABLE`. */
   take(event: RunEvent): boolean {
     if (this.#stopped !== undefined) throw this.#stopped.error;
-    return !this.#rested && this.#recorder.take(event);
+    return !this.#isIdle && this.#recorder.take(event);
   }
 
   /** Resolves once the run has ended or waits for something other than a timer, and all its events are stored. */
@@ -319,7 +319,7 @@ export class Driver {
     if (!this.active || (until < Infinity && !this.#recorder.sleepsUntil(until))) return;
     this.#timers.clear();
     this.#executing.clearLimits();
-    this.#rested = true;
+    this.#isIdle = true;
     this.#rest.resolve();
   }
 }

@@ -14,7 +14,7 @@ export function failure(thread: string, { error, run, step, uncompensated }: Run
   const recorded = error ?? { code: "AGENT_FAILED", message: "unknown", retryable: false };
   const { code, message, retryable, details, cause } =
     originalError(recorded) ?? fromWireError(recorded);
-  const told = new MeshError(code, message, {
+  const reported = new MeshError(code, message, {
     cause,
     retryable,
     details: {
@@ -25,8 +25,8 @@ export function failure(thread: string, { error, run, step, uncompensated }: Run
       ...(isRecord(details) ? details : {}),
     },
   });
-  failures.add(told);
-  return told;
+  failures.add(reported);
+  return reported;
 }
 
 function isRecord(value: unknown): value is Record<string, unknown> {

@@ -7,8 +7,8 @@ const thrown = new WeakMap<WireError, MeshError>();
 export function nodeError(node: string, error: unknown): MeshError {
   const { code, message, retryable, details } = toMeshError(error);
   const cause = isMeshError(error) ? (error.cause ?? error) : error;
-  const told = message.startsWith(`Node ${node}`) ? message : `Node ${node}: ${message}`;
-  return new MeshError(code, told, { cause, retryable, details });
+  const text = message.startsWith(`Node ${node}`) ? message : `Node ${node}: ${message}`;
+  return new MeshError(code, text, { cause, retryable, details });
 }
 
 /** Converts an error to its recorded form, and remembers the original for {@link originalError}. */

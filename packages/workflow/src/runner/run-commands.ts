@@ -15,11 +15,11 @@ export function assertContinuable({ run }: Driver, thread: string): void {
 
 /** Continues a run that is paused, was left by its process, or has failed. */
 export function continueRun(driver: Driver, thread: string, id: string | undefined): void {
-  const told = id === undefined ? {} : { id };
-  if (driver.take({ type: "proceed", ...told })) return;
+  const withId = id === undefined ? {} : { id };
+  if (driver.take({ type: "proceed", ...withId })) return;
   if (!isOver(driver.run)) return;
   if (canRetry(driver.run)) assertRetryable(driver.run, driver.plan);
-  if (driver.take({ type: "retry", ...told })) return;
+  if (driver.take({ type: "retry", ...withId })) return;
   throw nothing(thread);
 }
 

@@ -102,8 +102,8 @@ function withChildren(
     const was = recorded?.nodes.find(({ name }) => name === task.node)?.nested;
     const inside: Report | undefined =
       report && ((key, problem) => report(`${task.node}/${key}`, problem));
-    const told = inside ?? ((): void => undefined);
-    const own = fitted(restored(stored, was, nested, told), nested, inside === undefined, told);
+    const notify = inside ?? ((): void => undefined);
+    const own = fitted(restored(stored, was, nested, notify), nested, inside === undefined, notify);
     const child = withChildren(own, was, nested, inside);
     return { ...task, state: { ...task.state, child } as TaskState };
   });
