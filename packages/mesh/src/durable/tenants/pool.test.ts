@@ -102,8 +102,8 @@ test(
     const task = await submit();
     await move(task.id);
     await expect.poll(pool, PATIENT).toMatchObject({ working: 1 });
-    const { instance } = await (await meshes.join()).host(Till, handlers);
-    const tenant = OWN_LANE + instance;
+    const { info } = await (await meshes.join()).host(Till, handlers);
+    const tenant = OWN_LANE + info.instance;
     await moveQueued(
       services,
       (await store.queued(task.id))!,
