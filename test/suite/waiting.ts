@@ -28,8 +28,6 @@ export const WAITING = [
   "assistant/route-streams",
   "stopped-hosts",
   "e2e/leases",
-  "schedules/quiet",
-  "tenants/pool",
   "jetstream/quorum",
   "entities/entity",
   "agents/search",

@@ -5,7 +5,7 @@
 export const HOST_FEATURES = [
   "check-marks", // keeps the imported texts from the model that an export has marked as withheld or rewritten
   "dead-letters", // keeps failed commands, turns and runs as dead letters, and takes their retries
-  "heartbeats", // counts the renewal of a process's anchor record for its other records and partitions; reads anchors of leases
+  "heartbeats", // counts the renewal of a process's anchor record for its other records, and for its partition leases
   "canary-share", // follows a canary's share, also in the assignment of partitions; owners of entities do not announce it
   "postponed-commands", // recognizes the durable commands that have ended while an earlier one of their partition was postponed
   "job-cleanup", // finishes a conversation's deletion when its colleagues have a host again

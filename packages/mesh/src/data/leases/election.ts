@@ -1,5 +1,5 @@
 import { MeshError, onAbort, sleep, type Duration, isMeshError } from "@plexus/core";
-import type { HeldLease, SharedRenewal } from "./lease.ts";
+import type { HeldLease } from "./lease.ts";
 import { parseTtl } from "./expiry.ts";
 import type { Leader } from "./record.ts";
 import type { LeaseView } from "./view.ts";
@@ -23,11 +23,6 @@ export interface ElectOptions {
   readonly onRefused?: (error: MeshError) => unknown;
   /** Called if a broker limit keeps this process from being a candidate (`LIMIT_EXCEEDED`). The process keeps retrying. */
   readonly onLimit?: (error: MeshError) => unknown;
-}
-
-/** The options of an election that Plexus holds for itself. */
-export interface Candidacy extends ElectOptions {
-  readonly renewal?: SharedRenewal;
 }
 
 /** This process's candidacy in a leader election. Disposing resigns. */
@@ -82,7 +77,7 @@ export class ElectionCandidate implements Election {
     context: ElectionContext,
     view: LeaseView,
     name: string,
-    { ttl, onElected, ...rest }: Candidacy,
+    { ttl, onElected, ...listeners }: ElectOptions,
     ended: () => void,
   ) {
     if (typeof onElected !== "function") {
@@ -93,13 +88,8 @@ export class ElectionCandidate implements Election {
     this.#view = view;
     this.#ttlMs = parseTtl(ttl);
     this.#onElected = onElected;
-    const unwatch = view.watch(() => {
-      // A lease with a shared renewal makes no write whose conflict would reveal a takeover.
-      if (rest.renewal && view.holder?.token !== this.#lease?.token)
-        void this.#lease?.verify(false);
-      this.#notify();
-    });
-    this.#done = this.#campaign(rest).finally(() => {
+    const unwatch = view.watch(() => this.#notify());
+    this.#done = this.#campaign(listeners).finally(() => {
       unwatch();
       ended();
     });
@@ -132,14 +122,12 @@ export class ElectionCandidate implements Election {
   async #campaign({
     onRefused,
     onLimit,
-    renewal,
-  }: Omit<Candidacy, "ttl" | "onElected">): Promise<void> {
+  }: Pick<ElectOptions, "onRefused" | "onLimit">): Promise<void> {
     const { signal } = this.#resigning;
     let logged = "";
     while (!signal.aborted) {
       try {
         this.#lease = await this.#context.obtain(this.name, this.#ttlMs, this.#resigning);
-        if (renewal) this.#lease.share(renewal);
         logged = "";
         if (!signal.aborted) await this.#lead(this.#lease);
         else await this.#lease.release();

@@ -57,17 +57,6 @@ export interface Acquisition {
   readonly sentMs: number;
 }
 
-/**
- * Lets one write renew several leases of a process, which must have the same ttl. The oldest, the anchor, lists the others in its record.
- * Earlier releases take over a lease that is not written itself, so the work must be fenced by conditional writes.
- */
-export interface SharedRenewal {
-  /** The held leases, oldest first. They add and remove themselves. */
-  readonly leases: Set<HeldLease>;
-  /** False while this lease must be written itself. */
-  isAllowed(): boolean;
-}
-
 const RETRY_MS = 100;
 
 /** A held lease. It renews itself, and counts as lost once a renewal is overdue. */
@@ -80,11 +69,6 @@ export class HeldLease implements Lease {
   readonly #ended = new AbortController();
   #state: { kind: "held"; untilMs: number } | { kind: LeaseEnd };
   #revision: number;
-  #shared: SharedRenewal | undefined;
-  /** The anchor that the last acknowledged record names. */
-  #anchor: HeldLease | undefined;
-  /** False from the start of a write until one is acknowledged, because the stored record may name another anchor or none. */
-  #isStored = true;
   /** The broker's reason for refusing the last renewal, for the error message. */
   #hindrance = "";
   #renewing: Promise<void> = Promise.resolve();
@@ -115,12 +99,6 @@ export class HeldLease implements Lease {
     if (this.abandon()) await this.#letGo();
   }
 
-  /** Joins the leases that one write renews. */
-  share(shared: SharedRenewal): void {
-    this.#shared = shared;
-    if (this.held) shared.leases.add(this);
-  }
-
   /** Stops renewing the lease and lets it expire. Returns false if the lease had already ended. */
   abandon(): boolean {
     return this.#end("released", new MeshError("CANCELED", `Lease ${this.name} was released.`));
@@ -146,32 +124,9 @@ export class HeldLease implements Lease {
   }
 
   #renewAt(dueMs: number): void {
-    clearTimeout(this.#renewal);
     this.#renewal = after(dueMs - nowMs(), () => {
-      if (nowMs() < this.#coveredUntilMs()) this.#renewAt(this.#coveredUntilMs());
-      else void this.#renewNext();
+      this.#renewing = this.#renew();
     });
-  }
-
-  /** Until when the anchor's renewals spare this lease a write. Half of the ttl is then left for it to renew itself. */
-  #coveredUntilMs(): number {
-    const isCovered = this.#isStored && this.#anchor?.held && this.#shared?.isAllowed();
-    if (!isCovered || this.#state.kind !== "held") return -Infinity;
-    return this.#state.untilMs - this.#record.ttlMs / 2;
-  }
-
-  /** Renews the lease after any renewal that is in flight. */
-  #renewNext(): Promise<void> {
-    return (this.#renewing = this.#renewing.then(() => this.#renew()));
-  }
-
-  #dependents(): HeldLease[] {
-    return [...(this.#shared?.leases ?? [])].filter((lease) => lease.#anchor === this);
-  }
-
-  #extend(sentMs: number): void {
-    if (this.#state.kind !== "held" || !this.held) return;
-    this.#state.untilMs = Math.max(this.#state.untilMs, heldUntilMs(sentMs, this.#record.ttlMs));
   }
 
   async #renew(): Promise<void> {
@@ -180,16 +135,8 @@ export class HeldLease implements Lease {
     const { ttlMs } = this.#record;
     const sentMs = nowMs();
     let dueMs = sentMs + RETRY_MS;
-    const [oldest] = this.#shared?.isAllowed() ? this.#shared.leases : [];
-    const anchor = oldest === this ? undefined : oldest;
-    const dependents = this.#dependents();
-    this.#isStored = false;
     try {
-      const record = encodeRecord({
-        ...this.#record,
-        ...(anchor && { anchor: anchor.#key }),
-        ...(dependents.length > 0 && { renews: dependents.map(({ token }) => token) }),
-      });
+      const record = encodeRecord(this.#record);
       const timeoutMs = writeTimeoutMs(ttlMs);
       this.#revision = await this.#context.store.write(
         this.#key,
@@ -198,11 +145,7 @@ export class HeldLease implements Lease {
         timeoutMs,
       );
       if (!this.#checkTime()) return; // a lease that has been reported as expired must stay expired
-      this.#anchor = anchor;
-      this.#isStored = true;
-      this.#extend(sentMs);
-      for (const lease of dependents)
-        if (lease.#isStored && lease.#anchor === this) lease.#extend(sentMs);
+      this.#state = { kind: "held", untilMs: heldUntilMs(sentMs, ttlMs) };
       this.#hindrance = "";
       dueMs = renewalMs(sentMs, ttlMs);
     } catch (error) {
@@ -257,7 +200,6 @@ export class HeldLease implements Lease {
   #end(how: LeaseEnd, reason: MeshError): boolean {
     if (this.#state.kind !== "held") return false;
     this.#state = { kind: how };
-    this.#shared?.leases.delete(this);
     clearTimeout(this.#renewal);
     clearTimeout(this.#expiry);
     this.#context.ended(this, how);
@@ -268,9 +210,6 @@ export class HeldLease implements Lease {
   /** Frees the lease at the broker, if the stored record is still this holder's. */
   async #letGo(): Promise<void> {
     await this.#renewing; // a renewal in flight may change the revision
-    // The record is the only proof that its dependents were renewed, so it is left to expire unless they have all been written since.
-    await Promise.all(this.#dependents().map((lease) => lease.#renewNext()));
-    if (this.#dependents().length > 0) return;
     await this.#context.staleLeases.remove({
       key: this.#key,
       record: this.#record,

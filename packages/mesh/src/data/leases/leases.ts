@@ -1,5 +1,5 @@
 import { MAX_TIMER_MS, MeshError, escapeKey, onAbort, toMs } from "@plexus/core";
-import { ElectionCandidate, type Candidacy, type Election } from "./election.ts";
+import { ElectionCandidate, type ElectOptions, type Election } from "./election.ts";
 import { fastCounter, fastGauge, type Cell } from "../../base/histogram.ts";
 import {
   HeldLease,
@@ -109,7 +109,7 @@ export class Leases implements LeaseContext {
   }
 
   /** See `mesh.elect()`. */
-  elect(name: string, options: Candidacy): Election {
+  elect(name: string, options: ElectOptions): Election {
     if (this.#closed) throw closed();
     const election = new ElectionCandidate(this, this.view(name), name, options, () =>
       this.#elections.delete(election),
@@ -173,7 +173,7 @@ export class Leases implements LeaseContext {
   #view(key: string): LeaseView {
     let view = this.#views.get(key);
     if (view === undefined) {
-      view = new LeaseView(this.store, key, (other) => this.#view(other));
+      view = new LeaseView(this.store, key);
       this.#views.set(key, view);
       if (this.#views.size > MAX_VIEWS) this.#forget(view);
     }

@@ -12,10 +12,6 @@ export interface LeaseRecord {
   readonly ttlMs: number;
   /** The sequence of the write that acquired the lease. Absent in that write itself, where it is not yet known. */
   readonly token?: number;
-  /** The key of another lease of the holder, whose renewals may count for this one. */
-  readonly anchor?: string;
-  /** The tokens of the leases for which this renewal counts. A token stays in the list for as long as its lease relies on it. */
-  readonly renews?: readonly number[];
   /** Set if the lease backs a lock. */
   readonly lock?: LockRecord;
 }
@@ -50,11 +46,6 @@ const UNREADABLE: LeaseRecord = {
   ttlMs: DEFAULT_TTL_MS,
 };
 
-/** True if the write of an anchor's record has renewed the other lease too. */
-export function isRenewedBy({ token }: LeaseRecord, anchor: LeaseRecord | undefined): boolean {
-  return token !== undefined && anchor?.renews?.includes(token) === true;
-}
-
 export function encodeRecord(record: LeaseRecord): Uint8Array {
   return Buffer.from(JSON.stringify(record));
 }
@@ -64,14 +55,12 @@ export function decodeRecord(value: Uint8Array): LeaseRecord | undefined {
   if (value.length === 0) return undefined;
   try {
     const record = JSON.parse(Buffer.from(value).toString("utf8")) as LeaseRecord;
-    const { holder, name, nonce, ttlMs, token, anchor, renews, lock } = record;
+    const { holder, name, nonce, ttlMs, token, lock } = record;
     const valid =
       [holder, name, nonce].every((text) => typeof text === "string") &&
       typeof ttlMs === "number" &&
       isTtl(ttlMs) &&
       (token === undefined || Number.isSafeInteger(token)) &&
-      (anchor === undefined || (typeof anchor === "string" && /^[^\s.*>]+$/.test(anchor))) &&
-      (renews === undefined || Array.isArray(renews)) &&
       (lock === undefined || (typeof lock.name === "string" && typeof lock.intent === "string"));
     return valid ? record : UNREADABLE;
   } catch {

@@ -2,11 +2,10 @@ import { sleep } from "@plexus/core";
 import type { MeshError } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
 import { freeFromMs, isAbandoned } from "./expiry.ts";
-import { decodeRecord, isRenewedBy, type Leader, type LeaseRecord } from "./record.ts";
+import { decodeRecord, type Leader, type LeaseRecord } from "./record.ts";
 import type { LeaseStore } from "../../transport/stores/lease-store.ts";
 
 const RETRY_MS = 100;
-const ANCHOR_READS = 6; // reads in one ttl of an anchor that this process does not watch, and may have no right to
 const INTEREST_MS = 250; // time for a new subscription to reach every broker of a cluster
 
 /**
@@ -18,24 +17,20 @@ export class LeaseView {
   /** The error of the last attempt to read the lease, or undefined if that attempt succeeded. */
   failure: unknown;
   readonly #store: LeaseStore;
-  readonly #viewOf: (key: string) => LeaseView;
   readonly #listeners = new Set<() => void>();
   /** Set if the broker denies this process the subscription to the lease's changes. */
   #refusal: MeshError | undefined;
   #revision: number | undefined;
   #record: LeaseRecord | undefined;
   #seenMs = 0;
-  /** When the last successful read of the record's anchor was sent. */
-  #anchorReadMs = -Infinity;
   /** When the lease's record was stored, by the broker's clock. Infinity unless the record was read directly from the bucket. */
   #storedAt = Infinity;
   #unfollow: (() => void) | undefined;
   #expiry: NodeJS.Timeout | undefined;
 
   /** @param key the lease's key in the bucket, which is escaped for names that users choose */
-  constructor(store: LeaseStore, key: string, viewOf: (key: string) => LeaseView) {
+  constructor(store: LeaseStore, key: string) {
     this.#store = store;
-    this.#viewOf = viewOf;
     this.key = key;
   }
 
@@ -64,17 +59,7 @@ export class LeaseView {
   freeInMs(): number {
     if (this.#revision === undefined) return Infinity;
     if (this.#record === undefined) return 0;
-    const freeMs = this.#freeFromMs(this.#record);
-    // The write that takes a lease does not conflict with a missed renewal of its anchor, so a read must show that there was none.
-    const isProven = this.#record.anchor === undefined || this.#anchorReadMs >= freeMs;
-    return Math.max(isProven ? 0 : 1, freeMs - nowMs());
-  }
-
-  #freeFromMs(record: LeaseRecord): number {
-    const anchor = record.anchor === undefined ? undefined : this.#viewOf(record.anchor);
-    if (anchor && isRenewedBy(record, anchor.#record))
-      this.#seenMs = Math.max(this.#seenMs, anchor.#seenMs);
-    return freeFromMs(this.#seenMs, record.ttlMs);
+    return Math.max(0, freeFromMs(this.#seenMs, this.#record.ttlMs) - nowMs());
   }
 
   /**
@@ -141,12 +126,7 @@ export class LeaseView {
   /** Treats the lease as free if it has long expired by both the local and the broker's clock. For callers that cannot wait a ttl. */
   async checkAge(): Promise<void> {
     const [record, storedAt] = [this.#record, this.#storedAt];
-    if (
-      !record ||
-      record.anchor ||
-      this.freeInMs() === 0 ||
-      !isAbandoned(storedAt, record.ttlMs, Date.now())
-    )
+    if (!record || this.freeInMs() === 0 || !isAbandoned(storedAt, record.ttlMs, Date.now()))
       return;
     const now = await this.#store.time().catch(() => storedAt);
     if (this.#record !== record || !isAbandoned(storedAt, record.ttlMs, now)) return;
@@ -179,20 +159,11 @@ export class LeaseView {
 
   #awaitExpiry(): void {
     clearTimeout(this.#expiry);
-    const record = this.#record;
-    if (!this.watched || record === undefined) return;
-    const anchor = record.anchor === undefined ? undefined : this.#viewOf(record.anchor);
-    const readInMs = anchor && !anchor.watched ? record.ttlMs / ANCHOR_READS : Infinity;
-    const look = async (): Promise<void> => {
-      if (anchor && (!anchor.watched || nowMs() >= this.#freeFromMs(record))) {
-        const sentMs = nowMs();
-        if (await anchor.#tryToRefresh()) this.#anchorReadMs = sentMs;
-        else await sleep(RETRY_MS);
-      }
+    if (!this.watched || this.#record === undefined) return;
+    this.#expiry = setTimeout(() => {
       if (this.freeInMs() > 0) this.#awaitExpiry(); // timers may be a fraction of a ms early
       else this.#notify();
-    };
-    this.#expiry = setTimeout(() => void look(), Math.min(this.freeInMs(), readInMs));
+    }, this.freeInMs());
   }
 
   #notify(): void {

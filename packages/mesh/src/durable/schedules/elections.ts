@@ -1,9 +1,5 @@
 import { SCHEDULES_OF, type MeshError } from "@plexus/core";
 import type { Election } from "../../data/leases/election.ts";
-import type { HeldLease } from "../../data/leases/lease.ts";
-import { nowMs } from "../../base/clock.ts";
-import type { InstanceInfo } from "../../runtime/directory.ts";
-import { readsHeartbeats } from "../../runtime/membership/record.ts";
 import { runInScope } from "../../runtime/handler-context.ts";
 import type { Runtime } from "../../runtime/runtime.ts";
 import type { Session } from "../../session.ts";
@@ -25,36 +21,18 @@ export class ScheduleElections {
   /** The agent name of each instance that this process hosts. */
   readonly #hosted = new Map<string, string>();
   readonly #serving = new Set<object>();
-  readonly #leases = new Set<HeldLease>();
-  /** The instances of earlier releases. Their processes take a lease that is not written for a sign that nobody fires the schedules. */
-  readonly #earlier = new Set<string>();
-  /** When a user last changed a schedule of each agent. */
-  readonly #changedMs = new Map<string, number>();
 
   constructor(session: Session, lead: Lead) {
     this.#session = session;
     this.#runtime = session.requireOpen();
     this.#lead = lead;
     this.#runtime.halts.watch(() => void this.#review());
-    for (const { info } of session.directory.peers()) this.#noteRelease(info);
-    session.directory.watch(({ type, instance: info }) => {
-      const { instance, agent } = info;
-      if (type === "left") this.#earlier.delete(instance);
-      else this.#noteRelease(info);
+    session.directory.watch(({ type, instance: { instance, agent } }) => {
       if (!instance.startsWith(`${session.client}-`)) return;
       if (type === "left") this.#hosted.delete(instance);
       else this.#hosted.set(instance, agent);
       void this.#review();
     });
-  }
-
-  #noteRelease(info: InstanceInfo): void {
-    if (info.obeysPauses && !readsHeartbeats(info)) this.#earlier.add(info.instance);
-  }
-
-  /** Writes an agent's lease for a while, because the author of a change may be of an earlier release, and waits for such a write. */
-  changed(agent: string): void {
-    this.#changedMs.set(agent, nowMs());
   }
 
   /** True if this process has joined the election for an agent's schedules. */
@@ -103,11 +81,6 @@ export class ScheduleElections {
       onElected: ({ signal }) => this.#lead(agent, signal),
       onRefused: refused,
       onLimit: refused,
-      renewal: {
-        leases: this.#leases,
-        isAllowed: () =>
-          this.#earlier.size === 0 && nowMs() > (this.#changedMs.get(agent) ?? -Infinity) + TERM_MS,
-      },
     });
     election.watch((leader) => leader && obstacles.release(election));
     return election;

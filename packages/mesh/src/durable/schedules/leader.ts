@@ -54,18 +54,11 @@ export class ScheduleLeader {
     });
   }
 
-  /**
-   * Fires schedules until the term ends or the schedules cannot be read. Then rejects, so that another process can lead.
-   * @param changed called when a schedule is written that this leader is not firing
-   */
-  async lead(changed: () => void): Promise<void> {
+  /** Fires schedules until the term ends or the schedules cannot be read. Then rejects, so that another process can lead. */
+  async lead(): Promise<void> {
     const { log, metrics } = this.#runtime;
     const pattern = `${this.#agent}.*`;
-    const news = this.#store.follow(pattern, (stored) => {
-      if (!this.#taken.has(stored.key) && stored.revision !== this.#known.get(stored.key)?.revision)
-        changed();
-      this.#learn(stored);
-    });
+    const news = this.#store.follow(pattern, (stored) => this.#learn(stored));
     const ticks = setInterval(() => this.#tick(), TICK_MS);
     /** The bucket's newest revision before the last complete read. While that stays the newest, no notification can have been lost. */
     let readUpTo: number | undefined;

@@ -12,7 +12,6 @@ import {
   zoneMisreading,
 } from "@plexus/core";
 import { nowMs } from "../../base/clock.ts";
-import { decodeRecord, isRenewedBy } from "../../data/leases/record.ts";
 import { operatorName } from "../../runtime/halts/requests.ts";
 import { capabilitiesOf } from "../../runtime/membership/described.ts";
 import { problemOf } from "../../base/json-schema-problem.ts";
@@ -67,7 +66,7 @@ export class Schedules {
       this.#work,
       agent,
       term,
-    ).lead(() => this.#elections.changed(agent));
+    ).lead();
   }
 
   preview(times: ScheduleTimes, from: number): number[] {
@@ -261,23 +260,16 @@ export class Schedules {
 
   async #isAttended(agent: string): Promise<boolean> {
     const { store } = this.#session.leases;
-    const look = async (): Promise<boolean> => {
-      const [lease, now] = await Promise.all([
-        store.read(escapeKey(SCHEDULES_OF + agent)),
-        store.time(),
-      ]);
-      const record = lease && decodeRecord(lease.value);
-      if (!lease || !record) return false;
-      if (now - lease.storedAt < 2 * TERM_MS) return true;
-      const anchor = record.anchor === undefined ? undefined : await store.read(record.anchor);
-      if (!anchor || !isRenewedBy(record, decodeRecord(anchor.value))) return false;
-      return now - anchor.storedAt < 2 * TERM_MS;
-    };
     // Reads of the lease store have a short timeout, and must be retried.
-    return retryUntilDecided(this.#session.requireOpen(), look, {
-      untilMs: nowMs() + PATIENCE_MS,
-      closed: () => this.#session.ended.aborted,
-    });
+    const [lease, now] = await retryUntilDecided(
+      this.#session.requireOpen(),
+      () => Promise.all([store.read(escapeKey(SCHEDULES_OF + agent)), store.time()]),
+      {
+        untilMs: nowMs() + PATIENCE_MS,
+        closed: () => this.#session.ended.aborted,
+      },
+    );
+    return lease !== undefined && !lease.removed && now - lease.storedAt < 2 * TERM_MS;
   }
 
   async #standing(record: ScheduleRecord): Promise<Schedule> {
