@@ -5,6 +5,7 @@ import type { AddressInfo } from "node:net";
 import { createOpenAICompatible } from "@ai-sdk/openai-compatible";
 import { getRequestListener } from "@hono/node-server";
 import { assistant, chatHandler } from "@plexus/assistant";
+import { sleep } from "@plexus/core";
 import { convertToModelMessages, generateId, streamText, tool, type UIMessage } from "ai";
 import { build } from "esbuild";
 import type { Browser } from "playwright-core";
@@ -187,6 +188,31 @@ describe.skipIf(noBrowser)("assistant-ui", { timeout: 300_000 }, () => {
     await caughtUp;
 
     expect(await lines()).toEqual(["Pay 500", "So much?"]);
+  });
+
+  it("keeps both answers if a regeneration overtakes followChat's request to resume", async () => {
+    const route = await assistantRoute();
+    const [asked, posted] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+    const slow: Route = async (request) => {
+      const isEdited = rig.provider.calls.length === 2;
+      if (isEdited && request.method === "POST") {
+        posted.resolve();
+        await sleep(1_000); // a page that takes itself for idle would load the old answer now
+      }
+      const response = await route(request);
+      if (isEdited && request.url.endsWith("/stream")) {
+        asked.resolve();
+        await posted.promise;
+      }
+      return response;
+    };
+    const { lines, type, click, edit, step } = await open(slow, "/guide");
+    await step(() => type("Pay 500"), "Pay 500", "So much?");
+    await step(() => edit(0, "Pay 50"), "Pay 50", "So little?");
+    await asked.promise;
+    await step(() => click("assistant", 0, "Again"), "Pay 50", "Are you sure?");
+    await click("assistant", 0, "Previous");
+    await expect.poll(lines, WAIT).toEqual(["Pay 50", "So little?"]);
   });
 
   it("runs a browser tool on an unchanged page, and shows an error for its edit", async () => {

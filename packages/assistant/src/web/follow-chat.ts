@@ -279,11 +279,11 @@ class Follower<Message extends ShownMessage> {
       return false;
     }
     if (this.#stops.isStopped) return false;
-    const before = chat.messages;
+    const [before, refusal] = [chat.messages, this.#refusal];
     // While a call waits for the page, a request to resume could overlap with the one that sends its output.
     if (chat.error || !waitsForPage(before)) await this.#resume();
     if (this.#refusal && chat.messages === before) showError(chat, this.#refusal);
-    this.#refusal = undefined;
+    if (this.#refusal === refusal) this.#refusal = undefined;
     const asks = chat.messages.flatMap(partsOf).some(({ state }) => state === "approval-requested");
     if (asks && lacksApprovals(chat)) showError(chat, new Error(NO_APPROVALS));
     return true;
@@ -301,8 +301,9 @@ class Follower<Message extends ShownMessage> {
     this.#isResuming = true;
     await chat.resumeStream().finally(() => (this.#isResuming = false));
     if (isTransient(chat.error)) throw chat.error!;
-    // With nothing to resume, a `Chat` forgets its error, also that of a message which was sent meanwhile.
-    if (chat.messages.at(-1)?.id !== before.at(-1)?.id && !chat.error) this.#doubtLastMessages();
+    // A `Chat` that resumes forgets its error, also that of a message which was sent meanwhile.
+    const hasChanged = chat.messages.at(-1)?.id !== before.at(-1)?.id;
+    if (hasChanged && !chat.error && !isReading(chat)) this.#doubtLastMessages();
     // An older `ai` may have copied the parts of the last message into the resumed one.
     this.#isBehind ||= !replacesOnResume(chat) && chat.messages !== before && !chat.error;
     // Pause before retrying: the page's `ai` version rejected a chunk, and each replay of this turn may contain that chunk again.

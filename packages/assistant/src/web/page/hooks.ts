@@ -11,6 +11,7 @@ interface Status {
 interface Transport {
   readonly resumeStreamIsReplay?: boolean | undefined;
   sendMessages(request: { readonly messages: readonly ShownMessage[] }): unknown;
+  reconnectToStream(request: object): Promise<unknown>;
 }
 
 interface Members {
@@ -56,7 +57,23 @@ export function observe(chat: Members, observer: ChatObserver, signal: AbortSign
     });
   }
 
-  wrapTransport(chat, observer, signal);
+  let posts = 0;
+  // A chat that finds nothing to resume becomes ready, even if it has posted a request meanwhile. That change is skipped.
+  let skipsReady = false;
+  wrapTransport(chat, signal, (transport) => ({
+    sendMessages(request) {
+      posts++;
+      return transport.sendMessages({ ...request, messages: observer.posting(request.messages) });
+    },
+    async reconnectToStream(request) {
+      const before = posts;
+      const stream = await transport.reconnectToStream(request);
+      skipsReady = !stream && posts !== before;
+      // A chat that has aborted the request may not change its status at all.
+      if (skipsReady) setTimeout(() => (skipsReady = false));
+      return stream;
+    },
+  }));
   wrap("stop", (stop) => async () => {
     observer.stopped();
     await stop?.();
@@ -79,6 +96,10 @@ export function observe(chat: Members, observer: ChatObserver, signal: AbortSign
   });
   let stops = chat.stopGeneration;
   wrap("setStatus", (setStatus) => (next) => {
+    if (skipsReady && next.status === "ready") {
+      skipsReady = false;
+      return;
+    }
     const wasReading = isReading(chat);
     // The page may have taken `stop` from the chat before it was wrapped.
     if (wasReading && chat.stopGeneration !== stops) observer.stopped();
@@ -91,14 +112,17 @@ export function observe(chat: Members, observer: ChatObserver, signal: AbortSign
 }
 
 /** Gives the chat a proxy of its transport. The transport itself stays as it is, because several chats may share it. */
-function wrapTransport(chat: Members, observer: ChatObserver, signal: AbortSignal): void {
+function wrapTransport(
+  chat: Members,
+  signal: AbortSignal,
+  wrapped: (original: Transport) => Transport,
+): void {
   const { transport } = chat;
   if (!transport) return;
-  const send: Transport["sendMessages"] = (request) =>
-    transport.sendMessages({ ...request, messages: observer.posting(request.messages) });
+  const wrappers = wrapped(transport);
   const proxy = (chat.transport = new Proxy(transport, {
     get(_, key): unknown {
-      const member: unknown = key === "sendMessages" ? send : Reflect.get(transport, key);
+      const member: unknown = Reflect.get(Object.hasOwn(wrappers, key) ? wrappers : transport, key);
       return typeof member === "function" ? member.bind(transport) : member;
     },
   }));
