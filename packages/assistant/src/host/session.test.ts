@@ -1,6 +1,6 @@
 import { tool } from "@plexus/llm";
 import { scriptedModel } from "@plexus/testing";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { z } from "zod";
 import { MemoryTurns } from "../../../../test/support/memory-turns.ts";
 import { outlineOf } from "../../../../test/support/turn-scenarios.ts";
@@ -103,7 +103,7 @@ it.each([
   const at = (here: string) => void (here === place && reached.resolve(chat.crash()));
   const isPaused = () => chat.entries("note").some(({ effect }) => effect?.startsWith("pause."));
   const check = async () => {
-    if (place === "check") await expect.poll(isPaused, { timeout: 20_000 }).toBe(true);
+    if (place === "check") await vi.waitUntil(isPaused, { timeout: 20_000 });
     at("check");
     return true;
   };

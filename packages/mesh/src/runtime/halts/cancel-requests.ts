@@ -1,6 +1,7 @@
 // Agent A has given work to B, and B has passed some of it on to C. If B has no host, A has to end that work itself, but its role has no
 // right on C. So A sends a signed request to the hosts of C, which end the work only if B has marked it as done on behalf of A.
 import { KINDS, MeshError, Verifier, allowedUntil, type Envelope } from "@plexus/core";
+import { subscribeWithRetry } from "../../transport/connection/retrying-subscription.ts";
 import { askAt } from "../control-request.ts";
 import { sendAnswer } from "../reply.ts";
 import type { Runtime } from "../runtime.ts";
@@ -52,7 +53,7 @@ export function onCancelRequest(
     sendAnswer(runtime, client, 0, { id, name, reply, kind: KINDS.response, value: null });
   };
   const skip = (err: unknown) => log.debug({ err, agent }, "a request to end work is not taken");
-  const subscription = link.subscribe(subject, (data, _subject, reply) =>
+  const subscription = subscribeWithRetry(link, subject, (data, _subject, reply) =>
     visitFrame(runtime, data, (request) => void take(request, reply).catch(skip)),
   );
   return { [Symbol.dispose]: () => subscription.unsubscribe() };
