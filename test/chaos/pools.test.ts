@@ -11,14 +11,8 @@ import { POOLS, asNode, asTasks, scheduleOf, tryPools } from "./replay/pools.ts"
 
 const meshes = useMeshes();
 const SLOW = 900_000;
-const schedules = (length: number) =>
-  Array.from({ length }, (_, seed) => scheduleOf(seed)).filter((one) => !mayLookSequential(one));
-
-/** Until it has recorded two calls, a bundled pool that begins its items with plain I/O looks exactly like sequential code. */
-function mayLookSequential({ pool, mark, delaysBefore, asks }: ReturnType<typeof scheduleOf>) {
-  const isUnmarked = mark === "nothing" || mark === "prompt";
-  return pool === "bundled p-map" && isUnmarked && (delaysBefore || asks !== "never");
-}
+const schedules = (length: number) => Array.from({ length }, (_, seed) => scheduleOf(seed));
+const NO_IO = { delaysBefore: false, delaysAfter: false };
 
 /** Hand-written workers that state no input, and wait for something before their effect, look exactly like independent loops. */
 function needsStrictReplay({ pool, mark, delaysBefore, asks }: ReturnType<typeof scheduleOf>) {
@@ -28,7 +22,7 @@ function needsStrictReplay({ pool, mark, delaysBefore, asks }: ReturnType<typeof
 test(
   "no item of a pool in a node gets the result, the key or the answer of another",
   async () => {
-    const all = schedules(sized(72, 2_000)).filter((one) => !needsStrictReplay(one));
+    const all = schedules(sized(96, 2_000)).filter((one) => !needsStrictReplay(one));
     const tally = await tryPools(all, asNode);
     expect(tally.wrong).toEqual([]);
     expect(Math.min(tally.kills, tally.answers, tally.stopped)).toBeGreaterThan(0);
@@ -40,7 +34,7 @@ test(
   "a strict replay also stops the workers that look like independent loops",
   async () => {
     vi.stubEnv("PLEXUS_STRICT_REPLAY", "1");
-    const tally = await tryPools(schedules(sized(360, 2_000)).filter(needsStrictReplay), asNode);
+    const tally = await tryPools(schedules(sized(480, 2_000)).filter(needsStrictReplay), asNode);
     vi.unstubAllEnvs();
     expect(tally.wrong).toEqual([]);
     expect(tally.stopped).toBeGreaterThan(0);
@@ -51,10 +45,62 @@ test(
 test(
   "no item of a pool in a task gets the result or the key of another",
   async () => {
-    const all = schedules(sized(24, 240)).filter((one) => !needsStrictReplay(one));
+    const all = schedules(sized(32, 320)).filter((one) => !needsStrictReplay(one));
     const tally = await tryPools(all, await asTasks(await meshes.join()));
     expect(tally.wrong).toEqual([]);
     expect(tally.kills).toBeGreaterThan(0);
+  },
+  SLOW,
+);
+
+test(
+  "a pool without plain I/O swaps nothing when one of its items asks or fails",
+  async () => {
+    const unmarked = schedules(sized(256, 4_000)).filter(({ mark }) => mark === "nothing");
+    const tally = await tryPools(
+      unmarked.map((one) => ({ ...one, ...NO_IO })),
+      asNode,
+    );
+    expect(tally.wrong).toEqual([]);
+    expect(tally.answers).toBeGreaterThan(0);
+  },
+  SLOW,
+);
+
+test.for([
+  ["has no plain I/O", NO_IO],
+  ["has one worker", { size: 1 }],
+] as const)("a pool that %s needs no input", { timeout: SLOW }, async ([, change]) => {
+  const unmarked = schedules(sized(128, 1_000)).filter(({ mark }) => mark === "nothing");
+  const all = unmarked.map((one) => ({ ...one, ...change, asks: "never" as const }));
+  expect(await tryPools(all, asNode)).toMatchObject({ wrong: [], stopped: 0 });
+});
+
+test(
+  "a cache that makes the I/O of items come and go swaps nothing that has an input, a name or a prompt",
+  async () => {
+    const marked = schedules(sized(32, 1_000)).filter(({ mark }) => mark !== "nothing");
+    const tally = await tryPools(
+      marked.map((one) => ({ ...one, hits: "random" })),
+      asNode,
+    );
+    expect(tally.wrong).toEqual([]);
+  },
+  SLOW,
+);
+
+test(
+  "a library's pool without inputs stops before a swap if its retry finds a warm cache",
+  async () => {
+    const all = schedules(sized(192, 3_000)).filter(
+      ({ mark, pool }) => mark === "nothing" && pool !== "workers",
+    );
+    const tally = await tryPools(
+      all.map((one) => ({ ...one, hits: "replays" })),
+      asNode,
+    );
+    expect(tally.wrong).toEqual([]);
+    expect(tally.stopped).toBeGreaterThan(0);
   },
   SLOW,
 );
@@ -75,6 +121,22 @@ async function retried(work: (context: TaskContext) => Promise<string[]>): Promi
   });
   return await (await mesh.submit(Atlas, "draw", undefined, { retry: { first: 1 } })).result();
 }
+
+test("a branch that outlives its failed attempt starts no effect beside the retry", async () => {
+  const retrying = Promise.withResolvers<void>();
+  const ranIn: number[] = [];
+  let leftOver: Promise<unknown> | undefined;
+  await retried(async (context) => {
+    const draw = () => context.effect("sheet", () => ranIn.push(context.attempt), { input: 1 });
+    leftOver ??= retrying.promise.then(draw).catch((error: unknown) => error);
+    if (context.attempt === 1) return [];
+    retrying.resolve();
+    await leftOver;
+    return [String(await draw())];
+  });
+  expect(await leftOver).toMatchObject({ code: "CANCELED" });
+  expect(ranIn).toEqual([2]);
+});
 
 test("independent loops under p-map keep their own records", async () => {
   const drawn = await retried((context) =>

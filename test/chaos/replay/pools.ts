@@ -1,4 +1,3 @@
-import { readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { agent, toMeshError } from "@plexus/core";
 import { openModels, tool, type Models } from "@plexus/llm";
@@ -16,6 +15,7 @@ import pLimit from "p-limit";
 import pMap from "p-map";
 import PQueue from "p-queue";
 import { z } from "zod";
+import { BUNDLED } from "./bundled-pools.ts";
 import { draws } from "./programs.ts";
 import { dying, mortal } from "./trials.ts";
 
@@ -26,10 +26,6 @@ type Pool = (
 ) => Promise<unknown>;
 type Context = Pick<TaskContext, "effect"> & Partial<Pick<NodeContext, "interrupt">>;
 
-/** A copy of p-map whose stack frames name no library. */
-const source = readFileSync(new URL(import.meta.resolve("p-map")), "base64");
-const bundled = (await import(`data:text/javascript;base64,${source}`)) as { default: typeof pMap };
-
 export const POOLS = {
   "p-map": (items, concurrency, work) => pMap(items, work, { concurrency }),
   "p-limit": (items, size, work) => pLimit(size).map(items, work),
@@ -37,7 +33,7 @@ export const POOLS = {
     new PQueue({ concurrency }).addAll(items.map((item) => () => work(item))),
   "nested p-map": (items, concurrency, work) =>
     Promise.all([pMap(items, work, { concurrency }), sleep(0)]),
-  "bundled p-map": (items, concurrency, work) => bundled.default(items, work, { concurrency }),
+  "bundled p-map": (items, concurrency, work) => BUNDLED.pMap(items, work, { concurrency }),
   workers(items, length, work) {
     const left = [...items];
     const worker = async () => {
@@ -45,20 +41,23 @@ export const POOLS = {
     };
     return Promise.all(Array.from({ length }, worker));
   },
+  "bundled p-limit": (items, size, work) => BUNDLED.pLimit(size).map(items, work),
+  "bundled p-queue": (items, concurrency, work) =>
+    new BUNDLED.PQueue({ concurrency }).addAll(items.map((item) => () => work(item))),
 } satisfies Record<string, Pool>;
 
 const MARKS = ["input", "name", "prompt", "nothing"] as const;
 const MAX_ROUNDS = 500;
 const AT_ONCE = 48;
 
-/** Any 24 seeds in a row combine each pool with each way to tell its items apart. */
+/** Any 32 seeds in a row combine each pool with each way to tell its items apart. */
 export function scheduleOf(seed: number) {
   const draw = draws(seed);
   const delays = draw(6);
   return {
     seed,
-    pool: (Object.keys(POOLS) as (keyof typeof POOLS)[])[seed % 6]!,
-    mark: MARKS[Math.floor(seed / 6) % 4]!,
+    pool: (Object.keys(POOLS) as (keyof typeof POOLS)[])[seed % 8]!,
+    mark: MARKS[Math.floor(seed / 8) % 4]!,
     items: Array.from({ length: 4 + draw(4) }, (_, i) => `parcel ${i}`),
     size: 2 + draw(2),
     delaysBefore: delays !== 0,
@@ -67,6 +66,10 @@ export function scheduleOf(seed: number) {
     asks: (["never", "never", "before", "after"] as const)[draw(4)]!,
     failures: 1 + draw(2),
     kills: draw(2) === 0,
+    /** Which delays await nothing, as a hit in a cache does. */
+    hits: "none" as "none" | "random" | "first" | "replays",
+    /** Each execution has another system prompt. */
+    rewords: false,
   };
 }
 type Schedule = ReturnType<typeof scheduleOf>;
@@ -92,6 +95,9 @@ class Shipment {
       this.schedule;
     const fails = ++this.#executions <= failures;
     const failing = fails && items[this.#draw(items.length + 2)];
+    const { hits } = this.schedule;
+    const allHit = hits === (this.#executions === 1 ? "first" : "replays");
+    const isMiss = () => (hits === "random" ? this.#draw(2) === 0 : !allHit);
     const ask = (item: string): void => {
       if (!context.interrupt || items.indexOf(item) % 3 !== 0) return;
       this.#check(
@@ -100,11 +106,11 @@ class Shipment {
       );
     };
     await POOLS[pool](items, size, async (item) => {
-      if (delaysBefore) await sleep(this.#draw(30));
+      if (delaysBefore && isMiss()) await sleep(this.#draw(30));
       if (asks === "before") ask(item);
       for (const step of steps) {
         this.#check(`${step} ${item}`, await this.#step(context, step, item));
-        if (delaysAfter) await sleep(this.#draw(30));
+        if (delaysAfter && isMiss()) await sleep(this.#draw(30));
       }
       if (asks === "after") ask(item);
       if (item === failing) throw new Error("The scanner is offline.");
@@ -128,7 +134,9 @@ class Shipment {
     const tools = [
       tool("act", { description: "Acts", input: z.object({}), run: (_, { key }) => run(key) }),
     ];
-    return (await this.#llm.run("clerk", { prompt: work, tools }, { effects: context })).text;
+    const system = this.schedule.rewords ? crypto.randomUUID() : "Ship parcels.";
+    return (await this.#llm.run("clerk", { system, prompt: work, tools }, { effects: context }))
+      .text;
   }
 
   #check(own: string, got: unknown, what = ""): void {
@@ -195,7 +203,8 @@ export async function asTasks(mesh: Mesh): Promise<Runner> {
 export async function tryPools(schedules: Schedule[], run: Runner) {
   await using server = await startModelServer();
   server.always(({ messages }) => {
-    const [prompt, result] = [messages[0]!.text, messages[2]?.text];
+    const said = messages.filter(({ role }) => role !== "system");
+    const [prompt, result] = [said[0]!.text, said[2]?.text];
     if (result === undefined) return { kind: "reply", toolCalls: [{ name: "act", input: {} }] };
     return { kind: "reply", text: result === prompt ? prompt : `${prompt} with ${result}` };
   });

@@ -1,4 +1,5 @@
 import type { Call } from "./calls.ts";
+import type { Batch } from "./item-starts.ts";
 import type { Lead } from "./leads.ts";
 import type { Round } from "./records.ts";
 
@@ -26,6 +27,9 @@ export interface Active {
   /** Resolves when the call may use its record, unless the replay has been stopped by then. */
   cleared?: Promise<unknown> | undefined;
   ambiguous?: true;
+  batch?: Batch;
+  /** The call begins a new round of its loop ahead of a recorded round of another loop. */
+  jumps?: true;
   began?: true;
   endedMs?: number;
   gapMs?: number;

@@ -1,3 +1,5 @@
+import { isLinkedWorker } from "./linked-frames.ts";
+
 /** How many stack frames to capture: enough to reach from an effect's call to the `Promise.all` around it. */
 const MAX_FRAMES = 64;
 
@@ -7,6 +9,11 @@ const WHOLE = ".$";
 /** Awaits a handler, and so marks the end of its async stack traces. */
 export async function outermostBranch<T>(handler: Promise<T>): Promise<T> {
   return await handler;
+}
+
+/** Calls a handler, and so marks the end of its stack traces until its first `await`. */
+export function handlerStart<T>(handler: () => T): T {
+  return handler();
 }
 
 /** Runs an effect's function, and so marks the stack traces of the code that this function awaits. */
@@ -39,8 +46,10 @@ export function currentTrace(): Trace {
   }
 }
 
+const ENDS = new Set<string | null>([outermostBranch.name, handlerStart.name]);
+
 function traceOf(frames: NodeJS.CallSite[]): Trace {
-  const end = frames.findIndex((frame) => frame.getFunctionName() === outermostBranch.name);
+  const end = frames.findIndex((frame) => ENDS.has(frame.getFunctionName()));
   const own = end < 0 ? frames : frames.slice(0, end);
   const indexes = own.flatMap((frame) => frame.getPromiseIndex() ?? []).join(".");
   const inner = own.findIndex(
@@ -67,7 +76,7 @@ function roleOfLibrary(frames: NodeJS.CallSite[], isAwaited: boolean): Trace["li
 function isInLibrary(frame: NodeJS.CallSite): boolean {
   const path = frame.getFileName()?.split(/[/\\]/) ?? [];
   const at = path.lastIndexOf("node_modules");
-  return at >= 0 && !/^@?plexus$/.test(path[at + 1]!);
+  return at < 0 ? isLinkedWorker(frame) : !/^@?plexus$/.test(path[at + 1]!);
 }
 
 /** Returns a branch's `Promise.all` indexes, such as `2.0`, without the `.$` suffix that marks the list as complete. */

@@ -1,5 +1,5 @@
 import { AsyncLocalStorage } from "node:async_hooks";
-import { currentTrace, effectBody, outermostBranch, type Trace } from "./branch.ts";
+import { currentTrace, effectBody, handlerStart, outermostBranch, type Trace } from "./branch.ts";
 import type { Lead } from "./leads.ts";
 import { afterMicrotasks } from "./microtasks.ts";
 import type { Progress } from "./progress.ts";
@@ -37,6 +37,9 @@ export interface Call {
   /** The call is `loose`, and the handler awaits it neither directly nor through `Promise.all`, as in a pool library. */
   readonly detached: boolean;
   readonly library: Trace["library"];
+  /** A library runs the call's code, or the handler does not await it. It is known only for a call that is `loose` or traced. */
+  readonly inPool: boolean;
+  readonly isStartedByLibrary: boolean;
   /** The call is `loose` and branches run in parallel, so its order relative to their calls may differ in a replay. */
   readonly stray: boolean;
   readonly woken: string | undefined;
@@ -74,7 +77,7 @@ let starting = 0;
 export function startReplayed<T>(handler: () => T): T {
   starting++;
   try {
-    const result = branchStates.run({}, handler);
+    const result = branchStates.run({}, () => handlerStart(handler));
     return result instanceof Promise ? (outermostBranch(result) as T) : result;
   } finally {
     starting--;
@@ -108,8 +111,11 @@ export class Calls {
     this.progress = progress;
   }
 
-  /** Registers a call of an effect or wait. Its position is known one microtask later, once all synchronous calls have been made. */
-  add(): Call {
+  /**
+   * Registers a call of an effect or wait. Its position is known one microtask later, once all synchronous calls have been made.
+   * @param traced reads the stack trace even if the call follows no I/O, which only a replay needs
+   */
+  add(traced = false): Call {
     const line = branchStates.getStore();
     const { parent, last: before } = line?.calls === this ? line : {};
     const joins = before !== undefined && this.#burst?.at(-1) === before;
@@ -119,6 +125,7 @@ export class Calls {
     const loose = joins ? before.loose : echoes || this.#isLoose(parent, before);
     const trace: Trace = joins ? before : loose && starting === 0 ? currentTrace() : {};
     const { branch, detached = false, library } = trace;
+    const seen = traced && !loose ? currentTrace() : trace;
     if ((joins && before.open) || branch !== undefined) this.parallel = true;
     const stray = joins ? before.stray : loose && this.parallel;
     if (stray) this.unsteady = true;
@@ -137,6 +144,8 @@ export class Calls {
       loose,
       detached,
       library,
+      inPool: seen.detached === true || seen.library !== undefined,
+      isStartedByLibrary: seen.library === "calls",
       stray,
       woken,
       cause,
@@ -201,6 +210,11 @@ export function predecessorOf(call: Call): Call | undefined {
     else if (before === undefined || before.identified || before.id !== undefined) return before;
     else at = before;
   }
+}
+
+/** Whether a call follows an answered wait with no `await` between them, so that the wait identifies it. */
+export function followsAnswer({ after, woken }: Place): boolean {
+  return woken === JOINED && after?.startsWith(ANSWERED) === true;
 }
 
 /** Returns the position by which a replay identifies a call. The previous call of its branch must already have its id. */

@@ -59,6 +59,11 @@ export class DeliveryOrder {
     this.#records = records;
   }
 
+  /** True once a recorded call has failed to come, so that later results no longer have their recorded order. */
+  get hasGivenUp(): boolean {
+    return !this.#patient;
+  }
+
   /** Queues an effect's result in its recorded delivery order (`rank`). Results without a recorded order come first. */
   enter(call: Call, origin: EffectOrigin): Turn {
     const slots = this.#slots;

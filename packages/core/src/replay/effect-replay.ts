@@ -6,6 +6,7 @@ import { Calls, placeOf, predecessorOf, type Call } from "./calls.ts";
 import { DeliveryOrder, type Turn } from "./delivery-order.ts";
 import { checkEffectOptions, type EffectOptions } from "./effect-input.ts";
 import { EffectNames } from "./effect-names.ts";
+import { batchOrigin } from "./item-starts.ts";
 import type { Lead } from "./leads.ts";
 import { Matching, adviceFor } from "./matching.ts";
 import { afterMicrotasks } from "./microtasks.ts";
@@ -59,6 +60,11 @@ const MAX_WARNINGS = 100;
 export class EffectReplay {
   /** Set when the execution cannot be replayed. The execution must fail with this error, even if the handler catches it. */
   broken: MeshError | undefined;
+  /**
+   * Set it when the handler has thrown. Parallel loops then get its error instead of another round. They may be the workers of a pool,
+   * which would take the items of the worker that has stopped.
+   */
+  stopLoops: (() => Error) | undefined;
   readonly calls: Calls;
   readonly #store: EffectStore;
   readonly #counted = new EffectNames();
@@ -76,6 +82,7 @@ export class EffectReplay {
   #records!: Records;
   #order!: DeliveryOrder;
   #rank = 0;
+  #isReplay = false;
   #pools!: Pools;
   #matching!: Matching;
 
@@ -106,6 +113,7 @@ export class EffectReplay {
       },
       stop: (error) => (this.broken ??= error),
     });
+    this.#isReplay = !records.isEmpty;
     this.#rank = this.#records.nextRank;
     if (this.#records.hasReservations) this.calls.unsteady = true;
   }
@@ -124,6 +132,8 @@ export class EffectReplay {
     const { call } = active;
     try {
       const entry = await (call.identified = this.#identify(active));
+      const isOutOfOrder = this.#order.hasGivenUp && active.use > 0 && !active.input;
+      if (this.stopLoops && !call.parent && (active.round || isOutOfOrder)) throw this.stopLoops();
       const result = entry?.result;
       const value = await (result === undefined
         ? this.#execute(active, run, carryOut)
@@ -182,7 +192,7 @@ export class EffectReplay {
   #begin(name: string, options: EffectOptions): Active {
     const stated = checkEffectOptions(name, options);
     const digest = stated ?? options.prompt?.exact;
-    const call = this.calls.add();
+    const call = this.calls.add(this.#isReplay && !stated && !options.unique);
     const { parent } = call;
     const lead = this.leadOf(call);
     call.open = true;
@@ -219,7 +229,12 @@ export class EffectReplay {
     if (predecessor !== undefined && predecessor.id === undefined) await predecessor.identified;
     if (this.broken) throw this.broken;
     const entry = await this.#matching.find(active, placeOf(call));
-    if (!active.input && (active.ambiguous || (active.repeats && call.loose))) this.#warn(active);
+    const mayMove =
+      active.ambiguous ||
+      active.jumps ||
+      (active.repeats && call.loose) ||
+      this.#pools.isContested(active);
+    if (mayMove && !active.input) this.#warn(active);
     active.round = entry?.origin?.round ?? active.round;
     // Let calls with a deterministic order take their effect ids first, because no stored record reserves those ids for them.
     if (entry === undefined && call.stray && this.#records.nextRank > 0)
@@ -243,7 +258,7 @@ export class EffectReplay {
     if (warned.has(name) || warned.size >= MAX_WARNINGS) return;
     warned.add(name);
     this.#store.warn(
-      `Parallel branches repeat the effect ${quote(name)} after plain I/O. If they take their items from one pool, a replay cannot tell which item a record belongs to. ${adviceFor(name)}`,
+      `Parallel branches repeat the effect ${quote(name)} after plain I/O or a failure. If they take their items from one pool, a replay cannot tell which item a record belongs to. ${adviceFor(name)}`,
     );
   }
 
@@ -314,7 +329,9 @@ export class EffectReplay {
   }
 
   #reserve(active: Active): Promise<unknown> {
-    active.reserved ??= this.#store.write(RESERVATION + active.call.id!, this.#originOf(active));
+    const write = () => this.#store.write(RESERVATION + active.call.id!, this.#originOf(active));
+    const awaitsBatch = active.call.inPool && active.batch?.isOpen; // the record states whether the call was alone
+    active.reserved ??= awaitsBatch ? new Promise<void>(afterMicrotasks).then(write) : write();
     return active.reserved;
   }
 
@@ -334,6 +351,9 @@ export class EffectReplay {
       input,
       timeless,
       round,
+      ...batchOrigin(active.batch),
+      cause:
+        (parallel && !call.before && typeof call.cause === "string" && call.cause) || undefined,
       gapMs: active.gapMs,
       lead,
       ambiguous,

@@ -2,7 +2,8 @@ import { MeshError, quote } from "../base/errors.ts";
 import { getOrInsert } from "../base/objects.ts";
 import { hasStatedInput, type Active } from "./active-effect.ts";
 import { indexesOf } from "./branch.ts";
-import type { Calls, Place } from "./calls.ts";
+import { followsAnswer, placeOf, type Calls, type Place } from "./calls.ts";
+import { CaughtFailures } from "./caught-failures.ts";
 import type { DeliveryOrder } from "./delivery-order.ts";
 import type { Pools } from "./pools.ts";
 import { hasSameCause, nameKey, placeKey, type Entry, type Records } from "./records.ts";
@@ -36,14 +37,19 @@ export class Matching {
   readonly #prompts = new Map<string, "same" | "changed">();
   /** The prompts that have found their own record, or have begun as new work. In a pool, they take no record of another prompt. */
   readonly #settled = new Set<string>();
+  #hasSamePrompts = false;
   /** The records that a call with the same prompt has come for. */
   readonly #wanted = new Set<Entry>();
   /** For the prompt of a tool loop that has failed before: the effect that failed, and the prompts of the loops that came after it. */
   readonly #failed = new Map<string, { name: string; later: Set<string | undefined> }>();
+  /** The latest hold of a record of each name. */
+  readonly #holds = new Map<string, Promise<unknown>>();
+  readonly #failures: CaughtFailures;
   readonly #atPlace = new Map<string, Active[]>();
 
   constructor(replay: Replay) {
     this.#replay = replay;
+    this.#failures = new CaughtFailures(replay.records);
   }
 
   /** Claims the call's record, if it has one. Fails with `INVALID_CONTRACT` if a record may belong to this call or to another. */
@@ -111,6 +117,7 @@ export class Matching {
     const alike = records.ofInput(name, place, `~${timeless}`);
     const own = exact ?? (alike.length === 1 ? alike[0] : undefined);
     if (own === undefined || own.taken) return undefined;
+    this.#hasSamePrompts = true;
     if (exact) this.#wanted.add(own);
     else if (this.#isOfLaterLoop(own, active)) return undefined;
     if (calls.parallel || active.detached || own.origin!.parallel) {
@@ -134,6 +141,7 @@ export class Matching {
       !entry.taken && !this.#wanted.has(entry) && !this.#isOfLaterLoop(entry, active);
     const other = placed ?? records.named(active.name, place).find(isFree);
     const isSettled = this.#settled.has(promptOf(active)!);
+    if (other && active.call.inPool && (await this.#isOtherItem(active, other))) return undefined;
     if (other === undefined || (isSettled && !placed)) return undefined;
     const mayBePooled = active.detached || placed?.origin?.detached;
     if (placed && mayBePooled && !calls.parallel && this.#prompts.get(key) === "same") {
@@ -151,11 +159,21 @@ export class Matching {
     if ((mayHaveMoved || active.call.stray || calls.moved) && this.#prompts.get(key) !== "changed")
       await order.untilTaken(other);
     this.#replay.demandActive();
-    if (placed && isFree(placed) && !mayHaveMoved) {
+    if (placed && isFree(placed) && !mayHaveMoved && !pools.hasShifted(active, placed)) {
       if (calls.parallel) this.#prompts.set(key, "changed");
       return take(placed);
     }
     return isNewItem() ? undefined : this.#byPlace(active, place, isFree);
+  }
+
+  /** In a pool whose items do plain I/O, a prompt without a record is a new item as soon as any prompt has found its own record. */
+  async #isOtherItem(active: Active, other: Entry): Promise<boolean> {
+    const { order, pools } = this.#replay;
+    const isNew = () => this.#hasSamePrompts || this.#settled.has(promptOf(active)!);
+    if (!isNew() || !pools.hasRivals) await order.untilTaken(other);
+    await order.untilIdle();
+    this.#replay.demandActive();
+    return isNew() && pools.hasRivals;
   }
 
   async #byPlace(
@@ -171,17 +189,28 @@ export class Matching {
     if (entry && (entry.taken || !fits(entry))) entry = undefined;
     const near = entry ? undefined : records.ofOtherTiming(name, place, call.loose);
     if (pools.isUnsafe(active, entry ?? near)) this.#stop(name);
-    if (entry !== undefined) {
-      active.cleared = pools
-        .watch(active)
-        ?.then(() => pools.isContested(active) && this.#replay.stop(unknownOwner(name)));
-      return take(entry);
-    }
+    if (entry && this.#failures.isOfLaterRound(entry)) throw this.#replay.stop(skipped(name));
+    if (!entry?.result) this.#failures.runsAgain(active, place);
+    if (entry !== undefined) return this.#held(active, take(entry));
     const moved = calls.moved ? records.ofBranch(name, place) : undefined;
     const doubtful = near ?? moved ?? records.ofUse(name, place, active.use);
     const dueNow = call.loose && near !== undefined && !near.origin!.loose;
     if (doubtful && fits(doubtful)) entry = await this.#assume(active, place, doubtful, dueNow);
-    if (entry === undefined) this.#unrecorded.add(nameKey(name, place));
+    if (entry !== undefined) return this.#held(active, entry);
+    this.#unrecorded.add(nameKey(name, place));
+    active.cleared = this.#holds.get(nameKey(name, place)); // a record that is held back may turn out to be this call's
+    return undefined;
+  }
+
+  /** Keeps a call from using its record until no other worker of a pool can be the record's owner. */
+  #held(active: Active, entry: Entry): Entry {
+    const { pools } = this.#replay;
+    const { name, call, batch } = active;
+    active.cleared = pools.watch(active, entry)?.then(() => {
+      const hasLostIo = entry.origin?.resumed && batch && batch.size > 1;
+      if (hasLostIo || pools.isContested(active)) this.#replay.stop(unknownOwner(name));
+    });
+    if (active.cleared) this.#holds.set(nameKey(name, placeOf(call)), active.cleared);
     return entry;
   }
 
@@ -202,12 +231,24 @@ export class Matching {
     this.#replay.demandActive(); // if the execution was stopped, the record's own call may never have been made
     if (entry.taken) return undefined;
     if (!dueNow && this.#isContested(entry, active, place)) this.#stop(active.name);
+    if (this.#mayBeOfOtherItem(entry, active, place)) this.#stop(active.name);
     // A pool starts an item when any other has ended, which is a race whose winner does not matter.
     const isPooled = active.detached || entry.origin?.detached;
     if (!isPooled && hasOtherWinner(entry, active.call, place, calls.progress))
       throw this.#replay.stop(otherWinner(active.name));
     entry.taken = "assumed";
     return entry;
+  }
+
+  /** In a pool, a record that matches only in part may be that of an item which has started in the place of this one. */
+  #mayBeOfOtherItem({ origin }: Entry, { call, batch }: Active, place: Place): boolean {
+    const { records } = this.#replay;
+    if (!call.inPool || !origin?.parallel) return false;
+    if (origin.after === place.after) return batch?.isLater === true && !origin.branch;
+    return (
+      (followsAnswer(place) && !followsAnswer(origin)) ||
+      records.areTwins(origin.after, place.after)
+    );
   }
 
   /** Whether a record that no call has matched exactly could equally belong to another call. */
@@ -258,6 +299,11 @@ export class Matching {
 
 function unknownOwner(name: string): MeshError {
   const text = `Parallel branches use the effect name ${quote(name)}, and it is unknown which of them a recorded result belongs to. ${adviceFor(name)}`;
+  return new MeshError("INVALID_CONTRACT", text, { retryable: false });
+}
+
+function skipped(name: string): MeshError {
+  const text = `An effect that had failed has now succeeded, so the recorded result of ${quote(name)} may belong to a later round of the loop. ${adviceFor(name)}`;
   return new MeshError("INVALID_CONTRACT", text, { retryable: false });
 }
 

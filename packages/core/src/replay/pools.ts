@@ -2,8 +2,10 @@ import { getOrInsert } from "../base/objects.ts";
 import { MeshError, quote } from "../base/errors.ts";
 import { hasStatedInput, type Active } from "./active-effect.ts";
 import { indexesOf, mayBeOneBranch } from "./branch.ts";
-import type { Call, Calls } from "./calls.ts";
+import { followsAnswer, placeOf, predecessorOf, type Call, type Calls } from "./calls.ts";
 import { afterTicks, BRANCH_WAIT_MS } from "./delivery-order.ts";
+import { ItemStarts } from "./item-starts.ts";
+import { afterMicrotasks } from "./microtasks.ts";
 import { nameKey, type Entry, type Records } from "./records.ts";
 import { Rounds } from "./rounds.ts";
 
@@ -11,6 +13,9 @@ import { Rounds } from "./rounds.ts";
 interface Uses {
   readonly recorded: readonly Entry[];
   readonly rounds: Rounds | undefined;
+  readonly starts: ItemStarts;
+  /** Resolves when the first calls of the name may use their records. */
+  opened?: Promise<void>;
   /** Whether several recorded calls have followed plain I/O at one position. */
   readonly hasGaps: boolean;
   /** Whether two such calls, outside `Promise.all`, were open at the same time. */
@@ -25,6 +30,8 @@ interface Uses {
   pooled: boolean;
   /** True once parallel branches have had the same stack trace, so that its indexes do not name a branch. */
   oneTrace: boolean;
+  /** True once an item has asked a question before its call. */
+  asks: boolean;
   nextRound: number;
 }
 
@@ -65,6 +72,7 @@ export class Pools {
   readonly #inStep = new Set<number>();
   /** The name of each call that was held back without another call arriving. */
   readonly #heldInVain: string[] = [];
+  #hasIo = false;
   readonly #watchers = new Set<(arrived: Active) => void>();
 
   constructor(calls: Calls, records: Records) {
@@ -76,6 +84,7 @@ export class Pools {
   arrive(active: Active): void {
     const { call, name } = active;
     const uses = this.#usesOf(active);
+    if (!hasStatedInput(active)) uses.starts.arrive(active);
     const previous = uses.last && this.#latest(call.before, name);
     const branch = call.burst[0] === call ? indexesOf(call.branch) : undefined;
     uses.shared ||= uses.last !== undefined && (uses.last !== previous || !previous.endedMs);
@@ -98,13 +107,15 @@ export class Pools {
           ...(pooled && { pooled }),
         };
     }
-    if (branch !== undefined && uses.branches.has(branch)) active.repeats = true;
+    const isAlone = (active.batch?.size ?? 1) === 1;
+    if (branch !== undefined && isAlone && uses.branches.has(branch)) active.repeats = true;
     if (branch !== undefined) uses.branches.add(branch);
     // A call that directly follows an answered wait is not the first of its burst, but its branch has used the name too.
     else if (call.branch !== undefined && isStrict()) uses.branches.add(indexesOf(call.branch)!);
     uses.loose ||= active.repeats === true && call.loose;
     uses.pooled ||= active.repeats === true && pooled;
     uses.last = active;
+    uses.asks ||= followsAnswer(placeOf(call));
     this.#effects.set(call, active);
     if (active.unmarked) this.#joinSiblings(active, uses);
     for (const watcher of this.#watchers) watcher(active);
@@ -115,12 +126,28 @@ export class Pools {
     const { last, contested } = this.#siblingsOf(call);
     const rival = last.get(name);
     last.set(name, active);
+    if (call.library && call.branch === undefined) this.#contestIndexed(active);
     if (rival === undefined) return;
     if (rival.call.turn === call.turn) {
       this.#inStep.add(call.turn);
       uses.oneTrace ||= rival.call.burst !== call.burst;
     } else if (rival.endedMs === undefined) contested.add(name);
     else if (!hasStatedInput(active)) active.gapMs = Math.ceil(beganMs - rival.endedMs);
+  }
+
+  /** Once a pool inside `Promise.all` has rejected, its remaining workers lose the index that their siblings' calls still had. */
+  #contestIndexed({ call, name }: Active): void {
+    for (const [index, { last, contested }] of this.#branchesOf(call)) {
+      const rival = index === undefined ? undefined : last.get(name);
+      if (!rival?.call.library || rival.endedMs !== undefined) continue;
+      contested.add(name);
+      this.#siblingsOf(call).contested.add(name);
+    }
+  }
+
+  /** Whether the items of a pool have run side by side and have done plain I/O, in any execution. */
+  get hasRivals(): boolean {
+    return this.#hasIo && (this.#calls.parallel || this.#records.hasParallel);
   }
 
   /** Whether another item may have been at this call's place in an earlier execution. */
@@ -136,15 +163,36 @@ export class Pools {
     const { recorded, rounds, loose, pooled, branches } = this.#usesOf(active);
     // Once a wait or a failure has rejected `Promise.all`, the traces of its other branches have no index to show that they repeat.
     const hasLostIndex = active.detached && branches.size > 0 && isStrict();
-    if (!active.repeats && !hasLostIndex && !this.isContested(active)) return false;
+    const hasShifted = hasLostIndex || this.isContested(active) || this.hasShifted(active, entry);
+    if (!active.repeats && !hasShifted) return false;
     if (entry === undefined && recorded.every(({ taken }) => taken)) return false;
-    if (hasLostIndex || this.isContested(active)) return true;
-    if (pooled || ((loose || this.#calls.moved) && isStrict())) return true;
+    if (hasShifted) return true;
+    // A loop that had ended with an error goes on, and takes the turn of another loop's recorded round.
+    if (!entry && this.#records.ofUse(active.name, placeOf(active.call), active.use))
+      active.jumps = true;
+    if (pooled || ((loose || active.jumps || this.#calls.moved) && isStrict())) return true;
     return rounds?.next !== undefined && rounds.next !== entry;
   }
 
+  /** An item that asks or fails gives up its slot in a pool. When a replay lets it go on, the calls of later items change their places. */
+  hasShifted(active: Active, entry: Entry | undefined): boolean {
+    const { call, batch } = active;
+    if (!call.inPool || !batch?.isLater || followsAnswer(placeOf(call))) return false;
+    // A pool starts its items in the async context of its caller, whereas a branch continues after its own effects.
+    const after = predecessorOf(call);
+    const origin = after && this.#records.get(after.id!)?.origin;
+    if (after && !call.isStartedByLibrary && (!origin || origin.parallel)) return false;
+    if (entry?.origin && (entry.origin.use ?? 0) !== active.use) return true;
+    const [now = Infinity, then = -1] = [call.cause, entry?.origin?.cause].map((id) =>
+      typeof id === "string" ? this.#records.get(id)?.origin?.rank : undefined,
+    );
+    return this.#usesOf(active).asks || now < then;
+  }
+
   /** Whether two calls of this name and place, made after plain I/O, have been open at the same time. */
-  isContested({ call, name, unmarked }: Active): boolean {
+  isContested(active: Active): boolean {
+    const { call, name, unmarked } = active;
+    if (this.#usesOf(active).starts.areUnordered) return true;
     return unmarked && this.#siblingsOf(call).contested.has(name);
   }
 
@@ -152,7 +200,38 @@ export class Pools {
    * Holds back the record of a call after plain I/O, to see whether a second call of its name arrives meanwhile. Sequential code cannot make
    * that call, and a pool's other worker does. Returns undefined if there is nothing to wait for.
    */
-  watch(active: Active): Promise<void> | undefined {
+  watch(active: Active, { origin }: Entry): Promise<unknown> | undefined {
+    const afterIo = this.#watchAfterIo(active);
+    const uses = this.#usesOf(active);
+    if (!active.call.inPool && !origin?.resumed && !uses.starts.hasIo) return afterIo;
+    if (uses.starts.isOpening(active) && !afterIo) uses.opened ??= this.#watchOpening(active, uses);
+    return Promise.all([afterIo, uses.opened]).then(() => new Promise<void>(afterMicrotasks));
+  }
+
+  /** Holds back the calls that a pool has started at once, if another of its workers may have begun with plain I/O. */
+  async #watchOpening({ name }: Active, { starts }: Uses): Promise<void> {
+    await new Promise<void>(afterMicrotasks);
+    if (starts.areUnordered || !(starts.mayLackWorker || isStrict())) return;
+    if (this.#heldInVain.length >= MAX_VAIN_HOLDS) return;
+    await this.#hold(name, BRANCH_WAIT_MS, (other) => other.name === name);
+  }
+
+  /** Resolves with true when a call arrives that `isAwaited` accepts, or with false after `ms`. */
+  #hold(name: string, ms: number, isAwaited: (arrived: Active) => boolean): Promise<boolean> {
+    return new Promise((resolve) => {
+      const end = (hasArrived: boolean): void => {
+        cancel();
+        this.#watchers.delete(watcher);
+        if (!hasArrived) this.#heldInVain.push(name);
+        resolve(hasArrived);
+      };
+      const cancel = afterTicks(ms, () => end(false));
+      const watcher = (other: Active): void => void (isAwaited(other) && end(true));
+      this.#watchers.add(watcher);
+    });
+  }
+
+  #watchAfterIo(active: Active): Promise<void> | undefined {
     const { call, name } = active;
     if (!active.unmarked || this.#inStep.has(call.turn) || this.#latest(call.before)?.detached)
       return undefined;
@@ -186,23 +265,10 @@ export class Pools {
       (isAlone || (vain.includes(name) && !this.#calls.parallel))
     )
       return undefined;
-    return new Promise((resolve) => {
-      const end = (): void => {
-        cancel();
-        this.#watchers.delete(watcher);
-        resolve();
-      };
-      const cancel = afterTicks(holdMs, () => {
-        siblings.seen = "nothing";
-        vain.push(name);
-        end();
-      });
-      const watcher = (other: Active): void => {
-        if (!isAlone && !this.isContested(active) && (other.name !== name || call.branch)) return;
-        siblings.seen ??= "company";
-        end();
-      };
-      this.#watchers.add(watcher);
+    const isCompany = (other: Active): boolean =>
+      isAlone || this.isContested(active) || (other.name === name && !call.branch);
+    return this.#hold(name, holdMs, isCompany).then((hasArrived) => {
+      siblings.seen = hasArrived ? (siblings.seen ?? "company") : "nothing";
     });
   }
 
@@ -225,14 +291,13 @@ export class Pools {
     return undefined;
   }
 
-  #siblingsOf({ before, parent, branch }: Call): Siblings {
+  #branchesOf({ before, parent }: Call): Map<string | undefined, Siblings> {
     const after = this.#latest(before)?.call ?? parent;
-    const branches = getOrInsert(
-      this.#siblings,
-      after,
-      () => new Map<string | undefined, Siblings>(),
-    );
-    return getOrInsert(branches, indexesOf(branch), () => ({
+    return getOrInsert(this.#siblings, after, () => new Map<string | undefined, Siblings>());
+  }
+
+  #siblingsOf(call: Call): Siblings {
+    return getOrInsert(this.#branchesOf(call), indexesOf(call.branch), () => ({
       last: new Map(),
       contested: new Set(),
     }));
@@ -248,9 +313,11 @@ export class Pools {
       return {
         recorded,
         rounds,
+        starts: new ItemStarts(recorded, () => (this.#hasIo = true)),
         hasGaps: recorded.some(({ origin }) => origin!.gapMs),
         contested: recorded.some(({ origin }) => origin!.ambiguous && !origin!.branch),
         oneTrace: false,
+        asks: false,
         branches: new Set(),
         shared: repeats.length > 0,
         loose: repeats.some(({ loose }) => loose),

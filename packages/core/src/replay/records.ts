@@ -1,5 +1,5 @@
 import { indexesOf, mayBeOneBranch } from "./branch.ts";
-import { ANSWERED, JOINED, type Place } from "./calls.ts";
+import { JOINED, followsAnswer, type Place } from "./calls.ts";
 import { Leads, type Lead } from "./leads.ts";
 
 /** Describes a call whose branch has used the effect's name before, as other branches have. */
@@ -23,6 +23,12 @@ export interface EffectOrigin extends Place {
   readonly round?: Round | undefined;
   /** The call followed plain I/O in a branch that `Promise.all` does not join. */
   readonly detached?: true | undefined;
+  /** The call may have begun the first or a later item of a pool, after plain I/O of that item. */
+  readonly resumed?: "first" | "later" | undefined;
+  /** The id of the effect whose result triggered a parallel call that has no predecessor in its branch. */
+  readonly cause?: string | undefined;
+  /** How many calls of the name began together with this one, if they were the first at their position. */
+  readonly batch?: number | undefined;
   /** The milliseconds of plain I/O since the previous call of the same name and position ended. */
   readonly gapMs?: number | undefined;
   /** `use` numbers the calls of this effect name within the parent effect, and `nth` those at the same position. Both start at 0. */
@@ -95,6 +101,8 @@ export class Records {
   readonly nextRank: number = 0;
   /** True if an earlier execution reserved an id, because the order of its calls could change. */
   hasReservations = false;
+  /** True if branches have run in parallel in an earlier execution. */
+  readonly hasParallel: boolean = false;
   readonly leads = new Leads();
   readonly #byId = new Map<string, Entry>();
   readonly #byName = new Map<string, Entry[]>();
@@ -121,6 +129,7 @@ export class Records {
       add(this.#byInput, named + (origin.input ?? ""), entry);
       if (origin.timeless) add(this.#byInput, `${named}~${origin.timeless}`, entry);
       add(this.#byPredecessor, origin.after, entry);
+      if (origin.parallel) this.hasParallel = true;
       if (origin.parallel) this.#byPlace.set(placed + nth, entry);
       if (origin.parallel) add(this.#followers, followerKey(name, origin), entry);
       if (origin.postponed) continue;
@@ -245,11 +254,8 @@ export class Records {
 /** Whether a call has the same trigger as the recorded call. The trigger stays the same even if an answered wait shifts the call. */
 export function hasSameCause(origin: EffectOrigin, place: Place, loose: boolean): boolean {
   if (!isAlike(origin, place, loose)) return false;
-  if (origin.woken === JOINED || place.woken === JOINED) {
-    return [origin, place].every(
-      ({ woken, after }) => woken === JOINED && after?.startsWith(ANSWERED),
-    );
-  }
+  if (origin.woken === JOINED || place.woken === JOINED)
+    return [origin, place].every(followsAnswer);
   if (loose) return mayBeOneBranch(origin.branch, place.branch);
   return (origin.woken ?? origin.after ?? "") === (place.woken ?? place.after ?? "");
 }

@@ -20,12 +20,13 @@ export class Rounds {
   /** Returns undefined unless the records of one name come from such loops. */
   static of(named: readonly Entry[], records: Records): Rounds | undefined {
     const rounds = named.filter(({ origin }) => origin!.round);
-    if (!rounds.some(({ origin }) => origin!.loose)) return undefined;
+    if (!rounds.some(({ origin }) => origin!.loose && origin!.woken !== "")) return undefined;
     const beginsWithIo = named.some(
       ({ origin }) => !origin!.round && (origin!.detached || origin!.branch !== undefined),
     );
     const previous = new Set(rounds.map(({ origin }) => origin!.round!.previous));
     if (beginsWithIo || previous.size < rounds.length) return undefined;
+    if ([...previous].some((id) => !records.get(id)?.origin?.parallel)) return undefined; // a branch has only begun after that effect
     // A round with branches of its own may contain a race, whose winner would change if a result were held back.
     const later = new Set(rounds);
     for (const { id, origin } of later) {

@@ -49,6 +49,33 @@ describe.concurrent("a replay", () => {
     expect(await result).toEqual(["c2", "b1", "a1", "a1", "a2"]);
   });
 
+  test.each(["a", "b", "c"])(
+    "stops before item %s, whose effect had failed, gets the next item's record",
+    async (failing) => {
+      const used: string[] = [];
+      const result = replayed((ctx, isFirst) =>
+        inTurn("abcd", async (item) => {
+          const check = () =>
+            isFirst && item === failing ? Promise.reject(new Error("busy")) : true;
+          if (await ctx.effect("check", check).catch(() => false))
+            used.push(item + (await book(ctx, item)));
+        }),
+      );
+      await expect(result).rejects.toThrow("a later round of the loop");
+      expect(used.filter((one) => one[0] !== one[1])).toEqual([]);
+    },
+  );
+
+  test("goes on after a loop that has only retried its effect", async () => {
+    const result = replayed(async (ctx, isFirst) => {
+      let failures = isFirst ? 2 : 0;
+      const check = () => (failures-- > 0 ? Promise.reject(new Error("busy")) : true);
+      while (!(await ctx.effect("check", check).catch(() => false)));
+      return inTurn("ab", (item) => book(ctx, item));
+    });
+    expect(await result).toEqual(["a1", "b1"]);
+  });
+
   test("uses the records from before a deploy has added the input", async () => {
     const result = replayed((ctx, isFirst) =>
       inTurn(isFirst ? "ab" : "abc", (input) => book(ctx, input, isFirst ? {} : { input })),

@@ -314,6 +314,7 @@ export class ExecutionContext implements NodeContext {
 
   /** Notes that the node's function has thrown `error`. */
   threw(error: unknown): void {
+    if (this.#given) this.#replay.stopLoops = () => new Suspension(`node ${this.node} has ended`);
     this.#suspension?.reached(error);
   }
 
@@ -343,18 +344,15 @@ export class ExecutionContext implements NodeContext {
     this.#around.tell("tokens", text);
   }
 
-  // Created lazily, because most nodes have neither effects nor waits.
   get #replay(): EffectReplay {
     return this.#answers.replay;
   }
 
+  // Created lazily, because most nodes have neither effects nor waits.
   get #answers(): Answers {
-    const task = this.#task;
-    this.#given ??= new Answers(
-      task,
-      replayOf(task, this.#around, this, () => this.#assertActive()),
-    );
-    return this.#given;
+    if (this.#given) return this.#given;
+    const replay = replayOf(this.#task, this.#around, this, () => this.#assertActive());
+    return (this.#given = new Answers(this.#task, replay));
   }
 
   /** Returns the deadline of a wait. A wait that resumes after rejecting an answer or event keeps its original deadline. */

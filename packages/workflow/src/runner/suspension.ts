@@ -1,4 +1,4 @@
-import { afterMicrotasks, type ReplayedCall } from "@plexus/core";
+import { afterMicrotasks, allowUnhandled, type ReplayedCall } from "@plexus/core";
 import type { Wait } from "../model/run.ts";
 import type { Waiting } from "./answers.ts";
 
@@ -11,25 +11,8 @@ export class Suspension extends Error {
   constructor(message: string, ofWait = false) {
     super(message);
     this.ofWait = ofWait;
-    if (!process.listeners("unhandledRejection").includes(ignoreSuspension)) {
-      process.on("unhandledRejection", ignoreSuspension);
-    }
+    allowUnhandled(this);
   }
-}
-
-/**
- * Ignores unhandled suspensions, which must not crash the process. A wait can end the node before the node has awaited another waiting
- * branch, as in `Promise.all([ask(ctx), ctx.sleep("1h")])`. Any other unhandled rejection is passed back to Node.js.
- */
-function ignoreSuspension(reason: unknown): void {
-  if (isSuspension(reason) || process.listenerCount("unhandledRejection") > 1) return;
-  process.off("unhandledRejection", ignoreSuspension);
-  void Promise.reject(reason);
-}
-
-function isSuspension(reason: unknown): boolean {
-  if (reason instanceof AggregateError) return reason.errors.some(isSuspension); // from Promise.any
-  return reason instanceof Suspension;
 }
 
 interface First {

@@ -10,7 +10,7 @@ import {
   type EventMessage,
   type NamedEventContext,
 } from "../../messaging/topics/stored-event.ts";
-import { EffectGate } from "../workers/effect-gate.ts";
+import { EffectGate, attemptFailed } from "../workers/effect-gate.ts";
 import { EffectRecords } from "../workers/effect-records.ts";
 import type { OpenEvent } from "./open-event.ts";
 
@@ -79,6 +79,12 @@ export class EventScope extends StoredEvent<EventMessage> implements NamedEventC
       (one) => gate.pass(noCheck, () => carryOut(one)),
       options,
     );
+  }
+
+  /** Call before the event is delivered again. */
+  yieldToRetry(): void {
+    if (this.#replay) this.#replay.stopLoops = attemptFailed;
+    (this.#gate ??= new EffectGate()).yieldToRetry();
   }
 
   /** In a drain, calls `handBack` as soon as that wastes no model call and no running effect. */

@@ -209,6 +209,7 @@ export class Executions {
     const { event, scope } = execution;
     this.#running.delete(execution);
     if (scope.canceled) return this.#outcomes.handBack(event); // a cancellation is not a failure of the handler
+    if (event.attempt < this.failures.maxDeliveries) scope.yieldToRetry();
     const error = scope.broken ?? toMeshError(thrown);
     if (error.code !== "HALTED") return void this.#fail(event, error, error === scope.broken);
     this.#hold(event);

@@ -74,6 +74,7 @@ export class Attempt {
       const value: unknown = isThenable(result) ? await orCanceled(scope, result) : result;
       return scope.broken ? { error: scope.broken } : accepted(served, value);
     } catch (thrown) {
+      if (!scope.canceled) scope.threw();
       if (scope.broken) return { error: scope.broken };
       const canceled = scope.canceled;
       if (canceled && !isMeshError(thrown)) return { error: canceled };

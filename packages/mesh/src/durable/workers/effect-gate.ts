@@ -1,8 +1,17 @@
 import { AsyncLocalStorage } from "node:async_hooks";
-import type { MeshError } from "@plexus/core";
+import { MeshError, allowUnhandled } from "@plexus/core";
 
 /** Inside a running task effect, holds the `EffectGate` that admitted it, so that nested effects are recognized. */
 const within = new AsyncLocalStorage<EffectGate>();
+
+const FAILED = "The attempt has failed, so it starts no more effects.";
+
+/** The error for a branch that calls an effect after its handler has thrown. */
+export function attemptFailed(): MeshError {
+  const error = new MeshError("CANCELED", FAILED);
+  allowUnhandled(error);
+  return error;
+}
 
 /** Lets an execution stop between effects. Once the gate is closed, no new effect starts, and running effects finish and are recorded. */
 export class EffectGate {
@@ -25,7 +34,10 @@ export class EffectGate {
         if (checking) await checking;
         if (this.#closed) {
           this.#changed?.();
-          await this.#closed.promise;
+          await this.#closed.promise.catch((reason: MeshError) => {
+            allowUnhandled(reason);
+            throw reason;
+          });
         }
       } finally {
         this.held--;
@@ -47,6 +59,11 @@ export class EffectGate {
       this.#closed.promise.catch(() => undefined);
     }
     this.#changed = changed;
+  }
+
+  /** Stops the branches that outlive a failed attempt, such as a pool's workers, because the retry runs their effects too. */
+  yieldToRetry(): void {
+    this.refuse(new MeshError("CANCELED", FAILED));
   }
 
   /** Rejects all waiting and future effects, because the execution has released its task. */

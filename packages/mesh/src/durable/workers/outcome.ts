@@ -162,6 +162,7 @@ export class TaskOutcome {
   async #retry(error: MeshError, envelope: Envelope, following: NextAttempt): Promise<void> {
     const { services, agent } = this.#run.owner;
     const { capability } = this.#run.address;
+    this.#run.ownership.yieldToRetry();
     if (!following.refusals) logFailure(this.#run, error, following.delayMs);
     else if (following.waitsFor !== "answer" && following.waitsFor !== "capacity")
       services.runtime.metrics.work.waiting("task", agent, following);

@@ -2,6 +2,7 @@ import { EffectReplay, type Envelope, type MeshError, type EffectOptions } from 
 import { Scope } from "../../runtime/handler-context.ts";
 import type { Logger } from "../../base/log.ts";
 import type { CancelLink } from "../tasks/cancel-links.ts";
+import { attemptFailed } from "./effect-gate.ts";
 import { EffectRecords, type Recording } from "./effect-records.ts";
 import type { HandledEvent } from "../../messaging/calls/listener-context.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
@@ -89,6 +90,11 @@ export class TaskScope extends Scope {
   /** The error that makes a replay impossible. The execution fails with this error even if the handler catches it. */
   get broken(): MeshError | undefined {
     return this.#replay?.broken ?? this.#followUps?.broken;
+  }
+
+  /** Notes that the handler has thrown. */
+  threw(): void {
+    if (this.#replay) this.#replay.stopLoops = attemptFailed;
   }
 
   /** Runs a listener's handler, so that what it publishes, submits or commands takes effect once. */

@@ -193,6 +193,11 @@ export class TaskOwnership {
     return (this.#gate ??= new EffectGate()).pass(() => this.#confirm(), work);
   }
 
+  /** Call before the next attempt is queued. */
+  yieldToRetry(): void {
+    (this.#gate ??= new EffectGate()).yieldToRetry();
+  }
+
   /** Awaits a write. A slow write suggests that heartbeats were delayed too, so ownership must be checked again. */
   async writing<T>(write: Promise<T>): Promise<T> {
     const beganMs = nowMs();

@@ -1,0 +1,41 @@
+import type { Active } from "./active-effect.ts";
+import type { Place } from "./calls.ts";
+import type { Entry, Records } from "./records.ts";
+
+/**
+ * Detects a sequential loop in which an item's effect had failed, and succeeds in the replay. The item then reaches effects that it had
+ * skipped, and their count would give it the records of the next item.
+ */
+export class CaughtFailures {
+  readonly #records: Records;
+  /** For the latest effect that runs again: the records of its name's later uses. */
+  #later: readonly Entry[] = [];
+  /** The rank of that name's first record. */
+  #firstRank = -1;
+
+  constructor(records: Records) {
+    this.#records = records;
+  }
+
+  /** Notes a call that has found no recorded result. */
+  runsAgain({ name, use }: Active, place: Place): void {
+    const isLater = ({ origin, result, taken }: Entry): boolean =>
+      !!result && !taken && !origin!.parallel && (origin!.use ?? 0) > use;
+    const named = this.#records.named(name, place);
+    if (named.at(-1)?.taken) return;
+    const later = named.filter(isLater);
+    if (later.length > 0) [this.#later, this.#firstRank] = [later, named[0]!.origin!.rank ?? -1];
+  }
+
+  /** Whether a later round of the loop has stored `entry`. The effect after a loop that only retries is not part of any round. */
+  isOfLaterRound({ id, origin }: Entry): boolean {
+    const [next, last] = [this.#later[0], this.#later.at(-1)];
+    if (!next || next.taken || !origin || origin.parallel) return false;
+    const { rank = -1, within } = origin;
+    if (within !== next.origin!.within || rank <= next.origin!.rank!) return false;
+    const before = origin.use && this.#records.named(origin.name ?? id, origin)[origin.use - 1];
+    const isInEarlierRound =
+      before && before.origin!.rank! > this.#firstRank && before.origin!.rank! < next.origin!.rank!;
+    return rank < last!.origin!.rank! || isInEarlierRound === true;
+  }
+}

@@ -1,0 +1,95 @@
+import type { Active } from "./active-effect.ts";
+import { indexesOf } from "./branch.ts";
+import { predecessorOf, type Call } from "./calls.ts";
+import { afterMicrotasks } from "./microtasks.ts";
+import type { EffectOrigin, Entry } from "./records.ts";
+
+/** The calls of one name that follow one effect within one turn of the event loop. */
+export interface Batch {
+  size: number;
+  last: Active;
+  /** An earlier batch has followed the same effect. */
+  readonly isLater: boolean;
+  isOpen: boolean;
+}
+
+/** Whether the code of a pool's item has been resumed by plain I/O of its own. Several calls in one batch have waited for the same I/O. */
+function isResumed({ size, last: { call } }: Batch): boolean {
+  return size === 1 && call.loose && call.inPool && (call.library ?? "awaits") === "awaits";
+}
+
+/** What a record has to say about its call's batch. */
+export function batchOrigin(batch: Batch | undefined): Pick<EffectOrigin, "batch" | "resumed"> {
+  if (batch === undefined) return {};
+  if (!batch.isOpen && isResumed(batch)) return { resumed: batch.isLater ? "later" : "first" };
+  return batch.size > 1 && !batch.isLater ? { batch: batch.size } : {};
+}
+
+/**
+ * The calls of one effect name with which the items of a pool begin. Their order is that of the items only if no item does plain I/O first,
+ * or if one item runs at a time. A cache makes that I/O come and go, so the evidence of all executions counts together.
+ */
+export class ItemStarts {
+  /** True once an item has done plain I/O before its call, in any execution. */
+  hasIo: boolean;
+  /** True once a pool has had two of these calls open at the same time. */
+  #overlap = false;
+  /** The number of calls that the first batch had when it was recorded. */
+  readonly #openedWith: number;
+  readonly #onIo: () => void;
+  #opening: Batch | undefined;
+  /** The latest batch that follows each effect. */
+  readonly #batches = new Map<Call | undefined, Batch>();
+  readonly #after = new Map<Call, Call | undefined>();
+
+  constructor(recorded: readonly Entry[], onIo: () => void) {
+    this.#onIo = onIo;
+    this.hasIo = recorded.some(({ origin }) => origin!.resumed === "later");
+    if (this.hasIo) onIo();
+    this.#openedWith = recorded.find(({ origin }) => !origin!.use)?.origin!.batch ?? 1;
+  }
+
+  /** Whether the items may have reached their calls in another order than they did before. */
+  get areUnordered(): boolean {
+    return this.hasIo && this.#overlap;
+  }
+
+  /** Whether the pool may have another worker that is still busy with plain I/O. */
+  get mayLackWorker(): boolean {
+    return this.hasIo || this.#opening!.size < this.#openedWith;
+  }
+
+  isOpening({ batch }: Active): boolean {
+    return batch !== undefined && batch === this.#opening;
+  }
+
+  arrive(active: Active): void {
+    const { call } = active;
+    const latest = predecessorOf(call);
+    // An item inherits the async context of the item that the pool has started just before it.
+    const after = latest?.open && this.#after.has(latest) ? this.#after.get(latest) : latest;
+    this.#after.set(call, after);
+    const before = this.#batches.get(after);
+    const rival =
+      before && indexesOf(before.last.call.branch) === indexesOf(call.branch) && before.last;
+    const overlaps = rival && rival.endedMs === undefined;
+    this.#overlap ||=
+      overlaps === true && (call.inPool || (this.hasIo && call.branch === undefined));
+    const batch = overlaps && before.isOpen ? before : this.#open(active, !!rival);
+    batch.size++;
+    batch.last = active;
+    active.batch = batch;
+    this.#batches.set(after, batch);
+  }
+
+  #open(last: Active, isLater: boolean): Batch {
+    const batch = { size: 0, last, isLater, isOpen: true };
+    this.#opening ??= batch;
+    afterMicrotasks(() => {
+      batch.isOpen = false;
+      this.hasIo ||= isLater && isResumed(batch);
+      if (this.hasIo) this.#onIo();
+    });
+    return batch;
+  }
+}

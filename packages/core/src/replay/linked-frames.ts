@@ -1,0 +1,29 @@
+import { readFileSync } from "node:fs";
+import { getOrInsert } from "../base/objects.ts";
+
+/** The statement with which p-map joins each worker's stack trace to its caller's, although nothing awaits the worker. */
+const LINK = /\.then\(\s*\(\)\s*=>\s*new Promise\(\(\)\s*=>\s*\{\s*\}\)\s*\)\s*\.then\(/g;
+/** The worker calls the mapper at most this many characters before the link. */
+const WORKER_LENGTH = 2_000;
+
+/** The positions of the links in each script that a stack trace has named. */
+const links = new Map<string, readonly number[]>();
+
+/** Whether a frame is a worker of p-map. In a bundle, only its source text tells it from a function that the handler awaits. */
+export function isLinkedWorker(frame: NodeJS.CallSite): boolean {
+  const script = frame.getFileName();
+  if (!script || frame.getFunctionName()) return false;
+  const at = frame.getPosition();
+  return getOrInsert(links, script, () => linksIn(script)).some(
+    (link) => link > at && link < at + WORKER_LENGTH,
+  );
+}
+
+function linksIn(script: string): number[] {
+  try {
+    const text = readFileSync(script.startsWith("file:") ? new URL(script) : script, "utf8");
+    return Array.from(text.matchAll(LINK), ({ index }) => index);
+  } catch {
+    return []; // the script has no file, so only the timing of its calls can reveal a pool
+  }
+}
