@@ -91,13 +91,12 @@ it("pages, filters and the inbox read a small part of 4,000 conversations, which
     console: { local: "write" },
   });
   const post = { method: "POST", headers: { "content-type": "application/json" } };
-  for (const [path, request, most] of [
+  for (const [path, request] of [
     [
       "console/api/assistants/conversations",
       { ...post, body: '{"name":"support","tenant":"small"}' },
-      1_500_000,
     ],
-    ["questions", {}, 6_000_000], // eight partitions are read at once until the gateway sees the socket close
+    ["questions", {}],
   ] as const) {
     await cheaply(async () => {
       const left = new AbortController();
@@ -113,7 +112,7 @@ it("pages, filters and the inbox read a small part of 4,000 conversations, which
       for (let seen = -1; seen < reads.getReceived(); await sleep(300)) seen = reads.getReceived();
       reads.unsubscribe();
       return [];
-    }, most);
+    }, 1_500_000);
   }
 
   const host = await indexed();

@@ -1,3 +1,4 @@
+import { setImmediate } from "node:timers/promises";
 import { decodePayload, mapConcurrently } from "@plexus/core";
 import { nextMessage } from "../../transport/jetstream/subject-source.ts";
 import { readParts } from "../../data/partitions/parted-record.ts";
@@ -33,6 +34,8 @@ export async function readUnfinished(
       else threads.add(message.thread);
     }
     size = Math.min(MAX_BATCH, size * 2);
+    // Node reads a busy socket many times before it looks at another, and would notice late that the caller has gone.
+    await setImmediate();
   }
   return threads;
 }
