@@ -1,7 +1,7 @@
 import { assistant, conversation } from "@plexus/assistant";
 import { agent, entity, memoryBudget } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
-import { END, START, StateGraph, hostGraph, remoteGraph } from "@plexus/workflow";
+import { END, START, StateGraph, graphContract, hostGraph, remoteGraph } from "@plexus/workflow";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { z } from "zod";
 import { lastOf, useAssistants } from "../support/assistants.ts";
@@ -151,6 +151,48 @@ test("a child that does not fit beside its parent waits, and is offered to other
   container.mockRestore();
 
   expect(await task.result()).toBe(text.length);
+  await allReleased();
+});
+
+test("a child that does not fit beside its parent on the only host is refused", async () => {
+  const count = { input: z.string(), output: z.number(), durable: true } as const;
+  const Nest = agent("nest", { capabilities: { outer: count, inner: count } });
+  const mesh = await meshes.join();
+  const outer = async (input: string) => (await mesh.submit(Nest, "inner", input)).result();
+  await mesh.host(Nest, { outer, inner: (input) => input.length });
+  vi.spyOn(process, "constrainedMemory").mockReturnValue(1);
+
+  const task = await mesh.submit(Nest, "outer", text);
+
+  await expect(task.result()).rejects.toThrow(/nest.inner do not fit/);
+  await allReleased();
+}, 90_000);
+
+test.each([
+  ["thread", "short"],
+  ["request", text],
+] as const)("a cancel reaches an invoke that waits for the room of its %s", async (use, note) => {
+  const mesh = await meshes.join();
+  const book = vi.fn<() => object>(() => ({}));
+  const graph = new StateGraph({ note: z.string() }, { name: "trip" })
+    .addNode("book", book)
+    .addEdge(START, "book")
+    .addEdge("book", END)
+    .compile();
+  await hostGraph(mesh, graph);
+  const remote = remoteGraph(mesh, graph);
+  const queue = `${graphContract("trip").name}.invoke 0${use === "thread" ? " " : ""}`;
+  using full = memoryBudget.reserve(use, queue, LIMIT);
+  const outcome = remote.invoke({ note }, { thread: "one" }).catch((error: unknown) => error);
+  await waiting(mesh, use).toBe(1);
+
+  expect(await remote.cancel("other")).toBe(false);
+  expect(await remote.cancel("one")).toBe(true);
+
+  expect(await outcome).toMatchObject({ code: "CANCELED" });
+  expect(book).not.toHaveBeenCalled();
+  full[Symbol.dispose]();
+  expect(await remote.invoke({ note }, { thread: "one" })).toMatchObject({ status: "completed" });
   await allReleased();
 });
 

@@ -19,6 +19,7 @@ import {
 import { breakpointsIn } from "../model/breakpoint.ts";
 import { audited } from "./audited.ts";
 import { Broadcasts } from "./broadcast.ts";
+import { DelayedRuns, admitted, keyOf, type Begin } from "./delayed-runs.ts";
 import { Command } from "../model/command.ts";
 import type { CompiledGraph } from "../graph/compiled-graph.ts";
 import type { InvokeOptions, RunResult } from "../runner/graph-options.ts";
@@ -43,8 +44,6 @@ type Handler<K extends keyof GraphCommands> = (
   call: ThreadCall,
 ) => Promise<unknown>;
 
-type Begin = (runOptions: InvokeOptions) => Promise<RunResult<unknown>>;
-
 /** A call that is executing or queued. */
 interface Pending {
   readonly result: Promise<RunResult<unknown>>;
@@ -68,6 +67,7 @@ export class GraphOwner implements ThreadKeeper {
   readonly #store: Checkpointer;
   readonly #maxBytes: number;
   readonly #pending = new ChurnMap<string, Pending>();
+  readonly #delayed = new DelayedRuns();
   readonly #partitions = new WeakSet<AbortSignal>();
   readonly #broadcasts: Broadcasts;
   readonly #unattended: UnattendedRuns;
@@ -89,7 +89,7 @@ export class GraphOwner implements ThreadKeeper {
         const options = { ...breakpointsIn(waits), ...(busy && { busy }), strays };
         const begin = (runOptions: InvokeOptions) =>
           this.#graph.invoke(input, { ...runOptions, ...options });
-        return this.#follow(call, waits, admitted(call, begin), input).catch(
+        return this.#follow(call, waits, this.#delayed.admitted(call, begin), input).catch(
           async (error: unknown) => {
             if (
               !waits.caller ||
@@ -147,14 +147,16 @@ export class GraphOwner implements ThreadKeeper {
           const runOptions = { ...(run && { id: run }), ...(listener && { listener }) };
           return this.#graph.resume(call.thread, runOptions);
         }),
-      cancel: ({ reason, run, question }, { thread, id, audit }) => {
+      cancel: (message, call) => {
+        const { run } = message;
+        const { thread, id, audit } = call;
         const waiting = run === undefined ? undefined : this.#pending.get(keyOf(thread, run));
         if (waiting?.run === "") {
           waiting.abandon.abort(new MeshError("CANCELED", "The caller gave up."));
           return Promise.resolve(true);
         }
-        return this.#graph
-          .cancel(thread, reason, { id, question, ...(run && { run }) })
+        return this.#delayed
+          .cancel(this.#graph, message, call)
           .then((canceled) => {
             if (canceled) audit?.({ action: "workflow.cancel", details: { id: run, command: id } });
             return canceled;
@@ -179,6 +181,10 @@ export class GraphOwner implements ThreadKeeper {
 
   memoryQueue(command: string): string | undefined {
     return ["invoke", "wait", "answer", "signal", "goOn"].includes(command) ? "" : undefined;
+  }
+
+  delayed(thread: string, id: string, command: string): void {
+    if (command === "invoke") this.#delayed.add(thread, id);
   }
 
   hostedBy(host: ThreadHost): void {
@@ -380,12 +386,6 @@ export class GraphOwner implements ThreadKeeper {
   }
 }
 
-/** Applies admission control: a saturated process queues the call. Meanwhile the caller is told that it is not accepted yet. */
-function admitted({ admit }: ThreadCall, begin: Begin): Begin {
-  return (runOptions) =>
-    admit?.(runOptions.detach!)?.then(() => begin(runOptions)) ?? begin(runOptions);
-}
-
 function tooLarge(thread: string, checkpoint: number): MeshError {
   const text = `The checkpoints of thread ${thread} down to ${checkpoint} do not fit into an answer. Ask for fewer, or read them with the graph itself instead of its name.`;
   return new MeshError("MESSAGE_TOO_LARGE", text);
@@ -393,7 +393,3 @@ function tooLarge(thread: string, checkpoint: number): MeshError {
 
 /** The placeholder run id for a `wait` command that names no run. */
 const UNKNOWN = "?";
-
-function keyOf(thread: string, id: string): string {
-  return `${thread}\0${id}`;
-}

@@ -15,6 +15,7 @@ import {
 import type { DrainLimits } from "../../base/drain-limits.ts";
 import type { Arrived } from "../../data/partitions/command.ts";
 import { HostedPartition, type PartitionContext } from "../../data/partitions/hosted-partition.ts";
+import { refuseUploads } from "../../data/partitions/large-request.ts";
 import { Scope, runInScope } from "../../runtime/handler-context.ts";
 import type { Outcome } from "../../data/partitions/record.ts";
 import { isMoved, moved } from "../../data/partitions/partition-log.ts";
@@ -319,9 +320,8 @@ export class ThreadPartition
   /** Stops a forgotten thread's execution, and never wakes the thread again. */
   #forget(place: string): void {
     this.#table.drop(place);
-    for (const [thread, writer] of this.#writers) {
+    for (const [thread, writer] of this.#writers)
       if (recordsSuffix(thread) === place) writer.lose(forgotten());
-    }
   }
 
   protected async begin(): Promise<void> {
@@ -354,12 +354,12 @@ export class ThreadPartition
         signal: canceled.signal,
         owned: this.phase === "ended" ? this.#finished.signal : this.gone,
         admit: (signal) => this.host.admission.enter(signal),
+        refuseUploads: (verb, reason) => refuseUploads(this, key, verb, reason),
         audit: audit && ((event) => audit.received(envelope, { ...event, target: this.entity })),
       };
       // A run's messages belong to the request that started the run, but may outlive that request.
       const scope = new Scope(envelope, Infinity, this.log);
-      scope.ended = true;
-      scope.durable = true;
+      scope.ended = scope.durable = true;
       scope.agent = this.entity;
       const traced = spans?.around(handler, scope, "run", this.host.contract, name);
       const output = await runInScope(scope, traced ?? handler, input, call);

@@ -1,4 +1,5 @@
-import { memoryBudget, settledWithin, type Envelope, type Room } from "@plexus/core";
+import { MeshError, memoryBudget, settledWithin, type Envelope, type Room } from "@plexus/core";
+import { nowMs } from "../../base/clock.ts";
 import { Reference, isReference } from "../../data/blobs/reference.ts";
 import { depthOf, memoryQueue } from "../../runtime/parts/room.ts";
 import type { Slot } from "./slot.ts";
@@ -14,10 +15,14 @@ const COPIES = 4;
 /** The number of slots bounds the memory of smaller values. */
 const MIN_BYTES = 32 * 1024;
 const LOOK_MS = 250;
+/** By this time the budget has collected the garbage, and has tried a waiting child with the least memory that it needs. */
+const CHILD_MS = 12_000;
+/** How long a task waits for an idle holder that may be its ancestor, but is not known to wait for it. */
+const DESCENDANT_MS = 300_000;
 
-/** The slots of this process's tasks that hold room. */
-const holders = new Set<Slot>();
-const hasIdleHolder = (): boolean => [...holders].some((slot) => slot.vacated);
+/** The slots of this process's tasks that hold room, each with the depth of its task. */
+const holders = new Map<Slot, number>();
+const hasIdleHolder = (): boolean => [...holders.keys()].some((slot) => slot.vacated);
 
 /** The memory that one execution of a task has reserved for its large values. */
 export class TaskRoom {
@@ -27,6 +32,8 @@ export class TaskRoom {
   #room: Room | undefined;
   #bytes = 0;
   #released = false;
+  #askedMs = 0;
+  #refusal: MeshError | undefined;
 
   constructor(slot: Slot, agent: string, task: Envelope) {
     this.#slot = slot;
@@ -43,6 +50,22 @@ export class TaskRoom {
     return this.pending && hasIdleHolder() && !memoryBudget.couldHold(this.#bytes);
   }
 
+  /** Ends the wait of a stuck task with `MESSAGE_TOO_LARGE` if the memory that it needs is held by a task that waits for it. */
+  refuseIfDeadlocked(id: string): void {
+    const waitedMs = nowMs() - this.#askedMs;
+    const idle = [...holders].filter(([slot]) => slot.vacated);
+    // A holder that still works may free enough memory, so the task then waits for the longer time.
+    const isDeadlocked = idle.some(([slot, depth]) =>
+      idle.length === holders.size && [...slot.awaited()].includes(id)
+        ? waitedMs >= CHILD_MS
+        : waitedMs >= DESCENDANT_MS && depth < depthOf(this.#task),
+    );
+    if (!isDeadlocked) return;
+    const text = `The values of ${this.#agent}.${this.#task.name} do not fit into the memory of its only host beside those of a waiting task. Raise the host's memory limit, add a host, or pass smaller values.`;
+    this.#refusal = new MeshError("MESSAGE_TOO_LARGE", text);
+    this.release();
+  }
+
   /**
    * Reserves room for a value or a reference, and returns a promise if the task must wait. Only its first value waits, because tasks that
    * held room while they waited for more would block each other.
@@ -55,6 +78,7 @@ export class TaskRoom {
       return undefined;
     }
     this.#bytes = COPIES * bytes;
+    this.#askedMs = nowMs();
     this.#room = memoryBudget.reserve("task", memoryQueue(this.#agent, this.#task), this.#bytes, {
       depth: depthOf(this.#task),
     });
@@ -82,10 +106,11 @@ export class TaskRoom {
       else await settledWithin(room.pending, LOOK_MS);
     }
     await this.#hold(room);
+    if (this.#refusal) throw this.#refusal;
   }
 
   async #hold(room: Room): Promise<void> {
     await room.pending;
-    if (!this.#released) holders.add(this.#slot);
+    if (!this.#released) holders.set(this.#slot, depthOf(this.#task));
   }
 }

@@ -167,12 +167,11 @@ export class TaskWorker implements RunOwner {
     await this.refresh();
     this.#refreshing = setInterval(() => {
       void this.refresh().catch(() => undefined);
-      for (const { room, ownership, address } of this.runs.values()) {
-        if (
-          room?.isStuck &&
-          runtime.directory.candidates(this.agent, address.capability).length > 1
-        )
+      for (const { id, room, ownership, address } of this.runs.values()) {
+        if (!room?.isStuck) continue;
+        if (runtime.directory.candidates(this.agent, address.capability).length > 1)
           ownership.handBack(new MeshError("OVERLOADED", "Another host may have room."), "stopped");
+        else room.refuseIfDeadlocked(id);
       }
     }, REFRESH_MS);
     this.#refreshing.unref();
