@@ -95,16 +95,19 @@ it("a model that thinks gets the same requests under any cap, one at a time unde
   expect(bodies.slice(0, 3).toSorted()).toEqual(bodies.slice(3).toSorted());
 });
 
-it("a model that streams all its output runs four calls at once under the default cap", async () => {
-  using project = shop(2);
-  useClaude(project);
-  rig.provider.next({ kind: "reply", text: "Hello." });
-  rig.provider.always({ kind: "stall" });
-  await using replay = startPlexus(["replay", "support", ...FROM], project.env, project.folder);
-  await expect.poll(() => rig.provider.count, { timeout: 30_000 }).toBe(1 + 4);
-  await replay.kill("SIGKILL");
-  expect(new Set(rig.provider.calls.map(({ maxTokens }) => maxTokens))).toEqual(new Set([64_000]));
-}, 60_000);
+it.each([0, 1])(
+  "only one answer exceeds the cap after %i short ones, with a warning",
+  async (short) => {
+    using project = shop(4);
+    useClaude(project);
+    if (short) rig.provider.next({ kind: "reply", text: "Hello." });
+    // Each of these answers costs $1.25, which its stream does not show.
+    answer(() => ({ text: "Done.", usage: { inputTokens: 0, outputTokens: 50_000 } }));
+    const { stdout, stderr } = await project.run(...FROM, "--json");
+    expect(JSON.parse(stdout)).toMatchObject({ stopped: "cap", spentUsd: expect.closeTo(1.25, 1) });
+    expect(stderr).toContain("may exceed the cap");
+  },
+);
 
 it("an answer that reaches the cap is abandoned, charged, and neither compared nor kept", async () => {
   using project = shop(1);

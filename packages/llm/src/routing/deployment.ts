@@ -48,7 +48,6 @@ interface LastFailure {
  */
 const CONCURRENCY = { provider: 1_024, own: 64 };
 const QUEUE = 256; // default limit on the number of calls that wait for a slot
-const THINKS_IF_ASKED = /claude-(?:3|[a-z]+-4)/;
 const SMOOTHING = 0.2; // weight of the newest latency in the moving average
 const TYPICAL = { inputTokens: 1_000, outputTokens: 300, cachedTokens: 0 }; // token usage of a typical call, for comparing prices
 
@@ -109,15 +108,6 @@ export class Deployment implements Candidate {
   /** Whether the model loses its earlier thinking when the beginning of a prompt changes. */
   get bindsThinking(): boolean {
     return bindsThinking(this.spec.model);
-  }
-
-  /** Whether the model is expected to think before it answers. Providers bill thinking, and stream little or none of it. */
-  thinks(request: ModelRequest): boolean {
-    const options = JSON.stringify([request.providerOptions, this.spec.providerOptions]);
-    if (/thinking|reasoning/i.test(options)) return true;
-    return THINKS_IF_ASKED.test(this.spec.model)
-      ? (request.reasoningEffort ?? "none") !== "none"
-      : this.#silencePolicy.mayThink(request);
   }
 
   get busy(): number {

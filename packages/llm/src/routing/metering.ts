@@ -131,7 +131,7 @@ export class UsageMeter {
     request: ModelRequest,
     call: MeteredCall,
   ): Promise<ModelReply> {
-    const attempt = await this.#begin(deployment, request, call, false);
+    const attempt = await this.#begin(deployment, request, call);
     try {
       return await attempt.end(
         await deployment.generate(attempt.request, attempt.options, call.time),
@@ -149,7 +149,7 @@ export class UsageMeter {
     request: ModelRequest,
     call: MeteredCall,
   ): AsyncGenerator<AnswerPart> {
-    const attempt = await this.#begin(deployment, request, call, true);
+    const attempt = await this.#begin(deployment, request, call);
     try {
       for await (const part of deployment.stream(attempt.request, attempt.options, call.time)) {
         if (part.type === "end") await attempt.end(part.reply);
@@ -170,7 +170,6 @@ export class UsageMeter {
     deployment: Deployment,
     request: ModelRequest,
     call: MeteredCall,
-    streams: boolean,
   ): Promise<MeteredAttempt> {
     const { signal, time } = call;
     for (;;) {
@@ -180,7 +179,7 @@ export class UsageMeter {
       try {
         if (queued && (deployment.locked || deployment.gate.pausedMs > 0))
           throw new DeploymentUnavailable();
-        const open = () => this.#open(deployment, request, call, streams);
+        const open = () => this.#open(deployment, request, call);
         return await time.withBrokerRetry(open, signal, this.#parts.onOutage);
       } catch (error) {
         deployment.leave();
@@ -194,7 +193,6 @@ export class UsageMeter {
     deployment: Deployment,
     asked: ModelRequest,
     call: MeteredCall,
-    streams: boolean,
   ): Promise<MeteredAttempt> {
     const { budgets } = this.#parts;
     const { output, pricing, id: model } = deployment;
@@ -218,8 +216,7 @@ export class UsageMeter {
         nanoUsd: pricing({ ...bound, inputTokens, outputTokens: outputFor(limit) }) ?? 0,
         tokens: bound.inputTokens + outputFor(limit),
       });
-    const isVisible = !!reserve && streams && searches === 0 && !deployment.thinks(asked);
-    const wish = { least, most, needFor, model, isVisible };
+    const wish = { least, most, needFor, model };
     const reservation = await (
       reserve
         ? reserve(budgets.limits(call.scope), wish, call.signal).finally(call.time.pause(true))
@@ -228,8 +225,7 @@ export class UsageMeter {
       if (factor === 1 || !(error instanceof BudgetExceeded)) throw error;
     });
     // Retry without prompt caching: the budget may cover the call without the surcharge for cache writes.
-    if (!reservation)
-      return this.#open(deployment, { ...asked, promptCache: false }, call, streams);
+    if (!reservation) return this.#open(deployment, { ...asked, promptCache: false }, call);
     const maxTokens = reservation.tokens ?? named ?? (output.told ? most : undefined);
     const request = maxTokens === undefined ? asked : { ...asked, maxTokens };
     const estimate = guessFrom(text, asked) + (named ?? LEAST_OUTPUT);

@@ -36,7 +36,7 @@ export class SilencePolicy {
   streams(request: ModelRequest): boolean {
     if (!this.#slow || this.#bounded || this.#refusesStreams || request.embed) return false;
     if (request.relay) return false; // the relay's caller decides whether to stream
-    return this.#acknowledges || !this.mayThink(request);
+    return this.#acknowledges || !this.#mayThink(request);
   }
 
   timeouts(
@@ -47,7 +47,7 @@ export class SilencePolicy {
   ): SilenceTimeouts {
     if (this.#bounded) return { ms: this.timeoutMs };
     const onlyWhole = refusedStream || this.#refusesStreams || request.relay !== undefined;
-    const silent = this.mayThink(request) || (onlyWhole && !streamed);
+    const silent = this.#mayThink(request) || (onlyWhole && !streamed);
     const when = streamed && this.#acknowledges ? "acknowledged" : "always";
     return {
       ms: attemptMs ?? this.timeoutMs,
@@ -69,7 +69,7 @@ export class SilencePolicy {
     this.#refusesStreams = true;
   }
 
-  mayThink({ reasoningEffort }: ModelRequest): boolean {
+  #mayThink({ reasoningEffort }: ModelRequest): boolean {
     return this.#thinks || (reasoningEffort ?? "none") !== "none";
   }
 }
