@@ -1,7 +1,7 @@
 // Text that a check or `toModelOutput` has kept from the model, in each copy of a conversation.
 import { assistant, conversation } from "@plexus/assistant";
 import { tool } from "ai";
-import { expect, it } from "vitest";
+import { expect, it, vi } from "vitest";
 import { z } from "zod";
 import { useAssistants } from "../support/assistants.ts";
 import { PATIENT, ask, obedient, orders } from "../support/jobs.ts";
@@ -116,14 +116,33 @@ it("an import asks the hosts of hand-offs that it knows by name, and withholds r
       .at(-1)!
       .match(/IDA|PIN-|withheld/g);
   };
+  const caller = await rig.meshes.join();
+  const warn = vi.spyOn(caller.log, "warn");
+  await conversation(caller, "desk", "early").import(fromPage(output));
+  expect(JSON.stringify(warn.mock.calls)).toMatch(/account are withheld.*Repeating the import/);
   expect(await readAfter("early", fromPage(output))).toEqual(["withheld"]);
   const ofTool = (name: string) =>
     JSON.parse(JSON.stringify(fromPage(output)).replace("account", name)) as unknown[];
   for (const plain of ["find_tools", "wiki_read"])
     expect(await readAfter(plain, ofTool(plain))).toEqual(["PIN-"]);
+  const call = fromPage(output)[1]!.parts[0]!;
+  const parts = ["vault", "floor"].flatMap((name) => [
+    { ...call, type: `tool-transfer_to_${name}`, toolCallId: `to-${name}`, output: "Done." },
+    { ...call, type: "tool-wiki_read", toolCallId: name },
+  ]);
+  const handedOn = [fromPage(output)[0], { id: "a", role: "assistant", parts }];
+  expect(await readAfter("namesake", handedOn)).toEqual(["withheld", "PIN-"]);
   await rig.host(assistant("vault", { tools }));
   await mesh.agents.waitFor("assistant-vault");
-  expect(await readAfter("late", fromPage(output))).toEqual(["IDA"]);
+  const early = await conversation(mesh, "desk", "early").export();
+  expect(await readAfter("late", early)).toEqual(["IDA"]);
   await expect(readAfter("bad", fromPage({}))).rejects.toThrow(/"c1": toModelOutput of account/);
   expect(await readAfter("retired", ofTool("retired"))).toEqual(["PIN-"]);
+
+  const account = tool({ inputSchema: z.object({}), execute: () => ({ iban: "DE02" }) });
+  await rig.host(assistant("teller", { tools: { account }, handoffs: [{ assistant: "vault" }] }));
+  const teller = conversation(mesh, "teller", "c");
+  await teller.import(fromPage({ iban: "DE02" }));
+  await teller.send("And?").result;
+  expect(prompts().at(-1)).toContain("DE02");
 }, 90_000);

@@ -1,8 +1,8 @@
-import { conversation, listConversations } from "@plexus/assistant";
+import { assistant, conversation, listConversations } from "@plexus/assistant";
 import { expect, it } from "vitest";
 import { until, useAssistants } from "../support/assistants.ts";
 import { start, type Build } from "./processes.ts";
-import { THIRD_RELEASE, hasRelease } from "./released-build.ts";
+import { FOURTH_RELEASE, THIRD_RELEASE, hasRelease } from "./released-build.ts";
 
 const rig = useAssistants();
 const prompt = () => rig.provider.calls.at(-1)!.messages.map(({ text }) => text);
@@ -81,6 +81,26 @@ it.runIf(hasRelease)(
       await one.send("next").result;
       expect(prompt()).toEqual(["q0", "a0", "edited", text, "next"]);
     }
+  },
+  300_000,
+);
+
+it.runIf(hasRelease)(
+  "an import withholds the results of a hand-off whose host has version 0.4.0",
+  async () => {
+    await using _ = await host(FOURTH_RELEASE, "tools-host");
+    const { mesh } = await rig.host(assistant("desk", { handoffs: [{ assistant: "support" }] }));
+    await mesh.agents.waitFor("assistant-support");
+    const part = { type: "tool-free", toolCallId: "c", state: "output-available", output: "AA" };
+    const messages = [
+      { id: "u", role: "user", parts: [{ type: "text", text: "Twice" }] },
+      { id: "a", role: "assistant", parts: [part] },
+    ];
+    const chat = conversation(mesh, "desk", "c");
+    await chat.import(messages);
+    expect(await chat.export()).toEqual(messages);
+    await chat.send("next").result;
+    expect(prompt().join()).toContain("withheld");
   },
   300_000,
 );

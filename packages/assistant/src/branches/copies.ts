@@ -23,6 +23,8 @@ import { forkOf } from "./fork.ts";
 
 /** The entries that fill an empty conversation. */
 export interface Copy {
+  /** Returned to the caller, who does not see the log of the host. */
+  readonly warning?: string | undefined;
   readonly budgetOf?: string;
   /** Yields functions that each add the entries of one write. */
   writes(log: OwnedLog): AsyncIterable<() => void> | Iterable<() => void>;
@@ -38,9 +40,16 @@ export function copyHandlers(
   mesh?: Mesh,
 ): ThreadKeeper["handlers"] {
   /** The running copies by thread. A caller resends its command if the response is slow, and the retry then joins the same work. */
-  const running = new Map<string, { readonly digest: string; readonly done: Promise<null> }>();
+  const running = new Map<
+    string,
+    { readonly digest: string; readonly done: Promise<string | null> }
+  >();
 
-  function once(call: ThreadCall, digest: string, plan: () => Copy | Promise<Copy>): Promise<null> {
+  function once(
+    call: ThreadCall,
+    digest: string,
+    plan: () => Copy | Promise<Copy>,
+  ): Promise<string | null> {
     const other = running.get(call.thread);
     if (other) return other.digest === digest ? other.done : Promise.reject(taken());
     const done = fill(conversationHost, call, digest, plan).finally(() =>
@@ -56,8 +65,10 @@ export function copyHandlers(
       const messages = JSON.parse(text) as unknown[];
       return once(call, hash("sha256", canonicalJson(messages)), async () => {
         const site = { assistant, thread: call.thread, context, log: logger, mesh };
-        const entries = await withModelOutputs(site, importedEntries(messages));
-        return { writes: (log) => inWrites(log, entries) };
+        let warning: string | undefined;
+        const onWithheld = (text: string) => void (warning = text);
+        const entries = await withModelOutputs({ ...site, onWithheld }, importedEntries(messages));
+        return { warning, writes: (log) => inWrites(log, entries) };
       });
     },
     async modelOutputs(input) {
@@ -89,7 +100,7 @@ async function fill(
   call: ThreadCall,
   digest: string,
   plan: () => Copy | Promise<Copy>,
-): Promise<null> {
+): Promise<string | null> {
   const { origin, copying } = await conversationHost.decide(call, ({ state }) => ({ ...state }));
   if (origin?.digest === digest) return null;
   const copy = await plan();
@@ -106,7 +117,7 @@ async function fill(
     await isPartial.then((is) => is && discard()).catch(() => undefined);
     throw error;
   }
-  return null;
+  return copy.warning ?? null;
 }
 
 async function write(log: OwnedLog, copy: Copy, origin: Origin): Promise<void> {

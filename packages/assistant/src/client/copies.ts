@@ -43,8 +43,14 @@ export async function importInto(
   const text = importText(messages);
   if (messages.some(hasCheckMark) && !allHostsHave(source.mesh, source.assistant, "check-marks"))
     throw needsUpgrade("An import of text that was kept from the model", source.assistant);
-  if (messages.length > 0)
-    await source.sendCommand("import", { messages: text, ...options }, { feature: "An import" });
+  if (messages.length === 0) return;
+  const input = { messages: text, ...options };
+  const warning = await source.sendCommand("import", input, { feature: "An import" });
+  if (warning)
+    source.mesh.log.warn(
+      { assistant: source.assistant, conversation: source.thread },
+      `${warning} Repeating the import restores them only in a new or deleted conversation.`,
+    );
 }
 
 /** See `Conversation.export`. */

@@ -70,3 +70,9 @@ it.each([
 ])("names a result without a call", (message, problem) => {
   expect(() => entriesOf([user, message])).toThrow(problem);
 });
+
+it("the empty text parts of a reply in OpenAI's format add no line breaks", () => {
+  const content = ["", "Yes.", ""].map((text) => ({ type: "text", text }));
+  const entries = importedEntries([{ role: "assistant", content, refusal: "No more." }]);
+  expect(entries).toContainEqual(expect.objectContaining({ text: "Yes.\nNo more." }));
+});

@@ -80,7 +80,7 @@ export function fromModelMessages(messages: readonly unknown[]): NeutralMessage[
     if (role === "user") {
       all.push(userMessage(id, contentIn(content, place, attachmentIn), place));
     } else if (role === "system") {
-      const { text } = contentIn(content, place);
+      const text = contentIn(content, place).texts.join("\n");
       const original = { format: "openai" as const, messages: [{ role, content: text }] };
       all.push({ role, id, text, original });
     } else {

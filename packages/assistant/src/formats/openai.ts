@@ -128,7 +128,9 @@ function stepOf(
   const parts = step.parts!;
   const reasoning = message.reasoning_content || message.reasoning;
   if (reasoning) parts.push({ type: "reasoning", id, text: reasoning });
-  const texts = [textIn(message.content, place), message.refusal].filter(Boolean);
+  const texts = [...contentIn(message.content, place, refusalIn).texts, message.refusal].filter(
+    Boolean,
+  );
   if (texts.length > 0) addText(step, { text: texts.join("\n") });
   for (const [index, { url_citation: cited }] of (message.annotations ?? []).entries()) {
     if (!cited) continue;
@@ -159,7 +161,7 @@ function outputIn(text: string): unknown {
 }
 
 function textIn(content: Content, place: string): string {
-  return contentIn(content, place, refusalIn).text;
+  return contentIn(content, place, refusalIn).texts.join("\n");
 }
 
 function refusalIn(part: Part, place: string): string | undefined {

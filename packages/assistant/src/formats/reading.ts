@@ -30,13 +30,13 @@ export function read<T>(schema: z.ZodType<T>, value: unknown, place: string): T 
 /** Checks the files of a user's message as `send` does. */
 export function userMessage(
   id: string,
-  { text, files }: ReturnType<typeof contentIn>,
+  { texts, files }: ReturnType<typeof contentIn>,
   place: string,
 ): NeutralMessage & { readonly role: "user" } {
   const attachments = checkAttachments(files, place);
   const [undecodable] = attachments.flatMap((file) => textProblem(file) ?? []);
   if (undecodable) throw refusal(place, undecodable);
-  return { role: "user", id, text, attachments };
+  return { role: "user", id, text: texts.join("\n"), attachments };
 }
 
 /** Closes a call that has no result, because providers refuse a history with an open one. */
@@ -107,14 +107,14 @@ export function contentIn(
   content: string | readonly Part[] | null | undefined,
   place: string,
   other?: (part: Part, place: string) => Attachment | string | undefined,
-): { text: string; files: Attachment[] } {
-  if (typeof content === "string") return { text: content, files: [] };
+): { texts: string[]; files: Attachment[] } {
+  if (typeof content === "string") return { texts: [content], files: [] };
   const all = (content ?? []).map((part, index) => {
     const here = `${place}.content.${index}`;
     const found = part.type === "text" ? read(Text, part, here).text : other?.(part, here);
     if (found === undefined) throw unkept(part, here);
     return found;
   });
-  const text = all.filter((one) => typeof one === "string").join("\n");
-  return { text, files: all.filter((one) => typeof one !== "string") };
+  const texts = all.filter((one) => typeof one === "string");
+  return { texts, files: all.filter((one) => typeof one !== "string") };
 }

@@ -94,7 +94,7 @@ export function fromUi(messages: readonly unknown[]): NeutralMessage[] {
       `${place}.parts.providerMetadata.plexus.forModel`,
     );
     return {
-      ...userMessage(id, { text: texts.join("\n"), files }, place),
+      ...userMessage(id, { texts, files }, place),
       forModel,
       ...(hasOrder && { parts: shown }),
       ...kept,

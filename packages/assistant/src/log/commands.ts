@@ -101,8 +101,8 @@ export interface ConversationCommands extends DetailCommands, JobCommands {
   retry(input: InputOf<"retry">): null;
   /** Sent by a calling assistant that has abandoned these turns. Abandons the messages that those turns sent to this conversation. */
   rewind(input: InputOf<"rewind">): null;
-  /** Fills an empty conversation with messages of the AI SDK or of OpenAI, which are given as JSON text. */
-  import(input: InputOf<"import">): null;
+  /** Fills an empty conversation with messages of the AI SDK or of OpenAI, which are given as JSON text. May return a warning. */
+  import(input: InputOf<"import">): string | null;
   /** Sent to the target of a hand-off during an import. Lists its tools, and applies their `toModelOutput` to the given results. */
   modelOutputs(input: InputOf<"modelOutputs">): {
     readonly outputs: readonly unknown[];

@@ -100,7 +100,7 @@ export async function definedTools(
   return {
     converting: [...sdk.keys()].filter(converts),
     plain: [
-      ...sdk.keys().filter((tool) => !converts(tool)),
+      ...[...sdk.keys()].filter((tool) => !converts(tool)),
       ...list.own.map((tool) => tool.name),
       ...list.assistants.map((one) => askTool(one.assistant)),
       ...list.agents.flatMap(({ agent }) =>
