@@ -10,7 +10,7 @@ import { POOL, laneName } from "../../transport/stores/task-lane.ts";
 import { OWN_LANE } from "../tasks/placement.ts";
 import { moveQueued } from "../tasks/requeue.ts";
 import { moveToPool } from "./pool.ts";
-import { makeRoom } from "./retirement.ts";
+import { makeRoom, retire } from "./retirement.ts";
 
 const meshes = useMeshes();
 const PATIENT = { timeout: 40_000, interval: 50 };
@@ -157,6 +157,89 @@ test("a host starts no task from a lane until the last of two deleters is done",
   retiring(second, true);
   expect(await task.result()).toBe(1);
 });
+
+test.each([LANE, POOLED])(
+  "a task runs once if a new host takes it from $tenant just before the consumer is deleted",
+  SLOW,
+  async (lane) => {
+    const { services, door, attempts, handlers, submit, open, move, queued } = await stage();
+    const { store } = services;
+    const [looked, late] = [gate(), gate()];
+    const remove = store.removeLane.bind(store);
+    store.removeLane = (name) => (looked.open(), late.opened.then(() => remove(name)));
+    await open(lane);
+    const retired = retire(services, [lane]);
+    await looked.opened;
+    const task = await submit();
+    if (lane === POOLED) {
+      await remove(laneName(LANE));
+      await move(task.id);
+    }
+    await (await meshes.join()).host(Till, handlers, { taskConcurrency: 1 });
+    await expect.poll(() => attempts, PATIENT).toEqual([1]);
+    await (await meshes.join()).host(Till, handlers);
+    late.open();
+    await retired;
+    await expect.poll(() => store.laneLoad(laneName(lane)), PATIENT).toMatchObject({ working: 1 });
+    await sleep(700); // time in which the second delivery could start
+    door.open();
+    await task.result();
+    await expect.poll(queued, PATIENT).toBe(0);
+    expect(attempts).toEqual([1]);
+  },
+);
+
+test(
+  "a child runs once if a slow host gets it just as its parent's host takes it",
+  SLOW,
+  async () => {
+    const charge = { input: z.number(), output: z.number(), durable: { tenantConcurrency: 2 } };
+    const Limited = agent("till", { capabilities: { charge } });
+    const door = gate();
+    const lender = await meshes.join();
+    const [other, filler, looked, late] = [gate(), gate(), gate(), gate()];
+    const submit = (n: number) => lender.submit(Limited, "charge", n, { tenant: "cafe" });
+    const ran: number[] = [];
+    const handlers = {
+      async charge(n: number): Promise<number> {
+        ran.push(n);
+        if (n === 1) return (await submit(2)).result();
+        await (n === 2 ? door : n === 0 ? other : filler).opened;
+        return n;
+      },
+    };
+    await using proxy = await startProxy({ target: meshes.broker.url });
+    await using slow = await meshes.join({ servers: proxy.url });
+    await slow.host(Limited, handlers, { taskConcurrency: 1 });
+    await submit(0);
+    await expect.poll(() => ran, PATIENT).toEqual([0]);
+    const { store } = sessionOf(lender).tasks.services("till");
+    const settle = store.settleLane.bind(store);
+    store.settleLane = async (lane, durability) => {
+      if (lane.tenant.startsWith(OWN_LANE)) {
+        looked.open();
+        await late.opened;
+      }
+      return settle(lane, durability);
+    };
+    await lender.host(Limited, handlers, { taskConcurrency: 1 });
+    const parent = await submit(1);
+    await looked.opened;
+    // A task without a tenant fills the lender's slot, so the child goes to the slow host.
+    await lender.submit(Limited, "charge", 3);
+    await expect.poll(() => ran, PATIENT).toEqual([0, 1, 3]);
+    other.open();
+    await expect.poll(() => ran, PATIENT).toEqual([0, 1, 3, 2]);
+    proxy.hold("toClient");
+    late.open();
+    filler.open();
+    await sleep(2_000); // time in which the lender would give up on the slow host
+    await proxy.heal();
+    door.open();
+    await parent.result();
+    expect(ran).toEqual([0, 1, 3, 2]);
+  },
+);
 
 test("capabilities take turns with the last consumer, and leave no pool behind", SLOW, async () => {
   const mesh = await meshes.join();

@@ -3,6 +3,7 @@ import { nowMs } from "../../base/clock.ts";
 import { sendTaskControl } from "../../runtime/control-message.ts";
 import { newId } from "../../runtime/runtime.ts";
 import { isOfTenant, isPool, laneName, type TaskLane } from "../../transport/stores/task-lane.ts";
+import { taskId } from "../tasks/negative-ack.ts";
 import { poolsTenants } from "../tasks/open-lane.ts";
 import type { TaskServices } from "../tasks/services.ts";
 
@@ -10,6 +11,8 @@ import type { TaskServices } from "../tasks/services.ts";
 export interface Retiring {
   readonly consumers: readonly string[];
   readonly done: boolean;
+  /** A task that the consumer may have delivered just before its deletion. */
+  readonly task?: string;
 }
 
 /** How long hosts keep away from a consumer if its deleter never says that it has finished. */
@@ -17,6 +20,9 @@ export const RETIRING_MS = 10_000;
 const PATIENCE_MS = 3_000; // a broker with gateways counts a withdrawn pull request for two seconds
 const PAUSE_MS = 50;
 const BATCH = 50;
+const MAX_NAMED = 64; // tasks of one deleted lane; the check is too slow for a whole backlog
+/** The most tasks that the news of one batch names. */
+export const MAX_CONTESTED = BATCH * MAX_NAMED;
 
 /** False while a capability has a host that depends on the lanes of tenants, and would create them again. */
 export function allPool(
@@ -57,14 +63,16 @@ export async function makeRoom(services: TaskServices, agent: string): Promise<b
 /**
  * Deletes the lanes that have no running task, and returns true if any is gone. The broker has no conditional deletion, and a task that it
  * delivered just before one would run twice. So news precedes each look at a lane, and a host starts no task that reaches it after the
- * news. The broker must also show that no pull request is open, because a host may have missed the news.
+ * news. The broker must also show that no pull request is open, because a host may have missed the news. Such a host may still pull
+ * after the look, so further news names the tasks that the lane has left behind, and their next host asks its peers first.
  * @param evicts whether a lane goes even if tasks wait in it
  */
 async function retireBatch(
-  { runtime, store }: TaskServices,
+  services: TaskServices,
   lanes: readonly TaskLane[],
   evicts: (lane: TaskLane) => boolean,
 ): Promise<boolean> {
+  const { runtime, store } = services;
   const consumers = lanes.map(laneName);
   const id = newId();
   const untilMs = nowMs() + PATIENCE_MS;
@@ -76,6 +84,12 @@ async function retireBatch(
     if (load && !stays) {
       if (load.pulls > 0 || nowMs() > untilMs + PATIENCE_MS) return;
       await store.removeLane(laneName(lane));
+      for await (const task of oldestTasks(services, lane))
+        sendTaskControl(runtime, "retire", id, {
+          consumers: [laneName(lane)],
+          done: false,
+          task,
+        } satisfies Retiring);
     }
     removed ||= !stays;
     undecided.delete(lane);
@@ -89,4 +103,13 @@ async function retireBatch(
   }
   sendTaskControl(runtime, "retire", id, { consumers, done: true } satisfies Retiring);
   return removed;
+}
+
+async function* oldestTasks({ js, store }: TaskServices, lane: TaskLane): AsyncGenerator<string> {
+  for (let from = 1, count = 0; count < MAX_NAMED; count++) {
+    const task = await js.next(store.tasks, store.filter(lane), from);
+    if (task === undefined) break;
+    yield taskId(task);
+    from = task.sequence + 1;
+  }
 }

@@ -99,7 +99,9 @@ export class Claim {
     const own = this.standing;
     if (other === undefined) return !own.owns;
     if (other.owns !== own.owns) return other.owns;
-    return (other.sequence - own.sequence || other.delivery - own.delivery) > 0;
+    const lead = other.sequence - own.sequence || other.delivery - own.delivery;
+    // A consumer that is created again counts deliveries from 1, so ranks can be equal. If both newcomers yield, the broker redelivers.
+    return lead > 0 || (lead === 0 && !own.owns);
   }
 
   async #hasEnded(): Promise<boolean> {

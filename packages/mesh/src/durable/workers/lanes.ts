@@ -1,4 +1,5 @@
 import {
+  BoundedSet,
   DEFAULT_TENANT,
   PRIORITIES,
   sleep,
@@ -27,7 +28,7 @@ import { OWN_LANE } from "../tasks/placement.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import type { HeldRun } from "./task-ownership.ts";
 import { MovedTasks } from "../tenants/moved-tasks.ts";
-import { RETIRING_MS, makeRoom, type Retiring } from "../tenants/retirement.ts";
+import { MAX_CONTESTED, RETIRING_MS, makeRoom, type Retiring } from "../tenants/retirement.ts";
 
 /** The capabilities that take tasks, by name. */
 type Durables = ReadonlyMap<string, { readonly durability: ResolvedDurability }>;
@@ -38,6 +39,8 @@ const CLEAR_AFTER_MS = 600_000; // a submitter knows within seconds that an inst
 
 /** The task queues (lanes) that one worker pulls from. */
 export class Lanes implements Pulling {
+  /** The tasks that may run elsewhere even at their first delivery, because a deleted consumer may have delivered them too. */
+  readonly contested = new BoundedSet<string>(MAX_CONTESTED);
   readonly #services: TaskServices;
   readonly #info: InstanceInfo;
   readonly #durable: Durables;
@@ -71,10 +74,11 @@ export class Lanes implements Pulling {
   }
 
   /** Stops pulling from consumers that a host is about to delete, or pulls again from those that it has kept. */
-  retiring(id: string, { consumers, done }: Retiring): void {
+  retiring(id: string, { consumers, done, task }: Retiring): void {
     const own = consumers.filter((consumer) => laneOf(consumer)?.agent === this.#info.agent);
     if (own.length === 0) return;
-    if (done) {
+    if (task !== undefined) this.contested.add(task);
+    else if (done) {
       this.#retiring.delete(id);
       void this.refresh().catch(() => undefined);
     } else {

@@ -32,7 +32,10 @@ export interface OwningWorker {
   readonly services: TaskServices;
   readonly agent: string;
   readonly peers: WorkerPeers;
-  readonly lanes: { movedTasks(run: HeldRun): MovedTasks | undefined };
+  readonly lanes: {
+    readonly contested: ReadonlySet<string>;
+    movedTasks(run: HeldRun): MovedTasks | undefined;
+  };
   /** If this worker is moving the task to its own lane, resolves when the task has left the old lane. Otherwise undefined. */
   moved(task: string): Promise<unknown> | undefined;
 }
@@ -81,7 +84,10 @@ export class TaskOwnership {
     this.#run = run;
     this.#claim = new Claim(owner.services, owner.peers, delivered);
     this.#movedTasks = owner.lanes.movedTasks(run);
-    this.contested = delivered.deliveries > 1 || delivered.header(RECHECK) !== undefined;
+    this.contested =
+      delivered.deliveries > 1 ||
+      delivered.header(RECHECK) !== undefined ||
+      owner.lanes.contested.has(run.address.id);
   }
 
   get standing(): ExecutionRank {
@@ -100,7 +106,7 @@ export class TaskOwnership {
    * @param mayBeCopy whether the queue may hold another message of the same attempt
    */
   async take(mayBeCopy: boolean): Promise<boolean> {
-    const { services } = this.#owner;
+    const { services, lanes } = this.#owner;
     const { delivered, address } = this.#run;
     const claim = this.#claim;
     const moved = this.#owner.moved(address.id);
@@ -125,11 +131,13 @@ export class TaskOwnership {
     this.past = past;
     // Another suspect may end the process while this one still asks who owns the task.
     if (past.lost >= SUSPECT_FROM && !this.#run.follows) void this.#countDeath(false);
-    if (past.cause === "host_lost") claim.inherit();
-    else if (moved || copy === "superseded") claim.doubt();
+    // The broker shows no earlier delivery from a deleted consumer or of a moved message, so a slow host's answer must be awaited.
+    const mayRunElsewhere = moved !== undefined || lanes.contested.has(address.id);
+    if (past.cause === "host_lost" || mayRunElsewhere) claim.inherit();
+    else if (copy === "superseded") claim.doubt();
     if (claim.doubtful) {
       const verdict = claim.settle();
-      const early = await (isReplaced ? verdict : claim.soon(verdict));
+      const early = await (isReplaced || mayRunElsewhere ? verdict : claim.soon(verdict));
       if (early === undefined) this.#verdict = verdict;
       else this.#obey(early);
     } else claim.own();
