@@ -8,6 +8,7 @@ import { PartnerRights, type Logger } from "@plexus/mesh";
 import { scriptedModel, type ScriptedRequest } from "@plexus/testing";
 import { expect, it, onTestFinished } from "vitest";
 import { z } from "zod";
+import { labelOf } from "../../packages/assistant/src/team/labels.ts";
 import { filesWith } from "../support/forgettable.ts";
 import { silent } from "../support/mesh.ts";
 import { startSecured } from "../support/secured.ts";
@@ -379,6 +380,102 @@ it.each([
         : !JSON.stringify(await events()).includes("dig");
     await expect.poll(isOver, PATIENT).toBe(true);
     expect(await ending).toBe(true);
+    const deleters = async () =>
+      (await Array.fromAsync(secured.admin.audit.read({ action: "conversation.delete" }))).flatMap(
+        ({ target, actor }) => (target === "assistant-leaf" ? [actor] : []),
+      );
+    await expect.poll(deleters, PATIENT).toEqual(end === "delete" ? ["lead"] : []);
   },
   120_000,
 );
+
+/** Work that lasts until it is canceled. */
+function endless() {
+  const signals: AbortSignal[] = [];
+  return {
+    run: (_: unknown, { signal }: { signal: AbortSignal }) => {
+      signals.push(signal);
+      return sleep(110_000, signal).then(() => "");
+    },
+    running: () => signals.filter(({ aborted }) => !aborted).length,
+  };
+}
+
+it.each([
+  ["stop", false],
+  ["stop", true],
+  ["delete", false],
+] as const)(
+  "%s ends the work below two colleagues without a host (jobs: %s), and spares that of another chat",
+  async (end, background) => {
+    const { run, running } = endless();
+    const jobs = background ? { jobs: { depth: 4 } } : {};
+    const dig = tool("dig", { description: "Digs", input: z.object({}), background, run });
+    const toolCalls = [
+      { name: "ask_leaf", input: { message: call("dig") } },
+      { name: "depot_ship", input: { to: "Lyon" } },
+    ];
+    const reply = ({ last }: ScriptedRequest) => (last === "Go" ? { toolCalls } : "Started.");
+    const team = [
+      member("lead", { ...jobs, tools: [{ assistant: "mid", background }] }),
+      member("mid", { ...jobs, tools: [{ assistant: "low", background }] }),
+      member("low", {
+        ...jobs,
+        model: scriptedModel([reply, reply, reply, reply]),
+        tools: [
+          { assistant: "leaf", background },
+          { agent: Depot, background },
+        ],
+      }),
+      member("leaf", { ...jobs, tools: [dig] }),
+    ];
+    await using secured = await startSecured(
+      [...team.map(hostOf), role("depot", { hosts: [Depot] })],
+      { log: silent },
+    );
+    const hosts = [];
+    for (const one of team)
+      hosts.push(
+        await serve(await secured.join(one.name, one.name), one, { drainTimeout: "100ms" }),
+      );
+    const depot = await secured.join("depot", "depot");
+    await depot.host(Depot, { ship: run }, { drainTimeout: "100ms" });
+    const chats = ["c", "d"].map((id) => conversation(secured.admin, "lead", id));
+    for (const chat of chats) await chat.send(ask("mid", ask("low", "Go"))).accepted;
+    await expect.poll(running, PATIENT).toBe(4);
+    await Promise.all(hosts.slice(1, 3).map((one) => one.drain()));
+
+    const label = labelOf("assistant-low", conversationThread({ id: "mid:lead:d" }), {});
+    await new PartnerRights(depot).cancelLabeled(label); // the work is not for this role
+    await chats[0]![end]();
+    await expect.poll(running, PATIENT).toBe(2);
+    await sleep(2_000);
+    expect(running()).toBe(2);
+  },
+  120_000,
+);
+
+it("cancels a stopped colleague's task when its agent returns before the colleague", async () => {
+  const mid = member("mid", { tools: [Depot] });
+  const lead = member("lead", { tools: [{ assistant: "mid" }] });
+  await using secured = await startSecured(
+    [hostOf(lead), hostOf(mid), role("depot", { hosts: [Depot] })],
+    { log: silent },
+  );
+  await serve(await secured.join("lead", "lead"), lead);
+  const away = await serve(await secured.join("mid", "mid"), mid);
+  const depot = await secured.join("depot", "depot");
+  const { run, running } = endless();
+  const open = () => depot.host(Depot, { ship: run }, { drainTimeout: "100ms" });
+  const first = await open();
+  const chat = conversation(secured.admin, lead, "c");
+  const turn = chat.send(ask("mid", call("depot_ship", { to: "Lyon" })));
+  await expect.poll(running, PATIENT).toBe(1);
+  await Promise.all([away.drain(), first.drain()]);
+  await secured.admin.halt("assistant-mid"); // the stop command fails at once, and not after a minute
+  await chat.stop();
+  await turn.result;
+  await open();
+  const tasks = () => secured.admin.tasks.list({ agent: "depot" });
+  await expect.poll(tasks, PATIENT).toMatchObject([{ state: "canceled" }]);
+}, 120_000);

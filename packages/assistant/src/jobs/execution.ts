@@ -17,6 +17,7 @@ import { remoteWorkOf, type JobRecord } from "../log/jobs.ts";
 import { REMOVED_MS, lookPause } from "../log/review-time.ts";
 import { readState } from "../log/state.ts";
 import { haltOf, onHalt } from "../team/callers.ts";
+import { onCalledOff } from "../team/labels.ts";
 import { lacksRight } from "../team/rights-check.ts";
 import { endRemoteWork } from "../team/work-below.ts";
 import { evalLimitsOf } from "../turn/setting.ts";
@@ -80,6 +81,9 @@ export class JobExecution {
     const halt = haltOf(mesh, owners);
     if (halt) throw halt;
     opened.use(onHalt(mesh, owners, (reason) => link.giveUp(reason)));
+    const stop = () =>
+      outsideTasks(() => link.source.sendCommand("stop", { turn: record!.work!.turn }));
+    opened.use(onCalledOff(mesh, record?.work!.labels ?? [], owners, stop));
     if (record?.job.kind === "tool") return await this.#orFail(() => this.#runTool());
     // The other jobs run elsewhere and this host only watches them, so a drain can hand them to another host at once.
     const leave = () => link.giveUp(postponement());

@@ -15,9 +15,9 @@ export function taskTool(
   const { mesh, assistant: home, thread } = source;
 
   const run: Tool["run"] = async (input, { key, signal, progress }) => {
-    const { about, owners = [] } = link.record!.work!;
+    const { about, owners = [], labels = [] } = link.record!.work!;
     const origin = { home, thread, about };
-    const onBehalfOf = owners.map((name) => ASSISTANT_PREFIX + name);
+    const onBehalfOf = [...owners.map((name) => ASSISTANT_PREFIX + name), ...labels];
     const options = { key, cancelWithParent: false, anyInput: true, onBehalfOf };
     const submit = () => submitFor(mesh, origin, contract, capability, input, options);
     const task = await persistently(source, signal, submit);

@@ -228,7 +228,7 @@ class JobCalls {
     const { max = JOB_DEFAULTS.max, deadline = JOB_DEFAULTS.deadline } = assistant.jobs ?? {};
     const own = assistant.jobs?.depth ?? JOB_DEFAULTS.depth;
     const jobDepth = Math.min(own, state.caller?.jobDepth ?? own);
-    const { chain, speakers = [] } = callersOf(context);
+    const { chain, speakers = [], labels } = callersOf(context);
     if (chain.length > jobDepth) {
       const problem = `Jobs may be nested ${jobDepth} deep, so you cannot start one. Do the work yourself, or answer with what you know.`;
       throw new MeshError("STEP_LIMIT", problem);
@@ -248,6 +248,7 @@ class JobCalls {
       input,
       ...decided,
       owners: [...new Set([assistant.name, ...chain, ...speakers])],
+      ...(labels && { labels }),
       ...contextOfTurn(turn),
       request: this.#allowance.request,
       ...(named.assistant && { caller }),

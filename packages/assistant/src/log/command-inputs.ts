@@ -51,6 +51,7 @@ export const INPUTS = {
     caller: z
       .object({
         chain: z.array(z.string()).min(1),
+        labels: z.array(z.string().regex(/^~[\w-]{1,64}$/)).optional(),
         speakers: z.array(z.string()).optional(),
         conversation: z.string(),
         turn: z.string(),

@@ -15,6 +15,7 @@ import { hasEnded, ownJobs } from "../log/jobs.ts";
 import { firstPart, type RunningTurn } from "../log/running-turn.ts";
 import { readState } from "../log/state.ts";
 import type { TurnContext, TurnOutcome } from "../turn/context.ts";
+import { labelsOf, onCalledOff } from "./labels.ts";
 import { CALLED_OFF } from "./waiting.ts";
 
 /* Work for other assistants stops when one of them is halted, or has called the work off. */
@@ -24,9 +25,14 @@ const RETRY_MS = 1_000;
 type Conversation = Pick<TurnContext, "home" | "thread" | "state">;
 
 /** The assistants on whose behalf a turn asks a colleague or starts a job. */
-export function callersOf({ state: { caller }, home, turn }: TurnContext) {
+export function callersOf(context: TurnContext) {
+  const [{ home, turn }, { caller }, labels] = [context, context.state, labelsOf(context)];
   const speakers = [...(caller?.speakers ?? []), ...(turn.speaker ? [turn.speaker] : [])];
-  return { chain: [...(caller?.chain ?? []), home], ...(speakers.length > 0 && { speakers }) };
+  return {
+    chain: [...(caller?.chain ?? []), home],
+    ...(speakers.length > 0 && { speakers }),
+    ...(labels.length > 0 && { labels }),
+  };
 }
 
 /** The entities of the assistants that a conversation works for. */
@@ -160,6 +166,8 @@ export async function obeyingCallers(
     await effects.resumable(() => Promise.all(names.map(passed)));
   }
   using _ = onHalt(mesh, names, (reason) => effects.abort(reason));
+  const labels = caller.labels ? labelsOf(context) : [];
+  using _labeled = onCalledOff(mesh, labels, names, () => effects.abort(CALLED_OFF));
   if ((turn.resumed ?? turn.postponed ?? inheritsInput) && !turn.ending)
     await confirmWanted(mesh, context);
   return await run();

@@ -5,6 +5,7 @@ import { z } from "zod";
 import { Source } from "../client/source.ts";
 import { readState } from "../log/state.ts";
 import { callingAgents, haltOf } from "./callers.ts";
+import { labelOf, type Scope } from "./labels.ts";
 import { lacksRight } from "./rights-check.ts";
 
 /* A role reaches only an assistant's own partners. The hosts of the work further below end it on request. */
@@ -20,13 +21,19 @@ export async function orRequest(
   ending: Promise<unknown>,
   mesh: Mesh,
   agent: string,
-  work: z.input<typeof REQUEST> | string,
+  work: (z.input<typeof REQUEST> & { input: Scope | null }) | string,
 ): Promise<void> {
   try {
     await ending;
   } catch (error) {
     if (!lacksRight(error)) throw error;
-    await new PartnerRights(mesh).requestCancel(agent, work);
+    const rights = new PartnerRights(mesh);
+    await rights.requestCancel(agent, work).catch(async (failure: unknown) => {
+      // That assistant has no host either, but the work below it may have one.
+      if (typeof work !== "string")
+        await rights.cancelLabeled(labelOf(agent, work.thread, work.input ?? {}));
+      throw failure;
+    });
   }
 }
 
@@ -39,13 +46,13 @@ export function takeCancelRequests(
   const { signal } = new AbortController();
   return new PartnerRights(mesh).onCancelRequest(
     ASSISTANT_PREFIX + name,
-    async (work, senderHosts) => {
+    async (work, senderHosts, audit) => {
       const { thread, command, input } = REQUEST.parse(work);
       const halt = haltOf(mesh, [name]);
       if (halt) throw halt;
       const state = readState(await new Source(mesh, name, thread).store.read(thread));
       if (callingAgents(state).some(senderHosts))
-        await handlers[command]!(input, { thread, id: randomUUID(), signal, owned: signal });
+        await handlers[command]!(input, { thread, id: randomUUID(), signal, owned: signal, audit });
     },
   );
 }

@@ -6,6 +6,7 @@ import type { AgentAsTools } from "../tool-list.ts";
 import { approvedKey, callKey } from "../turn/call-key.ts";
 import type { TurnContext } from "../turn/context.ts";
 import { callingAgents } from "./callers.ts";
+import { labelsOf } from "./labels.ts";
 import { submitFor } from "./safeguards.ts";
 import { awaitCancellation, hasTimedOut, isCanceled, awaitRemote } from "./waiting.ts";
 
@@ -28,7 +29,8 @@ export function capabilityTools(mesh: Mesh, contract: Agent, item: AgentAsTools)
       timeout, // the capability's own timeout bounds one attempt, not the task
       runIn: (turn, input, { key, signal }) =>
         awaitRemote(turn, async () => {
-          const options = { key, cancelWithParent: false, onBehalfOf: callingAgents(turn.state) };
+          const onBehalfOf = [...callingAgents(turn.state), ...labelsOf(turn)];
+          const options = { key, cancelWithParent: false, onBehalfOf };
           const task = await submitFor(mesh, turn, contract, name, input, options);
           try {
             return await task.result({ signal, timeout: MAX_TIMER_MS });

@@ -61,7 +61,7 @@ export class Colleague {
   async #ask(context: TurnContext, text: string, call: ToolContext): Promise<unknown> {
     const { key, signal } = call;
     const { home, thread, turn, remarks, about } = context;
-    const { chain, ...speakers } = callersOf(context);
+    const { chain, ...others } = callersOf(context);
     if (chain.includes(this.name)) {
       const circle = [...chain, this.name].join(" → ");
       const problem = `Assistants must not ask each other in a circle: ${circle}. Answer with what you know.`;
@@ -73,7 +73,7 @@ export class Colleague {
     const generation = context.state.deletedAt;
     const caller = {
       chain,
-      ...speakers,
+      ...others,
       conversation: conversationAt(thread).id,
       turn: turn.id,
       ...(generation !== undefined && { generation }),

@@ -1,24 +1,30 @@
-import { ASSISTANT_PREFIX, isMeshError, settledWithin, type RemoteWork } from "@plexus/core";
+import { setTimeout as pause } from "node:timers/promises";
+import {
+  ASSISTANT_PREFIX,
+  isMeshError,
+  isToken,
+  isTransient,
+  settledWithin,
+  type RemoteWork,
+} from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import type { Source } from "../client/source.ts";
 import { JOBS_FEATURE, ownJobs, remoteWorkOf } from "../log/jobs.ts";
+import { REMOVED_MS, lookPause } from "../log/review-time.ts";
 import { isReused, readState, type ConversationState } from "../log/state.ts";
 import { messagesOf, openCalls } from "../log/transcript.ts";
 import { askingTurn } from "./callers.ts";
 import { orRequest } from "./cancel-requests.ts";
 import { openTasks } from "./capabilities.ts";
 import { askTool, askedBy, deleteAsked, sourceOfJob } from "./colleague.ts";
+import type { Scope } from "./labels.ts";
 
 /* Stops and deletions that reach the work below a colleague, even if that colleague has no host. */
 
 /** The time in ms that a colleague gets to end its own jobs, before this process ends them in its place. */
 const ANSWER_MS = 2_000;
-
-/** Limits a stop to the work for the caller's turn `asked`, or a deletion to the caller's generations up to `upTo`. */
-interface Scope {
-  readonly asked?: string;
-  readonly upTo?: number;
-}
+/** The longest pause in ms before a stop is repeated for work that has no host. */
+const REPEAT_MS = 15_000;
 
 /** Cancels the task of a job, or stops or deletes its conversation. */
 export async function endRemoteWork(
@@ -61,17 +67,34 @@ async function withWorkBelow(
     () => true,
     () => false,
   );
+  // The assistant has no host or is halted. The work below it runs elsewhere, and reading its state needs no host.
+  const tryBelow = async (): Promise<boolean> => {
+    try {
+      const state = readState(await child.store.read(child.thread));
+      const ends = await Promise.allSettled(endWorkBelow(child, state, how, scope));
+      return ends.every(({ status }) => status === "fulfilled");
+    } catch (error) {
+      return !isTransient(error); // the command reports its own error
+    }
+  };
+  let isDone = false;
   for (let isLast = false; !isLast;) {
     isLast = await settledWithin(ending, ANSWER_MS);
     if (isLast && (await succeeds)) return;
-    // The assistant has no host or is halted. The work below it runs elsewhere, and reading its state needs no host.
-    const stored = await child.store.read(child.thread).catch(() => undefined); // the command reports its own error
-    const ends = await Promise.allSettled(
-      stored ? endWorkBelow(child, readState(stored), how, scope) : [],
-    );
-    isLast ||= ends.every(({ status }) => status === "fulfilled");
+    isDone = await tryBelow();
+    isLast ||= isDone;
   }
-  await ending;
+  await ending.catch(async (error: unknown) => {
+    // The timers of jobs and deletions repeat those. A stopped turn has no timer, so this process repeats its stop.
+    if (scope.asked === undefined || !isTransient(error, "NO_AGENT", "AGENT_LOST", "HALTED"))
+      throw error;
+    const since = Date.now();
+    while (!isDone && !child.mesh.closed && Date.now() - since < REMOVED_MS) {
+      await pause(Math.min(lookPause(Date.now() - since), REPEAT_MS), undefined, { ref: false });
+      isDone = await tryBelow();
+    }
+    throw error;
+  });
 }
 
 function endWorkBelow(
@@ -83,7 +106,8 @@ function endWorkBelow(
   const { turn, messages, colleagues = [], title, deletedAt = 0 } = state;
   if (isReused(state, upTo) || (asked !== undefined && askingTurn(turn) !== asked)) return [];
   const jobs = ownJobs(state).filter(({ work }) => asked === undefined || work!.turn === turn!.id);
-  const names = colleaguesOf(turn ? openCalls(turn) : []);
+  const calls = turn ? openCalls(turn) : [];
+  const names = colleaguesOf(calls);
   if (how === "delete") {
     const said = [...messages, ...(turn ? messagesOf(turn) : [])];
     names.push(
@@ -120,11 +144,22 @@ function endWorkBelow(
       input: null,
     });
   };
-  const tasks = turn ? openTasks(mesh, { home, thread, state, turn }) : [];
+  const agents = calls.flatMap(({ name }) => absentAgentsOf(mesh, name));
+  const tasks = turn ? openTasks(mesh, { home, thread, state, turn }, agents) : [];
   return [
     ...[...jobs.flatMap(remoteWorkOf), ...tasks].map(endWork),
     ...Array.from(new Set(names), endColleague),
   ];
+}
+
+/** The agents without a host that a tool may belong to. The registry does not list them, but a tool's name begins with its agent's. */
+function absentAgentsOf(mesh: Mesh, tool: string): string[] {
+  const names = Array.from(tool.matchAll(/_/g), ({ index }) => tool.slice(0, index)).filter(
+    isToken,
+  );
+  const isKnown =
+    tool.startsWith(askTool("")) || names.some((name) => mesh.agents.list(name).length > 0);
+  return isKnown ? [] : names;
 }
 
 function colleaguesOf(calls: readonly { readonly name: string }[]): string[] {

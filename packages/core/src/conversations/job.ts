@@ -72,6 +72,8 @@ export interface JobWork {
   readonly deadlineMs: number;
   /** The assistant whose hosts execute the job, and then all assistants that it works for. Version 0.4.0 did not store them. */
   readonly owners?: readonly string[];
+  /** The labels by which those assistants can end the job. */
+  readonly labels?: readonly string[];
   /** Digests of the tool's schema and of the parsed input, taken when the call passed the approval rule. */
   readonly reading?: { readonly schema: string; readonly value: string };
   /** Set if a person has approved the call. */

@@ -4,6 +4,8 @@ export interface AskingAssistant {
   readonly chain: readonly string[];
   /** The assistants that have passed the request on after a hand-off. */
   readonly speakers?: readonly string[] | undefined;
+  /** The labels by which a caller further up can end this work without reading the conversations in between. */
+  readonly labels?: readonly string[] | undefined;
   readonly conversation: string;
   readonly turn: string;
   /** Tells the uses of the calling conversation's id apart: the position of its last deletion, if it has had one. */

@@ -30,7 +30,7 @@ export const UNREADABLE = "Plexus-Unreadable"; // why the task's event cannot be
 export const UNATTENDED = "Plexus-Unattended"; // present if a schedule has submitted the task
 export const DUE = "Plexus-Due"; // when a task in a pool became due, in ms since the epoch
 export const COPY_OF = "Plexus-Copy-Of"; // the sequence of the message that a task in a pool was copied from
-export const ON_BEHALF_OF = "Plexus-On-Behalf-Of"; // the agents whose hosts may have the task canceled, with commas between
+export const ON_BEHALF_OF = "Plexus-On-Behalf-Of"; // the agents whose hosts may have the task canceled, and its labels, with commas between
 /** The headers that a task keeps through its attempts and as a dead letter. */
 export const KEPT_HEADERS = [RETRY, INPUT, EVENT, UNREADABLE, UNATTENDED, ON_BEHALF_OF];
 export { RECHECK } from "../../transport/stores/task-lane.ts";

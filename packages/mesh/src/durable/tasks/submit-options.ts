@@ -57,7 +57,7 @@ export interface SubmitOptions {
   readonly budget?: Budget;
   /** @internal No caller waits for the result, so the task waits for a provider or for a budget that renews. */
   readonly unattended?: boolean;
-  /** @internal With `key`: the agents that the submitter works for. Their hosts may have the task canceled. */
+  /** @internal With `key`: the agents that the submitter works for, and the labels by which their hosts may have the task canceled. */
   readonly onBehalfOf?: readonly string[];
 }
 

@@ -29,7 +29,7 @@ import type { SubmitOptions } from "../tasks/submit-options.ts";
 import { TaskSubmitter, type Asked } from "../tasks/submitter.ts";
 import { Sweeper } from "../values/sweeper.ts";
 import { TaskWorker, type TaskHost } from "./worker.ts";
-import { onCancelRequest } from "../../runtime/halts/cancel-requests.ts";
+import { ALL_TASKS, onCancelRequest } from "../../runtime/halts/cancel-requests.ts";
 import { visitFrame } from "../../runtime/visit-frame.ts";
 import { subscribeWithRetry } from "../../transport/connection/retrying-subscription.ts";
 
@@ -144,6 +144,13 @@ export class Tasks {
       const callers = found && "queued" in found && found.queued.header(ON_BEHALF_OF);
       if (callers && callers.split(",").some(senderHosts)) await this.open(id).cancel();
     });
+    const labeled = onCancelRequest(this.#runtime, ALL_TASKS, async (label, senderHosts) => {
+      const meant = [...worker.runs.values()].filter(({ delivered }) => {
+        const names = delivered.header(ON_BEHALF_OF)?.split(",");
+        return names?.includes(label as string) && names.some(senderHosts);
+      });
+      await Promise.all(meant.map(({ id }) => this.open(id).cancel()));
+    });
     return {
       get load() {
         return { running: worker.runs.size - worker.slots.waiting, slots: host.slots };
@@ -155,6 +162,7 @@ export class Tasks {
         ignoreHalts();
         await worker.drain();
         requests?.[Symbol.dispose]();
+        labeled?.[Symbol.dispose]();
         this.#workers.delete(worker);
       },
     };

@@ -1,6 +1,13 @@
 // Agent A has given work to B, and B has passed some of it on to C. If B has no host, A has to end that work itself, but its role has no
 // right on C. So A sends a signed request to the hosts of C, which end the work only if B has marked it as done on behalf of A.
-import { KINDS, MeshError, Verifier, allowedUntil, type Envelope } from "@plexus/core";
+import {
+  KINDS,
+  MeshError,
+  Verifier,
+  allowedUntil,
+  type AuditEvent,
+  type Envelope,
+} from "@plexus/core";
 import { subscribeWithRetry } from "../../transport/connection/retrying-subscription.ts";
 import { askAt } from "../control-request.ts";
 import { sendAnswer } from "../reply.ts";
@@ -8,14 +15,18 @@ import type { Runtime } from "../runtime.ts";
 import { visitFrame } from "../visit-frame.ts";
 
 const ANSWER_MS = 5_000;
+/** Replaces the agent's name in a request to all hosts of tasks. */
+export const ALL_TASKS = "~tasks";
 
 /**
  * Ends the work that a request names, or rejects to leave the request to another host.
  * @param senderHosts tells whether the sender's role hosts an agent or an entity
+ * @param audit records an action in the name of the sender
  */
 export type CancelHandler = (
   work: unknown,
   senderHosts: (agent: string) => boolean,
+  audit: (event: AuditEvent) => void,
 ) => Promise<void>;
 
 /** Every role may publish on a control subject of one token, and every host may subscribe to it. */
@@ -48,8 +59,15 @@ export function onCancelRequest(
     await handler(
       JSON.parse(text),
       (one) => allowedUntil(directory, sender.role, `agent:${one}`, "serve") === Infinity,
+      (event) =>
+        runtime.audit?.record({
+          ...event,
+          target: agent,
+          actor: sender.name,
+          from: request.sender,
+        }),
     );
-    log.info({ agent, principal: sender.name }, "an indirect caller has asked to end its work");
+    log.debug({ agent, principal: sender.name }, "an indirect caller has asked to end its work");
     sendAnswer(runtime, client, 0, { id, name, reply, kind: KINDS.response, value: null });
   };
   const skip = (err: unknown) => log.debug({ err, agent }, "a request to end work is not taken");

@@ -8,6 +8,7 @@ import {
   type Protection,
 } from "@plexus/core";
 import {
+  ALL_TASKS,
   onCancelRequest,
   requestCancel,
   type CancelHandler,
@@ -103,7 +104,12 @@ export class PartnerRights {
     return requestCancel(this.#runtime, agent, work);
   }
 
-  /** Takes such requests for an entity that this process hosts. */
+  /** Asks all hosts to end the running work that carries a label. There may be none, so this never rejects. */
+  async cancelLabeled(label: string): Promise<void> {
+    await Promise.allSettled([label, ALL_TASKS].map(async (to) => this.requestCancel(to, label)));
+  }
+
+  /** Takes such requests for an entity that this process hosts, or for a label. */
   onCancelRequest(entity: string, handler: CancelHandler): Disposable | undefined {
     return onCancelRequest(this.#runtime, entity, handler);
   }
