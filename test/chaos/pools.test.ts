@@ -7,15 +7,17 @@ import { expect, test, vi } from "vitest";
 import { z } from "zod";
 import { useMeshes } from "../support/mesh.ts";
 import { sized } from "../support/size.ts";
-import { POOLS, asNode, asTasks, scheduleOf, tryPools } from "./replay/pools.ts";
+import { POOLS, asNode, asTasks, scheduleOf, tryPools, type Schedule } from "./replay/pools.ts";
 
 const meshes = useMeshes();
 const SLOW = 900_000;
 const schedules = (length: number) => Array.from({ length }, (_, seed) => scheduleOf(seed));
+const changed = (all: Schedule[], change: Partial<Schedule>) =>
+  all.map((one) => Object.assign(one, change));
 const NO_IO = { delaysBefore: false, delaysAfter: false };
 
 /** Hand-written workers that state no input, and wait for something before their effect, look exactly like independent loops. */
-function needsStrictReplay({ pool, mark, delaysBefore, asks }: ReturnType<typeof scheduleOf>) {
+function needsStrictReplay({ pool, mark, delaysBefore, asks }: Schedule) {
   return pool === "workers" && mark === "nothing" && (delaysBefore || asks !== "never");
 }
 
@@ -57,10 +59,7 @@ test(
   "a pool without plain I/O swaps nothing when one of its items asks or fails",
   async () => {
     const unmarked = schedules(sized(256, 4_000)).filter(({ mark }) => mark === "nothing");
-    const tally = await tryPools(
-      unmarked.map((one) => ({ ...one, ...NO_IO })),
-      asNode,
-    );
+    const tally = await tryPools(changed(unmarked, NO_IO), asNode);
     expect(tally.wrong).toEqual([]);
     expect(tally.answers).toBeGreaterThan(0);
   },
@@ -72,7 +71,7 @@ test.for([
   ["has one worker", { size: 1 }],
 ] as const)("a pool that %s needs no input", { timeout: SLOW }, async ([, change]) => {
   const unmarked = schedules(sized(128, 1_000)).filter(({ mark }) => mark === "nothing");
-  const all = unmarked.map((one) => ({ ...one, ...change, asks: "never" as const }));
+  const all = changed(unmarked, { ...change, asks: "never" });
   expect(await tryPools(all, asNode)).toMatchObject({ wrong: [], stopped: 0 });
 });
 
@@ -80,10 +79,7 @@ test(
   "a cache that makes the I/O of items come and go swaps nothing that has an input, a name or a prompt",
   async () => {
     const marked = schedules(sized(32, 1_000)).filter(({ mark }) => mark !== "nothing");
-    const tally = await tryPools(
-      marked.map((one) => ({ ...one, hits: "random" })),
-      asNode,
-    );
+    const tally = await tryPools(changed(marked, { hits: "random" }), asNode);
     expect(tally.wrong).toEqual([]);
   },
   SLOW,
@@ -95,12 +91,19 @@ test(
     const all = schedules(sized(192, 3_000)).filter(
       ({ mark, pool }) => mark === "nothing" && pool !== "workers",
     );
-    const tally = await tryPools(
-      all.map((one) => ({ ...one, hits: "replays" })),
-      asNode,
-    );
+    const tally = await tryPools(changed(all, { hits: "replays" }), asNode);
     expect(tally.wrong).toEqual([]);
     expect(tally.stopped).toBeGreaterThan(0);
+  },
+  SLOW,
+);
+
+test(
+  "a pool without plain I/O keeps its model calls when every prompt has changed",
+  async () => {
+    const all = schedules(sized(32, 500)).filter(({ mark }) => mark === "prompt");
+    const reworded = changed(all, { ...NO_IO, rewords: true, asks: "never", steps: ["ship"] });
+    expect((await tryPools(reworded, asNode)).wrong).toEqual([]);
   },
   SLOW,
 );

@@ -67,12 +67,12 @@ export function scheduleOf(seed: number) {
     failures: 1 + draw(2),
     kills: draw(2) === 0,
     /** Which delays await nothing, as a hit in a cache does. */
-    hits: "none" as "none" | "random" | "first" | "replays",
+    hits: "none" as "none" | "random" | "replays",
     /** Each execution has another system prompt. */
     rewords: false,
   };
 }
-type Schedule = ReturnType<typeof scheduleOf>;
+export type Schedule = ReturnType<typeof scheduleOf>;
 
 /** All executions of one schedule. Each result and each answer names its item, so a swap shows where it happens. */
 class Shipment {
@@ -96,7 +96,7 @@ class Shipment {
     const fails = ++this.#executions <= failures;
     const failing = fails && items[this.#draw(items.length + 2)];
     const { hits } = this.schedule;
-    const allHit = hits === (this.#executions === 1 ? "first" : "replays");
+    const allHit = hits === "replays" && this.#executions > 1;
     const isMiss = () => (hits === "random" ? this.#draw(2) === 0 : !allHit);
     const ask = (item: string): void => {
       if (!context.interrupt || items.indexOf(item) % 3 !== 0) return;

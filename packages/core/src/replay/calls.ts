@@ -39,6 +39,7 @@ export interface Call {
   readonly library: Trace["library"];
   /** A library runs the call's code, or the handler does not await it. It is known only for a call that is `loose` or traced. */
   readonly inPool: boolean;
+  readonly inBranch: boolean;
   readonly isStartedByLibrary: boolean;
   /** The call is `loose` and branches run in parallel, so its order relative to their calls may differ in a replay. */
   readonly stray: boolean;
@@ -113,7 +114,7 @@ export class Calls {
 
   /**
    * Registers a call of an effect or wait. Its position is known one microtask later, once all synchronous calls have been made.
-   * @param traced reads the stack trace even if the call follows no I/O, which only a replay needs
+   * @param traced reads the stack trace even if the call follows no I/O
    */
   add(traced = false): Call {
     const line = branchStates.getStore();
@@ -145,6 +146,7 @@ export class Calls {
       detached,
       library,
       inPool: seen.detached === true || seen.library !== undefined,
+      inBranch: seen.branch !== undefined,
       isStartedByLibrary: seen.library === "calls",
       stray,
       woken,

@@ -115,8 +115,8 @@ export class DeliveryOrder {
     const decided = this.#doubts.findIndex(({ entry }) => entry.taken);
     const holdMs = (one?: Slot) => (one && this.#patient ? this.#holdMs(one.call) : undefined);
     const slot = this.#slots.find((one) => holdMs(one) === undefined);
-    // Also hold results back while calls wait in `untilIdle`, because one of them may be about to claim the missing result.
-    const waits = this.#patient || this.#behind.length > 0;
+    // Also hold results back while calls wait in `untilIdle` or `untilTaken`, because one of them may claim the missing result.
+    const waits = this.#patient || this.#behind.length + this.#doubts.length > 0;
     const { within, rank = -1, ordered } = slot?.origin ?? {};
     this.#lead = this.#records.leads.before(within, rank);
     const early = waits && (this.#lead || (ordered && this.#records.awaitsBefore(slot!.origin)));

@@ -192,7 +192,7 @@ export class EffectReplay {
   #begin(name: string, options: EffectOptions): Active {
     const stated = checkEffectOptions(name, options);
     const digest = stated ?? options.prompt?.exact;
-    const call = this.calls.add(this.#isReplay && !stated && !options.unique);
+    const call = this.calls.add((this.#isReplay || !!options.prompt) && !stated && !options.unique);
     const { parent } = call;
     const lead = this.leadOf(call);
     call.open = true;
@@ -280,7 +280,9 @@ export class EffectReplay {
           active.began = true;
           // Store a nested effect's id in advance, because a replay skips the nested effect once its parent's result is recorded.
           const reserves = calls.unsteady || call.parent !== undefined;
-          const mayBePooled = active.detached && !hasStatedInput(active);
+          const mayBePooled = active.timeless
+            ? call.inPool || active.detached
+            : active.detached && !active.input;
           return mayBePooled || (reserves && calls.parallel) ? this.#reserveOpen() : undefined;
         },
         postpone: () => void (active.began = active.postponed = true),

@@ -1,6 +1,6 @@
 import type { Active } from "./active-effect.ts";
 import { indexesOf } from "./branch.ts";
-import { predecessorOf, type Call } from "./calls.ts";
+import { followsAnswer, placeOf, type Call } from "./calls.ts";
 import { afterMicrotasks } from "./microtasks.ts";
 import type { EffectOrigin, Entry } from "./records.ts";
 
@@ -15,6 +15,7 @@ export interface Batch {
 
 /** Whether the code of a pool's item has been resumed by plain I/O of its own. Several calls in one batch have waited for the same I/O. */
 function isResumed({ size, last: { call } }: Batch): boolean {
+  if (!call.library && followsAnswer(placeOf(call))) return false; // a bundled pool starts an item when another has asked
   return size === 1 && call.loose && call.inPool && (call.library ?? "awaits") === "awaits";
 }
 
@@ -63,9 +64,9 @@ export class ItemStarts {
     return batch !== undefined && batch === this.#opening;
   }
 
-  arrive(active: Active): void {
+  /** @param latest the latest effect of the call's branch */
+  arrive(active: Active, latest: Call | undefined): void {
     const { call } = active;
-    const latest = predecessorOf(call);
     // An item inherits the async context of the item that the pool has started just before it.
     const after = latest?.open && this.#after.has(latest) ? this.#after.get(latest) : latest;
     this.#after.set(call, after);

@@ -58,6 +58,8 @@ function isStrict(): boolean {
 
 /** Detects calls whose place does not identify their item, because a pool gives each item to the worker that is free first. */
 export class Pools {
+  /** True once an item of a pool has done plain I/O before its call, in any execution. */
+  hasIo = false;
   readonly #calls: Calls;
   readonly #records: Records;
   readonly #effects = new Map<Call, Active>();
@@ -72,7 +74,6 @@ export class Pools {
   readonly #inStep = new Set<number>();
   /** The name of each call that was held back without another call arriving. */
   readonly #heldInVain: string[] = [];
-  #hasIo = false;
   readonly #watchers = new Set<(arrived: Active) => void>();
 
   constructor(calls: Calls, records: Records) {
@@ -84,7 +85,7 @@ export class Pools {
   arrive(active: Active): void {
     const { call, name } = active;
     const uses = this.#usesOf(active);
-    if (!hasStatedInput(active)) uses.starts.arrive(active);
+    if (!hasStatedInput(active)) uses.starts.arrive(active, this.#latest(call.before)?.call);
     const previous = uses.last && this.#latest(call.before, name);
     const branch = call.burst[0] === call ? indexesOf(call.branch) : undefined;
     uses.shared ||= uses.last !== undefined && (uses.last !== previous || !previous.endedMs);
@@ -145,11 +146,6 @@ export class Pools {
     }
   }
 
-  /** Whether the items of a pool have run side by side and have done plain I/O, in any execution. */
-  get hasRivals(): boolean {
-    return this.#hasIo && (this.#calls.parallel || this.#records.hasParallel);
-  }
-
   /** Whether another item may have been at this call's place in an earlier execution. */
   mayHaveMoved({ call, repeats, detached }: Active): boolean {
     const isInStep = this.#inStep.has(call.turn) && !this.#calls.moved;
@@ -177,16 +173,17 @@ export class Pools {
   /** An item that asks or fails gives up its slot in a pool. When a replay lets it go on, the calls of later items change their places. */
   hasShifted(active: Active, entry: Entry | undefined): boolean {
     const { call, batch } = active;
+    const [now = Infinity, then = -1] = [call.cause, entry?.origin?.cause].map((id) =>
+      typeof id === "string" ? this.#records.get(id)?.origin?.rank : undefined,
+    );
+    if (now < then && batch?.isLater && (call.inPool || call.inBranch)) return true; // the recorded call had a later trigger
     if (!call.inPool || !batch?.isLater || followsAnswer(placeOf(call))) return false;
     // A pool starts its items in the async context of its caller, whereas a branch continues after its own effects.
     const after = predecessorOf(call);
     const origin = after && this.#records.get(after.id!)?.origin;
     if (after && !call.isStartedByLibrary && (!origin || origin.parallel)) return false;
     if (entry?.origin && (entry.origin.use ?? 0) !== active.use) return true;
-    const [now = Infinity, then = -1] = [call.cause, entry?.origin?.cause].map((id) =>
-      typeof id === "string" ? this.#records.get(id)?.origin?.rank : undefined,
-    );
-    return this.#usesOf(active).asks || now < then;
+    return this.#usesOf(active).asks;
   }
 
   /** Whether two calls of this name and place, made after plain I/O, have been open at the same time. */
@@ -231,7 +228,7 @@ export class Pools {
     });
   }
 
-  #watchAfterIo(active: Active): Promise<void> | undefined {
+  #watchAfterIo(active: Active): Promise<unknown> | undefined {
     const { call, name } = active;
     if (!active.unmarked || this.#inStep.has(call.turn) || this.#latest(call.before)?.detached)
       return undefined;
@@ -267,9 +264,9 @@ export class Pools {
       return undefined;
     const isCompany = (other: Active): boolean =>
       isAlone || this.isContested(active) || (other.name === name && !call.branch);
-    return this.#hold(name, holdMs, isCompany).then((hasArrived) => {
-      siblings.seen = hasArrived ? (siblings.seen ?? "company") : "nothing";
-    });
+    return this.#hold(name, holdMs, isCompany).then(
+      (hasArrived) => (siblings.seen = hasArrived ? (siblings.seen ?? "company") : "nothing"),
+    );
   }
 
   /** If another loop has to begin its next round before this call returns, returns how many ms that took when it was recorded. */
@@ -313,7 +310,7 @@ export class Pools {
       return {
         recorded,
         rounds,
-        starts: new ItemStarts(recorded, () => (this.#hasIo = true)),
+        starts: new ItemStarts(recorded, () => (this.hasIo = true)),
         hasGaps: recorded.some(({ origin }) => origin!.gapMs),
         contested: recorded.some(({ origin }) => origin!.ambiguous && !origin!.branch),
         oneTrace: false,

@@ -70,6 +70,12 @@ export interface Entry {
   taken?: "recognised" | "assumed";
 }
 
+/** Claims a record for the call that matches it exactly. */
+export function take(entry: Entry): Entry {
+  entry.taken = "recognised";
+  return entry;
+}
+
 /** The name prefix of a record that reserves an effect's id for the call position in its value. Earlier releases never read it. */
 export const RESERVATION = "#reserved ";
 

@@ -88,7 +88,7 @@ export interface EndingRun {
   readonly address: TaskAddress;
   readonly delivered: Delivery;
   readonly requeueTarget: RequeueTarget;
-  readonly ownership: Pick<TaskOwnership, "done" | "leaveQueued">;
+  readonly ownership: Pick<TaskOwnership, "done" | "leaveQueued" | "yieldToRetry">;
   readonly attempt: number;
   /** The client that submitted the task, or empty if unknown. */
   readonly client: string;
