@@ -133,12 +133,11 @@ it.each([
 );
 
 it.each([
-  ["all messages", all, STRICT],
-  ["the last message", last, STRICT],
-  ["one message", single, STRICT],
-  ["the last message to the default", last, {}],
-])("follows a page with followChat that posts %s", async (_, trim, options) => {
-  const { talked, followed, read, stored, warn } = await site(options);
+  ["all messages", all],
+  ["the last message", last],
+  ["one message", single],
+])("follows a page with followChat that posts %s", async (_, trim) => {
+  const { talked, followed, read, stored, warn } = await site(STRICT);
   await talked("One", "Two");
   const page = await followed(trim);
   const first = [...page.messages];
@@ -165,9 +164,9 @@ it.each([
   ["an edit of the same message", (page: Page) => edit(page, 2, "Due")],
   ["an edit of an earlier message", (page: Page) => edit(page, 0, "Uno")],
 ])("a tab with followChat that has missed %s erases nothing, and catches up", async (_, act) => {
-  const { talked, followed, stored, read } = await site();
-  const page = await talked("One", "Two");
-  const tab = await followed(last);
+  const { talked, followed, stored, read } = await site(STRICT);
+  await talked("One", "Two");
+  const [page, tab] = [await followed(), await followed(last)];
   await act(page);
   const before = await stored();
   await edit(tab, 2, "Zwei");
@@ -175,6 +174,29 @@ it.each([
   await expect.poll(() => textsOf(tab.messages)).toEqual(before);
   await tab.sendMessage({ text: "More" });
   expect(read()).toEqual([...before, "More"]);
+});
+
+it("without the option, followChat adds no field, and a cleared page erases nothing", async () => {
+  const { talked, followed, stored } = await site();
+  await talked("One");
+  const trim = vi.fn<Trim>(all);
+  const page = await followed(trim);
+  page.messages = [];
+  await page.sendMessage({ text: "Two" });
+  expect.soft(await stored()).toEqual(["One", "A1", "Two", "A2"]);
+  expect(trim.mock.lastCall![0]).toEqual([page.messages[0]]);
+});
+
+it("a strict route lets a followed page drop its oldest messages, and tells a plain one what it needs", async () => {
+  const { talked, followed, open, read } = await site(STRICT);
+  await talked("One", "Two");
+  const page = await followed(last);
+  page.messages = page.messages.slice(-1);
+  await page.sendMessage({ text: "Three" });
+  expect(read()).toEqual(["One", "A1", "Two", "A2", "Three"]);
+  const plain = open(page.messages, last);
+  await plain.sendMessage({ text: "Four" });
+  expect(plain.error?.message).toContain("followChat()");
 });
 
 const exchanges = (length: number) =>

@@ -89,6 +89,8 @@ class Follower<Message extends ShownMessage> {
   readonly #seen = new Set<string>();
   /** The id of the last message that a whole stream or a load has brought. */
   #newest: string | undefined;
+  /** True if the route has `pageHistory: "strict"`. Other routes get the page's requests unchanged. */
+  #isStrict = false;
   #isBehind = true;
   /** True if the chat's last stream ended before its turn did. */
   #isCut = false;
@@ -158,7 +160,7 @@ class Follower<Message extends ShownMessage> {
   #withPage(messages: readonly ShownMessage[]): readonly ShownMessage[] {
     this.#noteSeen();
     const at = messages.findLastIndex(({ role }) => role === "user");
-    if (at < 0) return messages;
+    if (at < 0 || !this.#isStrict) return messages;
     const earlier = messages.slice(0, at).map(({ id, role }) => ({ id, role }));
     const last = { ...messages[at]!, plexusPage: { earlier, seen: [...this.#seen] } };
     return [...messages.slice(0, at), last, ...messages.slice(at + 1)];
@@ -221,7 +223,12 @@ class Follower<Message extends ShownMessage> {
   async #load(): Promise<boolean> {
     const chat = this.#chat;
     const before = chat.messages;
-    const page = (await this.#server.messages()) as { messages: Message[]; position: string };
+    const page = (await this.#server.messages()) as {
+      messages: Message[];
+      position: string;
+      strict?: boolean;
+    };
+    this.#isStrict = page.strict === true;
     this.#position ??= page.position;
     if (this.#left.aborted || isReading(chat) || chat.messages !== before) return false;
 

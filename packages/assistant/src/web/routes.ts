@@ -74,7 +74,8 @@ export const CHAT_ROUTES: readonly ChatRoute[] = [
     async answer(request) {
       const { query } = request;
       const page = { before: query.get("before") ?? undefined, turns: sizeIn(query, "turns") };
-      return { json: await uiHistory(chatOf(request, request.id), page) };
+      const history = await uiHistory(chatOf(request, request.id), page);
+      return { json: { ...history, ...(request.pageHistory === "strict" && { strict: true }) } };
     },
   },
   {

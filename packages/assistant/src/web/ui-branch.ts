@@ -1,7 +1,7 @@
 import { findOnAnyBranch } from "../client/backwards.ts";
 import type { Conversation } from "../client/conversation.ts";
 import { userParts } from "../formats/to-ui.ts";
-import { outOfStep, type OnDoubt } from "./ui-doubts.ts";
+import { outOfStep, unexplainedCut, type OnDoubt } from "./ui-doubts.ts";
 import { textIn, type PageList } from "./ui-request.ts";
 
 /* Compares the list of a page with the stored conversation. Nothing of the list is stored, so a page can choose a branch but not write one. */
@@ -78,7 +78,8 @@ export async function alignWithPage(
 
   // An edit and a stale tab post the same list. Only the page that has edited has seen the messages that it leaves out.
   const leaving = messages.length > 0 ? messages : rewritten ? [rewritten] : answers.slice(-1);
-  if (!seen || !leaving.every((one) => seen.has(one.id))) throw outOfStep();
+  if (!seen) throw unexplainedCut();
+  if (!leaving.every((one) => seen.has(one.id))) throw outOfStep();
   if (target === undefined) {
     checkKept([...answers, ...compared]);
     return messages.at(-1)!.id;

@@ -29,6 +29,12 @@ export function outOfStep(kind: keyof typeof DOUBTS = "list"): MeshError {
   return new MeshError("CONFLICT", DOUBTS[kind].refusal, { retryable: false });
 }
 
+/** The error for a list that leaves messages out, from a page that does not say whether it has shown them. */
+export function unexplainedCut(): MeshError {
+  const text = `${DOUBTS.list.refusal} If the page edits or trims its messages, its developer can add followChat(), with a strict pageHistory on the route.`;
+  return new MeshError("CONFLICT", text, { retryable: false });
+}
+
 /** A strict route refuses, and a route without the setting warns once. Undefined if the route need not look for such requests. */
 export function doubtsOf(mesh: Mesh, history: PageHistory | undefined): OnDoubt | undefined {
   if (history !== "strict" && (history !== undefined || warned.has(mesh))) return undefined;

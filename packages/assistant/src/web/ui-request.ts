@@ -129,10 +129,7 @@ export function parseUiRequest(body: unknown, history: PageHistory = "recent"): 
       : inBody;
     const seen = seenMessageIds ?? followed?.seen;
     const isListed = posted !== undefined || followed !== undefined;
-    // A followed page that has removed nothing may be empty because it is still loading.
-    const hasRemoved = followed !== undefined && followed.seen.length > earlier.length + 1;
-    const isWhole =
-      history === "strict" || seenMessageIds !== undefined || isAssistantUi || hasRemoved;
+    const isWhole = history === "strict" || seenMessageIds !== undefined || isAssistantUi;
     return { earlier, isListed, isWhole: isListed && isWhole, seen: seen && new Set(seen) };
   }
   if (trigger === "regenerate-message") {
