@@ -320,6 +320,7 @@ it.each([
     const dig = tool("dig", {
       description: "Digs",
       input: z.object({}),
+      timeout: "5m",
       run: (_, { signal }) => work(signal),
     });
     const leaf = member("leaf", { tools: [dig] });
@@ -410,7 +411,13 @@ it.each([
   async (end, background) => {
     const { run, running } = endless();
     const jobs = background ? { jobs: { depth: 4 } } : {};
-    const dig = tool("dig", { description: "Digs", input: z.object({}), background, run });
+    const dig = tool("dig", {
+      description: "Digs",
+      input: z.object({}),
+      timeout: "5m",
+      background,
+      run,
+    });
     const toolCalls = [
       { name: "ask_leaf", input: { message: call("dig") } },
       { name: "depot_ship", input: { to: "Lyon" } },
