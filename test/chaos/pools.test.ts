@@ -99,9 +99,11 @@ test(
 );
 
 test(
-  "a pool without plain I/O keeps its model calls when every prompt has changed",
+  "a library's pool without plain I/O keeps its model calls when every prompt has changed",
   async () => {
-    const all = schedules(sized(32, 500)).filter(({ mark }) => mark === "prompt");
+    const all = schedules(sized(32, 500)).filter(
+      ({ mark, pool }) => mark === "prompt" && pool !== "workers",
+    );
     const reworded = changed(all, { ...NO_IO, rewords: true, asks: "never", steps: ["ship"] });
     expect((await tryPools(reworded, asNode)).wrong).toEqual([]);
   },

@@ -1,5 +1,4 @@
 import type { Call } from "./calls.ts";
-import type { Batch } from "./item-starts.ts";
 import type { Lead } from "./leads.ts";
 import type { Round } from "./records.ts";
 
@@ -37,6 +36,15 @@ export interface Active {
   overlaps?: true;
   postponed?: true;
   reserved?: Promise<unknown>;
+}
+
+/** The calls of one name that follow one effect within one turn of the event loop. */
+export interface Batch {
+  size: number;
+  last: Active;
+  /** An earlier batch has followed the same effect. */
+  readonly isLater: boolean;
+  isOpen: boolean;
 }
 
 /** Whether the handler has stated the effect's input. */

@@ -132,7 +132,8 @@ export class EffectReplay {
     const { call } = active;
     try {
       const entry = await (call.identified = this.#identify(active));
-      const isOutOfOrder = this.#order.hasGivenUp && active.use > 0 && !active.input;
+      const isByPlace = !active.input || (!!entry && entry.origin?.input !== active.input);
+      const isOutOfOrder = this.#order.hasGivenUp && active.use > 0 && isByPlace;
       if (this.stopLoops && !call.parent && (active.round || isOutOfOrder)) throw this.stopLoops();
       const result = entry?.result;
       const value = await (result === undefined

@@ -1,17 +1,8 @@
-import type { Active } from "./active-effect.ts";
+import type { Active, Batch } from "./active-effect.ts";
 import { indexesOf } from "./branch.ts";
 import { followsAnswer, placeOf, type Call } from "./calls.ts";
 import { afterMicrotasks } from "./microtasks.ts";
 import type { EffectOrigin, Entry } from "./records.ts";
-
-/** The calls of one name that follow one effect within one turn of the event loop. */
-export interface Batch {
-  size: number;
-  last: Active;
-  /** An earlier batch has followed the same effect. */
-  readonly isLater: boolean;
-  isOpen: boolean;
-}
 
 /** Whether the code of a pool's item has been resumed by plain I/O of its own. Several calls in one batch have waited for the same I/O. */
 function isResumed({ size, last: { call } }: Batch): boolean {
