@@ -66,7 +66,7 @@ export function copyHandlers(
       return once(call, hash("sha256", canonicalJson(messages)), async () => {
         const site = { assistant, thread: call.thread, context, log: logger, mesh };
         let warning: string | undefined;
-        const onWithheld = (text: string) => void (warning = text);
+        const onWithheld = (reason: string) => void (warning = reason);
         const entries = await withModelOutputs({ ...site, onWithheld }, importedEntries(messages));
         return { warning, writes: (log) => inWrites(log, entries) };
       });

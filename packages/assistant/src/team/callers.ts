@@ -167,7 +167,7 @@ export async function obeyingCallers(
   }
   using _ = onHalt(mesh, names, (reason) => effects.abort(reason));
   const labels = caller.labels ? labelsOf(context) : [];
-  using _labeled = onCalledOff(mesh, labels, names, () => effects.abort(CALLED_OFF));
+  using __ = onCalledOff(mesh, labels, names, () => effects.abort(CALLED_OFF));
   if ((turn.resumed ?? turn.postponed ?? inheritsInput) && !turn.ending)
     await confirmWanted(mesh, context);
   return await run();

@@ -41,12 +41,10 @@ export function onCalledOff(
   assistants: readonly string[],
   end: () => unknown,
 ): Disposable {
-  const listeners = new DisposableStack();
-  for (const label of labels)
-    listeners.use(
-      new PartnerRights(mesh).onCancelRequest(label, async (_, senderHosts) => {
-        if (assistants.some((name) => senderHosts(ASSISTANT_PREFIX + name))) await end();
-      }),
-    );
-  return listeners;
+  const listeners = labels.map((label) =>
+    new PartnerRights(mesh).onCancelRequest(label, async (_, senderHosts) => {
+      if (assistants.some((name) => senderHosts(ASSISTANT_PREFIX + name))) await end();
+    }),
+  );
+  return { [Symbol.dispose]: () => listeners.forEach((one) => one?.[Symbol.dispose]()) };
 }

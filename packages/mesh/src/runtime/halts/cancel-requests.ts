@@ -26,7 +26,7 @@ export const ALL_TASKS = "~tasks";
 export type CancelHandler = (
   work: unknown,
   senderHosts: (agent: string) => boolean,
-  audit: (event: AuditEvent) => void,
+  audit: (event: Omit<AuditEvent, "target">) => void,
 ) => Promise<void>;
 
 /** Every role may publish on a control subject of one token, and every host may subscribe to it. */
