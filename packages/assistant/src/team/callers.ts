@@ -167,8 +167,12 @@ export async function obeyingCallers(
   }
   using _ = onHalt(mesh, names, (reason) => effects.abort(reason));
   const labels = caller.labels ? labelsOf(context) : [];
-  using __ = onCalledOff(mesh, labels, names, () => effects.abort(CALLED_OFF));
-  if ((turn.resumed ?? turn.postponed ?? inheritsInput) && !turn.ending)
-    await confirmWanted(mesh, context);
-  return await run();
+  const calledOff = onCalledOff(mesh, labels, names, () => effects.abort(CALLED_OFF));
+  try {
+    if ((turn.resumed ?? turn.postponed ?? inheritsInput) && !turn.ending)
+      await confirmWanted(mesh, context);
+    return await run();
+  } finally {
+    calledOff[Symbol.dispose]();
+  }
 }
