@@ -65,8 +65,12 @@ export class ItemStarts {
     const rival =
       before && indexesOf(before.last.call.branch) === indexesOf(call.branch) && before.last;
     const overlaps = rival && rival.endedMs === undefined;
+    // The handler's own code has made both calls at once, so a library around it, as for tracing, has not ordered them.
+    const isOwnBatch = rival && rival.call.burst === call.burst && !call.isStartedByLibrary;
     this.#overlap ||=
-      overlaps === true && (call.inPool || (this.hasIo && call.branch === undefined));
+      overlaps === true &&
+      !isOwnBatch &&
+      (call.inPool || (this.hasIo && call.branch === undefined));
     const batch = overlaps && before.isOpen ? before : this.#open(active, !!rival);
     batch.size++;
     batch.last = active;

@@ -182,7 +182,9 @@ export class Pools {
     const after = predecessorOf(call);
     const origin = after && this.#records.get(after.id!)?.origin;
     if (after && !call.isStartedByLibrary && (!origin || origin.parallel)) return false;
-    if (entry?.origin && (entry.origin.use ?? 0) !== active.use) return true;
+    // `use` counts the calls of all branches, so it differs whenever the I/O of independent loops ends in another order.
+    const isOwnLoop = call.branch !== undefined && !call.isStartedByLibrary;
+    if (!isOwnLoop && entry?.origin && (entry.origin.use ?? 0) !== active.use) return true;
     return this.#usesOf(active).asks;
   }
 

@@ -1,4 +1,5 @@
 import { setTimeout as sleep } from "node:timers/promises";
+import { runInThisContext } from "node:vm";
 import { forPrompt } from "@plexus/core";
 import { describe, expect, test, vi } from "vitest";
 import { z } from "zod";
@@ -40,6 +41,33 @@ const book = (ctx: NodeContext, item: string, options?: object) =>
 /** Calls `work` as a library does, so that its stack trace does not lead to the node. */
 const detached = <T>(work: () => Promise<T>) =>
   new Promise<T>((done) => setImmediate(() => done(work())));
+
+const inSpan = runInThisContext("async (run) => await run()", {
+  filename: "/node_modules/tracing/index.js",
+}) as <T>(run: () => Promise<T>) => Promise<T>;
+
+describe.concurrent("a tracing library is no pool", () => {
+  test("around batches, of which the last has one item", async () => {
+    const result = replayed((ctx) =>
+      inTurn("12", (page) =>
+        inSpan(async () => {
+          const items = await sleep(1, page === "1" ? ["a", "b"] : ["c"]);
+          return await Promise.all(items.map((item) => book(ctx, item)));
+        }),
+      ),
+    );
+    expect(await result).toEqual([["a1", "b1"], ["c1"]]);
+  });
+
+  test("around the rounds of independent loops, whose speeds change", async () => {
+    const result = replayed(async (ctx, isFirst) => {
+      const loop = (items: string, isFast: boolean) =>
+        inTurn(items, (item) => inSpan(async () => book(ctx, await sleep(isFast ? 1 : 80, item))));
+      return (await Promise.all([loop("abc", isFirst), loop("xyz", !isFirst)])).join();
+    });
+    expect(await result).toBe("a1,b1,c1,x1,y1,z1");
+  });
+});
 
 describe.concurrent("a replay", () => {
   test("finds records by their input when the list has changed", async () => {
