@@ -190,7 +190,8 @@ export class Reader implements AsyncDisposable {
   *#entries(cursor: Cursor, entries: readonly Recorded<VisibleEntry>[], position: number) {
     for (const recorded of entries) {
       if (recorded.position <= cursor.entry) continue;
-      yield* this.#data(cursor, recorded.position - 1);
+      if (this.#parts.size > 0 || this.#hasLostParts)
+        yield* this.#data(cursor, recorded.position - 1);
       if (recorded.event.type === "reply" || recorded.event.type === "turn-end")
         this.#draft = undefined;
       if (recorded.event.type === "turn-end") {

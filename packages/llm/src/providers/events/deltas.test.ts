@@ -61,3 +61,8 @@ test("a stream that is cut anywhere keeps its text", () => {
     expect(pieces.map(({ delta }) => delta.text).join("")).toBe("abcd");
   }
 });
+
+test("an event that begins and ends like the delta before it keeps its other fields", () => {
+  const events = chat({ content: "a" }) + chat({ content: "b", refusal: "c" });
+  expect(joined(events)).toBe(events);
+});

@@ -12,6 +12,8 @@ export interface Delta {
   readonly field: string;
   /** The rest of the event, serialized for comparison, without the fields that change with every event. */
   readonly rest: string;
+  /** The event's JSON before and after the piece, if the piece's position in it is certain. */
+  readonly around: readonly [before: string, after: string] | undefined;
   piece: string;
 }
 
@@ -40,6 +42,11 @@ export function joinDeltas(events: readonly EventSourceMessage[]): Joined {
   const before: EventSourceMessage[] = [];
   let run: Delta | undefined;
   for (const event of events) {
+    const piece = run && pieceIn(event, run);
+    if (run && piece) {
+      run.piece += piece;
+      continue;
+    }
     const delta = deltaOf(event);
     if (delta && delta.rest === run?.rest) run.piece += delta.piece;
     else {
@@ -70,7 +77,23 @@ function deltaOf({ event, data }: EventSourceMessage): Delta | undefined {
   holder[field] = "";
   const passing = { created: undefined, obfuscation: undefined, sequence_number: undefined };
   const rest = `${event} ${field} ${JSON.stringify({ ...body, ...passing })}`;
-  return { event, body, holder, field, rest, piece };
+  return { event, body, holder, field, rest, around: aroundPiece(data, field, piece), piece };
+}
+
+function aroundPiece(data: string, field: string, piece: string): Delta["around"] {
+  const [key, text] = [`"${field}":`, JSON.stringify(piece)];
+  const at = data.indexOf(key) + key.length;
+  if (at < key.length || !data.startsWith(text, at) || data.includes(key, at)) return undefined;
+  return [data.slice(0, at), data.slice(at + text.length)];
+}
+
+/** Reads the piece of an event whose JSON otherwise equals that of `run`, which spares parsing the whole event. */
+function pieceIn({ event, data }: EventSourceMessage, run: Delta): string | undefined {
+  if (run.around === undefined || event !== run.event) return undefined;
+  const [before, after] = run.around;
+  if (!data.endsWith(after) || !data.startsWith(before)) return undefined;
+  const piece = parse(data.slice(before.length, -after.length));
+  return typeof piece === "string" ? piece : undefined;
 }
 
 function placeOf(body: Fields): readonly [holder: Fields, field: string] | undefined {
