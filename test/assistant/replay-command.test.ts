@@ -121,6 +121,34 @@ it("an answer that reaches the cap is abandoned, charged, and neither compared n
   expect(await project.json(...FROM)).toMatchObject({ verdict: "unchanged", reused: 0 });
 });
 
+const unstreamedBodies = () =>
+  rig.provider.calls.map(({ body }) =>
+    JSON.stringify(body).replaceAll(/,"(?:stream|eager_input_streaming)":true/g, ""),
+  );
+
+it.each(["a structured answer", "a verdict"])("%s is abandoned at the cap too", async (kind) => {
+  using project = shop(1);
+  const isVerdict = kind === "a verdict";
+  useClaude(project, isVerdict ? "" : "output: z.object({ reason: z.string() }),");
+  const zod = `import { z } from ${JSON.stringify(import.meta.resolve("zod"))};`;
+  project.write("assistant.ts", zod + project.read("assistant.ts"));
+  const long = { reason: `${"la".repeat(50)} `.repeat(600), pass: true };
+  answer((request) =>
+    isVerdict && !JSON.stringify(request.body).includes("You judge")
+      ? { text: "Hello." }
+      : { json: long, usage: { inputTokens: 0, outputTokens: 15_000 } },
+  );
+  const judge = isVerdict ? ["--judge", "claude-sonnet-4-5"] : [];
+  const capped = await project.json(...FROM, ...judge, "--usd", "0.15");
+  expect(capped).toMatchObject({ stopped: "cap", counts: { failed: 0 } });
+  expect(capped.spentUsd).toBeGreaterThan(0.1);
+  expect(capped.spentUsd).toBeLessThanOrEqual(0.15);
+
+  const before = unstreamedBodies();
+  await project.json(...FROM, ...judge, "--usd", "100");
+  expect(unstreamedBodies().slice(before.length)).toContain(before.at(-1));
+});
+
 it("a killed replay pays again only for the 16 calls that were under way", async () => {
   using project = shop(10);
   const recorded = (request: StubRequest) =>

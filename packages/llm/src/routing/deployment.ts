@@ -30,6 +30,8 @@ export interface AttemptContext extends AttemptOptions {
   readonly lowers?: boolean;
   /** Receives the chunks of a non-streamed call's answer when that answer is fetched as a stream. */
   readonly onMade?: (part: Exclude<ModelPart, { type: "end" }>) => void;
+  /** True if a non-streamed answer should be fetched as a stream, so that `onMade` can end it by throwing. */
+  readonly isWatched?: boolean;
   /** The thread of the graph or assistant that makes the call. */
   readonly thread?: string | undefined;
   /** Receives the reply to a probe, which is charged to this attempt. */
@@ -290,7 +292,7 @@ export class Deployment implements Candidate {
   ): Promise<ModelReply> {
     const { signal, lowers } = options;
     let refusedStream = false;
-    if (this.#silencePolicy.streams(request)) {
+    if (this.#silencePolicy.streams(request, options.isWatched)) {
       try {
         for await (const part of this.#pieces(request, { ...options, whole: true }, time)) {
           if (part.type === "end") return part.reply;

@@ -153,7 +153,7 @@ export class UsageMeter {
     try {
       for await (const part of deployment.stream(attempt.request, attempt.options, call.time)) {
         if (part.type === "end") await attempt.end(part.reply);
-        else if (!attempt.made(part)) throw attempt.abandon();
+        else attempt.made(part);
         if (part.type !== "alive") yield part;
       }
     } catch (error) {
@@ -307,7 +307,8 @@ class MeteredAttempt {
       signal,
       lowers: terms.lowers,
       thread: call.thread,
-      onMade: (part) => void this.made(part),
+      isWatched: terms.reservation.covers !== undefined,
+      onMade: (part) => this.made(part),
       onProbe: (reply) => void (this.#probe = reply),
       ...(idempotencyKey === undefined ? {} : { idempotencyKey }),
     };
@@ -356,18 +357,14 @@ class MeteredAttempt {
     return this.#reservation.settle(actual, usage);
   }
 
-  /** Counts a chunk of the answer. Returns false if the answer has outgrown its cap. */
-  made(part: Exclude<ModelPart, { type: "end" }>): boolean {
-    if (part.type === "piece") return true;
+  /** Counts a chunk of the answer. If the answer has outgrown its cap, charges what has arrived and throws `BUDGET_EXCEEDED`. */
+  made(part: Exclude<ModelPart, { type: "end" }>): void {
+    if (part.type === "piece") return;
     const bytes = part.type === "text" ? Buffer.byteLength(part.text) : part.bytes;
     this.#madeBytes = (this.#madeBytes ?? 0) + bytes;
-    return this.#reservation.covers?.(this.#madeBytes) ?? true;
-  }
-
-  /** Charges what has arrived of an answer that has outgrown its cap, and returns the call's error. */
-  abandon(): MeshError {
+    if (this.#reservation.covers?.(this.#madeBytes) ?? true) return;
     this.fail(STOPPED_READING);
-    return new MeshError("BUDGET_EXCEEDED", "The answer has reached the cap.");
+    throw new MeshError("BUDGET_EXCEEDED", "The answer has reached the cap.");
   }
 
   /** Ends a failed attempt. If the model had begun to answer, the attempt is charged whatever the failure. */

@@ -32,11 +32,15 @@ export class SilencePolicy {
     this.#thinks = THINKING.test(spec.model);
   }
 
-  /** Whether to fetch a non-streamed answer as a stream. That does not help if the stream would be silent too. */
-  streams(request: ModelRequest): boolean {
-    if (!this.#slow || this.#bounded || this.#refusesStreams || request.embed) return false;
+  /**
+   * Whether to fetch a non-streamed answer as a stream. That does not help a slow model if the stream would be silent too.
+   * @param isWatched true if a cap has to count the answer as it arrives
+   */
+  streams(request: ModelRequest, isWatched = false): boolean {
+    if (this.#refusesStreams || request.embed) return false;
     if (request.relay) return false; // the relay's caller decides whether to stream
-    return this.#acknowledges || !this.#mayThink(request);
+    if (isWatched) return true;
+    return this.#slow && !this.#bounded && (this.#acknowledges || !this.#mayThink(request));
   }
 
   timeouts(

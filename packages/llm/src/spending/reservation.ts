@@ -5,6 +5,6 @@ import type { Usage } from "../base/model.ts";
 export interface Reservation {
   /** Charges the call's actual cost and frees the rest at once. Resolves when the charge is recorded, and never rejects. */
   settle(actual: Amount, usage?: Usage): Promise<void> | undefined;
-  /** Whether an answer may go on after it has streamed so many bytes. A budget needs no such check, because it limits the request. */
+  /** Whether an answer may go on after it has streamed so many bytes. Absent if the longest answer is covered. */
   covers?(bytes: number): boolean;
 }

@@ -58,8 +58,9 @@ export class WaitingCap {
     this.#reserved = plus(this.#reserved, need);
     this.#calls++;
     let isCovered = true;
+    const covers = (bytes: number) => (isCovered = fits(Math.ceil(bytes / BYTES_PER_TOKEN)));
     return {
-      covers: (bytes) => (isCovered = fits(Math.ceil(bytes / BYTES_PER_TOKEN))),
+      ...(!fits(most) && { covers }),
       settle: (actual, usage) => {
         this.#calls--;
         this.#reserved = minus(this.#reserved, need);
