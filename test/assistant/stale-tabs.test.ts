@@ -102,6 +102,16 @@ it.each(DOUBTFUL)("the default accepts %s, and warns once", async (_, change, ac
   expect(warn).toHaveBeenCalledOnce();
 });
 
+it.each(DOUBTFUL)("the default keeps every stored event after %s", async (_, change, act) => {
+  const { talked, open, chat } = await site();
+  const tab = open(change((await talked("One", "Two")).messages));
+  const events = () => Array.fromAsync(chat.follow({ after: "0", untilIdle: true }));
+  const before = await events();
+  expect(before).toContainEqual(expect.objectContaining({ text: "A2" }));
+  await (act?.(tab) ?? tab.sendMessage({ text: "Three" }));
+  expect((await events()).slice(0, before.length)).toEqual(before);
+});
+
 it("accepts trimmed lists without a warning if the route has chosen to", async () => {
   const { open, read, warn } = await site({ pageHistory: "recent" });
   const page = open([], last);
@@ -174,6 +184,65 @@ it.each([
   await expect.poll(() => textsOf(tab.messages)).toEqual(before);
   await tab.sendMessage({ text: "More" });
   expect(read()).toEqual([...before, "More"]);
+});
+
+it.each([
+  ["a strict route takes one", STRICT, 1],
+  ["the default takes both", {}, 2],
+])("%s of two messages that tabs send at the same moment", async (_, options, taken) => {
+  const { open, chat, stored } = await site(options);
+  for (let round = 0; round < 2; round++) {
+    const tabs = [open(), open()];
+    await Promise.all(tabs.map((tab, at) => tab.sendMessage({ text: `Tab ${at}` })));
+    const refused = tabs.filter(({ error }) => error?.message.includes("CONFLICT"));
+    expect([refused.length, (await stored()).length]).toEqual([2 - taken, 2 * taken]);
+    await chat.delete();
+  }
+});
+
+it("a strict route continues a fork whose log is shorter than its source's", async () => {
+  const { mesh, open, read } = await site(STRICT);
+  const source = conversation(mesh, "shop", "source", { user: "ada" });
+  await source.send("One", { id: "one" }).result;
+  await source.send("Uno", { replaces: "one" }).result;
+  const fork = await source.fork({ id: "c" });
+  await open(await fork.export<UIMessage>()).sendMessage({ text: "Two" });
+  expect(read()).toEqual(["Uno", "A2", "Two"]);
+});
+
+it("a strict route answers both copies of a request that arrive together", async () => {
+  const { talked, open, stored } = await site(STRICT);
+  const { messages } = await talked("One");
+  const tabs = [open(messages), open(messages)];
+  await Promise.all(
+    tabs.map((tab) => tab.sendMessage({ id: "two", parts: [{ type: "text", text: "Two" }] })),
+  );
+  for (const tab of tabs) expect(textsOf(tab.messages)).toEqual(await stored());
+});
+
+it.each([
+  ["all messages", all],
+  ["one message", single],
+])("a followed tab that posts %s regenerates only an answer that it has shown", async (_, trim) => {
+  const { talked, followed, stored } = await site(STRICT);
+  const page = await talked("One");
+  const tab = await followed(trim);
+  await page.regenerate();
+  await tab.regenerate();
+  expect(tab.error).toMatchObject({ code: "CONFLICT" });
+  await expect.poll(() => textsOf(tab.messages)).toEqual(["One", "A2"]);
+  await tab.regenerate();
+  await tab.regenerate();
+  expect(await stored()).toEqual(["One", "A4"]);
+});
+
+it("a plain tab that names an outdated answer does not replace the current one", async () => {
+  const { talked, open, stored } = await site(STRICT);
+  const page = await talked("One");
+  const tab = open(page.messages);
+  for (const one of [page, page, tab]) await one.regenerate({ messageId: one.messages[1]!.id });
+  expect(tab.error?.message).toContain("CONFLICT");
+  expect(await stored()).toEqual(["One", "A3"]);
 });
 
 it("without the option, followChat adds no field, and a cleared page erases nothing", async () => {

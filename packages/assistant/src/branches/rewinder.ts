@@ -1,6 +1,7 @@
 import { MeshError, sleep, type ThreadCall } from "@plexus/core";
 import { entriesBackwards, type Placed, type StoredLog } from "../client/backwards.ts";
 import { stopJobs } from "../host/job-endings.ts";
+import { overtaken } from "../host/commands.ts";
 import type { HostAccess } from "../host/conversation-host.ts";
 import type { OwnedLog } from "../host/owned-log.ts";
 import { BRANCH, WITHHELD, branchOf, type Branch } from "../log/branch.ts";
@@ -124,9 +125,7 @@ export async function rewind<T>(
 }
 
 function assertNoMessage({ type }: { readonly type: string }): void {
-  if (type !== "message") return;
-  const text = "Another message has arrived meanwhile, so nothing was sent. Reload the page.";
-  throw new MeshError("CONFLICT", text, { retryable: false });
+  if (type === "message") throw overtaken();
 }
 
 /** Cancels the jobs whose calls leave the branch, so that the model never hears of them. */

@@ -60,7 +60,7 @@ export interface TurnOptions<Context = unknown> {
   readonly pageContext?: unknown;
   /** Idempotency key. A request that repeats an id starts no new turn, and gets the events of the first request. Default: a new id. */
   readonly id?: string | undefined;
-  /** @internal The log position of a page's comparison. With `replaces`, a message after it causes `CONFLICT`. */
+  /** @internal The log position of a page's comparison. After a later message, `send` or `replaces` causes `CONFLICT`. */
   readonly comparedAt?: number | undefined;
   /** Aborts waiting and reading. The turn keeps running. */
   readonly signal?: AbortSignal | undefined;
@@ -187,8 +187,9 @@ export class Conversation<Output = unknown, Context = unknown> {
   /** Sends a message of the user. Await the stream's `result` for the answer, or iterate over it for the pieces. */
   send(text: string, options: SendOptions<Context> = {}): TurnStream<Output> {
     const { id = randomUUID(), signal, attachments, whileBusy, awaitsJobs, replaces } = options;
-    const edit = replaces !== undefined && { replaces, comparedAt: options.comparedAt };
-    const message = { text, attachments, whileBusy, awaitsJobs, ...edit, ...contextIn(options) };
+    const { comparedAt } = options;
+    const place = replaces === undefined ? { follows: comparedAt } : { replaces, comparedAt };
+    const message = { text, attachments, whileBusy, awaitsJobs, ...place, ...contextIn(options) };
     const submit = (isRead: boolean) => {
       const { unattended = runningHandler.inTask() && !isRead } = options;
       const commandOptions = { id, signal, feature: featureOf(options) };

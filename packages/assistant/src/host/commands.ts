@@ -78,6 +78,7 @@ export function decisions(assistant: Assistant): { readonly [K in Change]: Decid
         throw new MeshError("CONFLICT", problem, { retryable: false });
       }
       return once(log, id, () => {
+        if ((log.state.promptedAt ?? 0) > (given.follows ?? Infinity)) throw overtaken();
         assertQueueCapacity(log, sizeOfMessage(said));
         const policy = whileBusy ?? assistant.whileBusy ?? "wait";
         const guards = log.state.speaker?.guards ?? assistant.checks?.before !== undefined;
@@ -158,6 +159,12 @@ export function decisions(assistant: Assistant): { readonly [K in Change]: Decid
       return true;
     },
   };
+}
+
+/** The error for a command whose sender has compared its page with the log before the newest message. */
+export function overtaken(): MeshError {
+  const text = "Another message has arrived meanwhile, so nothing was sent. Reload the page.";
+  return new MeshError("CONFLICT", text, { retryable: false });
 }
 
 /** Whether a deletion means an earlier use of the conversation's id, which has been deleted already. */

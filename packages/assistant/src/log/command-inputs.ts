@@ -45,6 +45,8 @@ export const INPUTS = {
     metadata: z.unknown().optional(),
     /** Only asks whether the message of this id and these sizes in bytes would be accepted. The `text` is then empty. */
     announces: z.object({ id: z.string(), text: count, files: count }).optional(),
+    /** The host refuses the message if it has accepted another one, or a regeneration, after this log position. */
+    follows: count.optional(),
     whileBusy: z.enum(WHILE_BUSY).optional(),
     unattended: z.boolean().optional(),
     awaitsJobs: z.boolean().optional(),

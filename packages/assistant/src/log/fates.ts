@@ -74,6 +74,7 @@ const FIELDS = {
   continuable: { edit: "kept",     deletion: "erased" },
   title:       { edit: "kept",     deletion: "erased" },
   details:     { edit: "kept",     deletion: "erased" },
+  promptedAt:  { edit: "kept",     deletion: "erased" },
   receipts:    { edit: "kept",     deletion: "erased" },
   edits:       { edit: "kept",     deletion: "erased" },
   copying:     { edit: "kept",     deletion: "erased" },

@@ -59,6 +59,8 @@ export interface ConversationState extends Pick<KnowsDefinitions, "definitions">
   /** The conversation's metadata, feedback and other list details. May predate a deletion, so read it with `detailsOf`. */
   details?: Details;
   lastTurn?: string;
+  /** The position of the newest message or regeneration. Earlier releases do not update it. */
+  promptedAt?: number;
   /** The last turn's context, for a regeneration without one. `turn` reveals a stale value, since earlier releases do not update it. */
   lastContext?: MessageContext & { readonly turn: string };
   /** Set if an answer to one of the last turn's questions would continue that turn's message. */
@@ -171,6 +173,7 @@ export function apply(
   const command = applyDetails(state, entry, position);
   if (command !== undefined) receive(state, command, [before]);
   applyJobs(state, { event: entry, position, at }, before);
+  if (entry.type === "message" || entry.type === "regenerate") state.promptedAt = position;
   switch (entry.type) {
     case "message":
       receive(state, entry.id, [before, digestOf(entry)]);

@@ -44,10 +44,13 @@ export async function turnStarter(
     messageId === said?.id ||
     (type === "infer" && (await wasReceived(chat, said!.id)));
   const comparedAt =
-    list && (isKnown || hasLeftOut(list, said!.id)) ? await lastPosition(chat) : undefined;
+    list && (isKnown || list.isExclusive || hasLeftOut(list, said!.id))
+      ? await lastPosition(chat)
+      : undefined;
   const send = (replaces?: string) => (options: TurnOptions) => {
     const { text, ...message } = said!;
-    return chat.send(text, { ...options, ...message, replaces, comparedAt });
+    const guard = (replaces !== undefined || list?.isExclusive) && { comparedAt };
+    return chat.send(text, { ...options, ...message, replaces, ...guard });
   };
   const regenerate = (given: { id?: string; replaces?: string }) => (options: TurnOptions) =>
     chat.regenerate({ ...options, ...given, comparedAt });
@@ -87,10 +90,15 @@ export async function turnStarter(
   const hasFailed = hasEnded && lastEnd.status !== "completed";
   // Without a trigger, an unanswered message that is posted again is a retry.
   if (type === "infer" && isLast && !hasEnded) return send();
+  const isRepeated = answer && isLast && lastTurn!.regenerates === answer.turn && !hasFailed;
+  if (isRepeated) return regenerate({ id: lastTurn!.inputs[0]! });
+  // Another tab may have regenerated the answer that this page shows.
+  if (list && isLast && lastTurn?.regenerates && !hasFailed) {
+    if (list.seen && !list.seen.has(answers[0]!)) throw outOfStep();
+    if (!list.seen && answer && answer !== lastTurn) onDoubt?.("edit");
+  }
   if (answer === undefined) return regenerate(isLast ? {} : { replaces: id });
 
-  const isRepeated = isLast && lastTurn!.regenerates === answer.turn && !hasFailed;
-  if (isRepeated) return regenerate({ id: lastTurn!.inputs[0]! });
   // Copies of a request that arrive together get the same id.
   const command = { id: `again ${answer.turn} ${position}` };
   return regenerate(

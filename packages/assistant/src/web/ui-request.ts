@@ -31,6 +31,8 @@ export interface PageList {
   readonly seen: ReadonlySet<string> | undefined;
   /** True if the request lists its page's messages, unlike a bare `{ id, message }`. */
   readonly isListed: boolean;
+  /** True if a message that arrives between the comparison and the command makes the request fail. */
+  readonly isExclusive: boolean;
 }
 
 /** The user's response to a request for approval. */
@@ -130,7 +132,15 @@ export function parseUiRequest(body: unknown, history: PageHistory = "recent"): 
     const seen = seenMessageIds ?? followed?.seen;
     const isListed = posted !== undefined || followed !== undefined;
     const isWhole = history === "strict" || seenMessageIds !== undefined || isAssistantUi;
-    return { earlier, isListed, isWhole: isListed && isWhole, seen: seen && new Set(seen) };
+    // A page's own unanswered message may still be on its way to the host.
+    const isExclusive = history === "strict" && isListed && !earlier.at(-1)?.isUser;
+    return {
+      earlier,
+      isListed,
+      isExclusive,
+      isWhole: isListed && isWhole,
+      seen: seen && new Set(seen),
+    };
   }
   if (trigger === "regenerate-message") {
     const at = messages.findLastIndex((one) => fieldOf(one, "role") === "user");
