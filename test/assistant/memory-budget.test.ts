@@ -168,6 +168,25 @@ test("a child that does not fit beside its parent on the only host is refused", 
   await allReleased();
 }, 90_000);
 
+test("a child that fits on none of several hosts is refused", async () => {
+  const count = { input: z.string(), output: z.number(), durable: true } as const;
+  const Nest = agent("nest", { capabilities: { outer: count, inner: count } });
+  const [mesh, other] = [await meshes.join(), await meshes.join()];
+  const outer = async (input: string) => (await mesh.submit(Nest, "inner", input)).result();
+  // A host offers a stuck task every ten seconds, so the offers would take minutes.
+  const every = setInterval;
+  vi.spyOn(globalThis, "setInterval").mockImplementation((tick, ms) =>
+    every(tick, ms === 10_000 ? 100 : ms),
+  );
+  for (const host of [mesh, other]) await host.host(Nest, { outer, inner: () => 0 });
+  vi.spyOn(process, "constrainedMemory").mockReturnValue(1);
+
+  const task = await mesh.submit(Nest, "outer", text);
+
+  await expect(task.result()).rejects.toThrow(/nest.inner do not fit/);
+  await allReleased();
+}, 90_000);
+
 test.each([
   ["thread", "short"],
   ["request", text],

@@ -61,7 +61,7 @@ export class TaskRoom {
         : waitedMs >= DESCENDANT_MS && depth < depthOf(this.#task),
     );
     if (!isDeadlocked) return;
-    const text = `The values of ${this.#agent}.${this.#task.name} do not fit into the memory of its only host beside those of a waiting task. Raise the host's memory limit, add a host, or pass smaller values.`;
+    const text = `The values of ${this.#agent}.${this.#task.name} do not fit into the memory of its host beside those of a waiting task. Raise the host's memory limit, add a host, or pass smaller values.`;
     this.#refusal = new MeshError("MESSAGE_TOO_LARGE", text);
     this.release();
   }

@@ -54,6 +54,7 @@ export interface TaskHost {
 const UNUSED = "none"; // no task has this id
 const ANNOUNCE_MS = 10; // only tasks that run longer than this send a `started` notification
 const REFRESH_MS = 10_000; // the interval for discovering new task queues, as a fallback for a missed announcement
+const OFFERS_PER_HOST = 30; // bounds the offers of a task that does not fit, because every host may hold a waiting parent
 const MAX_POLL_MS = 30_000;
 const HAND_BACK_MS = 500; // time for canceled handlers to finish
 
@@ -167,9 +168,10 @@ export class TaskWorker implements RunOwner {
     await this.refresh();
     this.#refreshing = setInterval(() => {
       void this.refresh().catch(() => undefined);
-      for (const { id, room, ownership, address } of this.runs.values()) {
+      for (const { id, room, ownership, address, delivered } of this.runs.values()) {
         if (!room?.isStuck) continue;
-        if (runtime.directory.candidates(this.agent, address.capability).length > 1)
+        const hosts = runtime.directory.candidates(this.agent, address.capability).length;
+        if (hosts > 1 && delivered.deliveries < hosts * OFFERS_PER_HOST)
           ownership.handBack(new MeshError("OVERLOADED", "Another host may have room."), "stopped");
         else room.refuseIfDeadlocked(id);
       }
