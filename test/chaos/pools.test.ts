@@ -15,6 +15,7 @@ const schedules = (length: number) => Array.from({ length }, (_, seed) => schedu
 const changed = (all: Schedule[], change: Partial<Schedule>) =>
   all.map((one) => Object.assign(one, change));
 const NO_IO = { delaysBefore: false, delaysAfter: false };
+const REWORDED: Partial<Schedule> = { ...NO_IO, rewords: true, asks: "never", steps: ["ship"] };
 
 /** Hand-written workers that state no input, and wait for something before their effect, look exactly like independent loops. */
 function needsStrictReplay({ pool, mark, delaysBefore, asks }: Schedule) {
@@ -104,8 +105,22 @@ test(
     const all = schedules(sized(32, 500)).filter(
       ({ mark, pool }) => mark === "prompt" && pool !== "workers",
     );
-    const reworded = changed(all, { ...NO_IO, rewords: true, asks: "never", steps: ["ship"] });
+    const failingTwice = [279, 375, 438].map(scheduleOf); // the retry fails while items are queued
+    const reworded = changed([...all, ...failingTwice], REWORDED);
     expect((await tryPools(reworded, asNode)).wrong).toEqual([]);
+  },
+  SLOW,
+);
+
+test(
+  "hand-written workers complete or stop, and swap nothing, when every prompt has changed",
+  async () => {
+    const all = schedules(sized(256, 2_000)).filter(
+      ({ mark, pool }) => mark === "prompt" && pool === "workers",
+    );
+    const { wrong, completed } = await tryPools(changed(all, REWORDED), asNode);
+    expect(wrong.filter((one) => !one.includes("state what the effect works on"))).toEqual([]);
+    expect(completed).toBeGreaterThan(0);
   },
   SLOW,
 );

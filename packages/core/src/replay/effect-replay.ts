@@ -81,6 +81,8 @@ export class EffectReplay {
   readonly #loading: Promise<void> | undefined;
   #records!: Records;
   #order!: DeliveryOrder;
+  /** The error of the first call that came out of order after the handler had thrown. */
+  #refusal: Error | undefined;
   #rank = 0;
   #isReplay = false;
   #pools!: Pools;
@@ -111,6 +113,9 @@ export class EffectReplay {
         if (this.broken) throw this.broken;
         this.#store.demandActive?.();
       },
+      demandOrder: ({ call, use }) => {
+        if (this.#refusal && !call.parent && use > 0) throw this.#refusal;
+      },
       stop: (error) => (this.broken ??= error),
     });
     this.#isReplay = !records.isEmpty;
@@ -134,7 +139,10 @@ export class EffectReplay {
       const entry = await (call.identified = this.#identify(active));
       const isByPlace = !active.input || (!!entry && entry.origin?.input !== active.input);
       const isOutOfOrder = this.#order.hasGivenUp && active.use > 0 && isByPlace;
-      if (this.stopLoops && !call.parent && (active.round || isOutOfOrder)) throw this.stopLoops();
+      if (this.stopLoops && !call.parent) {
+        if (active.round) throw this.stopLoops();
+        if (isOutOfOrder) throw (this.#refusal ??= this.stopLoops());
+      }
       const result = entry?.result;
       const value = await (result === undefined
         ? this.#execute(active, run, carryOut)

@@ -10,7 +10,7 @@ function isResumed({ size, last: { call } }: Batch): boolean {
   return size === 1 && call.loose && call.inPool && (call.library ?? "awaits") === "awaits";
 }
 
-/** What a record has to say about its call's batch. */
+/** Returns the fields of a record that describe its call's batch. */
 export function batchOrigin(batch: Batch | undefined): Pick<EffectOrigin, "batch" | "resumed"> {
   if (batch === undefined) return {};
   if (!batch.isOpen && isResumed(batch)) return { resumed: batch.isLater ? "later" : "first" };

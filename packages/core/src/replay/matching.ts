@@ -63,6 +63,7 @@ export class Matching {
   ): Promise<Entry | undefined> {
     const { records, calls, pools } = this.#replay;
     const { call, name } = active;
+    this.#replay.demandOrder(active);
     if (call.loose && records.isAmbiguous(name, place)) this.#stop(name);
     let entry = this.#recognise(active, place);
     if (entry?.taken === "assumed") this.#stop(name);

@@ -16,6 +16,8 @@ export interface Replay {
   readonly open: ReadonlySet<Active>;
   /** Throws if the execution has been stopped. */
   demandActive(): void;
+  /** Throws if the replay has refused an earlier item. That frees a pool's slot early, so the place of this call means nothing. */
+  demandOrder(active: Active): void;
   /** Marks the execution as failed, and returns its first error. */
   stop(error: MeshError): MeshError;
 }
