@@ -75,12 +75,22 @@ export class Matching {
     if (entry !== undefined) return this.#held(active, take(entry));
     const moved = calls.moved ? records.ofBranch(name, place) : undefined;
     const doubtful = near ?? moved ?? records.ofUse(name, place, active.use);
+    const ofAnswer = records.ofSameAnswer(name, place);
+    if (ofAnswer && ofAnswer !== doubtful && fits(ofAnswer))
+      await this.#demandOwner(name, ofAnswer);
     const dueNow = call.loose && near !== undefined && !near.origin!.loose;
     if (doubtful && fits(doubtful)) entry = await this.#assume(active, place, doubtful, dueNow);
     if (entry !== undefined) return this.#held(active, entry);
     this.#unrecorded.add(nameKey(name, place));
     active.cleared = this.#holds.get(nameKey(name, place)); // a record that is held back may turn out to be this call's
     return undefined;
+  }
+
+  /** Stops the replay unless another call claims a record that may be this call's. The effect would otherwise run under a second key. */
+  async #demandOwner(name: string, entry: Entry): Promise<void> {
+    await this.#replay.order.untilTaken(entry);
+    this.#replay.demandActive();
+    if (!entry.taken) this.#stop(name);
   }
 
   /** Keeps a call from using its record until no other worker of a pool can be the record's owner. */
@@ -122,14 +132,14 @@ export class Matching {
   }
 
   /** In a pool, a record that matches only in part may be that of an item which has started in the place of this one. */
-  #mayBeOfOtherItem({ origin }: Entry, { call, batch }: Active, place: Place): boolean {
+  #mayBeOfOtherItem({ origin }: Entry, { call, batch, name }: Active, place: Place): boolean {
     const { records } = this.#replay;
-    if (!call.inPool || !origin?.parallel) return false;
+    if (!origin?.parallel) return false;
+    const hasAsked = followsAnswer(place) && !followsAnswer(origin);
+    // A bundled pool calls its first item from the handler's own stack.
+    if (!call.inPool) return hasAsked && records.named(name, place).length > 1;
     if (origin.after === place.after) return batch?.isLater === true && !origin.branch;
-    return (
-      (followsAnswer(place) && !followsAnswer(origin)) ||
-      records.areTwins(origin.after, place.after)
-    );
+    return hasAsked || records.areTwins(origin.after, place.after);
   }
 
   /** Whether a record that no call has matched exactly could equally belong to another call. */

@@ -1,5 +1,5 @@
 import { indexesOf, mayBeOneBranch } from "./branch.ts";
-import { JOINED, followsAnswer, type Place } from "./calls.ts";
+import { ANSWERED, JOINED, followsAnswer, type Place } from "./calls.ts";
 import { Leads, type Lead } from "./leads.ts";
 
 /** Describes a call whose branch has used the effect's name before, as other branches have. */
@@ -221,6 +221,13 @@ export class Records {
     return this.#inBranches
       .get(nameKey(name, place))
       ?.find(({ origin, taken }) => !taken && mayBeOneBranch(origin!.branch, place.branch));
+  }
+
+  /** Finds an unmatched record after the same answered wait, if only one of the two calls has awaited something since, such as a cache. */
+  ofSameAnswer(name: string, place: Place): Entry | undefined {
+    if (!place.after?.startsWith(ANSWERED)) return undefined;
+    const other = { ...place, woken: place.woken === JOINED ? undefined : JOINED };
+    return this.#near(name, other).find(({ origin, taken }) => !taken && !origin!.postponed);
   }
 
   #near(name: string, place: Place): Entry[] {
