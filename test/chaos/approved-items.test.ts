@@ -1,0 +1,59 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import {
+  Command,
+  END,
+  MemoryCheckpointer,
+  START,
+  StateGraph,
+  type NodeContext,
+} from "@plexus/workflow";
+import { expect, test } from "vitest";
+import { z } from "zod";
+import { POOLS } from "./replay/pools.ts";
+
+const ORDERS = ["a", "b", "c", "d", "e"];
+
+/** Runs a node to its end, and approves each of its questions. */
+async function approveAll(node: (context: NodeContext, answers: number) => Promise<unknown>) {
+  let answers = 0;
+  const graph = new StateGraph({ done: z.boolean() })
+    .addNode("bill", async (_, context) => {
+      await node(context, answers);
+      return { done: true };
+    })
+    .addEdge(START, "bill")
+    .addEdge("bill", END)
+    .compile({ checkpointer: new MemoryCheckpointer() });
+  await graph.invoke({}, { thread: "t" });
+  while ((await graph.getState("t")).interrupts.length > 0) {
+    answers++;
+    await graph.invoke(new Command({ resume: true }), { thread: "t" });
+  }
+}
+
+test("an approved item is not charged again when its cache entry has expired", async () => {
+  const charged: string[] = [];
+  const run = approveAll((context, answers) =>
+    Promise.all(
+      ORDERS.map(async (order) => {
+        context.interrupt(`Charge ${order}?`, z.boolean());
+        if (order === "b" && answers === ORDERS.length) await sleep(5);
+        await context.effect("charge", () => charged.push(order));
+      }),
+    ),
+  );
+  await expect(run).rejects.toThrow("state what the effect works on");
+  expect(charged.filter((order) => order === "b")).toEqual(["b"]);
+});
+
+test("an approved item of a bundled queue gets no record of the item that took its slot", async () => {
+  const swapped: string[] = [];
+  const run = approveAll((context) =>
+    POOLS["bundled p-queue"](ORDERS, 1, async (order) => {
+      if ("ace".includes(order)) context.interrupt(`Charge ${order}?`, z.boolean());
+      if ((await context.effect("charge", () => order)) !== order) swapped.push(order);
+    }),
+  );
+  await expect(run).rejects.toThrow("state what the effect works on");
+  expect(swapped).toEqual([]);
+});
