@@ -20,6 +20,7 @@ export const WAITING = [
   "assistant/handoffs",
   "assistant/job-endings",
   "assistant/secured-teams",
+  "assistant/secured-stops",
   "assistant/teams",
   "assistant/deploys",
   "assistant/elections",

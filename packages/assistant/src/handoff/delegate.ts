@@ -11,8 +11,11 @@ import type { Assistant } from "../assistant.ts";
 import { Source } from "../client/source.ts";
 import type { SpeakResult } from "../log/commands.ts";
 import { isEnding, owes } from "../log/deferred.ts";
+import { openCalls } from "../log/transcript.ts";
 import { chosenBudget } from "../team/chosen.ts";
 import { lacksRight } from "../team/rights-check.ts";
+import { isCanceled } from "../team/waiting.ts";
+import { colleaguesOf } from "../team/work-below.ts";
 import { budgetsOf, declareLimit } from "../turn/budget.ts";
 import type { TurnContext, TurnOutcome } from "../turn/context.ts";
 import { valuesOfTurn } from "../turn/turn-values.ts";
@@ -88,7 +91,10 @@ export async function delegate(
   for (let isRunning = !hasLeft; isRunning; isRunning = response?.is === "running") {
     response = await speak(!isEnding(turn), { timeout: PARTING_MS }).catch(() => undefined);
   }
-  return response?.is === "ended" ? outcomeOf(response) : { error: toMeshError(signal.reason) };
+  const outcome =
+    response?.is === "ended" ? outcomeOf(response) : { error: toMeshError(signal.reason) };
+  // The speaker stops its colleagues too, but may have no host, and has no log in which to keep a stop that fails.
+  return { ...outcome, unstopped: isCanceled(context) ? colleaguesOf(openCalls(turn)) : [] };
 }
 
 function outcomeOf({ error, summary }: Extract<SpeakResult, { is: "ended" }>): TurnOutcome {

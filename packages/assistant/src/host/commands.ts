@@ -172,12 +172,26 @@ export function isOutdated(state: OwnedLog["state"], input: unknown): boolean {
   return isReused(state, parse(INPUTS.delete, input)?.upTo);
 }
 
-const targetOf = (one: Erasure) => ("jobs" in one ? `jobs ${one.jobs.seed}` : one.colleague);
+function targetOf(one: Erasure): string {
+  if ("jobs" in one) return `jobs ${one.jobs.seed}`;
+  return "asked" in one ? `${one.colleague} ${one.asked}` : one.colleague;
+}
 
 /** Stores all pending erasures. Each replaces an earlier one of the same conversations. */
 export function setErasures(log: OwnedLog, all: readonly Erasure[]): void {
   if (all.length > 0 || log.state.erasures?.length)
     log.add(ERASURES.of([...new Map(all.map((one) => [targetOf(one), one])).values()]));
+}
+
+/** Stores the stops of a turn that these colleagues have not confirmed. */
+export function addStops(log: OwnedLog, asked: string, colleagues: readonly string[]): void {
+  const stops = colleagues.map((colleague) => ({
+    command: asked,
+    since: Date.now(),
+    colleague,
+    asked,
+  }));
+  setErasures(log, [...(log.state.erasures ?? []), ...stops]);
 }
 
 function once(log: OwnedLog, id: string, add: () => void): Taken {

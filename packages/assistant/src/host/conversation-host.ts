@@ -319,6 +319,7 @@ export class ConversationHost implements ThreadKeeper {
         thread,
         runTurn,
         keysByCall,
+        storesErasures: () => this.#parts.storesErasures?.() === true,
         review: this.#parts.review,
         failures,
         afterTurn: (turn, end) => afterTurn?.(log, thread, turn, end, this.handlers),

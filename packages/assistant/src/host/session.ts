@@ -19,6 +19,7 @@ import { idsOf, type Input, type RunningTurn } from "../log/running-turn.ts";
 import type { ConversationState } from "../log/state.ts";
 import { nextSpeaker, type RunTurn, type TurnContext, type TurnOutcome } from "../turn/context.ts";
 import { endOf } from "../turn/turn-end.ts";
+import { addStops } from "./commands.ts";
 import { wasStopped } from "./delayed-inputs.ts";
 import { Effects } from "./effects.ts";
 import {
@@ -50,6 +51,7 @@ interface SessionParts {
   readonly thread: string;
   readonly runTurn: RunTurn;
   readonly keysByCall: () => boolean;
+  readonly storesErasures: () => boolean;
   readonly failures: FailedTurns | undefined;
   readonly review: ((log: OwnedLog, thread: string) => void) | undefined;
   readonly afterTurn: (turn: RunningTurn, end: TurnEndEntry) => void;
@@ -287,6 +289,8 @@ export class Session {
     const hasBegun = (effect: string) =>
       bySpeaker.includes(effect) || this.#effects?.begun.has(effect) === true;
     for (const entry of closeOpenCalls(turn, outcome, hasBegun)) log.add(entry);
+    if (outcome.unstopped?.length && this.#parts.storesErasures())
+      addStops(log, turn.id, outcome.unstopped);
     const next = nextSpeaker(turn, outcome);
     if (!next && queued.length === 0) endReminders(log, "error" in outcome && !turn.ending);
     const entries = next

@@ -150,7 +150,8 @@ async function withCommandIds(
 
 async function isAtRest({ store, thread }: Source, view: ChildView): Promise<boolean> {
   const state = readState(await store.read(thread));
-  return threadStateOf(state) === "over" && state.lastTurn === view.lastTurn;
+  // A stop that waits for an absent colleague does not hold back the job's result.
+  return threadStateOf({ ...state, erasures: [] }) === "over" && state.lastTurn === view.lastTurn;
 }
 
 async function hasReadAll({ store, thread }: Source, view: ChildView): Promise<boolean> {

@@ -3,7 +3,7 @@ import type { Mesh } from "@plexus/mesh";
 import type { OwnedLog } from "../host/owned-log.ts";
 import { ERASURES, REMOVED_MS, nextReview, type Erasure } from "../log/review-time.ts";
 import { askedBy } from "../team/colleague.ts";
-import { deleteColleague } from "../team/work-below.ts";
+import { deleteColleague, stopAsked } from "../team/work-below.ts";
 import { allHostsHave } from "../upgraded.ts";
 import { isPermanent } from "./link.ts";
 import { deleteJobs } from "./remote-work.ts";
@@ -29,7 +29,7 @@ export function erasuresOf(
   return jobs ? [...asked, { command, since, jobs }] : asked;
 }
 
-/** Deletes the conversations that a deleted conversation has had with other assistants, at once or when those have a host again. */
+/** Passes the deletions and the stored stops of a conversation on to other assistants, at once or when those have a host again. */
 export class Erasures {
   readonly #mesh: Mesh;
   readonly #home: string;
@@ -59,11 +59,11 @@ export class Erasures {
     if (pending.length < erasures.length) log.add(ERASURES.of(pending));
   }
 
-  #erase(erasure: Erasure, thread: string): Promise<void> {
+  async #erase(erasure: Erasure, thread: string): Promise<void> {
     const [mesh, home] = [this.#mesh, this.#home];
-    return "jobs" in erasure
-      ? deleteJobs(mesh, thread, erasure.jobs)
-      : deleteColleague(askedBy(mesh, { home, thread }, erasure.colleague), erasure);
+    if ("jobs" in erasure) return deleteJobs(mesh, thread, erasure.jobs);
+    const child = askedBy(mesh, { home, thread }, erasure.colleague);
+    return "asked" in erasure ? stopAsked(child, erasure.asked) : deleteColleague(child, erasure);
   }
 
   async #unlessDone(erasure: Erasure, deleting: Promise<void>): Promise<Erasure[]> {
@@ -86,12 +86,16 @@ export class Erasures {
     attempts.delete(key);
     if (last === "done") return false;
     const fields = { assistant: home, conversation: thread };
-    const problem = `${erasure.colleague ?? "the assistant of a job"} has not erased its part of a deleted conversation`;
+    const [undone, remedy] =
+      "asked" in erasure
+        ? ["ended its work for a stopped turn", "Serve it"]
+        : [
+            "erased its part of a deleted conversation",
+            "Serve it, and delete the conversation again",
+          ];
+    const problem = `${erasure.colleague ?? "the assistant of a job"} has not ${undone}`;
     if (last === "failed" && now - erasure.since > REMOVED_MS) {
-      mesh.log.error(
-        fields,
-        `${problem} for 30 days. Serve it, and delete the conversation again.`,
-      );
+      mesh.log.error(fields, `${problem} for 30 days. ${remedy}.`);
       return false;
     }
     attempts.set(key, "running");

@@ -15,9 +15,13 @@ const LOOK_MS = { least: 3_000, most: 3_600_000 };
 /** An assistant that takes no stop or deletion for 30 days counts as removed. */
 export const REMOVED_MS = 30 * 24 * 3_600_000;
 
-/** A part of a deletion that another assistant has yet to do: a colleague's conversation up to a generation, or those of jobs. */
+/**
+ * A part of a deletion that another assistant has yet to do: a colleague's conversation up to a generation, or those of jobs.
+ * With `asked`, it deletes nothing, and stops a colleague's work for that turn.
+ */
 export type Erasure = { readonly command: string; readonly since: number } & (
   | { readonly colleague: string; readonly upTo: number }
+  | { readonly colleague: string; readonly asked: string }
   | { readonly colleague?: undefined; readonly jobs: JobConversations }
 );
 

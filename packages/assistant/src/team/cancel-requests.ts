@@ -28,10 +28,10 @@ export async function orRequest(
   } catch (error) {
     if (!lacksRight(error)) throw error;
     const rights = new PartnerRights(mesh);
+    if (typeof work === "string") return rights.cancelTask(agent, work);
     await rights.requestCancel(agent, work).catch(async (failure: unknown) => {
       // That assistant has no host either, but the work below it may have one.
-      if (typeof work !== "string")
-        await rights.cancelLabeled(labelOf(agent, work.thread, work.input ?? {}));
+      await rights.cancelLabeled(labelOf(agent, work.thread, work.input ?? {}));
       throw failure;
     });
   }

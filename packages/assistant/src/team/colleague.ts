@@ -85,7 +85,9 @@ export class Colleague {
     const watch = this.#parent.show?.colleagues ? watcher(this.name, call.progress) : undefined;
     const answer = async (): Promise<TurnResult> => {
       // The colleague must not read what was said before this conversation's id was reused.
-      const erasure = context.state.erasures?.find(({ colleague }) => colleague === this.name);
+      const erasure = context.state.erasures?.find(
+        (one) => "upTo" in one && one.colleague === this.name,
+      );
       if (erasure) await deleteAsked(source, erasure, signal);
       const stream = new TurnStream(source, key, submit, signal);
       // A turn that has failed has a cost, too, and may have asked questions.

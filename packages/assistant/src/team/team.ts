@@ -97,23 +97,27 @@ export class Team {
     return withToolApproval(this.#assistant, tools);
   }
 
-  /** Ends the work of the assistants that a stopped or deleted turn has asked. A process that takes such a turn over does so too. */
-  async cancelIfEnded(context: TurnContext): Promise<void> {
-    if (!isCanceled(context)) return;
+  /**
+   * Ends the work of the assistants that a stopped or deleted turn has asked. A process that takes such a turn over does so too.
+   * Resolves with those that have not confirmed it in time.
+   */
+  async cancelIfEnded(context: TurnContext): Promise<string[]> {
+    if (!isCanceled(context)) return [];
     const { state, turn } = context;
     const open = new Set(openCalls(turn).map(({ name }) => name));
     const names = new Set([...this.colleagues, ...(recordedChoice(context)?.colleagues ?? [])]);
     // A speaker's copy of the state does not have the deletion that has ended its turn.
     const upTo = Math.max(0, (state.deletedAt ?? 0) - (turn.speaker ? 0 : 1));
+    const unstopped = new Set([...names].filter((name) => open.has(askTool(name))));
     const end = (name: string) => {
       const source = askedBy(this.#mesh, context, name);
       // A message may have been on its way while the conversation was deleted.
-      return awaitCancellation(
-        state.turn === turn ? stopAsked(source, turn.id) : deleteAsked(source, { upTo }),
-      );
+      const ending =
+        state.turn === turn ? stopAsked(source, turn.id) : deleteAsked(source, { upTo });
+      return awaitCancellation(ending.then(() => unstopped.delete(name)));
     };
     await Promise.all([
-      ...[...names].filter((name) => open.has(askTool(name))).map(end),
+      ...Array.from(unstopped, end),
       turn.resumed &&
         awaitCancellation(
           Promise.allSettled(
@@ -123,6 +127,7 @@ export class Team {
           ),
         ),
     ]);
+    return [...unstopped];
   }
 
   /** Forwards an answer to the colleague that raised the question. A user's reason first passes this assistant's checks. */

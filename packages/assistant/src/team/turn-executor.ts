@@ -90,8 +90,7 @@ export class TurnExecutor implements AsyncDisposable {
         (error: unknown) => this.#unserved(context, error),
       ),
     );
-    await this.team.cancelIfEnded(context);
-    return outcome;
+    return { ...outcome, unstopped: await this.team.cancelIfEnded(context) };
   };
 
   async [Symbol.asyncDispose](): Promise<void> {

@@ -1,4 +1,3 @@
-import { setTimeout as pause } from "node:timers/promises";
 import {
   ASSISTANT_PREFIX,
   isMeshError,
@@ -7,10 +6,9 @@ import {
   settledWithin,
   type RemoteWork,
 } from "@plexus/core";
-import type { Mesh } from "@plexus/mesh";
+import { PartnerRights, type Mesh } from "@plexus/mesh";
 import type { Source } from "../client/source.ts";
 import { JOBS_FEATURE, ownJobs, remoteWorkOf } from "../log/jobs.ts";
-import { REMOVED_MS, lookPause } from "../log/review-time.ts";
 import { isReused, readState, type ConversationState } from "../log/state.ts";
 import { messagesOf, openCalls } from "../log/transcript.ts";
 import { askingTurn } from "./callers.ts";
@@ -23,8 +21,6 @@ import type { Scope } from "./labels.ts";
 
 /** The time in ms that a colleague gets to end its own jobs, before this process ends them in its place. */
 const ANSWER_MS = 2_000;
-/** The longest pause in ms before a stop is repeated for work that has no host. */
-const REPEAT_MS = 15_000;
 
 /** Cancels the task of a job, or stops or deletes its conversation. */
 export async function endRemoteWork(
@@ -43,7 +39,7 @@ export async function endRemoteWork(
   await withWorkBelow(child, how === "delete" ? deleteAsked(child) : close(child), how);
 }
 
-/** Stops the work that one turn has asked of a colleague in the foreground. */
+/** Stops the work that one turn has asked of a colleague in the foreground. Rejects if the stop has to be repeated. */
 export function stopAsked(child: Source, asked: string): Promise<void> {
   return withWorkBelow(child, child.sendCommand("stop", { asked }), "stop", { asked });
 }
@@ -84,17 +80,9 @@ async function withWorkBelow(
     isDone = await tryBelow();
     isLast ||= isDone;
   }
-  await ending.catch(async (error: unknown) => {
-    // The timers of jobs and deletions repeat those. A stopped turn has no timer, so this process repeats its stop.
-    if (scope.asked === undefined || !isTransient(error, "NO_AGENT", "AGENT_LOST", "HALTED"))
-      throw error;
-    const since = Date.now();
-    while (!isDone && !child.mesh.closed && Date.now() - since < REMOVED_MS) {
-      await pause(Math.min(lookPause(Date.now() - since), REPEAT_MS), undefined, { ref: false });
-      isDone = await tryBelow();
-    }
-    throw error;
-  });
+  // A colleague that returns asks whether its turn is still wanted, so only the work below it needs the stop to be repeated.
+  const isAbsent = child.mesh.agents.list(ASSISTANT_PREFIX + child.assistant).length === 0;
+  if (scope.asked === undefined || !isDone || !isAbsent) await ending;
 }
 
 function endWorkBelow(
@@ -144,7 +132,7 @@ function endWorkBelow(
       input: null,
     });
   };
-  const agents = calls.flatMap(({ name }) => absentAgentsOf(mesh, name));
+  const agents = calls.flatMap(({ name }) => absentAgentsOf(mesh, turn!.speaker ?? home, name));
   const tasks = turn ? openTasks(mesh, { home, thread, state, turn }, agents) : [];
   return [
     ...[...jobs.flatMap(remoteWorkOf), ...tasks].map(endWork),
@@ -153,16 +141,24 @@ function endWorkBelow(
 }
 
 /** The agents without a host that a tool may belong to. The registry does not list them, but a tool's name begins with its agent's. */
-function absentAgentsOf(mesh: Mesh, tool: string): string[] {
+function absentAgentsOf(mesh: Mesh, assistant: string, tool: string): string[] {
   const names = Array.from(tool.matchAll(/_/g), ({ index }) => tool.slice(0, index)).filter(
     isToken,
   );
   const isKnown =
     tool.startsWith(askTool("")) || names.some((name) => mesh.agents.list(name).length > 0);
-  return isKnown ? [] : names;
+  if (isKnown) return [];
+  // An ordinary tool may have such a name too. A request to an agent that no role hosts or uses would be repeated in vain.
+  const rights = new PartnerRights(mesh);
+  return names.filter((name) => {
+    const roles = rights.hostRoles(ASSISTANT_PREFIX + assistant, name);
+    const mayUse = roles.length === 0 || roles.some(({ maySend }) => maySend);
+    return mayUse || rights.hostRoles(name, name).length > 0;
+  });
 }
 
-function colleaguesOf(calls: readonly { readonly name: string }[]): string[] {
+/** The colleagues that these calls ask, going by the names of their tools. */
+export function colleaguesOf(calls: readonly { readonly name: string }[]): string[] {
   const prefix = askTool("");
   return calls.flatMap(({ name }) => (name.startsWith(prefix) ? name.slice(prefix.length) : []));
 }

@@ -72,10 +72,11 @@ export interface TurnContext {
 }
 
 /** How the execution of a turn has ended. */
-export type TurnOutcome = { readonly summary?: Summary | undefined } & (
-  | { readonly done: true; readonly passesTo?: NextSpeaker }
-  | { readonly error: MeshError }
-);
+export type TurnOutcome = {
+  readonly summary?: Summary | undefined;
+  /** The colleagues that may still work for a stopped turn. The conversation's owner stores their stops, and repeats them. */
+  readonly unstopped?: readonly string[];
+} & ({ readonly done: true; readonly passesTo?: NextSpeaker } | { readonly error: MeshError });
 
 /** Executes a turn, or resumes it after its recorded steps. */
 export type RunTurn = (context: TurnContext) => Promise<TurnOutcome>;

@@ -38,6 +38,7 @@ import { isEncrypted, labelOf, type PersonalKey } from "../../base/personal-key.
 import { readBlob } from "../../data/blobs/blob.ts";
 import { isReference } from "../../data/blobs/reference.ts";
 import { inputOwner } from "../tasks/large-values.ts";
+import type { RequestedCancels } from "./requested-cancels.ts";
 import { RequeueTarget } from "./requeue-target.ts";
 import type { FlowControl } from "../flow/flow-control.ts";
 import { awaitedQuestion } from "../../messaging/calls/listener-context.ts";
@@ -49,6 +50,7 @@ import { addressOf, type TaskAddress } from "../../transport/stores/task-lane.ts
 export interface RunOwner extends EndingOwner, OwningWorker, LinkedWorkOwner {
   readonly schemaMatcher: SchemaMatcher;
   readonly slots: Slots;
+  readonly requestedCancels: RequestedCancels;
   readonly flow: FlowControl;
   readonly chains: Execution["owner"]["chains"];
   served(capability: string): { served: Served; durability: ResolvedDurability } | undefined;
@@ -277,6 +279,8 @@ export class TaskRun implements Execution, EndingRun, HeldRun {
       this.records = new EffectRecords(this.owner.services, this, envelope);
       await this.records.load(() => ownership.released || this.#canceled !== undefined);
     }
+    const checking = this.owner.requestedCancels.check(this);
+    if (checking) await checking;
     if (this.ownership.released) return; // the task was returned meanwhile
     if (this.#canceled) {
       await ending.record({ error: this.#canceled });

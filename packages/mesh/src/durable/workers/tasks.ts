@@ -21,7 +21,7 @@ import type { Runtime } from "../../runtime/runtime.ts";
 import { Handle, validateTaskId } from "../tasks/handle.ts";
 import type { Cancellation } from "../tasks/cancellation.ts";
 import { ASKING, type HostReport } from "../tasks/host-query.ts";
-import { ON_BEHALF_OF, finalState, readResult } from "../tasks/message.ts";
+import { finalState, readResult } from "../tasks/message.ts";
 import { StoreClient } from "../../runtime/store-client.ts";
 import type { TaskServices } from "../tasks/services.ts";
 import type { STALLED, StalledHost } from "../tasks/stalled.ts";
@@ -29,7 +29,6 @@ import type { SubmitOptions } from "../tasks/submit-options.ts";
 import { TaskSubmitter, type Asked } from "../tasks/submitter.ts";
 import { Sweeper } from "../values/sweeper.ts";
 import { TaskWorker, type TaskHost } from "./worker.ts";
-import { ALL_TASKS, onCancelRequest } from "../../runtime/halts/cancel-requests.ts";
 import { visitFrame } from "../../runtime/visit-frame.ts";
 import { subscribeWithRetry } from "../../transport/connection/retrying-subscription.ts";
 
@@ -138,19 +137,6 @@ export class Tasks {
     this.#sweeper ??= new Sweeper(this.services);
     this.#looking ??= setInterval(() => void this.#lookAtLongRuns(), LONG_MS).unref();
     const ignoreHalts = this.#runtime.halts.watch(() => worker.obeyHalts());
-    const requests = onCancelRequest(this.#runtime, worker.agent, async (work, senderHosts) => {
-      const id = validateTaskId(work as string);
-      const found = await this.services.store.find(id);
-      const callers = found && "queued" in found && found.queued.header(ON_BEHALF_OF);
-      if (callers && callers.split(",").some(senderHosts)) await this.open(id).cancel();
-    });
-    const labeled = onCancelRequest(this.#runtime, ALL_TASKS, async (label, senderHosts) => {
-      const meant = [...worker.runs.values()].filter(({ delivered }) => {
-        const names = delivered.header(ON_BEHALF_OF)?.split(",");
-        return names?.includes(label as string) && names.some(senderHosts);
-      });
-      await Promise.all(meant.map(({ id }) => this.open(id).cancel()));
-    });
     return {
       get load() {
         return { running: worker.runs.size - worker.slots.waiting, slots: host.slots };
@@ -161,15 +147,16 @@ export class Tasks {
       drain: async () => {
         ignoreHalts();
         await worker.drain();
-        requests?.[Symbol.dispose]();
-        labeled?.[Symbol.dispose]();
         this.#workers.delete(worker);
       },
     };
   }
 
   connectionLost(): void {
-    for (const { peers } of this.#workers) peers.disturbed();
+    for (const { peers, requestedCancels } of this.#workers) {
+      peers.disturbed();
+      requestedCancels.disturbed();
+    }
     this.services.js.connectionLost();
   }
 

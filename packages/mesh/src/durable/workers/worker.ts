@@ -29,6 +29,7 @@ import type { TaskServices } from "../tasks/services.ts";
 import { PullBreaker } from "./pull-breaker.ts";
 import type { Cancellation } from "../tasks/cancellation.ts";
 import { OWN_LANE } from "../tasks/placement.ts";
+import { RequestedCancels } from "./requested-cancels.ts";
 import { SchemaMatcher } from "./schema-matcher.ts";
 import { DeadlockDetector } from "./deadlock-detector.ts";
 import { WaitingTasks } from "./waiting-tasks.ts";
@@ -72,6 +73,7 @@ export class TaskWorker implements RunOwner {
   readonly flow: FlowControl;
   readonly tenants: Tenants;
   readonly chains: DeadlockDetector<TaskRun> = new DeadlockDetector<TaskRun>(this);
+  readonly requestedCancels: RequestedCancels = new RequestedCancels(this);
   readonly #host: TaskHost;
   readonly #durable = new Map<string, NonNullable<ReturnType<RunOwner["served"]>>>();
   readonly #ackWaitMs: number;
@@ -164,6 +166,7 @@ export class TaskWorker implements RunOwner {
     this.#beats = setInterval(() => this.#beat(), this.#ackWaitMs / 3);
     await store.open();
     await this.#assertPermissions();
+    this.requestedCancels.open();
     await this.lanes.open();
     await this.refresh();
     this.#refreshing = setInterval(() => {
@@ -287,6 +290,7 @@ export class TaskWorker implements RunOwner {
   /** After a reconnect, recreates any streams and lanes that the broker has lost, and resumes fetching. */
   async restart(): Promise<void> {
     this.peers.disturbed();
+    this.requestedCancels.disturbed();
     this.#beat();
     await this.services.store.open();
     await this.lanes.open();
@@ -314,6 +318,7 @@ export class TaskWorker implements RunOwner {
     await this.#settled(HAND_BACK_MS);
     await settledWithin(this.flow.close(), HAND_BACK_MS);
     this.#acks.close();
+    this.requestedCancels.close();
     clearInterval(this.#beats);
     clearInterval(this.#refreshing);
     this.#membershipChanged.cancel();

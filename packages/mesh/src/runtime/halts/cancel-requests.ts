@@ -22,11 +22,13 @@ export const ALL_TASKS = "~tasks";
  * Ends the work that a request names, or rejects to leave the request to another host.
  * @param senderHosts tells whether the sender's role hosts an agent or an entity
  * @param audit records an action in the name of the sender
+ * @param role the sender's role
  */
 export type CancelHandler = (
   work: unknown,
   senderHosts: (agent: string) => boolean,
   audit: (event: Omit<AuditEvent, "target">) => void,
+  role: string,
 ) => Promise<void>;
 
 /** Every role may publish on a control subject of one token, and every host may subscribe to it. */
@@ -66,6 +68,7 @@ export function onCancelRequest(
           actor: sender.name,
           from: request.sender,
         }),
+      sender.role,
     );
     log.debug({ agent, principal: sender.name }, "an indirect caller has asked to end its work");
     sendAnswer(runtime, client, 0, { id, name, reply, kind: KINDS.response, value: null });

@@ -13,6 +13,7 @@ import {
   requestCancel,
   type CancelHandler,
 } from "../../runtime/halts/cancel-requests.ts";
+import { PendingCancels } from "../../runtime/halts/pending-cancels.ts";
 import { sessionOf } from "../../session-of.ts";
 import { inDomain } from "../../transport/connection/permissions.ts";
 import { exampleOf, trySubjects } from "../../transport/diagnosis/permission-probe.ts";
@@ -23,6 +24,7 @@ const SUBJECT_KINDS: Partial<Record<Grant["right"], string>> = { submits: "task"
 
 /** For each mesh, the agents and entities whose personal keys it is known to be allowed to read. If that changes, a read is refused. */
 const withKeys = new WeakMap<object, Set<string>>();
+const pendingCancels = new WeakMap<object, PendingCancels>();
 
 /** @internal Tells an assistant's host how far it may use its partners, which are agents and entities given by name. */
 export class PartnerRights {
@@ -100,13 +102,20 @@ export class PartnerRights {
   }
 
   /** Asks the hosts of an agent that this role does not reach to end work which they do on its behalf. */
-  requestCancel(agent: string, work: unknown): Promise<void> {
+  async requestCancel(agent: string, work: unknown): Promise<void> {
     return requestCancel(this.#runtime, agent, work);
   }
 
-  /** Asks all hosts to end the running work that carries a label. There may be none, so this never rejects. */
+  /** Like {@link requestCancel} for a task. A host that is absent now gets the request before it begins that task. */
+  async cancelTask(agent: string, idOrLabel: string): Promise<void> {
+    const runtime = this.#runtime;
+    if (!pendingCancels.has(runtime)) pendingCancels.set(runtime, new PendingCancels(runtime));
+    await pendingCancels.get(runtime)!.request(agent, idOrLabel);
+  }
+
+  /** Asks all hosts to end the work that carries a label. There may be none, so this never rejects. */
   async cancelLabeled(label: string): Promise<void> {
-    await Promise.allSettled([label, ALL_TASKS].map(async (to) => this.requestCancel(to, label)));
+    await Promise.allSettled([this.requestCancel(label, label), this.cancelTask(ALL_TASKS, label)]);
   }
 
   /** Takes such requests for an entity that this process hosts, or for a label. */

@@ -1,0 +1,204 @@
+import { assistant, conversation, serve, type Assistant } from "@plexus/assistant";
+import { agent, conversationThread, role, sleep } from "@plexus/core";
+import { tool } from "@plexus/llm";
+import { PartnerRights, type Mesh } from "@plexus/mesh";
+import { scriptedModel, startProxy, type ScriptedRequest } from "@plexus/testing";
+import { expect, it, onTestFinished } from "vitest";
+import { z } from "zod";
+import { Source } from "../../packages/assistant/src/client/source.ts";
+import { readState } from "../../packages/assistant/src/log/state.ts";
+import { labelOf } from "../../packages/assistant/src/team/labels.ts";
+import { silent } from "../support/mesh.ts";
+import { startSecured } from "../support/secured.ts";
+
+const PATIENT = { timeout: 30_000 };
+const BRIEF = { drainTimeout: "100ms" } as const;
+
+const Depot = agent("depot", {
+  capabilities: {
+    ship: { input: z.object({ to: z.string() }), output: z.string(), durable: true },
+  },
+});
+
+/** An assistant that passes each message on to one tool. */
+function member(name: string, calls: string, spec: Parameters<typeof assistant>[1]): Assistant {
+  const reply = ({ messages }: ScriptedRequest) => {
+    const to = JSON.stringify(messages)
+      .match(/Lyon|Oslo/g)!
+      .at(-1);
+    const isNew = messages.at(-1)!.role === "user" || !JSON.stringify(messages).includes(calls);
+    return isNew ? { toolCalls: [{ name: calls, input: { to, message: to } }] } : "Done.";
+  };
+  return assistant(name, {
+    model: scriptedModel(Array.from({ length: 20 }, () => reply)),
+    ...spec,
+  });
+}
+
+/** Each assistant asks the next one, and the last one submits a task. */
+function chain(names: string[], background = false): Assistant[] {
+  return names.map((name, at) => {
+    const next = names[at + 1];
+    return member(name, next ? `ask_${next}` : "depot_ship", {
+      tools: [next ? { assistant: next, background } : { agent: Depot, background }],
+      ...(background && { jobs: { depth: 4 } }),
+    });
+  });
+}
+
+/** Serves each assistant under its own role. The depot has one slot, which is taken until `release`. */
+async function start(team: Assistant[]) {
+  const roles = team.map((one) => role(one.name, { hosts: [one], models: true }));
+  const secured = await startSecured([...roles, role("depot", { hosts: [Depot] })], {
+    log: silent,
+  });
+  onTestFinished(async () => secured[Symbol.asyncDispose]());
+  const { admin } = secured;
+  const meshes = new Map<string, Mesh>();
+  const shipped: string[] = [];
+  const slot = Promise.withResolvers<string>();
+  const ship = ({ to }: { to: string }) => (to ? (shipped.push(to), "") : slot.promise);
+  let joined = 0;
+  const open = async (name: string, servers = secured.url) => {
+    const mesh = await secured.join(`${name}-${joined++}`, name, { servers });
+    meshes.set(name, mesh);
+    const one = team.find((each) => each.name === name);
+    await (one
+      ? serve(mesh, one, BRIEF)
+      : mesh.host(Depot, { ship }, { ...BRIEF, concurrency: 1 }));
+  };
+  for (const { name } of [Depot, ...team]) await open(name);
+  const first = await admin.submit(Depot, "ship", { to: "" });
+  const { store, thread } = new Source(admin, team[0]!.name, conversationThread({ id: "c" }));
+  return {
+    admin,
+    url: secured.url,
+    meshes,
+    shipped,
+    open,
+    close: (...names: string[]) => Promise.all(names.map((name) => meshes.get(name)!.close())),
+    release: () => slot.resolve(""),
+    chat: (id = "c") => conversation(admin, team[0]!, id),
+    pending: async () => readState(await store.read(thread)).erasures ?? [],
+    states: async () =>
+      (await admin.tasks.list({ agent: "depot" }))
+        .flatMap(({ id, state }) => (id === first.id ? [] : state))
+        .toSorted(),
+  };
+}
+
+it.each([false, true])(
+  "repeats a turn's stop after a restart of its host (hand-off: %s)",
+  async (handsOff) => {
+    const team = chain(["lead", "mid"]);
+    if (handsOff) team.unshift(member("front", "transfer_to_lead", { handoffs: [team[0]!] }));
+    const { chat, states, open, close, pending } = await start(team);
+    const turn = chat().send("Lyon");
+    await expect.poll(states, PATIENT).toHaveLength(1);
+    await close("mid", "depot");
+    await chat().stop();
+    await turn.result;
+    await close("lead", team[0]!.name);
+    await open(team[0]!.name);
+    await open("depot");
+    await expect.poll(states, PATIENT).toEqual(["canceled"]);
+    await open("mid");
+    await expect.poll(pending, PATIENT).toEqual([]);
+  },
+  120_000,
+);
+
+it("keeps a colleague's conversation and its next work while a stop is pending", async () => {
+  const { admin, chat, states, open, close, release, shipped } = await start(
+    chain(["lead", "mid"]),
+  );
+  const turn = chat().send("Lyon");
+  await expect.poll(states, PATIENT).toHaveLength(1);
+  await close("mid");
+  await chat().stop();
+  await turn.result;
+  const next = chat().send("Oslo");
+  await open("mid");
+  release();
+  await next.result;
+  expect(shipped).toEqual(["Oslo"]);
+  expect(JSON.stringify(await conversation(admin, "mid", "lead:c").history())).toContain("Lyon");
+}, 120_000);
+
+it("does not repeat a stop for a tool whose name only looks like an agent's", async () => {
+  const begun = Promise.withResolvers<void>();
+  const lookUp = tool("look_up", {
+    description: "Looks up",
+    input: z.object({}),
+    run: (_, { signal }) => (begun.resolve(), sleep(100_000, signal)),
+  });
+  const team = chain(["lead", "mid"]).with(1, member("mid", "look_up", { tools: [lookUp] }));
+  const { chat, close, pending } = await start(team);
+  const turn = chat().send("Lyon");
+  await begun.promise;
+  await close("mid");
+  await chat().stop();
+  await turn.result;
+  await expect.poll(pending, PATIENT).toEqual([]);
+}, 120_000);
+
+it.each([
+  ["stop", "mid low", false],
+  ["delete", "mid low", true],
+  ["stop", "mid depot", false],
+  ["stop", "mid depot", true],
+  ["delete", "mid low depot", false],
+] as const)(
+  "%s keeps a queued task from beginning without hosts of %s (jobs: %s), and spares that of another chat",
+  async (end, names, background) => {
+    const absent = names.split(" ");
+    const team = chain(["lead", ...absent.filter((name) => name !== "depot")], background);
+    const { chat, states, open, close, release, shipped, meshes } = await start(team);
+    await Promise.all([chat().send("Lyon").accepted, chat("d").send("Oslo").accepted]);
+    await expect.poll(states, PATIENT).toHaveLength(2);
+    await close(...absent);
+    await Promise.all([chat()[end](), sleep(5_000)]); // a colleague gets 2 s to answer
+    if (!absent.includes("depot")) {
+      // The requests of a role that the work is not for neither count nor replace the caller's.
+      const stranger = new PartnerRights(meshes.get("depot")!);
+      for (const id of ["mid:lead:c", "mid:lead:d"])
+        await stranger.cancelLabeled(labelOf("assistant-low", conversationThread({ id }), {}));
+    }
+    release();
+    if (absent.includes("depot")) await open("depot");
+    await expect.poll(() => shipped, PATIENT).toContain("Oslo");
+    await expect.poll(states, { timeout: 10_000 }).toEqual(["canceled", "completed"]);
+    expect(shipped).toEqual(["Oslo"]);
+  },
+  120_000,
+);
+
+it("does not begin a task that was stopped while its host was disconnected", async () => {
+  const { url, chat, states, open, close, release, shipped } = await start(chain(["lead", "mid"]));
+  await using network = await startProxy({ target: url });
+  release();
+  await close("depot");
+  await open("depot", network.url);
+  await chat("d").send("Oslo").result;
+  await network.cut();
+  const turn = chat().send("Lyon");
+  await expect.poll(states, PATIENT).toHaveLength(2);
+  await close("mid");
+  await chat().stop();
+  await turn.result;
+  await network.heal();
+  await expect.poll(states, PATIENT).toEqual(["canceled", "completed"]);
+  expect(shipped).toEqual(["Oslo"]);
+  await close("depot");
+}, 120_000);
+
+it("ends a job whose own conversation was stopped, while that stop is pending", async () => {
+  const lead = member("lead", "ask_mid", { tools: [{ assistant: "mid", background: true }] });
+  const { admin, chat, states, close } = await start([lead, ...chain(["mid", "low"])]);
+  await chat().send("Lyon").result;
+  await expect.poll(states, PATIENT).toHaveLength(1);
+  await close("low", "depot");
+  const job = async () => (await chat().jobs()).find(({ id }) => id === "job-1")!;
+  await conversation(admin, "mid", (await job()).conversation!).stop();
+  await expect.poll(job, PATIENT).toHaveProperty("endedAt");
+}, 120_000);
