@@ -1,6 +1,7 @@
 import { assistant, conversation } from "@plexus/assistant";
 import { agent, entity, memoryBudget } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
+import { startProxy } from "@plexus/testing";
 import { END, START, StateGraph, graphContract, hostGraph, remoteGraph } from "@plexus/workflow";
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { z } from "zod";
@@ -101,6 +102,67 @@ test("a stopped upload stays stopped behind a later message, and on the next own
 
   expect(await stopped.result).toMatchObject({ status: "stopped" });
   expect(assistants.provider.calls).toHaveLength(1);
+});
+
+test.each([
+  ["drains", true],
+  ["drains", false],
+  ["is lost", true],
+  ["is lost", false],
+  ["has just changed", true],
+])(
+  "an upload does not bring back a deleted conversation whose owner %s (with history: %s)",
+  async (owner, hasHistory) => {
+    const viewer = assistant("viewer");
+    await using toHost = await startProxy({ target: meshes.broker.url });
+    await using toSender = await startProxy({ target: meshes.broker.url });
+    const first = await assistants.host(viewer, {}, { servers: toHost.url });
+    await using _ = first.mesh;
+    await using sender = await meshes.join({ servers: toSender.url });
+    const chat = conversation(await meshes.join(), "viewer", "one");
+    if (hasHistory) await chat.send("A secret.").result;
+    using full = memoryBudget.reserve("request", "other", LIMIT, { leaf: true });
+    const upload = { id: "photo", attachments: [photo(900_000)] };
+    const { accepted } = conversation(sender, "viewer", "one").send("A secret.", upload);
+    const outcome = accepted.catch((error: unknown) => error);
+    await waiting(first.mesh, "request").toBe(1);
+
+    if (owner !== "has just changed") {
+      toSender.hold("toClient"); // the sender misses the first owner's refusal
+      await chat.delete();
+      await toSender.cut();
+    }
+    if (owner === "is lost") await toHost.cut();
+    else await first.drain();
+    await waiting(first.mesh, "request").toBe(0);
+    const second = await assistants.host(viewer);
+    await toSender.heal();
+    await waiting(second.mesh, "request").toBe(1);
+    if (owner === "has just changed") await chat.delete();
+    expect(await chat.send("Hello").result).toMatchObject({ status: "completed" });
+    full[Symbol.dispose]();
+    await toHost.heal();
+
+    expect(await outcome).toMatchObject({ code: "CANCELED" });
+    expect(await chat.send("Look.", upload).result).toMatchObject({ status: "completed" });
+    expect(JSON.stringify(assistants.provider.calls.at(-1)!.messages)).not.toContain("A secret.");
+  },
+  90_000,
+);
+
+test("the id of an upload that a deletion has refused can be used again", async () => {
+  const { mesh } = await assistants.host(assistant("viewer"));
+  const chat = conversation(mesh, "viewer", "one");
+  using full = memoryBudget.reserve("request", "other", LIMIT, { leaf: true });
+  const upload = { id: "photo", attachments: [photo(900_000)] };
+  const outcome = chat.send("Look.", upload).accepted.catch((error: unknown) => error);
+  await waiting(mesh, "request").toBe(1);
+
+  await chat.delete();
+  full[Symbol.dispose]();
+
+  expect(await outcome).toMatchObject({ code: "CANCELED" });
+  expect(await chat.send("Look.", upload).result).toMatchObject({ status: "completed" });
 });
 
 test("tasks with large inputs wait and say why, and those with room get their children's results", async () => {
@@ -212,6 +274,49 @@ test.each([
   expect(book).not.toHaveBeenCalled();
   full[Symbol.dispose]();
   expect(await remote.invoke({ note }, { thread: "one" })).toMatchObject({ status: "completed" });
+  await allReleased();
+});
+
+test("a parent's cancel reaches its child's upload, and spares another one on that thread", async () => {
+  const mesh = await meshes.join();
+  const booked: string[] = [];
+  const graph = new StateGraph({ note: z.string(), by: z.string() }, { name: "trip" })
+    .addNode("book", ({ by }) => (booked.push(by), { note: "" }))
+    .addEdge(START, "book")
+    .addEdge("book", END)
+    .compile();
+  const invoke = (by: string, cancelWithParent: boolean) =>
+    remoteGraph(mesh, graph).invoke({ note: text, by }, { thread: "one", cancelWithParent });
+  let child: Promise<unknown> | undefined;
+  const parent = new StateGraph({}, { name: "holiday" })
+    .addNode("plan", async () => {
+      await (child = invoke("child", true).catch((error: unknown) => error));
+      return {};
+    })
+    .addEdge(START, "plan")
+    .addEdge("plan", END)
+    .compile();
+  await hostGraph(mesh, graph);
+  await hostGraph(mesh, parent);
+  using full = memoryBudget.reserve("request", `${graphContract("trip").name}.invoke 0`, LIMIT);
+  using below = memoryBudget.reserve("request", `${graphContract("trip").name}.invoke 1`, LIMIT);
+  const holiday = remoteGraph(mesh, parent);
+  const ended = holiday.invoke({}, { thread: "one" }).catch(() => undefined);
+  await waiting(mesh, "request").toBe(1);
+  const other = invoke("other", false);
+  await waiting(mesh, "request").toBe(2);
+
+  await holiday.cancel("one");
+  const cancels = { agent: graphContract("trip").name, capability: "cancel" };
+  await expect
+    .poll(() => metric(mesh, "plexus_requests_total", cancels), PATIENTLY)
+    .toBeGreaterThan(0);
+  below[Symbol.dispose]();
+  expect(await child).toMatchObject({ code: "CANCELED" });
+  full[Symbol.dispose]();
+
+  await Promise.all([other, ended]);
+  expect(booked).toEqual(["other"]);
   await allReleased();
 });
 

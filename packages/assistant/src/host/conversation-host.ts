@@ -129,7 +129,7 @@ export class ConversationHost implements ThreadKeeper {
         const encrypt =
           typeof about === "string" && (await parts.admitPerson?.(call.thread, about));
         return decideIfWhole(call, (log) => {
-          this.#delayed.end(call.thread, call.id);
+          this.#delayed.end(log, call, input);
           if (encrypt) encrypt(log);
           const output = decide(log, input, call.id);
           if ((input as CommandInput<"send"> | null)?.announces)
@@ -146,7 +146,9 @@ export class ConversationHost implements ThreadKeeper {
         decide: (call, decide) => this.#decide(call, decide),
         hold: ({ thread }, work) =>
           this.#within(thread, (session) => session.hold(work(session.log))),
-        delete: async (call) => this.handlers["delete"]!(null, call),
+        // Discarding a partial copy must not refuse another upload of the same import.
+        delete: async (call) =>
+          this.handlers["delete"]!(null, { ...call, refuseUploads: () => false }),
         answer: async (input, call) => this.handlers["answer"]!(input, call),
       }),
       answer: async (input, call) => {
@@ -177,8 +179,12 @@ export class ConversationHost implements ThreadKeeper {
         const { thread, id } = call;
         const isDeleted = await deleteConversation(parts, input, call, {
           decide: (decide) => this.#decide(call, decide),
-          begin: (log) => this.#delayed.delete(log, thread),
-          remove: (log) => remove(log, input, id),
+          begin: (log) => this.#delayed.delete(log, call),
+          remove: (log) => {
+            const isRemoved = remove(log, input, id);
+            this.#delayed.storeDeletion(log, thread);
+            return isRemoved;
+          },
           eraseBefore: (at) =>
             this.#within(thread, async ({ log }) => log.thread.eraseBefore?.(at)),
         });

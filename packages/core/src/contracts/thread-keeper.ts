@@ -13,8 +13,12 @@ export interface ThreadCall {
   readonly owned: AbortSignal;
   /** Admission control. Returns undefined if a run may start now. If the process is saturated, resolves when the call gets its turn. */
   readonly admit?: (signal: AbortSignal) => Promise<void> | undefined;
-  /** @internal Rejects the thread's commands of this name whose large input has not arrived yet. Returns false if there are none. */
-  readonly refuseUploads?: (command: string, reason: Error) => boolean;
+  /**
+   * Rejects the thread's commands of this name whose large input has not arrived yet. Returns false if there are none.
+   * @param id rejects only the command with this id, once it has arrived
+   * @internal
+   */
+  readonly refuseUploads?: (command: string, reason: Error, id?: string) => boolean;
   /** Records the caller's action in the audit trail. Undefined if there is no audit trail. */
   readonly audit?: ((event: Omit<AuditEvent, "target">) => void) | undefined;
 }

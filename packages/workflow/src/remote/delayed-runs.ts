@@ -57,6 +57,7 @@ export class DelayedRuns {
   ): Promise<boolean> {
     const ofRun = graph.cancel(thread, reason, { id, question, ...(run && { run }) });
     if (question) return ofRun;
+    if (run) refuseUploads?.("invoke", canceledEarly(), run);
     // A call that repeats the id of the last run only asks for its result.
     const applies = async (one: Delayed): Promise<boolean> =>
       !(await ofRun) && (await graph.getState(thread).catch(ignoring("NO_RUN")))?.run !== one.id;

@@ -2,6 +2,7 @@ import { KINDS, MeshError, isAssistantContract, type Envelope } from "@plexus/co
 import { nowMs } from "../../base/clock.ts";
 import { pullRequest } from "../../runtime/parts/incoming-transfers.ts";
 import { roomForRequest } from "../../runtime/parts/room.ts";
+import { readSentCommand } from "./command.ts";
 import type { HostedPartition } from "./hosted-partition.ts";
 import type { OpenRequest } from "./open-requests.ts";
 import { moved } from "./partition-log.ts";
@@ -12,6 +13,8 @@ interface Upload {
   readonly head: Envelope;
   readonly room: Disposable;
   refusal?: Error;
+  /** Refusals by command id. The id is in the payload, so they are checked after the pull. */
+  refusalsById?: Map<string, Error>;
 }
 
 /** The large requests that wait for memory, or are being pulled. */
@@ -23,13 +26,16 @@ export function refuseUploads(
   key: string,
   name: string,
   reason: Error,
+  id?: string,
 ): boolean {
   const meant = [...uploads].filter(
     ({ partition, head }) => partition === owner && head.recipient === key && head.name === name,
   );
   for (const upload of meant) {
-    upload.refusal = reason;
-    upload.room[Symbol.dispose]();
+    if (id === undefined) {
+      upload.refusal = reason;
+      upload.room[Symbol.dispose]();
+    } else (upload.refusalsById ??= new Map()).set(id, reason);
   }
   return meant.length > 0;
 }
@@ -58,6 +64,8 @@ export async function fetchRequest(
     const whole = await pullRequest(runtime, head, request.reply, room, wanted);
     if (upload.refusal) throw upload.refusal;
     if (whole === undefined) throw moved(partition);
+    const refusal = upload.refusalsById?.get(readSentCommand(whole).id);
+    if (refusal) throw refusal;
     return [whole, room];
   } catch (error) {
     room[Symbol.dispose]();

@@ -354,7 +354,7 @@ export class ThreadPartition
         signal: canceled.signal,
         owned: this.phase === "ended" ? this.#finished.signal : this.gone,
         admit: (signal) => this.host.admission.enter(signal),
-        refuseUploads: (verb, reason) => refuseUploads(this, key, verb, reason),
+        refuseUploads: (verb, reason, id) => refuseUploads(this, key, verb, reason, id),
         audit: audit && ((event) => audit.received(envelope, { ...event, target: this.entity })),
       };
       // A run's messages belong to the request that started the run, but may outlive that request.
