@@ -125,22 +125,60 @@ it("keeps a colleague's conversation and its next work while a stop is pending",
   expect(JSON.stringify(await conversation(admin, "mid", "lead:c").history())).toContain("Lyon");
 }, 120_000);
 
-it("does not repeat a stop for a tool whose name only looks like an agent's", async () => {
+/** An assistant whose ordinary tool runs until it is canceled. */
+function busyWith(name: string, calls: string) {
   const begun = Promise.withResolvers<void>();
-  const lookUp = tool("look_up", {
+  const slow = tool(calls, {
     description: "Looks up",
     input: z.object({}),
     run: (_, { signal }) => (begun.resolve(), sleep(100_000, signal)),
   });
-  const team = chain(["lead", "mid"]).with(1, member("mid", "look_up", { tools: [lookUp] }));
-  const { chat, close, pending } = await start(team);
+  return { busy: member(name, calls, { tools: [slow] }), begun: begun.promise };
+}
+
+it.each(["look_up", "ask_user"])(
+  "does not repeat a stop for the tool %s, whose name only looks like a partner's",
+  async (name) => {
+    const { busy, begun } = busyWith("mid", name);
+    const { chat, close, pending } = await start(chain(["lead", "mid"]).with(1, busy));
+    const turn = chat().send("Lyon");
+    await begun;
+    await close("mid");
+    await chat().stop();
+    await turn.result;
+    await expect.poll(pending, PATIENT).toEqual([]);
+  },
+  120_000,
+);
+
+it("stores no stop for an absent speaker's tool that is named after an unrelated assistant", async () => {
+  const { busy, begun } = busyWith("lead", "ask_mid");
+  const front = member("front", "transfer_to_lead", { handoffs: [busy] });
+  const { chat, close, pending } = await start([front, busy, ...chain(["mid"])]);
   const turn = chat().send("Lyon");
-  await begun.promise;
-  await close("mid");
+  await begun;
+  await close("lead");
   await chat().stop();
   await turn.result;
-  await expect.poll(pending, PATIENT).toEqual([]);
+  expect(await pending()).toEqual([]);
 }, 120_000);
+
+it.each([false, true])(
+  "leaves a stop after a hand-off to the owner only if the speaker is absent (%s)",
+  async (isAbsent) => {
+    const team = chain(["lead", "mid"]);
+    const front = member("front", "transfer_to_lead", { handoffs: [team[0]!] });
+    const { chat, states, close, pending } = await start([front, ...team]);
+    const turn = chat().send("Lyon");
+    await expect.poll(states, PATIENT).toHaveLength(1);
+    if (isAbsent) await close("lead");
+    await chat().stop();
+    await turn.result;
+    expect(await pending()).toHaveLength(isAbsent ? 1 : 0);
+    await expect.poll(states, PATIENT).toEqual(["canceled"]);
+  },
+  120_000,
+);
 
 it.each([
   ["stop", "mid low", false],

@@ -145,7 +145,7 @@ export class HandoffAttempt {
       withFiles,
     };
     const outcome = await execute(runTurn, context, admit);
-    const { summary } = outcome;
+    const { summary, unstopped } = outcome;
     if ("error" in outcome && effects.isOver && !isEnding(turn)) {
       const pause = !this.#dropped.signal.aborted && pauseOf(turn, effects.begun);
       if (!pause) return PAUSED;
@@ -155,13 +155,13 @@ export class HandoffAttempt {
     }
     // Store the pending record of the assistant's definition only if this assistant began the turn: `turn-end` names that definition.
     if (turn.earlier.length === 0 && effects.addAttached()) await log.stored();
-    if (!("error" in outcome)) return { is: "ended", summary };
+    if (!("error" in outcome)) return { is: "ended", summary, unstopped };
     // Only this process knows which calls it has begun.
     const closing = closeOpenCalls(turn, outcome, (effect) => effects.begun.has(effect));
     for (const entry of closing) log.add(entry);
     // Flush the draft, because a stopped turn keeps the model's partial reply.
     if (turn.ending || closing.length > 0) await log.stored();
-    return { is: "ended", error: outcome.error.toJSON(), summary };
+    return { is: "ended", error: outcome.error.toJSON(), summary, unstopped };
   }
 
   /** Abandons the attempt at once, as if the process had crashed. */

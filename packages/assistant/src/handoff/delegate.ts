@@ -15,7 +15,7 @@ import { openCalls } from "../log/transcript.ts";
 import { chosenBudget } from "../team/chosen.ts";
 import { lacksRight } from "../team/rights-check.ts";
 import { isCanceled } from "../team/waiting.ts";
-import { colleaguesOf } from "../team/work-below.ts";
+import { colleaguesOf, mayUse } from "../team/work-below.ts";
 import { budgetsOf, declareLimit } from "../turn/budget.ts";
 import type { TurnContext, TurnOutcome } from "../turn/context.ts";
 import { valuesOfTurn } from "../turn/turn-values.ts";
@@ -91,12 +91,20 @@ export async function delegate(
   for (let isRunning = !hasLeft; isRunning; isRunning = response?.is === "running") {
     response = await speak(!isEnding(turn), { timeout: PARTING_MS }).catch(() => undefined);
   }
-  const outcome =
+  const outcome: TurnOutcome =
     response?.is === "ended" ? outcomeOf(response) : { error: toMeshError(signal.reason) };
-  // The speaker stops its colleagues too, but may have no host, and has no log in which to keep a stop that fails.
-  return { ...outcome, unstopped: isCanceled(context) ? colleaguesOf(openCalls(turn)) : [] };
+  if (outcome.unstopped || !isCanceled(context)) return outcome;
+  // A speaker without a host has not stopped its colleagues.
+  const unstopped = colleaguesOf(openCalls(turn)).filter((name) =>
+    mayUse(mesh, speaker, ASSISTANT_PREFIX + name),
+  );
+  return { ...outcome, unstopped };
 }
 
-function outcomeOf({ error, summary }: Extract<SpeakResult, { is: "ended" }>): TurnOutcome {
-  return error ? { error: fromWireError(error), summary } : { done: true, summary };
+function outcomeOf({
+  error,
+  summary,
+  unstopped,
+}: Extract<SpeakResult, { is: "ended" }>): TurnOutcome {
+  return { ...(error ? { error: fromWireError(error) } : { done: true }), summary, unstopped };
 }

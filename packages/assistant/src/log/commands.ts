@@ -54,6 +54,8 @@ export type SpeakResult =
       readonly summary?: Summary | undefined;
       /** True if the error is that the assistant which took the hand-off has no permission to read or write the conversation. */
       readonly unheard?: boolean;
+      /** The colleagues that have not confirmed the turn's stop. Undefined if the speaker does not know. */
+      readonly unstopped?: readonly string[] | undefined;
     };
 
 /** The conversation's state, as the owner returns it to the speaker after each `relay` command. */

@@ -95,7 +95,10 @@ function endWorkBelow(
   if (isReused(state, upTo) || (asked !== undefined && askingTurn(turn) !== asked)) return [];
   const jobs = ownJobs(state).filter(({ work }) => asked === undefined || work!.turn === turn!.id);
   const calls = turn ? openCalls(turn) : [];
-  const names = colleaguesOf(calls);
+  const speaker = turn?.speaker ?? home;
+  const names = colleaguesOf(calls).filter((name) =>
+    mayExist(mesh, speaker, ASSISTANT_PREFIX + name),
+  );
   if (how === "delete") {
     const said = [...messages, ...(turn ? messagesOf(turn) : [])];
     names.push(
@@ -132,7 +135,7 @@ function endWorkBelow(
       input: null,
     });
   };
-  const agents = calls.flatMap(({ name }) => absentAgentsOf(mesh, turn!.speaker ?? home, name));
+  const agents = calls.flatMap(({ name }) => absentAgentsOf(mesh, speaker, name));
   const tasks = turn ? openTasks(mesh, { home, thread, state, turn }, agents) : [];
   return [
     ...[...jobs.flatMap(remoteWorkOf), ...tasks].map(endWork),
@@ -147,14 +150,21 @@ function absentAgentsOf(mesh: Mesh, assistant: string, tool: string): string[] {
   );
   const isKnown =
     tool.startsWith(askTool("")) || names.some((name) => mesh.agents.list(name).length > 0);
-  if (isKnown) return [];
-  // An ordinary tool may have such a name too. A request to an agent that no role hosts or uses would be repeated in vain.
-  const rights = new PartnerRights(mesh);
-  return names.filter((name) => {
-    const roles = rights.hostRoles(ASSISTANT_PREFIX + assistant, name);
-    const mayUse = roles.length === 0 || roles.some(({ maySend }) => maySend);
-    return mayUse || rights.hostRoles(name, name).length > 0;
-  });
+  return isKnown ? [] : names.filter((name) => mayExist(mesh, assistant, name));
+}
+
+/** An ordinary tool's name may look like a partner's. A request to a partner that no role hosts or uses would be repeated in vain. */
+function mayExist(mesh: Mesh, assistant: string, partner: string): boolean {
+  return (
+    mayUse(mesh, assistant, partner) ||
+    new PartnerRights(mesh).hostRoles(partner, partner).length > 0
+  );
+}
+
+/** False if roles host the assistant, and none of them may send to this agent or entity. */
+export function mayUse(mesh: Mesh, assistant: string, partner: string): boolean {
+  const roles = new PartnerRights(mesh).hostRoles(ASSISTANT_PREFIX + assistant, partner);
+  return roles.length === 0 || roles.some(({ maySend }) => maySend);
 }
 
 /** The colleagues that these calls ask, going by the names of their tools. */

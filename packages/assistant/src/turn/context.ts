@@ -75,7 +75,7 @@ export interface TurnContext {
 export type TurnOutcome = {
   readonly summary?: Summary | undefined;
   /** The colleagues that may still work for a stopped turn. The conversation's owner stores their stops, and repeats them. */
-  readonly unstopped?: readonly string[];
+  readonly unstopped?: readonly string[] | undefined;
 } & ({ readonly done: true; readonly passesTo?: NextSpeaker } | { readonly error: MeshError });
 
 /** Executes a turn, or resumes it after its recorded steps. */
