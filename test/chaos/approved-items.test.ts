@@ -57,3 +57,18 @@ test("an approved item of a bundled queue gets no record of the item that took i
   await expect(run).rejects.toThrow("state what the effect works on");
   expect(swapped).toEqual([]);
 });
+
+test("an item that needs no approval is not charged again when both await a helper without I/O", async () => {
+  const charged: string[] = [];
+  const run = approveAll((context) =>
+    Promise.all(
+      ["a", "b"].map(async (order) => {
+        if (order === "a") context.interrupt(`Charge ${order}?`, z.boolean());
+        await Promise.resolve();
+        await context.effect("charge", () => charged.push(order));
+      }),
+    ),
+  );
+  await expect(run).rejects.toThrow("state what the effect works on");
+  expect(charged).toEqual(["b"]);
+});

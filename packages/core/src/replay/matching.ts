@@ -20,6 +20,8 @@ export class Matching {
   readonly #unrecorded = new Set<string>();
   /** The latest hold of a record of each name. */
   readonly #holds = new Map<string, Promise<unknown>>();
+  /** For each position, the waits of calls for the owners of records that they match only in part. */
+  readonly #doubts = new Map<string, Promise<unknown>>();
   readonly #prompts: PromptMatching;
   readonly #failures: CaughtFailures;
   readonly #atPlace = new Map<string, Active[]>();
@@ -79,10 +81,18 @@ export class Matching {
     if (ofAnswer && ofAnswer !== doubtful && fits(ofAnswer))
       await this.#demandOwner(name, ofAnswer);
     const dueNow = call.loose && near !== undefined && !near.origin!.loose;
-    if (doubtful && fits(doubtful)) entry = await this.#assume(active, place, doubtful, dueNow);
+    const position = placeKey(name, place, call.loose);
+    if (doubtful && fits(doubtful)) {
+      const assuming = this.#assume(active, place, doubtful, dueNow);
+      if (calls.moved && !call.inPool)
+        this.#doubts.set(position, Promise.allSettled([this.#doubts.get(position), assuming]));
+      entry = await assuming;
+    }
     if (entry !== undefined) return this.#held(active, entry);
     this.#unrecorded.add(nameKey(name, place));
-    active.cleared = this.#holds.get(nameKey(name, place)); // a record that is held back may turn out to be this call's
+    // A record that is held back, or that another call at this position waits for, may turn out to be this call's.
+    const [hold, doubt] = [this.#holds.get(nameKey(name, place)), this.#doubts.get(position)];
+    active.cleared = doubt ? Promise.all([hold, doubt]) : hold;
     return undefined;
   }
 
