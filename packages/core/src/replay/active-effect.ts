@@ -20,6 +20,7 @@ export interface Active {
   readonly unmarked: boolean;
   readonly beganMs: number;
   nth: number;
+  awaitedBy?: string;
   /** The call's branch has used the name before, and so have other branches. They may be the workers of a pool. */
   repeats?: true;
   round?: Round | undefined;

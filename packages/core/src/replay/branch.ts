@@ -79,6 +79,11 @@ function isInLibrary(frame: NodeJS.CallSite): boolean {
   return at < 0 ? isLinkedWorker(frame) : !/^@?plexus$/.test(path[at + 1]!);
 }
 
+/** Whether a list of `Promise.all` indexes is complete. */
+export function isWhole(branch: string | undefined): boolean {
+  return branch?.endsWith(WHOLE) === true;
+}
+
 /** Returns a branch's `Promise.all` indexes, such as `2.0`, without the `.$` suffix that marks the list as complete. */
 export function indexesOf(branch: string | undefined): string | undefined {
   return branch?.endsWith(WHOLE) ? branch.slice(0, -WHOLE.length) : branch;

@@ -1,6 +1,7 @@
 import { quote, type MeshError } from "../base/errors.ts";
 import { getOrInsert } from "../base/objects.ts";
 import { hasStatedInput, type Active } from "./active-effect.ts";
+import { BranchCheck } from "./branch-check.ts";
 import { mayBeOneBranch } from "./branch.ts";
 import { Calls, placeOf, predecessorOf, type Call } from "./calls.ts";
 import { DeliveryOrder, type Turn } from "./delivery-order.ts";
@@ -12,6 +13,7 @@ import { Matching, adviceFor } from "./matching.ts";
 import { afterMicrotasks } from "./microtasks.ts";
 import { Pools } from "./pools.ts";
 import { Progress } from "./progress.ts";
+import type { Replay } from "./prompt-matching.ts";
 import {
   RESERVATION,
   Records,
@@ -87,6 +89,7 @@ export class EffectReplay {
   #isReplay = false;
   #pools!: Pools;
   #matching!: Matching;
+  #branchCheck!: BranchCheck;
 
   constructor(store: EffectStore) {
     this.#store = store;
@@ -103,7 +106,7 @@ export class EffectReplay {
     const order = (this.#order = new DeliveryOrder(calls, records, (call) =>
       this.broken ? undefined : pools.holdMs(call),
     ));
-    this.#matching = new Matching({
+    const replay: Replay = {
       calls,
       records,
       pools,
@@ -117,7 +120,9 @@ export class EffectReplay {
         if (this.#refusal && !call.parent && use > 0) throw this.#refusal;
       },
       stop: (error) => (this.broken ??= error),
-    });
+    };
+    this.#matching = new Matching(replay);
+    this.#branchCheck = new BranchCheck(replay);
     this.#isReplay = !records.isEmpty;
     this.#rank = this.#records.nextRank;
     if (this.#records.hasReservations) this.calls.unsteady = true;
@@ -143,6 +148,8 @@ export class EffectReplay {
         if (active.round) throw this.stopLoops();
         if (isOutOfOrder) throw (this.#refusal ??= this.stopLoops());
       }
+      const checking = this.#branchCheck.check(active, entry, options?.unique === true);
+      if (checking) await checking;
       const result = entry?.result;
       const value = await (result === undefined
         ? this.#execute(active, run, carryOut)
@@ -362,6 +369,7 @@ export class EffectReplay {
       input,
       timeless,
       round,
+      awaitedBy: active.awaitedBy,
       ...batchOrigin(active.batch),
       cause:
         (parallel && !call.before && typeof call.cause === "string" && call.cause) || undefined,

@@ -198,7 +198,7 @@ export class Matching {
   }
 }
 
-function unknownOwner(name: string): MeshError {
+export function unknownOwner(name: string): MeshError {
   const text = `Parallel branches use the effect name ${quote(name)}, and it is unknown which of them a recorded result belongs to. ${adviceFor(name)}`;
   return new MeshError("INVALID_CONTRACT", text, { retryable: false });
 }

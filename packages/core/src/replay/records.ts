@@ -21,6 +21,8 @@ export interface EffectOrigin extends Place {
   readonly input?: string | undefined;
   readonly timeless?: string | undefined;
   readonly round?: Round | undefined;
+  /** The indexes in `Promise.all` of the branch that awaited the call, unless an input identifies the call. */
+  readonly awaitedBy?: string | undefined;
   /** The call followed plain I/O in a branch that `Promise.all` does not join. */
   readonly detached?: true | undefined;
   /** The call may have begun the first or a later item of a pool, after plain I/O of that item. */
@@ -118,6 +120,7 @@ export class Records {
   readonly #followers = new Map<string, Entry[]>();
   /** The records of timing-dependent calls whose `Promise.all` branch is known, by effect name. */
   readonly #inBranches = new Map<string, Entry[]>();
+  readonly #byAwaiter = new Map<string, Entry[]>();
   readonly #byUse = new Map<string, Entry[]>();
   readonly #uses = new Map<string, number>();
   readonly #ambiguous = new Set<string>();
@@ -142,6 +145,7 @@ export class Records {
       const { lead } = entry;
       if (lead) this.leads.add(origin.within, { lead, isReached: () => !!entry.taken });
       if (origin.loose && origin.branch !== undefined) add(this.#inBranches, named, entry);
+      if (origin.awaitedBy) add(this.#byAwaiter, named + indexesOf(origin.awaitedBy), entry);
       add(this.#byUse, named + use, entry);
       this.#uses.set(named, (this.#uses.get(named) ?? 0) + 1);
       if (origin.ambiguous) this.#ambiguous.add(placed);
@@ -182,6 +186,11 @@ export class Records {
   /** The records of a name with this hash of an input, or without any. A `~` marks the hash of a prompt without its times. */
   ofInput(name: string, place: Place, input: string | undefined): readonly Entry[] {
     return this.#byInput.get(nameKey(name, place) + (input ?? "")) ?? [];
+  }
+
+  /** The records of a name whose calls this branch of `Promise.all` has awaited. */
+  awaitedBy(name: string, place: Place, branch: string): readonly Entry[] {
+    return this.#byAwaiter.get(nameKey(name, place) + indexesOf(branch)) ?? [];
   }
 
   /** The records of the calls that directly followed an effect in its branch. */

@@ -220,9 +220,14 @@ export class ExecutionContext implements NodeContext {
     if (this.#left) throw new Suspension(`the attempt of node ${this.node} has ended`);
     const earlier = this.#suspension;
     if (earlier) this.#replay.calls.parallel = true;
-    return this.#track(
-      this.#replay.effect(name, run, (one) => this.#carryOut(one, earlier), options),
-    );
+    // V8's async stack trace ends at a promise with two handlers, so the attempt tracks a promise of its own.
+    const ended = Promise.withResolvers<void>();
+    void this.#track(ended.promise);
+    try {
+      return await this.#replay.effect(name, run, (one) => this.#carryOut(one, earlier), options);
+    } finally {
+      ended.resolve();
+    }
   }
 
   async #carryOut(effect: NewEffect, earlier: Suspensions | undefined): Promise<unknown> {

@@ -1,0 +1,97 @@
+import type { Active } from "./active-effect.ts";
+import { currentTrace, isWhole, mayBeOneBranch } from "./branch.ts";
+import { placeOf, predecessorOf, type Call } from "./calls.ts";
+import { unknownOwner } from "./matching.ts";
+import type { Replay } from "./prompt-matching.ts";
+import type { Entry } from "./records.ts";
+
+interface Traced {
+  readonly branch: string | undefined;
+  /** An input identifies the call or an earlier one of its branch, so a pool may give its item to another worker. */
+  readonly mayMove: boolean;
+}
+
+/**
+ * Checks a match by place against the branch of `Promise.all` that awaits the call. The place of a branch's first effect depends on the
+ * branches that have started before it, and so shifts when an answer or a cache changes what those do first.
+ */
+export class BranchCheck {
+  readonly #replay: Replay;
+  readonly #traced = new WeakMap<Call, Traced>();
+  /** The records that a call of another branch has taken. That is harmless after a deploy, when no call misses them. */
+  readonly #misplaced = new Set<Entry>();
+  /** A deploy has added or removed an effect, so the branches may have other indexes. */
+  #isRenumbered = false;
+
+  constructor(replay: Replay) {
+    this.#replay = replay;
+  }
+
+  /**
+   * Stops the replay if the call has missed a record of its own branch. Returns a promise if that is not known yet. It reads the stack
+   * trace, so call it from the function whose promise the handler awaits.
+   */
+  check(active: Active, entry: Entry | undefined, isUnique: boolean): Promise<void> | undefined {
+    const { calls, records } = this.#replay;
+    const { call, name, input } = active;
+    const { branch } = currentTrace();
+    const previous = this.#previous(call);
+    const mayMove =
+      isUnique ||
+      input !== undefined ||
+      (!!previous?.mayMove && shareRoot(previous.branch, branch));
+    this.#traced.set(call, { branch, mayMove });
+    if (branch === undefined || mayMove) return undefined;
+    active.awaitedBy = branch;
+    const { awaitedBy, loose, postponed } = entry?.origin ?? {};
+    this.#isRenumbered ||= entry?.taken === "assumed" && !calls.moved && !call.loose && !loose;
+    if (this.#isRenumbered || postponed) return undefined;
+    const place = placeOf(call);
+    const own = records.awaitedBy(name, place, branch);
+    if (!entry && this.#misplaced.size > 0 && own.some((one) => this.#misplaced.has(one)))
+      this.#stop(name);
+    // The branch's previous effect identifies the call.
+    if (previous?.branch && mayBeOneBranch(previous.branch, branch)) return undefined;
+    if (entry === undefined) return this.#demandOwners(active, own);
+    if (mayBeOneBranch(awaitedBy, branch)) return undefined;
+    this.#misplaced.add(entry);
+    // After an answer, the record's owner may arrive only when its result has been delivered.
+    const hasShifted = calls.moved && records.isShared(name, place);
+    if (hasShifted || own.some((one) => this.#isMissed(one))) this.#stop(name);
+    return undefined;
+  }
+
+  /** Holds a new effect until other calls have claimed the records of its branch. They can, because a race adds no index. */
+  #demandOwners({ name, awaitedBy }: Active, own: readonly Entry[]): Promise<void> | undefined {
+    const { calls, order } = this.#replay;
+    const open = own.find(
+      ({ taken, result, origin }) =>
+        !taken && result && [awaitedBy, origin!.awaitedBy].some(isWhole),
+    );
+    if (open === undefined || !calls.parallel) return undefined;
+    return order.untilTaken(open).then(() => {
+      this.#replay.demandActive();
+      if (!this.#isRenumbered && this.#isMissed(open)) this.#stop(name);
+    });
+  }
+
+  #isMissed(own: Entry): boolean {
+    return !own.taken || this.#misplaced.has(own);
+  }
+
+  #previous(call: Call): Traced | undefined {
+    let before = predecessorOf(call);
+    while (before && !before.identified) before = predecessorOf(before);
+    return before && this.#traced.get(before);
+  }
+
+  #stop(name: string): never {
+    throw this.#replay.stop(unknownOwner(name));
+  }
+}
+
+/** Whether two calls may be in one branch of the outermost `Promise.all`. */
+function shareRoot(one: string | undefined, other: string | undefined): boolean {
+  if (!isWhole(one) || !isWhole(other)) return one !== undefined;
+  return one!.split(".").at(-2) === other!.split(".").at(-2);
+}
