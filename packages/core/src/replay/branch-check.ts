@@ -7,7 +7,7 @@ import type { Entry } from "./records.ts";
 
 interface Traced {
   readonly branch: string | undefined;
-  /** An input identifies the call or an earlier one of its branch, so a pool may give its item to another worker. */
+  /** An input or a name identifies the call or an earlier one of its branch, so a pool may give its item to another worker. */
   readonly mayMove: boolean;
 }
 
@@ -17,7 +17,7 @@ interface Traced {
  */
 export class BranchCheck {
   readonly #replay: Replay;
-  readonly #traced = new WeakMap<Call, Traced>();
+  readonly #traced = new Map<Call["id"], Traced>();
   /** The records that a call of another branch has taken. That is harmless after a deploy, when no call misses them. */
   readonly #misplaced = new Set<Entry>();
   /** A deploy has added or removed an effect, so the branches may have other indexes. */
@@ -36,17 +36,21 @@ export class BranchCheck {
     const { call, name, input } = active;
     const { branch } = currentTrace();
     const previous = this.#previous(call);
+    // A helper such as `llm.run` awaits before its effects, so its caller's async context does not have them.
+    const waker = typeof call.cause === "string" ? this.#traced.get(call.cause) : undefined;
     const mayMove =
       isUnique ||
       input !== undefined ||
-      (!!previous?.mayMove && shareRoot(previous.branch, branch));
-    this.#traced.set(call, { branch, mayMove });
-    if (branch === undefined || mayMove) return undefined;
-    active.awaitedBy = branch;
+      [previous, waker].some((one) => one?.mayMove && shareRoot(one.branch, branch));
     const { awaitedBy, loose, postponed } = entry?.origin ?? {};
-    this.#isRenumbered ||= entry?.taken === "assumed" && !calls.moved && !call.loose && !loose;
-    if (this.#isRenumbered || postponed) return undefined;
     const place = placeOf(call);
+    const hasMovedByName = !mayBeOneBranch(awaitedBy, branch) && !records.isShared(name, place);
+    this.#traced.set(call.id, { branch, mayMove: mayMove || hasMovedByName });
+    if (mayMove) return undefined;
+    this.#isRenumbered ||= entry?.taken === "assumed" && !calls.moved && !call.loose && !loose;
+    if (branch === undefined) return undefined;
+    active.awaitedBy = branch;
+    if (this.#isRenumbered || postponed) return undefined;
     const own = records.awaitedBy(name, place, branch);
     if (!entry && this.#misplaced.size > 0 && own.some((one) => this.#misplaced.has(one)))
       this.#stop(name);
@@ -71,7 +75,7 @@ export class BranchCheck {
     if (open === undefined || !calls.parallel) return undefined;
     return order.untilTaken(open).then(() => {
       this.#replay.demandActive();
-      if (!this.#isRenumbered && this.#isMissed(open)) this.#stop(name);
+      return !this.#isRenumbered && this.#isMissed(open) ? this.#stop(name) : undefined;
     });
   }
 
@@ -82,7 +86,7 @@ export class BranchCheck {
   #previous(call: Call): Traced | undefined {
     let before = predecessorOf(call);
     while (before && !before.identified) before = predecessorOf(before);
-    return before && this.#traced.get(before);
+    return before && this.#traced.get(before.id);
   }
 
   #stop(name: string): never {

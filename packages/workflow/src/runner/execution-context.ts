@@ -223,8 +223,10 @@ export class ExecutionContext implements NodeContext {
     // V8's async stack trace ends at a promise with two handlers, so the attempt tracks a promise of its own.
     const ended = Promise.withResolvers<void>();
     void this.#track(ended.promise);
+    // Tracking ends the traces of nested calls here, so that their recorded places do not depend on the branch of this effect.
+    const carryOut = (one: NewEffect) => this.#track(this.#carryOut(one, earlier));
     try {
-      return await this.#replay.effect(name, run, (one) => this.#carryOut(one, earlier), options);
+      return await this.#replay.effect(name, run, carryOut, options);
     } finally {
       ended.resolve();
     }

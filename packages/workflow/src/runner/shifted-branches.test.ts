@@ -3,6 +3,7 @@ import { expect, test } from "vitest";
 import { z } from "zod";
 import { StateGraph } from "../graph/graph.ts";
 import { Command, END, START } from "../model/command.ts";
+import type { NodeContext } from "../model/context.ts";
 import { MemoryCheckpointer } from "../storage/memory-checkpointer.ts";
 
 /**
@@ -71,4 +72,82 @@ test.each([
   "+audit | charge | ship",
 ])("%s completes without inputs", async (program) => {
   expect(await run(program)).toEqual({ wrong: [] });
+});
+
+type Step = (name: string, item: string, options?: { input: string }) => Promise<void>;
+
+/** Runs a node to its end, approves its questions, and returns the steps that ran twice. Fails if a step gets another's result. */
+async function repeatedSteps(
+  node: (step: Step, isReplay: boolean, context: NodeContext) => Promise<unknown>,
+): Promise<string[]> {
+  const ran: string[] = [];
+  let executions = 0;
+  const graph = new StateGraph({ done: z.boolean() })
+    .addNode("bill", async (_, context) => {
+      const step: Step = async (name, item, options) => {
+        const work = () => (ran.push(name + item), item);
+        expect(await context.effect(name, work, options)).toBe(item);
+      };
+      await node(step, executions++ > 0, context);
+      return { done: true };
+    })
+    .addEdge(START, "bill")
+    .addEdge("bill", END)
+    .compile({ checkpointer: new MemoryCheckpointer() });
+  await graph.invoke({}, { thread: "t" });
+  while ((await graph.getState("t")).interrupts.length > 0)
+    await graph.invoke(new Command({ resume: true }), { thread: "t" });
+  return ran.filter((one, at) => ran.indexOf(one) < at);
+}
+
+test("nested effects keep their records when their parent moves to another branch", async () => {
+  const repeated = await repeatedSteps((step, isReplay, context) => {
+    const bill = async () => {
+      await Promise.all([step("charge", "a"), step("charge", "b")]);
+      context.interrupt("Close?", z.boolean());
+    };
+    return Promise.all([...(isReplay ? [sleep(1)] : []), context.effect("bill", bill)]);
+  });
+  expect(repeated).toEqual([]);
+});
+
+test("an item with its own effect names keeps its inner branches when it moves", async () => {
+  const repeated = await repeatedSteps(async (step, isReplay, context) => {
+    const bill = async () => {
+      await step("load a", "a");
+      await Promise.all([step("charge a", "fee"), step("charge a", "tax")]);
+    };
+    const ask = async () => context.interrupt("Close?", z.boolean());
+    await Promise.all([...(isReplay ? [sleep(1)] : []), bill(), ask()]);
+  });
+  expect(repeated).toEqual([]);
+});
+
+test("an input that a helper states after an await identifies its caller's next effect", async () => {
+  const repeated = await repeatedSteps(async (step, isReplay, context) => {
+    const load = async (input: string) => {
+      await Promise.resolve(); // as llm.run does before its first model call
+      await step("load", input, { input });
+    };
+    const bill = async (item: string) => {
+      await load(item);
+      await step("charge", item);
+    };
+    await Promise.all((isReplay ? ["b", "a"] : ["a", "b"]).map(bill));
+    context.interrupt("Close?", z.boolean());
+  });
+  expect(repeated).toEqual([]);
+});
+
+test("a deploy may remove an effect in front of branches that share a memoized effect", async () => {
+  const repeated = await repeatedSteps(async (step, isReplay, context) => {
+    let login: Promise<void> | undefined;
+    const bill = async (item: string) => {
+      await (login ??= step("login", ""));
+      await step("charge", item);
+    };
+    await Promise.all([...(isReplay ? [] : [step("audit", "")]), bill("a"), bill("b")]);
+    context.interrupt("Close?", z.boolean());
+  });
+  expect(repeated).toEqual([]);
 });
