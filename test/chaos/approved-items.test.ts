@@ -72,3 +72,26 @@ test("an item that needs no approval is not charged again when both await a help
   await expect(run).rejects.toThrow("state what the effect works on");
   expect(charged).toEqual(["b"]);
 });
+
+test.each([2, ORDERS.length])(
+  "an item does not repeat the effect behind its fallback when its failure is gone (%i slots)",
+  async (slots) => {
+    const mailed: string[] = [];
+    const run = approveAll(async (context, answers) => {
+      await POOLS["p-limit"](ORDERS, slots, async (order) => {
+        try {
+          await context.effect("charge", async () => {
+            if (order === "b" && answers === 0) throw new Error("declined");
+            await sleep(200);
+          });
+        } catch {
+          await context.effect("flag", () => order);
+        }
+        await context.effect("mail", () => mailed.push(order));
+      });
+      context.interrupt("Close?", z.boolean());
+    });
+    await expect(run).rejects.toThrow("state what the effect works on");
+    expect(mailed.toSorted()).toEqual(ORDERS);
+  },
+);

@@ -1,7 +1,9 @@
+import { getOrInsert } from "../base/objects.ts";
 import type { Active } from "./active-effect.ts";
-import { currentTrace, isWhole, mayBeOneBranch } from "./branch.ts";
+import { currentTrace, indexesOf, isWhole, mayBeOneBranch } from "./branch.ts";
 import { placeOf, predecessorOf, type Call } from "./calls.ts";
 import { unknownOwner } from "./matching.ts";
+import { afterMicrotasks } from "./microtasks.ts";
 import type { Replay } from "./prompt-matching.ts";
 import type { Entry } from "./records.ts";
 
@@ -20,6 +22,7 @@ export class BranchCheck {
   readonly #traced = new Map<Call["id"], Traced>();
   /** The records that a call of another branch has taken. That is harmless after a deploy, when no call misses them. */
   readonly #misplaced = new Set<Entry>();
+  readonly #shifts = new Map<readonly Entry[], Promise<void>>();
   /** A deploy has added or removed an effect, so the branches may have other indexes. */
   #isRenumbered = false;
 
@@ -54,20 +57,39 @@ export class BranchCheck {
     const own = records.awaitedBy(name, place, branch);
     if (!entry && this.#misplaced.size > 0 && own.some((one) => this.#misplaced.has(one)))
       this.#stop(name);
+    if (entry === undefined) return this.#demandOwners(active, own);
     // The branch's previous effect identifies the call.
     if (previous?.branch && mayBeOneBranch(previous.branch, branch)) return undefined;
-    if (entry === undefined) return this.#demandOwners(active, own);
     if (mayBeOneBranch(awaitedBy, branch)) return undefined;
     this.#misplaced.add(entry);
     // After an answer, the record's owner may arrive only when its result has been delivered.
-    const hasShifted = calls.moved && records.isShared(name, place);
-    if (hasShifted || own.some((one) => this.#isMissed(one))) this.#stop(name);
+    if (calls.moved && records.isShared(name, place)) this.#stop(name);
+    if (own.some((one) => this.#isMissed(one))) {
+      const all = records.named(name, place);
+      const shift = getOrInsert(this.#shifts, all, () => this.#demandEvenShift(name, all));
+      active.cleared = Promise.all([active.cleared, shift]);
+    }
     return undefined;
+  }
+
+  /** Stops the replay if a branch has fallen behind the others. A deploy that only changes their indexes leaves none behind. */
+  async #demandEvenShift(name: string, all: readonly Entry[]): Promise<void> {
+    await new Promise<void>(afterMicrotasks);
+    this.#shifts.delete(all);
+    const branches = Map.groupBy(all, ({ origin }) => indexesOf(origin!.awaitedBy));
+    branches.delete(undefined);
+    const claims = Array.from(branches.values(), (own) => own.filter(({ taken }) => taken).length);
+    if (
+      new Set(claims).size > 1 ||
+      all.some((one) => one.origin!.loose && this.#misplaced.has(one))
+    )
+      this.#replay.stop(unknownOwner(name));
   }
 
   /** Holds a new effect until other calls have claimed the records of its branch. They can, because a race adds no index. */
   #demandOwners({ name, awaitedBy }: Active, own: readonly Entry[]): Promise<void> | undefined {
     const { calls, order } = this.#replay;
+    if (own.at(-1)?.taken) return undefined;
     const open = own.find(
       ({ taken, result, origin }) =>
         !taken && result && [awaitedBy, origin!.awaitedBy].some(isWhole),

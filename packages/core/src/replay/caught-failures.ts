@@ -1,6 +1,8 @@
 import type { Active } from "./active-effect.ts";
-import type { Place } from "./calls.ts";
+import { JOINED, type Place } from "./calls.ts";
 import type { Entry, Records } from "./records.ts";
+
+const nameOf = ({ id, origin }: Entry): string => origin?.name ?? id;
 
 /**
  * Detects a sequential loop in which an item's effect had failed, and succeeds in the replay. The item then reaches effects that it had
@@ -25,6 +27,24 @@ export class CaughtFailures {
     if (named.at(-1)?.taken) return;
     const later = named.filter(isLater);
     if (later.length > 0) [this.#later, this.#firstRank] = [later, named[0]!.origin!.rank ?? -1];
+  }
+
+  /** Finds an unmatched record of the name that a parallel branch has stored after catching the failure of the call's predecessor. */
+  afterFallback(name: string, { after, woken }: Place): Entry | undefined {
+    const failed =
+      after === undefined || woken !== undefined ? undefined : this.#records.get(after);
+    if (failed === undefined || failed.result) return undefined;
+    const path = new Set(
+      this.#records
+        .after(failed.id)
+        .filter(({ origin }) => origin!.loose && origin!.woken !== JOINED),
+    );
+    for (const one of path) {
+      if (one.taken || nameOf(one) === nameOf(failed)) continue; // the next item of a loop begins here
+      if (nameOf(one) === name && one.result) return one;
+      for (const next of this.#records.after(one.id)) path.add(next);
+    }
+    return undefined;
   }
 
   /** Whether a later round of the loop has stored `entry`. The effect after a loop that only retries is not part of any round. */

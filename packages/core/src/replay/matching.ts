@@ -89,6 +89,8 @@ export class Matching {
       entry = await assuming;
     }
     if (entry !== undefined) return this.#held(active, entry);
+    const ofFallback = call.loose ? undefined : this.#failures.afterFallback(name, place);
+    if (ofFallback && fits(ofFallback)) await this.#demandOwner(name, ofFallback);
     this.#unrecorded.add(nameKey(name, place));
     // A record that is held back, or that another call at this position waits for, may turn out to be this call's.
     const [hold, doubt] = [this.#holds.get(nameKey(name, place)), this.#doubts.get(position)];
@@ -100,7 +102,7 @@ export class Matching {
   async #demandOwner(name: string, entry: Entry): Promise<void> {
     await this.#replay.order.untilTaken(entry);
     this.#replay.demandActive();
-    if (!entry.taken) this.#stop(name);
+    if (entry.taken !== "recognised") this.#stop(name);
   }
 
   /** Keeps a call from using its record until no other worker of a pool can be the record's owner. */

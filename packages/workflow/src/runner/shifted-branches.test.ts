@@ -26,7 +26,7 @@ async function run(program: string, statesInput = false) {
             return id;
           };
           if (step === "ask") context.interrupt(id, z.boolean(), options);
-          else if (step === "helper") await Promise.resolve();
+          else if (step.endsWith("helper")) await Promise.resolve();
           else if (step === "cached" || step === "expired") {
             if (seen.has(id) === (step === "expired")) await sleep(10);
             seen.add(id);
@@ -70,6 +70,7 @@ test.each([
   "ask charge charge | charge charge | ask charge",
   "+audit | charge | charge | charge",
   "+audit | charge | ship",
+  "+helper | charge | charge | charge",
 ])("%s completes without inputs", async (program) => {
   expect(await run(program)).toEqual({ wrong: [] });
 });
