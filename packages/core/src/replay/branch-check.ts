@@ -1,6 +1,6 @@
 import { getOrInsert } from "../base/objects.ts";
 import type { Active } from "./active-effect.ts";
-import { currentTrace, indexesOf, isWhole, mayBeOneBranch } from "./branch.ts";
+import { currentBranch, indexesOf, isWhole, mayBeOneBranch } from "./branch.ts";
 import { placeOf, predecessorOf, type Call } from "./calls.ts";
 import { unknownOwner } from "./matching.ts";
 import { afterMicrotasks } from "./microtasks.ts";
@@ -37,7 +37,7 @@ export class BranchCheck {
   check(active: Active, entry: Entry | undefined, isUnique: boolean): Promise<void> | undefined {
     const { calls, records } = this.#replay;
     const { call, name, input } = active;
-    const { branch } = currentTrace();
+    const branch = currentBranch();
     const previous = this.#previous(call);
     // A helper such as `llm.run` awaits before its effects, so its caller's async context does not have them.
     const waker = typeof call.cause === "string" ? this.#traced.get(call.cause) : undefined;

@@ -32,13 +32,32 @@ export interface Trace {
 }
 
 export function currentTrace(): Trace {
+  return readStack(traceOf);
+}
+
+/** The `branch` of {@link currentTrace}. It costs less, because it reads no names of files or functions outside `Promise.all`. */
+export function currentBranch(): string | undefined {
+  return readStack(branchOf, currentBranch);
+}
+
+function branchOf(frames: NodeJS.CallSite[]): string | undefined {
+  return frames.some((frame) => frame.getPromiseIndex() !== null)
+    ? traceOf(frames).branch
+    : undefined;
+}
+
+/** @param below the function whose caller is the first frame */
+function readStack<T>(
+  read: (frames: NodeJS.CallSite[]) => T,
+  below: (...args: never[]) => unknown = readStack,
+): T {
   // oxlint-disable-next-line typescript/unbound-method -- it is only put back
   const { prepareStackTrace, stackTraceLimit } = Error;
-  const holder: { stack?: Trace } = {};
+  const holder: { stack?: T } = {};
   try {
     Error.stackTraceLimit = MAX_FRAMES;
-    Error.prepareStackTrace = (_, frames) => traceOf(frames);
-    Error.captureStackTrace(holder);
+    Error.prepareStackTrace = (_, frames) => read(frames);
+    Error.captureStackTrace(holder, below);
     return holder.stack!;
   } finally {
     Error.prepareStackTrace = prepareStackTrace;

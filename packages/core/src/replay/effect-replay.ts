@@ -356,8 +356,13 @@ export class EffectReplay {
   #originOf(active: Active, rank?: number): EffectOrigin {
     const { call, name, use, nth, lead, ambiguous, postponed, input, timeless, round } = active;
     const { parallel } = this.calls;
-    const origin = {
-      ...(parallel ? placeOf(call) : { within: call.parent?.id }),
+    const place = parallel ? placeOf(call) : undefined;
+    const { batch, resumed } = batchOrigin(active.batch);
+    const origin: Record<string, unknown> = {
+      within: call.parent?.id,
+      after: place?.after,
+      woken: place?.woken,
+      branch: place?.branch,
       name: name === call.id ? undefined : name,
       use: use || undefined,
       nth: (parallel && nth) || undefined,
@@ -370,14 +375,17 @@ export class EffectReplay {
       timeless,
       round,
       awaitedBy: active.awaitedBy,
-      ...batchOrigin(active.batch),
+      batch,
+      resumed,
       cause:
         (parallel && !call.before && typeof call.cause === "string" && call.cause) || undefined,
       gapMs: active.gapMs,
       lead,
       ambiguous,
       postponed,
-    };
-    return Object.fromEntries(Object.entries(origin).filter(([, value]) => value !== undefined));
+    } satisfies EffectOrigin;
+    const stored: typeof origin = {};
+    for (const key in origin) if (origin[key] !== undefined) stored[key] = origin[key];
+    return stored;
   }
 }
