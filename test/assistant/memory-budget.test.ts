@@ -137,8 +137,10 @@ test.each([
     await waiting(first.mesh, "request").toBe(0);
     const second = await assistants.host(viewer);
     await toSender.heal();
-    await waiting(second.mesh, "request").toBe(1);
-    if (owner === "has just changed") await chat.delete();
+    if (owner === "has just changed") {
+      await waiting(second.mesh, "request").toBe(1);
+      await chat.delete();
+    }
     expect(await chat.send("Hello").result).toMatchObject({ status: "completed" });
     full[Symbol.dispose]();
     await toHost.heal();

@@ -265,6 +265,8 @@ export type {
   ThreadIndexing,
   ThreadKeeper,
 } from "./contracts/thread-keeper.ts";
+export { newTicket } from "./contracts/delayed-commands.ts";
+export type { DelayedCommand, DelayedCommands } from "./contracts/delayed-commands.ts";
 export {
   demandCommit,
   demandPath,

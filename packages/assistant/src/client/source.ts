@@ -1,8 +1,13 @@
-import { assistantContract, isMeshError, type Duration } from "@plexus/core";
+import { assistantContract, isMeshError, newTicket, type Duration } from "@plexus/core";
 import type { Mesh } from "@plexus/mesh";
 import { ThreadClient, boundsOf } from "@plexus/workflow";
 import { needsUpgrade } from "../upgraded.ts";
-import type { CommandInput, CommandOutput, ConversationCommands } from "../log/commands.ts";
+import {
+  STOPPABLE,
+  type CommandInput,
+  type CommandOutput,
+  type ConversationCommands,
+} from "../log/commands.ts";
 import { framesTopic, type Frame } from "../log/frames.ts";
 import type { ConversationEvent } from "./events.ts";
 
@@ -23,6 +28,8 @@ export interface CommandOptions {
   readonly id?: string | undefined;
   readonly signal?: AbortSignal | undefined;
   readonly timeout?: Duration | undefined;
+  /** Makes several commands count as one call for a deletion that overtakes them. */
+  readonly ticket?: number;
   /** Names a feature of the command that a host of an earlier release would misread. The command is refused while such a host runs. */
   readonly feature?: string | undefined;
 }
@@ -50,11 +57,12 @@ export class Source {
   async sendCommand<K extends keyof ConversationCommands>(
     command: K,
     input: CommandInput<K>,
-    { id, signal, timeout, feature }: CommandOptions = {},
+    { id, signal, timeout, feature, ticket }: CommandOptions = {},
   ): Promise<CommandOutput<K>> {
     const bounds = {
       ...boundsOf({ detach: signal, timeout }),
       retriesOutages: this.mesh.connected,
+      ticket: ticket ?? (STOPPABLE.has(command) ? newTicket() : undefined),
     };
     const give = (name: string, value: unknown) =>
       this.#owners.command(this.thread, name, value, id, bounds);

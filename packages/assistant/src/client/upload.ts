@@ -1,4 +1,4 @@
-import { isMeshError, raceSignal } from "@plexus/core";
+import { isMeshError, newTicket, raceSignal } from "@plexus/core";
 import { assertMessageFits, sizeOfMessage } from "../files/limits.ts";
 import type { CommandInput, Taken } from "../log/commands.ts";
 import type { Source, CommandOptions } from "./source.ts";
@@ -13,9 +13,10 @@ const uploads = new UploadQueue();
 export async function sendMessage(
   source: Source,
   message: CommandInput<"send"> & { readonly replaces?: string },
-  commandOptions: CommandOptions & { readonly id: string },
+  options: CommandOptions & { readonly id: string },
 ): Promise<Taken> {
-  const { id, signal } = commandOptions;
+  const commandOptions = { ...options, ticket: newTicket() };
+  const { id, signal, ticket } = commandOptions;
   const size = sizeOfMessage(message);
   const { replaces } = message;
   const submit = () =>
@@ -32,7 +33,7 @@ export async function sendMessage(
   try {
     await (signal ? raceSignal(entering, signal) : entering);
     const question = { text: "", announces: { id, ...size } };
-    await source.sendCommand("send", question, { signal }).catch((error: unknown) => {
+    await source.sendCommand("send", question, { signal, ticket }).catch((error: unknown) => {
       // A host of an earlier release has no limits, and refuses the announcement as an empty message.
       if (!isMeshError(error, "INVALID_INPUT")) throw error;
     });

@@ -3,6 +3,7 @@ import {
   BoundedSet,
   isHandoffLock,
   type Checkpointer,
+  type DelayedCommand,
   type EffectGrace,
   type MessageContext,
   type ThreadCall,
@@ -10,12 +11,13 @@ import {
 } from "@plexus/core";
 import { OpenThreads } from "@plexus/workflow";
 import type { Assistant } from "../assistant.ts";
-import type {
-  CheckOutput,
-  CommandInput,
-  SpeakRequest,
-  SpeakResult,
-  Taken,
+import {
+  STOPPABLE,
+  type CheckOutput,
+  type CommandInput,
+  type SpeakRequest,
+  type SpeakResult,
+  type Taken,
 } from "../log/commands.ts";
 import { assertCopyComplete } from "../log/copy.ts";
 import type { Frame } from "../log/frames.ts";
@@ -27,7 +29,13 @@ import { withAnswerAudit } from "./answer-audit.ts";
 import { answerAll } from "./answers.ts";
 import type { BroadcastObserver } from "./broadcast.ts";
 import { decisions } from "./commands.ts";
-import { DelayedInputs } from "./delayed-inputs.ts";
+import {
+  assertNotDeleted,
+  markDeleted,
+  namesOf,
+  refuseDelayed,
+  stopDelayed,
+} from "./delayed-inputs.ts";
 import { deleteConversation, type DeletionParts } from "./deletion.ts";
 import { detailCommands } from "./detail-commands.ts";
 import { INPUTS, parse, type InputOf } from "../log/command-inputs.ts";
@@ -91,7 +99,6 @@ export interface HostParts extends DeletionParts {
   };
 }
 
-const STOPPABLE = new Set(["send", "edit", "redo", "regenerate"]);
 const STARTS_TURN = new Set([...STOPPABLE, "retry", "answer", "answerAll"]);
 const RECENT_DELETIONS = 256;
 
@@ -105,7 +112,6 @@ export class ConversationHost implements ThreadKeeper {
   readonly #parts: HostParts;
   readonly #threads = new OpenThreads<Session>();
   readonly #recent = new RecentStates();
-  readonly #delayed = new DelayedInputs();
   readonly #deletions = new BoundedSet<string>(RECENT_DELETIONS);
   /** Runs a function outside the command's async context, because a session outlives that command and runs turns for other callers. */
   readonly #outsideCommands = AsyncLocalStorage.snapshot();
@@ -123,21 +129,35 @@ export class ConversationHost implements ThreadKeeper {
         // Admission control: a saturated process makes new turns wait.
         const isNew = name === "send" && !this.#threads.get(call.thread)?.session;
         const admitted = isNew ? call.admit?.(call.signal) : undefined;
-        if (admitted) this.delayed(call.thread, call.id, name, input);
         if (admitted) await admitted;
         const about = name === "send" && (input as CommandInput<"send"> | null)?.caller?.about;
         const encrypt =
           typeof about === "string" && (await parts.admitPerson?.(call.thread, about));
         return decideIfWhole(call, (log) => {
-          this.#delayed.end(log, call, input);
           if (encrypt) encrypt(log);
           const output = decide(log, input, call.id);
-          if ((input as CommandInput<"send"> | null)?.announces)
-            this.delayed(call.thread, call.id, name, input);
+          if ((input as CommandInput<"send"> | null)?.announces) call.keepDelayed?.();
           return output;
         });
       },
     ]);
+    const erase = async (input: unknown, call: ThreadCall, refuse: typeof refuseDelayed) => {
+      const { thread, id } = call;
+      let refused: DelayedCommand[] = [];
+      const isDeleted = await deleteConversation(parts, input, call, {
+        decide: (decide) => this.#decide(call, decide),
+        begin: (log) => void (refused = refuse(log, call)),
+        remove: (log) => {
+          const isRemoved = remove(log, input, id);
+          markDeleted(log, refused);
+          return isRemoved;
+        },
+        eraseBefore: (at) => this.#within(thread, async ({ log }) => log.thread.eraseBefore?.(at)),
+      });
+      if (isDeleted && this.#isNewDeletion(id))
+        call.audit?.({ action: "conversation.delete", details: { command: id } });
+      return isDeleted;
+    };
     this.handlers = {
       ...Object.fromEntries(changes),
       ...detailCommands(parts.store, decideIfWhole),
@@ -147,8 +167,7 @@ export class ConversationHost implements ThreadKeeper {
         hold: ({ thread }, work) =>
           this.#within(thread, (session) => session.hold(work(session.log))),
         // Discarding a partial copy must not refuse another upload of the same import.
-        delete: async (call) =>
-          this.handlers["delete"]!(null, { ...call, refuseUploads: () => false }),
+        delete: (call) => erase(null, call, () => []),
         answer: async (input, call) => this.handlers["answer"]!(input, call),
       }),
       answer: async (input, call) => {
@@ -161,8 +180,7 @@ export class ConversationHost implements ThreadKeeper {
           const { thread, id } = call;
           const isRepeated = log.state.receipts.has(id);
           const hasStopped = stop(log, input, id);
-          if (isRepeated || !this.#delayed.stop(log, thread, parse(INPUTS.stop, input)))
-            return hasStopped;
+          if (isRepeated || !stopDelayed(log, thread, parse(INPUTS.stop, input))) return hasStopped;
           if (!log.state.receipts.has(id)) log.add({ type: "stop", id });
           return true;
         }),
@@ -175,23 +193,7 @@ export class ConversationHost implements ThreadKeeper {
       answerAll: (input, call) =>
         answerAll(input, call, parts.checkOutput, (decide) => decideIfWhole(call, decide)),
       checkOutput: async (input) => parts.checkOutput(parse(INPUTS.checkOutput, input)),
-      delete: async (input, call) => {
-        const { thread, id } = call;
-        const isDeleted = await deleteConversation(parts, input, call, {
-          decide: (decide) => this.#decide(call, decide),
-          begin: (log) => this.#delayed.delete(log, call),
-          remove: (log) => {
-            const isRemoved = remove(log, input, id);
-            this.#delayed.storeDeletion(log, thread);
-            return isRemoved;
-          },
-          eraseBefore: (at) =>
-            this.#within(thread, async ({ log }) => log.thread.eraseBefore?.(at)),
-        });
-        if (isDeleted && this.#isNewDeletion(id))
-          call.audit?.({ action: "conversation.delete", details: { command: id } });
-        return isDeleted;
-      },
+      delete: (input, call) => erase(input, call, refuseDelayed),
       greet: async (input) => {
         const home = parse(INPUTS.greet, input)?.home;
         if (home && home !== parts.assistant.name) await parts.admitSpeaking?.(home);
@@ -230,9 +232,9 @@ export class ConversationHost implements ThreadKeeper {
     return `${chain?.length ?? 0} ${jobDepth}`;
   }
 
-  delayed(thread: string, id: string, command: string, input: unknown): void {
+  namesOf(command: string, id: string | undefined, input: unknown): string[] | undefined {
     const [name, given] = unwrap(command, input);
-    if (STOPPABLE.has(name)) this.#delayed.add(thread, id, given);
+    return namesOf(name, id, given);
   }
 
   async resume(thread: string): Promise<void> {
@@ -285,9 +287,10 @@ export class ConversationHost implements ThreadKeeper {
   }
 
   /** Runs `decide` on the conversation's log, and resolves when the entries that it appended are stored. */
-  #decide<T>({ thread }: ThreadCall, decide: (log: OwnedLog) => T) {
-    return this.#within(thread, async ({ log }) => {
+  #decide<T>(call: ThreadCall, decide: (log: OwnedLog) => T) {
+    return this.#within(call.thread, async ({ log }) => {
       try {
+        assertNotDeleted(log, call);
         return decide(log);
       } finally {
         // Even a refusal is returned only after the entries on which it is based are stored.

@@ -1,97 +1,67 @@
-import { BoundedMap, BoundedSet, MeshError, type ThreadCall } from "@plexus/core";
+import { MeshError, type DelayedCommand, type ThreadCall } from "@plexus/core";
 import type { InputOf } from "../log/command-inputs.ts";
-import type { CommandInput } from "../log/commands.ts";
+import { STOPPABLE, type CommandInput } from "../log/commands.ts";
 import type { Input } from "../log/running-turn.ts";
 import type { OwnedLog } from "./owned-log.ts";
 
-interface Delayed {
-  readonly thread: string;
-  readonly id: string;
-  /** The id of the command that has announced the message, or else the message's own. */
-  readonly command: string;
-  /** The turn of the colleague that has sent the message. */
-  readonly askedBy: string | undefined;
-  isDeleted?: true;
-}
+/* A message may wait for memory, for the processor or for its upload before it is stored. A stop or a deletion marks those that it overtakes. */
 
-const MAX_DELAYED = 10_000;
+const DELETED = "The conversation was deleted.";
 
 const stopId = (input: string): string => `stop before ${input}`;
-const deletionId = (command: string): string => `delete before ${command}`;
-const deleted = () => new MeshError("CANCELED", "The conversation was deleted.");
+const deletionId = (ticket = ""): string => `delete before ${ticket}`;
+
+/** Names a delayed message by its id, and by the turn of the colleague that has sent it. An upload has an id only if it is a message. */
+export function namesOf(
+  command: string,
+  id: string | undefined,
+  input: unknown,
+): string[] | undefined {
+  if (!STOPPABLE.has(command) && command !== "upgraded") return undefined;
+  const { announces, caller } = Object(input) as Partial<CommandInput<"send">>;
+  return [announces?.id ?? id, caller?.turn].filter((name) => typeof name === "string");
+}
 
 /** Whether a stop has arrived while this input was delayed. */
 export function wasStopped({ receipts }: OwnedLog["state"], input: Input): boolean {
   return receipts.has(stopId(input.id));
 }
 
-/**
- * The messages that have reached this host, but wait for memory, for the processor or for their upload before they are stored. A stop or a
- * deletion does not wait, so it leaves a mark for the messages that it overtakes.
- */
-export class DelayedInputs {
-  readonly #all = new BoundedMap<string, Delayed>(MAX_DELAYED);
-  /** The messages with a deletion's mark that this host has refused, or that were announced anew. Their ids are free again. */
-  readonly #reusable = new BoundedSet<string>(MAX_DELAYED);
-
-  add(thread: string, command: string, input: unknown): void {
-    const { announces, caller } = Object(input) as Partial<CommandInput<"send">>;
-    const id = announces?.id ?? command;
-    const key = `${thread}\0${id}`;
-    if (!this.#all.has(key)) this.#all.set(key, { thread, id, command, askedBy: caller?.turn });
+/** Returns true if a stop has overtaken an input. */
+export function stopDelayed(
+  log: OwnedLog,
+  thread: string,
+  { turn, asked }: InputOf<"stop">,
+): boolean {
+  if (turn !== undefined || log.state.turn) return false;
+  const { position, state } = log;
+  for (const { names, ticket, refusal } of log.thread.delayed?.of(thread) ?? []) {
+    const [id] = names;
+    if (id === undefined || refusal || !names.includes(asked ?? id)) continue;
+    if (![id, stopId(id), deletionId(ticket)].some((one) => state.receipts.has(one)))
+      log.add({ type: "stop", id: stopId(id) });
   }
+  return log.position > position;
+}
 
-  /** Ends a command's delay. Throws `CANCELED` if its conversation was deleted meanwhile. */
-  end(
-    { state: { receipts } }: OwnedLog,
-    { thread, id: command }: ThreadCall,
-    input: unknown,
-  ): void {
-    const id = (input as CommandInput<"send"> | null)?.announces?.id ?? command;
-    const key = `${thread}\0${id}`;
-    const one = this.#all.get(key);
-    const isDeleted = one?.isDeleted
-      ? [id, one.command].includes(command)
-      : receipts.has(deletionId(command)) && !receipts.has(id) && !this.#reusable.has(key);
-    this.#all.delete(key);
-    if (receipts.has(deletionId(id))) this.#reusable.add(key);
-    if (isDeleted) throw deleted();
-  }
+/** Refuses the commands that a deletion overtakes, and returns them for {@link markDeleted}. */
+export function refuseDelayed(
+  { thread: { delayed } }: OwnedLog,
+  { thread, id }: ThreadCall,
+): DelayedCommand[] {
+  const meant = delayed?.of(thread) ?? [];
+  delayed?.refuse(meant, id, DELETED).catch(() => undefined);
+  return meant;
+}
 
-  /** Returns true if a stop has overtaken an input. The mark is stored, because the next owner may receive that input. */
-  stop(log: OwnedLog, thread: string, { turn, asked }: InputOf<"stop">): boolean {
-    if (turn !== undefined || log.state.turn) return false;
-    const meant = this.#of(log, thread).filter(
-      ({ id, askedBy, isDeleted }) =>
-        !isDeleted &&
-        [undefined, id, askedBy].includes(asked) &&
-        !log.state.receipts.has(stopId(id)),
-    );
-    for (const { id } of meant) log.add({ type: "stop", id: stopId(id) });
-    return meant.length > 0;
-  }
+/** Stores refusals in the log, which a draining host can still write. Call it after the `deleted` entry, which erases earlier marks. */
+export function markDeleted(log: OwnedLog, refused: readonly DelayedCommand[]): void {
+  if (log.state.turn) return; // the deletion is a repetition, and a mark would stop the turn of the id's next use
+  for (const { ticket } of refused) log.add({ type: "stop", id: deletionId(ticket) });
+}
 
-  delete(log: OwnedLog, { thread, refuseUploads }: ThreadCall): void {
-    for (const one of this.#of(log, thread)) one.isDeleted = true;
-    // This host does not know the id of an upload that was announced to a former owner.
-    for (const command of ["send", "upgraded"]) refuseUploads?.(command, deleted());
-  }
-
-  /** Stores the marks of {@link delete} for the next owner. Call it after the `deleted` entry, which erases all earlier marks. */
-  storeDeletion(log: OwnedLog, thread: string): void {
-    if (log.state.turn) return; // the deletion is a repetition, and a mark would stop the turn of the id's next use
-    const meant = this.#of(log, thread).filter(({ isDeleted }) => isDeleted);
-    for (const id of meant.flatMap((one) => [one.id, one.command]).map(deletionId))
-      if (!log.state.receipts.has(id)) log.add({ type: "stop", id });
-  }
-
-  #of({ state }: OwnedLog, thread: string): Delayed[] {
-    const found: Delayed[] = [];
-    for (const [key, one] of this.#all) {
-      if (one.thread !== thread) continue;
-      if (state.receipts.has(one.id)) this.#all.delete(key);
-      else found.push(one);
-    }
-    return found;
-  }
+/** Throws `CANCELED` if a deletion has overtaken the command. */
+export function assertNotDeleted({ state }: OwnedLog, call: ThreadCall): void {
+  call.delayed?.assertWanted(call);
+  if (state.receipts.has(deletionId(call.ticket))) throw new MeshError("CANCELED", DELETED);
 }

@@ -169,3 +169,6 @@ export type CheckOutput = (
   given: CommandInput<"checkOutput">,
   speaker?: string,
 ) => Promise<string | null>;
+
+/** The commands whose turn a stop ends even if it overtakes them. */
+export const STOPPABLE: ReadonlySet<string> = new Set(["send", "edit", "redo", "regenerate"]);

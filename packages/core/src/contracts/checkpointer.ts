@@ -1,3 +1,4 @@
+import type { DelayedCommands } from "./delayed-commands.ts";
 import type { ThreadHandover } from "./thread-handover.ts";
 
 /**
@@ -100,6 +101,8 @@ export interface OwnedThread extends AsyncDisposable {
    * and a read must be able to start from it. Rejects with `FENCED`, too.
    */
   eraseBefore?(position: number): Promise<void>;
+  /** @internal */
+  readonly delayed?: DelayedCommands;
 }
 
 /** The default size limit of a record or of a snapshot part, in bytes. It fits a broker with default settings. */

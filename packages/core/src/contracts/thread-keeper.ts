@@ -1,5 +1,6 @@
 import type { AuditEvent } from "./audit-event.ts";
 import type { StoredThread, ThreadState } from "./checkpointer.ts";
+import type { DelayedCommands } from "./delayed-commands.ts";
 import type { EffectGrace } from "./thread-handover.ts";
 
 /** A command to a thread. */
@@ -13,12 +14,12 @@ export interface ThreadCall {
   readonly owned: AbortSignal;
   /** Admission control. Returns undefined if a run may start now. If the process is saturated, resolves when the call gets its turn. */
   readonly admit?: (signal: AbortSignal) => Promise<void> | undefined;
-  /**
-   * Rejects the thread's commands of this name whose large input has not arrived yet. Returns false if there are none.
-   * @param id rejects only the command with this id, once it has arrived
-   * @internal
-   */
-  readonly refuseUploads?: (command: string, reason: Error, id?: string) => boolean;
+  /** @internal Identifies this call among the {@link delayed} commands. */
+  readonly ticket?: string;
+  /** @internal */
+  readonly delayed?: DelayedCommands;
+  /** @internal Keeps the call among the delayed commands after its answer, because its sender goes on under the same ticket. */
+  readonly keepDelayed?: () => void;
   /** Records the caller's action in the audit trail. Undefined if there is no audit trail. */
   readonly audit?: ((event: Omit<AuditEvent, "target">) => void) | undefined;
 }
@@ -80,10 +81,11 @@ export interface ThreadKeeper {
    */
   memoryQueue?(command: string, input: unknown): string | undefined;
   /**
-   * Called when a command begins to wait for memory. Later commands may overtake it.
+   * Returns the names by which a stop finds a delayed command, or undefined if nothing stops it. An upload has no `input` yet, and has an
+   * `id` only if its sender has given it a ticket.
    * @internal
    */
-  delayed?(thread: string, id: string, command: string, input: unknown): void;
+  namesOf?(command: string, id: string | undefined, input: unknown): string[] | undefined;
   /** Handlers for the commands of the contract, by name. Work that a command has begun continues when its caller has gone. */
   readonly handlers: Readonly<
     Record<string, (input: unknown, call: ThreadCall) => Promise<unknown>>

@@ -19,6 +19,8 @@ export interface Announcement {
   readonly size: number;
   /** The transfer's id, used as the `recipient` of the parts and of the pulls that request them. */
   readonly transfer: string;
+  /** The id of the announced command, if it has a ticket. */
+  readonly command?: string;
 }
 
 /** Throws `MESSAGE_TOO_LARGE` for more than {@link MAX_VALUE_BYTES}. */
@@ -29,20 +31,25 @@ export function demandValueSize(what: string, bytes: number): void {
 }
 
 /** Builds the announcement that is sent instead of an envelope whose payload does not fit into one message. */
-export function announce(fields: EnvelopeFields, transfer: string): EnvelopeFields {
-  const payload = Buffer.from(encodePayload([fields.kind, fields.payload.length, transfer]));
+export function announce(
+  fields: EnvelopeFields,
+  transfer: string,
+  command?: string,
+): EnvelopeFields {
+  const value = [fields.kind, fields.payload.length, transfer];
+  const payload = Buffer.from(encodePayload(command ? [...value, command] : value));
   return { ...fields, kind: KINDS.large, payload };
 }
 
 /** Parses the payload of a `large` envelope. Throws `BAD_MESSAGE` or `MESSAGE_TOO_LARGE`. */
 export function readAnnouncement({ value, name }: Envelope): Announcement {
-  const [kind, size, transfer] = Array.isArray(value) ? (value as unknown[]) : [];
+  const [kind, size, transfer, command] = Array.isArray(value) ? (value as unknown[]) : [];
   const known = kind === KINDS.request || kind === KINDS.response || kind === KINDS.chunk;
   if (!known || !Number.isInteger(size) || (size as number) < 1 || typeof transfer !== "string") {
     throw new MeshError("BAD_MESSAGE", "A large message does not say [kind, size, transfer].");
   }
   demandValueSize(`A message for ${name}`, size as number);
-  return { kind, size: size as number, transfer };
+  return { kind, size: size as number, transfer, ...(typeof command === "string" && { command }) };
 }
 
 /**

@@ -5,6 +5,7 @@ import { FENCE } from "../data/partitions/record.ts";
 import { HOLD, HOLD_USE_MS, type HoldRequest } from "../durable/threads/holds.ts";
 import { BLOCKS, INDEXED, INDEX_PARTITION } from "../durable/threads/postings.ts";
 import {
+  DELAYED,
   TABLE,
   hasEnded,
   readThreadMessage,
@@ -259,14 +260,14 @@ export class ThreadEraser {
     }
   }
 
-  /** Purges a partition's older fencing records and indexes of unfinished threads. Only the latest of each is ever read. */
+  /** Purges a partition's older fencing records, indexes and lists of delayed commands. Only the latest of each is ever read. */
   async #tidy(partition: number, counts: ReadonlyMap<string, number>): Promise<void> {
     const pass = this.#pass;
-    for (const place of [FENCE, TABLE, INDEXED]) {
+    for (const place of [FENCE, TABLE, DELAYED, INDEXED]) {
       const subject = this.#subject(partition, place);
       if ((counts.get(subject) ?? 0) < 2) continue;
       const last = await pass.ask(() => pass.js.last(this.#stream, subject));
-      const from = last && (place === TABLE ? beginningOf(last) : last.sequence);
+      const from = last && beginningOf(place, last);
       if (from) await pass.purge(this.#stream, subject, from - 1);
     }
   }
@@ -286,8 +287,10 @@ export class ThreadEraser {
   }
 }
 
-/** Returns the sequence of the first message of a partition's stored thread index, or undefined if that index is incomplete. */
-function beginningOf(last: StoredMessage): number | undefined {
-  const { index, count, first, sequence } = readPart(last);
-  return index === count - 1 ? first || sequence : undefined;
+/** Returns the first sequence that an owner still reads on one of a partition's subjects, or undefined if the last write is incomplete. */
+function beginningOf(place: string, last: StoredMessage): number | undefined {
+  if (place !== TABLE && place !== DELAYED) return last.sequence;
+  const { index, count, first, sequence, meta } = readPart(last);
+  if (index < count - 1) return undefined;
+  return place === TABLE ? first || sequence : (meta as number) && (meta as number) + 1;
 }

@@ -1,84 +1,73 @@
-import { BoundedMap, MeshError, ignoring, type ThreadCall } from "@plexus/core";
+import { ignoring, type DelayedCommand, type ThreadCall } from "@plexus/core";
 import type { CompiledGraph } from "../graph/compiled-graph.ts";
 import type { InvokeOptions, RunResult } from "../runner/graph-options.ts";
 import type { GraphCommands } from "./graph-contract.ts";
 
 export type Begin = (runOptions: InvokeOptions) => Promise<RunResult<unknown>>;
 
-interface Delayed {
-  readonly thread: string;
-  readonly id: string;
-  untilMs: number;
-  /** Set once a cancel has overtaken the call. Resolves to true if that cancel applies to it. */
-  isCanceled?: Promise<boolean>;
-}
-
-const MAX_DELAYED = 10_000;
-/** A caller that still waits for memory repeats its command within this time. */
-const KEEP_MS = 60_000;
+const CANCELED_EARLY = "The run was canceled before it began.";
 
 export const keyOf = (thread: string, id: string): string => `${thread}\0${id}`;
-const canceledEarly = () => new MeshError("CANCELED", "The run was canceled before it began.");
 
 /** Applies admission control: a saturated process queues the call. Meanwhile the caller is told that it is not accepted yet. */
-export function admitted({ admit }: ThreadCall, begin: Begin, onWait?: () => void): Begin {
+export function admitted({ admit }: ThreadCall, begin: Begin): Begin {
   return (runOptions) => {
     const waiting = admit?.(runOptions.detach!);
-    if (waiting) onWait?.();
     return waiting?.then(() => begin(runOptions)) ?? begin(runOptions);
   };
 }
 
-/** The calls of `invoke` that wait for memory or for the processor. A cancel does not wait, so it marks the calls that it overtakes. */
+/** Lets a cancel refuse the calls of `invoke` that it overtakes, which wait for memory, for the processor or for their upload. */
 export class DelayedRuns {
-  readonly #all = new BoundedMap<string, Delayed>(MAX_DELAYED);
-
-  add(thread: string, id: string): void {
-    const one = this.#take(thread, id) ?? { thread, id, untilMs: 0 };
-    one.untilMs = performance.now() + KEEP_MS;
-    this.#all.set(keyOf(thread, id), one);
-  }
+  /** For each thread, settles when its cancels have decided which calls they refuse. */
+  readonly #deciding = new Map<string, Promise<unknown>>();
 
   /** Like {@link admitted}, but rejects with `CANCELED` if a cancel has overtaken the call. */
   admitted(call: ThreadCall, begin: Begin): Begin {
-    const unlessCanceled: Begin = (runOptions) =>
-      this.#take(call.thread, call.id)?.isCanceled?.then((isCanceled) => {
-        if (isCanceled) throw canceledEarly();
-        return begin(runOptions);
-      }) ?? begin(runOptions);
-    return admitted(call, unlessCanceled, () => this.add(call.thread, call.id));
+    const unlessCanceled: Begin = async (runOptions) => {
+      while (this.#deciding.has(call.thread)) await this.#deciding.get(call.thread);
+      call.delayed?.assertWanted(call);
+      return begin(runOptions);
+    };
+    return admitted(call, unlessCanceled);
   }
 
   /** Cancels the thread's run. If none is in progress, cancels the calls that wait to begin one. */
-  async cancel(
+  cancel(
     graph: CompiledGraph,
     { reason, run, question }: GraphCommands["cancel"],
-    { thread, id, refuseUploads }: ThreadCall,
+    call: ThreadCall,
   ): Promise<boolean> {
+    const { thread, id } = call;
     const ofRun = graph.cancel(thread, reason, { id, question, ...(run && { run }) });
-    if (question) return ofRun;
-    if (run) refuseUploads?.("invoke", canceledEarly(), run);
-    // A call that repeats the id of the last run only asks for its result.
-    const applies = async (one: Delayed): Promise<boolean> =>
-      !(await ofRun) && (await graph.getState(thread).catch(ignoring("NO_RUN")))?.run !== one.id;
-    const outcomes = [ofRun];
-    for (const [key, one] of this.#all) {
-      if (one.untilMs < performance.now()) this.#all.delete(key);
-      else if (one.thread === thread && (run ?? one.id) === one.id) {
-        const outcome = one.isCanceled?.then((was) => was || applies(one)) ?? applies(one);
-        one.isCanceled = outcome.catch(() => false);
-        outcomes.push(outcome);
-      }
-    }
-    const found = await Promise.all(outcomes);
-    if (!found[0] && !run && refuseUploads?.("invoke", canceledEarly())) return true;
-    return found.includes(true);
+    const overtaken = question ? [] : overtakenBy(call, run);
+    if (overtaken.length === 0) return ofRun;
+    const outcome = ofRun.then(async (isCanceled) => {
+      if (isCanceled) return true;
+      // A call that repeats the id of the last run only asks for its result.
+      const last = await graph.getState(thread).catch(ignoring("NO_RUN"));
+      const meant = overtaken.filter(({ names }) => !names.some((name) => name === last?.run));
+      await call.delayed?.refuse(meant, id, CANCELED_EARLY);
+      return meant.length > 0;
+    });
+    const deciding = Promise.allSettled([this.#deciding.get(thread), outcome]).finally(() => {
+      if (this.#deciding.get(thread) === deciding) this.#deciding.delete(thread);
+    });
+    this.#deciding.set(thread, deciding);
+    return outcome;
   }
+}
 
-  #take(thread: string, id: string): Delayed | undefined {
-    if (this.#all.size === 0) return undefined;
-    const one = this.#all.get(keyOf(thread, id));
-    this.#all.delete(keyOf(thread, id));
-    return one && one.untilMs >= performance.now() ? one : undefined;
-  }
+/** The delayed calls that a cancel means. A repeated cancel means only those that it has refused before. */
+function overtakenBy({ thread, id, delayed }: ThreadCall, run?: string): DelayedCommand[] {
+  const all = delayed?.of(thread) ?? [];
+  const own = all.filter(({ refusal }) => refusal?.by === id);
+  return own.length > 0
+    ? own
+    : all.filter(({ refusal, names }) => !refusal && (!run || names.includes(run)));
+}
+
+/** Resolves when the next owner would refuse the call that begins this run too. */
+export async function refuseRun(call: ThreadCall, run: string | undefined): Promise<void> {
+  await call.delayed?.refuse(overtakenBy(call, run), call.id, CANCELED_EARLY);
 }

@@ -19,7 +19,7 @@ import {
 import { breakpointsIn } from "../model/breakpoint.ts";
 import { audited } from "./audited.ts";
 import { Broadcasts } from "./broadcast.ts";
-import { DelayedRuns, admitted, keyOf, type Begin } from "./delayed-runs.ts";
+import { DelayedRuns, admitted, keyOf, refuseRun, type Begin } from "./delayed-runs.ts";
 import { Command } from "../model/command.ts";
 import type { CompiledGraph } from "../graph/compiled-graph.ts";
 import type { InvokeOptions, RunResult } from "../runner/graph-options.ts";
@@ -153,7 +153,7 @@ export class GraphOwner implements ThreadKeeper {
         const waiting = run === undefined ? undefined : this.#pending.get(keyOf(thread, run));
         if (waiting?.run === "") {
           waiting.abandon.abort(new MeshError("CANCELED", "The caller gave up."));
-          return Promise.resolve(true);
+          return refuseRun(call, run).then(() => true);
         }
         return this.#delayed
           .cancel(this.#graph, message, call)
@@ -183,8 +183,8 @@ export class GraphOwner implements ThreadKeeper {
     return ["invoke", "wait", "answer", "signal", "goOn"].includes(command) ? "" : undefined;
   }
 
-  delayed(thread: string, id: string, command: string): void {
-    if (command === "invoke") this.#delayed.add(thread, id);
+  namesOf(command: string, id: string | undefined): string[] | undefined {
+    return command === "invoke" ? [id ?? []].flat() : undefined;
   }
 
   hostedBy(host: ThreadHost): void {
@@ -283,6 +283,7 @@ export class GraphOwner implements ThreadKeeper {
       }
       if (asleep) await late.promise; // the run will wake by itself, and the caller polls again
       if (!asleep && reached !== undefined) return this.#reply(reached);
+      if (pending.run === "") call.keepDelayed?.();
       if (pending.run === "") this.#forget(pending);
       const receiving = isReceiving(this.#graph.plan.name, call.thread);
       const run = reached?.run ?? pending.run;

@@ -98,6 +98,8 @@ export type EntityCommands = Record<
       readonly anyInput: true;
       /** @internal */
       readonly onPull?: () => number;
+      /** @internal */
+      readonly ticket?: number | undefined;
       readonly signal?: AbortSignal;
       readonly timeout?: Duration;
     },

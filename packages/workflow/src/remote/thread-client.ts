@@ -2,6 +2,7 @@ import {
   MeshError,
   isMeshError,
   isTransient,
+  newTicket,
   runningHandler,
   runningWaiters,
   settledWithin,
@@ -46,6 +47,8 @@ interface Bounds {
   readonly timeout?: Duration | undefined;
   /** Keep retrying through a broker outage, because the run may already have started. */
   readonly retriesOutages?: boolean;
+  /** Set for a call that a stop or a cancel may overtake. */
+  readonly ticket?: number | undefined;
 }
 
 type ClientMesh = Pick<GraphMesh, "get" | "connected" | "mesh"> &
@@ -82,6 +85,7 @@ export class ThreadClient {
     const bounds = this.#throughOutages(boundsOf(options));
     const id = options.id === undefined ? newId() : idOf(verb, options.id);
     const run = verb === "invoke" ? id : undefined;
+    const sending = run === undefined ? bounds : { ...bounds, ticket: newTicket() };
     const fixed = { ...message, ...(watcher && { watcher }), ...(durability && { durability }) };
     const tie = this.#tieToParent(thread, run, options);
     if (tie) await tie.stored;
@@ -94,7 +98,7 @@ export class ThreadClient {
       } as unknown;
       // Repeat the command until the owner has accepted it.
       const reply = await this.#orCancel(thread, run, signal, () =>
-        this.tell(thread, verb, whole as GraphCommands[K], id, bounds),
+        this.tell(thread, verb, whole as GraphCommands[K], id, sending),
       );
       tie?.note(reply);
       if (reply.status !== "running") return reply;
@@ -213,7 +217,14 @@ export class ThreadClient {
     verb: string,
     message: unknown,
     id = newId(),
-    { signal: canceled, detach, untilMs, timeout: asked, retriesOutages }: Bounds = UNBOUNDED,
+    {
+      signal: canceled,
+      detach,
+      untilMs,
+      timeout: asked,
+      retriesOutages,
+      ticket,
+    }: Bounds = UNBOUNDED,
   ): Promise<unknown> {
     const signals = [canceled, detach].filter((one) => one !== undefined);
     const signal = signals.length > 1 ? AbortSignal.any(signals) : signals[0];
@@ -228,7 +239,7 @@ export class ThreadClient {
       const timeout = Math.max(1_001, timeoutMs());
       const wasConnected = this.#mesh.connected;
       try {
-        const bounds = { timeout, onPull, ...(signal && { signal }) };
+        const bounds = { timeout, onPull, ticket, ...(signal && { signal }) };
         return await owner[verb]!(message, { id, anyInput: true, ...bounds }); // `waitMs` differs between repeats
       } catch (error) {
         const waits =

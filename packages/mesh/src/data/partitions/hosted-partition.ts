@@ -67,6 +67,10 @@ export abstract class HostedPartition implements LogOwner {
   abstract assertViable(arrived: Arrived): void;
   /** Executes a request's command. Rejects with an `isMoved` error if this process does not own the command's key. */
   abstract execute(arrived: Arrived, deadlineMs: number): Promise<Outcome>;
+  /** Returns the error for a request that a later command has refused while it waited. */
+  refusalOf?(request: Envelope): MeshError | undefined;
+  /** Called for each request and each of its repetitions, also if another process answers it. */
+  heard?(request: Envelope): void;
   /** False if another process should answer this key's commands, or if this process is a former owner with no work left for the key. */
   abstract serves(key: string): boolean;
   /** Called when this process loses the partition. Long-running work is still finished here, and everything else stops. */

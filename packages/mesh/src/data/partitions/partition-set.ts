@@ -67,9 +67,11 @@ export class PartitionSet {
     const subscribe = (subject: string, visit: EnvelopeHandler): LinkSubscription =>
       subscribeWithRetry(link, subject, reading(this.#runtime, visit), options);
     owned.subscriptions = [
-      subscribe(subjects.rpcPartition(this.#entity, "*", number), (envelope, reply) =>
-        envelope.kind === KINDS.part ? transfers.part(envelope) : request(envelope, reply),
-      ),
+      subscribe(subjects.rpcPartition(this.#entity, "*", number), (envelope, reply) => {
+        if (envelope.kind === KINDS.part) return transfers.part(envelope);
+        partition.heard?.(envelope);
+        return request(envelope, reply);
+      }),
       // Pace this subscription like the requests, or a cancel could overtake its own request.
       subscribe(subjects.control(partitionTarget(this.#entity, number)), ({ name, id }) => {
         if (name !== "cancel") return;

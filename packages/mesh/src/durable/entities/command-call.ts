@@ -81,7 +81,7 @@ export class EntityCall implements Pending {
   /** The time since which the partition has had no owner. */
   #unownedMs: number | undefined;
   #lost = 0;
-  readonly #onPull: CommandOptions["onPull"];
+  readonly #options: CommandOptions;
   /** The transfer in parts of a command that does not fit into one message. */
   #offer: OutgoingTransfer | undefined;
 
@@ -90,12 +90,13 @@ export class EntityCall implements Pending {
     partition: number,
     key: string,
     command: SentCommand,
-    { timeout, signal, longestMs = Infinity, onPull }: CommandOptions,
+    options: CommandOptions,
   ) {
+    const { timeout, signal, longestMs = Infinity } = options;
     const { runtime, entity, name } = route;
     this.#route = route;
     this.#key = key;
-    this.#onPull = onPull;
+    this.#options = options;
     this.#payload = commandPayload(command);
     this.#maxLost = command.input === undefined ? Infinity : MAX_LOST; // a query for an outcome cannot crash its owner
     this.#subject = runtime.subjects.rpcPartition(entity, name, partition);
@@ -159,9 +160,9 @@ export class EntityCall implements Pending {
       this.#finalDeadlineMs = renewedMs(this.#finalDeadlineMs, this.#limitMs, nowMs());
       this.#scope?.renew();
       this.#tools?.renew();
-    } else if (envelope.kind === KINDS.control && this.#offer && this.#onPull) {
+    } else if (envelope.kind === KINDS.control && this.#offer && this.#options.onPull) {
       this.#finalDeadlineMs = Math.min(
-        nowMs() + this.#onPull(),
+        nowMs() + this.#options.onPull(),
         this.#scope?.deadlineMs ?? Infinity,
       );
     }
@@ -302,6 +303,7 @@ export class EntityCall implements Pending {
         parents: scope ? [scope.id] : undefined,
         trace: this.#trace,
         payload: this.#payload,
+        seq: this.#options.ticket,
         load: leewayField(this.#limitMs, now),
         lineage: this.#lineage,
         depth: depthBelow(this.#scope),
@@ -328,7 +330,8 @@ export class EntityCall implements Pending {
       }
       this.#offer = new OutgoingTransfer(runtime, this.#subject, fields);
     }
-    return this.#offer.announce(fields, runtime.inbox.nextReply);
+    const { ticket, id } = this.#options;
+    return this.#offer.announce(fields, runtime.inbox.nextReply, ticket ? id : undefined);
   }
 
   /** Waits until `untilMs` for the next step, and accepts an answer at any time meanwhile. */

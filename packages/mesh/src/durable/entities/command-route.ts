@@ -9,6 +9,8 @@ export interface CommandOptions {
   readonly id?: string;
   /** Accepts the outcome recorded for `id` even if its input was different. By default, a different input is refused with `CONFLICT`. */
   readonly anyInput?: boolean;
+  /** @internal Tells the owner of a thread which requests belong to one call. */
+  readonly ticket?: number | undefined;
   /** @internal Called while the owner fetches a large input, or waits for room for it. Returns how many ms to wait from now on. */
   readonly onPull?: () => number;
   /**

@@ -51,6 +51,14 @@ export function maxPartBytes(maxPayload: number): number {
   return Math.min(MAX_PART_BYTES, roomIn(maxPayload) - LENGTH_BYTES);
 }
 
+/** Copies bytes into parts of at most {@link maxPartBytes}. */
+export function partsOf(bytes: Uint8Array, maxPayload: number): Uint8Array[] {
+  const [parts, most] = [[] as Uint8Array[], maxPartBytes(maxPayload)];
+  for (let from = 0; from < bytes.length; from += most)
+    parts.push(Buffer.from(bytes.subarray(from, from + most)));
+  return parts;
+}
+
 function roomIn(maxPayload: number): number {
   return Math.max(MIN_PART_BYTES, maxPayload - ENVELOPE_BYTES);
 }
@@ -128,6 +136,9 @@ export function executorOf(
 
 /** The subject suffix of a partition's thread table. No escaped thread name can equal it. */
 export const TABLE = "=o.t";
+
+/** The subject suffix of a partition's delayed commands. Earlier releases ignore it. */
+export const DELAYED = "=o.w";
 
 /** Splits records into groups that each fit into one message of at most `maxPayload` bytes. */
 export function groupRecords(records: readonly Uint8Array[], maxPayload: number): Uint8Array[][] {

@@ -3,7 +3,7 @@ import { lastComplete, readParts, writeParts } from "../../data/partitions/parte
 import type { PartitionLog } from "../../data/partitions/partition-log.ts";
 import {
   TABLE,
-  maxPartBytes,
+  partsOf,
   readThreadMessage,
   recordsSuffix,
   isFence,
@@ -145,12 +145,7 @@ export class ThreadTable {
   }
 
   async #write(): Promise<void> {
-    const bytes = encodePayload([...this.#open]);
-    const parts: Uint8Array[] = [];
-    const most = maxPartBytes(this.#log.maxPayload);
-    for (let from = 0; from < bytes.length; from += most) {
-      parts.push(bytes.slice(from, from + most));
-    }
+    const parts = partsOf(encodePayload([...this.#open]), this.#log.maxPayload);
     const upTo = this.#upTo;
     this.#tail = 0;
     this.#tailBytes = 0;

@@ -1,9 +1,83 @@
-import { MeshError, decodePayload, validate, type Entity, type ThreadKeeper } from "@plexus/core";
+import {
+  MeshError,
+  decodePayload,
+  isMeshError,
+  validate,
+  type Entity,
+  type ThreadCall,
+  type ThreadKeeper,
+} from "@plexus/core";
 import { outsideSchema } from "../../base/schema-issues.ts";
 import type { Arrived } from "../../data/partitions/command.ts";
+import type { HostedPartition } from "../../data/partitions/hosted-partition.ts";
+import { Scope, runInScope } from "../../runtime/handler-context.ts";
+import { callOf, type StoredDelayedCommands } from "./delayed-commands.ts";
+import type { ThreadRooms } from "./thread-rooms.ts";
+
+interface CommandPartition extends HostedPartition {
+  readonly rooms: ThreadRooms;
+  readonly delayed: StoredDelayedCommands;
+}
+
+interface CommandBounds {
+  readonly deadlineMs: number;
+  readonly signal: AbortSignal;
+  readonly owned: () => AbortSignal;
+  /** Throws if the thread has moved while the command waited. */
+  readonly assertServed: () => void;
+}
+
+/** Runs the handler of a thread's command, once there is memory for the thread. */
+export async function runCommand(
+  { host, entity, log, rooms, delayed }: CommandPartition,
+  keeper: ThreadKeeper,
+  arrived: Arrived,
+  { deadlineMs, signal, owned, assertServed }: CommandBounds,
+): Promise<unknown> {
+  const { name, command, envelope } = arrived;
+  const { handler, input } = parseCommand(host.contract, keeper, arrived);
+  const { thread, ticket } = callOf(envelope);
+  delayed.assertWanted({ thread, ticket });
+  const waiting = rooms.forCommand(envelope, keeper.memoryQueue?.(name, input), deadlineMs, signal);
+  if (waiting) delayed.add(envelope, command.id, input);
+  if (waiting) await waiting.then(assertServed);
+  const { audit, spans } = host.services.runtime;
+  let isResent = false;
+  const call: ThreadCall = {
+    thread,
+    ticket,
+    id: command.id,
+    signal,
+    owned: owned(),
+    delayed,
+    admit(until) {
+      const admitted = host.admission.enter(until);
+      if (admitted) delayed.add(envelope, command.id, input, true);
+      return admitted;
+    },
+    keepDelayed() {
+      isResent = true;
+      delayed.add(envelope, command.id, input);
+    },
+    audit: audit && ((event) => audit.received(envelope, { ...event, target: entity })),
+  };
+  // A run's messages belong to the request that started the run, but may outlive that request.
+  const scope = new Scope(envelope, Infinity, log);
+  scope.ended = scope.durable = true;
+  scope.agent = entity;
+  const traced = spans?.around(handler, scope, "run", host.contract, name);
+  try {
+    return await runInScope(scope, traced ?? handler, input, call);
+  } catch (error) {
+    isResent ||= signal.aborted || isMeshError(error, "FENCED");
+    throw error;
+  } finally {
+    if (!isResent) delayed.end(call);
+  }
+}
 
 /** Finds the handler of a thread's command, and parses its input. Throws `NO_CAPABILITY` or `INVALID_INPUT`. */
-export function parseCommand(
+function parseCommand(
   contract: Entity,
   keeper: ThreadKeeper,
   { name, command }: Arrived,

@@ -6,17 +6,15 @@ import {
   isMeshError,
   onAbort,
   toMeshError,
+  type Envelope,
   type OwnedThread,
   type RepeatCause,
-  type ThreadCall,
   type ThreadKeeper,
   type ThreadState,
 } from "@plexus/core";
 import type { DrainLimits } from "../../base/drain-limits.ts";
 import type { Arrived } from "../../data/partitions/command.ts";
 import { HostedPartition, type PartitionContext } from "../../data/partitions/hosted-partition.ts";
-import { refuseUploads } from "../../data/partitions/large-request.ts";
-import { Scope, runInScope } from "../../runtime/handler-context.ts";
 import type { Outcome } from "../../data/partitions/record.ts";
 import { isMoved, moved } from "../../data/partitions/partition-log.ts";
 import { ThreadTakeover, type TakeoverPartition } from "./takeover.ts";
@@ -29,7 +27,8 @@ import { ThreadRooms } from "./thread-rooms.ts";
 import { ThreadTable } from "./table.ts";
 import { ThreadWriter, type LastMessages, type WriterContext } from "./writer.ts";
 import type { Execution } from "../../data/partitions/in-flight.ts";
-import { parseCommand } from "./thread-command.ts";
+import { StoredDelayedCommands, callOf } from "./delayed-commands.ts";
+import { runCommand } from "./thread-command.ts";
 import { forgotten } from "../../runtime/personal-keys.ts";
 import { threadCiphertext } from "./reader.ts";
 
@@ -45,6 +44,7 @@ export class ThreadPartition
     this.entity,
     (one) => this.executes(one) || this.#taking.has(one),
   );
+  readonly delayed: StoredDelayedCommands;
   readonly #keeper: ThreadKeeper;
   readonly #registry: PartitionTable<ThreadPartition>;
   readonly #table = new ThreadTable(this.journal);
@@ -68,6 +68,7 @@ export class ThreadPartition
     epoch: number,
   ) {
     super(host, partition, epoch);
+    this.delayed = new StoredDelayedCommands(this.journal, keeper);
     this.#keeper = keeper;
     this.#registry = registry;
   }
@@ -108,6 +109,15 @@ export class ThreadPartition
     if (this.#writers.has(thread)) return true;
     if (this.phase === "ended") return this.#writers.size === 0;
     return this.#collections.get(thread)?.hasFormerOwner !== true;
+  }
+
+  override heard(request: Envelope): void {
+    if (this.phase !== "opening" && !this.requests.get(request.id)?.response)
+      this.delayed.heard(request);
+  }
+
+  override refusalOf(request: Envelope): MeshError | undefined {
+    return this.delayed.refusalOf(callOf(request));
   }
 
   assertViable({ name }: Arrived): void {
@@ -309,6 +319,7 @@ export class ThreadPartition
 
   override tick(now: number): void {
     super.tick(now);
+    if (this.isOpen) this.delayed.tick();
     if (this.isOpen) this.#table.tick(this.#registry.written);
     this.#due.resume();
   }
@@ -325,7 +336,7 @@ export class ThreadPartition
   }
 
   protected async begin(): Promise<void> {
-    await this.#table.load();
+    await Promise.all([this.#table.load(), this.delayed.load()]);
     if (this.phase !== "opening") return;
     this.phase = "open";
     this.onForgotten(this.#finished.signal, (token) => this.#forget(token));
@@ -335,34 +346,19 @@ export class ThreadPartition
   }
 
   async #carryOut(arrived: Arrived, execution: Execution): Promise<Outcome> {
-    const { name, key, command, envelope } = arrived;
+    const { key } = arrived;
     const canceled = new AbortController();
     execution.scope = { cancel: (reason) => canceled.abort(reason) };
     try {
       // If a former owner is still executing the thread, it has received this command too and will answer.
       const takeover = this.#leftBusy(key);
       if (takeover && (await takeover.hosted)) throw moved(this);
-      const { handler, input } = parseCommand(this.host.contract, this.#keeper, arrived);
-      const queue = this.#keeper.memoryQueue?.(name, input);
-      const waiting = this.rooms.forCommand(envelope, queue, execution.deadlineMs, canceled.signal);
-      if (waiting) this.#keeper.delayed?.(key, command.id, name, input);
-      if (waiting) await waiting.then(() => this.executes(key) || this.assertOpen());
-      const { audit, spans } = this.host.services.runtime;
-      const call: ThreadCall = {
-        thread: key,
-        id: command.id,
+      const output = await runCommand(this, this.#keeper, arrived, {
+        deadlineMs: execution.deadlineMs,
         signal: canceled.signal,
-        owned: this.phase === "ended" ? this.#finished.signal : this.gone,
-        admit: (signal) => this.host.admission.enter(signal),
-        refuseUploads: (verb, reason, id) => refuseUploads(this, key, verb, reason, id),
-        audit: audit && ((event) => audit.received(envelope, { ...event, target: this.entity })),
-      };
-      // A run's messages belong to the request that started the run, but may outlive that request.
-      const scope = new Scope(envelope, Infinity, this.log);
-      scope.ended = scope.durable = true;
-      scope.agent = this.entity;
-      const traced = spans?.around(handler, scope, "run", this.host.contract, name);
-      const output = await runInScope(scope, traced ?? handler, input, call);
+        owned: () => (this.phase === "ended" ? this.#finished.signal : this.gone),
+        assertServed: () => void (this.executes(key) || this.assertOpen()),
+      });
       // Wait for pending writes before answering, because the caller stops repeating a command once it has an answer.
       await this.#writers.get(key)?.written;
       this.#assertStillAnswering(key);
@@ -393,7 +389,7 @@ export class ThreadPartition
 
   /** Stores the thread table before a handover, so that the next owner need not reread the records written here. */
   protected async snapshotForHandover(): Promise<void> {
-    await this.#table.write();
+    await Promise.all([this.#table.write(), this.delayed.stored()]);
     await this.journal.settle({ guest: false });
   }
 }

@@ -2,6 +2,7 @@ import { revisionOf } from "./revision.ts";
 import {
   MeshError,
   encodePayload,
+  type DelayedCommands,
   type OwnedThread,
   type RepeatCause,
   type ThreadState,
@@ -42,6 +43,7 @@ export interface WriterContext extends HostedPartition {
   lost(error: unknown): void;
   returned(writer: ThreadWriter): void;
   readonly rooms: ThreadRooms;
+  readonly delayed: DelayedCommands;
 }
 
 /** The memory budget learns only of larger changes of a thread's size, so that a small step costs nothing. */
@@ -97,6 +99,10 @@ export class ThreadWriter implements OwnedThread, RightHolder {
 
   get signal(): AbortSignal {
     return this.#lost.signal;
+  }
+
+  get delayed(): DelayedCommands {
+    return this.#partition.delayed;
   }
 
   get position(): number {

@@ -27,8 +27,12 @@ export class OutgoingTransfer {
    * Tells the receiver that a large payload is ready to be fetched. Safe to repeat.
    * @returns the reply subject of the NATS message that carries the announcement
    */
-  announce(fields = this.#fields, reply?: (subject: string) => string): string | undefined {
-    return this.#runtime.outbox.add(this.#subject, announce(fields, this.transfer), reply);
+  announce(
+    fields = this.#fields,
+    reply?: (subject: string) => string,
+    command?: string,
+  ): string | undefined {
+    return this.#runtime.outbox.add(this.#subject, announce(fields, this.transfer, command), reply);
   }
 
   /** True if the receiver's request for more data starts at the payload's end, which means that it needs no more chunks. */

@@ -1,0 +1,171 @@
+import {
+  BoundedMap,
+  KINDS,
+  MeshError,
+  decodePayload,
+  encodePayload,
+  readAnnouncement,
+  type DelayedCommand,
+  type DelayedCommands,
+  type Envelope,
+  type ThreadKeeper,
+} from "@plexus/core";
+import { singleFlight } from "../../base/single-flight.ts";
+import { lastComplete, readParts, writeParts } from "../../data/partitions/parted-record.ts";
+import type { PartitionLog } from "../../data/partitions/partition-log.ts";
+import { nextMessage } from "../../transport/jetstream/subject-source.ts";
+import { DELAYED, partsOf } from "./record.ts";
+
+const MAX_DELAYED = 10_000;
+/** How long a command is remembered after its sender has fallen silent. A sender that waits resends it twice a second. */
+const KEEP_MS = { waiting: 600_000, refused: 24 * 3_600_000 };
+/** The ticks of 100 ms between two writes of changes that can wait, and between two clean-ups. */
+const [WRITE_TICKS, SWEEP_TICKS] = [5, 100];
+/** A write holds only the changes, until this many writes follow the whole list. The next owner reads them one by one. */
+const MAX_DELTAS = 32;
+
+type Entry = DelayedCommand & { seenAt: number };
+type Change = readonly [key: string, entry: Entry | null];
+type Call = Parameters<DelayedCommands["assertWanted"]>[0];
+
+const keyOf = ({ thread, ticket }: Call): string => `${thread}\0${ticket}`;
+
+/** Identifies the call that a request belongs to. Without a ticket, the request's id serves, which lasts until the request times out. */
+export function callOf({ recipient = "", seq, id }: Envelope): Required<Call> {
+  return { thread: recipient, ticket: seq ? String(seq) : id };
+}
+
+/**
+ * A stop, a deletion or a cancel does not wait, and so overtakes the commands that do. The owner stores their list in its journal, so that
+ * the next owner knows them before their senders have resent them.
+ */
+export class StoredDelayedCommands implements DelayedCommands {
+  readonly #log: PartitionLog;
+  readonly #keeper: ThreadKeeper;
+  readonly #all = new BoundedMap<string, Entry>(MAX_DELAYED);
+  readonly #writeNow = singleFlight(() => this.#write());
+  readonly #changed = new Set<string>();
+  #changes = 0;
+  #storedChanges = 0;
+  /** The sequence at which the stored list ends. */
+  #written = 0;
+  /** The sequence up to which the last whole list has replaced all writes. It is the `meta` of each write. */
+  #outdated = 0;
+  #deltas = Infinity;
+  #ticks = 0;
+
+  constructor(log: PartitionLog, keeper: ThreadKeeper) {
+    this.#log = log;
+    this.#keeper = keeper;
+  }
+
+  /** Reads the stored list. Call once earlier owners are fenced out of the log. */
+  async load(): Promise<void> {
+    const source = this.#log.source(DELAYED);
+    const last = await this.#log.last(DELAYED);
+    this.#written = lastComplete(last);
+    const writes: Change[][] = [];
+    for (let write = await readParts<number>(source, last); write;) {
+      writes.unshift(decodePayload(Buffer.concat(write.parts)) as Change[]);
+      const earlier =
+        write.previous > write.meta ? await nextMessage(source, write.previous) : undefined;
+      write =
+        earlier?.sequence === write.previous ? await readParts<number>(source, earlier) : undefined;
+    }
+    for (const [key, one] of new Map(writes.flat()))
+      if (one) this.#all.set(key, one.refusal ? one : { ...one, seenAt: Date.now() });
+  }
+
+  /** Notes that a request's sender still waits. A large request is delayed from the start. */
+  heard(request: Envelope): void {
+    const known = this.#all.size > 0 && this.#all.get(keyOf(callOf(request)));
+    if (known) known.seenAt = Date.now();
+    else if (request.kind === KINDS.large) this.add(request, commandOf(request));
+  }
+
+  /** @param lazily leaves the write to a later tick, because a saturated process delays every command, and most of them briefly */
+  add(request: Envelope, id: string | undefined, input?: unknown, lazily = false): void {
+    const [call, names] = [callOf(request), this.#keeper.namesOf?.(request.name, id, input)];
+    const known = this.#all.get(keyOf(call));
+    if (names === undefined || (known && known.names.length >= names.length)) return;
+    this.#change(keyOf(call), { ...known, ...call, names, seenAt: Date.now() });
+    if (!lazily) this.#storeBeside();
+  }
+
+  /** Forgets a command that has its answer. A refusal stays, because its sender may miss the answer. */
+  end(call: Call): void {
+    if (this.#all.size > 0 && this.#all.has(keyOf(call)) && !this.refusalOf(call))
+      this.#change(keyOf(call), null);
+  }
+
+  of(thread: string): DelayedCommand[] {
+    return [...this.#all.values()].filter((one) => one.thread === thread);
+  }
+
+  async refuse(commands: readonly DelayedCommand[], by: string, text: string): Promise<void> {
+    if (commands.length === 0) return;
+    for (const one of commands)
+      this.#change(keyOf(one), { ...one, refusal: { by, text }, seenAt: Date.now() });
+    await this.stored();
+  }
+
+  refusalOf(call: Call): MeshError | undefined {
+    const refusal = this.#all.size > 0 ? this.#all.get(keyOf(call))?.refusal : undefined;
+    return refusal && new MeshError("CANCELED", refusal.text);
+  }
+
+  assertWanted(call: Call): void {
+    const refusal = this.refusalOf(call);
+    if (refusal) throw refusal;
+  }
+
+  /** Resolves when all changes so far are stored. */
+  async stored(): Promise<void> {
+    for (const changes = this.#changes; this.#storedChanges < changes;) await this.#writeNow();
+  }
+
+  /** Called every 100 ms while the partition is open. */
+  tick(): void {
+    if (++this.#ticks % SWEEP_TICKS === 0) this.#sweep();
+    if (this.#ticks % WRITE_TICKS === 0 && this.#storedChanges < this.#changes) this.#storeBeside();
+  }
+
+  #storeBeside(): void {
+    this.stored().catch(() => undefined); // a later tick tries again
+  }
+
+  #sweep(): void {
+    for (const [key, { seenAt, refusal }] of this.#all)
+      if (Date.now() - seenAt > KEEP_MS[refusal ? "refused" : "waiting"]) this.#change(key, null);
+  }
+
+  #change(key: string, entry: Entry | null): void {
+    if (entry) this.#all.set(key, entry);
+    else this.#all.delete(key);
+    this.#changed.add(key);
+    this.#changes++;
+  }
+
+  async #write(): Promise<void> {
+    const changes = this.#changes;
+    const isWhole = this.#deltas >= Math.min(MAX_DELTAS, this.#all.size);
+    const deltas = isWhole ? 0 : this.#deltas + 1;
+    const keys = isWhole ? this.#all.keys() : this.#changed;
+    const list = Array.from(keys, (key): Change => [key, this.#all.get(key) ?? null]);
+    if (isWhole) this.#outdated = this.#written;
+    this.#changed.clear();
+    this.#deltas = Infinity; // if this write fails, the next one holds the whole list
+    const parts = partsOf(encodePayload(list), this.#log.maxPayload);
+    this.#written = await writeParts(this.#log, DELAYED, this.#written, this.#outdated, parts);
+    this.#deltas = deltas;
+    this.#storedChanges = changes;
+  }
+}
+
+function commandOf(head: Envelope): string | undefined {
+  try {
+    return readAnnouncement(head).command;
+  } catch {
+    return undefined; // the sender gets this error when its request is pulled
+  }
+}
