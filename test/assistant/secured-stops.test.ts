@@ -211,6 +211,30 @@ it.each([
   120_000,
 );
 
+it.each([
+  ["stop", "mid", "has no host"],
+  ["stop", "mid", "has just restarted"],
+  ["delete", "mid low", "has no host"],
+] as const)(
+  "%s keeps a queued task below %s from beginning, although the caller %s",
+  async (end, names, caller) => {
+    const below = names.split(" ");
+    const { chat, states, open, close, release, shipped } = await start(chain(["lead", ...below]));
+    await Promise.all([chat().send("Lyon").accepted, chat("d").send("Oslo").accepted]);
+    await expect.poll(states, PATIENT).toHaveLength(2);
+    await close(...below, "depot");
+    await Promise.all([chat()[end](), sleep(5_000)]); // a colleague gets 2 s to answer
+    await close("lead");
+    if (caller === "has just restarted") await open("lead");
+    release();
+    await open("depot");
+    await expect.poll(() => shipped, PATIENT).toContain("Oslo");
+    await expect.poll(states, { timeout: 10_000 }).toEqual(["canceled", "completed"]);
+    expect(shipped).toEqual(["Oslo"]);
+  },
+  120_000,
+);
+
 it("does not begin a task that was stopped while its host was disconnected", async () => {
   const { url, chat, states, open, close, release, shipped } = await start(chain(["lead", "mid"]));
   await using network = await startProxy({ target: url });

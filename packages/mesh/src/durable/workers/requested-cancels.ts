@@ -1,12 +1,14 @@
-import { BoundedMap, MeshError, getOrInsert } from "@plexus/core";
+import { BoundedMap, MeshError, getOrInsert, isMeshError } from "@plexus/core";
 import { z } from "zod";
 import {
   ALL_TASKS,
   onCancelRequest,
+  roleHosts,
   type CancelHandler,
 } from "../../runtime/halts/cancel-requests.ts";
-import { MAX_CANCELS, askForPendingCancels } from "../../runtime/halts/pending-cancels.ts";
+import { MAX_CANCELS, digestOf, readPendingCancels } from "../../runtime/halts/pending-cancels.ts";
 import type { Delivery } from "../../transport/jetstream/delivery.ts";
+import { LeaseStore } from "../../transport/stores/lease-store.ts";
 import type { Cancellation } from "../tasks/cancellation.ts";
 import { validateTaskId } from "../tasks/handle.ts";
 import { ON_BEHALF_OF } from "../tasks/message.ts";
@@ -26,19 +28,16 @@ interface Worker {
   readonly runs: { values(): Iterable<Run> };
 }
 
-interface Request {
-  readonly senderHosts: (agent: string) => boolean;
-  /** A task that is submitted after this time, in ms since the epoch, belongs to a later use of the id or label. */
-  readonly upTo: number;
-}
-
-const NAMES = z.array(z.string().max(128));
+const NAME = z.string().max(128);
 
 /** Takes indirect callers' requests to cancel a worker's tasks, and remembers them for the tasks that are still queued. */
 export class RequestedCancels {
   readonly #worker: Worker;
-  /** The requests by their sender's role and by id or label, so that no role can displace those of another. */
-  readonly #requests = new Map<string, BoundedMap<string, Request>>();
+  /**
+   * The times of the requests by their sender's role and by digest, so that no role can displace those of another. A task that is submitted
+   * after a request belongs to a later use of the id or label.
+   */
+  readonly #requests = new Map<string, BoundedMap<string, number>>();
   #subscriptions: (Disposable | undefined)[] = [];
   #caughtUp: Promise<void> | undefined;
 
@@ -50,11 +49,10 @@ export class RequestedCancels {
     const { agent, services, cancellation } = this.#worker;
     const take: CancelHandler = async (work, senderHosts, audit, role) => {
       await this.#remember(work, senderHosts, audit, role);
-      if (typeof work !== "string") return;
-      const found = await services.store.find(validateTaskId(work));
+      const id = validateTaskId(work as string);
+      const found = await services.store.find(id);
       const callers = found && "queued" in found && found.queued.header(ON_BEHALF_OF);
-      if (callers && callers.split(",").some(senderHosts))
-        await cancellation.cancel(services, work);
+      if (callers && callers.split(",").some(senderHosts)) await cancellation.cancel(services, id);
     };
     this.#subscriptions = [
       onCancelRequest(services.runtime, agent, take),
@@ -66,7 +64,7 @@ export class RequestedCancels {
     for (const one of this.#subscriptions) one?.[Symbol.dispose]();
   }
 
-  /** Makes the next check ask for the requests that were sent while the connection was down. */
+  /** Makes the next check read the requests that were sent while the connection was down. */
   disturbed(): void {
     this.#caughtUp = undefined;
   }
@@ -75,27 +73,48 @@ export class RequestedCancels {
   check(run: Run): Promise<void> | undefined {
     const { runtime } = this.#worker.services;
     if (!runtime.trust || !run.delivered.header(ON_BEHALF_OF)) return undefined;
-    this.#caughtUp ??= askForPendingCancels(runtime, this.#worker.agent);
+    this.#caughtUp ??= this.#catchUp();
     return this.#caughtUp.then(() => this.#cancelIfRequested(run));
   }
 
-  readonly #remember: CancelHandler = async (work, senderHosts, _audit, role) => {
-    const { services, runs } = this.#worker;
-    const request = { senderHosts, upTo: Date.now() + services.runtime.trust!.directory.skewMs };
+  async #catchUp(): Promise<void> {
+    const { runtime, js } = this.#worker.services;
+    const store = new LeaseStore(runtime.link, js, runtime.subjects.mesh);
+    try {
+      for (const { role, requests } of await readPendingCancels(runtime, store))
+        for (const [digest, at] of requests) this.#note(role, digest, at);
+    } catch (error) {
+      if (isMeshError(error, "UNAUTHORIZED")) return; // an operator who manages the broker's users may have left out the leases
+      this.#caughtUp = undefined;
+      throw error; // the task returns to its queue
+    }
+  }
+
+  #note(role: string, digest: string, at: number): void {
     const ofRole = getOrInsert(
       this.#requests,
       role,
-      () => new BoundedMap<string, Request>(MAX_CANCELS),
+      () => new BoundedMap<string, number>(MAX_CANCELS),
     );
-    for (const name of NAMES.parse([work].flat())) ofRole.set(name, request);
-    await Promise.all(Array.from(runs.values(), (run) => this.#cancelIfRequested(run)));
+    ofRole.set(digest, Math.max(at, ofRole.get(digest) ?? 0));
+  }
+
+  readonly #remember: CancelHandler = async (work, _senderHosts, _audit, role) => {
+    this.#note(role, digestOf(NAME.parse(work)), Date.now());
+    await Promise.all(
+      Array.from(this.#worker.runs.values(), (run) => this.#cancelIfRequested(run)),
+    );
   };
 
   async #cancelIfRequested(run: Run): Promise<void> {
+    const { runtime } = this.#worker.services;
     const names = run.delivered.header(ON_BEHALF_OF)?.split(",") ?? [];
-    const isRequested = [...this.#requests.values()]
-      .flatMap((ofRole) => [run.id, ...names].flatMap((name) => ofRole.get(name) ?? []))
-      .some(({ senderHosts, upTo }) => run.submittedAt <= upTo && names.some(senderHosts));
+    const since = run.submittedAt - runtime.trust!.directory.skewMs;
+    const isRequested = [...this.#requests].some(
+      ([role, times]) =>
+        names.some((name) => roleHosts(runtime, role, name)) &&
+        [run.id, ...names].some((name) => (times.get(digestOf(name)) ?? -Infinity) >= since),
+    );
     if (!isRequested) return;
     await this.#worker.cancellation.cancel(this.#worker.services, run.id);
     // The control message about the cancellation could arrive after the handler has begun.

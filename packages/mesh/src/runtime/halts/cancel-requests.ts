@@ -34,6 +34,11 @@ export type CancelHandler = (
 /** Every role may publish on a control subject of one token, and every host may subscribe to it. */
 const subjectOf = ({ subjects }: Runtime, agent: string) => subjects.control(`cancel~${agent}`);
 
+/** Whether a role hosts an agent or an entity. */
+export function roleHosts({ trust }: Runtime, role: string, agent: string): boolean {
+  return allowedUntil(trust!.directory, role, `agent:${agent}`, "serve") === Infinity;
+}
+
 /** Asks the hosts of an agent to end work. The answer does not reveal whether it exists. Rejects with `NO_AGENT` or `TIMEOUT`. */
 export async function requestCancel(runtime: Runtime, agent: string, work: unknown): Promise<void> {
   if (runtime.trust === undefined)
@@ -60,7 +65,7 @@ export function onCancelRequest(
       throw new MeshError("UNTRUSTED", "The request is too old.");
     await handler(
       JSON.parse(text),
-      (one) => allowedUntil(directory, sender.role, `agent:${one}`, "serve") === Infinity,
+      (one) => roleHosts(runtime, sender.role, one),
       (event) =>
         runtime.audit?.record({
           ...event,

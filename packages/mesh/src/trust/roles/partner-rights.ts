@@ -109,7 +109,8 @@ export class PartnerRights {
   /** Like {@link requestCancel} for a task. A host that is absent now gets the request before it begins that task. */
   async cancelTask(agent: string, idOrLabel: string): Promise<void> {
     const runtime = this.#runtime;
-    if (!pendingCancels.has(runtime)) pendingCancels.set(runtime, new PendingCancels(runtime));
+    if (!pendingCancels.has(runtime))
+      pendingCancels.set(runtime, new PendingCancels(runtime, sessionOf(this.#mesh).leases.store));
     await pendingCancels.get(runtime)!.request(agent, idOrLabel);
   }
 
