@@ -40,8 +40,13 @@ async function outcomeOf({ use, change, when }: Case, steps: Steps): Promise<unk
   await using _ = first.mesh;
   await using sender = await meshes.join({ servers: toSender.url });
   using full = memoryBudget.reserve(use, steps.queue, LIMIT, { leaf: steps.queue === "other" });
+  const nats = await meshes.nats();
+  const writes = nats.subscribe(`${meshes.name}.log.*.*.=o.w`, { max: 1 });
+  await nats.flush();
   const outcome = steps.send(sender).catch((error: unknown) => error);
   await waiting(use).toBe(1);
+  // An owner that is lost before its write reaches the broker has in effect never received the command.
+  await expect.poll(() => writes.getReceived()).toBe(1);
   await toSender.cut();
 
   if (when === "before") await steps.end();
