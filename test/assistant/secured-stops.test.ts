@@ -223,7 +223,7 @@ it.each([
     await Promise.all([chat().send("Lyon").accepted, chat("d").send("Oslo").accepted]);
     await expect.poll(states, PATIENT).toHaveLength(2);
     await close(...below, "depot");
-    await Promise.all([chat()[end](), sleep(5_000)]); // a colleague gets 2 s to answer
+    await Promise.all([chat()[end](), sleep(5_000)]);
     await close("lead");
     if (caller === "has just restarted") await open("lead");
     release();
@@ -234,6 +234,23 @@ it.each([
   },
   120_000,
 );
+
+it("stores a stop at once if the colleague is known to have no host", async () => {
+  const { url, chat, states, open, close, release, shipped } = await start(chain(["lead", "mid"]));
+  await using network = await startProxy({ target: url });
+  await close("lead");
+  await open("lead", network.url);
+  await chat().send("Lyon").accepted;
+  await expect.poll(states, PATIENT).toHaveLength(1);
+  await close("mid", "depot");
+  await Promise.all([chat().stop(), sleep(1_500)]); // a colleague with a host gets 2 s to answer
+  await network.cut();
+  release();
+  await open("depot");
+  await expect.poll(states, PATIENT).toEqual(["canceled"]);
+  expect(shipped).toEqual([]);
+  await network.heal();
+}, 120_000);
 
 it("does not begin a task that was stopped while its host was disconnected", async () => {
   const { url, chat, states, open, close, release, shipped } = await start(chain(["lead", "mid"]));

@@ -73,16 +73,17 @@ async function withWorkBelow(
       return !isTransient(error); // the command reports its own error
     }
   };
+  const isAbsent = () => child.mesh.agents.list(ASSISTANT_PREFIX + child.assistant).length === 0;
   let isDone = false;
-  for (let isLast = false; !isLast;) {
-    isLast = await settledWithin(ending, ANSWER_MS);
+  // Do not wait for a colleague without a host: its queued tasks could begin if this process died meanwhile.
+  for (let isLast = false, waitMs = isAbsent() ? 0 : ANSWER_MS; !isLast; waitMs = ANSWER_MS) {
+    isLast = await settledWithin(ending, waitMs);
     if (isLast && (await succeeds)) return;
     isDone = await tryBelow();
     isLast ||= isDone;
   }
   // A colleague that returns asks whether its turn is still wanted, so only the work below it needs the stop to be repeated.
-  const isAbsent = child.mesh.agents.list(ASSISTANT_PREFIX + child.assistant).length === 0;
-  if (scope.asked === undefined || !isDone || !isAbsent) await ending;
+  if (scope.asked === undefined || !isDone || !isAbsent()) await ending;
 }
 
 function endWorkBelow(
