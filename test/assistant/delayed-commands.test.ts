@@ -1,11 +1,12 @@
 import { assistant, conversation } from "@plexus/assistant";
-import { memoryBudget, sleep } from "@plexus/core";
+import { memoryBudget, raceSignal, sleep } from "@plexus/core";
 import { tool } from "@plexus/llm";
 import type { Mesh } from "@plexus/mesh";
 import { scriptedModel, startProxy } from "@plexus/testing";
 import { END, START, StateGraph, hostGraph, remoteGraph } from "@plexus/workflow";
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
+import { AdmissionQueue } from "../../packages/mesh/src/data/partitions/admission-queue.ts";
 import { useAssistants } from "../support/assistants.ts";
 import { gate, upTo } from "../support/mesh.ts";
 import { photo } from "../support/photos.ts";
@@ -58,6 +59,16 @@ async function outcomeOf({ use, change, when }: Case, steps: Steps): Promise<unk
   return await outcome;
 }
 
+function trip() {
+  const book = vi.fn<() => object>(() => ({}));
+  const graph = new StateGraph({ note: z.string() }, { name: "trip" })
+    .addNode("book", book)
+    .addEdge(START, "book")
+    .addEdge("book", END)
+    .compile();
+  return { book, graph };
+}
+
 function message({ use }: Case) {
   const options = { id: "first", attachments: use === "request" ? [photo(900_000)] : [] };
   return {
@@ -99,12 +110,7 @@ test.each(CASES)(
 test.each(CASES)(
   "a cancel $when the owner's $change refuses an invoke that waits for the room of its $use",
   async (one) => {
-    const book = vi.fn<() => object>(() => ({}));
-    const graph = new StateGraph({ note: z.string() }, { name: "trip" })
-      .addNode("book", book)
-      .addEdge(START, "book")
-      .addEdge("book", END)
-      .compile();
+    const { book, graph } = trip();
     const other = await meshes.join();
     const note = "x".repeat(one.use === "request" ? 1_200_000 : 1);
     const steps: Steps = {
@@ -191,3 +197,75 @@ test.each([
   },
   90_000,
 );
+
+test("the bytes stored for delayed messages grow in proportion to their number", async () => {
+  await assistants.host(assistant("viewer"));
+  const [chat, nats] = [conversation(await meshes.join(), "viewer", "one"), await meshes.nats()];
+  using full = memoryBudget.reserve("thread", "assistant-viewer.send 0 0 0", LIMIT);
+  const writes = nats.subscribe(`${meshes.name}.log.*.*.=o.w`)[Symbol.asyncIterator]();
+  await nats.flush();
+  const [sizes, sent] = [[] as number[], [] as Promise<unknown>[]];
+  for (const n of upTo(300)) {
+    sent.push(chat.send(`Book ${n}.`).result.catch(() => undefined));
+    sizes.push((await writes.next()).value.data.length);
+  }
+  await chat.delete();
+  full[Symbol.dispose]();
+  await Promise.all(sent);
+
+  expect(sizes.reduce((sum, size) => sum + size)).toBeLessThan(2 * sizes.length * sizes[0]!);
+}, 90_000);
+
+/** Makes new turns and runs wait for the processor. */
+function saturate() {
+  const relieved = gate();
+  const enter = vi.spyOn(AdmissionQueue.prototype, "enter");
+  enter.mockImplementation((signal) => raceSignal(relieved.opened, signal));
+  const entered = () => expect.poll(() => enter.mock.calls, { timeout: 30_000 }).toHaveLength(1);
+  return { relieve: () => relieved.open(), entered };
+}
+
+test.each([
+  ["stop", { status: "stopped" }],
+  ["delete", { code: "CANCELED" }],
+] as const)(
+  "%s at the next owner reaches a message that waited for the processor",
+  async (end, expected) => {
+    await using toSender = await startProxy({ target: meshes.broker.url });
+    await using sender = await meshes.join({ servers: toSender.url });
+    const first = await assistants.host(assistant("viewer"));
+    const { entered, relieve } = saturate();
+    const { result } = conversation(sender, "viewer", "one").send("Book it.");
+    const outcome = result.catch((error: unknown) => error);
+    await entered();
+    await toSender.cut();
+    await first.drain();
+
+    const { mesh } = await assistants.host(assistant("viewer"));
+    await conversation(mesh, "viewer", "one")[end]();
+    relieve();
+    await toSender.heal();
+
+    expect(await outcome).toMatchObject(expected);
+  },
+  90_000,
+);
+
+test("the id of an invoke that was canceled while it waited for the processor is free again", async () => {
+  const [mesh, { book, graph }] = [await meshes.join(), trip()];
+  await hostGraph(mesh, graph);
+  const [remote, { entered, relieve }] = [remoteGraph(mesh, graph), saturate()];
+  const invoke = () =>
+    remote.invoke({ note: "" }, { thread: "one", id: "first" }).catch((error: unknown) => error);
+  const first = invoke();
+  await entered();
+  expect(await remote.cancel("one")).toBe(true);
+  expect(await first).toMatchObject({ code: "CANCELED" });
+
+  const second = invoke();
+  await sleep(500); // the call reaches the owner
+  relieve();
+
+  expect(await second).toMatchObject({ status: "completed" });
+  expect(book).toHaveBeenCalledOnce();
+}, 90_000);

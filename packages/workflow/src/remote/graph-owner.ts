@@ -48,6 +48,7 @@ type Handler<K extends keyof GraphCommands> = (
 interface Pending {
   readonly result: Promise<RunResult<unknown>>;
   readonly abandon: AbortController;
+  readonly ticket: string | undefined;
   /** Fires when this process loses the thread's partition. */
   readonly owned: AbortSignal;
   /** The input, if the call starts a run. */
@@ -158,6 +159,7 @@ export class GraphOwner implements ThreadKeeper {
         return this.#delayed
           .cancel(this.#graph, message, call)
           .then((canceled) => {
+            if (canceled) this.#abandonRefused(call);
             if (canceled) audit?.({ action: "workflow.cancel", details: { id: run, command: id } });
             return canceled;
           })
@@ -304,7 +306,7 @@ export class GraphOwner implements ThreadKeeper {
 
   /** Starts a call, or returns the pending call if this one is a repeat. */
   #begun(
-    { thread, id, owned }: ThreadCall,
+    { thread, id, owned, ticket }: ThreadCall,
     { watcher, durability }: GraphCommands["wait"],
     begin: Begin,
     input: unknown,
@@ -321,7 +323,7 @@ export class GraphOwner implements ThreadKeeper {
     const abandon = new AbortController();
     if (owned.aborted) abandon.abort(owned.reason);
     this.#abandonWith(owned);
-    const about = { abandon, owned, input, run: "", forget: undefined };
+    const about = { abandon, ticket, owned, input, run: "", forget: undefined };
     const runOptions = {
       thread,
       id,
@@ -352,6 +354,15 @@ export class GraphOwner implements ThreadKeeper {
       for (const one of this.#pending.values())
         if (one.owned === owned) one.abandon.abort(owned.reason);
     });
+  }
+
+  /** Takes refused calls out of the queue, where a later call with the same id would join them. */
+  #abandonRefused({ thread, delayed }: ThreadCall): void {
+    for (const { names, ticket, refusal } of delayed?.of(thread) ?? []) {
+      const pending = this.#pending.get(keyOf(thread, names[0] ?? ""));
+      if (refusal && pending?.run === "" && pending.ticket === ticket)
+        pending.abandon.abort(new MeshError("CANCELED", refusal.text));
+    }
   }
 
   /** Abandons a call that is still queued after `FORGET_MS`, unless the caller repeats it. */

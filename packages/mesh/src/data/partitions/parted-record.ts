@@ -29,6 +29,7 @@ interface Part {
 }
 
 const VERSION = 1;
+const PAGE = 256;
 
 /** Writes a large value as several messages. The value is valid once the last message is stored. Returns that message's sequence. */
 export async function writeParts(
@@ -67,6 +68,23 @@ export async function readParts<Meta>(
     if (message?.sequence !== part.previous) break; // the earlier versions are deleted
   }
   return undefined;
+}
+
+/** Yields the bytes of each complete version that lies after the sequence `after` and ends by `upTo`, oldest first. */
+export async function* readVersions(
+  { js, stream, subject, ask }: SubjectSource,
+  after: number,
+  upTo: number,
+): AsyncGenerator<Uint8Array> {
+  let parts: Uint8Array[] = [];
+  for (let read = after; read < upTo;) {
+    const page = await ask(() => js.page(stream, subject, read + 1, PAGE));
+    for (const { index, count, bytes, sequence } of page.map(readPart)) {
+      if (index === 0) parts = [];
+      if (parts.push(bytes) === count && sequence <= upTo) yield Buffer.concat(parts);
+    }
+    read = page.at(-1)?.sequence ?? upTo;
+  }
 }
 
 /** For a value that is split over several messages, returns the sequence at which its newest complete version ends, or 0 if none does. */

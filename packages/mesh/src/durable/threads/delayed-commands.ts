@@ -11,9 +11,13 @@ import {
   type ThreadKeeper,
 } from "@plexus/core";
 import { singleFlight } from "../../base/single-flight.ts";
-import { lastComplete, readParts, writeParts } from "../../data/partitions/parted-record.ts";
+import {
+  lastComplete,
+  readParts,
+  readVersions,
+  writeParts,
+} from "../../data/partitions/parted-record.ts";
 import type { PartitionLog } from "../../data/partitions/partition-log.ts";
-import { nextMessage } from "../../transport/jetstream/subject-source.ts";
 import { DELAYED, partsOf } from "./record.ts";
 
 const MAX_DELAYED = 10_000;
@@ -21,10 +25,14 @@ const MAX_DELAYED = 10_000;
 const KEEP_MS = { waiting: 600_000, refused: 24 * 3_600_000 };
 /** The ticks of 100 ms between two writes of changes that can wait, and between two clean-ups. */
 const [WRITE_TICKS, SWEEP_TICKS] = [5, 100];
-/** A write holds only the changes, until this many writes follow the whole list. The next owner reads them one by one. */
-const MAX_DELTAS = 32;
+/** A client that sends no tickets goes on within this time, or gives up. */
+const RESEND_MS = 60_000;
 
-type Entry = DelayedCommand & { seenAt: number };
+interface Entry extends DelayedCommand {
+  seenAt: number;
+  /** If the client sends no tickets, the ids of the commands or requests with which it may continue this call. */
+  readonly continuedBy?: readonly string[];
+}
 type Change = readonly [key: string, entry: Entry | null];
 type Call = Parameters<DelayedCommands["assertWanted"]>[0];
 
@@ -43,6 +51,8 @@ export class StoredDelayedCommands implements DelayedCommands {
   readonly #log: PartitionLog;
   readonly #keeper: ThreadKeeper;
   readonly #all = new BoundedMap<string, Entry>(MAX_DELAYED);
+  /** The keys of the entries, by thread and by each id of their `continuedBy`. */
+  readonly #continued = new BoundedMap<string, string>(2 * MAX_DELAYED);
   readonly #writeNow = singleFlight(() => this.#write());
   readonly #changed = new Set<string>();
   #changes = 0;
@@ -51,6 +61,7 @@ export class StoredDelayedCommands implements DelayedCommands {
   #written = 0;
   /** The sequence up to which the last whole list has replaced all writes. It is the `meta` of each write. */
   #outdated = 0;
+  /** The number of changes written after the last whole list. */
   #deltas = Infinity;
   #ticks = 0;
 
@@ -64,16 +75,23 @@ export class StoredDelayedCommands implements DelayedCommands {
     const source = this.#log.source(DELAYED);
     const last = await this.#log.last(DELAYED);
     this.#written = lastComplete(last);
-    const writes: Change[][] = [];
-    for (let write = await readParts<number>(source, last); write;) {
-      writes.unshift(decodePayload(Buffer.concat(write.parts)) as Change[]);
-      const earlier =
-        write.previous > write.meta ? await nextMessage(source, write.previous) : undefined;
-      write =
-        earlier?.sequence === write.previous ? await readParts<number>(source, earlier) : undefined;
+    const outdated = (await readParts<number>(source, last))?.meta ?? this.#written;
+    for await (const bytes of readVersions(source, outdated, this.#written))
+      for (const [key, one] of decodePayload(bytes) as Change[])
+        this.#set(key, one && !one.refusal ? { ...one, seenAt: Date.now() } : one);
+  }
+
+  /** Like {@link callOf}, but finds the call that a client without tickets, such as 0.4.0, continues with a new request. */
+  identify(request: Envelope, command: string): Required<Call> {
+    const call = callOf(request);
+    if (request.seq || this.#continued.size === 0) return call;
+    for (const id of [command, request.id]) {
+      const one = this.#all.get(this.#continued.get(`${call.thread}\0${id}`) ?? "");
+      if (!one?.continuedBy?.includes(id) || Date.now() - one.seenAt > RESEND_MS) continue;
+      one.seenAt = Date.now();
+      return { ...call, ticket: one.ticket };
     }
-    for (const [key, one] of new Map(writes.flat()))
-      if (one) this.#all.set(key, one.refusal ? one : { ...one, seenAt: Date.now() });
+    return call;
   }
 
   /** Notes that a request's sender still waits. A large request is delayed from the start. */
@@ -85,17 +103,23 @@ export class StoredDelayedCommands implements DelayedCommands {
 
   /** @param lazily leaves the write to a later tick, because a saturated process delays every command, and most of them briefly */
   add(request: Envelope, id: string | undefined, input?: unknown, lazily = false): void {
-    const [call, names] = [callOf(request), this.#keeper.namesOf?.(request.name, id, input)];
+    const call = id === undefined ? callOf(request) : this.identify(request, id);
+    const names = this.#keeper.namesOf?.(request.name, id, input);
     const known = this.#all.get(keyOf(call));
     if (names === undefined || (known && known.names.length >= names.length)) return;
-    this.#change(keyOf(call), { ...known, ...call, names, seenAt: Date.now() });
+    const ticketless = !request.seq && id !== undefined && { continuedBy: [id, names[0] ?? id] };
+    this.#change(keyOf(call), { ...known, ...call, ...ticketless, names, seenAt: Date.now() });
     if (!lazily) this.#storeBeside();
   }
 
   /** Forgets a command that has its answer. A refusal stays, because its sender may miss the answer. */
-  end(call: Call): void {
-    if (this.#all.size > 0 && this.#all.has(keyOf(call)) && !this.refusalOf(call))
-      this.#change(keyOf(call), null);
+  end(call: Call, request: Envelope): void {
+    if (this.#all.size === 0) return;
+    for (const key of new Set([call, callOf(request)].map(keyOf))) {
+      const one = this.#all.get(key);
+      if (one && !one.refusal) this.#change(key, null);
+      else if (one?.continuedBy) this.#change(key, { ...one, continuedBy: [request.id] }); // frees the command's id
+    }
   }
 
   of(thread: string): DelayedCommand[] {
@@ -139,17 +163,23 @@ export class StoredDelayedCommands implements DelayedCommands {
       if (Date.now() - seenAt > KEEP_MS[refusal ? "refused" : "waiting"]) this.#change(key, null);
   }
 
+  #set(key: string, entry: Entry | null): void {
+    if (!entry) return void this.#all.delete(key);
+    this.#all.set(key, entry);
+    for (const id of entry.continuedBy ?? []) this.#continued.set(`${entry.thread}\0${id}`, key);
+  }
+
   #change(key: string, entry: Entry | null): void {
-    if (entry) this.#all.set(key, entry);
-    else this.#all.delete(key);
+    this.#set(key, entry);
     this.#changed.add(key);
     this.#changes++;
   }
 
   async #write(): Promise<void> {
     const changes = this.#changes;
-    const isWhole = this.#deltas >= Math.min(MAX_DELTAS, this.#all.size);
-    const deltas = isWhole ? 0 : this.#deltas + 1;
+    // Write the whole list only when the changes outnumber it, so that each change costs a constant number of bytes.
+    const deltas = this.#deltas + this.#changed.size;
+    const isWhole = deltas > this.#all.size;
     const keys = isWhole ? this.#all.keys() : this.#changed;
     const list = Array.from(keys, (key): Change => [key, this.#all.get(key) ?? null]);
     if (isWhole) this.#outdated = this.#written;
@@ -157,7 +187,7 @@ export class StoredDelayedCommands implements DelayedCommands {
     this.#deltas = Infinity; // if this write fails, the next one holds the whole list
     const parts = partsOf(encodePayload(list), this.#log.maxPayload);
     this.#written = await writeParts(this.#log, DELAYED, this.#written, this.#outdated, parts);
-    this.#deltas = deltas;
+    this.#deltas = isWhole ? 0 : deltas;
     this.#storedChanges = changes;
   }
 }

@@ -11,7 +11,7 @@ import { outsideSchema } from "../../base/schema-issues.ts";
 import type { Arrived } from "../../data/partitions/command.ts";
 import type { HostedPartition } from "../../data/partitions/hosted-partition.ts";
 import { Scope, runInScope } from "../../runtime/handler-context.ts";
-import { callOf, type StoredDelayedCommands } from "./delayed-commands.ts";
+import type { StoredDelayedCommands } from "./delayed-commands.ts";
 import type { ThreadRooms } from "./thread-rooms.ts";
 
 interface CommandPartition extends HostedPartition {
@@ -36,8 +36,12 @@ export async function runCommand(
 ): Promise<unknown> {
   const { name, command, envelope } = arrived;
   const { handler, input } = parseCommand(host.contract, keeper, arrived);
-  const { thread, ticket } = callOf(envelope);
-  delayed.assertWanted({ thread, ticket });
+  const { thread, ticket } = delayed.identify(envelope, command.id);
+  const refusal = delayed.refusalOf({ thread, ticket });
+  if (refusal) {
+    delayed.end({ thread, ticket }, envelope);
+    throw refusal;
+  }
   const waiting = rooms.forCommand(envelope, keeper.memoryQueue?.(name, input), deadlineMs, signal);
   if (waiting) delayed.add(envelope, command.id, input);
   if (waiting) await waiting.then(assertServed);
@@ -69,10 +73,12 @@ export async function runCommand(
   try {
     return await runInScope(scope, traced ?? handler, input, call);
   } catch (error) {
-    isResent ||= signal.aborted || isMeshError(error, "FENCED");
+    // Without a ticket, the next call of a caller that has given up could not be told from this one.
+    const hasGivenUp = !envelope.seq && isMeshError(signal.reason, "CANCELED");
+    isResent ||= (signal.aborted && !hasGivenUp) || isMeshError(error, "FENCED");
     throw error;
   } finally {
-    if (!isResent) delayed.end(call);
+    if (!isResent) delayed.end(call, envelope);
   }
 }
 

@@ -1,0 +1,62 @@
+import { assistant, conversation } from "@plexus/assistant";
+import { raceSignal, sleep } from "@plexus/core";
+import { hostGraph, remoteGraph } from "@plexus/workflow";
+import { afterEach, beforeAll, expect, test, vi } from "vitest";
+import { AdmissionQueue } from "../../packages/mesh/src/data/partitions/admission-queue.ts";
+import { useAssistants } from "../support/assistants.ts";
+import { gate } from "../support/mesh.ts";
+import { outcome, start } from "./processes.ts";
+import { trip } from "./programs/trip.ts";
+import { FOURTH_RELEASE, hasRelease, releasedBuild } from "./released-build.ts";
+
+const assistants = useAssistants();
+const { meshes } = assistants;
+const PATIENT = { timeout: 20_000 };
+
+beforeAll(() => void (hasRelease && releasedBuild(FOURTH_RELEASE)), 300_000);
+afterEach(() => void vi.restoreAllMocks());
+
+test.skipIf(!hasRelease)(
+  "a cancel refuses an invoke that a client of 0.4.0 resends to a saturated host",
+  async () => {
+    const [mesh, graph] = [await meshes.join(), trip(async () => "", [])];
+    await hostGraph(mesh, graph);
+    await using old = start(meshes, FOURTH_RELEASE, "delayed-sender", "run");
+    const [entered, relieved] = [gate(), gate()];
+    vi.spyOn(AdmissionQueue.prototype, "enter").mockImplementationOnce(
+      (signal) => (entered.open(), raceSignal(relieved.opened, signal)),
+    );
+    await entered.opened;
+    process.kill(old.pid, "SIGSTOP");
+    await sleep(10_500); // the owner answers that the run has not begun
+
+    expect(await remoteGraph(mesh, graph).cancel("one")).toBe(true);
+    relieved.open();
+    process.kill(old.pid, "SIGCONT");
+
+    expect(await outcome(old, "outcomes")).toBe("CANCELED accepted");
+  },
+  120_000,
+);
+
+test.skipIf(!hasRelease).each(["stays", "changes"])(
+  "a deletion refuses a message that a client of 0.4.0 has announced, if the owner %s",
+  async (owner) => {
+    const first = await assistants.host(assistant("viewer"));
+    const chat = conversation(await meshes.join(), "viewer", "one");
+    const nats = await meshes.nats();
+    const writes = nats.subscribe(`${meshes.name}.log.*.*.=o.w`, { max: 1 });
+    await using old = start(meshes, FOURTH_RELEASE, "delayed-sender");
+    vi.spyOn(AdmissionQueue.prototype, "enter").mockImplementationOnce(
+      () => void process.kill(old.pid, "SIGSTOP"),
+    );
+    await expect.poll(() => writes.getReceived(), PATIENT).toBe(1);
+
+    await chat.delete();
+    if (owner === "changes") await first.drain().then(() => assistants.host(assistant("viewer")));
+    process.kill(old.pid, "SIGCONT");
+
+    expect(await outcome(old, "outcomes")).toBe("CANCELED accepted");
+  },
+  120_000,
+);
