@@ -20,6 +20,8 @@ export interface Active {
   readonly unmarked: boolean;
   readonly beganMs: number;
   nth: number;
+  /** The indexes in `Promise.all` of the branch that awaits the call. `awaitedBy` is the same, unless an input identifies the call. */
+  branch?: string | undefined;
   awaitedBy?: string;
   /** The call's branch has used the name before, and so have other branches. They may be the workers of a pool. */
   repeats?: true;
@@ -28,7 +30,7 @@ export interface Active {
   cleared?: Promise<unknown> | undefined;
   ambiguous?: true;
   batch?: Batch;
-  /** The call begins a new round of its loop ahead of a recorded round of another loop. */
+  /** The call may be ahead of another item's recorded call, as when a loop begins its round before another loop does. */
   jumps?: true;
   began?: true;
   endedMs?: number;

@@ -1,14 +1,15 @@
-import { getOrInsert } from "../base/objects.ts";
 import type { Active } from "./active-effect.ts";
-import { currentBranch, indexesOf, isWhole, mayBeOneBranch } from "./branch.ts";
-import { placeOf, predecessorOf, type Call } from "./calls.ts";
+import { indexesOf, isWhole, mayBeOneBranch } from "./branch.ts";
+import { placeOf, predecessorOf, type Call, type Place } from "./calls.ts";
+import { afterTicks, BRANCH_WAIT_MS } from "./delivery-order.ts";
 import { unknownOwner } from "./matching.ts";
-import { afterMicrotasks } from "./microtasks.ts";
 import type { Replay } from "./prompt-matching.ts";
 import type { Entry } from "./records.ts";
 
 interface Traced {
   readonly branch: string | undefined;
+  /** The branch that awaited the call when it was recorded. */
+  readonly recorded: string | undefined;
   /** An input or a name identifies the call or an earlier one of its branch, so a pool may give its item to another worker. */
   readonly mayMove: boolean;
 }
@@ -21,8 +22,9 @@ export class BranchCheck {
   readonly #replay: Replay;
   readonly #traced = new Map<Call["id"], Traced>();
   /** The records that a call of another branch has taken. That is harmless after a deploy, when no call misses them. */
-  readonly #misplaced = new Set<Entry>();
-  readonly #shifts = new Map<readonly Entry[], Promise<void>>();
+  readonly #misplaced = new Map<Entry, Active>();
+  /** Resolves when the misplaced records may be used. */
+  #verdict: Promise<void> | undefined;
   /** A deploy has added or removed an effect, so the branches may have other indexes. */
   #isRenumbered = false;
 
@@ -30,14 +32,10 @@ export class BranchCheck {
     this.#replay = replay;
   }
 
-  /**
-   * Stops the replay if the call has missed a record of its own branch. Returns a promise if that is not known yet. It reads the stack
-   * trace, so call it from the function whose promise the handler awaits.
-   */
+  /** Stops the replay if the call has missed a record of its own branch. Returns a promise if that is not known yet. */
   check(active: Active, entry: Entry | undefined, isUnique: boolean): Promise<void> | undefined {
     const { calls, records } = this.#replay;
-    const { call, name, input } = active;
-    const branch = currentBranch();
+    const { call, name, input, branch } = active;
     const previous = this.#previous(call);
     // A helper such as `llm.run` awaits before its effects, so its caller's async context does not have them.
     const waker = typeof call.cause === "string" ? this.#traced.get(call.cause) : undefined;
@@ -45,45 +43,60 @@ export class BranchCheck {
       isUnique ||
       input !== undefined ||
       [previous, waker].some((one) => one?.mayMove && shareRoot(one.branch, branch));
-    const { awaitedBy, loose, postponed } = entry?.origin ?? {};
+    const { awaitedBy, loose, postponed, cause, round } = entry?.origin ?? {};
     const place = placeOf(call);
     const hasMovedByName = !mayBeOneBranch(awaitedBy, branch) && !records.isShared(name, place);
-    this.#traced.set(call.id, { branch, mayMove: mayMove || hasMovedByName });
+    this.#traced.set(call.id, { branch, recorded: awaitedBy, mayMove: mayMove || hasMovedByName });
     if (mayMove) return undefined;
     this.#isRenumbered ||= entry?.taken === "assumed" && !calls.moved && !call.loose && !loose;
     if (branch === undefined) return undefined;
     active.awaitedBy = branch;
-    if (this.#isRenumbered || postponed) return undefined;
+    if (this.#isRenumbered || (postponed && !this.#verdict)) return undefined;
     const own = records.awaitedBy(name, place, branch);
-    if (!entry && this.#misplaced.size > 0 && own.some((one) => this.#misplaced.has(one)))
-      this.#stop(name);
-    if (entry === undefined) return this.#demandOwners(active, own);
-    // The branch's previous effect identifies the call.
-    if (previous?.branch && mayBeOneBranch(previous.branch, branch)) return undefined;
-    if (mayBeOneBranch(awaitedBy, branch)) return undefined;
-    this.#misplaced.add(entry);
-    // After an answer, the record's owner may arrive only when its result has been delivered.
-    if (calls.moved && records.isShared(name, place)) this.#stop(name);
-    if (own.some((one) => this.#isMissed(one))) {
-      const all = records.named(name, place);
-      const shift = getOrInsert(this.#shifts, all, () => this.#demandEvenShift(name, all));
-      active.cleared = Promise.all([active.cleared, shift]);
+    const isFirst = !previous?.branch || !isWithin(previous.branch, branch);
+    if (entry === undefined || postponed) {
+      if (this.#verdict === undefined) return this.#demandOwners(active, own);
+      if (!isFirst || call.answer) return this.#verdict;
+      return this.#verdict.then(() => this.#demandOwnRecords(active));
     }
-    return undefined;
+    if (round && cause && call.cause === "") this.#stop(name); // a cache has put a loop's first call at the place of a later one
+    if (!isFirst || mayBeOneBranch(awaitedBy, branch)) return this.#verdict;
+    if (cause !== undefined && cause !== call.cause) this.#stop(name); // a new index does not change the trigger
+    this.#misplaced.set(entry, active);
+    this.#verdict ??= this.#demandDeploy();
+    return this.#verdict;
   }
 
-  /** Stops the replay if a branch has fallen behind the others. A deploy that only changes their indexes leaves none behind. */
-  async #demandEvenShift(name: string, all: readonly Entry[]): Promise<void> {
-    await new Promise<void>(afterMicrotasks);
-    this.#shifts.delete(all);
-    const branches = Map.groupBy(all, ({ origin }) => indexesOf(origin!.awaitedBy));
-    branches.delete(undefined);
-    const claims = Array.from(branches.values(), (own) => own.filter(({ taken }) => taken).length);
-    if (
-      new Set(claims).size > 1 ||
-      all.some((one) => one.origin!.loose && this.#misplaced.has(one))
-    )
-      this.#replay.stop(unknownOwner(name));
+  /** Returns the call's place. If a deploy has changed its branch's index since the call was recorded, the place has the old index. */
+  recordedPlace({ call, name }: Active): Place {
+    const place = placeOf(call);
+    const previous = this.#verdict && call.branch ? this.#previous(call) : undefined;
+    if (!previous?.recorded || !mayBeOneBranch(previous.branch, call.branch)) return place;
+    const old = { ...place, branch: previous.recorded };
+    return this.#replay.records.atPlace(name, old, true, 0) ? old : place;
+  }
+
+  /** Holds misplaced records back while their owners may arrive. If none does, a deploy has only changed the branches' indexes. */
+  async #demandDeploy(): Promise<void> {
+    const { records, open } = this.#replay;
+    await new Promise<void>((resolve) => void afterTicks(BRANCH_WAIT_MS, resolve));
+    if (this.#isRenumbered) return;
+    for (const one of open) {
+      const isMatched = records.get(one.call.id ?? "") !== undefined;
+      if (!isMatched && !one.input && !one.call.answer) this.#demandOwnRecords(one);
+    }
+    for (const { name, call, branch } of this.#misplaced.values()) {
+      const [first] = records.awaitedBy(name, placeOf(call), branch!);
+      if (first?.origin!.loose && (!first.taken || this.#misplaced.has(first))) this.#stop(name);
+    }
+  }
+
+  /** Stops the replay if another branch has taken the record that a call lacks. A batch of the recorded size only lacks a result. */
+  #demandOwnRecords({ name, call, branch = "", batch }: Active): void {
+    for (const own of this.#replay.records.awaitedBy(name, placeOf(call), branch)) {
+      const taker = this.#misplaced.get(own);
+      if (taker && (taker.batch !== batch || own.origin!.batch !== batch?.size)) this.#stop(name);
+    }
   }
 
   /** Holds a new effect until other calls have claimed the records of its branch. They can, because a race adds no index. */
@@ -91,18 +104,14 @@ export class BranchCheck {
     const { calls, order } = this.#replay;
     if (own.at(-1)?.taken) return undefined;
     const open = own.find(
-      ({ taken, result, origin }) =>
-        !taken && result && [awaitedBy, origin!.awaitedBy].some(isWhole),
+      ({ taken, origin }) => !taken && [awaitedBy, origin!.awaitedBy].some(isWhole),
     );
     if (open === undefined || !calls.parallel) return undefined;
     return order.untilTaken(open).then(() => {
       this.#replay.demandActive();
-      return !this.#isRenumbered && this.#isMissed(open) ? this.#stop(name) : undefined;
+      if (this.#verdict) return this.#verdict;
+      return this.#isRenumbered || open.taken ? undefined : this.#stop(name);
     });
-  }
-
-  #isMissed(own: Entry): boolean {
-    return !own.taken || this.#misplaced.has(own);
   }
 
   #previous(call: Call): Traced | undefined {
@@ -120,4 +129,9 @@ export class BranchCheck {
 function shareRoot(one: string | undefined, other: string | undefined): boolean {
   if (!isWhole(one) || !isWhole(other)) return one !== undefined;
   return one!.split(".").at(-2) === other!.split(".").at(-2);
+}
+
+/** Whether `inner` may be the branch `outer`, or a branch of a `Promise.all` inside it. */
+function isWithin(inner: string, outer: string): boolean {
+  return mayBeOneBranch(inner, outer) || indexesOf(inner)!.endsWith(`.${indexesOf(outer)}`);
 }

@@ -25,6 +25,8 @@ export async function effectBody<T>(run: () => T): Promise<Awaited<T>> {
 export interface Trace {
   /** The indexes in the enclosing `Promise.all`, `allSettled` or `any` calls, innermost first: `2.0.$`. */
   readonly branch?: string | undefined;
+  /** The function that has been resumed is not the branch's own, but one that the branch awaits. */
+  readonly inHelper?: boolean | undefined;
   /** The handler or an effect awaits the code neither directly nor through `Promise.all`. */
   readonly detached?: boolean;
   /** Within the innermost branch, a library has just called the code, awaits it, or only wraps a call of the handler. */
@@ -75,7 +77,12 @@ function traceOf(frames: NodeJS.CallSite[]): Trace {
     (frame) => frame.getPromiseIndex() !== null || frame.getFunctionName() === effectBody.name,
   );
   const library = roleOfLibrary(inner < 0 ? own : own.slice(0, inner), end >= 0 || inner >= 0);
-  if (indexes) return { branch: end >= 0 ? indexes + WHOLE : indexes, library };
+  if (indexes)
+    return {
+      branch: end >= 0 ? indexes + WHOLE : indexes,
+      library,
+      inHelper: own[inner - 1]?.isAsync(),
+    };
   return { detached: (end < 0 && inner < 0) || library !== undefined, library };
 }
 
@@ -112,4 +119,10 @@ export function indexesOf(branch: string | undefined): string | undefined {
 export function mayBeOneBranch(one: string | undefined, other: string | undefined): boolean {
   if (one === undefined || other === undefined) return true;
   return `${one}.`.startsWith(`${other}.`) || `${other}.`.startsWith(`${one}.`);
+}
+
+/** Whether two lists of `Promise.all` indexes name different branches of the same depth. */
+export function areSiblings(one: string | undefined, other: string | undefined): boolean {
+  const depthOf = (branch: string) => indexesOf(branch)!.split(".").length;
+  return !mayBeOneBranch(one, other) && depthOf(one!) === depthOf(other!);
 }

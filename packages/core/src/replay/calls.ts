@@ -24,6 +24,10 @@ export const JOINED = "#joined";
 /** The prefix that marks an id as belonging to a finished wait (a question, sleep or event), and not to an effect. */
 export const ANSWERED = "?";
 
+export function isAnswer(id: string | undefined): boolean {
+  return id?.startsWith(ANSWERED) === true;
+}
+
 /** One call of an effect or a wait. */
 export interface Call {
   readonly parent: Call | undefined;
@@ -40,6 +44,7 @@ export interface Call {
   /** A library runs the call's code, or the handler does not await it. It is known only for a call that is `loose` or traced. */
   readonly inPool: boolean;
   readonly inBranch: boolean;
+  readonly inHelper: Trace["inHelper"];
   readonly isStartedByLibrary: boolean;
   /** The call is `loose` and branches run in parallel, so its order relative to their calls may differ in a replay. */
   readonly stray: boolean;
@@ -58,6 +63,12 @@ export interface Call {
   identified?: Promise<unknown>;
   /** For an answered wait: how many calls of other branches followed it synchronously in the execution that it suspended. */
   others?: number;
+  /** For an answered wait: no other answer is for the same question or event. */
+  isUnique?: boolean;
+  /** For an effect: the result of {@link answerBefore}. */
+  answer?: Call | undefined;
+  /** The call comes after its handler has thrown, and must not run. Its branch may take that for a failure of the effect. */
+  refused: boolean;
   /** An answered wait whose position this call shares. The calls between the two are new since that wait was answered. */
   beside?: Call;
   /** For an effect: the error that a wait inside its function has thrown. */
@@ -106,6 +117,7 @@ export class Calls {
   #last: Call | undefined;
   #turn = 0;
   #turning = false;
+  #refusing = false;
   readonly progress: Progress;
 
   constructor(progress: Progress) {
@@ -145,6 +157,7 @@ export class Calls {
       loose,
       detached,
       library,
+      inHelper: trace.inHelper,
       inPool: seen.detached === true || seen.library !== undefined,
       inBranch: seen.branch !== undefined,
       isStartedByLibrary: seen.library === "calls",
@@ -152,12 +165,19 @@ export class Calls {
       woken,
       cause,
       overtaken,
+      refused: this.#refusing || (before?.refused ?? false),
       turn,
     };
     burst.push(call);
     this.#last = call;
     branchStates.enterWith({ calls: this, parent, last: call });
     return call;
+  }
+
+  /** Refuses a call and the calls that its error leads to, such as a fallback in a `catch` block. */
+  refuse(call: Call): void {
+    call.refused = this.#refusing = true;
+    afterMicrotasks(() => (this.#refusing = false));
   }
 
   /** Runs the function of an effect, with that effect as the parent of the calls that it makes. */
@@ -216,7 +236,14 @@ export function predecessorOf(call: Call): Call | undefined {
 
 /** Whether a call follows an answered wait with no `await` between them, so that the wait identifies it. */
 export function followsAnswer({ after, woken }: Place): boolean {
-  return woken === JOINED && after?.startsWith(ANSWERED) === true;
+  return woken === JOINED && isAnswer(after);
+}
+
+/** The answered wait that a call follows with no `await` between them. */
+export function answerBefore(call: Call): Call | undefined {
+  const before = call.woken === JOINED ? predecessorOf(call) : undefined;
+  if (before?.burst !== call.burst) return undefined;
+  return before.identified ? before.answer : before;
 }
 
 /** Returns the position by which a replay identifies a call. The previous call of its branch must already have its id. */

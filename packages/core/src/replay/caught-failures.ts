@@ -1,4 +1,5 @@
 import type { Active } from "./active-effect.ts";
+import { areSiblings } from "./branch.ts";
 import { JOINED, type Place } from "./calls.ts";
 import type { Entry, Records } from "./records.ts";
 
@@ -33,18 +34,27 @@ export class CaughtFailures {
   afterFallback(name: string, { after, woken }: Place): Entry | undefined {
     const failed =
       after === undefined || woken !== undefined ? undefined : this.#records.get(after);
-    if (failed === undefined || failed.result) return undefined;
-    const path = new Set(
-      this.#records
-        .after(failed.id)
-        .filter(({ origin }) => origin!.loose && origin!.woken !== JOINED),
-    );
+    if (failed === undefined) return undefined;
+    const followers = this.#records.after(failed.id);
+    const path = new Set(followers.filter((one) => hasCaught(one, failed)));
     for (const one of path) {
       if (one.taken || nameOf(one) === nameOf(failed)) continue; // the next item of a loop begins here
       if (nameOf(one) === name && one.result) return one;
       for (const next of this.#records.after(one.id)) path.add(next);
+      // The async context of a branch lacks the effects that a callback of `.catch()` has made.
+      for (const next of followers) if (next.origin!.woken === one.id) path.add(next);
     }
     return undefined;
+  }
+
+  /** Whether the call continues after an effect that had failed, and `entry` is that of another item, in which that effect succeeded. */
+  isOfOtherItem({ origin }: Entry, { branch }: Active, { after, woken }: Place): boolean {
+    const failed = after && woken === undefined ? this.#records.get(after) : undefined;
+    if (!failed || failed.result || !(origin?.awaitedBy || origin?.use)) return false;
+    if (origin.after === after && origin.use && areSiblings(origin.awaitedBy, branch)) return true;
+    return (
+      !!origin.parallel && origin.woken === undefined && this.#records.areTwins(origin.after, after)
+    );
   }
 
   /** Whether a later round of the loop has stored `entry`. The effect after a loop that only retries is not part of any round. */
@@ -58,4 +68,11 @@ export class CaughtFailures {
       before && before.origin!.rank! > this.#firstRank && before.origin!.rank! < next.origin!.rank!;
     return rank < last!.origin!.rank! || isInEarlierRound === true;
   }
+}
+
+/** Whether a recorded call may have followed a failure of its predecessor, which may have succeeded in a later execution. */
+function hasCaught({ origin, lead }: Entry, failed: Entry): boolean {
+  const { loose, woken, rank = Infinity } = origin!;
+  if (!loose || woken === JOINED) return false;
+  return !failed.result || (lead ? lead.caught === true : rank < (failed.origin?.rank ?? -1));
 }

@@ -47,6 +47,8 @@ export class DeliveryOrder {
   readonly #behind: (() => void)[] = [];
   #scheduled = false;
   #patient = true;
+  /** The order of rounds outlasts that of results, because the fallback of an effect that has succeeded this time never comes. */
+  #keepsRounds = true;
   /** Describes the recorded call that the replaying handler must make again before it gets the next effect result. */
   #lead: Lead | undefined;
   #cancelTimer: (() => void) | undefined;
@@ -113,7 +115,7 @@ export class DeliveryOrder {
     this.#scheduled = false;
     this.#calls.waker = undefined;
     const decided = this.#doubts.findIndex(({ entry }) => entry.taken);
-    const holdMs = (one?: Slot) => (one && this.#patient ? this.#holdMs(one.call) : undefined);
+    const holdMs = (one?: Slot) => (one && this.#keepsRounds ? this.#holdMs(one.call) : undefined);
     const slot = this.#slots.find((one) => holdMs(one) === undefined);
     // Also hold results back while calls wait in `untilIdle` or `untilTaken`, because one of them may claim the missing result.
     const waits = this.#patient || this.#behind.length + this.#doubts.length > 0;
@@ -132,16 +134,23 @@ export class DeliveryOrder {
       const heldMs = holdMs(this.#slots[0]);
       if (early || heldMs !== undefined || this.#doubts.length > 0)
         this.#cancelTimer ??= this.#giveUpAfter(BRANCH_WAIT_MS + 2 * (heldMs ?? 0));
+      else this.#stopTimer();
       return;
     }
+    this.#stopTimer();
+    this.advance();
+  }
+
+  #stopTimer(): void {
     this.#cancelTimer?.();
     this.#cancelTimer = undefined;
-    this.advance();
   }
 
   #giveUpAfter(ms: number): () => void {
     const giveUp = (): void => {
+      this.#keepsRounds = this.#patient && this.#records.hasCaught;
       this.#patient = false;
+      this.#stopTimer();
       this.advance();
     };
     return afterTicks(

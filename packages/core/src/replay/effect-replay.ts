@@ -2,8 +2,8 @@ import { quote, type MeshError } from "../base/errors.ts";
 import { getOrInsert } from "../base/objects.ts";
 import { hasStatedInput, type Active } from "./active-effect.ts";
 import { BranchCheck } from "./branch-check.ts";
-import { mayBeOneBranch } from "./branch.ts";
-import { Calls, placeOf, predecessorOf, type Call } from "./calls.ts";
+import { currentBranch, mayBeOneBranch } from "./branch.ts";
+import { Calls, answerBefore, placeOf, predecessorOf, type Call } from "./calls.ts";
 import { DeliveryOrder, type Turn } from "./delivery-order.ts";
 import { checkEffectOptions, type EffectOptions } from "./effect-input.ts";
 import { EffectNames } from "./effect-names.ts";
@@ -83,7 +83,7 @@ export class EffectReplay {
   readonly #loading: Promise<void> | undefined;
   #records!: Records;
   #order!: DeliveryOrder;
-  /** The error of the first call that came out of order after the handler had thrown. */
+  /** The error of the first call that was refused after the handler had thrown. */
   #refusal: Error | undefined;
   #rank = 0;
   #isReplay = false;
@@ -117,7 +117,7 @@ export class EffectReplay {
         this.#store.demandActive?.();
       },
       demandOrder: ({ call, use }) => {
-        if (this.#refusal && !call.parent && use > 0) throw this.#refusal;
+        if (this.#refusal && !call.parent && use > 0) this.#refuse(call);
       },
       stop: (error) => (this.broken ??= error),
     };
@@ -141,15 +141,19 @@ export class EffectReplay {
     const active = this.#begin(name, options ?? {});
     const { call } = active;
     try {
-      const entry = await (call.identified = this.#identify(active));
+      const awaited = Promise.resolve().then(); // a function that returns this call's promise takes two microtasks to await it
+      const identified = (call.identified = this.#identify(active, awaited));
+      await awaited;
+      active.branch = currentBranch(); // only this function has the handler in its stack trace
+      const entry = await identified;
       const isByPlace = !active.input || (!!entry && entry.origin?.input !== active.input);
       const isOutOfOrder = this.#order.hasGivenUp && active.use > 0 && isByPlace;
-      if (this.stopLoops && !call.parent) {
-        if (active.round) throw this.stopLoops();
-        if (isOutOfOrder) throw (this.#refusal ??= this.stopLoops());
-      }
+      if (this.stopLoops && !call.parent && (active.round || isOutOfOrder)) this.#refuse(call);
       const checking = this.#branchCheck.check(active, entry, options?.unique === true);
-      if (checking) await checking;
+      if (checking) {
+        await checking;
+        if (this.#refusal && !call.parent) this.#refuse(call); // the check has not seen the calls that were refused meanwhile
+      }
       const result = entry?.result;
       const value = await (result === undefined
         ? this.#execute(active, run, carryOut)
@@ -166,7 +170,10 @@ export class EffectReplay {
   /** Resolves when the handler may get a recorded result. */
   async #inTurn({ call, cleared }: Active, origin: EffectOrigin): Promise<void> {
     const turn = this.#order.enter(call, origin);
-    if (cleared) await cleared;
+    if (cleared) {
+      this.#order.advance(); // the replay may have been waiting for this call
+      await cleared;
+    }
     await turn.ready();
     if (this.broken) throw this.broken;
   }
@@ -238,13 +245,16 @@ export class EffectReplay {
   }
 
   /** Assigns an effect's call its id. Resolves with the record that an earlier execution stored for the call, if any. */
-  async #identify(active: Active): Promise<Entry | undefined> {
+  async #identify(active: Active, awaited: Promise<void>): Promise<Entry | undefined> {
     const { call } = active;
-    await this.#loading; // takes at least one microtask, by which time all synchronous calls have been made
+    await awaited;
+    await this.#loading; // takes at least one more microtask, by which time the call's branch is known
     const predecessor = predecessorOf(call);
     if (predecessor !== undefined && predecessor.id === undefined) await predecessor.identified;
     if (this.broken) throw this.broken;
-    const entry = await this.#matching.find(active, placeOf(call));
+    if (call.refused && !call.parent) this.#refuse(call);
+    call.answer = answerBefore(call);
+    const entry = await this.#matching.find(active, this.#branchCheck.recordedPlace(active));
     const mayMove =
       active.ambiguous ||
       active.jumps ||
@@ -262,6 +272,11 @@ export class EffectReplay {
       this.#order.advance();
     }
     return entry;
+  }
+
+  #refuse(call: Call): never {
+    this.calls.refuse(call);
+    throw (this.#refusal ??= this.stopLoops!());
   }
 
   #baseId(active: Active): string {
@@ -327,7 +342,7 @@ export class EffectReplay {
     } catch (error) {
       turn?.drop();
       // Failures are not recorded, so their timing differs in a replay. Reserve the id, so that the effect keeps its idempotency key.
-      if (active.began && (calls.parallel || call.parent !== undefined)) {
+      if (active.began && (calls.parallel || call.parent !== undefined || active.awaitedBy)) {
         if (calls.parallel) calls.unsteady = true;
         await this.#reserve(active).catch(() => undefined);
       }
@@ -375,6 +390,7 @@ export class EffectReplay {
       timeless,
       round,
       awaitedBy: active.awaitedBy,
+      answer: parallel ? undefined : call.answer?.id,
       batch,
       resumed,
       cause:

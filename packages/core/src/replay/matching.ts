@@ -2,7 +2,7 @@ import { MeshError, quote } from "../base/errors.ts";
 import { getOrInsert } from "../base/objects.ts";
 import { hasStatedInput, type Active } from "./active-effect.ts";
 import { indexesOf } from "./branch.ts";
-import { followsAnswer, placeOf, type Place } from "./calls.ts";
+import { isAnswer, followsAnswer, placeOf, type Place } from "./calls.ts";
 import { CaughtFailures } from "./caught-failures.ts";
 import { PromptMatching, type Replay } from "./prompt-matching.ts";
 import { hasSameCause, nameKey, placeKey, take, type Entry } from "./records.ts";
@@ -71,13 +71,20 @@ export class Matching {
     if (entry?.taken === "assumed") this.#stop(name);
     if (entry && (entry.taken || !fits(entry))) entry = undefined;
     const near = entry ? undefined : records.ofOtherTiming(name, place, call.loose);
+    const done = records.successorOf(name, entry ?? near);
+    if (done && fits(done) && (await this.#assume(active, place, done, false)))
+      return this.#held(active, done);
     if (pools.isUnsafe(active, entry ?? near)) this.#stop(name);
     if (entry && this.#failures.isOfLaterRound(entry)) throw this.#replay.stop(skipped(name));
     if (!entry?.result) this.#failures.runsAgain(active, place);
+    const ofAnswer = records.ofSameAnswer(name, place);
+    if (entry?.origin?.postponed && ofAnswer && fits(ofAnswer))
+      await this.#demandOwner(name, ofAnswer);
     if (entry !== undefined) return this.#held(active, take(entry));
     const moved = calls.moved ? records.ofBranch(name, place) : undefined;
-    const doubtful = near ?? moved ?? records.ofUse(name, place, active.use);
-    const ofAnswer = records.ofSameAnswer(name, place);
+    const ofFallback = call.loose ? undefined : this.#failures.afterFallback(name, place);
+    const rejoined = ofFallback?.origin!.after === place.after ? ofFallback : undefined;
+    const doubtful = near ?? moved ?? rejoined ?? this.#ofCount(active, place);
     if (ofAnswer && ofAnswer !== doubtful && fits(ofAnswer))
       await this.#demandOwner(name, ofAnswer);
     const dueNow = call.loose && near !== undefined && !near.origin!.loose;
@@ -89,13 +96,20 @@ export class Matching {
       entry = await assuming;
     }
     if (entry !== undefined) return this.#held(active, entry);
-    const ofFallback = call.loose ? undefined : this.#failures.afterFallback(name, place);
     if (ofFallback && fits(ofFallback)) await this.#demandOwner(name, ofFallback);
     this.#unrecorded.add(nameKey(name, place));
     // A record that is held back, or that another call at this position waits for, may turn out to be this call's.
     const [hold, doubt] = [this.#holds.get(nameKey(name, place)), this.#doubts.get(position)];
     active.cleared = doubt ? Promise.all([hold, doubt]) : hold;
     return undefined;
+  }
+
+  /** The unmatched record with the call's count, unless it is known to be another item's. */
+  #ofCount(active: Active, place: Place): Entry | undefined {
+    const { records, pools } = this.#replay;
+    const entry = records.ofUse(active.name, place, active.use);
+    if (!entry || this.#failures.isOfOtherItem(entry, active, place)) return undefined;
+    return pools.askingItems(active).hadSlotOf(entry, active) ? undefined : entry;
   }
 
   /** Stops the replay unless another call claims a record that may be this call's. The effect would otherwise run under a second key. */
@@ -109,6 +123,7 @@ export class Matching {
   #held(active: Active, entry: Entry): Entry {
     const { pools } = this.#replay;
     const { name, call, batch } = active;
+    if (pools.askingItems(active).identifies(active, entry)) return entry;
     active.cleared = pools.watch(active, entry)?.then(() => {
       const hasLostIo = entry.origin?.resumed && batch && batch.size > 1;
       return (hasLostIo || pools.isContested(active)) && this.#replay.stop(unknownOwner(name));
@@ -147,7 +162,10 @@ export class Matching {
   #mayBeOfOtherItem({ origin }: Entry, { call, batch, name }: Active, place: Place): boolean {
     const { records } = this.#replay;
     if (!origin?.parallel) return false;
-    const hasAsked = followsAnswer(place) && !followsAnswer(origin);
+    const hasAsked =
+      followsAnswer(place) &&
+      !followsAnswer(origin) &&
+      (records.isShared(name, place) || !isAnswer(origin.after));
     // A bundled pool calls its first item from the handler's own stack.
     if (!call.inPool) return hasAsked && records.named(name, place).length > 1;
     if (origin.after === place.after) return batch?.isLater === true && !origin.branch;
@@ -155,11 +173,15 @@ export class Matching {
   }
 
   /** Whether a record that no call has matched exactly could equally belong to another call. */
-  #isContested({ origin }: Entry, { name, call }: Active, place: Place): boolean {
+  #isContested({ origin }: Entry, { name, call, branch }: Active, place: Place): boolean {
     const { calls, records, open } = this.#replay;
     if (this.#unrecorded.has(nameKey(name, place))) return true;
     if (origin === undefined) return false;
-    if (origin.detached && records.areTwins(origin.after, place.after)) return true;
+    if (
+      (origin.detached || (origin.awaitedBy && branch)) &&
+      records.areTwins(origin.after, place.after)
+    )
+      return true;
     const isShared = records.isShared(name, place);
     // The branch that made the record may itself be waiting to claim a partly matching record.
     const rivals = [...open].filter(
@@ -175,13 +197,20 @@ export class Matching {
   }
 
   /** Returns the record that was made at this call's place, or in sequential code by the same use of its name. */
-  #recognise({ name, call, counted, use, nth }: Active, place: Place): Entry | undefined {
+  #recognise({ name, call, counted, use, nth, branch }: Active, place: Place): Entry | undefined {
     const { records } = this.#replay;
     const old = records.withoutOrigin(counted);
     if (old !== undefined && !old.taken) return old;
     const inTurn = records.ofUse(name, place, use);
-    if (inTurn !== undefined && !inTurn.origin!.parallel) return inTurn;
-    return records.atPlace(name, place, call.loose, nth);
+    const { parallel, answer } = inTurn?.origin ?? {};
+    // An item may have run alone only because the others were waiting for their answers.
+    const isItem = call.inPool || branch !== undefined;
+    const hasOtherAnswer = isItem && call.answer && answer && answer !== call.answer.id;
+    if (inTurn !== undefined && !parallel && !hasOtherAnswer) return inTurn;
+    return (
+      records.atPlace(name, place, call.loose, nth) ??
+      (isItem ? records.ofAnswer(name, place) : undefined)
+    );
   }
 
   /** Registers an effect's call at its position in the handler. */

@@ -1,8 +1,9 @@
 import { getOrInsert } from "../base/objects.ts";
 import { MeshError, quote } from "../base/errors.ts";
 import { hasStatedInput, type Active } from "./active-effect.ts";
-import { indexesOf, mayBeOneBranch } from "./branch.ts";
-import { followsAnswer, placeOf, predecessorOf, type Call, type Calls } from "./calls.ts";
+import { AskingItems } from "./asking-items.ts";
+import { areSiblings, indexesOf, isWhole, mayBeOneBranch } from "./branch.ts";
+import { JOINED, followsAnswer, placeOf, predecessorOf, type Call, type Calls } from "./calls.ts";
 import { afterTicks, BRANCH_WAIT_MS } from "./delivery-order.ts";
 import { ItemStarts } from "./item-starts.ts";
 import { afterMicrotasks } from "./microtasks.ts";
@@ -13,6 +14,8 @@ import { Rounds } from "./rounds.ts";
 interface Uses {
   readonly recorded: readonly Entry[];
   readonly rounds: Rounds | undefined;
+  /** The recorded rounds that no call has matched yet, latest first. */
+  readonly unmatched: Entry[];
   readonly starts: ItemStarts;
   /** Resolves when the first calls of the name may use their records. */
   opened?: Promise<void>;
@@ -20,9 +23,12 @@ interface Uses {
   readonly hasGaps: boolean;
   /** Whether two such calls, outside `Promise.all`, were open at the same time. */
   readonly contested: boolean;
+  /** Whether a recorded call may have begun its item after plain I/O. */
+  readonly hasResumed: boolean;
   /** The `Promise.all` indexes of the calls that have followed plain I/O. */
   readonly branches: Set<string>;
   last?: Active;
+  readonly lastOfBranch: Map<string, Active>;
   /** True once several branches have used the name. */
   shared: boolean;
   /** True once a branch has repeated the name after plain I/O. `pooled` is the same for a round that a library has started. */
@@ -30,8 +36,7 @@ interface Uses {
   pooled: boolean;
   /** True once parallel branches have had the same stack trace, so that its indexes do not name a branch. */
   oneTrace: boolean;
-  /** True once an item has asked a question before its call. */
-  asks: boolean;
+  readonly asking: AskingItems;
   nextRound: number;
 }
 
@@ -86,7 +91,8 @@ export class Pools {
     const { call, name } = active;
     const uses = this.#usesOf(active);
     if (!hasStatedInput(active)) uses.starts.arrive(active, this.#latest(call.before)?.call);
-    const previous = uses.last && this.#latest(call.before, name);
+    const previous = uses.last && this.#previousRound(active, uses);
+    if (active.branch !== undefined) uses.lastOfBranch.set(indexesOf(active.branch)!, active);
     const branch = call.burst[0] === call ? indexesOf(call.branch) : undefined;
     uses.shared ||= uses.last !== undefined && (uses.last !== previous || !previous.endedMs);
     if (uses.last && !uses.last.endedMs) active.overlaps = uses.last.overlaps = true;
@@ -95,8 +101,13 @@ export class Pools {
     // A bundled pool has the stack traces of sequential code. A prompt may be suspected sooner, since that only makes it wait.
     const isSuspect = isInBranch || uses.contested || (uses.hasGaps && !!active.timeless);
     active.detached ||= active.unmarked && call.branch === undefined && isSuspect;
-    const pooled = call.library === "calls" && (active.detached || uses.oneTrace);
-    const mayBeWorker = !call.loose || branch !== undefined || active.detached;
+    const hasCaught = typeof call.cause !== "string" && call.cause.caught;
+    const pooled = call.library === "calls" && !hasCaught && (active.detached || uses.oneTrace);
+    const mayBeWorker =
+      !call.loose ||
+      branch !== undefined ||
+      active.detached ||
+      (!!call.branch && followsAnswer(placeOf(call)));
     if (uses.shared && mayBeWorker && this.#calls.parallel && previous?.endedMs) {
       const ms = Math.ceil(active.beganMs - previous.beganMs);
       active.repeats = true;
@@ -106,6 +117,8 @@ export class Pools {
           previous: previous.call.id!,
           ms,
           ...(pooled && { pooled }),
+          ...(hasCaught && { caught: true }),
+          ...(call.inHelper && { late: true }),
         };
     }
     const isAlone = (active.batch?.size ?? 1) === 1;
@@ -116,10 +129,21 @@ export class Pools {
     uses.loose ||= active.repeats === true && call.loose;
     uses.pooled ||= active.repeats === true && pooled;
     uses.last = active;
-    uses.asks ||= followsAnswer(placeOf(call));
+    if (call.answer)
+      uses.asking.arrive(active, this.#records.ofUse(name, placeOf(call), active.use));
     this.#effects.set(call, active);
     if (active.unmarked) this.#joinSiblings(active, uses);
     for (const watcher of this.#watchers) watcher(active);
+  }
+
+  /** The branch's previous call of the name. */
+  #previousRound({ call, name, branch }: Active, { lastOfBranch }: Uses): Active | undefined {
+    const inContext = this.#latest(call.before, name);
+    // An item that awaits something first inherits the async context of the branch before it, and hides its calls from its loop's.
+    if (inContext && !areSiblings(inContext.branch, call.branch)) return inContext;
+    const last = lastOfBranch.get(indexesOf(branch) ?? "");
+    const isTwin = last?.endedMs && this.#latest(last.call.before) === this.#latest(call.before);
+    return isTwin && (isWhole(last.branch) || last.round) ? last : undefined;
   }
 
   #joinSiblings(active: Active, uses: Uses): void {
@@ -156,18 +180,44 @@ export class Pools {
 
   /** Whether a call without an input may neither use `entry`, which was found by its place, nor run as a new effect. */
   isUnsafe(active: Active, entry: Entry | undefined): boolean {
-    const { recorded, rounds, loose, pooled, branches } = this.#usesOf(active);
+    const { recorded, rounds, loose, pooled, branches, unmatched, asking } = this.#usesOf(active);
+    if (asking.identifies(active, entry)) return false;
     // Once a wait or a failure has rejected `Promise.all`, the traces of its other branches have no index to show that they repeat.
     const hasLostIndex = active.detached && branches.size > 0 && isStrict();
     const hasShifted = hasLostIndex || this.isContested(active) || this.hasShifted(active, entry);
-    if (!active.repeats && !hasShifted) return false;
-    if (entry === undefined && recorded.every(({ taken }) => taken)) return false;
+    if (this.#isUnjoined(active, entry)) active.jumps = true;
+    if (!active.repeats && !hasShifted && !active.jumps) return false;
+    const hasOwnAnswer = predecessorOf(active.call)?.isUnique;
+    const isSettled = ({ taken, origin }: Entry) => taken || (hasOwnAnswer && origin!.postponed);
+    if (entry === undefined && recorded.every(isSettled)) return false;
     if (hasShifted) return true;
     // A loop that had ended with an error goes on, and takes the turn of another loop's recorded round.
     if (!entry && this.#records.ofUse(active.name, placeOf(active.call), active.use))
       active.jumps = true;
+    while (unmatched.at(-1)?.taken) unmatched.pop();
+    if (entry?.origin?.round && !entry.origin.postponed && entry !== unmatched.at(-1)) {
+      if (active.call.isStartedByLibrary) return true; // the pool has given this worker the item of an earlier round
+      active.jumps = true;
+    }
     if (pooled || ((loose || active.jumps || this.#calls.moved) && isStrict())) return true;
     return rounds?.next !== undefined && rounds.next !== entry;
+  }
+
+  /** Whether only its order identifies a call, because no `Promise.all` awaits it, and an answer or a cache may have changed that order. */
+  #isUnjoined(active: Active, entry: Entry | undefined): boolean {
+    const { call, branch } = active;
+    if (!entry?.origin?.batch || branch !== undefined || call.isStartedByLibrary || call.answer)
+      return false;
+    const { hasResumed, recorded } = this.#usesOf(active);
+    const hasShrunk =
+      !active.use &&
+      call.burst.length < entry.origin.batch &&
+      recorded.some(({ origin }) => origin!.use === 1 && origin!.woken === JOINED);
+    return this.#calls.moved || hasResumed || hasShrunk;
+  }
+
+  askingItems(active: Active): AskingItems {
+    return this.#usesOf(active).asking;
   }
 
   /** An item that asks or fails gives up its slot in a pool. When a replay lets it go on, the calls of later items change their places. */
@@ -177,7 +227,9 @@ export class Pools {
       typeof id === "string" ? this.#records.get(id)?.origin?.rank : undefined,
     );
     if (now < then && batch?.isLater && (call.inPool || call.inBranch)) return true; // the recorded call had a later trigger
-    if (!call.inPool || !batch?.isLater || followsAnswer(placeOf(call))) return false;
+    if (!call.inPool || !batch?.isLater || call.answer) return false;
+    const { asking } = this.#usesOf(active);
+    if (entry && asking.keepsPlace(active)) return false;
     // A pool starts its items in the async context of its caller, whereas a branch continues after its own effects.
     const after = predecessorOf(call);
     const origin = after && this.#records.get(after.id!)?.origin;
@@ -185,7 +237,7 @@ export class Pools {
     // `use` counts the calls of all branches, so it differs whenever the I/O of independent loops ends in another order.
     const isOwnLoop = call.branch !== undefined && !call.isStartedByLibrary;
     if (!isOwnLoop && entry?.origin && (entry.origin.use ?? 0) !== active.use) return true;
-    return this.#usesOf(active).asks;
+    return asking.hasCutIn && !entry?.origin?.round;
   }
 
   /** Whether two calls of this name and place, made after plain I/O, have been open at the same time. */
@@ -312,12 +364,17 @@ export class Pools {
       return {
         recorded,
         rounds,
+        unmatched: recorded
+          .filter(({ origin }) => origin!.round && !origin!.postponed)
+          .toSorted((a, b) => b.origin!.round!.number - a.origin!.round!.number),
+        hasResumed: recorded.some(({ origin }) => origin!.resumed),
         starts: new ItemStarts(recorded, () => (this.hasIo = true)),
         hasGaps: recorded.some(({ origin }) => origin!.gapMs),
         contested: recorded.some(({ origin }) => origin!.ambiguous && !origin!.branch),
         oneTrace: false,
-        asks: false,
+        asking: new AskingItems(recorded),
         branches: new Set(),
+        lastOfBranch: new Map(),
         shared: repeats.length > 0,
         loose: repeats.some(({ loose }) => loose),
         pooled: repeats.some(({ round }) => round!.pooled),

@@ -1,7 +1,7 @@
 import type { MeshError } from "../base/errors.ts";
 import { getOrInsert } from "../base/objects.ts";
 import type { Active } from "./active-effect.ts";
-import { ANSWERED, type Calls, type Place } from "./calls.ts";
+import { isAnswer, type Calls, type Place } from "./calls.ts";
 import type { DeliveryOrder } from "./delivery-order.ts";
 import type { Pools } from "./pools.ts";
 import { nameKey, take, type Entry, type Records } from "./records.ts";
@@ -63,7 +63,7 @@ export class PromptMatching {
     const found = this.#places.recognise(active, place);
     const placed = found?.taken ? undefined : found;
     this.#noteFailure(active, place);
-    if (place.after?.startsWith(ANSWERED)) this.#afterAnswer.add(active.name);
+    if (isAnswer(place.after)) this.#afterAnswer.add(active.name);
     const entry =
       (await this.#ofSamePrompt(active, place, placed)) ??
       (await this.#ofOtherPrompt(active, place, placed));
@@ -171,7 +171,7 @@ export class PromptMatching {
       call.inPool &&
       this.#afterAnswer.has(active.name) &&
       !!other.origin?.parallel &&
-      !other.origin.after?.startsWith(ANSWERED);
+      !isAnswer(other.origin.after);
     const isNew = (): boolean =>
       this.#displaced ||
       mayStartLater() ||

@@ -1,5 +1,5 @@
-import { indexesOf, mayBeOneBranch } from "./branch.ts";
-import { ANSWERED, JOINED, followsAnswer, type Place } from "./calls.ts";
+import { indexesOf, isWhole, mayBeOneBranch } from "./branch.ts";
+import { isAnswer, JOINED, followsAnswer, type Place } from "./calls.ts";
 import { Leads, type Lead } from "./leads.ts";
 
 /** Describes a call whose branch has used the effect's name before, as other branches have. */
@@ -11,6 +11,10 @@ export interface Round {
   readonly ms: number;
   /** A library has started the round, as a pool does when it hands out an item. */
   readonly pooled?: true;
+  /** The round has awaited something inside its item's function, and so after the loop had taken the item. */
+  readonly late?: true;
+  /** The round before this one has ended with the failure of an effect. */
+  readonly caught?: true;
 }
 
 /** Stored beside an effect's result, so that a replay gives the result to the same call, in the same order. */
@@ -23,6 +27,8 @@ export interface EffectOrigin extends Place {
   readonly round?: Round | undefined;
   /** The indexes in `Promise.all` of the branch that awaited the call, unless an input identifies the call. */
   readonly awaitedBy?: string | undefined;
+  /** For a call without a recorded place: the id of the answered wait that it directly followed. */
+  readonly answer?: string | undefined;
   /** The call followed plain I/O in a branch that `Promise.all` does not join. */
   readonly detached?: true | undefined;
   /** The call may have begun the first or a later item of a pool, after plain I/O of that item. */
@@ -111,6 +117,8 @@ export class Records {
   hasReservations = false;
   /** True if branches have run in parallel in an earlier execution. */
   readonly hasParallel: boolean = false;
+  /** True if a parallel branch has gone on after the failure of an effect. */
+  readonly hasCaught: boolean = false;
   readonly leads = new Leads();
   readonly #byId = new Map<string, Entry>();
   readonly #byName = new Map<string, Entry[]>();
@@ -138,11 +146,13 @@ export class Records {
       add(this.#byInput, named + (origin.input ?? ""), entry);
       if (origin.timeless) add(this.#byInput, `${named}~${origin.timeless}`, entry);
       add(this.#byPredecessor, origin.after, entry);
+      if (origin.answer) this.#byPlace.set(named + origin.answer, entry);
       if (origin.parallel) this.hasParallel = true;
       if (origin.parallel) this.#byPlace.set(placed + nth, entry);
       if (origin.parallel) add(this.#followers, followerKey(name, origin), entry);
       if (origin.postponed) continue;
       const { lead } = entry;
+      if (lead?.caught) this.hasCaught = true;
       if (lead) this.leads.add(origin.within, { lead, isReached: () => !!entry.taken });
       if (origin.loose && origin.branch !== undefined) add(this.#inBranches, named, entry);
       if (origin.awaitedBy) add(this.#byAwaiter, named + indexesOf(origin.awaitedBy), entry);
@@ -190,7 +200,13 @@ export class Records {
 
   /** The records of a name whose calls this branch of `Promise.all` has awaited. */
   awaitedBy(name: string, place: Place, branch: string): readonly Entry[] {
-    return this.#byAwaiter.get(nameKey(name, place) + indexesOf(branch)) ?? [];
+    const own = this.#byAwaiter.get(nameKey(name, place) + indexesOf(branch));
+    if (own !== undefined) return own;
+    // A rejected `Promise.all` has cut the recorded stack trace short.
+    const inner = indexesOf(branch)!.split(".").slice(0, -1).join(".");
+    return inner
+      ? this.awaitedBy(name, place, inner).filter(({ origin }) => !isWhole(origin!.awaitedBy))
+      : [];
   }
 
   /** The records of the calls that directly followed an effect in its branch. */
@@ -234,9 +250,14 @@ export class Records {
 
   /** Finds an unmatched record after the same answered wait, if only one of the two calls has awaited something since, such as a cache. */
   ofSameAnswer(name: string, place: Place): Entry | undefined {
-    if (!place.after?.startsWith(ANSWERED)) return undefined;
+    if (!isAnswer(place.after)) return undefined;
     const other = { ...place, woken: place.woken === JOINED ? undefined : JOINED };
     return this.#near(name, other).find(({ origin, taken }) => !taken && !origin!.postponed);
+  }
+
+  /** The record without a place whose call directly followed the same answered wait. */
+  ofAnswer(name: string, place: Place): Entry | undefined {
+    return this.#byPlace.get(nameKey(name, place) + place.after);
   }
 
   #near(name: string, place: Place): Entry[] {
@@ -248,6 +269,14 @@ export class Records {
   ofUse(name: string, place: Place, use: number): Entry | undefined {
     const left = this.#byUse.get(nameKey(name, place) + use)?.filter(({ taken }) => !taken);
     return left?.find(({ origin }) => !origin!.parallel) ?? left?.[0];
+  }
+
+  /** For a postponed effect: the name's only other record, if the same branch may have stored it later, from another place. */
+  successorOf(name: string, entry: Entry | undefined): Entry | undefined {
+    const origin = entry?.origin;
+    if (!origin?.postponed || this.isShared(name, origin)) return undefined;
+    const later = this.ofUse(name, origin, origin.use ?? 0);
+    return mayBeOneBranch(later?.origin!.awaitedBy, origin.awaitedBy) ? later : undefined;
   }
 
   /** Whether several effects with this name were recorded within the same parent effect. */

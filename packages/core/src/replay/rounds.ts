@@ -1,4 +1,4 @@
-import { JOINED } from "./calls.ts";
+import { isAnswer, JOINED, followsAnswer } from "./calls.ts";
 import type { Entry, Records } from "./records.ts";
 
 /**
@@ -20,17 +20,30 @@ export class Rounds {
   /** Returns undefined unless the records of one name come from such loops. */
   static of(named: readonly Entry[], records: Records): Rounds | undefined {
     const rounds = named.filter(({ origin }) => origin!.round);
-    if (!rounds.some(({ origin }) => origin!.loose && origin!.woken !== "")) return undefined;
-    const beginsWithIo = named.some(
-      ({ origin }) => !origin!.round && (origin!.detached || origin!.branch !== undefined),
-    );
+    const mayMove = ({ origin }: Entry) =>
+      records.hasCaught || (origin!.loose && origin!.woken !== "");
+    if (!rounds.some(mayMove)) return undefined;
+    if (rounds.every(({ origin }) => isAnswer(origin!.after))) return undefined; // holding a result would move a question
+    const beginsWithIo =
+      mayAwaitFirst(named, rounds) ||
+      named.some(
+        ({ origin }) => !origin!.round && (origin!.detached || origin!.branch !== undefined),
+      );
+    // A loop that ran alone, while the others waited for answers, has recorded no rounds.
+    const ids = new Set<string | undefined>(named.map(({ id }) => id));
+    if (
+      named.some(
+        ({ origin }) => !origin!.round && origin!.woken !== JOINED && ids.has(origin!.after),
+      )
+    )
+      return undefined;
     const previous = new Set(rounds.map(({ origin }) => origin!.round!.previous));
     if (beginsWithIo || previous.size < rounds.length) return undefined;
     if ([...previous].some((id) => !records.get(id)?.origin?.parallel)) return undefined; // a branch has only begun after that effect
     // A round with branches of its own may contain a race, whose winner would change if a result were held back.
     const later = new Set(rounds);
     for (const { id, origin } of later) {
-      if (origin!.woken === JOINED) return undefined;
+      if (origin!.woken === JOINED && !followsAnswer(origin!)) return undefined;
       for (const next of records.after(id)) later.add(next);
     }
     return new Rounds(rounds, records);
@@ -52,4 +65,13 @@ export class Rounds {
       );
     });
   }
+}
+
+/** Whether some items may await I/O before their effect. A loop then takes its items in the order of the results, and not of the calls. */
+function mayAwaitFirst(named: readonly Entry[], rounds: readonly Entry[]): boolean {
+  const uncaught = rounds.flatMap(({ origin }) => (origin!.round!.caught ? [] : origin!));
+  const afterIo = uncaught.filter(({ loose }) => loose);
+  if (afterIo.length < uncaught.length) return afterIo.length > 0;
+  const hasOpenedAtOnce = named.some(({ origin }) => !origin!.round && origin!.woken === JOINED);
+  return hasOpenedAtOnce && afterIo.some(({ round }) => round!.late);
 }

@@ -56,6 +56,8 @@ export class Answers {
   readonly replay: EffectReplay;
   /** The earlier answers (by index) and new wake-up values that no wait of this attempt has used yet, by the wait's kind and name. */
   readonly #left = new Map<string, { readonly to: Asked; readonly has: number | Offer }[]>();
+  /** The kinds and names that more than one answer has. */
+  readonly #repeated = new Set<string>();
   /** Recorded waits that this attempt must reach before it gets later effect results, each with the callback that reports reaching it. */
   readonly #expected = new Map<Asked, () => void>();
   readonly #answered: unknown[] = [];
@@ -74,6 +76,7 @@ export class Answers {
       if (to === undefined || had.has(to.id)) return;
       had.add(to.id);
       if (to.lead) this.#expected.set(to, replay.expect(to.within, to.lead));
+      if (this.#left.has(to.what)) this.#repeated.add(to.what);
       this.#left.set(to.what, [...(this.#left.get(to.what) ?? []), { to, has }]);
     };
     for (const [index, to] of Object.entries(asked)) add(to, Number(index));
@@ -173,6 +176,7 @@ export class Answers {
     if (what === "until") return; // `until` never throws synchronously, and may never have waited
     call.id = ANSWERED + id;
     call.others = others;
+    call.isUnique = !this.#repeated.has(what);
     if (parallel) this.replay.calls.moved = true;
   }
 

@@ -56,7 +56,6 @@ async function run(program: string, statesInput = false) {
 test.each([
   "cached charge | charge",
   "expired charge | charge",
-  "cached ask charge | ask charge",
   "ask helper charge helper charge | helper charge helper charge",
   "ask charge charge | helper charge charge | charge charge",
 ])("%s stops before it uses a wrong record, and completes with inputs", async (program) => {
@@ -69,6 +68,7 @@ test.each([
 test.each([
   "ask charge charge | charge charge | ask charge",
   "+audit | charge | charge | charge",
+  "cached ask charge | ask charge",
   "+audit | charge | ship",
   "+helper | charge | charge | charge",
 ])("%s completes without inputs", async (program) => {

@@ -1,0 +1,54 @@
+import type { Active } from "./active-effect.ts";
+import { followsAnswer, isAnswer, placeOf, predecessorOf, type Call } from "./calls.ts";
+import type { Entry } from "./records.ts";
+
+/** The calls of one effect name, in a pool whose items may ask a question first. An item that waits for its answer gives up its slot. */
+export class AskingItems {
+  /** True once an answered item has made its call ahead of items that may have been recorded without it. */
+  hasCutIn = false;
+  /** The items that did not ask were all recorded at one place, with no I/O before their calls. */
+  readonly #isOneQueue: boolean;
+  /** Each recorded call after the first has followed an answer of its own. */
+  readonly #hasOwnAnswers: boolean;
+  /** The waits that calls have directly followed, if each has its own question or event. */
+  readonly #answers = new Set<Call | undefined>();
+
+  constructor(recorded: readonly Entry[]) {
+    const ids = new Set<string | undefined>(recorded.map(({ id }) => id));
+    const origins = recorded.map(({ origin }) => origin!);
+    const starts = origins.filter((one) => !followsAnswer(one) && !ids.has(one.after));
+    this.#isOneQueue =
+      recorded.length > 1 && !starts.some((one) => one.after || one.woken || one.loose);
+    const afters = origins.filter((one) => one.use || isAnswer(one.after)).map((one) => one.after);
+    this.#hasOwnAnswers =
+      afters.length > 1 && new Set(afters.filter(isAnswer)).size === afters.length;
+  }
+
+  /**
+   * Registers a call that directly follows an answer.
+   * @param counted the record with the call's count
+   */
+  arrive({ call }: Active, counted: Entry | undefined): void {
+    if (call.answer!.isUnique) this.#answers.add(call.answer);
+    const origin = counted?.origin;
+    this.hasCutIn ||= !origin || (!!origin.parallel && origin.after !== placeOf(call).after);
+  }
+
+  /** Whether each item asks its own question, so that the answer identifies the call as an input would. */
+  identifies({ call }: Active, entry: Entry | undefined): boolean {
+    const before = predecessorOf(call);
+    if (entry && entry.origin?.after !== before?.id) return false;
+    if (entry && this.#hasOwnAnswers && before?.isUnique) return true;
+    return this.#answers.size > 1 && this.#answers.has(call.answer);
+  }
+
+  /** Whether a record is that of a later item, which the queue had started when the call's item asked its question. */
+  hadSlotOf({ origin }: Entry, { call }: Active): boolean {
+    return this.#isOneQueue && call.inPool && !!call.answer && !followsAnswer(origin!);
+  }
+
+  /** Whether the call still has its recorded place, although an answered item has changed its count. */
+  keepsPlace({ call }: Active): boolean {
+    return this.hasCutIn && this.#isOneQueue && call.isStartedByLibrary && !call.loose;
+  }
+}

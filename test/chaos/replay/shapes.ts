@@ -1,0 +1,190 @@
+import { toMeshError } from "@plexus/core";
+import {
+  Command,
+  END,
+  MemoryCheckpointer,
+  START,
+  StateGraph,
+  type NodeContext,
+} from "@plexus/workflow";
+import { z } from "zod";
+import { POOLS } from "./pools.ts";
+import { draws } from "./programs.ts";
+
+type Work = (item: string) => Promise<void>;
+type Shape = (items: string[], work: Work, isReplay: boolean) => Promise<unknown>;
+
+const sleep = (ms: number) => new Promise<void>((resolve) => void setTimeout(resolve, ms));
+const halves = (items: string[]) => [items.slice(0, 3), items.slice(3)];
+const inTurn = async <T>(items: T[], work: (item: T) => Promise<unknown>) => {
+  for (const item of items) await work(item);
+};
+const settled = async (items: string[], work: Work) => {
+  for (const one of await Promise.allSettled(items.map(work)))
+    if (one.status === "rejected") throw one.reason;
+};
+
+/** The ways in which a handler goes through its items. A deploy changes the last two before the first replay. */
+const SHAPES = {
+  loop: inTurn,
+  all: (items, work) => Promise.all(items.map(work)),
+  batches: (items, work) => inTurn(halves(items), (half) => Promise.all(half.map(work))),
+  nested: (items, work) => Promise.all(halves(items).map((half) => Promise.all(half.map(work)))),
+  loops: (items, work) => Promise.all(halves(items).map((half) => inTurn(half, work))),
+  async settledBatches(items, work) {
+    const errors: unknown[] = [];
+    await inTurn(halves(items), (half) => settled(half, work).catch((error) => errors.push(error)));
+    if (errors.length > 0) throw errors[0];
+  },
+  awaitedLater(items, work) {
+    const started = items.map(work);
+    for (const one of started) one.catch(() => undefined);
+    return inTurn(started, (one) => one);
+  },
+  pMap: (items, work) => POOLS["p-map"](items, 2, work),
+  pLimit: (items, work) => POOLS["p-limit"](items, 2, work),
+  pQueue: (items, work) => POOLS["p-queue"](items, 2, work),
+  workers: (items, work) => POOLS.workers(items, 2, work),
+  addedBranch: (items, work, isReplay) =>
+    Promise.all([...(isReplay ? [sleep(1)] : []), ...items.map(work)]),
+  removedBranch: (items, work, isReplay) =>
+    Promise.all([...(isReplay ? [] : [sleep(1)]), ...items.map(work)]),
+} satisfies Record<string, Shape>;
+
+/**
+ * What each item does. `login` awaits one effect that all items share. `io` is plain I/O, `someIo` is that for the same few items in
+ * each execution, and `cache` for others each time. `fallback` and `skip` catch one failure of an item's effect, and `declined`
+ * a failure in every execution.
+ */
+const BODIES = [
+  "charge",
+  "charge ship",
+  "charge charge",
+  "both ship",
+  "inner",
+  "login charge",
+  "login charge io",
+  "fallback ship",
+  "skip",
+  "declined",
+  "io charge",
+  "charge io",
+  "io charge io",
+  "charge io ship",
+  "someIo charge",
+  "charge someIo",
+  "cache charge",
+] as const;
+
+/** What causes the replays, besides a question at the node's end. */
+const TRIGGERS = [
+  "nothing",
+  "effectFails",
+  "itemFails",
+  "oneAsksFirst",
+  "oneAsksLast",
+  "allAskFirst",
+  "allAskLast",
+] as const;
+
+export interface Program {
+  readonly shape: keyof typeof SHAPES;
+  readonly body: (typeof BODIES)[number];
+  readonly trigger: (typeof TRIGGERS)[number];
+  readonly mark: "nothing" | "name" | "input";
+  readonly seed: number;
+}
+
+/** Returns every combination of a shape, a body and a trigger. */
+export function programs(mark: Program["mark"], seed: number): Program[] {
+  return (Object.keys(SHAPES) as Program["shape"][]).flatMap((shape) =>
+    BODIES.flatMap((body) => TRIGGERS.map((trigger) => ({ shape, body, trigger, mark, seed }))),
+  );
+}
+
+const ITEMS = ["a", "b", "c", "d", "e"];
+
+/** Returns the program's node. Each result names its item, so `wrong` gets a line where a swap happens. */
+function nodeOf({ shape, body, trigger, mark, seed }: Program, wrong: string[]) {
+  const draw = draws(seed);
+  const odd = ITEMS[seed % ITEMS.length];
+  const slow = new Set(ITEMS.filter(() => draw(2) === 0));
+  /** The work of each idempotency key, and the key of each work. */
+  const pairs = new Map<string, string>();
+  const failed = new Set<string>();
+  const failOnce = (what: string): void => {
+    if (failed.size < failed.add(what).size) throw new Error("The bank is offline.");
+  };
+  const check = (own: string, got = own) => got === own || wrong.push(`${own} got ${got}`);
+  let executions = 0;
+
+  return async (_: unknown, context: NodeContext) => {
+    let login: Promise<void> | undefined;
+    const options = (input: string) => (mark === "input" ? { input } : {});
+    const step = async (name: string, item: string, inside?: () => unknown): Promise<void> => {
+      const work = `${name} ${item}`;
+      const run = async (key: string): Promise<string> => {
+        check(work, pairs.get(key));
+        check(key, pairs.get(work));
+        pairs.set(key, work).set(work, key);
+        await sleep(draw(20));
+        await inside?.();
+        if (trigger === "effectFails" && item[0] === odd) failOnce("effect");
+        return work;
+      };
+      check(work, await context.effect(mark === "name" ? work : name, run, options(item)));
+    };
+    const work: Work = async (item) => {
+      const asks = trigger.startsWith("all") || item === odd;
+      const ask = () => check(item, context.interrupt(item, z.string(), options(item)));
+      const flaky = () => item === odd && failOnce(body === "declined" ? `${executions}` : "quote");
+      const guess = (id: string) => step("guess", id, () => check(item, odd));
+      if (asks && trigger.endsWith("First")) ask();
+      for (const [at, part] of body.split(" ").entries()) {
+        const id = item + at;
+        if (part === "charge" || part === "ship") await step(part, id);
+        if (part === "both") await Promise.all([step("charge", id), step("charge", `${id}tax`)]);
+        if (part === "inner") await step("order", id, () => step("charge", id));
+        if (part === "login") await (login ??= step("login", ""));
+        if (part === "fallback") await step("quote", id, flaky).catch(() => guess(id));
+        if (part === "skip" || part === "declined") {
+          try {
+            await step("quote", id, flaky);
+            await step("charge", id);
+          } catch (error) {
+            if (!String(error).includes("offline")) throw error;
+          }
+        }
+        const isMiss = part === "cache" ? draw(2) === 0 : part === "someIo" && slow.has(item);
+        if (part === "io" || isMiss) await sleep(1 + draw(30));
+      }
+      if (asks && trigger.endsWith("Last")) ask();
+      if (trigger === "itemFails" && item === odd) failOnce("item");
+    };
+    await SHAPES[shape](ITEMS, work, executions++ > 0);
+    context.interrupt("end", z.string());
+    return { done: true };
+  };
+}
+
+/** Runs a program as a node, and answers its questions. */
+export async function runProgram(program: Program) {
+  const wrong: string[] = [];
+  const thread = "t";
+  const graph = new StateGraph({ done: z.boolean() })
+    .addNode("bill", nodeOf(program, wrong), { retry: { attempts: 4, first: 0, max: 0 } })
+    .addEdge(START, "bill")
+    .addEdge("bill", END)
+    .compile({ checkpointer: new MemoryCheckpointer() });
+  try {
+    await graph.invoke({}, { thread });
+    for (let answers = 0; answers < 100; answers++) {
+      const [question] = (await graph.getState(thread)).interrupts;
+      if (question === undefined) return { wrong };
+      await graph.invoke(new Command({ resume: question.value }), { thread });
+    }
+    return { wrong, error: "It never ends." };
+  } catch (error) {
+    return { wrong, error: toMeshError(error).message };
+  }
+}
