@@ -44,7 +44,13 @@ export class AskingItems {
 
   /** Whether a record is that of a later item, which the queue had started when the call's item asked its question. */
   hadSlotOf({ origin }: Entry, { call }: Active): boolean {
-    return this.#isOneQueue && call.inPool && !!call.answer && !followsAnswer(origin!);
+    return (
+      this.#isOneQueue &&
+      call.inPool &&
+      !!call.answer &&
+      !!origin!.parallel &&
+      !followsAnswer(origin!)
+    );
   }
 
   /** Whether the call still has its recorded place, although an answered item has changed its count. */

@@ -3,8 +3,9 @@ import { indexesOf, isWhole, mayBeOneBranch } from "./branch.ts";
 import { placeOf, predecessorOf, type Call, type Place } from "./calls.ts";
 import { afterTicks, BRANCH_WAIT_MS } from "./delivery-order.ts";
 import { unknownOwner } from "./matching.ts";
+import { afterMicrotasks } from "./microtasks.ts";
 import type { Replay } from "./prompt-matching.ts";
-import type { Entry } from "./records.ts";
+import { nameOf, type Entry } from "./records.ts";
 
 interface Traced {
   readonly branch: string | undefined;
@@ -48,7 +49,8 @@ export class BranchCheck {
     const hasMovedByName = !mayBeOneBranch(awaitedBy, branch) && !records.isShared(name, place);
     this.#traced.set(call.id, { branch, recorded: awaitedBy, mayMove: mayMove || hasMovedByName });
     if (mayMove) return undefined;
-    this.#isRenumbered ||= entry?.taken === "assumed" && !calls.moved && !call.loose && !loose;
+    this.#isRenumbered ||=
+      !this.#verdict && entry?.taken === "assumed" && !calls.moved && !call.loose && !loose;
     if (branch === undefined) return undefined;
     active.awaitedBy = branch;
     if (this.#isRenumbered || (postponed && !this.#verdict)) return undefined;
@@ -56,12 +58,18 @@ export class BranchCheck {
     const isFirst = !previous?.branch || !isWithin(previous.branch, branch);
     if (entry === undefined || postponed) {
       if (this.#verdict === undefined) return this.#demandOwners(active, own);
-      if (!isFirst || call.answer) return this.#verdict;
+      if (call.answer) return this.#verdict;
+      if (!isFirst) {
+        const alike = records
+          .after(place.after ?? "")
+          .filter((one) => one.result && nameOf(one) === name);
+        return this.#verdict.then(() => this.#demandOwners(active, alike));
+      }
       return this.#verdict.then(() => this.#demandOwnRecords(active));
     }
     if (round && cause && call.cause === "") this.#stop(name); // a cache has put a loop's first call at the place of a later one
     if (!isFirst || mayBeOneBranch(awaitedBy, branch)) return this.#verdict;
-    if (cause !== undefined && cause !== call.cause) this.#stop(name); // a new index does not change the trigger
+    if (!hasMovedByName && cause !== undefined && cause !== call.cause) this.#stop(name); // a new index does not change the trigger
     this.#misplaced.set(entry, active);
     this.#verdict ??= this.#demandDeploy();
     return this.#verdict;
@@ -79,16 +87,32 @@ export class BranchCheck {
   /** Holds misplaced records back while their owners may arrive. If none does, a deploy has only changed the branches' indexes. */
   async #demandDeploy(): Promise<void> {
     const { records, open } = this.#replay;
-    await new Promise<void>((resolve) => void afterTicks(BRANCH_WAIT_MS, resolve));
-    if (this.#isRenumbered) return;
+    await new Promise<void>(afterMicrotasks);
+    if (this.#replay.calls.moved || !this.#hasMovedAsWhole())
+      await new Promise<void>((resolve) => void afterTicks(BRANCH_WAIT_MS, resolve));
     for (const one of open) {
-      const isMatched = records.get(one.call.id ?? "") !== undefined;
+      const isMatched = records.get(one.call.id ?? "")?.taken === "recognised";
       if (!isMatched && !one.input && !one.call.answer) this.#demandOwnRecords(one);
     }
     for (const { name, call, branch } of this.#misplaced.values()) {
       const [first] = records.awaitedBy(name, placeOf(call), branch!);
       if (first?.origin!.loose && (!first.taken || this.#misplaced.has(first))) this.#stop(name);
     }
+  }
+
+  /** Whether several branches with names of their own, or all calls of a batch, have other indexes. A cache rarely does that. */
+  #hasMovedAsWhole(): boolean {
+    const { size } = this.#misplaced;
+    return (
+      size > 1 &&
+      this.#misplaced
+        .entries()
+        .every(
+          ([{ origin }, { name, batch }]) =>
+            !this.#replay.records.isShared(name, origin!) ||
+            (origin!.batch === size && batch?.size === size),
+        )
+    );
   }
 
   /** Stops the replay if another branch has taken the record that a call lacks. A batch of the recorded size only lacks a result. */
@@ -109,8 +133,7 @@ export class BranchCheck {
     if (open === undefined || !calls.parallel) return undefined;
     return order.untilTaken(open).then(() => {
       this.#replay.demandActive();
-      if (this.#verdict) return this.#verdict;
-      return this.#isRenumbered || open.taken ? undefined : this.#stop(name);
+      return this.#isRenumbered || open.taken ? this.#verdict : this.#stop(name);
     });
   }
 

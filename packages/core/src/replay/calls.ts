@@ -239,6 +239,13 @@ export function followsAnswer({ after, woken }: Place): boolean {
   return woken === JOINED && isAnswer(after);
 }
 
+/** Whether a call's branch has awaited the effect with this id. */
+export function continuesAfter(call: Call, id: string): boolean {
+  for (let at = call; at.before && at.woken !== JOINED; at = at.before)
+    if (at.before.id === id) return true;
+  return false;
+}
+
 /** The answered wait that a call follows with no `await` between them. */
 export function answerBefore(call: Call): Call | undefined {
   const before = call.woken === JOINED ? predecessorOf(call) : undefined;

@@ -1,9 +1,7 @@
 import type { Active } from "./active-effect.ts";
 import { areSiblings } from "./branch.ts";
 import { JOINED, type Place } from "./calls.ts";
-import type { Entry, Records } from "./records.ts";
-
-const nameOf = ({ id, origin }: Entry): string => origin?.name ?? id;
+import { nameOf, type Entry, type Records } from "./records.ts";
 
 /**
  * Detects a sequential loop in which an item's effect had failed, and succeeds in the replay. The item then reaches effects that it had
@@ -47,14 +45,44 @@ export class CaughtFailures {
     return undefined;
   }
 
-  /** Whether the call continues after an effect that had failed, and `entry` is that of another item, in which that effect succeeded. */
-  isOfOtherItem({ origin }: Entry, { branch }: Active, { after, woken }: Place): boolean {
-    const failed = after && woken === undefined ? this.#records.get(after) : undefined;
-    if (!failed || failed.result || !(origin?.awaitedBy || origin?.use)) return false;
-    if (origin.after === after && origin.use && areSiblings(origin.awaitedBy, branch)) return true;
-    return (
-      !!origin.parallel && origin.woken === undefined && this.#records.areTwins(origin.after, after)
-    );
+  /** Whether a call directly follows an effect that had begun in an earlier execution, and had no result. */
+  failedBefore({ after, woken }: Place): boolean {
+    const before = after && woken === undefined ? this.#records.get(after) : undefined;
+    return before !== undefined && !before.result;
+  }
+
+  /** Whether the call continues after an effect that had failed, and `entry` is that of another item. */
+  isOfOtherItem(entry: Entry, { branch }: Active, place: Place): boolean {
+    const { parallel, awaitedBy, use, after, woken } = entry.origin!;
+    if (
+      !parallel ||
+      !(awaitedBy || use) ||
+      !this.failedBefore(place) ||
+      this.#mayFollowFailure(entry)
+    )
+      return false;
+    if (after === place.after) return !!use && areSiblings(awaitedBy, branch);
+    return woken === undefined && this.#records.areTwins(after, place.after);
+  }
+
+  /** Whether a branch's loop, and not the function of an item, has called the effect with this id after catching a failure. */
+  beginsNextItem(id: string, branch: string): boolean {
+    const entry = this.#records.get(id);
+    if (!entry?.origin?.round?.caught || entry.origin.round.late) return false;
+    const own = this.#records.awaitedBy(nameOf(entry), entry.origin, branch);
+    const ids = new Set<string | undefined>(own.map((one) => one.id));
+    return own.filter(({ origin }) => ids.has(origin!.round?.previous)).length > 1;
+  }
+
+  /** Whether a caught failure may have led to a record, as in a retry by hand. */
+  #mayFollowFailure(entry: Entry): boolean {
+    const causes = new Set([entry]);
+    for (const { origin: { loose, after, woken } = {}, lead } of causes) {
+      if (loose && (after || lead?.caught)) return true;
+      const cause = this.#records.get(woken ?? "") ?? this.#records.get(after ?? "");
+      if (cause) causes.add(cause);
+    }
+    return false;
   }
 
   /** Whether a later round of the loop has stored `entry`. The effect after a loop that only retries is not part of any round. */

@@ -67,6 +67,8 @@ export class EffectReplay {
    * which would take the items of the worker that has stopped.
    */
   stopLoops: (() => Error) | undefined;
+  /** Whether another execution follows. If none does, a stopped loop may still run the effects that clean up after it. */
+  runsAgain: (() => boolean) | undefined;
   readonly calls: Calls;
   readonly #store: EffectStore;
   readonly #counted = new EffectNames();
@@ -119,6 +121,9 @@ export class EffectReplay {
       demandOrder: ({ call, use }) => {
         if (this.#refusal && !call.parent && use > 0) this.#refuse(call);
       },
+      demandRunning: ({ call }) => {
+        if (!call.parent && this.runsAgain?.()) this.#refuse(call);
+      },
       stop: (error) => (this.broken ??= error),
     };
     this.#matching = new Matching(replay);
@@ -148,18 +153,18 @@ export class EffectReplay {
       const entry = await identified;
       const isByPlace = !active.input || (!!entry && entry.origin?.input !== active.input);
       const isOutOfOrder = this.#order.hasGivenUp && active.use > 0 && isByPlace;
-      if (this.stopLoops && !call.parent && (active.round || isOutOfOrder)) this.#refuse(call);
-      const checking = this.#branchCheck.check(active, entry, options?.unique === true);
-      if (checking) {
-        await checking;
-        if (this.#refusal && !call.parent) this.#refuse(call); // the check has not seen the calls that were refused meanwhile
+      if (this.stopLoops && !call.parent) {
+        if (active.round && !this.runsAgain?.()) throw this.stopLoops();
+        if (active.round || isOutOfOrder) this.#refuse(call);
       }
+      const checking = this.#branchCheck.check(active, entry, options?.unique === true);
       const result = entry?.result;
-      const value = await (result === undefined
-        ? this.#execute(active, run, carryOut)
-        : this.#inTurn(active, entry?.origin ?? {}));
+      if (result) await this.#inTurn(active, entry.origin ?? {}, checking);
+      else if (checking) await checking;
+      if (checking && this.#refusal && !call.parent) this.#refuse(call); // the check has not seen the calls that were refused meanwhile
+      const value = result ? result.value() : await this.#execute(active, run, carryOut);
       call.open = false;
-      return (result === undefined ? value : result.value()) as T;
+      return value as T;
     } finally {
       active.endedMs = performance.now();
       this.#open.delete(active);
@@ -168,11 +173,15 @@ export class EffectReplay {
   }
 
   /** Resolves when the handler may get a recorded result. */
-  async #inTurn({ call, cleared }: Active, origin: EffectOrigin): Promise<void> {
+  async #inTurn(
+    { call, cleared }: Active,
+    origin: EffectOrigin,
+    checking?: Promise<void>,
+  ): Promise<void> {
     const turn = this.#order.enter(call, origin);
-    if (cleared) {
+    if (cleared || checking) {
       this.#order.advance(); // the replay may have been waiting for this call
-      await cleared;
+      await Promise.allSettled([cleared, checking]); // both set `broken` if they fail
     }
     await turn.ready();
     if (this.broken) throw this.broken;
@@ -275,7 +284,7 @@ export class EffectReplay {
   }
 
   #refuse(call: Call): never {
-    this.calls.refuse(call);
+    if (this.runsAgain?.()) this.calls.refuse(call);
     throw (this.#refusal ??= this.stopLoops!());
   }
 

@@ -56,10 +56,13 @@ export class ItemStarts {
   }
 
   /** @param latest the latest effect of the call's branch */
-  arrive(active: Active, latest: Call | undefined): void {
+  arrive(active: Active, latest: Active | undefined): void {
     const { call } = active;
     // An item inherits the async context of the item that the pool has started just before it.
-    const after = latest?.open && this.#after.has(latest) ? this.#after.get(latest) : latest;
+    const after =
+      latest && latest.endedMs === undefined && this.#after.has(latest.call)
+        ? this.#after.get(latest.call)
+        : latest?.call;
     this.#after.set(call, after);
     const before = this.#batches.get(after);
     const rival =

@@ -1,11 +1,12 @@
 import { MeshError, quote } from "../base/errors.ts";
 import { getOrInsert } from "../base/objects.ts";
 import { hasStatedInput, type Active } from "./active-effect.ts";
-import { indexesOf } from "./branch.ts";
-import { isAnswer, followsAnswer, placeOf, type Place } from "./calls.ts";
+import { areSiblings, indexesOf } from "./branch.ts";
+import { continuesAfter, followsAnswer, isAnswer, placeOf, type Place } from "./calls.ts";
 import { CaughtFailures } from "./caught-failures.ts";
+import { isStrict } from "./pools.ts";
 import { PromptMatching, type Replay } from "./prompt-matching.ts";
-import { hasSameCause, nameKey, placeKey, take, type Entry } from "./records.ts";
+import { hasSameCause, nameKey, placeKey, take, type EffectOrigin, type Entry } from "./records.ts";
 import { hasOtherWinner, otherWinner } from "./winners.ts";
 
 /** The advice for branches that share an effect's name. */
@@ -68,6 +69,12 @@ export class Matching {
     this.#replay.demandOrder(active);
     if (call.loose && records.isAmbiguous(name, place)) this.#stop(name);
     let entry = this.#recognise(active, place);
+    const answer = entry?.origin?.answer;
+    if (answer && call.answer && answer !== call.answer.id && this.#mayBeItem(active)) {
+      await this.#replay.order.untilTaken(entry!); // if no other item claims the record, the question has changed
+      this.#replay.demandActive();
+      entry = this.#recognise(active, place);
+    }
     if (entry?.taken === "assumed") this.#stop(name);
     if (entry && (entry.taken || !fits(entry))) entry = undefined;
     const near = entry ? undefined : records.ofOtherTiming(name, place, call.loose);
@@ -125,7 +132,7 @@ export class Matching {
     const { name, call, batch } = active;
     if (pools.askingItems(active).identifies(active, entry)) return entry;
     active.cleared = pools.watch(active, entry)?.then(() => {
-      const hasLostIo = entry.origin?.resumed && batch && batch.size > 1;
+      const hasLostIo = entry.origin?.resumed && batch && batch.size > 1 && !batch.last.call.answer;
       return (hasLostIo || pools.isContested(active)) && this.#replay.stop(unknownOwner(name));
     });
     if (active.cleared) this.#holds.set(nameKey(name, placeOf(call)), active.cleared);
@@ -148,7 +155,10 @@ export class Matching {
     await (dueNow ? order.untilIdle() : order.untilTaken(entry));
     this.#replay.demandActive(); // if the execution was stopped, the record's own call may never have been made
     if (entry.taken) return undefined;
-    if (!dueNow && this.#isContested(entry, active, place)) this.#stop(active.name);
+    if (!dueNow && this.#isContested(entry, active, place)) {
+      this.#replay.demandRunning(active);
+      this.#stop(active.name);
+    }
     if (this.#mayBeOfOtherItem(entry, active, place)) this.#stop(active.name);
     // A pool starts an item when any other has ended, which is a race whose winner does not matter.
     const isPooled = active.detached || entry.origin?.detached;
@@ -169,19 +179,18 @@ export class Matching {
     // A bundled pool calls its first item from the handler's own stack.
     if (!call.inPool) return hasAsked && records.named(name, place).length > 1;
     if (origin.after === place.after) return batch?.isLater === true && !origin.branch;
-    return hasAsked || records.areTwins(origin.after, place.after);
+    const isOfOwnRetry =
+      records.get(origin.after ?? "")?.origin?.resumed && records.follows(origin, place.after!);
+    return hasAsked || (records.areTwins(origin.after, place.after) && !isOfOwnRetry);
   }
 
   /** Whether a record that no call has matched exactly could equally belong to another call. */
-  #isContested({ origin }: Entry, { name, call, branch }: Active, place: Place): boolean {
+  #isContested({ origin }: Entry, active: Active, place: Place): boolean {
+    const { name, call } = active;
     const { calls, records, open } = this.#replay;
     if (this.#unrecorded.has(nameKey(name, place))) return true;
     if (origin === undefined) return false;
-    if (
-      (origin.detached || (origin.awaitedBy && branch)) &&
-      records.areTwins(origin.after, place.after)
-    )
-      return true;
+    if (this.#followsOtherItem(origin, active, place)) return true;
     const isShared = records.isShared(name, place);
     // The branch that made the record may itself be waiting to claim a partly matching record.
     const rivals = [...open].filter(
@@ -196,21 +205,39 @@ export class Matching {
     return rivals.some((one) => one.call.burst !== call.burst);
   }
 
+  /** Whether a record and a call follow two uses of one name that may be for different items. */
+  #followsOtherItem(origin: EffectOrigin, active: Active, place: Place): boolean {
+    const { name, call, branch } = active;
+    const { records } = this.#replay;
+    if (!records.areTwins(origin.after, place.after)) return false;
+    if (origin.detached) return true;
+    if (!origin.awaitedBy || !branch || (origin.woken && origin.woken === place.woken))
+      return false;
+    if (!records.follows(origin, place.after!)) return !continuesAfter(call, origin.after!);
+    if (!this.#failures.failedBefore(place)) return false;
+    if (areSiblings(origin.awaitedBy, records.get(place.after!)!.origin?.awaitedBy)) return true;
+    // In a loop, going on to the next item after a failure makes the same calls as a retry by hand.
+    if (records.awaitedBy(name, place, branch).length < 2) return false;
+    active.jumps = true;
+    return isStrict() || this.#failures.beginsNextItem(origin.after!, branch);
+  }
+
   /** Returns the record that was made at this call's place, or in sequential code by the same use of its name. */
-  #recognise({ name, call, counted, use, nth, branch }: Active, place: Place): Entry | undefined {
+  #recognise(active: Active, place: Place): Entry | undefined {
+    const { name, call, counted, use, nth } = active;
     const { records } = this.#replay;
     const old = records.withoutOrigin(counted);
     if (old !== undefined && !old.taken) return old;
     const inTurn = records.ofUse(name, place, use);
-    const { parallel, answer } = inTurn?.origin ?? {};
-    // An item may have run alone only because the others were waiting for their answers.
-    const isItem = call.inPool || branch !== undefined;
-    const hasOtherAnswer = isItem && call.answer && answer && answer !== call.answer.id;
-    if (inTurn !== undefined && !parallel && !hasOtherAnswer) return inTurn;
-    return (
-      records.atPlace(name, place, call.loose, nth) ??
-      (isItem ? records.ofAnswer(name, place) : undefined)
-    );
+    const answered = this.#mayBeItem(active) ? records.ofAnswer(name, place) : undefined;
+    if (answered && !answered.taken) return answered;
+    if (inTurn !== undefined && !inTurn.origin!.parallel) return inTurn;
+    return records.atPlace(name, place, call.loose, nth);
+  }
+
+  /** An item may have been recorded like sequential code, because the other items were waiting for their answers. */
+  #mayBeItem({ call, branch }: Active): boolean {
+    return call.inPool || call.loose || branch !== undefined;
   }
 
   /** Registers an effect's call at its position in the handler. */

@@ -55,7 +55,7 @@ const MAX_VAIN_HOLDS = 2;
 const MAX_HOLD_MS = { sequential: 10_000, inLibrary: 60_000 };
 
 /** Whether a replay also stops where parallel loops may be either independent or the workers of a pool. */
-function isStrict(): boolean {
+export function isStrict(): boolean {
   const setting = process.env["PLEXUS_STRICT_REPLAY"] || "0";
   if (setting === "0" || setting === "1") return setting === "1";
   throw new MeshError("INVALID_CONTRACT", `PLEXUS_STRICT_REPLAY is 0 or 1, not ${quote(setting)}.`);
@@ -90,7 +90,7 @@ export class Pools {
   arrive(active: Active): void {
     const { call, name } = active;
     const uses = this.#usesOf(active);
-    if (!hasStatedInput(active)) uses.starts.arrive(active, this.#latest(call.before)?.call);
+    if (!hasStatedInput(active)) uses.starts.arrive(active, this.#latest(call.before));
     const previous = uses.last && this.#previousRound(active, uses);
     if (active.branch !== undefined) uses.lastOfBranch.set(indexesOf(active.branch)!, active);
     const branch = call.burst[0] === call ? indexesOf(call.branch) : undefined;
@@ -101,8 +101,10 @@ export class Pools {
     // A bundled pool has the stack traces of sequential code. A prompt may be suspected sooner, since that only makes it wait.
     const isSuspect = isInBranch || uses.contested || (uses.hasGaps && !!active.timeless);
     active.detached ||= active.unmarked && call.branch === undefined && isSuspect;
+    const hasFailed = previous?.endedMs !== undefined && previous.call.open;
     const hasCaught = typeof call.cause !== "string" && call.cause.caught;
-    const pooled = call.library === "calls" && !hasCaught && (active.detached || uses.oneTrace);
+    const pooled =
+      call.library === "calls" && !hasCaught && !hasFailed && (active.detached || uses.oneTrace);
     const mayBeWorker =
       !call.loose ||
       branch !== undefined ||
@@ -213,7 +215,9 @@ export class Pools {
       !active.use &&
       call.burst.length < entry.origin.batch &&
       recorded.some(({ origin }) => origin!.use === 1 && origin!.woken === JOINED);
-    return this.#calls.moved || hasResumed || hasShrunk;
+    // Items that resume from one shared effect are told apart only by their count, which an answered item changes.
+    const hasGrown = this.#calls.moved && call.burst.length === 1;
+    return hasGrown || hasResumed || hasShrunk;
   }
 
   askingItems(active: Active): AskingItems {
@@ -287,7 +291,7 @@ export class Pools {
     if (!active.unmarked || this.#inStep.has(call.turn) || this.#latest(call.before)?.detached)
       return undefined;
     const siblings = this.#siblingsOf(call);
-    const { recorded, hasGaps } = this.#usesOf(active);
+    const { recorded, hasGaps, hasResumed } = this.#usesOf(active);
     if (siblings.seen === "nothing" || !(hasGaps || active.detached || call.library))
       return undefined;
     const isHidden = !active.detached && call.library === undefined;
@@ -301,6 +305,9 @@ export class Pools {
         (one) => !one.parallel || (one.after === after && mayBeOneBranch(one.branch, call.branch)),
       );
     const isAlone = alike.length < 2;
+    // A library starts its items in their order, so records made one at a time have that order unless an item has awaited something.
+    const isInOrder = !hasResumed && (recorded.length === 1 || !this.#records.hasParallel);
+    if (isInOrder && call.isStartedByLibrary && !isStrict()) return undefined;
     // A pool that is bundled with the handler looks like sequential code. Its workers are about as far apart as they were before.
     const gapMs = alike.reduce((most, one) => Math.max(most, one.gapMs ?? 0), 0);
     if (isHidden && gapMs === 0) return undefined;

@@ -18,6 +18,8 @@ export interface Replay {
   demandActive(): void;
   /** Throws if the replay has refused an earlier item. That frees a pool's slot early, so the place of this call means nothing. */
   demandOrder(active: Active): void;
+  /** Leaves a call to the next execution if the handler has thrown, because a record's owner may be in the branch that has ended. */
+  demandRunning(active: Active): void;
   /** Marks the execution as failed, and returns its first error. */
   stop(error: MeshError): MeshError;
 }

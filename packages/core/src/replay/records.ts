@@ -78,6 +78,8 @@ export interface Entry {
   taken?: "recognised" | "assumed";
 }
 
+export const nameOf = ({ id, origin }: Entry): string => origin?.name ?? id;
+
 /** Claims a record for the call that matches it exactly. */
 export function take(entry: Entry): Entry {
   entry.taken = "recognised";
@@ -152,7 +154,7 @@ export class Records {
       if (origin.parallel) add(this.#followers, followerKey(name, origin), entry);
       if (origin.postponed) continue;
       const { lead } = entry;
-      if (lead?.caught) this.hasCaught = true;
+      if (lead?.caught && origin.branch !== undefined) this.hasCaught = true;
       if (lead) this.leads.add(origin.within, { lead, isReached: () => !!entry.taken });
       if (origin.loose && origin.branch !== undefined) add(this.#inBranches, named, entry);
       if (origin.awaitedBy) add(this.#byAwaiter, named + indexesOf(origin.awaitedBy), entry);
@@ -212,6 +214,17 @@ export class Records {
   /** The records of the calls that directly followed an effect in its branch. */
   after(id: string): readonly Entry[] {
     return this.#byPredecessor.get(id) ?? [];
+  }
+
+  /** Whether a recorded call's branch had awaited the effect with this id. */
+  follows(origin: EffectOrigin, id: string): boolean {
+    const path = new Set<EffectOrigin | undefined>([origin]);
+    for (const one of path) {
+      if (one?.after === undefined || one.woken === JOINED) break;
+      if (one.after === id) return true;
+      path.add(this.get(one.after)?.origin);
+    }
+    return false;
   }
 
   /** Returns the effect record with this id if it has no call position, which means that an earlier release stored it. */

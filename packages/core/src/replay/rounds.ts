@@ -1,3 +1,4 @@
+import { indexesOf } from "./branch.ts";
 import { isAnswer, JOINED, followsAnswer } from "./calls.ts";
 import type { Entry, Records } from "./records.ts";
 
@@ -20,9 +21,8 @@ export class Rounds {
   /** Returns undefined unless the records of one name come from such loops. */
   static of(named: readonly Entry[], records: Records): Rounds | undefined {
     const rounds = named.filter(({ origin }) => origin!.round);
-    const mayMove = ({ origin }: Entry) =>
-      records.hasCaught || (origin!.loose && origin!.woken !== "");
-    if (!rounds.some(mayMove)) return undefined;
+    const hasIo = rounds.some(({ origin }) => origin!.loose && origin!.woken !== "");
+    if (!hasIo && !(records.hasCaught && areOfWorkers(named, records))) return undefined;
     if (rounds.every(({ origin }) => isAnswer(origin!.after))) return undefined; // holding a result would move a question
     const beginsWithIo =
       mayAwaitFirst(named, rounds) ||
@@ -74,4 +74,15 @@ function mayAwaitFirst(named: readonly Entry[], rounds: readonly Entry[]): boole
   if (afterIo.length < uncaught.length) return afterIo.length > 0;
   const hasOpenedAtOnce = named.some(({ origin }) => !origin!.round && origin!.woken === JOINED);
   return hasOpenedAtOnce && afterIo.some(({ round }) => round!.late);
+}
+
+/** Whether each branch of `Promise.all` has made its calls of the name one after the other. */
+function areOfWorkers(named: readonly Entry[], records: Records): boolean {
+  const branches = new Set<string | undefined>();
+  return named.every(({ origin }) => {
+    const branch = indexesOf(origin!.awaitedBy);
+    if (branch === undefined) return false;
+    if (!origin!.round) return branches.size < branches.add(branch).size;
+    return branch === indexesOf(records.get(origin!.round.previous)?.origin?.awaitedBy);
+  });
 }

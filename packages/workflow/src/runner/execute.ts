@@ -215,10 +215,12 @@ export class Execution {
   }
 
   /** Calls `work` under the node's timeout for one attempt. */
-  #bounded(node: Pick<NodePlan, "name" | "timeoutMs">, work: () => unknown): unknown {
+  #bounded(node: Pick<NodePlan, "name" | "timeoutMs" | "retry">, work: () => unknown): unknown {
     const { timeoutMs } = node;
     const given = startReplayed(() => this.context.races.watch(work));
-    const returned = isThenable(given) ? this.#withEffects(Promise.resolve(given)) : given;
+    const returned = isThenable(given)
+      ? this.#withEffects(Promise.resolve(given), node.retry)
+      : given;
     if (timeoutMs === Infinity || !(returned instanceof Promise)) return returned;
     let timer: NodeJS.Timeout | undefined;
     const late = new Promise<never>((_, reject) => {
@@ -232,12 +234,12 @@ export class Execution {
   }
 
   /** Delays a failure or suspension until the node's running effects have ended, because the next attempt would repeat them. */
-  #withEffects(returned: Promise<unknown>): Promise<unknown> {
+  #withEffects(returned: Promise<unknown>, policy: NodePlan["retry"]): Promise<unknown> {
     const context = this.context;
     return returned.then(
       (value) => (context.suspended ? context.effectsEnded().then(() => value) : value),
       async (error: unknown) => {
-        context.threw(error);
+        context.threw(error, () => this.#failed(error, policy).retryAt !== undefined);
         await context.effectsEnded();
         throw error;
       },

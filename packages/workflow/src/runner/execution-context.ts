@@ -320,8 +320,11 @@ export class ExecutionContext implements NodeContext {
   }
 
   /** Notes that the node's function has thrown `error`. */
-  threw(error: unknown): void {
-    if (this.#given) this.#replay.stopLoops = () => new Suspension(`node ${this.node} has ended`);
+  threw(error: unknown, isRetried: () => boolean): void {
+    if (this.#given) {
+      this.#replay.stopLoops = () => new Suspension(`node ${this.node} has ended`);
+      this.#replay.runsAgain = () => this.suspended || isRetried();
+    }
     this.#suspension?.reached(error);
   }
 

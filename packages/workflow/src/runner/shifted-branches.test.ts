@@ -152,3 +152,58 @@ test("a deploy may remove an effect in front of branches that share a memoized e
   });
   expect(repeated).toEqual([]);
 });
+
+test("the effect after a retry by hand keeps its record when the first try succeeds", async () => {
+  const repeated = await repeatedSteps(async (step, isReplay, context) => {
+    const bill = async (item: string) => {
+      try {
+        await context.effect(
+          "quote",
+          () => isReplay || item === "a" || Promise.reject(new Error("busy")),
+        );
+      } catch {
+        await context.effect("quote", () => true);
+      }
+      await step("charge", item);
+    };
+    await Promise.all(["a", "b"].map(bill));
+    context.interrupt("Close?", z.boolean());
+  });
+  expect(repeated).toEqual([]);
+});
+
+test("an item keeps its record when its question is reworded and asked again", async () => {
+  let wording = "Charge";
+  const repeated = await repeatedSteps(async (step, _, context) => {
+    const bill = async () => {
+      for (const item of ["a", "b"]) {
+        context.interrupt(`${wording} ${item}?`, z.boolean());
+        await step("charge", item);
+      }
+    };
+    await Promise.all([bill()]);
+    wording = "Bill";
+    context.interrupt("Close?", z.boolean());
+  });
+  expect(repeated).toEqual([]);
+});
+
+test("a loop cleans up after itself when another loop has failed the node for good", async () => {
+  const unlocked: string[] = [];
+  const failed = Promise.withResolvers<void>();
+  const running = repeatedSteps((_, __, context) => {
+    const copy = async (shelf: string) => {
+      try {
+        await context.effect("copy", () =>
+          shelf === "a" ? Promise.reject(new Error("full")) : failed.promise,
+        );
+        await context.effect("copy", () => true);
+      } finally {
+        await context.effect("unlock", () => unlocked.push(shelf));
+      }
+    };
+    return Promise.all(["a", "b"].map(copy)).finally(() => setImmediate(failed.resolve));
+  });
+  await expect(running).rejects.toThrow("full");
+  expect(unlocked).toEqual(["a", "b"]);
+});
