@@ -116,11 +116,11 @@ function nodeOf({ shape, body, trigger, mark, seed }: Program, wrong: string[]) 
     if (failed.size < failed.add(what).size) throw new Error("The bank is offline.");
   };
   const check = (own: string, got = own) => got === own || wrong.push(`${own} got ${got}`);
+  const options = (input: string) => (mark === "input" ? { input } : {});
   let executions = 0;
 
   return async (_: unknown, context: NodeContext) => {
     let login: Promise<void> | undefined;
-    const options = (input: string) => (mark === "input" ? { input } : {});
     const step = async (name: string, item: string, inside?: () => unknown): Promise<void> => {
       const work = `${name} ${item}`;
       const run = async (key: string): Promise<string> => {

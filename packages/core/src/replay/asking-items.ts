@@ -6,6 +6,8 @@ import type { Entry } from "./records.ts";
 export class AskingItems {
   /** True once an answered item has made its call ahead of items that may have been recorded without it. */
   hasCutIn = false;
+  /** True once an item has asked before its first call of the name. */
+  #asksFirst = false;
   /** The items that did not ask were all recorded at one place, with no I/O before their calls. */
   readonly #isOneQueue: boolean;
   /** Each recorded call after the first has followed an answer of its own. */
@@ -28,7 +30,8 @@ export class AskingItems {
    * Registers a call that directly follows an answer.
    * @param counted the record with the call's count
    */
-  arrive({ call }: Active, counted: Entry | undefined): void {
+  arrive({ call, repeats }: Active, counted: Entry | undefined): void {
+    this.#asksFirst ||= !repeats;
     if (call.answer!.isUnique) this.#answers.add(call.answer);
     const origin = counted?.origin;
     this.hasCutIn ||= !origin || (!!origin.parallel && origin.after !== placeOf(call).after);
@@ -45,7 +48,7 @@ export class AskingItems {
   /** Whether a record is that of a later item, which the queue had started when the call's item asked its question. */
   hadSlotOf({ origin }: Entry, { call }: Active): boolean {
     return (
-      this.#isOneQueue &&
+      (this.#isOneQueue || (!this.#asksFirst && !origin!.after)) &&
       call.inPool &&
       !!call.answer &&
       !!origin!.parallel &&
@@ -55,6 +58,7 @@ export class AskingItems {
 
   /** Whether the call still has its recorded place, although an answered item has changed its count. */
   keepsPlace({ call }: Active): boolean {
-    return this.hasCutIn && this.#isOneQueue && call.isStartedByLibrary && !call.loose;
+    const isInOrder = this.#isOneQueue || (!this.#asksFirst && !call.before);
+    return this.hasCutIn && isInOrder && call.isStartedByLibrary && !call.loose;
   }
 }

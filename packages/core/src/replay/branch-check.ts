@@ -105,13 +105,11 @@ export class BranchCheck {
     const { size } = this.#misplaced;
     return (
       size > 1 &&
-      this.#misplaced
-        .entries()
-        .every(
-          ([{ origin }, { name, batch }]) =>
-            !this.#replay.records.isShared(name, origin!) ||
-            (origin!.batch === size && batch?.size === size),
-        )
+      [...this.#misplaced].every(
+        ([{ origin }, { name, batch }]) =>
+          !this.#replay.records.isShared(name, origin!) ||
+          (origin!.batch === size && batch?.size === size),
+      )
     );
   }
 

@@ -121,8 +121,9 @@ export function mayBeOneBranch(one: string | undefined, other: string | undefine
   return `${one}.`.startsWith(`${other}.`) || `${other}.`.startsWith(`${one}.`);
 }
 
+const depthOf = (branch: string) => indexesOf(branch)!.split(".").length;
+
 /** Whether two lists of `Promise.all` indexes name different branches of the same depth. */
 export function areSiblings(one: string | undefined, other: string | undefined): boolean {
-  const depthOf = (branch: string) => indexesOf(branch)!.split(".").length;
   return !mayBeOneBranch(one, other) && depthOf(one!) === depthOf(other!);
 }

@@ -146,7 +146,7 @@ export class EffectReplay {
     const active = this.#begin(name, options ?? {});
     const { call } = active;
     try {
-      const awaited = Promise.resolve().then(); // a function that returns this call's promise takes two microtasks to await it
+      const awaited = Promise.resolve().then(() => undefined); // a function that returns this call's promise takes two microtasks to await it
       const identified = (call.identified = this.#identify(active, awaited));
       await awaited;
       active.branch = currentBranch(); // only this function has the handler in its stack trace

@@ -181,7 +181,7 @@ test("an item keeps its record when its question is reworded and asked again", a
         await step("charge", item);
       }
     };
-    await Promise.all([bill()]);
+    await Promise.all([bill(), sleep(1)]);
     wording = "Bill";
     context.interrupt("Close?", z.boolean());
   });
