@@ -101,7 +101,7 @@ export {
 } from "./replay/calls.ts";
 export { mayBeOneBranch } from "./replay/branch.ts";
 export type { Lead as ReplayLead } from "./replay/leads.ts";
-export { allowUnhandled } from "./replay/abandoned-branches.ts";
+export { allowUnhandled, paced } from "./replay/abandoned-branches.ts";
 export { afterMicrotasks } from "./replay/microtasks.ts";
 export { isReservation, type EffectOrigin, type EffectRecord } from "./replay/records.ts";
 export { fingerprint, isSameInput } from "./wire/fingerprint.ts";

@@ -10,6 +10,17 @@ export function allowUnhandled(error: Error): void {
     process.on("unhandledRejection", ignoreStop);
 }
 
+const REFUSALS_AT_ONCE = 1_000;
+
+/**
+ * Throws the error with which an ended execution refuses its `count`th effect. Now and then it pauses first, each time for longer, because
+ * a branch that retries every error would block the event loop.
+ */
+export function paced(error: unknown, count: number): Promise<never> {
+  if (count % REFUSALS_AT_ONCE !== 0) throw error;
+  return new Promise((_, reject) => void setTimeout(() => reject(error), count / 10).unref());
+}
+
 /** Passes any other unhandled rejection back to Node.js. */
 function ignoreStop(reason: unknown): void {
   if (isStop(reason) || process.listenerCount("unhandledRejection") > 1) return;

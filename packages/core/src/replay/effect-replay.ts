@@ -1,5 +1,6 @@
 import { quote, type MeshError } from "../base/errors.ts";
 import { getOrInsert } from "../base/objects.ts";
+import { paced } from "./abandoned-branches.ts";
 import { hasStatedInput, type Active } from "./active-effect.ts";
 import { BranchCheck } from "./branch-check.ts";
 import { currentBranch, mayBeOneBranch } from "./branch.ts";
@@ -87,6 +88,7 @@ export class EffectReplay {
   #order!: DeliveryOrder;
   /** The error of the first call that was refused after the handler had thrown. */
   #refusal: Error | undefined;
+  #refusals = 0;
   #rank = 0;
   #isReplay = false;
   #pools!: Pools;
@@ -165,6 +167,9 @@ export class EffectReplay {
       const value = result ? result.value() : await this.#execute(active, run, carryOut);
       call.open = false;
       return value as T;
+    } catch (error) {
+      if (!this.stopLoops || this.runsAgain) throw error; // a node paces its own refusals
+      return paced(error, ++this.#refusals);
     } finally {
       active.endedMs = performance.now();
       this.#open.delete(active);

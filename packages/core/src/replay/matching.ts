@@ -4,6 +4,7 @@ import { hasStatedInput, type Active } from "./active-effect.ts";
 import { areSiblings, indexesOf } from "./branch.ts";
 import { continuesAfter, followsAnswer, isAnswer, placeOf, type Place } from "./calls.ts";
 import { CaughtFailures } from "./caught-failures.ts";
+import { afterTicks, BRANCH_WAIT_MS } from "./delivery-order.ts";
 import { isStrict } from "./pools.ts";
 import { PromptMatching, type Replay } from "./prompt-matching.ts";
 import { hasSameCause, nameKey, placeKey, take, type EffectOrigin, type Entry } from "./records.ts";
@@ -23,6 +24,8 @@ export class Matching {
   readonly #holds = new Map<string, Promise<unknown>>();
   /** For each position, the waits of calls for the owners of records that they match only in part. */
   readonly #doubts = new Map<string, Promise<unknown>>();
+  /** Resolves when the items that have other answers have had time to claim their records. */
+  #otherAnswers: Promise<void> | undefined;
   readonly #prompts: PromptMatching;
   readonly #failures: CaughtFailures;
   readonly #atPlace = new Map<string, Active[]>();
@@ -71,7 +74,10 @@ export class Matching {
     let entry = this.#recognise(active, place);
     const answer = entry?.origin?.answer;
     if (answer && call.answer && answer !== call.answer.id && this.#mayBeItem(active)) {
-      await this.#replay.order.untilTaken(entry!); // if no other item claims the record, the question has changed
+      // If no other item claims the record, the question has changed. That must not cost the replay its recorded order.
+      await (this.#otherAnswers ??= new Promise(
+        (resolve) => void afterTicks(BRANCH_WAIT_MS, resolve),
+      ));
       this.#replay.demandActive();
       entry = this.#recognise(active, place);
     }
@@ -132,7 +138,11 @@ export class Matching {
     const { name, call, batch } = active;
     if (pools.askingItems(active).identifies(active, entry)) return entry;
     active.cleared = pools.watch(active, entry)?.then(() => {
-      const hasLostIo = entry.origin?.resumed && batch && batch.size > 1 && !batch.last.call.answer;
+      const hasLostIo =
+        entry.origin?.resumed &&
+        batch &&
+        batch.size > 1 &&
+        !isAnswer(placeOf(batch.last.call).after);
       return (hasLostIo || pools.isContested(active)) && this.#replay.stop(unknownOwner(name));
     });
     if (active.cleared) this.#holds.set(nameKey(name, placeOf(call)), active.cleared);
@@ -230,7 +240,8 @@ export class Matching {
     if (old !== undefined && !old.taken) return old;
     const inTurn = records.ofUse(name, place, use);
     const answered = this.#mayBeItem(active) ? records.ofAnswer(name, place) : undefined;
-    if (answered && !answered.taken) return answered;
+    const isByCount = inTurn && !inTurn.origin!.parallel && !inTurn.origin!.answer;
+    if (answered && !answered.taken && !isByCount) return answered;
     if (inTurn !== undefined && !inTurn.origin!.parallel) return inTurn;
     return records.atPlace(name, place, call.loose, nth);
   }

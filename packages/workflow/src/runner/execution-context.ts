@@ -1,5 +1,6 @@
 import {
   afterMicrotasks,
+  paced,
   toMeshError,
   toMs,
   type Duration,
@@ -65,6 +66,7 @@ export class ExecutionContext implements NodeContext {
   /** If set, new effects throw this error, while running effects continue. */
   #retired: MeshError | undefined;
   #left = false;
+  #refusals = 0;
   /** The number of effects that have started and are not recorded yet. */
   #begun = 0;
   /** The number of effects that are about to start, or have started and are not recorded yet. */
@@ -217,7 +219,8 @@ export class ExecutionContext implements NodeContext {
     options?: EffectOptions,
   ): Promise<Value> {
     if (this.#aborted !== undefined) throw this.#aborted;
-    if (this.#left) throw new Suspension(`the attempt of node ${this.node} has ended`);
+    if (this.#left)
+      return paced(new Suspension(`the attempt of node ${this.node} has ended`), ++this.#refusals);
     const earlier = this.#suspension;
     if (earlier) this.#replay.calls.parallel = true;
     // V8's async stack trace ends at a promise with two handlers, so the attempt tracks a promise of its own.
@@ -227,6 +230,9 @@ export class ExecutionContext implements NodeContext {
     const carryOut = (one: NewEffect) => this.#track(this.#carryOut(one, earlier));
     try {
       return await this.#replay.effect(name, run, carryOut, options);
+    } catch (error) {
+      if (!(error instanceof Suspension)) throw error;
+      return paced(error, ++this.#refusals); // not awaited, so that the attempt can end during the pause
     } finally {
       ended.resolve();
     }

@@ -207,3 +207,38 @@ test("a loop cleans up after itself when another loop has failed the node for go
   await expect(running).rejects.toThrow("full");
   expect(unlocked).toEqual(["a", "b"]);
 });
+
+test("a sequential loop keeps its records when an earlier item now asks the same question", async () => {
+  let isOverBudget = false;
+  const repeated = await repeatedSteps(async (step, _, context) => {
+    for (const item of ["a", "b"]) {
+      await sleep(1);
+      if (item === "b" || isOverBudget) context.interrupt("Go on?", z.boolean());
+      await step("charge", item);
+    }
+    isOverBudget = true;
+    context.interrupt("Close?", z.boolean());
+  });
+  expect(repeated).toEqual([]);
+});
+
+test("a loop that retries every error does not block the process while its node waits", async () => {
+  let tries = 0;
+  let hasResumed = false;
+  await repeatedSteps((step, isReplay, context) => {
+    hasResumed = isReplay;
+    const insist = async (item: string) => {
+      await step("copy", item);
+      while (++tries < 10_000) {
+        try {
+          return await step("copy", `${item} again`);
+        } catch {
+          if (hasResumed) return;
+        }
+      }
+    };
+    const ask = async () => context.interrupt("Close?", z.boolean());
+    return Promise.all([insist("a"), insist("b"), ask()]);
+  });
+  expect(tries).toBeLessThan(10_000);
+});
