@@ -86,18 +86,29 @@ export class BranchCheck {
 
   /** Holds misplaced records back while their owners may arrive. If none does, a deploy has only changed the branches' indexes. */
   async #demandDeploy(): Promise<void> {
-    const { records, open } = this.#replay;
+    const { calls, records, open } = this.#replay;
     await new Promise<void>(afterMicrotasks);
-    if (this.#replay.calls.moved || !this.#hasMovedAsWhole())
+    if (calls.moved || !this.#hasMovedAsWhole())
       await new Promise<void>((resolve) => void afterTicks(BRANCH_WAIT_MS, resolve));
     for (const one of open) {
       const isMatched = records.get(one.call.id ?? "")?.taken === "recognised";
-      if (!isMatched && !one.input && !one.call.answer) this.#demandOwnRecords(one);
+      if (!isMatched && !one.input && (!one.call.answer || this.#hasStayed(one)))
+        this.#demandOwnRecords(one);
     }
     for (const { name, call, branch } of this.#misplaced.values()) {
       const [first] = records.awaitedBy(name, placeOf(call), branch!);
-      if (first?.origin!.loose && (!first.taken || this.#misplaced.has(first))) this.#stop(name);
+      const isMissed = first?.taken
+        ? first.origin!.loose && this.#misplaced.has(first)
+        : first && (first.origin!.loose || (calls.moved && call.answer));
+      if (isMissed) this.#stop(name);
     }
+  }
+
+  /** Whether the oldest result of the call's name is that of a later branch which has kept its index. A deploy would have moved it too. */
+  #hasStayed({ name, call, branch = "" }: Active): boolean {
+    const oldest = this.#replay.records.named(name, placeOf(call)).find(({ result }) => result);
+    if (!oldest?.taken || this.#misplaced.has(oldest)) return false;
+    return outermostIndex(oldest.origin!.awaitedBy) > outermostIndex(branch);
   }
 
   /** Whether several branches with names of their own, or all calls of a batch, have other indexes. A cache rarely does that. */
@@ -155,4 +166,8 @@ function shareRoot(one: string | undefined, other: string | undefined): boolean 
 /** Whether `inner` may be the branch `outer`, or a branch of a `Promise.all` inside it. */
 function isWithin(inner: string, outer: string): boolean {
   return mayBeOneBranch(inner, outer) || indexesOf(inner)!.endsWith(`.${indexesOf(outer)}`);
+}
+
+function outermostIndex(branch: string | undefined): number {
+  return Number(indexesOf(branch)?.split(".").at(-1));
 }
