@@ -2,6 +2,7 @@ import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { sized } from "../support/size.ts";
 import { programs, runProgram, type Program } from "./replay/shapes.ts";
 
+const SEEDS = sized(1, 3);
 const SLOW = { timeout: 600_000 };
 
 beforeEach(() => {
@@ -17,7 +18,7 @@ afterEach(() => {
 /** Runs the chosen programs on the manual clock. Returns those that used a wrong record, and those that stopped with advice. */
 async function tryPrograms(mark: Program["mark"], isChosen: (program: Program) => boolean) {
   const [wrong, stopped]: [string[], string[]] = [[], []];
-  const chosen = Array.from({ length: sized(1, 3) }, (_, seed) => programs(mark, seed))
+  const chosen = Array.from({ length: SEEDS }, (_, seed) => programs(mark, seed))
     .flat()
     .filter(isChosen);
   expect(chosen).not.toEqual([]);
@@ -69,6 +70,17 @@ test("items that share a name stop before they use a wrong record", SLOW, async 
 test("a strict replay also stops the programs that look like correct ones", SLOW, async () => {
   vi.stubEnv("PLEXUS_STRICT_REPLAY", "1");
   expect((await tryPrograms("nothing", needsStrictReplay)).wrong).toEqual([]);
+});
+
+test("where inputs are demanded, no program that shares a name completes", SLOW, async () => {
+  vi.stubEnv("PLEXUS_STRICT_REPLAY", "inputs");
+  const { stopped } = await tryPrograms("nothing", () => true);
+  expect(stopped).toHaveLength(SEEDS * programs("nothing", 0).length);
+  for (const mark of ["input", "name"] as const)
+    expect(await tryPrograms(mark, ({ shape }) => shape === "workers")).toEqual({
+      wrong: [],
+      stopped: [],
+    });
 });
 
 test.for([

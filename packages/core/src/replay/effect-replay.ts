@@ -10,7 +10,7 @@ import { checkEffectOptions, type EffectOptions } from "./effect-input.ts";
 import { EffectNames } from "./effect-names.ts";
 import { batchOrigin } from "./item-starts.ts";
 import type { Lead } from "./leads.ts";
-import { Matching, adviceFor } from "./matching.ts";
+import { Matching, adviceFor, lacksInput } from "./matching.ts";
 import { afterMicrotasks } from "./microtasks.ts";
 import { Pools } from "./pools.ts";
 import { Progress } from "./progress.ts";
@@ -22,6 +22,7 @@ import {
   type EffectRecord,
   type Entry,
 } from "./records.ts";
+import { demandsInputs } from "./strictness.ts";
 
 /** An effect without a recorded result, as passed to the task's or run's store that executes it. */
 export interface NewEffect {
@@ -240,6 +241,7 @@ export class EffectReplay {
     const uses = getOrInsert(this.#uses, parent, () => new Map<string, number>());
     const use = uses.get(name) ?? 0;
     uses.set(name, use + 1);
+    if (use > 0 && !digest && !options.unique && demandsInputs()) this.broken ??= lacksInput(name);
     const scope = `${parent?.id}/${name}@`;
     const active = {
       call,

@@ -5,9 +5,9 @@ import { areSiblings, indexesOf } from "./branch.ts";
 import { continuesAfter, followsAnswer, isAnswer, placeOf, type Place } from "./calls.ts";
 import { CaughtFailures } from "./caught-failures.ts";
 import { afterTicks, BRANCH_WAIT_MS } from "./delivery-order.ts";
-import { isStrict } from "./pools.ts";
 import { PromptMatching, type Replay } from "./prompt-matching.ts";
 import { hasSameCause, nameKey, placeKey, take, type EffectOrigin, type Entry } from "./records.ts";
+import { isStrict } from "./strictness.ts";
 import { hasOtherWinner, otherWinner } from "./winners.ts";
 
 /** The advice for branches that share an effect's name. */
@@ -72,6 +72,7 @@ export class Matching {
     this.#replay.demandOrder(active);
     if (call.loose && records.isAmbiguous(name, place)) this.#stop(name);
     let entry = this.#recognise(active, place);
+    if (entry?.origin?.loose && records.isAmbiguous(name, entry.origin)) this.#stop(name); // its stack trace may have been cut short
     const answer = entry?.origin?.answer;
     if (answer && call.answer && answer !== call.answer.id && this.#mayBeItem(active)) {
       // If no other item claims the record, the question has changed. That must not cost the replay its recorded order.
@@ -269,6 +270,11 @@ export class Matching {
 
 export function unknownOwner(name: string): MeshError {
   const text = `Parallel branches use the effect name ${quote(name)}, and it is unknown which of them a recorded result belongs to. ${adviceFor(name)}`;
+  return new MeshError("INVALID_CONTRACT", text, { retryable: false });
+}
+
+export function lacksInput(name: string): MeshError {
+  const text = `The effect name ${quote(name)} is repeated without an input, which PLEXUS_STRICT_REPLAY=inputs forbids. ${adviceFor(name)}`;
   return new MeshError("INVALID_CONTRACT", text, { retryable: false });
 }
 

@@ -1,5 +1,4 @@
 import { getOrInsert } from "../base/objects.ts";
-import { MeshError, quote } from "../base/errors.ts";
 import { hasStatedInput, type Active } from "./active-effect.ts";
 import { AskingItems } from "./asking-items.ts";
 import { areSiblings, indexesOf, isWhole, mayBeOneBranch } from "./branch.ts";
@@ -9,6 +8,7 @@ import { ItemStarts } from "./item-starts.ts";
 import { afterMicrotasks } from "./microtasks.ts";
 import { nameKey, type Entry, type Records } from "./records.ts";
 import { Rounds } from "./rounds.ts";
+import { isStrict } from "./strictness.ts";
 
 /** The calls of one effect name within one parent effect. */
 interface Uses {
@@ -53,13 +53,6 @@ interface Siblings {
 const MAX_VAIN_HOLDS = 2;
 /** The recorded distance of two sequential calls may include hours of other effects, which take no time in a replay. */
 const MAX_HOLD_MS = { sequential: 10_000, inLibrary: 60_000 };
-
-/** Whether a replay also stops where parallel loops may be either independent or the workers of a pool. */
-export function isStrict(): boolean {
-  const setting = process.env["PLEXUS_STRICT_REPLAY"] || "0";
-  if (setting === "0" || setting === "1") return setting === "1";
-  throw new MeshError("INVALID_CONTRACT", `PLEXUS_STRICT_REPLAY is 0 or 1, not ${quote(setting)}.`);
-}
 
 /** Detects calls whose place does not identify their item, because a pool gives each item to the worker that is free first. */
 export class Pools {

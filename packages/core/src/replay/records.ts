@@ -152,6 +152,7 @@ export class Records {
       if (origin.parallel) this.hasParallel = true;
       if (origin.parallel) this.#byPlace.set(placed + nth, entry);
       if (origin.parallel) add(this.#followers, followerKey(name, origin), entry);
+      if (origin.ambiguous && (origin.branch || !origin.postponed)) this.#ambiguous.add(placed);
       if (origin.postponed) continue;
       const { lead } = entry;
       if (lead?.caught && origin.branch !== undefined) this.hasCaught = true;
@@ -160,7 +161,6 @@ export class Records {
       if (origin.awaitedBy) add(this.#byAwaiter, named + indexesOf(origin.awaitedBy), entry);
       add(this.#byUse, named + use, entry);
       this.#uses.set(named, (this.#uses.get(named) ?? 0) + 1);
-      if (origin.ambiguous) this.#ambiguous.add(placed);
       if (rank === undefined) continue;
       add(this.#untaken, origin.within, entry);
       this.nextRank = Math.max(this.nextRank, rank + 1);
