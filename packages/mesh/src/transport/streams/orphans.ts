@@ -18,7 +18,9 @@ export function orphanedBytes(mesh: string, options: Omit<LinkOptions, "name">):
     { ...options, name: "plexus-orphans" },
     failure,
     async (_, manager) => {
-      if ((await unexplained(manager)) === 0) return 0;
+      // A cluster without streams may be so new that its servers have not reported their usage yet.
+      const isEmpty = (await manager.getAccountInfo()).streams === 0;
+      if (!isEmpty && (await unexplained(manager)) === 0) return 0;
       await sleep(LOOK_AGAIN_MS);
       return unexplained(manager);
     },
