@@ -84,7 +84,12 @@ export class RequestedCancels {
       for (const { role, requests } of await readPendingCancels(runtime, store))
         for (const [digest, at] of requests) this.#note(role, digest, at);
     } catch (error) {
-      if (isMeshError(error, "UNAUTHORIZED")) return; // an operator who manages the broker's users may have left out the leases
+      // An operator who manages the broker's users may have left out the leases.
+      if (isMeshError(error, "UNAUTHORIZED"))
+        return runtime.log.warn(
+          { err: error, agent: this.#worker.agent },
+          "this host may not read the bucket leases, so it begins tasks that were stopped in its absence",
+        );
       this.#caughtUp = undefined;
       throw error; // the task returns to its queue
     }

@@ -67,14 +67,14 @@ export class PendingCancels {
   }
 
   async #write(): Promise<void> {
-    const [{ trust, link }, key] = [this.#runtime, ownKey(this.#runtime)];
+    const [{ trust, link, log }, key] = [this.#runtime, ownKey(this.#runtime)];
     if (!trust || key === undefined) return this.#unstored.clear();
     const found = await this.#store.look(key);
     const [earlier, added, now] = [verified(this.#runtime, found), [...this.#unstored], Date.now()];
-    const requests = (earlier?.role === trust.principal.role ? earlier.requests : [])
+    const all = (earlier?.role === trust.principal.role ? earlier.requests : [])
       .filter(([digest, at]) => now - at < KEEP_MS && !this.#unstored.has(digest))
-      .concat(added.map((digest) => [digest, now]))
-      .slice(-Math.min(MAX_CANCELS, Math.floor(link.maxPayload / REQUEST_BYTES)));
+      .concat(added.map((digest) => [digest, now]));
+    const requests = all.slice(-Math.min(MAX_CANCELS, Math.floor(link.maxPayload / REQUEST_BYTES)));
     const bytes = Buffer.from(encodePayload(requests));
     const value = Buffer.from(encodePayload([bytes, trust.sign(key, bytes)]));
     try {
@@ -83,6 +83,11 @@ export class PendingCancels {
       if (isMeshError(error, "CONFLICT")) return; // another process of this role was faster, and the caller tries again
       throw error;
     }
+    if (all.length > requests.length)
+      log.warn(
+        { key, dropped: all.length - requests.length },
+        "this role drops its oldest requests to cancel tasks, because its list is full",
+      );
     this.#stored = new Map(requests);
     for (const digest of added) this.#unstored.delete(digest);
   }
@@ -118,7 +123,10 @@ function verified(
     const { role } = new Verifier(trust!.directory).verify(found.key, bytes, proof, found.storedAt);
     return { role, requests: REQUESTS.parse(decodePayload(bytes)) };
   } catch (err) {
-    log.debug({ err, key: found.key }, "stored requests to cancel tasks are not taken");
+    log.warn(
+      { err, key: found.key },
+      "stored requests to cancel tasks cannot be verified, so stopped tasks may begin",
+    );
     return undefined;
   }
 }
