@@ -1,15 +1,18 @@
 import { assistant, conversation, serve, type Assistant } from "@plexus/assistant";
 import { agent, conversationThread, role, sleep } from "@plexus/core";
 import { tool } from "@plexus/llm";
-import { PartnerRights, type Mesh } from "@plexus/mesh";
-import { scriptedModel, startProxy, type ScriptedRequest } from "@plexus/testing";
-import { expect, it, onTestFinished } from "vitest";
+import { PartnerRights, connect, type Mesh } from "@plexus/mesh";
+import { scriptedModel, startBroker, startProxy, type ScriptedRequest } from "@plexus/testing";
+import { expect, it, onTestFinished, vi } from "vitest";
 import { z } from "zod";
 import { Source } from "../../packages/assistant/src/client/source.ts";
 import { readState } from "../../packages/assistant/src/log/state.ts";
 import { labelOf } from "../../packages/assistant/src/team/labels.ts";
-import { silent } from "../support/mesh.ts";
+import { sessionOf } from "../../packages/mesh/src/session-of.ts";
+import { plexus } from "../support/cli.ts";
+import { silent, upTo } from "../support/mesh.ts";
 import { startSecured } from "../support/secured.ts";
+import { TrustedMesh } from "../support/trusted.ts";
 
 const PATIENT = { timeout: 30_000 };
 const BRIEF = { drainTimeout: "100ms" } as const;
@@ -49,8 +52,9 @@ function chain(names: string[], background = false): Assistant[] {
 /** Serves each assistant under its own role. The depot has one slot, which is taken until `release`. */
 async function start(team: Assistant[]) {
   const roles = team.map((one) => role(one.name, { hosts: [one], models: true }));
+  const warnings: unknown[] = [];
   const secured = await startSecured([...roles, role("depot", { hosts: [Depot] })], {
-    log: silent,
+    log: { ...silent, warn: (_, text) => void warnings.push(text) },
   });
   onTestFinished(async () => secured[Symbol.asyncDispose]());
   const { admin } = secured;
@@ -70,8 +74,13 @@ async function start(team: Assistant[]) {
   for (const { name } of [Depot, ...team]) await open(name);
   const first = await admin.submit(Depot, "ship", { to: "" });
   const { store, thread } = new Source(admin, team[0]!.name, conversationThread({ id: "c" }));
+  const leases = sessionOf(admin).leases.store;
   return {
     admin,
+    secured,
+    warnings,
+    leases,
+    lists: async () => (await leases.keys("shards")).filter((key) => key.includes(".cancels-")),
     url: secured.url,
     meshes,
     shipped,
@@ -250,6 +259,123 @@ it("stores a stop at once if the colleague is known to have no host", async () =
   await expect.poll(states, PATIENT).toEqual(["canceled"]);
   expect(shipped).toEqual([]);
   await network.heal();
+}, 120_000);
+
+it.each([
+  ["mid", false],
+  ["mid low", false],
+  ["mid", true],
+])(
+  "stores a stop at once if the silent hosts of %s are still listed (jobs: %s)",
+  async (names, background) => {
+    const below = names.split(" ");
+    const team = chain(["lead", ...below], background);
+    const { url, chat, states, open, close, release, shipped, lists } = await start(team);
+    await using toLead = await startProxy({ target: url });
+    await using toOthers = await startProxy({ target: url });
+    await close("lead", ...below);
+    for (const name of below) await open(name, toOthers.url);
+    await open("lead", toLead.url);
+    await chat().send("Lyon").accepted;
+    await expect.poll(states, PATIENT).toHaveLength(1);
+    await close("depot");
+    toOthers.hold();
+    await chat().stop();
+    await expect.poll(lists, { timeout: 1_900 }).toHaveLength(1); // a colleague gets 2 s to answer
+    await toLead.cut();
+    release();
+    await open("depot");
+    await expect.poll(states, PATIENT).toEqual(["canceled"]);
+    expect(shipped).toEqual([]);
+    await Promise.all([toLead.heal(), toOthers.heal()]);
+  },
+  120_000,
+);
+
+it.each([false, true])(
+  "a stop with all hosts present attempts nothing beyond a role (jobs: %s)",
+  async (background) => {
+    const { chat, states, meshes, warnings } = await start(
+      chain(["lead", "mid", "low"], background),
+    );
+    const turn = chat().send("Lyon");
+    await expect.poll(states, PATIENT).toHaveLength(1);
+    const denied = vi.fn<() => void>();
+    for (const mesh of meshes.values())
+      sessionOf(mesh).requireOpen().link.refusals.onDenied = denied;
+
+    await chat().stop();
+    await turn.result;
+
+    await expect.poll(states, PATIENT).toEqual(["canceled"]);
+    expect([denied.mock.calls, warnings]).toEqual([[], []]);
+  },
+);
+
+it("warns of a list of requests that is full, or cannot be read", async () => {
+  const { chat, open, close, release, meshes, leases, lists, warnings } = await start(
+    chain(["lead", "mid"]),
+  );
+  await close("depot");
+  const rights = new PartnerRights(meshes.get("lead")!);
+  await Promise.allSettled(upTo(10_001).map((n) => rights.cancelTask("depot", `task-${n}`)));
+  expect(warnings).toContainEqual(expect.stringContaining("drops its oldest requests"));
+
+  const { key, revision } = (await leases.look((await lists())[0]!))!;
+  await leases.write(key, Buffer.from("damaged"), revision, 10_000);
+  release();
+  await open("depot");
+  await chat().send("Lyon").result;
+  expect(warnings).toContainEqual(expect.stringContaining("cannot be verified"));
+}, 120_000);
+
+it("warns if the broker does not let a host read the stored requests", async () => {
+  const permissions = { publish: { deny: [] as string[] } };
+  const config = { authorization: { users: [{ user: "depot", password: "x", permissions }] } };
+  await using broker = await startBroker();
+  await using trusted = new TrustedMesh(broker.url.replace("//", "//depot:x@"));
+  permissions.publish.deny.push(`$JS.API.STREAM.INFO.KV_${trusted.name}-leases`);
+  await broker.restart({ config });
+  const warn = vi.fn<typeof silent.warn>();
+  const identity = trusted.authority.issue("depot", "all");
+  const mesh = await trusted.connect({ identity, log: { ...silent, warn } });
+  await mesh.host(Depot, { ship: ({ to }) => to });
+
+  const task = await mesh.submit(
+    Depot,
+    "ship",
+    { to: "Lyon" },
+    { key: "one", onBehalfOf: ["assistant-lead"] },
+  );
+
+  expect(await task.result()).toBe("Lyon");
+  expect(warn).toHaveBeenCalledWith(expect.anything(), expect.stringContaining("may not read"));
+});
+
+it("does not begin a stopped task after a restore on another broker", async () => {
+  const { secured, url, chat, states, close, lists } = await start(chain(["lead", "mid"]));
+  await Promise.all([chat().send("Lyon").accepted, chat("d").send("Oslo").accepted]);
+  await expect.poll(states, PATIENT).toHaveLength(2);
+  await close("mid", "depot");
+  await chat().stop();
+  await expect.poll(lists, PATIENT).toHaveLength(1);
+  const [dir, creds] = [secured.authority.folder.path, secured.authority.fileOf("admin")];
+  await using target = await startBroker({ config: secured.configOf(1) });
+  for (const command of [
+    ["backup", `${dir}-backup`, "--server", url, "--creds", creds],
+    ["auth", "push", "--dir", dir, "--server", target.url, "--account-only"],
+    ["restore", `${dir}-backup`, "--server", target.url, "--creds", creds],
+  ])
+    expect(await plexus(command)).toMatchObject({ code: 0 });
+
+  await using mesh = await connect({ servers: target.url, creds, http: false, log: silent });
+  const shipped: string[] = [];
+  await mesh.host(Depot, { ship: ({ to }) => (shipped.push(to), to) });
+
+  await expect
+    .poll(async () => (await mesh.tasks.list()).map(({ state }) => state).toSorted(), PATIENT)
+    .toEqual(["canceled", "completed", "completed"]);
+  expect(shipped).not.toContain("Lyon");
 }, 120_000);
 
 it("does not begin a task that was stopped while its host was disconnected", async () => {

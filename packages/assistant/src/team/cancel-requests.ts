@@ -16,25 +16,27 @@ const REQUEST = z.object({
   input: z.unknown(),
 });
 
-/** Waits for `ending`. If the role may not do that, it asks the hosts of `agent` to end the conversation's work, or the task of this id. */
+/** Calls `end`. If the role may not do that, it asks the hosts of `agent` to end the conversation's work, or the task of this id. */
 export async function orRequest(
-  ending: Promise<unknown>,
+  end: () => Promise<void>,
   mesh: Mesh,
   agent: string,
   work: (z.input<typeof REQUEST> & { input: Scope | null }) | string,
 ): Promise<void> {
+  const rights = new PartnerRights(mesh);
   try {
-    await ending;
+    // Every stop gets here, and an attempt that is bound to be refused would show up in the audit trail.
+    const isDeletion = typeof work !== "string" && work.command === "delete";
+    if (isDeletion || rights.maySend(agent)) return await end();
   } catch (error) {
     if (!lacksRight(error)) throw error;
-    const rights = new PartnerRights(mesh);
-    if (typeof work === "string") return rights.cancelTask(agent, work);
-    await rights.requestCancel(agent, work).catch(async (failure: unknown) => {
-      // That assistant has no host either, but the work below it may have one.
-      await rights.cancelLabeled(labelOf(agent, work.thread, work.input ?? {}));
-      throw failure;
-    });
   }
+  if (typeof work === "string") return rights.cancelTask(agent, work);
+  const asking = rights.requestCancel(agent, work);
+  // That assistant may have no host either, so store the request for the work below it without waiting for its answer.
+  const below = rights.cancelLabeled(labelOf(agent, work.thread, work.input ?? {}));
+  await Promise.allSettled([asking, below]);
+  return asking;
 }
 
 /** Lets the hosts of each assistant that a conversation works for stop or delete it. The handlers reject unless this process owns it. */

@@ -75,7 +75,8 @@ async function withWorkBelow(
   };
   const isAbsent = () => child.mesh.agents.list(ASSISTANT_PREFIX + child.assistant).length === 0;
   let isDone = false;
-  // Do not wait for a colleague without a host: its queued tasks could begin if this process died meanwhile.
+  // A dead host stays listed for a while. The user's stop has returned, so no queued task may begin if this process dies during the wait.
+  if (how === "stop" && !isAbsent()) void tryBelow();
   for (let isLast = false, waitMs = isAbsent() ? 0 : ANSWER_MS; !isLast; waitMs = ANSWER_MS) {
     isLast = await settledWithin(ending, waitMs);
     if (isLast && (await succeeds)) return;
@@ -117,20 +118,20 @@ function endWorkBelow(
       if (!(await below.store.summary(below.thread))) return;
       await (how === "stop" ? stopAsked(below, turn!.id) : deleteColleague(below, own));
     };
-    return orRequest(end(), mesh, ASSISTANT_PREFIX + name, {
+    return orRequest(end, mesh, ASSISTANT_PREFIX + name, {
       thread: below.thread,
       command: how,
       input,
     });
   };
   const endWork = (work: Omit<RemoteWork, "key">): Promise<void> => {
-    const ending = endRemoteWork(mesh, thread, work, how);
+    const end = () => endRemoteWork(mesh, thread, work, how);
     const { task, taskAgent, assistant, conversation } = work;
-    if (task && taskAgent) return orRequest(ending, mesh, taskAgent, task);
-    if (!assistant || !conversation) return ending;
+    if (task && taskAgent) return orRequest(end, mesh, taskAgent, task);
+    if (!assistant || !conversation) return end();
     const below = sourceOfJob(mesh, thread, { assistant, conversation });
     const command = how === "stop" ? "closeJob" : how;
-    return orRequest(ending, mesh, ASSISTANT_PREFIX + assistant, {
+    return orRequest(end, mesh, ASSISTANT_PREFIX + assistant, {
       thread: below.thread,
       command,
       input: null,

@@ -52,6 +52,13 @@ export class PartnerRights {
     return trust ? ruleOf(trust.directory, `agent:${name}`).protection : "none";
   }
 
+  /** False if the key directory does not let this process's role send to `partner`. */
+  maySend(partner: string): boolean {
+    const [{ trust }, { role }] = [sessionOf(this.#mesh), this];
+    if (!trust || role === undefined) return true;
+    return allowedUntil(trust.directory, role, `agent:${partner}`, "write") === Infinity;
+  }
+
   /** The roles that host `host`, and whether each may send to `partner`, according to the key directory. */
   hostRoles(host: string, partner: string): { role: string; maySend: boolean }[] {
     const directory = sessionOf(this.#mesh).trust?.directory;
