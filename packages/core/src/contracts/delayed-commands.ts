@@ -10,6 +10,8 @@ export interface DelayedCommand {
   readonly ticket: string;
   /** The result of `ThreadKeeper.namesOf`. */
   readonly names: readonly string[];
+  /** If the client sends no tickets, the ids of the commands or requests with which it may continue this call. */
+  readonly continuedBy?: readonly string[];
   /** Set once the command with the id `by` has refused this one. */
   readonly refusal?: { readonly by: string; readonly text: string };
 }

@@ -23,7 +23,8 @@ const NOTHING = new Uint8Array(0);
 /**
  * Sends a control message about the request `id`, at most once. The request's deadline makes up for a lost cancel, and the stream's
  * deadline for a lost credit.
- * @param seq for "credit", the amount; for "cancel", 1 if the instance took too long; for "look", the work's serial number
+ * @param seq for "credit", the amount; for "cancel", 1 if the instance took too long, or the ticket of a command that is not resent;
+ * for "look", the work's serial number
  */
 export function sendControl(
   runtime: Runtime,

@@ -291,6 +291,7 @@ export class GraphOwner implements ThreadKeeper {
       const run = reached?.run ?? pending.run;
       return { status: "running", run, interrupts: [], ...(receiving && { receiving }) };
     } catch (error) {
+      if (signal.aborted && pending.run === "") call.keepDelayed?.(); // the call stays queued without its caller
       if (!isFailure(error)) throw error;
       this.#report(call.thread, error);
       const { run } = error.details as { readonly run: string };

@@ -71,6 +71,8 @@ export abstract class HostedPartition implements LogOwner {
   refusalOf?(request: Envelope): MeshError | undefined;
   /** Called for each request and each of its repetitions, also if another process answers it. */
   heard?(request: Envelope): void;
+  /** Called with the control message of a caller that has given up. */
+  abandoned?(cancel: Envelope): void;
   /** False if another process should answer this key's commands, or if this process is a former owner with no work left for the key. */
   abstract serves(key: string): boolean;
   /** Called when this process loses the partition. Long-running work is still finished here, and everything else stops. */

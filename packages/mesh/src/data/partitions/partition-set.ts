@@ -73,10 +73,11 @@ export class PartitionSet {
         return request(envelope, reply);
       }),
       // Pace this subscription like the requests, or a cancel could overtake its own request.
-      subscribe(subjects.control(partitionTarget(this.#entity, number)), ({ name, id }) => {
-        if (name !== "cancel") return;
-        transfers.cancel(id);
-        partition.cancel(id);
+      subscribe(subjects.control(partitionTarget(this.#entity, number)), (envelope) => {
+        if (envelope.name !== "cancel") return;
+        partition.abandoned?.(envelope);
+        transfers.cancel(envelope.id);
+        partition.cancel(envelope.id);
       }),
     ];
   }

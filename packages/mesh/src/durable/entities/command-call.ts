@@ -362,7 +362,7 @@ export class EntityCall implements Pending {
 
   #cancel(reason: unknown): void {
     if (this.#phase === "over") return;
-    sendControl(this.#route.runtime, this.#partition, "cancel", this.id);
+    sendControl(this.#route.runtime, this.#partition, "cancel", this.id, this.#options.ticket);
     const text = reason instanceof Error ? reason.message : "the caller gave up";
     this.#fail(
       new MeshError("CANCELED", `${this.#what} was canceled: ${text}.`, { cause: reason }),

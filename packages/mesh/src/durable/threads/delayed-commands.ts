@@ -4,6 +4,7 @@ import {
   MeshError,
   decodePayload,
   encodePayload,
+  isAssistantContract,
   readAnnouncement,
   type DelayedCommand,
   type DelayedCommands,
@@ -11,6 +12,7 @@ import {
   type ThreadKeeper,
 } from "@plexus/core";
 import { singleFlight } from "../../base/single-flight.ts";
+import type { HostedPartition } from "../../data/partitions/hosted-partition.ts";
 import {
   lastComplete,
   readParts,
@@ -18,6 +20,7 @@ import {
   writeParts,
 } from "../../data/partitions/parted-record.ts";
 import type { PartitionLog } from "../../data/partitions/partition-log.ts";
+import { nextMessage } from "../../transport/jetstream/subject-source.ts";
 import { DELAYED, partsOf } from "./record.ts";
 
 const MAX_DELAYED = 10_000;
@@ -30,8 +33,6 @@ const RESEND_MS = 60_000;
 
 interface Entry extends DelayedCommand {
   seenAt: number;
-  /** If the client sends no tickets, the ids of the commands or requests with which it may continue this call. */
-  readonly continuedBy?: readonly string[];
 }
 type Change = readonly [key: string, entry: Entry | null];
 type Call = Parameters<DelayedCommands["assertWanted"]>[0];
@@ -48,6 +49,7 @@ export function callOf({ recipient = "", seq, id }: Envelope): Required<Call> {
  * the next owner knows them before their senders have resent them.
  */
 export class StoredDelayedCommands implements DelayedCommands {
+  readonly #partition: HostedPartition;
   readonly #log: PartitionLog;
   readonly #keeper: ThreadKeeper;
   readonly #all = new BoundedMap<string, Entry>(MAX_DELAYED);
@@ -63,10 +65,14 @@ export class StoredDelayedCommands implements DelayedCommands {
   #outdated = 0;
   /** The number of changes written after the last whole list. */
   #deltas = Infinity;
+  /** Whether the journal may hold ids that the list no longer has. */
+  #hasStaleIds = false;
+  #dropped = 0;
   #ticks = 0;
 
-  constructor(log: PartitionLog, keeper: ThreadKeeper) {
-    this.#log = log;
+  constructor(partition: HostedPartition, keeper: ThreadKeeper) {
+    this.#partition = partition;
+    this.#log = partition.journal;
     this.#keeper = keeper;
   }
 
@@ -79,6 +85,7 @@ export class StoredDelayedCommands implements DelayedCommands {
     for await (const bytes of readVersions(source, outdated, this.#written))
       for (const [key, one] of decodePayload(bytes) as Change[])
         this.#set(key, one && !one.refusal ? { ...one, seenAt: Date.now() } : one);
+    if (last) this.#hasStaleIds = (await nextMessage(source, 1))?.sequence !== last.sequence;
   }
 
   /** Like {@link callOf}, but finds the call that a client without tickets, such as 0.4.0, continues with a new request. */
@@ -106,7 +113,8 @@ export class StoredDelayedCommands implements DelayedCommands {
     const call = id === undefined ? callOf(request) : this.identify(request, id);
     const names = this.#keeper.namesOf?.(request.name, id, input);
     const known = this.#all.get(keyOf(call));
-    if (names === undefined || (known && known.names.length >= names.length)) return;
+    if (names === undefined || known?.refusal || (known && known.names.length >= names.length))
+      return;
     const ticketless = !request.seq && id !== undefined && { continuedBy: [id, names[0] ?? id] };
     this.#change(keyOf(call), { ...known, ...call, ...ticketless, names, seenAt: Date.now() });
     if (!lazily) this.#storeBeside();
@@ -120,6 +128,12 @@ export class StoredDelayedCommands implements DelayedCommands {
       if (one && !one.refusal) this.#change(key, null);
       else if (one?.continuedBy) this.#change(key, { ...one, continuedBy: [request.id] }); // frees the command's id
     }
+  }
+
+  /** Forgets a command that its sender will not resend under this ticket. */
+  abandon(ticket: string): void {
+    for (const [key, one] of this.#all)
+      if (one.ticket === ticket && !one.refusal && !one.continuedBy) this.#change(key, null);
   }
 
   of(thread: string): DelayedCommand[] {
@@ -159,8 +173,31 @@ export class StoredDelayedCommands implements DelayedCommands {
   }
 
   #sweep(): void {
-    for (const [key, { seenAt, refusal }] of this.#all)
-      if (Date.now() - seenAt > KEEP_MS[refusal ? "refused" : "waiting"]) this.#change(key, null);
+    for (const [key, { names, continuedBy, ...one }] of this.#all) {
+      const silentMs = Date.now() - one.seenAt;
+      if (silentMs > KEEP_MS[one.refusal ? "refused" : "waiting"]) this.#change(key, null);
+      else if (one.refusal && silentMs > RESEND_MS && (continuedBy ?? names).length > 0)
+        this.#change(key, { ...one, names: [] }); // from now on, only a ticket identifies the command
+    }
+    const { entity, log } = this.#partition;
+    if (this.#dropped > 0)
+      log.warn(
+        { entity, dropped: this.#dropped },
+        "too many commands are delayed, so a stop may miss the oldest",
+      );
+    this.#dropped = 0;
+    if (this.#hasStaleIds) this.#compact().catch(() => (this.#hasStaleIds = true));
+  }
+
+  /** Writes the whole list, and purges the earlier writes. The role of a graph's host may not purge, and leaves that to a prune. */
+  async #compact(): Promise<void> {
+    this.#hasStaleIds = false;
+    this.#deltas = Infinity;
+    this.#changes++;
+    await this.stored();
+    const [{ js, stream, subject }, upTo] = [this.#log.source(DELAYED), this.#outdated];
+    if (upTo > 0 && isAssistantContract(this.#partition.host.contract))
+      await js.purge(stream, subject, upTo);
   }
 
   #set(key: string, entry: Entry | null): void {
@@ -170,6 +207,8 @@ export class StoredDelayedCommands implements DelayedCommands {
   }
 
   #change(key: string, entry: Entry | null): void {
+    if (this.#all.has(key)) this.#hasStaleIds = true;
+    else if (this.#all.size === MAX_DELAYED) this.#dropped++;
     this.#set(key, entry);
     this.#changed.add(key);
     this.#changes++;
@@ -182,12 +221,17 @@ export class StoredDelayedCommands implements DelayedCommands {
     const isWhole = deltas > this.#all.size;
     const keys = isWhole ? this.#all.keys() : this.#changed;
     const list = Array.from(keys, (key): Change => [key, this.#all.get(key) ?? null]);
-    if (isWhole) this.#outdated = this.#written;
+    const outdated = isWhole ? this.#written : this.#outdated;
     this.#changed.clear();
-    this.#deltas = Infinity; // if this write fails, the next one holds the whole list
-    const parts = partsOf(encodePayload(list), this.#log.maxPayload);
-    this.#written = await writeParts(this.#log, DELAYED, this.#written, this.#outdated, parts);
     this.#deltas = isWhole ? 0 : deltas;
+    const parts = partsOf(encodePayload(list), this.#log.maxPayload);
+    try {
+      this.#written = await writeParts(this.#log, DELAYED, this.#written, outdated, parts);
+    } catch (error) {
+      this.#deltas = Infinity; // the next write holds the whole list
+      throw error;
+    }
+    this.#outdated = outdated;
     this.#storedChanges = changes;
   }
 }

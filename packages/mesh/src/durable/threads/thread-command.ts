@@ -75,7 +75,7 @@ export async function runCommand(
   } catch (error) {
     // Without a ticket, the next call of a caller that has given up could not be told from this one.
     const hasGivenUp = !envelope.seq && isMeshError(signal.reason, "CANCELED");
-    isResent ||= (signal.aborted && !hasGivenUp) || isMeshError(error, "FENCED");
+    isResent = (signal.aborted && !hasGivenUp) || isMeshError(error, "FENCED");
     throw error;
   } finally {
     if (!isResent) delayed.end(call, envelope);

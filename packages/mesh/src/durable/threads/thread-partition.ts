@@ -68,7 +68,7 @@ export class ThreadPartition
     epoch: number,
   ) {
     super(host, partition, epoch);
-    this.delayed = new StoredDelayedCommands(this.journal, keeper);
+    this.delayed = new StoredDelayedCommands(this, keeper);
     this.#keeper = keeper;
     this.#registry = registry;
   }
@@ -114,6 +114,10 @@ export class ThreadPartition
   override heard(request: Envelope): void {
     if (this.phase !== "opening" && !this.requests.get(request.id)?.response)
       this.delayed.heard(request);
+  }
+
+  override abandoned(cancel: Envelope): void {
+    this.delayed.abandon(callOf(cancel).ticket);
   }
 
   override refusalOf(request: Envelope): MeshError | undefined {
