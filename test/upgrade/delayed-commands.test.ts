@@ -1,6 +1,6 @@
 import { assistant, conversation } from "@plexus/assistant";
-import { raceSignal, sleep } from "@plexus/core";
-import { hostGraph, remoteGraph } from "@plexus/workflow";
+import { memoryBudget, raceSignal, sleep } from "@plexus/core";
+import { ThreadClient, graphContract, hostGraph, remoteGraph } from "@plexus/workflow";
 import { afterEach, beforeAll, expect, test, vi } from "vitest";
 import { AdmissionQueue } from "../../packages/mesh/src/data/partitions/admission-queue.ts";
 import { useAssistants } from "../support/assistants.ts";
@@ -59,4 +59,27 @@ test.skipIf(!hasRelease).each(["stays", "changes"])(
     expect(await outcome(old, "outcomes")).toBe("CANCELED accepted");
   },
   120_000,
+);
+
+test.skipIf(!hasRelease).each([
+  ["first", "CANCELED accepted"],
+  ["another", "accepted accepted"],
+])(
+  "a cancel of the run %s meets the waiting upload of a client of 0.4.0",
+  async (run, outcomes) => {
+    const mesh = await meshes.join();
+    await hostGraph(
+      mesh,
+      trip(async () => "", []),
+    );
+    vi.spyOn(memoryBudget, "limit", "get").mockReturnValue(4e6);
+    using full = memoryBudget.reserve("request", "workflow-trip.invoke 0", 4e6);
+    await using old = start(meshes, FOURTH_RELEASE, "delayed-sender", "large-run");
+    await expect.poll(() => memoryBudget.uses.request.waiting, PATIENT).toBe(1);
+
+    await new ThreadClient(mesh, graphContract("trip")).tell("one", "cancel", { run }); // as a parent does
+    full[Symbol.dispose]();
+
+    expect(await outcome(old, "outcomes")).toBe(outcomes);
+  },
 );
