@@ -1,5 +1,8 @@
+import { mkdtemp, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { assistant, conversation } from "@plexus/assistant";
-import { memoryBudget, raceSignal, sleep } from "@plexus/core";
+import { assistantContract, mapConcurrently, memoryBudget, raceSignal, sleep } from "@plexus/core";
 import { tool } from "@plexus/llm";
 import type { Mesh } from "@plexus/mesh";
 import { scriptedModel, startProxy } from "@plexus/testing";
@@ -7,8 +10,11 @@ import { END, START, StateGraph, hostGraph, remoteGraph } from "@plexus/workflow
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
 import { AdmissionQueue } from "../../packages/mesh/src/data/partitions/admission-queue.ts";
+import { backUpMesh } from "../../packages/mesh/src/transport/backup/back-up.ts";
+import { restoreMesh } from "../../packages/mesh/src/transport/backup/restore.ts";
+import { eraseMesh } from "../../packages/mesh/src/transport/streams/erase-mesh.ts";
 import { useAssistants } from "../support/assistants.ts";
-import { gate, upTo } from "../support/mesh.ts";
+import { gate, metric, silent, upTo } from "../support/mesh.ts";
 import { photo } from "../support/photos.ts";
 
 const assistants = useAssistants();
@@ -269,3 +275,211 @@ test("the id of an invoke that was canceled while it waited for the processor is
   expect(await second).toMatchObject({ status: "completed" });
   expect(book).toHaveBeenCalledOnce();
 }, 90_000);
+
+const PATIENT = { timeout: 30_000 };
+const ENDS = [
+  { end: "stop", expected: { status: "stopped" } },
+  { end: "delete", expected: { code: "CANCELED" } },
+] as const;
+const settled = (work: Promise<unknown>) => work.catch((error: unknown) => error);
+
+/** All that the journal holds of the assistant, as text. */
+async function journalOf(mesh: Mesh): Promise<string> {
+  const { js, stream } = (await mesh.threads(assistantContract("viewer")).journal()).records;
+  const messages = await js.page(stream, `${meshes.name}.log.>`, 1, 1_000);
+  return Buffer.concat(messages.map(({ data }) => data)).toString();
+}
+
+test.each(["stays", "changes"])(
+  "a deletion leaves no id of a delayed message and still refuses it, if the owner %s",
+  async (owner) => {
+    await using toSender = await startProxy({ target: meshes.broker.url });
+    await using sender = await meshes.join({ servers: toSender.url });
+    const { mesh, drain } = await assistants.host(assistant("viewer"));
+    const send = (id: string) =>
+      conversation(sender, "viewer", "one").send("Look.", { id, attachments: [photo(900_000)] });
+    await send("private-answered").result;
+    using full = memoryBudget.reserve("request", "other", LIMIT, { leaf: true });
+    const outcome = settled(send("private-refused").result);
+    await expect.poll(() => journalOf(mesh)).toContain("private-refused");
+    await toSender.cut();
+
+    await conversation(mesh, "viewer", "one").delete();
+    if (owner === "changes") await drain().then(() => assistants.host(assistant("viewer")));
+
+    await expect.poll(async () => (await journalOf(mesh)).match(/private-/g), PATIENT).toBeNull();
+    full[Symbol.dispose]();
+    await toSender.heal();
+    expect(await outcome).toMatchObject({ code: "CANCELED" });
+  },
+);
+
+test.each(
+  ENDS.flatMap(({ end, expected }) =>
+    ["a text", "uploads", "no host"].map((has) => ({ end, expected, has })),
+  ),
+)(
+  "$end ends the messages that its own client is still sending, with $has",
+  async ({ end, expected, has }) => {
+    if (has !== "no host") await assistants.host(assistant("viewer"));
+    const mesh = await meshes.join();
+    const chat = (id = "one") => conversation(mesh, "viewer", id);
+    const attachments = has === "a text" ? [] : [photo(900_000)];
+    using full = memoryBudget.reserve("request", "other", LIMIT, { leaf: true });
+    const sent = upTo(2).map(() => settled(chat().send("Book it.", { attachments }).result));
+
+    const [other, ended] = [chat("two").stop(), chat()[end]()];
+    if (has === "no host") await assistants.host(assistant("viewer"));
+    await ended;
+    full[Symbol.dispose]();
+
+    expect(await Promise.all(sent)).toMatchObject([expected, expected]);
+    expect(assistants.provider.calls).toEqual([]);
+    expect([await other, await chat().stop()]).toEqual([false, false]);
+    expect(await chat().send("Hello").result).toMatchObject({ status: "completed" });
+  },
+);
+
+test("a stop ends its own client's edit or regeneration, and no later edit under that id", async () => {
+  const chat = conversation((await assistants.host(assistant("viewer"))).mesh, "viewer", "one");
+  const edit = (text: string) => chat.send(text, { id: "first", replaces: "first" });
+  await chat.send("Lyon", { id: "first" }).result;
+
+  for (const begin of [() => chat.regenerate(), () => edit("Oslo")])
+    expect(await Promise.all([begin().result, chat.stop()])).toMatchObject([
+      { status: "stopped" },
+      true,
+    ]);
+
+  expect(await edit("Rome").result).toMatchObject({ status: "completed" });
+});
+
+test.each(["request", "thread"] as const)(
+  "nothing is left to stop once a sender has given up waiting for the room of its %s",
+  async (use) => {
+    const chat = conversation((await assistants.host(assistant("viewer"))).mesh, "viewer", "one");
+    const queue = use === "request" ? "other" : "assistant-viewer.send 0 0 0";
+    using _ = memoryBudget.reserve(use, queue, LIMIT, { leaf: use === "request" });
+    const patience = new AbortController();
+    chat.send("Book it.", { attachments: [photo(900_000)], signal: patience.signal });
+    await waiting(use).toBe(1);
+    patience.abort();
+    await waiting(use).toBe(0);
+
+    expect(await chat.stop()).toBe(false);
+  },
+);
+
+test("a cancel reaches a queued invoke whose caller has given up waiting for it", async () => {
+  const [mesh, { book, graph }] = [await meshes.join(), trip()];
+  await hostGraph(mesh, graph);
+  const [remote, { entered, relieve }] = [remoteGraph(mesh, graph), saturate()];
+  const patience = new AbortController();
+  void settled(remote.invoke({ note: "" }, { thread: "one", detach: patience.signal }));
+  await entered();
+  patience.abort();
+  await expect.poll(() => metric(mesh, "plexus_requests_total", { capability: "invoke" })).toBe(1);
+
+  expect(await remote.cancel("one")).toBe(true);
+  relieve();
+  await remote.invoke({ note: "" }, { thread: "two" });
+  expect(book).toHaveBeenCalledOnce();
+});
+
+test.each(ENDS)("$end reaches a delayed message after a restore", async ({ end, expected }) => {
+  const folder = await mkdtemp(join(tmpdir(), "plexus-delayed-"));
+  onTestFinished(() => rm(folder, { recursive: true }));
+  await using toSender = await startProxy({ target: meshes.broker.url });
+  await using sender = await meshes.join({ servers: toSender.url });
+  const first = await assistants.host(assistant("viewer"));
+  using full = memoryBudget.reserve("thread", "assistant-viewer.send 0 0 0", LIMIT);
+  const outcome = settled(conversation(sender, "viewer", "one").send("Go.", { id: "late" }).result);
+  await expect.poll(() => journalOf(first.mesh)).toContain("late");
+  await toSender.cut();
+  const access = { servers: [meshes.broker.url], timeoutMs: 10_000 };
+  await backUpMesh(meshes.name, join(folder, "backup"), access);
+  await first.mesh.close();
+  await eraseMesh(meshes.name, access);
+  await restoreMesh(join(folder, "backup"), access);
+
+  await conversation((await assistants.host(assistant("viewer"))).mesh, "viewer", "one")[end]();
+  full[Symbol.dispose]();
+  await toSender.heal();
+
+  expect(await outcome).toMatchObject(expected);
+  expect(assistants.provider.calls).toEqual([]);
+});
+
+test.each([...ENDS, { end: "forget", expected: { code: "FORGOTTEN" } }] as const)(
+  "$end reaches a delayed message of a forgettable conversation, and leaves no id in the clear",
+  async ({ end, expected }) => {
+    const viewer = assistant("viewer", { forgettable: true });
+    const { mesh } = await assistants.host(viewer);
+    const chat = (from: Mesh) => conversation(from, viewer, "one", { user: "ann" });
+    await chat(mesh).send("Hello").result;
+    using full = memoryBudget.reserve("request", "other", LIMIT, { leaf: true });
+    const options = { id: "private-id", attachments: [photo(900_000)] };
+    const outcome = settled(chat(await meshes.join()).send("private-text", options).result);
+    await waiting("request").toBe(1);
+
+    await (end === "forget" ? mesh.forget("ann") : chat(mesh)[end]());
+    full[Symbol.dispose]();
+
+    expect(await outcome).toMatchObject(expected);
+    expect(assistants.provider.calls).toHaveLength(1);
+    await expect.poll(async () => (await journalOf(mesh)).match(/private-/g), PATIENT).toBeNull();
+  },
+);
+
+test.each(ENDS)("$end ends a turn that waits for an open breaker", async ({ end, expected }) => {
+  const { provider } = assistants;
+  provider.always({ kind: "status", status: 500 });
+  const { mesh } = await assistants.host(assistant("viewer"));
+  for (const n of upTo(5)) conversation(mesh, "viewer", `${n}`).send("Hello");
+  await expect.poll(() => mesh.metrics.metrics(), PATIENT).toMatch(/plexus_breaker_state\S* 2/);
+  const chat = conversation(mesh, "viewer", "one");
+  const outcome = settled(chat.send("Book it.", { unattended: true }).result);
+  await expect.poll(() => chat.details(), PATIENT).toHaveProperty("postponed.waitsFor");
+
+  expect(await chat[end]()).toBe(true);
+
+  expect(await outcome).toMatchObject(expected);
+  expect(await chat.isBusy()).toBe(false);
+  expect(await mesh.tasks.deadLetters.list()).toEqual([]);
+});
+
+test("a stop ends its own client's upload beside a running turn, and spares an accepted message", async () => {
+  const [begun, mesh] = [gate(), await meshes.join()];
+  const look = tool("look", {
+    description: "Looks",
+    input: z.object({}),
+    run: (_, { signal }) => (begun.open(), sleep(100_000, signal)),
+  });
+  assistants.provider.next({ kind: "reply", toolCalls: [{ name: "look", input: {} }] });
+  await assistants.host(assistant("viewer", { tools: [look] }));
+  const chat = conversation(mesh, "viewer", "one");
+  const turns = [chat.send("Look.")];
+  await begun.opened;
+  turns.push(chat.send("Hello"));
+  await turns[1]!.accepted;
+
+  turns.push(chat.send("Book it.", { attachments: [photo(900_000)] }));
+  await chat.stop();
+
+  const ends = await Promise.all(turns.map(({ result }) => result));
+  expect(ends.map(({ status }) => status)).toEqual(["stopped", "completed", "stopped"]);
+});
+
+test("a host warns when its list of delayed commands overflows", async () => {
+  const warn = vi.fn<typeof silent.warn>();
+  const { mesh } = await assistants.host(assistant("viewer"), {}, { log: { ...silent, warn } });
+  const { source } = conversation(mesh, "viewer", "one");
+
+  await mapConcurrently(upTo(10_001), 200, (n) =>
+    source.sendCommand("send", { text: "", announces: { id: `${n}`, text: 1, files: 0 } }),
+  );
+
+  await expect
+    .poll(() => warn.mock.calls, PATIENT)
+    .toContainEqual([expect.objectContaining({ dropped: 1 }), expect.stringContaining("delayed")]);
+});

@@ -48,6 +48,7 @@ import {
 import { readJobs } from "./jobs.ts";
 import { givenOutput, isOutputAnswer, type OutputAnswer } from "./output-answer.ts";
 import type { Reader } from "./reader.ts";
+import { sendInput, sendingTo } from "./sending.ts";
 import { Source, type ReaderView } from "./source.ts";
 import { TurnStream, readEvents } from "./turn-stream.ts";
 import { featureOf, sendMessage } from "./upload.ts";
@@ -190,16 +191,16 @@ export class Conversation<Output = unknown, Context = unknown> {
     const { comparedAt } = options;
     const place = replaces === undefined ? { follows: comparedAt } : { replaces, comparedAt };
     const message = { text, attachments, whileBusy, awaitsJobs, ...place, ...contextIn(options) };
-    const submit = (isRead: boolean) => {
+    const submit = (ticket: number, isRead: boolean) => {
       const { unattended = runningHandler.inTask() && !isRead } = options;
-      const commandOptions = { id, signal, feature: featureOf(options) };
+      const commandOptions = { id, signal, ticket, feature: featureOf(options) };
       return sendMessage(
         this.#source,
         { ...message, ...options.ui, ...(unattended && { unattended }) },
         commandOptions,
       );
     };
-    return new TurnStream(this.#source, id, submit, signal);
+    return sendInput(this.#source, { id, replaces, signal }, submit);
   }
 
   /**
@@ -209,13 +210,13 @@ export class Conversation<Output = unknown, Context = unknown> {
   regenerate(options: RegenerateOptions<Context> = {}): TurnStream<Output> {
     const { id = randomUUID(), signal, replaces, comparedAt } = options;
     const input = { comparedAt, ...contextIn(options) };
-    const commandOptions = { id, signal, feature: featureOf(options) };
+    const own = { id, signal, feature: featureOf(options) };
     const earlier = { id, signal, feature: "Regenerating an earlier answer" };
-    const submit = () =>
+    const submit = (ticket: number) =>
       replaces === undefined
-        ? this.#source.sendCommand("regenerate", contextIn(options), commandOptions)
-        : this.#source.sendCommand("redo", { replaces, ...input }, earlier);
-    return new TurnStream(this.#source, id, submit, signal);
+        ? this.#source.sendCommand("regenerate", contextIn(options), { ...own, ticket })
+        : this.#source.sendCommand("redo", { replaces, ...input }, { ...earlier, ticket });
+    return sendInput(this.#source, { id, replaces, signal }, submit);
   }
 
   /**
@@ -350,7 +351,7 @@ export class Conversation<Output = unknown, Context = unknown> {
 
   /** Ends the running turn and all jobs but reminders, or only the turn of that id and its jobs. What they have done stays. False if there is none. */
   stop(turn?: string): Promise<boolean> {
-    return this.#source.sendCommand("stop", { turn });
+    return this.#source.sendCommand("stop", { turn, sending: sendingTo(this.#source) });
   }
 
   /** Sets a title of 1 to 200 characters, which no model overwrites. Rejects with `INVALID_INPUT` if the conversation has no message. */
@@ -388,7 +389,7 @@ export class Conversation<Output = unknown, Context = unknown> {
 
   /** Deletes the conversation, stops its turn and withdraws its questions. The id can be reused. Resolves to false if it did not exist. */
   delete(): Promise<boolean> {
-    return this.#source.sendCommand("delete", null);
+    return this.#source.sendCommand("delete", { sending: sendingTo(this.#source) });
   }
 
   async #shown(reading: Promise<HistoryPage>): Promise<HistoryPage> {

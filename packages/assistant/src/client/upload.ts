@@ -1,4 +1,4 @@
-import { isMeshError, newTicket, raceSignal } from "@plexus/core";
+import { isMeshError, raceSignal } from "@plexus/core";
 import { assertMessageFits, sizeOfMessage } from "../files/limits.ts";
 import type { CommandInput, Taken } from "../log/commands.ts";
 import type { Source, CommandOptions } from "./source.ts";
@@ -13,9 +13,8 @@ const uploads = new UploadQueue();
 export async function sendMessage(
   source: Source,
   message: CommandInput<"send"> & { readonly replaces?: string },
-  options: CommandOptions & { readonly id: string },
+  commandOptions: CommandOptions & { readonly id: string; readonly ticket: number },
 ): Promise<Taken> {
-  const commandOptions = { ...options, ticket: newTicket() };
   const { id, signal, ticket } = commandOptions;
   const size = sizeOfMessage(message);
   const { replaces } = message;

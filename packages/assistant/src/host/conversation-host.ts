@@ -146,7 +146,7 @@ export class ConversationHost implements ThreadKeeper {
       let refused: DelayedCommand[] = [];
       const isDeleted = await deleteConversation(parts, input, call, {
         decide: (decide) => this.#decide(call, decide),
-        begin: (log) => void (refused = refuse(log, call)),
+        begin: (log) => void (refused = refuse(log, call, input)),
         remove: (log) => {
           const isRemoved = remove(log, input, id);
           markDeleted(log, refused);

@@ -1,14 +1,15 @@
 import { MeshError, type DelayedCommand, type ThreadCall } from "@plexus/core";
-import type { InputOf } from "../log/command-inputs.ts";
+import { rewindReceipt } from "../log/branch.ts";
+import { INPUTS, parse, type InputOf } from "../log/command-inputs.ts";
 import { STOPPABLE, type CommandInput } from "../log/commands.ts";
 import type { Input } from "../log/running-turn.ts";
+import { stopReceipt } from "../log/state.ts";
 import type { OwnedLog } from "./owned-log.ts";
 
 /* A message may wait for memory, for the processor or for its upload before it is stored. A stop or a deletion marks those that it overtakes. */
 
 const DELETED = "The conversation was deleted.";
 
-const stopId = (input: string): string => `stop before ${input}`;
 const deletionId = (ticket = ""): string => `delete before ${ticket}`;
 
 /** Names a delayed message by its id, and by the turn of the colleague that has sent it. An upload has an id only if it is a message. */
@@ -24,22 +25,30 @@ export function namesOf(
 
 /** Whether a stop has arrived while this input was delayed. */
 export function wasStopped({ receipts }: OwnedLog["state"], input: Input): boolean {
-  return receipts.has(stopId(input.id));
+  return receipts.has(stopReceipt(input.id));
 }
 
 /** Returns true if a stop has overtaken an input. */
 export function stopDelayed(
   log: OwnedLog,
   thread: string,
-  { turn, asked }: InputOf<"stop">,
+  { turn, asked, sending = [] }: InputOf<"stop">,
 ): boolean {
-  if (turn !== undefined || log.state.turn) return false;
+  if (turn !== undefined) return false;
   const { position, state } = log;
-  for (const { names, ticket, refusal } of log.thread.delayed?.of(thread) ?? []) {
+  const mark = (id: string, ticket: string, isEdit = false): void => {
+    const isOwn = (one: Input) => one.id === id;
+    // An edit may reuse the id of the message that it replaces.
+    const hasBegun = isEdit
+      ? state.receipts.has(rewindReceipt(id)) && state.turn?.inputs.some(isOwn)
+      : state.receipts.has(id) && !state.waiting.some(isOwn);
+    if (!hasBegun && ![stopReceipt(id), deletionId(ticket)].some((one) => state.receipts.has(one)))
+      log.add({ type: "stop", id: stopReceipt(id) });
+  };
+  for (const { id, ticket, replaces } of sending) mark(id, String(ticket), replaces === id);
+  for (const { names, ticket, refusal } of (!state.turn && log.thread.delayed?.of(thread)) || []) {
     const [id] = names;
-    if (id === undefined || refusal || !names.includes(asked ?? id)) continue;
-    if (![id, stopId(id), deletionId(ticket)].some((one) => state.receipts.has(one)))
-      log.add({ type: "stop", id: stopId(id) });
+    if (id !== undefined && !refusal && names.includes(asked ?? id)) mark(id, ticket);
   }
   return log.position > position;
 }
@@ -48,8 +57,15 @@ export function stopDelayed(
 export function refuseDelayed(
   { thread: { delayed } }: OwnedLog,
   { thread, id }: ThreadCall,
+  input: unknown,
 ): DelayedCommand[] {
-  const meant = delayed?.of(thread) ?? [];
+  const { sending = [] } = parse(INPUTS.delete, input) ?? {};
+  const own = sending.map(({ ticket }) => ({ thread, ticket: String(ticket) }));
+  // The names are the ids of messages, which a deletion must not leave behind.
+  const meant = Array.from([...own, ...(delayed?.of(thread) ?? [])], (one) => ({
+    ...one,
+    names: [],
+  }));
   delayed?.refuse(meant, id, DELETED).catch(() => undefined);
   return meant;
 }

@@ -184,11 +184,11 @@ export class Session {
       first.type === "report"
         ? [...answersIn(first, state), start, ...newsIn(first, turn)]
         : [start];
+    const isStopped = inputs.every((one) => wasStopped(state, one));
     for (const entry of entries) this.log.add(entry);
     reopenReminders(this.log, inputs, regenerates);
     // A canceled job or an earlier stop ends the turn at once: it still records the results of decided calls, but calls no model.
-    if (state.jobs?.closed || inputs.every((one) => wasStopped(state, one)))
-      this.log.add({ type: "stop", id: `close ${turn}` });
+    if (state.jobs?.closed || isStopped) this.log.add({ type: "stop", id: `close ${turn}` });
     return state.turn;
   }
 

@@ -25,6 +25,10 @@ const budgets = z.array(
 );
 const contexts = { context: z.unknown().optional(), pageContext: z.unknown().optional() };
 const part = { turn: z.string(), part: count };
+/** The inputs that the sender of a stop or a deletion has begun to send before it, and that no owner has confirmed yet. */
+const sending = z
+  .array(z.object({ id: z.string(), ticket: count, replaces: z.string().optional() }))
+  .optional();
 const recorded = z.union([
   z.object({
     type: z.enum(["reply", "tool-result", "question", "steer", "note"]),
@@ -132,9 +136,10 @@ export const INPUTS = {
     turn: z.string().optional(),
     /** Stops only the work on this message, or on the messages sent by this turn of a calling assistant, even if they still wait. */
     asked: z.string().optional(),
+    sending,
   }),
   /** Spares a colleague's conversation if its caller has a later generation than `upTo`. */
-  delete: z.object({ upTo: count.optional() }).nullish(),
+  delete: z.object({ upTo: count.optional(), sending }).nullish(),
   /** A colleague's work for the asking `turn`, or as the job with the conversation `job`. */
   inquiry: z.object({
     inquiry: z.object({

@@ -106,6 +106,9 @@ export const MAX_SUMMARY_FILES = 100;
 const MAX_RECEIPTS = 1_000;
 const MAX_TITLE = 100;
 
+/** The id of the entry that stops the turn of an input in advance. */
+export const stopReceipt = (input: string): string => `stop before ${input}`;
+
 /** Computes the state after the last record, with files in their stored form. A host uses `readHostState`. Throws `BAD_MESSAGE`. */
 export function readState({ snapshot, records }: StoredThread): ConversationState {
   const state = snapshot ? (decodeParts(snapshot.parts)[0] as ConversationState) : emptyState();
@@ -283,6 +286,7 @@ function receive({ receipts }: ConversationState, id: string, receipt: Receipt):
 
 function begin(state: ConversationState, entry: TurnStartEntry, startedAt: number): void {
   const inputs = take(state.waiting, entry.inputs);
+  for (const one of entry.inputs) state.receipts.delete(stopReceipt(one)); // an edit may reuse the id
   const { turn: id, speaker, keyedByCall } = entry;
   const fresh = {
     earlier: [],
