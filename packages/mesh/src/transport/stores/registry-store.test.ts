@@ -1,5 +1,5 @@
-import { startCluster } from "@plexus/testing";
-import { expect, test } from "vitest";
+import { startBroker, startCluster } from "@plexus/testing";
+import { expect, test, vi } from "vitest";
 import { silent } from "../../../../../test/support/mesh.ts";
 import { connect } from "../../index.ts";
 import { sessionOf } from "../../session-of.ts";
@@ -32,3 +32,19 @@ test("the registry's first read in a cluster is not complete before it has the l
   stop();
   expect(heard.slice(-2)).toEqual(["till.b", "synced"]);
 }, 120_000);
+
+test("a watch that opens while its connection closes leaves no heartbeat timer", async () => {
+  await using broker = await startBroker();
+  await using mesh = await connect({ servers: broker.url, http: false, log: silent });
+  const { runtime, js } = sessionOf(mesh).tasks.services(undefined);
+  const store = new RegistryStore(runtime, js);
+  await store.open();
+  using timers = vi.spyOn(globalThis, "setInterval");
+
+  // The registry is empty, so `synced` is called between the consumer's creation and its subscription.
+  const synced = () => void runtime.link.close();
+  const watching = store.watch({ change: () => undefined, synced, ended: () => undefined });
+
+  await expect(watching).rejects.toThrow(/connection/);
+  expect(timers).not.toHaveBeenCalled();
+});

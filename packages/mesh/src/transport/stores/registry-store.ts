@@ -206,6 +206,9 @@ export class RegistryStore {
       synced = true;
       on.synced();
     };
+    // nats.js starts its heartbeat timer before it subscribes. If that fails, the timer keeps the process alive for ever.
+    if (this.#link.closed)
+      throw new MeshError("NOT_CONNECTED", "This connection to the mesh is closed.");
     const messages = await consumer.consume({ callback });
     let stopped = false;
     const ended = (): void => {
