@@ -5,7 +5,7 @@ import { assistant, conversation } from "@plexus/assistant";
 import { assistantContract, mapConcurrently, memoryBudget, raceSignal, sleep } from "@plexus/core";
 import { tool } from "@plexus/llm";
 import type { Mesh } from "@plexus/mesh";
-import { scriptedModel, startProxy } from "@plexus/testing";
+import { scriptedModel, startBroker, startProxy } from "@plexus/testing";
 import { END, START, StateGraph, hostGraph, remoteGraph } from "@plexus/workflow";
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
@@ -482,4 +482,125 @@ test("a host warns when its list of delayed commands overflows", async () => {
   await expect
     .poll(() => warn.mock.calls, PATIENT)
     .toContainEqual([expect.objectContaining({ dropped: 1 }), expect.stringContaining("delayed")]);
+});
+
+test.each(["repeated", "refused"])("the stop of a %s edit spares the next edit", async (how) => {
+  const chat = conversation((await assistants.host(assistant("viewer"))).mesh, "viewer", "one");
+  const edit = (text: string) => chat.send(text, { id: "first", replaces: "first" }).result;
+  await chat.send("Lyon", { id: "first" }).result;
+  await edit("Oslo");
+
+  await Promise.all([settled(edit(how === "repeated" ? "Oslo" : "")), chat.stop()]);
+
+  expect(await edit("Rome")).toMatchObject({ status: "completed" });
+});
+
+/** Hosts an assistant whose turn waits in a tool after `look()`, until the turn is ended or `done` opens. */
+async function looking() {
+  const [begun, done] = [gate(), gate()];
+  const slow = tool("look", {
+    description: "Looks",
+    input: z.object({}),
+    run: (_, { signal }) => (begun.open(), raceSignal(done.opened, signal)),
+  });
+  const { mesh } = await assistants.host(assistant("viewer", { tools: [slow] }));
+  const chat = conversation(mesh, "viewer", "one");
+  async function look(options = {}) {
+    assistants.provider.next({ kind: "reply", toolCalls: [{ name: "look", input: {} }] });
+    const turn = chat.send("Look.", options);
+    await begun.opened;
+    return turn;
+  }
+  return { chat, look, done };
+}
+
+test("a stop ends an edit of the edit that is being answered", async () => {
+  const [{ chat, look }, edit] = [await looking(), { id: "first", replaces: "first" }];
+  await chat.send("Lyon", { id: "first" }).result;
+  await look(edit);
+
+  const [end] = await Promise.all([chat.send("Rome", edit).result, chat.stop()]);
+
+  expect(end).toMatchObject({ status: "stopped" });
+});
+
+test.each(["replace", "steer"] as const)(
+  "a stopped upload does not %s the turn of a message that was sent after the stop",
+  async (whileBusy) => {
+    const { chat, look, done } = await looking();
+    using full = memoryBudget.reserve("request", "other", LIMIT, { leaf: true });
+    const stopped = chat.send("Book it.", { whileBusy, ui: { metadata: "x".repeat(1_200_000) } });
+    await waiting("request").toBe(1);
+    await chat.stop();
+    const later = await look();
+
+    full[Symbol.dispose]();
+    await stopped.accepted;
+    done.open();
+
+    const ends = await Promise.all([stopped.result, later.result]);
+    expect(ends.map(({ status }) => status)).toEqual(["stopped", "completed"]);
+  },
+);
+
+test("a deletion frees the id of a first message that was stopped during its upload", async () => {
+  const chat = conversation((await assistants.host(assistant("viewer"))).mesh, "viewer", "one");
+  using _ = memoryBudget.reserve("request", "other", LIMIT, { leaf: true });
+  const { result } = chat.send("Book it.", { id: "first", attachments: [photo(900_000)] });
+  const outcome = settled(result);
+  await waiting("request").toBe(1);
+
+  await chat.stop();
+  await chat.delete();
+
+  expect(await outcome).toMatchObject({ code: "CANCELED" });
+  expect(await chat.send("Hello", { id: "first" }).result).toMatchObject({ status: "completed" });
+});
+
+test.each(["request", "thread"] as const)(
+  "nothing is left to cancel once an invoke has timed out waiting for the room of its %s",
+  async (use) => {
+    const [mesh, { graph }] = [await meshes.join(), trip()];
+    await hostGraph(mesh, graph);
+    const remote = remoteGraph(mesh, graph);
+    const queue = `workflow-trip.invoke 0${use === "thread" ? " " : ""}`;
+    using _ = memoryBudget.reserve(use, queue, LIMIT);
+    const note = "x".repeat(use === "request" ? 1_200_000 : 1);
+    const outcome = settled(remote.invoke({ note }, { thread: "one", timeout: "2s" }));
+    await waiting(use).toBe(1);
+    expect(await outcome).toBeInstanceOf(Error);
+    await waiting(use).toBe(0);
+
+    expect(await remote.cancel("one")).toBe(false);
+  },
+);
+
+test("a cancel reaches a queued invoke whose caller has timed out", async () => {
+  const [mesh, { graph }] = [await meshes.join(), trip()];
+  await hostGraph(mesh, graph);
+  const [remote, { entered }] = [remoteGraph(mesh, graph), saturate()];
+  const outcome = settled(remote.invoke({ note: "" }, { thread: "one", timeout: "1s" }));
+  await entered();
+  expect(await outcome).toMatchObject({ code: "TIMEOUT" });
+
+  expect(await remote.cancel("one")).toBe(true);
+});
+
+test("a host that may not purge the journal does not keep rewriting its list", async () => {
+  const permissions = { publish: { deny: [`$JS.API.STREAM.PURGE.${meshes.name}-journal`] } };
+  const login = { user: "host", password: "x" };
+  const users = [{ ...login, permissions }];
+  await using broker = await startBroker({ config: { authorization: { users } } });
+  const host = await assistants.host(assistant("viewer"), {}, { servers: broker.url, ...login });
+  await using mesh = host.mesh;
+  const { js, stream } = (await mesh.threads(assistantContract("viewer")).journal()).records;
+  const writes = async () => (await js.page(stream, `${meshes.name}.log.*.*.=o.w`, 1, 100)).length;
+  const purge = vi.spyOn(js, "purge");
+  await conversation(mesh, "viewer", "one").send("Look.", { attachments: [photo(900_000)] }).result;
+  await expect.poll(() => purge.mock.settledResults[0]?.type, PATIENT).toBe("rejected");
+  const before = await writes();
+
+  await sleep(12_000); // the next clean-up
+
+  expect(await writes()).toBe(before);
 });

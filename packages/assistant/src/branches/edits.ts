@@ -10,6 +10,7 @@ import { findOnAnyBranch } from "../client/backwards.ts";
 import { decisions } from "../host/commands.ts";
 import { INPUTS, parse } from "../log/command-inputs.ts";
 import type { HostAccess } from "../host/conversation-host.ts";
+import { stopIfOvertaken } from "../host/delayed-inputs.ts";
 import type { OwnedLog } from "../host/owned-log.ts";
 import { rewindReceipt } from "../log/branch.ts";
 import type { Taken } from "../log/commands.ts";
@@ -57,7 +58,9 @@ export function editHandlers(
       finish(log, after) {
         // Earlier messages that no model has read on this branch share a turn with the edit.
         const joins = log.state.waiting.length > 0 && { whileBusy: "steer" };
-        return { ...decide.send(log, { ...(input as object), ...joins }, id), after };
+        const taken = decide.send(log, { ...(input as object), ...joins }, id);
+        stopIfOvertaken(log, call);
+        return { ...taken, after };
       },
     });
   }

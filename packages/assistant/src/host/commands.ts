@@ -21,7 +21,7 @@ import type { JobCommands } from "../log/job-commands.ts";
 import { leftByJobs, type JobRecord } from "../log/jobs.ts";
 import type { Input } from "../log/running-turn.ts";
 import { contextIn } from "../log/message-context.ts";
-import { digestOf, isReused, lastContextOf } from "../log/state.ts";
+import { digestOf, isReused, lastContextOf, stopReceipt } from "../log/state.ts";
 import { admitContext } from "../turn/turn-values.ts";
 import { assertCanRun, takeAnswers } from "./answers.ts";
 import { INPUTS, parse } from "../log/command-inputs.ts";
@@ -80,7 +80,9 @@ export function decisions(assistant: Assistant): { readonly [K in Change]: Decid
       return once(log, id, () => {
         if ((log.state.promptedAt ?? 0) > (given.follows ?? Infinity)) throw overtaken();
         assertQueueCapacity(log, sizeOfMessage(said));
-        const policy = whileBusy ?? assistant.whileBusy ?? "wait";
+        // A stopped message must not steer or replace a turn that has begun after the stop.
+        const isStopped = log.state.receipts.has(stopReceipt(id));
+        const policy = isStopped ? "wait" : (whileBusy ?? assistant.whileBusy ?? "wait");
         const guards = log.state.speaker?.guards ?? assistant.checks?.before !== undefined;
         log.add({
           type: "message",
@@ -146,6 +148,7 @@ export function decisions(assistant: Assistant): { readonly [K in Change]: Decid
         !turn &&
         waiting.length === 0 &&
         !isBranched &&
+        ![...receipts.keys()].some((one) => one.startsWith(stopReceipt(""))) &&
         !detailsOf(log.state).metadata
       )
         return false;

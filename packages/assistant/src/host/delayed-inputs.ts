@@ -1,5 +1,4 @@
 import { MeshError, type DelayedCommand, type ThreadCall } from "@plexus/core";
-import { rewindReceipt } from "../log/branch.ts";
 import { INPUTS, parse, type InputOf } from "../log/command-inputs.ts";
 import { STOPPABLE, type CommandInput } from "../log/commands.ts";
 import type { Input } from "../log/running-turn.ts";
@@ -11,6 +10,8 @@ import type { OwnedLog } from "./owned-log.ts";
 const DELETED = "The conversation was deleted.";
 
 const deletionId = (ticket = ""): string => `delete before ${ticket}`;
+/** All edits of a message may share its id, so only the ticket tells which of them a stop means. */
+const editName = (ticket = ""): string => `edit ${ticket}`;
 
 /** Names a delayed message by its id, and by the turn of the colleague that has sent it. An upload has an id only if it is a message. */
 export function namesOf(
@@ -37,13 +38,10 @@ export function stopDelayed(
   if (turn !== undefined) return false;
   const { position, state } = log;
   const mark = (id: string, ticket: string, isEdit = false): void => {
-    const isOwn = (one: Input) => one.id === id;
-    // An edit may reuse the id of the message that it replaces.
-    const hasBegun = isEdit
-      ? state.receipts.has(rewindReceipt(id)) && state.turn?.inputs.some(isOwn)
-      : state.receipts.has(id) && !state.waiting.some(isOwn);
-    if (!hasBegun && ![stopReceipt(id), deletionId(ticket)].some((one) => state.receipts.has(one)))
-      log.add({ type: "stop", id: stopReceipt(id) });
+    const isWaiting = state.waiting.some((one) => one.id === id);
+    const name = isEdit && !isWaiting ? editName(ticket) : id;
+    const hasBegun = state.receipts.has(name) && !isWaiting;
+    if (!hasBegun && !state.receipts.has(deletionId(ticket))) markStopped(log, name);
   };
   for (const { id, ticket, replaces } of sending) mark(id, String(ticket), replaces === id);
   for (const { names, ticket, refusal } of (!state.turn && log.thread.delayed?.of(thread)) || []) {
@@ -51,6 +49,16 @@ export function stopDelayed(
     if (id !== undefined && !refusal && names.includes(asked ?? id)) mark(id, ticket);
   }
   return log.position > position;
+}
+
+/** If a stop has overtaken the edit that was just appended, stops all inputs of its turn. */
+export function stopIfOvertaken(log: OwnedLog, { id, ticket }: ThreadCall): void {
+  if ([id, editName(ticket)].some((name) => log.state.receipts.has(stopReceipt(name))))
+    for (const one of log.state.waiting) markStopped(log, one.id);
+}
+
+function markStopped(log: OwnedLog, name: string): void {
+  if (!log.state.receipts.has(stopReceipt(name))) log.add({ type: "stop", id: stopReceipt(name) });
 }
 
 /** Refuses the commands that a deletion overtakes, and returns them for {@link markDeleted}. */

@@ -100,6 +100,8 @@ export type EntityCommands = Record<
       readonly onPull?: () => number;
       /** @internal */
       readonly ticket?: number | undefined;
+      /** @internal */
+      readonly isLastTry?: () => boolean;
       readonly signal?: AbortSignal;
       readonly timeout?: Duration;
     },

@@ -231,6 +231,7 @@ export class ThreadClient {
     const owner = this.#mesh.get(this.#contract, thread) as EntityCommands;
     let giveUpMs = now() + GIVE_UP_MS;
     const timeoutMs = () => Math.min(WAIT_MS + UNOWNED_MS, untilMs - now() + 1_000);
+    const isLastTry = () => now() >= untilMs;
     const onPull = (): number => {
       giveUpMs = now() + GIVE_UP_MS;
       return timeoutMs();
@@ -239,7 +240,7 @@ export class ThreadClient {
       const timeout = Math.max(1_001, timeoutMs());
       const wasConnected = this.#mesh.connected;
       try {
-        const bounds = { timeout, onPull, ticket, ...(signal && { signal }) };
+        const bounds = { timeout, onPull, ticket, isLastTry, ...(signal && { signal }) };
         return await owner[verb]!(message, { id, anyInput: true, ...bounds }); // `waitMs` differs between repeats
       } catch (error) {
         const waits =

@@ -173,6 +173,7 @@ export class EntityCall implements Pending {
       if (envelope.kind === KINDS.error) {
         const error = fromWireError(value);
         const unread = this.#offer !== undefined && error.code === "BAD_MESSAGE";
+        if (error.code === "OVERLOADED" && this.#options.isLastTry?.()) this.#abandon();
         if (isMoved(error)) this.#turnedAway(error);
         else if (unread) {
           // An owner of an earlier release, which cannot receive a command in parts, has joined meanwhile.
@@ -227,7 +228,9 @@ export class EntityCall implements Pending {
     const { runtime, entity } = this.#route;
     if (nowMs() - this.#startedMs >= SLOW_MS) this.#findReason();
     if (nowMs() < this.#finalDeadlineMs) return this.#send();
-    sendControl(runtime, this.#partition, "cancel", this.id);
+    // Only an upload waits without a reply. A silent owner may have queued any other command, which a cancel must still find.
+    if (this.#offer && this.#options.isLastTry?.()) this.#abandon();
+    else sendControl(runtime, this.#partition, "cancel", this.id);
     const waited = Math.round(this.#finalDeadlineMs - this.#startedMs);
     if (!runtime.link.connected) {
       this.#fail(
@@ -360,9 +363,14 @@ export class EntityCall implements Pending {
     if (why && this.#phase !== "over") this.#giveUp(why);
   }
 
+  /** Tells the owner that the command will not be resent. */
+  #abandon(): void {
+    sendControl(this.#route.runtime, this.#partition, "cancel", this.id, this.#options.ticket);
+  }
+
   #cancel(reason: unknown): void {
     if (this.#phase === "over") return;
-    sendControl(this.#route.runtime, this.#partition, "cancel", this.id, this.#options.ticket);
+    this.#abandon();
     const text = reason instanceof Error ? reason.message : "the caller gave up";
     this.#fail(
       new MeshError("CANCELED", `${this.#what} was canceled: ${text}.`, { cause: reason }),

@@ -11,6 +11,8 @@ export interface CommandOptions {
   readonly anyInput?: boolean;
   /** @internal Tells the owner of a thread which requests belong to one call. */
   readonly ticket?: number | undefined;
+  /** @internal Whether the caller's time is up, so that it will not resend the command under its ticket. */
+  readonly isLastTry?: () => boolean;
   /** @internal Called while the owner fetches a large input, or waits for room for it. Returns how many ms to wait from now on. */
   readonly onPull?: () => number;
   /**

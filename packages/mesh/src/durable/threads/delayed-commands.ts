@@ -5,6 +5,7 @@ import {
   decodePayload,
   encodePayload,
   isAssistantContract,
+  isMeshError,
   readAnnouncement,
   type DelayedCommand,
   type DelayedCommands,
@@ -186,7 +187,10 @@ export class StoredDelayedCommands implements DelayedCommands {
         "too many commands are delayed, so a stop may miss the oldest",
       );
     this.#dropped = 0;
-    if (this.#hasStaleIds) this.#compact().catch(() => (this.#hasStaleIds = true));
+    if (this.#hasStaleIds)
+      this.#compact().catch(
+        (error: unknown) => (this.#hasStaleIds ||= !isMeshError(error, "UNAUTHORIZED")),
+      );
   }
 
   /** Writes the whole list, and purges the earlier writes. The role of a graph's host may not purge, and leaves that to a prune. */
