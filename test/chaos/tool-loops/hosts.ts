@@ -1,4 +1,5 @@
-import { pickPort, spawnNode, type NodeProcess } from "@plexus/testing";
+import { spawnNode, type NodeProcess } from "@plexus/testing";
+import { freePort } from "../../support/free-port.ts";
 
 /** What the processes are started with. */
 export interface HostsOptions {
@@ -28,12 +29,13 @@ export class Host {
   readonly name: string;
   readonly process: NodeProcess;
   readonly warnings: Warning[] = [];
-  readonly #port = pickPort();
+  readonly #port: number;
   #metric = 0;
 
-  constructor(name: string, options: HostsOptions) {
+  constructor(name: string, port: number, options: HostsOptions) {
     const { servers, provider, stallMs = 0, script = "desk-host", creds } = options;
     this.name = name;
+    this.#port = port;
     this.process = spawnNode(new URL(`../agents/${script}.ts`, import.meta.url), {
       args: [`${provider}/${name}`, String(stallMs)],
       env: {
@@ -97,7 +99,8 @@ export class Hosts implements AsyncDisposable {
 
   /** Starts one more, and resolves when it is ready. */
   async join(): Promise<Host> {
-    const host = new Host(`host-${this.all.length + 1}`, this.#options);
+    const port = await freePort();
+    const host = new Host(`host-${this.all.length + 1}`, port, this.#options);
     this.all.push(host);
     await host.process.waitForLine("ready", START_MS);
     this.serving.add(host);
