@@ -23,7 +23,7 @@ async function approveAll(node: (context: NodeContext, answers: number) => Promi
     })
     .addEdge(START, "bill")
     .addEdge("bill", END)
-    .compile({ checkpointer: new MemoryCheckpointer() });
+    .compile({ checkpointer: new MemoryCheckpointer(), log: { warn() {} } });
   await graph.invoke({}, { thread: "t" });
   while ((await graph.getState("t")).interrupts.length > 0) {
     answers++;

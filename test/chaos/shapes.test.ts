@@ -4,6 +4,7 @@ import { programs, runProgram, type Program } from "./replay/shapes.ts";
 
 const SEEDS = sized(1, 3);
 const SLOW = { timeout: 600_000 };
+const FLAWLESS = { wrong: [], stopped: [], warned: [] };
 
 beforeEach(() => {
   vi.useFakeTimers({
@@ -15,9 +16,9 @@ afterEach(() => {
   vi.unstubAllEnvs();
 });
 
-/** Runs the chosen programs on the manual clock. Returns those that used a wrong record, and those that stopped with advice. */
+/** Runs the chosen programs on the manual clock. Returns those that used a wrong record, that stopped with advice, and that were warned. */
 async function tryPrograms(mark: Program["mark"], isChosen: (program: Program) => boolean) {
-  const [wrong, stopped]: [string[], string[]] = [[], []];
+  const [wrong, stopped, warned]: [string[], string[], string[]] = [[], [], []];
   const chosen = Array.from({ length: SEEDS }, (_, seed) => programs(mark, seed))
     .flat()
     .filter(isChosen);
@@ -34,29 +35,37 @@ async function tryPrograms(mark: Program["mark"], isChosen: (program: Program) =
     const fault = outcome.wrong[0] ?? (hasStopped ? undefined : outcome.error);
     if (fault) wrong.push(`${name}: ${fault}`);
     if (hasStopped) stopped.push(name);
+    if (outcome.warnings.some((text) => text.includes("A replay may give"))) warned.push(name);
   }
-  return { wrong, stopped };
+  return { wrong, stopped, warned };
 }
 
 /** The limits in `docs/guides/replay.md`: neither the order of the calls nor an index in `Promise.all` stays with the item. */
-function needsInput({ shape, body }: Program): boolean {
-  if (shape.endsWith("Branch")) return /^(io|someIo|cache|login)/.test(body);
+function needsInput({ shape, body, trigger }: Program): boolean {
+  // A shift is visible only if every branch has a record.
+  const hasShifted =
+    shape.endsWith("Branch") || (shape.startsWith("deploy") && trigger !== "nothing");
+  if (hasShifted) return /^(io|someIo|cache|login)/.test(body);
+  if (shape === "loopsAwaitedLater") return /^(cache|login)/.test(body);
   return body === "cache charge" && /^(p[A-Z]|awaitedLater)/.test(shape);
 }
 
 /** These make the same calls as programs that earlier releases replay correctly. */
 function needsStrictReplay({ shape, body }: Program): boolean {
   if (shape === "awaitedLater") return body.startsWith("login");
-  return shape === "workers" && (body === "io charge io" || body === "charge someIo");
+  if (shape === "loop") return body.startsWith("retry");
+  if (shape === "loops") return body === "retry ship";
+  if (shape === "loopsAwaitedLater") return body === "retry ship" || body === "skip";
+  return shape === "workers" && /^(io charge io|charge someIo|retry|report)/.test(body);
 }
 
 test("every program completes with its own results if it states inputs", SLOW, async () => {
-  expect(await tryPrograms("input", () => true)).toEqual({ wrong: [], stopped: [] });
+  expect(await tryPrograms("input", () => true)).toEqual(FLAWLESS);
 });
 
 test("every program completes with its own results if no items share a name", SLOW, async () => {
   const outcome = await tryPrograms("name", ({ body }) => !body.startsWith("login"));
-  expect(outcome).toEqual({ wrong: [], stopped: [] });
+  expect(outcome).toEqual(FLAWLESS);
 });
 
 test("items that share a name stop before they use a wrong record", SLOW, async () => {
@@ -65,6 +74,22 @@ test("items that share a name stop before they use a wrong record", SLOW, async 
     (one) => !needsInput(one) && !needsStrictReplay(one),
   );
   expect(outcome.wrong).toEqual([]);
+});
+
+test("no program uses a wrong record without a warning", SLOW, async () => {
+  const { wrong, warned } = await tryPrograms(
+    "nothing",
+    (one) => needsInput(one) || needsStrictReplay(one),
+  );
+  expect(wrong.filter((one) => !warned.includes(one.split(":")[0]!))).toEqual([]);
+});
+
+const isSafe = ({ shape, body, trigger }: Program) =>
+  (shape === "loop" && /^(io )?charge/.test(body)) ||
+  (/^(all|batches)$/.test(shape) && /^charge( ship)?$/.test(body) && !trigger.includes("Ask"));
+
+test("a loop, and branches that await nothing but effects, are not warned", SLOW, async () => {
+  expect(await tryPrograms("nothing", isSafe)).toEqual(FLAWLESS);
 });
 
 test("a strict replay also stops the programs that look like correct ones", SLOW, async () => {
@@ -77,10 +102,7 @@ test("where inputs are demanded, no program that shares a name completes", SLOW,
   const { stopped } = await tryPrograms("nothing", () => true);
   expect(stopped).toHaveLength(SEEDS * programs("nothing", 0).length);
   for (const mark of ["input", "name"] as const)
-    expect(await tryPrograms(mark, ({ shape }) => shape === "workers")).toEqual({
-      wrong: [],
-      stopped: [],
-    });
+    expect(await tryPrograms(mark, ({ shape }) => shape === "workers")).toEqual(FLAWLESS);
 });
 
 test.for([
@@ -91,7 +113,10 @@ test.for([
   /^pMap\/declined\/nothing/,
   /^workers\/someIo charge\/(?!oneAsksFirst)/,
   /^loops\/declined\/oneAsksFirst/,
+  /^(awaitedLater|pLimit|pQueue)\/(retry|charge io charge)\/nothing/,
+  /^loopsAwaitedLater\/(declined|charge io)\/(nothing|itemFails)/,
+  /^deploy\w+\/retry\/itemFails/,
 ])("%s completes without inputs, as it does in 0.4.0", SLOW, async (pattern) => {
   const outcome = await tryPrograms("nothing", (one) => pattern.test(Object.values(one).join("/")));
-  expect(outcome).toEqual({ wrong: [], stopped: [] });
+  expect(outcome).toMatchObject({ wrong: [], stopped: [] });
 });

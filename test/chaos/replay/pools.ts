@@ -158,8 +158,9 @@ export const asNode: Runner = async (shipment, tally) => {
     })
     .addEdge(START, "ship")
     .addEdge("ship", END);
-  const living = definition.compile({ checkpointer: store });
+  const living = definition.compile({ checkpointer: store, log: { warn() {} } });
   const doomed = definition.compile({
+    log: { warn() {} },
     checkpointer: mortal(store, seed, { stored() {}, killed }, 8),
   });
   for (let round = 0; round < MAX_ROUNDS; round++) {

@@ -1,3 +1,4 @@
+import { runInThisContext } from "node:vm";
 import { toMeshError } from "@plexus/core";
 import {
   Command,
@@ -24,7 +25,15 @@ const settled = async (items: string[], work: Work) => {
     if (one.status === "rejected") throw one.reason;
 };
 
-/** The ways in which a handler goes through its items. A deploy changes the last two before the first replay. */
+/** Two versions of one file. The second has another branch in front of its items. */
+const VERSIONS = ["", "Promise.resolve(),"].map(
+  (first) =>
+    runInThisContext(
+      `async (items, work) => await Promise.all([${first} ...items.map(work)])`,
+    ) as Shape,
+);
+
+/** The ways in which a handler goes through its items. In the last four, a condition or a deploy changes the list before a replay. */
 const SHAPES = {
   loop: inTurn,
   all: (items, work) => Promise.all(items.map(work)),
@@ -41,6 +50,11 @@ const SHAPES = {
     for (const one of started) one.catch(() => undefined);
     return inTurn(started, (one) => one);
   },
+  loopsAwaitedLater(items, work) {
+    const started = halves(items).map((half) => inTurn(half, work));
+    for (const one of started) one.catch(() => undefined);
+    return inTurn(started, (one) => one);
+  },
   pMap: (items, work) => POOLS["p-map"](items, 2, work),
   pLimit: (items, work) => POOLS["p-limit"](items, 2, work),
   pQueue: (items, work) => POOLS["p-queue"](items, 2, work),
@@ -49,12 +63,14 @@ const SHAPES = {
     Promise.all([...(isReplay ? [sleep(1)] : []), ...items.map(work)]),
   removedBranch: (items, work, isReplay) =>
     Promise.all([...(isReplay ? [] : [sleep(1)]), ...items.map(work)]),
+  deployAdds: (items, work, isReplay) => VERSIONS[Number(isReplay)]!(items, work, isReplay),
+  deployRemoves: (items, work, isReplay) => VERSIONS[Number(!isReplay)]!(items, work, isReplay),
 } satisfies Record<string, Shape>;
 
 /**
  * What each item does. `login` awaits one effect that all items share. `io` is plain I/O, `someIo` is that for the same few items in
  * each execution, and `cache` for others each time. `fallback` and `skip` catch one failure of an item's effect, and `declined`
- * a failure in every execution.
+ * a failure in every execution. After one failure, `retry` calls the effect again, and `report` awaits plain I/O.
  */
 const BODIES = [
   "charge",
@@ -67,6 +83,10 @@ const BODIES = [
   "fallback ship",
   "skip",
   "declined",
+  "retry",
+  "retry ship",
+  "report ship",
+  "charge io charge",
   "io charge",
   "charge io",
   "io charge io",
@@ -147,6 +167,16 @@ function nodeOf({ shape, body, trigger, mark, seed }: Program, wrong: string[]) 
         if (part === "inner") await step("order", id, () => step("charge", id));
         if (part === "login") await (login ??= step("login", ""));
         if (part === "fallback") await step("quote", id, flaky).catch(() => guess(id));
+        if (part === "retry" || part === "report") {
+          try {
+            await step("quote", id, flaky);
+          } catch (error) {
+            if (!String(error).includes("offline")) throw error;
+            await (part === "retry"
+              ? step("quote", mark === "input" ? id : `${id}again`)
+              : sleep(1 + draw(30)));
+          }
+        }
         if (part === "skip" || part === "declined") {
           try {
             await step("quote", id, flaky);
@@ -170,21 +200,23 @@ function nodeOf({ shape, body, trigger, mark, seed }: Program, wrong: string[]) 
 /** Runs a program as a node, and answers its questions. */
 export async function runProgram(program: Program) {
   const wrong: string[] = [];
+  const warnings: string[] = [];
+  const log = { warn: (_: unknown, text: string) => void warnings.push(text) };
   const thread = "t";
   const graph = new StateGraph({ done: z.boolean() })
     .addNode("bill", nodeOf(program, wrong), { retry: { attempts: 4, first: 0, max: 0 } })
     .addEdge(START, "bill")
     .addEdge("bill", END)
-    .compile({ checkpointer: new MemoryCheckpointer() });
+    .compile({ checkpointer: new MemoryCheckpointer(), log });
   try {
     await graph.invoke({}, { thread });
     for (let answers = 0; answers < 100; answers++) {
       const [question] = (await graph.getState(thread)).interrupts;
-      if (question === undefined) return { wrong };
+      if (question === undefined) return { wrong, warnings };
       await graph.invoke(new Command({ resume: question.value }), { thread });
     }
-    return { wrong, error: "It never ends." };
+    return { wrong, warnings, error: "It never ends." };
   } catch (error) {
-    return { wrong, error: toMeshError(error).message };
+    return { wrong, warnings, error: toMeshError(error).message };
   }
 }

@@ -38,7 +38,10 @@ export function tryNodes(seed: number, count: number, build = current): Promise<
       .addNode("node", async (_, context) => ({ result: await trial.execute(context) }))
       .addEdge(build.START, "node")
       .addEdge("node", build.END)
-      .compile({ checkpointer: killed ? mortal(store, own, { stored, killed }) : store });
+      .compile({
+        checkpointer: killed ? mortal(store, own, { stored, killed }) : store,
+        log: { warn() {} },
+      });
     const next = (state: Awaited<ReturnType<typeof graph.getState>> | undefined) => {
       if (state === undefined) return graph.invoke({}, { thread });
       const { interrupts, waits } = state;

@@ -18,6 +18,16 @@ export interface Active {
   detached: boolean;
   /** The call follows plain I/O, and its name may be that of other calls. */
   readonly unmarked: boolean;
+  /** The name already identifies the work. */
+  readonly isUnique: boolean;
+  /** The id of the previous effect of the call's branch, if that has failed. */
+  readonly afterFailure: string | undefined;
+  /** The previous call of the name has failed, so this one is a retry or the next item of a loop. */
+  readonly mayRetry: boolean;
+  /** The failed call with the same name and stated input, whose id and key this call takes over. */
+  readonly retryOf: Active | undefined;
+  /** Where a call with a stated input waits for its retry if it fails. */
+  readonly failures: Active[] | undefined;
   readonly beganMs: number;
   nth: number;
   /** The indexes in `Promise.all` of the branch that awaits the call. `awaitedBy` is the same, unless an input identifies the call. */

@@ -34,9 +34,9 @@ export class BranchCheck {
   }
 
   /** Stops the replay if the call has missed a record of its own branch. Returns a promise if that is not known yet. */
-  check(active: Active, entry: Entry | undefined, isUnique: boolean): Promise<void> | undefined {
+  check(active: Active, entry: Entry | undefined): Promise<void> | undefined {
     const { calls, records } = this.#replay;
-    const { call, name, input, branch } = active;
+    const { call, name, input, branch, isUnique } = active;
     const previous = this.#previous(call);
     // A helper such as `llm.run` awaits before its effects, so its caller's async context does not have them.
     const waker = typeof call.cause === "string" ? this.#traced.get(call.cause) : undefined;
@@ -63,7 +63,10 @@ export class BranchCheck {
         const alike = records
           .after(place.after ?? "")
           .filter((one) => one.result && nameOf(one) === name);
-        return this.#verdict.then(() => this.#demandOwners(active, alike));
+        const ofOldIndex = records.awaitedBy(name, place, previous.recorded ?? "");
+        return this.#verdict.then(() =>
+          this.#demandOwners(active, alike.length > 0 ? alike : ofOldIndex),
+        );
       }
       return this.#verdict.then(() => this.#demandOwnRecords(active));
     }
@@ -99,7 +102,7 @@ export class BranchCheck {
       const [first] = records.awaitedBy(name, placeOf(call), branch!);
       const isMissed = first?.taken
         ? first.origin!.loose && this.#misplaced.has(first)
-        : first && (first.origin!.loose || (calls.moved && call.answer));
+        : first && !first.origin!.retry && (first.origin!.loose || (calls.moved && call.answer));
       if (isMissed) this.#stop(name);
     }
   }

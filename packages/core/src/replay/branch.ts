@@ -2,6 +2,7 @@ import { isLinkedWorker } from "./linked-frames.ts";
 
 /** How many stack frames to capture: enough to reach from an effect's call to the `Promise.all` around it. */
 const MAX_FRAMES = 64;
+const HASH_LENGTH = 8;
 
 /** The suffix of a complete branch path: the stack trace reached the handler's caller, so no outer index is missing. */
 const WHOLE = ".$";
@@ -25,6 +26,8 @@ export async function effectBody<T>(run: () => T): Promise<Awaited<T>> {
 export interface Trace {
   /** The indexes in the enclosing `Promise.all`, `allSettled` or `any` calls, innermost first: `2.0.$`. */
   readonly branch?: string | undefined;
+  /** The hash of the file that awaits the innermost `Promise.all`. */
+  readonly script?: string | undefined;
   /** The function that has been resumed is not the branch's own, but one that the branch awaits. */
   readonly inHelper?: boolean | undefined;
   /** The handler or an effect awaits the code neither directly nor through `Promise.all`. */
@@ -81,6 +84,10 @@ function traceOf(frames: NodeJS.CallSite[]): Trace {
     return {
       branch: end >= 0 ? indexes + WHOLE : indexes,
       library,
+      script: own
+        .find((frame, at) => at > inner && frame.getFileName())
+        ?.getScriptHash()
+        .slice(0, HASH_LENGTH),
       inHelper: own[inner - 1]?.isAsync(),
     };
   return { detached: (end < 0 && inner < 0) || library !== undefined, library };

@@ -44,6 +44,7 @@ export interface Call {
   /** A library runs the call's code, or the handler does not await it. It is known only for a call that is `loose` or traced. */
   readonly inPool: boolean;
   readonly inBranch: boolean;
+  readonly script: Trace["script"];
   readonly inHelper: Trace["inHelper"];
   readonly isStartedByLibrary: boolean;
   /** The call is `loose` and branches run in parallel, so its order relative to their calls may differ in a replay. */
@@ -59,6 +60,8 @@ export interface Call {
   id?: string;
   /** For an effect: true until it has returned a result. */
   open?: boolean;
+  /** For an effect whose function has thrown an error: its name, and the branch that awaited it. */
+  failed?: { readonly name: string; readonly branch?: string | undefined };
   /** For an effect: resolves when its id has been assigned. */
   identified?: Promise<unknown>;
   /** For an answered wait: how many calls of other branches followed it synchronously in the execution that it suspended. */
@@ -107,6 +110,8 @@ export class Calls {
   parallel = false;
   /** True once the order of calls may differ in a replay. */
   unsteady = false;
+  /** The id of the latest effect that has thrown an error. It may succeed in a replay, which then makes other calls. */
+  lastFailure: string | undefined;
   /** True once a condition has been polled. Polling takes no time in a replay, so the timing of all later calls may differ. */
   polls = false;
   /** True once a wait in a parallel branch is answered. That branch then makes more calls, which shifts the positions of later calls. */
@@ -157,6 +162,7 @@ export class Calls {
       loose,
       detached,
       library,
+      script: trace.script,
       inHelper: trace.inHelper,
       inPool: seen.detached === true || seen.library !== undefined,
       inBranch: seen.branch !== undefined,

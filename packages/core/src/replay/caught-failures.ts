@@ -1,6 +1,6 @@
 import type { Active } from "./active-effect.ts";
-import { areSiblings } from "./branch.ts";
-import { JOINED, type Place } from "./calls.ts";
+import { areSiblings, indexesOf } from "./branch.ts";
+import { JOINED, type Call, type Place } from "./calls.ts";
 import { nameOf, type Entry, type Records } from "./records.ts";
 
 /**
@@ -35,8 +35,10 @@ export class CaughtFailures {
     if (failed === undefined) return undefined;
     const followers = this.#records.after(failed.id);
     const path = new Set(followers.filter((one) => hasCaught(one, failed)));
+    const isLoop = name === nameOf(failed) || this.#records.looped.has(nameOf(failed));
     for (const one of path) {
-      if (one.taken || nameOf(one) === nameOf(failed)) continue; // the next item of a loop begins here
+      const beginsItem = nameOf(one) === nameOf(failed) && (isLoop || !one.origin!.retry);
+      if (one.taken || beginsItem) continue;
       if (nameOf(one) === name && one.result) return one;
       for (const next of this.#records.after(one.id)) path.add(next);
       // The async context of a branch lacks the effects that a callback of `.catch()` has made.
@@ -52,7 +54,9 @@ export class CaughtFailures {
   }
 
   /** Whether the call continues after an effect that had failed, and `entry` is that of another item. */
-  isOfOtherItem(entry: Entry, { branch }: Active, place: Place): boolean {
+  isOfOtherItem(entry: Entry, active: Active, place: Place): boolean {
+    if (this.isOfNextBatch(entry, active)) return true;
+    const { branch } = active;
     const { parallel, awaitedBy, use, after, woken } = entry.origin!;
     if (
       !parallel ||
@@ -63,6 +67,16 @@ export class CaughtFailures {
       return false;
     if (after === place.after) return !!use && areSiblings(awaitedBy, branch);
     return woken === undefined && this.#records.areTwins(after, place.after);
+  }
+
+  /** The next batch begins in the async context of a failed last item, so its record looks like that item's next effect. */
+  isOfNextBatch({ origin }: Entry, { branch, call }: Active): boolean {
+    const { afterFailure, awaitedBy, batch } = origin!;
+    if (!batch || afterFailure === undefined || afterFailure !== call.before?.id) return false;
+    return (
+      this.#records.get(afterFailure)?.origin?.awaitedBy === branch &&
+      areSiblings(awaitedBy, branch)
+    );
   }
 
   /** Whether a branch's loop, and not the function of an item, has called the effect with this id after catching a failure. */
@@ -98,9 +112,23 @@ export class CaughtFailures {
   }
 }
 
+/**
+ * Whether the branch's previous call of the name has failed.
+ * @param alone the latest call of the name if no effect is open. The async context lacks a call that a helper has made after an `await`.
+ */
+export function repeatsFailure(name: string, call: Call, alone: Call | undefined): boolean {
+  return [call.before, alone].some(
+    (one) => one?.failed?.name === name && indexesOf(one.failed.branch) === indexesOf(call.branch),
+  );
+}
+
 /** Whether a recorded call may have followed a failure of its predecessor, which may have succeeded in a later execution. */
 function hasCaught({ origin, lead }: Entry, failed: Entry): boolean {
   const { loose, woken, rank = Infinity } = origin!;
   if (!loose || woken === JOINED) return false;
-  return !failed.result || (lead ? lead.caught === true : rank < (failed.origin?.rank ?? -1));
+  return (
+    !failed.result ||
+    origin!.retry ||
+    (lead ? lead.caught === true : rank < (failed.origin?.rank ?? -1))
+  );
 }

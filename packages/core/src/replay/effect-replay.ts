@@ -1,17 +1,18 @@
-import { quote, type MeshError } from "../base/errors.ts";
+import type { MeshError } from "../base/errors.ts";
 import { getOrInsert } from "../base/objects.ts";
 import { paced } from "./abandoned-branches.ts";
 import { hasStatedInput, type Active } from "./active-effect.ts";
 import { BranchCheck } from "./branch-check.ts";
 import { currentBranch, mayBeOneBranch } from "./branch.ts";
 import { Calls, answerBefore, placeOf, predecessorOf, type Call } from "./calls.ts";
+import { repeatsFailure } from "./caught-failures.ts";
 import { DeliveryOrder, type Turn } from "./delivery-order.ts";
 import { checkEffectOptions, type EffectOptions } from "./effect-input.ts";
 import { EffectNames } from "./effect-names.ts";
-import { batchOrigin } from "./item-starts.ts";
 import type { Lead } from "./leads.ts";
-import { Matching, adviceFor, lacksInput } from "./matching.ts";
+import { Matching, lacksInput } from "./matching.ts";
 import { afterMicrotasks } from "./microtasks.ts";
+import { originOf } from "./origin.ts";
 import { Pools } from "./pools.ts";
 import { Progress } from "./progress.ts";
 import type { Replay } from "./prompt-matching.ts";
@@ -22,7 +23,9 @@ import {
   type EffectRecord,
   type Entry,
 } from "./records.ts";
-import { demandsInputs } from "./strictness.ts";
+import { RepeatedNames, type WarningLog } from "./repeated-names.ts";
+import { ShiftedBranches } from "./shifted-branches.ts";
+import { demandsInputs, isStrict } from "./strictness.ts";
 
 /** An effect without a recorded result, as passed to the task's or run's store that executes it. */
 export interface NewEffect {
@@ -41,21 +44,16 @@ export interface NewEffect {
 }
 
 /** Storage for the effects of a task or of a node's execution. */
-export interface EffectStore {
+export interface EffectStore extends WarningLog {
   /** The number of the last attempt that ended with an error, or 0 if none has. */
   readonly lastFailed: number;
   /** Returns the records of earlier executions. It is called once. */
   earlier(): Iterable<EffectRecord> | Promise<Iterable<EffectRecord>>;
   /** Stores a record, and resolves when it is durable. */
   write(name: string, value: unknown): Promise<unknown>;
-  warn(text: string): void;
   /** Throws if the execution has been stopped and takes no more calls. */
   demandActive?(): void;
 }
-
-/** The effect names that this process has warned of. */
-const warned = new Set<string>();
-const MAX_WARNINGS = 100;
 
 /**
  * Matches each effect of a handler or node to the result that an earlier execution recorded for the same call, and delivers the results in
@@ -76,9 +74,12 @@ export class EffectReplay {
   readonly #counted = new EffectNames();
   readonly #free = new EffectNames();
   readonly #given = new Set<string>();
-  readonly #uses = new Map<Call | undefined, Map<string, number>>();
+  /** The latest call of each name, by parent effect. */
+  readonly #latest = new Map<Call | undefined, Map<string, Active>>();
   /** Counts the calls with the same parent, name and input. */
   readonly #inputs = new EffectNames();
+  /** The failed calls that no retry has followed yet, by parent, name and stated input. */
+  readonly #failures = new Map<string, Active[]>();
   /** The effects whose ids contain an input: their own, or that of an enclosing effect. */
   readonly #keyedByInput = new Set<Call | undefined>();
   /** The effects whose results the handler has not received yet, and their number per parent effect. */
@@ -95,6 +96,8 @@ export class EffectReplay {
   #pools!: Pools;
   #matching!: Matching;
   #branchCheck!: BranchCheck;
+  #shifted!: ShiftedBranches;
+  #repeated!: RepeatedNames;
 
   constructor(store: EffectStore) {
     this.#store = store;
@@ -131,6 +134,8 @@ export class EffectReplay {
     };
     this.#matching = new Matching(replay);
     this.#branchCheck = new BranchCheck(replay);
+    this.#shifted = new ShiftedBranches(replay);
+    this.#repeated = new RepeatedNames(replay, this.#store);
     this.#isReplay = !records.isEmpty;
     this.#rank = this.#records.nextRank;
     if (this.#records.hasReservations) this.calls.unsteady = true;
@@ -160,7 +165,7 @@ export class EffectReplay {
         if (active.round && !this.runsAgain?.()) throw this.stopLoops();
         if (active.round || isOutOfOrder) this.#refuse(call);
       }
-      const checking = this.#branchCheck.check(active, entry, options?.unique === true);
+      const checking = this.#branchCheck.check(active, entry);
       const result = entry?.result;
       if (result) await this.#inTurn(active, entry.origin ?? {}, checking);
       else if (checking) await checking;
@@ -238,24 +243,35 @@ export class EffectReplay {
     this.#openWithin.set(parent, open + 1);
     if (open > 0) this.calls.parallel = true;
     if (lead) this.calls.unsteady = true;
-    const uses = getOrInsert(this.#uses, parent, () => new Map<string, number>());
-    const use = uses.get(name) ?? 0;
-    uses.set(name, use + 1);
+    const latest = getOrInsert(this.#latest, parent, () => new Map<string, Active>());
+    const previous = latest.get(name);
+    const use = (previous?.use ?? -1) + 1;
     if (use > 0 && !digest && !options.unique && demandsInputs()) this.broken ??= lacksInput(name);
     const scope = `${parent?.id}/${name}@`;
+    const failures = stated ? getOrInsert(this.#failures, scope + stated, () => []) : undefined;
+    const retryOf = failures?.shift();
     const active = {
       call,
       name,
       use,
       counted: this.count(name),
       lead,
-      input: digest && this.#inputs.next(scope + digest).slice(scope.length),
+      input: retryOf?.input ?? (digest && this.#inputs.next(scope + digest).slice(scope.length)),
+      retryOf,
+      failures,
       timeless: stated ? undefined : options.prompt?.timeless,
       detached: call.detached && !options.unique,
       unmarked: call.loose && !options.unique,
+      isUnique: options.unique === true,
+      afterFailure: call.before?.failed && call.before.id,
+      mayRetry:
+        this.calls.lastFailure !== undefined &&
+        !options.unique &&
+        repeatsFailure(name, call, open === 0 ? previous?.call : undefined),
       beganMs: performance.now(),
       nth: 0,
     };
+    latest.set(name, active);
     this.#open.add(active);
     return active;
   }
@@ -270,24 +286,28 @@ export class EffectReplay {
     if (this.broken) throw this.broken;
     if (call.refused && !call.parent) this.#refuse(call);
     call.answer = answerBefore(call);
+    const shifting = this.#isReplay ? this.#shifted.check(active) : undefined;
     const entry = await this.#matching.find(active, this.#branchCheck.recordedPlace(active));
-    const mayMove =
-      active.ambiguous ||
-      active.jumps ||
-      (active.repeats && call.loose) ||
-      this.#pools.isContested(active);
-    if (mayMove && !active.input) this.#warn(active);
+    if (shifting) active.cleared = Promise.all([active.cleared, shifting]);
+    if (!active.input && !active.isUnique)
+      this.#repeated.arrive(active, entry?.origin, this.#caught !== undefined);
     active.round = entry?.origin?.round ?? active.round;
     // Let calls with a deterministic order take their effect ids first, because no stored record reserves those ids for them.
     if (entry === undefined && call.stray && this.#records.nextRank > 0)
       await this.#order.untilIdle();
     if (hasStatedInput(active) || this.#keyedByInput.has(call.parent)) this.#keyedByInput.add(call);
-    call.id = entry?.id ?? this.newId(this.#baseId(active));
+    call.id = entry?.id ?? active.retryOf?.call.id ?? this.newId(this.#baseId(active));
+    if (active.retryOf?.reserved) active.reserved = active.retryOf.reserved;
     if (entry !== undefined && entry.result === undefined) {
       active.reserved = Promise.resolve();
       this.#order.advance();
     }
     return entry;
+  }
+
+  /** The id of the latest effect that has failed, unless the handler has thrown. */
+  get #caught(): string | undefined {
+    return this.stopLoops ? undefined : this.calls.lastFailure;
   }
 
   #refuse(call: Call): never {
@@ -299,14 +319,6 @@ export class EffectReplay {
     const { call, name, input } = active;
     const within = call.parent && this.#keyedByInput.has(call) ? `${call.parent.id}/` : "";
     return within + (hasStatedInput(active) ? `${name}@${input}` : name);
-  }
-
-  #warn({ name }: Active): void {
-    if (warned.has(name) || warned.size >= MAX_WARNINGS) return;
-    warned.add(name);
-    this.#store.warn(
-      `Parallel branches repeat the effect ${quote(name)} after plain I/O or a failure. If they take their items from one pool, a replay cannot tell which item a record belongs to. ${adviceFor(name)}`,
-    );
   }
 
   async #execute(
@@ -330,7 +342,10 @@ export class EffectReplay {
           const mayBePooled = active.timeless
             ? call.inPool || active.detached
             : active.detached && !active.input;
-          return mayBePooled || (reserves && calls.parallel) ? this.#reserveOpen() : undefined;
+          const mayBeSkipped = active.mayRetry && !active.input && isStrict();
+          return mayBePooled || mayBeSkipped || (reserves && calls.parallel)
+            ? this.#reserveOpen()
+            : undefined;
         },
         postpone: () => void (active.began = active.postponed = true),
         run: async (key) => {
@@ -364,6 +379,11 @@ export class EffectReplay {
       }
       if (this.#pools.holdMs(call) !== undefined) await this.#order.enter(call, {}).ready();
       await this.#order.untilIdle(); // so that calls made after catching the error count as timing-dependent in every execution
+      if (!call.suspension && !active.postponed) {
+        call.failed = active;
+        calls.lastFailure = call.id;
+        active.failures?.push(active);
+      }
       calls.progress.failing = true;
       afterMicrotasks(() => (calls.progress.failing = false));
       throw error;
@@ -385,39 +405,6 @@ export class EffectReplay {
   }
 
   #originOf(active: Active, rank?: number): EffectOrigin {
-    const { call, name, use, nth, lead, ambiguous, postponed, input, timeless, round } = active;
-    const { parallel } = this.calls;
-    const place = parallel ? placeOf(call) : undefined;
-    const { batch, resumed } = batchOrigin(active.batch);
-    const origin: Record<string, unknown> = {
-      within: call.parent?.id,
-      after: place?.after,
-      woken: place?.woken,
-      branch: place?.branch,
-      name: name === call.id ? undefined : name,
-      use: use || undefined,
-      nth: (parallel && nth) || undefined,
-      rank,
-      parallel: parallel || undefined,
-      ordered: parallel || call.overtaken || undefined,
-      loose: (parallel && call.loose) || undefined,
-      detached: active.detached || undefined,
-      input,
-      timeless,
-      round,
-      awaitedBy: active.awaitedBy,
-      answer: parallel ? undefined : call.answer?.id,
-      batch,
-      resumed,
-      cause:
-        (parallel && !call.before && typeof call.cause === "string" && call.cause) || undefined,
-      gapMs: active.gapMs,
-      lead,
-      ambiguous,
-      postponed,
-    } satisfies EffectOrigin;
-    const stored: typeof origin = {};
-    for (const key in origin) if (origin[key] !== undefined) stored[key] = origin[key];
-    return stored;
+    return originOf(active, { rank, parallel: this.calls.parallel, caught: this.#caught });
   }
 }

@@ -1,7 +1,7 @@
 import { MeshError, quote } from "../base/errors.ts";
 import { getOrInsert } from "../base/objects.ts";
 import { hasStatedInput, type Active } from "./active-effect.ts";
-import { areSiblings, indexesOf } from "./branch.ts";
+import { areSiblings, indexesOf, isWhole } from "./branch.ts";
 import { continuesAfter, followsAnswer, isAnswer, placeOf, type Place } from "./calls.ts";
 import { CaughtFailures } from "./caught-failures.ts";
 import { afterTicks, BRANCH_WAIT_MS } from "./delivery-order.ts";
@@ -50,7 +50,7 @@ export class Matching {
     if (input === undefined) return this.#byPlace(active, place);
     if (!hasStatedInput(active)) return this.#prompts.find(active, place);
     const [own] = records.ofInput(name, place, input);
-    if (own !== undefined) return own.taken ? this.#stop(name) : take(own);
+    if (own !== undefined && !active.retryOf) return own.taken ? this.#stop(name) : take(own);
     if (!this.#hasBareRecords(active, place)) return undefined;
     return this.#byPlace(active, place, ({ origin }) => origin?.input === undefined);
   }
@@ -84,8 +84,9 @@ export class Matching {
     }
     if (entry?.taken === "assumed") this.#stop(name);
     if (entry && (entry.taken || !fits(entry))) entry = undefined;
-    const near = entry ? undefined : records.ofOtherTiming(name, place, call.loose);
-    const done = records.successorOf(name, entry ?? near);
+    let near = entry ? undefined : records.ofOtherTiming(name, place, call.loose);
+    if (near && this.#failures.isOfNextBatch(near, active)) near = undefined;
+    const done = records.successorOf(name, entry ?? near, active.branch);
     if (done && fits(done) && (await this.#assume(active, place, done, false)))
       return this.#held(active, done);
     if (pools.isUnsafe(active, entry ?? near)) this.#stop(name);
@@ -137,6 +138,9 @@ export class Matching {
   #held(active: Active, entry: Entry): Entry {
     const { pools } = this.#replay;
     const { name, call, batch } = active;
+    // The record of a retry is wrong for the next item, but right for the next poll, and a loop that skips an item records the same.
+    if (entry.origin?.retry && !active.mayRetry && isStrict())
+      throw this.#replay.stop(skipped(name));
     if (pools.askingItems(active).identifies(active, entry)) return entry;
     active.cleared = pools.watch(active, entry)?.then(() => {
       const hasLostIo =
@@ -180,15 +184,20 @@ export class Matching {
   }
 
   /** In a pool, a record that matches only in part may be that of an item which has started in the place of this one. */
-  #mayBeOfOtherItem({ origin }: Entry, { call, batch, name }: Active, place: Place): boolean {
+  #mayBeOfOtherItem(
+    { origin }: Entry,
+    { call, batch, name, branch }: Active,
+    place: Place,
+  ): boolean {
     const { records } = this.#replay;
     if (!origin?.parallel) return false;
     const hasAsked =
       followsAnswer(place) &&
       !followsAnswer(origin) &&
       (records.isShared(name, place) || !isAnswer(origin.after));
+    const isOwn = isWhole(branch) && origin.awaitedBy === branch && !records.isShared(name, place);
     // A bundled pool calls its first item from the handler's own stack.
-    if (!call.inPool) return hasAsked && records.named(name, place).length > 1;
+    if (!call.inPool) return hasAsked && !isOwn && records.named(name, place).length > 1;
     if (origin.after === place.after) return batch?.isLater === true && !origin.branch;
     const isOfOwnRetry =
       records.get(origin.after ?? "")?.origin?.resumed && records.follows(origin, place.after!);
@@ -279,6 +288,6 @@ export function lacksInput(name: string): MeshError {
 }
 
 function skipped(name: string): MeshError {
-  const text = `An effect that had failed has now succeeded, so the recorded result of ${quote(name)} may belong to a later round of the loop. ${adviceFor(name)}`;
+  const text = `An effect that had failed has now succeeded, so the recorded result of ${quote(name)} may belong to a retry or to a later round of the loop. ${adviceFor(name)}`;
   return new MeshError("INVALID_CONTRACT", text, { retryable: false });
 }

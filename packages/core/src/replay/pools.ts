@@ -25,6 +25,8 @@ interface Uses {
   readonly contested: boolean;
   /** Whether a recorded call may have begun its item after plain I/O. */
   readonly hasResumed: boolean;
+  /** Whether I/O or a failure, and not a result, has started one of the later recorded items. */
+  readonly hasLateStart: boolean;
   /** The `Promise.all` indexes of the calls that have followed plain I/O. */
   readonly branches: Set<string>;
   last?: Active;
@@ -195,7 +197,8 @@ export class Pools {
       active.jumps = true;
     }
     if (pooled || ((loose || active.jumps || this.#calls.moved) && isStrict())) return true;
-    return rounds?.next !== undefined && rounds.next !== entry;
+    const isFirstRound = !active.repeats && entry !== undefined && !entry.origin?.round;
+    return !isFirstRound && rounds?.next !== undefined && rounds.next !== entry;
   }
 
   /** Whether only its order identifies a call, because no `Promise.all` awaits it, and an answer or a cache may have changed that order. */
@@ -225,7 +228,7 @@ export class Pools {
     );
     if (now < then && batch?.isLater && (call.inPool || call.inBranch)) return true; // the recorded call had a later trigger
     if (!call.inPool || !batch?.isLater || call.answer) return false;
-    const { asking } = this.#usesOf(active);
+    const { asking, loose, hasLateStart } = this.#usesOf(active);
     if (entry && asking.keepsPlace(active)) return false;
     // A pool starts its items in the async context of its caller, whereas a branch continues after its own effects.
     const after = predecessorOf(call);
@@ -233,7 +236,10 @@ export class Pools {
     if (after && !call.isStartedByLibrary && (!origin || origin.parallel)) return false;
     // `use` counts the calls of all branches, so it differs whenever the I/O of independent loops ends in another order.
     const isOwnLoop = call.branch !== undefined && !call.isStartedByLibrary;
-    if (!isOwnLoop && entry?.origin && (entry.origin.use ?? 0) !== active.use) return true;
+    // It also counts the calls that an item repeats after its own I/O.
+    const hasInnerLoops = loose && !hasLateStart && !this.#calls.moved;
+    if (!isOwnLoop && !hasInnerLoops && entry?.origin && (entry.origin.use ?? 0) !== active.use)
+      return true;
     return asking.hasCutIn && !entry?.origin?.round;
   }
 
@@ -368,6 +374,9 @@ export class Pools {
           .filter(({ origin }) => origin!.round && !origin!.postponed)
           .toSorted((a, b) => b.origin!.round!.number - a.origin!.round!.number),
         hasResumed: recorded.some(({ origin }) => origin!.resumed),
+        hasLateStart: recorded.some(
+          ({ origin: { loose, use, round, batch } = {} }) => loose && use && !round && !batch,
+        ),
         starts: new ItemStarts(recorded, () => (this.hasIo = true)),
         hasGaps: recorded.some(({ origin }) => origin!.gapMs),
         contested: recorded.some(({ origin }) => origin!.ambiguous && !origin!.branch),

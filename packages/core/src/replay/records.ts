@@ -27,6 +27,14 @@ export interface EffectOrigin extends Place {
   readonly round?: Round | undefined;
   /** The indexes in `Promise.all` of the branch that awaited the call, unless an input identifies the call. */
   readonly awaitedBy?: string | undefined;
+  /** For a call after plain I/O: the hash of the file that awaits its `Promise.all`. */
+  readonly script?: string | undefined;
+  /** The id of the latest effect after whose failure the handler had gone on. */
+  readonly caught?: string | undefined;
+  /** The id of the previous effect of the call's branch, if that had failed. */
+  readonly afterFailure?: string | undefined;
+  /** The previous call of the name had failed. */
+  readonly retry?: true | undefined;
   /** For a call without a recorded place: the id of the answered wait that it directly followed. */
   readonly answer?: string | undefined;
   /** The call followed plain I/O in a branch that `Promise.all` does not join. */
@@ -121,6 +129,8 @@ export class Records {
   readonly hasParallel: boolean = false;
   /** True if a parallel branch has gone on after the failure of an effect. */
   readonly hasCaught: boolean = false;
+  /** The names that a parallel branch has called again after a result. */
+  readonly looped = new Set<string>();
   readonly leads = new Leads();
   readonly #byId = new Map<string, Entry>();
   readonly #byName = new Map<string, Entry[]>();
@@ -148,6 +158,7 @@ export class Records {
       add(this.#byInput, named + (origin.input ?? ""), entry);
       if (origin.timeless) add(this.#byInput, `${named}~${origin.timeless}`, entry);
       add(this.#byPredecessor, origin.after, entry);
+      if (origin.round && !origin.retry) this.looped.add(name);
       if (origin.answer) this.#byPlace.set(named + origin.answer, entry);
       if (origin.parallel) this.hasParallel = true;
       if (origin.parallel) this.#byPlace.set(placed + nth, entry);
@@ -285,11 +296,16 @@ export class Records {
   }
 
   /** For a postponed effect: the name's only other record, if the same branch may have stored it later, from another place. */
-  successorOf(name: string, entry: Entry | undefined): Entry | undefined {
+  successorOf(
+    name: string,
+    entry: Entry | undefined,
+    branch: string | undefined,
+  ): Entry | undefined {
     const origin = entry?.origin;
     if (!origin?.postponed || this.isShared(name, origin)) return undefined;
     const later = this.ofUse(name, origin, origin.use ?? 0);
-    return mayBeOneBranch(later?.origin!.awaitedBy, origin.awaitedBy) ? later : undefined;
+    const awaitedBy = later?.origin!.awaitedBy;
+    return awaitedBy === branch || mayBeOneBranch(awaitedBy, origin.awaitedBy) ? later : undefined;
   }
 
   /** Whether several effects with this name were recorded within the same parent effect. */

@@ -18,7 +18,10 @@ export function hasOtherWinner(
   if (origin.woken === JOINED || place.woken === JOINED) return false;
   const { cause } = call;
   if (typeof cause === "string") {
-    return lead !== undefined && !lead.caught && !progress.hadBefore(cause, lead.rank);
+    if (cause === origin.afterFailure || cause === origin.caught) return false;
+    return (
+      lead !== undefined && !!origin.lead && !lead.caught && !progress.hadBefore(cause, lead.rank)
+    );
   }
   return !origin.loose && !progress.hadBefore(origin.woken ?? origin.after ?? "", cause.rank);
 }

@@ -239,7 +239,8 @@ export class Execution {
     return returned.then(
       (value) => (context.suspended ? context.effectsEnded().then(() => value) : value),
       async (error: unknown) => {
-        context.threw(error, () => this.#failed(error, policy).retryAt !== undefined);
+        let failed: Failed | undefined;
+        context.threw(error, () => (failed ??= this.#failed(error, policy)).retryAt !== undefined);
         await context.effectsEnded();
         throw error;
       },

@@ -2,9 +2,11 @@ import { EffectReplay, type EffectRecord } from "@plexus/core";
 import type { NodeContext } from "../model/context.ts";
 import type { Task } from "../model/run.ts";
 import { isKept } from "../model/task.ts";
+import type { GraphLog } from "./graph-log.ts";
 
 /** The functions with which an attempt records effects and copies their results. */
 interface Recorder {
+  readonly log: GraphLog;
   note(record: { readonly name: string; readonly value: unknown }): Promise<unknown>;
   copy(value: unknown): unknown;
 }
@@ -28,6 +30,7 @@ export function replayOf(
     lastFailed: task.attempt - 1,
     earlier: () => records,
     write: (name, value) => around.note({ name, value }),
+    owner: around.log,
     warn: (text) => node.log.warn({}, text),
     demandActive,
   });

@@ -64,6 +64,7 @@ export class EventScope extends StoredEvent<EventMessage> implements NamedEventC
     this.#replay ??= new EffectReplay({
       lastFailed: event.lastFailed,
       earlier: () => this.#loaded?.earlier() ?? [],
+      owner: event.records,
       warn: (text) => this.log.warn({}, text),
       write: async (id, value) => (await opened)?.write(id, value),
     });
@@ -112,6 +113,7 @@ export class EventScope extends StoredEvent<EventMessage> implements NamedEventC
       instance: client,
       submittedAt: 0, // no other event has this id, so no record is left over from one
       repeated,
+      owner: event.records,
       key: undefined,
       record: <T>(_stream: string, write: () => Promise<T>) => event.write(write),
     };

@@ -28,6 +28,8 @@ import type { TaskOwnership } from "./task-ownership.ts";
 
 /** The parts of a task's execution that `EffectRecords` uses. */
 export interface Recording {
+  /** The same object for all work of one agent or subscription. */
+  readonly owner: object;
   readonly attempt: number;
   /** The number of the last attempt that ended with an error, or 0 if none did. */
   readonly lastFailed: number;
@@ -73,6 +75,10 @@ export class EffectRecords {
     this.#services = services;
     this.#execution = execution;
     this.#task = task;
+  }
+
+  get owner(): object {
+    return this.#execution.owner;
   }
 
   get lastFailed(): number {

@@ -1,0 +1,47 @@
+import type { Active } from "./active-effect.ts";
+import { placeOf } from "./calls.ts";
+import { batchOrigin } from "./item-starts.ts";
+import type { EffectOrigin } from "./records.ts";
+
+/** The state of the execution when a record is written. */
+type Moment = Pick<EffectOrigin, "rank" | "caught"> & { readonly parallel: boolean };
+
+/** Returns what is stored to identify a call. It leaves out the fields that have their default. */
+export function originOf(active: Active, { rank, parallel, caught }: Moment): EffectOrigin {
+  const { call, name, use, nth, lead, ambiguous, postponed, input, timeless, round } = active;
+  const place = parallel ? placeOf(call) : undefined;
+  const { batch, resumed } = batchOrigin(active.batch);
+  const origin: Record<string, unknown> = {
+    within: call.parent?.id,
+    after: place?.after,
+    woken: place?.woken,
+    branch: place?.branch,
+    name: name === call.id ? undefined : name,
+    use: use || undefined,
+    nth: (parallel && nth) || undefined,
+    rank,
+    parallel: parallel || undefined,
+    ordered: parallel || call.overtaken || undefined,
+    loose: (parallel && call.loose) || undefined,
+    detached: active.detached || undefined,
+    input,
+    timeless,
+    round,
+    awaitedBy: active.awaitedBy,
+    script: input ? undefined : call.script,
+    caught,
+    afterFailure: active.afterFailure,
+    retry: (active.mayRetry && !input) || undefined,
+    answer: parallel ? undefined : call.answer?.id,
+    batch,
+    resumed,
+    cause: (parallel && !call.before && typeof call.cause === "string" && call.cause) || undefined,
+    gapMs: active.gapMs,
+    lead,
+    ambiguous,
+    postponed,
+  } satisfies EffectOrigin;
+  const stored: typeof origin = {};
+  for (const key in origin) if (origin[key] !== undefined) stored[key] = origin[key];
+  return stored;
+}

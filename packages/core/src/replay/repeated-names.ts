@@ -1,0 +1,72 @@
+import { quote } from "../base/errors.ts";
+import { getOrInsert } from "../base/objects.ts";
+import type { Active } from "./active-effect.ts";
+import { placeOf } from "./calls.ts";
+import { adviceFor } from "./matching.ts";
+import type { Replay } from "./prompt-matching.ts";
+import { nameKey, type EffectOrigin } from "./records.ts";
+
+/** Where the warnings about a handler go. */
+export interface WarningLog {
+  /** The agent, graph or subscription. Each is warned once of each effect name. */
+  readonly owner: object;
+  warn(text: string): void;
+}
+
+const warned = new WeakMap<object, Set<string>>();
+/** Names may contain data, such as a customer's id. */
+const MAX_WARNINGS = 100;
+
+/**
+ * Warns of each name that a handler repeats without an input, once a replay may make its calls in another order. The rule is wider than
+ * those that stop a replay, so that it also covers the swaps which they cannot see.
+ */
+export class RepeatedNames {
+  readonly #replay: Replay;
+  readonly #log: WarningLog;
+  /** The names whose calls may come in another order, by parent effect. */
+  readonly #unordered = new Set<string>();
+
+  constructor(replay: Replay, log: WarningLog) {
+    this.#replay = replay;
+    this.#log = log;
+  }
+
+  /** Registers a call that has no input. `hasCaught` says that the handler has gone on after the failure of an effect. */
+  arrive(active: Active, recorded: EffectOrigin | undefined, hasCaught: boolean): void {
+    const { call, name, use, afterFailure } = active;
+    // A `catch` block that each execution runs once, but for another item, repeats its name only across executions.
+    if (
+      afterFailure &&
+      recorded?.afterFailure &&
+      !recorded.parallel &&
+      recorded.afterFailure !== afterFailure
+    )
+      this.#warn(name);
+    const isUnordered = hasCaught || recorded?.caught || this.#mayMove(active);
+    if (!isUnordered && this.#unordered.size === 0) return;
+    const place = placeOf(call);
+    if (isUnordered) this.#unordered.add(nameKey(name, place));
+    else if (!this.#unordered.has(nameKey(name, place))) return;
+    if (use > 0 || this.#replay.records.isShared(name, place)) this.#warn(name);
+  }
+
+  #mayMove(active: Active): boolean {
+    const { calls, pools } = this.#replay;
+    const { call } = active;
+    if (active.ambiguous || active.jumps || pools.isContested(active)) return true;
+    const isInBranch =
+      active.branch !== undefined || call.inPool || active.overlaps || active.repeats;
+    const isOfOneBatch = call.branch === undefined && !call.detached && !active.repeats;
+    return isInBranch === true && ((call.loose && !isOfOneBatch) || calls.moved);
+  }
+
+  #warn(name: string): void {
+    const names = getOrInsert(warned, this.#log.owner, () => new Set<string>());
+    if (names.has(name) || names.size >= MAX_WARNINGS) return;
+    names.add(name);
+    this.#log.warn(
+      `The effect ${quote(name)} is repeated after a failure, or in parallel branches that wait for something outside an effect. A replay may give one item the result of another. ${adviceFor(name)}`,
+    );
+  }
+}
