@@ -26,8 +26,8 @@ export interface Active {
   readonly mayRetry: boolean;
   /** The failed call with the same name and stated input, whose id and key this call takes over. */
   readonly retryOf: Active | undefined;
-  /** Where a call with a stated input waits for its retry if it fails. */
-  readonly failures: Active[] | undefined;
+  /** The id of the latest effect after whose failure the handler has gone on. */
+  readonly caught: string | undefined;
   readonly beganMs: number;
   nth: number;
   /** The indexes in `Promise.all` of the branch that awaits the call. `awaitedBy` is the same, unless an input identifies the call. */

@@ -119,7 +119,8 @@ export class Calls {
   /** The id of the effect whose result resumed the running code. It is "" at the start, and undefined after a timer or I/O. */
   waker: string | undefined;
   #burst: Call[] | undefined;
-  #last: Call | undefined;
+  /** The latest call of any branch. */
+  last: Call | undefined;
   #turn = 0;
   #turning = false;
   #refusing = false;
@@ -151,7 +152,7 @@ export class Calls {
     if (joins) woken = JOINED;
     else if (echoes && before.open) woken = "";
     else if (!loose && before && before.id !== this.waker) woken = this.waker;
-    const overtaken = (before ?? parent) !== this.#last;
+    const overtaken = (before ?? parent) !== this.last;
     const turn = loose ? this.#currentTurn() : 0;
     const cause = joins ? before.cause : loose ? this.progress.lead() : this.waker!;
     const call = {
@@ -175,7 +176,7 @@ export class Calls {
       turn,
     };
     burst.push(call);
-    this.#last = call;
+    this.last = call;
     branchStates.enterWith({ calls: this, parent, last: call });
     return call;
   }
@@ -192,7 +193,7 @@ export class Calls {
   }
 
   #isLoose(parent: Call | undefined, before: Call | undefined): boolean {
-    if (starting > 0 && this.#last === undefined) {
+    if (starting > 0 && this.last === undefined) {
       this.waker = "";
       afterMicrotasks(() => (this.waker = undefined));
     }

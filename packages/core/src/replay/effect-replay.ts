@@ -3,7 +3,7 @@ import { getOrInsert } from "../base/objects.ts";
 import { paced } from "./abandoned-branches.ts";
 import { hasStatedInput, type Active } from "./active-effect.ts";
 import { BranchCheck } from "./branch-check.ts";
-import { currentBranch, mayBeOneBranch } from "./branch.ts";
+import { areSiblings, currentBranch, mayBeOneBranch } from "./branch.ts";
 import { Calls, answerBefore, placeOf, predecessorOf, type Call } from "./calls.ts";
 import { repeatsFailure } from "./caught-failures.ts";
 import { DeliveryOrder, type Turn } from "./delivery-order.ts";
@@ -78,8 +78,8 @@ export class EffectReplay {
   readonly #latest = new Map<Call | undefined, Map<string, Active>>();
   /** Counts the calls with the same parent, name and input. */
   readonly #inputs = new EffectNames();
-  /** The failed calls that no retry has followed yet, by parent, name and stated input. */
-  readonly #failures = new Map<string, Active[]>();
+  /** The failed calls that have made no calls inside, and that no retry has followed yet. */
+  readonly #failures = new Map<Call | undefined, Active>();
   /** The effects whose ids contain an input: their own, or that of an enclosing effect. */
   readonly #keyedByInput = new Set<Call | undefined>();
   /** The effects whose results the handler has not received yet, and their number per parent effect. */
@@ -235,6 +235,7 @@ export class EffectReplay {
   #begin(name: string, options: EffectOptions): Active {
     const stated = checkEffectOptions(name, options);
     const digest = stated ?? options.prompt?.exact;
+    const { last, lastFailure } = this.calls;
     const call = this.calls.add((this.#isReplay || !!options.prompt) && !stated && !options.unique);
     const { parent } = call;
     const lead = this.leadOf(call);
@@ -248,8 +249,10 @@ export class EffectReplay {
     const use = (previous?.use ?? -1) + 1;
     if (use > 0 && !digest && !options.unique && demandsInputs()) this.broken ??= lacksInput(name);
     const scope = `${parent?.id}/${name}@`;
-    const failures = stated ? getOrInsert(this.#failures, scope + stated, () => []) : undefined;
-    const retryOf = failures?.shift();
+    const alone = open === 0 ? previous?.call : undefined;
+    const mayRetry =
+      lastFailure !== undefined && !options.unique && repeatsFailure(name, call, alone);
+    const retryOf = stated ? this.#takeFailure(call, last, name, stated) : undefined;
     const active = {
       call,
       name,
@@ -258,16 +261,13 @@ export class EffectReplay {
       lead,
       input: retryOf?.input ?? (digest && this.#inputs.next(scope + digest).slice(scope.length)),
       retryOf,
-      failures,
+      caught: this.stopLoops ? undefined : lastFailure,
       timeless: stated ? undefined : options.prompt?.timeless,
       detached: call.detached && !options.unique,
       unmarked: call.loose && !options.unique,
       isUnique: options.unique === true,
       afterFailure: call.before?.failed && call.before.id,
-      mayRetry:
-        this.calls.lastFailure !== undefined &&
-        !options.unique &&
-        repeatsFailure(name, call, open === 0 ? previous?.call : undefined),
+      mayRetry,
       beganMs: performance.now(),
       nth: 0,
     };
@@ -289,8 +289,7 @@ export class EffectReplay {
     const shifting = this.#isReplay ? this.#shifted.check(active) : undefined;
     const entry = await this.#matching.find(active, this.#branchCheck.recordedPlace(active));
     if (shifting) active.cleared = Promise.all([active.cleared, shifting]);
-    if (!active.input && !active.isUnique)
-      this.#repeated.arrive(active, entry?.origin, this.#caught !== undefined);
+    if (!active.input && !active.isUnique) this.#repeated.arrive(active, entry?.origin);
     active.round = entry?.origin?.round ?? active.round;
     // Let calls with a deterministic order take their effect ids first, because no stored record reserves those ids for them.
     if (entry === undefined && call.stray && this.#records.nextRank > 0)
@@ -305,9 +304,20 @@ export class EffectReplay {
     return entry;
   }
 
-  /** The id of the latest effect that has failed, unless the handler has thrown. */
-  get #caught(): string | undefined {
-    return this.stopLoops ? undefined : this.calls.lastFailure;
+  /** Claims a failed call for the retry that directly follows it. A replay then makes only one call, so nothing may lie between them. */
+  #takeFailure(
+    call: Call,
+    last: Call | undefined,
+    name: string,
+    stated: string,
+  ): Active | undefined {
+    const before = this.calls.parallel ? call.before : last;
+    const failed = this.#failures.get(before);
+    if (failed?.name !== name || !failed.input?.startsWith(stated)) return undefined;
+    if (areSiblings(failed.branch, call.branch)) return undefined;
+    if (this.#matching.hasOldRecords(failed)) return undefined; // their count includes each retry
+    this.#failures.delete(before);
+    return failed;
   }
 
   #refuse(call: Call): never {
@@ -354,7 +364,7 @@ export class EffectReplay {
           return result;
         },
         finished: () => {
-          const origin = this.#originOf(active, this.#rank++);
+          const origin = originOf(active, calls.parallel, this.#rank++);
           turn = this.#order.enter(call, origin);
           return origin;
         },
@@ -382,7 +392,7 @@ export class EffectReplay {
       if (!call.suspension && !active.postponed) {
         call.failed = active;
         calls.lastFailure = call.id;
-        active.failures?.push(active);
+        if (!this.#latest.has(call)) this.#failures.set(call, active);
       }
       calls.progress.failing = true;
       afterMicrotasks(() => (calls.progress.failing = false));
@@ -398,13 +408,10 @@ export class EffectReplay {
   }
 
   #reserve(active: Active): Promise<unknown> {
-    const write = () => this.#store.write(RESERVATION + active.call.id!, this.#originOf(active));
+    const write = () =>
+      this.#store.write(RESERVATION + active.call.id!, originOf(active, this.calls.parallel));
     const awaitsBatch = active.call.inPool && active.batch?.isOpen; // the record states whether the call was alone
     active.reserved ??= awaitsBatch ? new Promise<void>(afterMicrotasks).then(write) : write();
     return active.reserved;
-  }
-
-  #originOf(active: Active, rank?: number): EffectOrigin {
-    return originOf(active, { rank, parallel: this.calls.parallel, caught: this.#caught });
   }
 }

@@ -55,6 +55,15 @@ export class Matching {
     return this.#byPlace(active, place, ({ origin }) => origin?.input === undefined);
   }
 
+  /** Whether the call's name has any record without an input, claimed or not. */
+  hasOldRecords(active: Active): boolean {
+    const place = placeOf(active.call);
+    return (
+      this.#replay.records.ofInput(active.name, place, undefined).length > 0 ||
+      this.#hasBareRecords(active, place)
+    );
+  }
+
   /** Whether records of the name are left that have no input, because an earlier release or an earlier deploy has stored them. */
   #hasBareRecords({ name, counted }: Active, place: Place): boolean {
     const { records } = this.#replay;

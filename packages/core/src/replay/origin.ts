@@ -3,11 +3,8 @@ import { placeOf } from "./calls.ts";
 import { batchOrigin } from "./item-starts.ts";
 import type { EffectOrigin } from "./records.ts";
 
-/** The state of the execution when a record is written. */
-type Moment = Pick<EffectOrigin, "rank" | "caught"> & { readonly parallel: boolean };
-
 /** Returns what is stored to identify a call. It leaves out the fields that have their default. */
-export function originOf(active: Active, { rank, parallel, caught }: Moment): EffectOrigin {
+export function originOf(active: Active, parallel: boolean, rank?: number): EffectOrigin {
   const { call, name, use, nth, lead, ambiguous, postponed, input, timeless, round } = active;
   const place = parallel ? placeOf(call) : undefined;
   const { batch, resumed } = batchOrigin(active.batch);
@@ -29,7 +26,7 @@ export function originOf(active: Active, { rank, parallel, caught }: Moment): Ef
     round,
     awaitedBy: active.awaitedBy,
     script: input ? undefined : call.script,
-    caught,
+    caught: active.caught,
     afterFailure: active.afterFailure,
     retry: (active.mayRetry && !input) || undefined,
     answer: parallel ? undefined : call.answer?.id,

@@ -27,6 +27,8 @@ interface Uses {
   readonly hasResumed: boolean;
   /** Whether I/O or a failure, and not a result, has started one of the later recorded items. */
   readonly hasLateStart: boolean;
+  /** Whether a call was a retry. A replay may skip it, which gives the next item to another worker. */
+  readonly hasRetry: boolean;
   /** The `Promise.all` indexes of the calls that have followed plain I/O. */
   readonly branches: Set<string>;
   last?: Active;
@@ -228,7 +230,7 @@ export class Pools {
     );
     if (now < then && batch?.isLater && (call.inPool || call.inBranch)) return true; // the recorded call had a later trigger
     if (!call.inPool || !batch?.isLater || call.answer) return false;
-    const { asking, loose, hasLateStart } = this.#usesOf(active);
+    const { asking, loose, hasLateStart, hasRetry } = this.#usesOf(active);
     if (entry && asking.keepsPlace(active)) return false;
     // A pool starts its items in the async context of its caller, whereas a branch continues after its own effects.
     const after = predecessorOf(call);
@@ -237,7 +239,7 @@ export class Pools {
     // `use` counts the calls of all branches, so it differs whenever the I/O of independent loops ends in another order.
     const isOwnLoop = call.branch !== undefined && !call.isStartedByLibrary;
     // It also counts the calls that an item repeats after its own I/O.
-    const hasInnerLoops = loose && !hasLateStart && !this.#calls.moved;
+    const hasInnerLoops = loose && !hasLateStart && !(hasRetry && after) && !this.#calls.moved;
     if (!isOwnLoop && !hasInnerLoops && entry?.origin && (entry.origin.use ?? 0) !== active.use)
       return true;
     return asking.hasCutIn && !entry?.origin?.round;
@@ -377,6 +379,7 @@ export class Pools {
         hasLateStart: recorded.some(
           ({ origin: { loose, use, round, batch } = {} }) => loose && use && !round && !batch,
         ),
+        hasRetry: recorded.some(({ origin }) => origin!.retry),
         starts: new ItemStarts(recorded, () => (this.hasIo = true)),
         hasGaps: recorded.some(({ origin }) => origin!.gapMs),
         contested: recorded.some(({ origin }) => origin!.ambiguous && !origin!.branch),

@@ -32,8 +32,8 @@ export class RepeatedNames {
     this.#log = log;
   }
 
-  /** Registers a call that has no input. `hasCaught` says that the handler has gone on after the failure of an effect. */
-  arrive(active: Active, recorded: EffectOrigin | undefined, hasCaught: boolean): void {
+  /** Registers a call that has no input. */
+  arrive(active: Active, recorded: EffectOrigin | undefined): void {
     const { call, name, use, afterFailure } = active;
     // A `catch` block that each execution runs once, but for another item, repeats its name only across executions.
     if (
@@ -43,7 +43,7 @@ export class RepeatedNames {
       recorded.afterFailure !== afterFailure
     )
       this.#warn(name);
-    const isUnordered = hasCaught || recorded?.caught || this.#mayMove(active);
+    const isUnordered = active.caught || recorded?.caught || this.#mayMove(active);
     if (!isUnordered && this.#unordered.size === 0) return;
     const place = placeOf(call);
     if (isUnordered) this.#unordered.add(nameKey(name, place));
