@@ -448,7 +448,7 @@ test.each(ENDS)("$end ends a turn that waits for an open breaker", async ({ end,
   expect(await mesh.tasks.deadLetters.list()).toEqual([]);
 });
 
-test("a stop ends its own client's upload beside a running turn, and spares an accepted message", async () => {
+test("a stop that ends a running turn spares the messages behind it, accepted or not", async () => {
   const [begun, mesh] = [gate(), await meshes.join()];
   const look = tool("look", {
     description: "Looks",
@@ -467,7 +467,7 @@ test("a stop ends its own client's upload beside a running turn, and spares an a
   await chat.stop();
 
   const ends = await Promise.all(turns.map(({ result }) => result));
-  expect(ends.map(({ status }) => status)).toEqual(["stopped", "completed", "stopped"]);
+  expect(ends.map(({ status }) => status)).toEqual(["stopped", "completed", "completed"]);
 });
 
 test("a host warns when its list of delayed commands overflows", async () => {

@@ -29,7 +29,7 @@ export function wasStopped({ receipts }: OwnedLog["state"], input: Input): boole
   return receipts.has(stopReceipt(input.id));
 }
 
-/** Returns true if a stop has overtaken an input. */
+/** Returns true if a stop has overtaken an input. A stop that ends a running turn spares the messages behind it, but not its own edits. */
 export function stopDelayed(
   log: OwnedLog,
   thread: string,
@@ -43,7 +43,8 @@ export function stopDelayed(
     const hasBegun = state.receipts.has(name) && !isWaiting;
     if (!hasBegun && !state.receipts.has(deletionId(ticket))) markStopped(log, name);
   };
-  for (const { id, ticket, replaces } of sending) mark(id, String(ticket), replaces === id);
+  for (const { id, ticket, replaces } of sending)
+    if (!state.turn || replaces !== undefined) mark(id, String(ticket), replaces === id);
   for (const { names, ticket, refusal } of (!state.turn && log.thread.delayed?.of(thread)) || []) {
     const [id] = names;
     if (id !== undefined && !refusal && names.includes(asked ?? id)) mark(id, ticket);
