@@ -87,6 +87,17 @@ test(
 );
 
 test(
+  "hand-written workers with a name for each item complete when a cache moves their items",
+  async () => {
+    const moving = [205, 877, 11_085, 11_757, 11_789, 17_261, 20_525, 20_685, 22_509, 33_389].map(
+      scheduleOf,
+    );
+    expect((await tryPools(changed(moving, { hits: "random" }), asNode)).wrong).toEqual([]);
+  },
+  SLOW,
+);
+
+test(
   "a library's pool without inputs stops before a swap if its retry finds a warm cache",
   async () => {
     const all = schedules(sized(192, 3_000)).filter(

@@ -48,6 +48,7 @@ export interface Active {
   /** Another call of the name was open at the same time. */
   overlaps?: true;
   postponed?: true;
+  wasPostponed?: true | undefined;
   reserved?: Promise<unknown>;
 }
 

@@ -47,6 +47,7 @@ export class BranchCheck {
     const { awaitedBy, loose, postponed, cause, round } = entry?.origin ?? {};
     const place = placeOf(call);
     const hasMovedByName = !mayBeOneBranch(awaitedBy, branch) && !records.isShared(name, place);
+    this.#replay.pools.hasMovedItems ||= hasMovedByName;
     this.#traced.set(call.id, { branch, recorded: awaitedBy, mayMove: mayMove || hasMovedByName });
     if (mayMove) return undefined;
     this.#isRenumbered ||=

@@ -299,6 +299,7 @@ export class EffectReplay {
     if (active.retryOf?.reserved) active.reserved = active.retryOf.reserved;
     if (entry !== undefined && entry.result === undefined) {
       active.reserved = Promise.resolve();
+      active.wasPostponed = entry.origin?.postponed;
       this.#order.advance();
     }
     return entry;
@@ -347,6 +348,10 @@ export class EffectReplay {
         call,
         prepare: () => {
           active.began = true;
+          if (active.wasPostponed) {
+            delete active.reserved; // store that its key is now in use, so that a replay also finds it from another place
+            return this.#reserveOpen();
+          }
           // Store a nested effect's id in advance, because a replay skips the nested effect once its parent's result is recorded.
           const reserves = calls.unsteady || call.parent !== undefined;
           const mayBePooled = active.timeless

@@ -186,10 +186,24 @@ export class Matching {
     if (this.#mayBeOfOtherItem(entry, active, place)) this.#stop(active.name);
     // A pool starts an item when any other has ended, which is a race whose winner does not matter.
     const isPooled = active.detached || entry.origin?.detached;
-    if (!isPooled && hasOtherWinner(entry, active.call, place, calls.progress))
-      throw this.#replay.stop(otherWinner(active.name));
+    if (!isPooled && hasOtherWinner(entry, active.call, place, calls.progress)) {
+      if (!(await this.#isOfWorker(entry, active, place)))
+        throw this.#replay.stop(otherWinner(active.name));
+      if (entry.taken) return undefined;
+    }
     entry.taken = "assumed";
     return entry;
+  }
+
+  /** Whether a call with a name of its own comes from hand-written workers. They show when an item moves to another branch. */
+  async #isOfWorker({ origin }: Entry, { name, branch }: Active, place: Place): Promise<boolean> {
+    const { records, pools } = this.#replay;
+    if (branch === undefined || records.isShared(name, place)) return false;
+    if (pools.hasMovedItems || areSiblings(origin!.awaitedBy, branch)) return true;
+    // The item that came before this one may first wait for its own record.
+    await new Promise<void>((resolve) => void afterTicks(2 * BRANCH_WAIT_MS, resolve));
+    this.#replay.demandActive();
+    return pools.hasMovedItems;
   }
 
   /** In a pool, a record that matches only in part may be that of an item which has started in the place of this one. */

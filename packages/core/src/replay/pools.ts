@@ -62,6 +62,8 @@ const MAX_HOLD_MS = { sequential: 10_000, inLibrary: 60_000 };
 export class Pools {
   /** True once an item of a pool has done plain I/O before its call, in any execution. */
   hasIo = false;
+  /** True once another branch of `Promise.all` than the recorded one has called an effect with a name of its own. */
+  hasMovedItems = false;
   readonly #calls: Calls;
   readonly #records: Records;
   readonly #effects = new Map<Call, Active>();

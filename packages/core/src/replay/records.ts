@@ -304,6 +304,8 @@ export class Records {
     const origin = entry?.origin;
     if (!origin?.postponed || this.isShared(name, origin)) return undefined;
     const later = this.ofUse(name, origin, origin.use ?? 0);
+    // A name that no execution has repeated belongs to one item, which any worker may have taken.
+    if (later && this.named(name, origin).every((one) => !one.origin!.use)) return later;
     const awaitedBy = later?.origin!.awaitedBy;
     return awaitedBy === branch || mayBeOneBranch(awaitedBy, origin.awaitedBy) ? later : undefined;
   }
