@@ -25,6 +25,17 @@ const settled = async (items: string[], work: Work) => {
     if (one.status === "rejected") throw one.reason;
 };
 
+async function retrying(work: () => Promise<void>): Promise<void> {
+  for (;;) {
+    try {
+      return await work();
+    } catch (error) {
+      if (!String(error).includes("offline")) throw error;
+      await sleep(5);
+    }
+  }
+}
+
 /** Two versions of one file. The second has another branch in front of its items. */
 const VERSIONS = ["", "Promise.resolve(),"].map(
   (first) =>
@@ -70,7 +81,8 @@ const SHAPES = {
 /**
  * What each item does. `login` awaits one effect that all items share. `io` is plain I/O, `someIo` is that for the same few items in
  * each execution, and `cache` for others each time. `fallback` and `skip` catch one failure of an item's effect, and `declined`
- * a failure in every execution. After one failure, `retry` calls the effect again, and `report` awaits plain I/O.
+ * a failure in every execution. After one failure, `retry` calls the effect again, `retryLoop` does so with the same key,
+ * and `report` awaits plain I/O.
  */
 const BODIES = [
   "charge",
@@ -85,6 +97,7 @@ const BODIES = [
   "declined",
   "retry",
   "retry ship",
+  "retryLoop ship",
   "report ship",
   "charge io charge",
   "io charge",
@@ -118,7 +131,9 @@ export interface Program {
 /** Returns every combination of a shape, a body and a trigger. */
 export function programs(mark: Program["mark"], seed: number): Program[] {
   return (Object.keys(SHAPES) as Program["shape"][]).flatMap((shape) =>
-    BODIES.flatMap((body) => TRIGGERS.map((trigger) => ({ shape, body, trigger, mark, seed }))),
+    BODIES.filter((body) => mark === "input" || !body.startsWith("retryLoop")).flatMap((body) =>
+      TRIGGERS.map((trigger) => ({ shape, body, trigger, mark, seed })),
+    ),
   );
 }
 
@@ -131,6 +146,7 @@ function nodeOf({ shape, body, trigger, mark, seed }: Program, wrong: string[]) 
   const slow = new Set(ITEMS.filter(() => draw(2) === 0));
   /** The work of each idempotency key, and the key of each work. */
   const pairs = new Map<string, string>();
+  const done = new Set<string>();
   const failed = new Set<string>();
   const failOnce = (what: string): void => {
     if (failed.size < failed.add(what).size) throw new Error("The bank is offline.");
@@ -150,9 +166,19 @@ function nodeOf({ shape, body, trigger, mark, seed }: Program, wrong: string[]) 
         await sleep(draw(20));
         await inside?.();
         if (trigger === "effectFails" && item[0] === odd) failOnce("effect");
+        const first = work.replace("again", "");
+        if (mark === "input" && done.size === done.add(first).size)
+          wrong.push(`${first} ran twice`);
         return work;
       };
-      check(work, await context.effect(mark === "name" ? work : name, run, options(item)));
+      check(
+        work,
+        await context.effect(
+          mark === "name" ? work : name,
+          run,
+          options(item.replace("again", "")),
+        ),
+      );
     };
     const work: Work = async (item) => {
       const asks = trigger.startsWith("all") || item === odd;
@@ -167,14 +193,13 @@ function nodeOf({ shape, body, trigger, mark, seed }: Program, wrong: string[]) 
         if (part === "inner") await step("order", id, () => step("charge", id));
         if (part === "login") await (login ??= step("login", ""));
         if (part === "fallback") await step("quote", id, flaky).catch(() => guess(id));
+        if (part === "retryLoop") await retrying(() => step("quote", id, flaky));
         if (part === "retry" || part === "report") {
           try {
             await step("quote", id, flaky);
           } catch (error) {
             if (!String(error).includes("offline")) throw error;
-            await (part === "retry"
-              ? step("quote", mark === "input" ? id : `${id}again`)
-              : sleep(1 + draw(30)));
+            await (part === "retry" ? step("quote", `${id}again`) : sleep(1 + draw(30)));
           }
         }
         if (part === "skip" || part === "declined") {

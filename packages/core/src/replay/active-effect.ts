@@ -1,6 +1,6 @@
 import type { Call } from "./calls.ts";
 import type { Lead } from "./leads.ts";
-import type { Round } from "./records.ts";
+import type { Entry, Round } from "./records.ts";
 
 /** An effect of the running execution. */
 export interface Active {
@@ -11,7 +11,11 @@ export interface Active {
   readonly counted: string;
   readonly lead: Lead | undefined;
   /** The hash of the input or prompt. The second call with the same name and hash has the suffix `#2`. */
-  readonly input: string | undefined;
+  input: string | undefined;
+  /** For a stated input: the same text for all calls with this parent, name and input. */
+  readonly work: string | undefined;
+  /** The call before this one, or with parallel branches that of its own branch. */
+  readonly previous: Call | undefined;
   /** Set for a model call: the hash of its prompt without dates and times. */
   readonly timeless: string | undefined;
   /** The call follows plain I/O, in code that the handler awaits neither directly nor through `Promise.all`. */
@@ -24,8 +28,10 @@ export interface Active {
   readonly afterFailure: string | undefined;
   /** The previous call of the name has failed, so this one is a retry or the next item of a loop. */
   readonly mayRetry: boolean;
-  /** The failed call with the same name and stated input, whose id and key this call takes over. */
-  readonly retryOf: Active | undefined;
+  /** The failed calls whose id and key this retry takes over. */
+  tries?: Tries;
+  /** The failures that this call makes final. */
+  settles?: readonly Tries[];
   /** The id of the latest effect after whose failure the handler has gone on. */
   readonly caught: string | undefined;
   readonly beganMs: number;
@@ -49,7 +55,23 @@ export interface Active {
   overlaps?: true;
   postponed?: true;
   wasPostponed?: true | undefined;
-  reserved?: Promise<unknown>;
+  reserved?: Promise<unknown> | undefined;
+}
+
+/** A call that has failed, and the retries that share its id. */
+export interface Tries {
+  readonly id: string;
+  last: Active;
+  readonly entry: Entry | undefined;
+  /** The text of the effect's function, and the positions of the `await`s that lead to the call. */
+  readonly code: string;
+  readonly beganMs: number;
+  count: number;
+  /** It is 0 if a replay has given the first call the result of its retry. */
+  failures: number;
+  error?: unknown;
+  /** A call with effects inside cannot share its id, because their records belong to it. */
+  hasNested?: boolean;
 }
 
 /** The calls of one name that follow one effect within one turn of the event loop. */

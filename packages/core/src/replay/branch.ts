@@ -45,6 +45,16 @@ export function currentBranch(): string | undefined {
   return readStack(branchOf, currentBranch);
 }
 
+/** Returns the positions of the `await`s that lead from the handler to the caller, innermost first. */
+export function awaitPositions(): string {
+  return readStack((frames) =>
+    frames
+      .filter((frame) => frame.isAsync() && frame.getFileName())
+      .map((frame) => `\n${frame.getFileName()}:${frame.getPosition()};`)
+      .join(""),
+  );
+}
+
 function branchOf(frames: NodeJS.CallSite[]): string | undefined {
   return frames.some((frame) => frame.getPromiseIndex() !== null)
     ? traceOf(frames).branch

@@ -60,8 +60,12 @@ export interface Call {
   id?: string;
   /** For an effect: true until it has returned a result. */
   open?: boolean;
-  /** For an effect whose function has thrown an error: its name, and the branch that awaited it. */
-  failed?: { readonly name: string; readonly branch?: string | undefined };
+  /** For an effect whose function has thrown an error: its name, its input, and the branch that awaited it. */
+  failed?: {
+    readonly name: string;
+    readonly work: string | undefined;
+    readonly branch?: string | undefined;
+  };
   /** For an effect: resolves when its id has been assigned. */
   identified?: Promise<unknown>;
   /** For an answered wait: how many calls of other branches followed it synchronously in the execution that it suspended. */
@@ -112,6 +116,8 @@ export class Calls {
   unsteady = false;
   /** The id of the latest effect that has thrown an error. It may succeed in a replay, which then makes other calls. */
   lastFailure: string | undefined;
+  /** The ids of all effects that have thrown an error. */
+  readonly failed = new Set<string>();
   /** True once a condition has been polled. Polling takes no time in a replay, so the timing of all later calls may differ. */
   polls = false;
   /** True once a wait in a parallel branch is answered. That branch then makes more calls, which shifts the positions of later calls. */

@@ -3,7 +3,7 @@ import { getOrInsert } from "../base/objects.ts";
 import { paced } from "./abandoned-branches.ts";
 import { hasStatedInput, type Active } from "./active-effect.ts";
 import { BranchCheck } from "./branch-check.ts";
-import { areSiblings, currentBranch, mayBeOneBranch } from "./branch.ts";
+import { awaitPositions, currentBranch, mayBeOneBranch } from "./branch.ts";
 import { Calls, answerBefore, placeOf, predecessorOf, type Call } from "./calls.ts";
 import { repeatsFailure } from "./caught-failures.ts";
 import { DeliveryOrder, type Turn } from "./delivery-order.ts";
@@ -23,6 +23,7 @@ import {
   type EffectRecord,
   type Entry,
 } from "./records.ts";
+import { RepeatedInputs } from "./repeated-inputs.ts";
 import { RepeatedNames, type WarningLog } from "./repeated-names.ts";
 import { ShiftedBranches } from "./shifted-branches.ts";
 import { demandsInputs, isStrict } from "./strictness.ts";
@@ -55,6 +56,8 @@ export interface EffectStore extends WarningLog {
   demandActive?(): void;
 }
 
+const scopeOf = ({ parent }: Call, name: string): string => `${parent?.id}/${name}@`;
+
 /**
  * Matches each effect of a handler or node to the result that an earlier execution recorded for the same call, and delivers the results in
  * the recorded order. `docs/internals/decisions.md` has the reasons, and defines rank, place, origin and lead.
@@ -78,8 +81,6 @@ export class EffectReplay {
   readonly #latest = new Map<Call | undefined, Map<string, Active>>();
   /** Counts the calls with the same parent, name and input. */
   readonly #inputs = new EffectNames();
-  /** The failed calls that have made no calls inside, and that no retry has followed yet. */
-  readonly #failures = new Map<Call | undefined, Active>();
   /** The effects whose ids contain an input: their own, or that of an enclosing effect. */
   readonly #keyedByInput = new Set<Call | undefined>();
   /** The effects whose results the handler has not received yet, and their number per parent effect. */
@@ -98,6 +99,7 @@ export class EffectReplay {
   #branchCheck!: BranchCheck;
   #shifted!: ShiftedBranches;
   #repeated!: RepeatedNames;
+  #retries: RepeatedInputs | undefined;
 
   constructor(store: EffectStore) {
     this.#store = store;
@@ -130,12 +132,17 @@ export class EffectReplay {
       demandRunning: ({ call }) => {
         if (!call.parent && this.runsAgain?.()) this.#refuse(call);
       },
+      demandUnfinished: () => {
+        replay.demandActive();
+        if (this.stopLoops) throw this.stopLoops();
+      },
       stop: (error) => (this.broken ??= error),
     };
     this.#matching = new Matching(replay);
     this.#branchCheck = new BranchCheck(replay);
     this.#shifted = new ShiftedBranches(replay);
     this.#repeated = new RepeatedNames(replay, this.#store);
+    this.#retries = new RepeatedInputs(replay, this.#store);
     this.#isReplay = !records.isEmpty;
     this.#rank = this.#records.nextRank;
     if (this.#records.hasReservations) this.calls.unsteady = true;
@@ -153,12 +160,24 @@ export class EffectReplay {
   ): Promise<T> {
     const active = this.#begin(name, options ?? {});
     const { call } = active;
+    const compared = this.#retries?.followsFailure(active) && Promise.withResolvers<void>();
+    if (!compared) this.#countInput(active);
+    let entry: Entry | undefined;
     try {
       const awaited = Promise.resolve().then(() => undefined); // a function that returns this call's promise takes two microtasks to await it
-      const identified = (call.identified = this.#identify(active, awaited));
+      const identified = (call.identified = this.#identify(
+        active,
+        compared ? compared.promise : awaited,
+      ));
       await awaited;
       active.branch = currentBranch(); // only this function has the handler in its stack trace
-      const entry = await identified;
+      if (compared) {
+        await new Promise<void>(afterMicrotasks); // until every caller awaits this call
+        this.#retries!.arrive(active, String(run) + awaitPositions(), !!this.stopLoops);
+        if (!active.tries) this.#countInput(active);
+        compared.resolve();
+      }
+      entry = await identified;
       const isByPlace = !active.input || (!!entry && entry.origin?.input !== active.input);
       const isOutOfOrder = this.#order.hasGivenUp && active.use > 0 && isByPlace;
       if (this.stopLoops && !call.parent) {
@@ -166,14 +185,24 @@ export class EffectReplay {
         if (active.round || isOutOfOrder) this.#refuse(call);
       }
       const checking = this.#branchCheck.check(active, entry);
-      const result = entry?.result;
-      if (result) await this.#inTurn(active, entry.origin ?? {}, checking);
+      const rethrow = this.#retries!.rethrow(active);
+      const result = rethrow ? undefined : entry?.result;
+      const held = entry || rethrow ? undefined : this.#retries!.check(active);
+      if (held) await held;
+      if (result) await this.#inTurn(active, entry!.origin ?? {}, checking);
       else if (checking) await checking;
       if (checking && this.#refusal && !call.parent) this.#refuse(call); // the check has not seen the calls that were refused meanwhile
-      const value = result ? result.value() : await this.#execute(active, run, carryOut);
+      const value = result ? result.value() : await this.#execute(active, run, rethrow ?? carryOut);
+      if (result && entry!.origin?.retried && !active.tries)
+        this.#retries!.add(active, entry, String(run) + awaitPositions());
       call.open = false;
       return value as T;
     } catch (error) {
+      // The count of records without an input includes each retry.
+      if (call.failed && active.work && !this.#matching.hasOldRecords(active)) {
+        const tries = this.#retries!.failed(active, entry, String(run) + awaitPositions(), error);
+        tries.hasNested = this.#latest.has(call);
+      }
       if (!this.stopLoops || this.runsAgain) throw error; // a node paces its own refusals
       return paced(error, ++this.#refusals);
     } finally {
@@ -181,6 +210,16 @@ export class EffectReplay {
       this.#open.delete(active);
       this.#openWithin.set(call.parent, this.#openWithin.get(call.parent)! - 1);
     }
+  }
+
+  /** Call it when the handler has returned, before reading {@link broken}. */
+  returned(): void {
+    this.broken ??= this.#retries?.unfollowed;
+  }
+
+  #countInput(active: Active): void {
+    const scope = scopeOf(active.call, active.name);
+    active.input &&= this.#inputs.next(scope + active.input).slice(scope.length);
   }
 
   /** Resolves when the handler may get a recorded result. */
@@ -248,19 +287,18 @@ export class EffectReplay {
     const previous = latest.get(name);
     const use = (previous?.use ?? -1) + 1;
     if (use > 0 && !digest && !options.unique && demandsInputs()) this.broken ??= lacksInput(name);
-    const scope = `${parent?.id}/${name}@`;
     const alone = open === 0 ? previous?.call : undefined;
     const mayRetry =
       lastFailure !== undefined && !options.unique && repeatsFailure(name, call, alone);
-    const retryOf = stated ? this.#takeFailure(call, last, name, stated) : undefined;
     const active = {
       call,
       name,
       use,
       counted: this.count(name),
       lead,
-      input: retryOf?.input ?? (digest && this.#inputs.next(scope + digest).slice(scope.length)),
-      retryOf,
+      input: digest,
+      work: stated && scopeOf(call, name) + stated,
+      previous: this.calls.parallel ? call.before : last,
       caught: this.stopLoops ? undefined : lastFailure,
       timeless: stated ? undefined : options.prompt?.timeless,
       detached: call.detached && !options.unique,
@@ -295,30 +333,13 @@ export class EffectReplay {
     if (entry === undefined && call.stray && this.#records.nextRank > 0)
       await this.#order.untilIdle();
     if (hasStatedInput(active) || this.#keyedByInput.has(call.parent)) this.#keyedByInput.add(call);
-    call.id = entry?.id ?? active.retryOf?.call.id ?? this.newId(this.#baseId(active));
-    if (active.retryOf?.reserved) active.reserved = active.retryOf.reserved;
+    call.id = entry?.id ?? active.tries?.id ?? this.newId(this.#baseId(active));
     if (entry !== undefined && entry.result === undefined) {
       active.reserved = Promise.resolve();
       active.wasPostponed = entry.origin?.postponed;
       this.#order.advance();
     }
     return entry;
-  }
-
-  /** Claims a failed call for the retry that directly follows it. A replay then makes only one call, so nothing may lie between them. */
-  #takeFailure(
-    call: Call,
-    last: Call | undefined,
-    name: string,
-    stated: string,
-  ): Active | undefined {
-    const before = this.calls.parallel ? call.before : last;
-    const failed = this.#failures.get(before);
-    if (failed?.name !== name || !failed.input?.startsWith(stated)) return undefined;
-    if (areSiblings(failed.branch, call.branch)) return undefined;
-    if (this.#matching.hasOldRecords(failed)) return undefined; // their count includes each retry
-    this.#failures.delete(before);
-    return failed;
   }
 
   #refuse(call: Call): never {
@@ -346,22 +367,10 @@ export class EffectReplay {
       const value = await carryOut({
         id: call.id!,
         call,
-        prepare: () => {
-          active.began = true;
-          if (active.wasPostponed) {
-            delete active.reserved; // store that its key is now in use, so that a replay also finds it from another place
-            return this.#reserveOpen();
-          }
-          // Store a nested effect's id in advance, because a replay skips the nested effect once its parent's result is recorded.
-          const reserves = calls.unsteady || call.parent !== undefined;
-          const mayBePooled = active.timeless
-            ? call.inPool || active.detached
-            : active.detached && !active.input;
-          const mayBeSkipped = active.mayRetry && !active.input && isStrict();
-          return mayBePooled || mayBeSkipped || (reserves && calls.parallel)
-            ? this.#reserveOpen()
-            : undefined;
-        },
+        prepare: () =>
+          active.settles
+            ? Promise.all([this.#prepare(active), this.#retries!.record(active)])
+            : this.#prepare(active),
         postpone: () => void (active.began = active.postponed = true),
         run: async (key) => {
           const result = await calls.inside(call, () => run(key));
@@ -388,7 +397,8 @@ export class EffectReplay {
     } catch (error) {
       turn?.drop();
       // Failures are not recorded, so their timing differs in a replay. Reserve the id, so that the effect keeps its idempotency key.
-      if (active.began && (calls.parallel || call.parent !== undefined || active.awaitedBy)) {
+      const mayMove = calls.parallel || call.parent !== undefined || active.awaitedBy;
+      if (active.began && (mayMove || this.#retries!.hasFailures)) {
         if (calls.parallel) calls.unsteady = true;
         await this.#reserve(active).catch(() => undefined);
       }
@@ -397,12 +407,31 @@ export class EffectReplay {
       if (!call.suspension && !active.postponed) {
         call.failed = active;
         calls.lastFailure = call.id;
-        if (!this.#latest.has(call)) this.#failures.set(call, active);
+        calls.failed.add(call.id!);
       }
       calls.progress.failing = true;
       afterMicrotasks(() => (calls.progress.failing = false));
       throw error;
     }
+  }
+
+  #prepare(active: Active): Promise<unknown> | undefined {
+    const { call } = active;
+    const { calls } = this;
+    active.began = true;
+    if (active.wasPostponed) {
+      delete active.reserved; // store that its key is now in use, so that a replay also finds it from another place
+      return this.#reserveOpen();
+    }
+    // Store a nested effect's id in advance, because a replay skips the nested effect once its parent's result is recorded.
+    const reserves = calls.unsteady || call.parent !== undefined;
+    const mayBePooled = active.timeless
+      ? call.inPool || active.detached
+      : active.detached && !active.input;
+    const mayBeSkipped = active.mayRetry && !active.input && isStrict();
+    return mayBePooled || mayBeSkipped || (reserves && calls.parallel)
+      ? this.#reserveOpen()
+      : undefined;
   }
 
   /**

@@ -46,11 +46,12 @@ export class Matching {
     const { records } = this.#replay;
     const { name, input } = active;
     this.#arrive(active, place);
+    if (active.tries) return active.tries.entry;
     if (records.isEmpty) return undefined;
     if (input === undefined) return this.#byPlace(active, place);
     if (!hasStatedInput(active)) return this.#prompts.find(active, place);
     const [own] = records.ofInput(name, place, input);
-    if (own !== undefined && !active.retryOf) return own.taken ? this.#stop(name) : take(own);
+    if (own !== undefined) return own.taken ? this.#stop(name) : take(own);
     if (!this.#hasBareRecords(active, place)) return undefined;
     return this.#byPlace(active, place, ({ origin }) => origin?.input === undefined);
   }

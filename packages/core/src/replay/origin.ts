@@ -29,6 +29,7 @@ export function originOf(active: Active, parallel: boolean, rank?: number): Effe
     caught: active.caught,
     afterFailure: active.afterFailure,
     retry: (active.mayRetry && !input) || undefined,
+    retried: active.tries && true,
     answer: parallel ? undefined : call.answer?.id,
     batch,
     resumed,

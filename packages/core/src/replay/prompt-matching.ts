@@ -20,6 +20,8 @@ export interface Replay {
   demandOrder(active: Active): void;
   /** Leaves a call to the next execution if the handler has thrown, because a record's owner may be in the branch that has ended. */
   demandRunning(active: Active): void;
+  /** Throws if the execution has been stopped, or the handler has thrown. */
+  demandUnfinished(): void;
   /** Marks the execution as failed, and returns its first error. */
   stop(error: MeshError): MeshError;
 }

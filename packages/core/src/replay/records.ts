@@ -1,6 +1,7 @@
 import { indexesOf, isWhole, mayBeOneBranch } from "./branch.ts";
 import { isAnswer, JOINED, followsAnswer, type Place } from "./calls.ts";
 import { Leads, type Lead } from "./leads.ts";
+import type { RecordedError } from "./recorded-error.ts";
 
 /** Describes a call whose branch has used the effect's name before, as other branches have. */
 export interface Round {
@@ -35,6 +36,8 @@ export interface EffectOrigin extends Place {
   readonly afterFailure?: string | undefined;
   /** The previous call of the name had failed. */
   readonly retry?: true | undefined;
+  /** The call has taken over the id of a failed call with the same input. */
+  readonly retried?: true | undefined;
   /** For a call without a recorded place: the id of the answered wait that it directly followed. */
   readonly answer?: string | undefined;
   /** The call followed plain I/O in a branch that `Promise.all` does not join. */
@@ -97,6 +100,21 @@ export function take(entry: Entry): Entry {
 /** The name prefix of a record that reserves an effect's id for the call position in its value. Earlier releases never read it. */
 export const RESERVATION = "#reserved ";
 
+/** The name prefix of a {@link RecordedFailure}. The id of the failed effect follows. */
+export const FAILURE = `${RESERVATION}#failed `;
+
+/** A failure that a replay throws again. */
+export interface RecordedFailure {
+  /** Makes 0.4.0, which reads this record as a reservation, match no call with it. */
+  readonly postponed: true;
+  readonly error: RecordedError;
+  /** How many calls have shared the effect's id, and how many of them have failed. */
+  readonly count: number;
+  readonly failures: number;
+  /** The milliseconds from the first of these calls to the call that has made the failure final. */
+  readonly ms: number;
+}
+
 /** True if a record with this name only reserves an effect's id. Such a record holds no result, and is not shown as an effect. */
 export function isReservation(name: string): boolean {
   return name.startsWith(RESERVATION);
@@ -132,6 +150,7 @@ export class Records {
   /** The names that a parallel branch has called again after a result. */
   readonly looped = new Set<string>();
   readonly leads = new Leads();
+  readonly failures = new Map<string, RecordedFailure>();
   readonly #byId = new Map<string, Entry>();
   readonly #byName = new Map<string, Entry[]>();
   readonly #byInput = new Map<string, Entry[]>();
@@ -182,6 +201,10 @@ export class Records {
   }
 
   #read(record: EffectRecord): void {
+    if (record.name.startsWith(FAILURE)) {
+      this.failures.set(record.name.slice(FAILURE.length), record.value() as RecordedFailure);
+      return;
+    }
     const reserves = isReservation(record.name);
     const id = reserves ? record.name.slice(RESERVATION.length) : record.name;
     const entry = this.#byId.get(id) ?? { id, origin: undefined };

@@ -17,6 +17,13 @@ const warned = new WeakMap<object, Set<string>>();
 /** Names may contain data, such as a customer's id. */
 const MAX_WARNINGS = 100;
 
+export function warnOnce(log: WarningLog, name: string, text: string): void {
+  const names = getOrInsert(warned, log.owner, () => new Set<string>());
+  if (names.has(name) || names.size >= MAX_WARNINGS) return;
+  names.add(name);
+  log.warn(text);
+}
+
 /**
  * Warns of each name that a handler repeats without an input, once a replay may make its calls in another order. The rule is wider than
  * those that stop a replay, so that it also covers the swaps which they cannot see.
@@ -62,10 +69,9 @@ export class RepeatedNames {
   }
 
   #warn(name: string): void {
-    const names = getOrInsert(warned, this.#log.owner, () => new Set<string>());
-    if (names.has(name) || names.size >= MAX_WARNINGS) return;
-    names.add(name);
-    this.#log.warn(
+    warnOnce(
+      this.#log,
+      name,
       `The effect ${quote(name)} is repeated after a failure, or in parallel branches that wait for something outside an effect. A replay may give one item the result of another. ${adviceFor(name)}`,
     );
   }

@@ -36,10 +36,18 @@ export interface Waiting {
   readonly lead: ReplayLead | undefined;
   /** The kind of the wait, with the name of its event, or the name and digest of its question. */
   readonly what: string;
+  readonly caught?: Asked["caught"];
   /** The value that this wait returned in an earlier attempt. */
   readonly known?: { readonly answer: unknown; readonly late: boolean };
   /** A value or timeout that has arrived for this wait, but is not among the accepted answers yet. */
   readonly offer?: Offer | undefined;
+}
+
+interface WaitTraits {
+  /** Whether the wait would accept an event that was accepted at another position. */
+  readonly fits?: (answer: unknown) => boolean;
+  /** The duration of a sleep, or the hash of a condition. */
+  readonly detail?: number | string;
 }
 
 /** The answers that an attempt accepted before it was suspended, for its `waits` event. */
@@ -66,6 +74,8 @@ export class Answers {
   /** Counts the unnamed waits, because earlier releases matched answers by this position. */
   #position = 0;
   #offerUsed = false;
+  /** The id of the latest effect that had failed before the previous wait. */
+  #lastFailure: string | undefined;
 
   constructor(task: Task, replay: EffectReplay) {
     this.#task = task;
@@ -86,15 +96,14 @@ export class Answers {
     for (const one of offer ? [offer, ...spare] : spare) add(one.to, one);
   }
 
-  /** @param fits whether this wait would accept an event that was accepted at another position */
-  find(what: string, fits?: (answer: unknown) => boolean): Waiting {
-    const waiting = this.#arrive(what);
+  find(what: string, traits: WaitTraits = {}): Waiting {
+    const waiting = { ...this.#arrive(what), caught: this.#caught(traits) };
     const { answers, asked = {}, offer } = this.#task;
     const position = this.#position++;
     if (position < answers.length && asked[position] === undefined) {
       return { ...waiting, known: this.#known(position) };
     }
-    const has = this.#match(waiting, fits);
+    const has = this.#match(waiting, traits);
     if (typeof has === "number") return { ...waiting, known: this.#known(has) };
     const isOld = offer !== undefined && offer.to === undefined && offer.asked === undefined;
     if (has !== undefined || !isOld || position !== answers.length) {
@@ -132,9 +141,22 @@ export class Answers {
     return waiting;
   }
 
-  #match(waiting: Waiting, fits?: (answer: unknown) => boolean) {
+  #caught({ detail }: WaitTraits): Asked["caught"] {
+    const effect = this.replay.calls.lastFailure;
+    if (detail === undefined || effect === undefined || effect === this.#lastFailure)
+      return undefined;
+    this.#lastFailure = effect;
+    return { effect, detail };
+  }
+
+  #match(waiting: Waiting, { fits, detail }: WaitTraits = {}) {
     const { call, what } = waiting;
-    const left = this.#left.get(what) ?? [];
+    const all = this.#left.get(what) ?? [];
+    // A replay in which an effect succeeds skips the back-off of its `catch` block. That must not count for a different wait.
+    const left = all.filter(
+      ({ to: { caught } }) =>
+        !caught || caught.detail === detail || this.replay.calls.failed.has(caught.effect),
+    );
     const here = this.#spotOf(waiting);
     const inParent = ({ to }: { to: Asked }): boolean => to.within === here.within;
     const isExact = (to: Asked): boolean =>
@@ -164,7 +186,7 @@ export class Answers {
       );
     }
     if (index < 0) return undefined;
-    const { to, has } = left.splice(index, 1)[0]!;
+    const { to, has } = all.splice(all.indexOf(left[index]!), 1)[0]!;
     this.#expected.get(to)?.();
     if (has === this.#task.offer) this.#offerUsed = true;
     if (typeof has === "number") this.#pass(call, to);
@@ -274,7 +296,7 @@ export class Answers {
   }
 
   #describe(waiting: Waiting, id: string, op = this.#next): Asked {
-    const { call, what, lead } = waiting;
+    const { call, what, lead, caught } = waiting;
     const { burst } = call;
     const others = burst.length - 1 - burst.indexOf(call);
     return {
@@ -285,6 +307,7 @@ export class Answers {
       attempt: this.#task.attempt,
       ...this.#spotOf(waiting),
       ...(lead && { lead }),
+      ...(caught && { caught }),
       ...(others > 0 && { others }),
       ...(this.replay.calls.parallel && { parallel: true }),
     };

@@ -1,5 +1,6 @@
 import {
   afterMicrotasks,
+  fingerprint,
   paced,
   toMeshError,
   toMs,
@@ -144,7 +145,7 @@ export class ExecutionContext implements NodeContext {
   sleep(duration: Duration): void {
     const until = this.#around.now() + toMs(duration);
     this.#await(
-      this.#answers.find("sleep"),
+      this.#answers.find("sleep", { detail: toMs(duration) }),
       () => ({ kind: "time", op: 0, until }),
       () => ({ answer: null }),
     );
@@ -157,7 +158,7 @@ export class ExecutionContext implements NodeContext {
     const { when = () => true, timeout } = options;
     const fits = (come: unknown): boolean =>
       !("value" in (come as object)) || when((come as { value: Value }).value);
-    const waiting = this.#answers.find(`event ${name}`, fits);
+    const waiting = this.#answers.find(`event ${name}`, { fits });
     const taken = this.#await<{ value?: Value }>(
       waiting,
       () => ({ kind: "event", op: 0, name, ...this.#until(waiting.offer, timeout) }),
@@ -191,7 +192,7 @@ export class ExecutionContext implements NodeContext {
   ): Promise<boolean> {
     const { every = "1s", timeout } = options;
     this.#replay.calls.polls = true;
-    const waiting = this.#answers.find("until");
+    const waiting = this.#answers.find("until", { detail: fingerprint(String(condition)) });
     const { offer } = waiting;
     if (waiting.known !== undefined) return !waiting.known.late;
     const known = offer !== undefined && "deadline" in offer ? offer.deadline : undefined;
@@ -321,6 +322,7 @@ export class ExecutionContext implements NodeContext {
   /** Whether the node is suspended even though its function has returned. Throws {@link broken}. */
   waits(): boolean {
     if (this.suspended) this.leave();
+    else this.#given?.replay.returned();
     if (this.broken) throw this.broken;
     return this.suspended;
   }

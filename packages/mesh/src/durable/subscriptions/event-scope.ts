@@ -47,6 +47,11 @@ export class EventScope extends StoredEvent<EventMessage> implements NamedEventC
     return this.#replay?.broken;
   }
 
+  /** Notes that the handler has returned. */
+  returned(): void {
+    this.#replay?.returned();
+  }
+
   /** Reads the effects of earlier executions. Call it before the handler starts. */
   async load(): Promise<void> {
     this.#loaded = await (this.#records ??= this.#open(true));

@@ -197,6 +197,7 @@ export class Executions {
     const { event, scope } = execution;
     this.#running.delete(execution);
     if (event.state !== "running") return; // the event was handed back
+    scope.returned();
     if (scope.broken) return this.#threw(execution, scope.broken);
     if (event.partition !== RETRIES) return this.#outcomes.conclude(event, ACK);
     this.#letters.conclude(event, { value: undefined }).then(

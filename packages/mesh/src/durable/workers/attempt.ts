@@ -72,6 +72,7 @@ export class Attempt {
       const result = startReplayed(() => runInScope(scope, traced ?? handler, input, scope));
       this.handling = result;
       const value: unknown = isThenable(result) ? await orCanceled(scope, result) : result;
+      scope.returned();
       return scope.broken ? { error: scope.broken } : accepted(served, value);
     } catch (thrown) {
       if (!scope.canceled) scope.threw();

@@ -92,6 +92,11 @@ export class TaskScope extends Scope {
     return this.#replay?.broken ?? this.#followUps?.broken;
   }
 
+  /** Notes that the handler has returned. */
+  returned(): void {
+    this.#replay?.returned();
+  }
+
   /** Notes that the handler has thrown. */
   threw(): void {
     if (this.#replay) this.#replay.stopLoops = attemptFailed;
