@@ -85,7 +85,7 @@ test("no program uses a wrong record without a warning", SLOW, async () => {
 });
 
 const isSafe = ({ shape, body, trigger }: Program) =>
-  (shape === "loop" && /^(io )?charge/.test(body)) ||
+  (shape === "loop" && body.startsWith("charge")) ||
   (/^(all|batches)$/.test(shape) && /^charge( ship)?$/.test(body) && !trigger.includes("Ask"));
 
 test("a loop, and branches that await nothing but effects, are not warned", SLOW, async () => {
@@ -115,6 +115,10 @@ test.for([
   /^loops\/declined\/oneAsksFirst/,
   /^(awaitedLater|pLimit|pQueue)\/(retry|charge io charge)\/nothing/,
   /^loopsAwaitedLater\/(declined|charge io)\/(nothing|itemFails)/,
+  /^pMap\/charge io charge\/(effectFails|allAskLast)/,
+  /^(pLimit|pQueue)\/charge io charge\/(itemFails|oneAsksLast)/,
+  /^pQueue\/retry\/oneAsksFirst/,
+  /^loopsAwaitedLater\/charge io\/oneAsksLast/,
   /^deploy\w+\/retry\/itemFails/,
 ])("%s completes without inputs, as it does in 0.4.0", SLOW, async (pattern) => {
   const outcome = await tryPrograms("nothing", (one) => pattern.test(Object.values(one).join("/")));

@@ -56,8 +56,10 @@ export class CaughtFailures {
   /** Whether the call continues after an effect that had failed, and `entry` is that of another item. */
   isOfOtherItem(entry: Entry, active: Active, place: Place): boolean {
     if (this.isOfNextBatch(entry, active)) return true;
-    const { branch } = active;
-    const { parallel, awaitedBy, use, after, woken } = entry.origin!;
+    const { branch, call, mayRetry } = active;
+    const { parallel, awaitedBy, use, after, woken, cause } = entry.origin!;
+    // The call is a retry inside an item's function, whereas the recorded call has begun an item of the queue.
+    if (mayRetry && cause && call.library === "awaits") return true;
     if (
       !parallel ||
       !(awaitedBy || use) ||

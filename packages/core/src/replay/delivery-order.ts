@@ -148,7 +148,9 @@ export class DeliveryOrder {
 
   #giveUpAfter(ms: number): () => void {
     const giveUp = (): void => {
-      this.#keepsRounds = this.#patient && this.#records.hasCaught;
+      // The missing call may be a question that follows a result which the order of rounds holds back.
+      this.#keepsRounds =
+        this.#patient && (this.#records.hasCaught || (!!this.#lead && !this.#lead.caught));
       this.#patient = false;
       this.#stopTimer();
       this.advance();

@@ -327,7 +327,7 @@ export class EffectReplay {
     const shifting = this.#isReplay ? this.#shifted.check(active) : undefined;
     const entry = await this.#matching.find(active, this.#branchCheck.recordedPlace(active));
     if (shifting) active.cleared = Promise.all([active.cleared, shifting]);
-    if (!active.input && !active.isUnique) this.#repeated.arrive(active, entry?.origin);
+    this.#repeated.arrive(active, entry?.origin);
     active.round = entry?.origin?.round ?? active.round;
     // Let calls with a deterministic order take their effect ids first, because no stored record reserves those ids for them.
     if (entry === undefined && call.stray && this.#records.nextRank > 0)

@@ -197,7 +197,12 @@ export class Pools {
       active.jumps = true;
     while (unmatched.at(-1)?.taken) unmatched.pop();
     if (entry?.origin?.round && !entry.origin.postponed && entry !== unmatched.at(-1)) {
-      if (active.call.isStartedByLibrary) return true; // the pool has given this worker the item of an earlier round
+      // The pool has given this worker the item of an earlier round. A round that an item has begun after its own I/O takes no item.
+      const due = unmatched.findLast(
+        ({ taken, origin }) =>
+          !taken && (active.call.loose || origin!.resumed !== "first" || origin!.caught),
+      );
+      if (active.call.isStartedByLibrary && due !== entry) return true;
       active.jumps = true;
     }
     if (pooled || ((loose || active.jumps || this.#calls.moved) && isStrict())) return true;
@@ -240,8 +245,11 @@ export class Pools {
     if (after && !call.isStartedByLibrary && (!origin || origin.parallel)) return false;
     // `use` counts the calls of all branches, so it differs whenever the I/O of independent loops ends in another order.
     const isOwnLoop = call.branch !== undefined && !call.isStartedByLibrary;
+    const hasSameTrigger =
+      call.cause === (entry?.origin?.cause ?? entry?.origin?.woken) && !asking.hasCutIn;
     // It also counts the calls that an item repeats after its own I/O.
-    const hasInnerLoops = loose && !hasLateStart && !(hasRetry && after) && !this.#calls.moved;
+    const hasInnerLoops =
+      loose && !hasLateStart && !(hasRetry && after) && (!this.#calls.moved || hasSameTrigger);
     if (!isOwnLoop && !hasInnerLoops && entry?.origin && (entry.origin.use ?? 0) !== active.use)
       return true;
     return asking.hasCutIn && !entry?.origin?.round;

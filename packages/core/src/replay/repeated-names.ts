@@ -34,13 +34,32 @@ export class RepeatedNames {
   /** The names whose calls may come in another order, by parent effect. */
   readonly #unordered = new Set<string>();
 
+  /** The names that a replay has first used after plain I/O, which may have read another list than before. */
+  readonly #afterIo = new Set<string>();
+  #hasIo = false;
+
   constructor(replay: Replay, log: WarningLog) {
     this.#replay = replay;
     this.#log = log;
   }
 
-  /** Registers a call that has no input. */
   arrive(active: Active, recorded: EffectOrigin | undefined): void {
+    const { call, input, isUnique } = active;
+    // The first call inside an effect or a pool is `loose` even without I/O.
+    this.#hasIo ||= call.loose && !call.parent && !call.isStartedByLibrary;
+    if (input || isUnique) return;
+    this.#checkOrder(active, recorded);
+    if (this.#hasIo && !call.parent) this.#checkList(active, recorded);
+  }
+
+  #checkList({ name, use }: Active, recorded: EffectOrigin | undefined): void {
+    if (recorded && use === 0) this.#afterIo.add(name);
+    if (!this.#afterIo.has(name) || !(use > 0 || this.#replay.records.isShared(name, {}))) return;
+    const text = `The effect ${quote(name)} is repeated after the handler has awaited something outside an effect. A replay may give one item the result of another if that has changed the list of items. ${adviceFor(name)}`;
+    warnOnce(this.#log, name, text);
+  }
+
+  #checkOrder(active: Active, recorded: EffectOrigin | undefined): void {
     const { call, name, use, afterFailure } = active;
     // A `catch` block that each execution runs once, but for another item, repeats its name only across executions.
     if (
