@@ -1,5 +1,5 @@
 import { types } from "node:util";
-import { errorText, type ToolResultEntry } from "@plexus/core";
+import { errorText, toJson, type ToolResultEntry } from "@plexus/core";
 import { marksOf } from "./user-facing-error.ts";
 
 type ReturnedError = NonNullable<ToolResultEntry["errors"]>[number];
@@ -46,4 +46,9 @@ export function withErrorTexts(
     parent[last] = { name: "Error", message: textOf(error) ?? "" };
   }
   return root["json"];
+}
+
+/** Converts a value that customers get whatever `show` says. Of its errors, only a `UserFacingError` keeps its message. */
+export function toCustomerJson(value: unknown): unknown {
+  return withErrorTexts(toJson(value), errorsIn(value), (one) => one.userText);
 }

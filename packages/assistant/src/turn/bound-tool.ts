@@ -15,7 +15,7 @@ import {
 import type { Tool, ToolContext, ToolSpec } from "@plexus/llm";
 import { messagesOf } from "../log/transcript.ts";
 import { declaredInput } from "./approved-input.ts";
-import { errorsIn, withErrorTexts } from "../returned-errors.ts";
+import { errorsIn, toCustomerJson } from "../returned-errors.ts";
 import { functionBounds, type OptionSite, type TurnSetting } from "./setting.ts";
 import { PartWriter } from "./writer.ts";
 
@@ -144,7 +144,7 @@ function reporter(setting: CallScope, { id, name }: ConversationCall, signal: Ab
     if (signal.aborted) return;
     try {
       // Customers get progress unfiltered, and a generator may yield an error as its result.
-      const value = withErrorTexts(toJson(given ?? null), errorsIn(given), (one) => one.userText);
+      const value = toCustomerJson(given ?? null);
       if (Buffer.byteLength(JSON.stringify(value)) > MAX_PROGRESS_BYTES)
         throw new RangeError(`it has more than ${MAX_PROGRESS_BYTES} bytes`);
       setting.progress({ call: id, value, ...(from && { from }) });

@@ -43,3 +43,12 @@ test("refuses the part that exceeds the bytes of a call, and ignores one after t
   write();
   expect(sent).toHaveLength(256);
 });
+
+test("an error in a part loses its text and its fields", () => {
+  const { writer, sent } = open();
+  const error = Object.assign(new Error("private text"), { headers: { key: "private key" } });
+  writer.write({ type: "data-status", id: "a", data: { order: "A7", error } });
+  const data = { order: "A7", error: { name: "Error", message: "" } };
+  expect(writer.close()).toEqual([{ type: "data-status", id: "a", data }]);
+  expect(JSON.stringify(sent)).not.toContain("private");
+});

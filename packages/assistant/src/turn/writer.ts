@@ -1,6 +1,7 @@
-import { MeshError, quote, toJson, type DataPart, type WrittenPart } from "@plexus/core";
+import { MeshError, quote, type DataPart, type WrittenPart } from "@plexus/core";
 import { z } from "zod";
 import type { Progress } from "../log/frames.ts";
+import { toCustomerJson } from "../returned-errors.ts";
 
 /** The number of keys for a call's transient parts with ids, and for those without. Hosts and readers keep a record for each key. */
 const MAX_KEYS = 100;
@@ -114,7 +115,7 @@ function checked(given: WrittenPart): WrittenPart {
   const schema = /^data-.{1,100}$/.test(type) ? DATA : Object.hasOwn(OTHERS, type) && OTHERS[type];
   const known = `data-…, ${Object.keys(OTHERS).join(", ")}`;
   assert(Boolean(schema), `A tool can write the parts ${known}, but not ${quote(given?.type)}.`);
-  const part: unknown = JSON.parse(JSON.stringify(toJson(given)));
+  const part: unknown = JSON.parse(JSON.stringify(toCustomerJson(given)));
   const { error } = (schema as z.ZodType).safeParse(part);
   if (error) assert(false, `The part ${type} is malformed: ${z.prettifyError(error)}`);
   return part as WrittenPart;
