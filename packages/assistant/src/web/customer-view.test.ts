@@ -4,7 +4,7 @@ import { assistant } from "../assistant.ts";
 import type { ConversationEvent } from "../client/events.ts";
 import { DEFAULT_SHOWN, shownBy, stamped } from "../log/shown.ts";
 import { UserFacingError, marksOf } from "../user-facing-error.ts";
-import { customerEvent } from "./customer-view.ts";
+import { customerEvent, showsException } from "./customer-view.ts";
 
 const place = { turn: "t", position: "1", at: 0 };
 const call = { id: "c", name: "orders", input: {} };
@@ -88,4 +88,10 @@ it("tells a customer whose file the model does not read, and does not ask them t
     details: { model: "m", kind: "unsupported", mediaType: "application/zip" },
   });
   expect(ended(error)).toMatchObject({ message: "The assistant cannot read this kind of file." });
+});
+
+it("notices that the text of a returned error reaches a customer", () => {
+  const errors = [{ path: [], output: "db-3 is down" }];
+  const event = { type: "tool-result", ...place, call, output: {}, errors, ms: 1 } as const;
+  expect([showsException(event, undefined), showsException(event, [])]).toEqual([true, false]);
 });

@@ -60,7 +60,9 @@ export function customerEvent(
 /** Whether a customer gets a text in this event only because the assistant shows exceptions. */
 export function showsException(event: ConversationEvent, current: Shown | undefined): boolean {
   const hasFailed =
-    event.type === "tool-result" ? event.failed : event.type === "turn-end" && event.error;
+    event.type === "tool-result"
+      ? event.failed || event.errors?.length
+      : event.type === "turn-end" && event.error;
   if (!hasFailed) return false;
   const stricter = (current ?? SHOW_OPTIONS).filter((option) => option !== "exceptions");
   return (
