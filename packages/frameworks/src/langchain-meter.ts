@@ -7,6 +7,7 @@ import { onAbort } from "@plexus/core";
 import { noteModelFailure } from "./final-errors.ts";
 import type { EffectScope } from "./effect-scope.ts";
 import { limited } from "./model-call.ts";
+import { searchFields } from "./outline.ts";
 import { isPlain } from "./stored.ts";
 
 /** The fields of a LangChain message that this adapter uses. */
@@ -14,6 +15,8 @@ export interface Message {
   readonly type: string;
   readonly content: unknown;
   readonly tool_calls?: readonly { id?: string; name: string; args: unknown }[];
+  /** `tool_outputs` lists the calls that OpenAI has run itself, which have fees. */
+  readonly additional_kwargs?: Readonly<Record<string, unknown>>;
   readonly usage_metadata?: {
     readonly input_tokens: number;
     readonly output_tokens: number;
@@ -145,7 +148,8 @@ function optionsOf(messages: Message[], tools: unknown, maxOutputTokens: number 
   }));
   const described = (Array.isArray(tools) ? tools : []).map((tool: Record<string, unknown>) => {
     const { name = "tool", description, ...rest } = (tool["function"] ?? tool) as typeof tool;
-    return { name, description, inputSchema: rest["parameters"] ?? rest["input_schema"] ?? rest };
+    const inputSchema = rest["parameters"] ?? rest["input_schema"] ?? rest;
+    return Object.assign({ name, description, inputSchema }, searchFields(tool));
   });
   const all = { prompt, maxOutputTokens, ...(described.length > 0 && { tools: described }) };
   return all as LanguageModelV4CallOptions;
@@ -181,6 +185,7 @@ function resultOf(message?: Message): LanguageModelV4GenerateResult {
       inputTokens: { total: used?.input_tokens, noCache: undefined, cacheRead, cacheWrite },
       outputTokens: { total: used?.output_tokens, text: undefined, reasoning },
     },
+    response: { body: { output: message?.additional_kwargs?.["tool_outputs"] } },
     warnings: [],
   };
 }

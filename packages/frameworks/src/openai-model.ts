@@ -13,6 +13,7 @@ import {
 } from "@openai/agents";
 import { effectScopes } from "./effect-scope.ts";
 import { foreignCall, streamOf, type Form, type ModelCall } from "./model-call.ts";
+import { searchFields } from "./outline.ts";
 
 /** Captures the SDK's current trace for use inside an effect, which does not run in its caller's async context. */
 export function inThisTrace(): <T>(run: () => T) => T {
@@ -75,7 +76,12 @@ export function modelOf(model: Model, modelId: string, asker = "model"): Model {
         async *ask(options) {
           yield await traced(() => model.getResponse(limited(options)));
         },
-        read: (response) => [...callsOf(response), ...textOf(response), finishOf(response.usage)],
+        read: (response) => [
+          ...callsOf(response),
+          ...textOf(response),
+          hostedCallsOf(response),
+          finishOf(response.usage),
+        ],
       };
       const [response] = await Array.fromAsync(foreignCall(scope, call));
       return { ...response!, usage: new Usage(response!.usage as never) };
@@ -110,18 +116,27 @@ function optionsOf(request: ModelRequest): LanguageModelV4CallOptions {
       { role: "system", content: systemInstructions },
       ...items.map((item) => ("role" in item ? item : { role: "tool", content: item })),
     ],
-    tools: offered.map((one) => ({ name: "name" in one ? one.name : "", inputSchema: one })),
+    tools: offered.map(toolOf),
     maxOutputTokens: modelSettings.maxTokens,
     reasoning: modelSettings.reasoning?.effort ?? undefined,
     abortSignal: request.signal,
   } as unknown as LanguageModelV4CallOptions;
 }
 
+function toolOf(offered: object): object {
+  const search = "providerData" in offered && searchFields(offered.providerData);
+  return { name: "name" in offered ? offered.name : "", inputSchema: offered, ...search };
+}
+
 function partsOf(event: StreamEvent): LanguageModelV4StreamPart[] {
   if (event.type === "output_text_delta")
     return [{ type: "text-delta", id: "", delta: event.delta }];
   if (event.type === "response_done")
-    return [...callsOf(event.response), finishOf(event.response.usage)];
+    return [
+      ...callsOf(event.response),
+      hostedCallsOf(event.response),
+      finishOf(event.response.usage),
+    ];
   if (event.type !== "model") return [];
   // Reasoning and the input of tools show only in the provider's own events, of the Responses API or of chat completions.
   const { type, delta, choices } = (event.event ?? {}) as {
@@ -150,6 +165,12 @@ function callsOf({ output }: Pick<ModelResponse, "output">): LanguageModelV4Stre
       toolName,
       input,
     }));
+}
+
+/** The calls that OpenAI has run itself, in the form of its response, from which the model layer reads their fees. */
+function hostedCallsOf({ output }: Pick<ModelResponse, "output">): LanguageModelV4StreamPart {
+  const calls = output.filter((item) => item.type === "hosted_tool_call");
+  return { type: "raw", rawValue: { output: calls.map((item) => item.providerData) } };
 }
 
 type Counted = Extract<StreamEvent, { type: "response_done" }>["response"]["usage"];

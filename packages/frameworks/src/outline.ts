@@ -34,6 +34,13 @@ export function outline(options: LanguageModelV4CallOptions): Ask {
   return Object.fromEntries(Object.entries(ask).filter(([, one]) => one !== undefined));
 }
 
+/** Takes a tool in its provider's own format. For a web search, returns the fields by which a budget knows to reserve for it. */
+export function searchFields(tool: unknown): object | undefined {
+  const { type, max_uses: maxUses } = Object(tool) as Record<string, unknown>;
+  if (typeof type !== "string" || !/^web_(?:search|fetch)/.test(type)) return undefined;
+  return { type: "provider", id: `provider.${type}`, args: { maxUses } };
+}
+
 function toMessage({ role, content }: { role: string; content: unknown }): Message {
   const attachments: Attachment[] = [];
   // A file counts by its pixels or pages, and not by the length of its base64.
