@@ -1,10 +1,11 @@
 import { randomUUID } from "node:crypto";
 import { assistant, conversation, type AssistantSpec, type Conversation } from "@plexus/assistant";
 import { budgetBucket, memory, openMemory, readBudget, setBudget, tool } from "@plexus/llm";
-import { describe, expect, expectTypeOf, it } from "vitest";
+import { scriptedModel } from "@plexus/testing";
+import { describe, expect, expectTypeOf, it, vi } from "vitest";
 import { z } from "zod";
 import { lastOf, shown, useAssistants } from "../support/assistants.ts";
-import { gate, inTurn } from "../support/mesh.ts";
+import { gate, inTurn, silent } from "../support/mesh.ts";
 
 const rig = useAssistants();
 const say = (text: string) => ({ kind: "reply", text }) as const;
@@ -323,4 +324,15 @@ describe("a check after the model", () => {
     expect(asked).toEqual(["first", '{"code":"***"}']);
     expect(rig.provider.count).toBe(1);
   });
+});
+
+it.each([
+  ["an object", scriptedModel(["a", "b"]), 1],
+  ["a function that returns objects", () => scriptedModel(["a"]), 1],
+  ["a name", "default", 0],
+])("warns once if a model bypasses the budgets of llm: %s", async (_, model, warnings) => {
+  const warn = vi.fn<typeof silent.warn>();
+  const { mesh } = await rig.host(assistant("own", { model }), {}, { log: { ...silent, warn } });
+  for (const id of ["one", "two"]) await conversation(mesh, "own", id).send("Hello").result;
+  expect(warn.mock.calls.filter(([, text]) => text?.includes("budgets"))).toHaveLength(warnings);
 });
