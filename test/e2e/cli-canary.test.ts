@@ -87,3 +87,13 @@ test("a share for an entity is stored with a warning", async () => {
   const set = await plexus(["agents", "canary", "set", "till", "0.0.0", "5%"], { env });
   expect([set.code, set.stderr]).toEqual([0, expect.stringContaining("till has no effect")]);
 });
+
+test.each(["workflow-help", "assistant-help"])(
+  "a share for a bare name points to %s",
+  async (name) => {
+    await (await meshes.join()).host({ ...desk("2.0.0"), name }, { ask: () => "" });
+    const env = { PLEXUS_SERVERS: meshes.broker.url, PLEXUS_MESH: meshes.name };
+    const set = await plexus(["agents", "canary", "set", "help", "2.0.0", "0%"], { env });
+    expect([set.code, set.stderr]).toEqual([0, expect.stringContaining(`Did you mean ${name}?`)]);
+  },
+);

@@ -1,4 +1,13 @@
-import { MeshError, didYouMean, quote, token, type Agent, type Canary } from "@plexus/core";
+import {
+  ASSISTANT_PREFIX,
+  GRAPH_PREFIX,
+  MeshError,
+  didYouMean,
+  quote,
+  token,
+  type Agent,
+  type Canary,
+} from "@plexus/core";
 import { keep, operatorName } from "../runtime/halts/requests.ts";
 import { followsShare, isShare } from "../runtime/canaries.ts";
 import type { CanaryOrder } from "../runtime/halts.ts";
@@ -70,7 +79,7 @@ export class MeshCanaries {
       const hint =
         live.size > 0
           ? ` It runs as ${[...live].join(", ")}.`
-          : didYouMean(agent, directory.agents());
+          : suggestAgent(agent, [...directory.agents()]);
       log.warn({ agent, version }, `No instance of ${agent} has version ${version} yet.${hint}`);
     }
     if (status.ignored) log.warn({ agent, version }, status.ignored);
@@ -108,4 +117,10 @@ function agentName(contract: Agent | string): string {
   if (contract?.kind === "agent") return contract.name;
   const text = "Name an agent, or pass its contract. The keys of an entity follow its partitions.";
   throw new MeshError("INVALID_INPUT", text);
+}
+
+/** Other commands take a graph or an assistant by its bare name, which is too far from its agent's name to count as a typo. */
+function suggestAgent(name: string, agents: readonly string[]): string {
+  const meant = [GRAPH_PREFIX + name, ASSISTANT_PREFIX + name].find((one) => agents.includes(one));
+  return meant ? ` Did you mean ${meant}?` : didYouMean(name, agents);
 }
