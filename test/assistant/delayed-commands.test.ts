@@ -586,12 +586,14 @@ test("a cancel reaches a queued invoke whose caller has timed out", async () => 
   expect(await remote.cancel("one")).toBe(true);
 });
 
-test("a host that may not purge the journal does not keep rewriting its list", async () => {
+test("a host that may not purge the journal warns, and does not keep rewriting its list", async () => {
   const permissions = { publish: { deny: [`$JS.API.STREAM.PURGE.${meshes.name}-journal`] } };
   const login = { user: "host", password: "x" };
   const users = [{ ...login, permissions }];
   await using broker = await startBroker({ config: { authorization: { users } } });
-  const host = await assistants.host(assistant("viewer"), {}, { servers: broker.url, ...login });
+  const warn = vi.fn<typeof silent.warn>();
+  const connection = { servers: broker.url, ...login, log: { ...silent, warn } };
+  const host = await assistants.host(assistant("viewer"), {}, connection);
   await using mesh = host.mesh;
   const { js, stream } = (await mesh.threads(assistantContract("viewer")).journal()).records;
   const writes = async () => (await js.page(stream, `${meshes.name}.log.*.*.=o.w`, 1, 100)).length;
@@ -603,4 +605,5 @@ test("a host that may not purge the journal does not keep rewriting its list", a
   await sleep(12_000); // the next clean-up
 
   expect(await writes()).toBe(before);
+  expect(warn.mock.calls.filter(([, text]) => text?.includes("may not purge"))).toHaveLength(1);
 });

@@ -68,6 +68,7 @@ export class StoredDelayedCommands implements DelayedCommands {
   #deltas = Infinity;
   /** Whether the journal may hold ids that the list no longer has. */
   #hasStaleIds = false;
+  #hasWarnedOfPurge = false;
   #dropped = 0;
   #ticks = 0;
 
@@ -187,10 +188,17 @@ export class StoredDelayedCommands implements DelayedCommands {
         "too many commands are delayed, so a stop may miss the oldest",
       );
     this.#dropped = 0;
-    if (this.#hasStaleIds)
-      this.#compact().catch(
-        (error: unknown) => (this.#hasStaleIds ||= !isMeshError(error, "UNAUTHORIZED")),
-      );
+    if (this.#hasStaleIds) this.#compact().catch((error: unknown) => this.#compactionFailed(error));
+  }
+
+  #compactionFailed(err: unknown): void {
+    if (!isMeshError(err, "UNAUTHORIZED")) this.#hasStaleIds = true; // the next sweep tries again
+    else if (!this.#hasWarnedOfPurge) {
+      this.#hasWarnedOfPurge = true;
+      const { entity, log } = this.#partition;
+      const text = "this host may not purge the journal, so the ids of delayed commands stay in it";
+      log.warn({ entity, err }, text);
+    }
   }
 
   /** Writes the whole list, and purges the earlier writes. The role of a graph's host may not purge, and leaves that to a prune. */
