@@ -102,6 +102,7 @@ export {
 export { mayBeOneBranch } from "./replay/branch.ts";
 export type { Lead as ReplayLead } from "./replay/leads.ts";
 export { allowUnhandled, paced } from "./replay/abandoned-branches.ts";
+export { hasRacingCaller } from "./replay/racing-callers.ts";
 export { afterMicrotasks } from "./replay/microtasks.ts";
 export { isReservation, type EffectOrigin, type EffectRecord } from "./replay/records.ts";
 export { fingerprint, isSameInput } from "./wire/fingerprint.ts";

@@ -45,14 +45,20 @@ export function currentBranch(): string | undefined {
   return readStack(branchOf, currentBranch);
 }
 
+/** Returns the stack frames from the running code up to its handler. */
+export function handlerFrames(): NodeJS.CallSite[] {
+  return readStack((frames) => {
+    const end = frames.findIndex((frame) => ENDS.has(frame.getFunctionName()));
+    return end < 0 ? frames : frames.slice(0, end);
+  });
+}
+
 /** Returns the positions of the `await`s that lead from the handler to the caller, innermost first. */
 export function awaitPositions(): string {
-  return readStack((frames) =>
-    frames
-      .filter((frame) => frame.isAsync() && frame.getFileName())
-      .map((frame) => `\n${frame.getFileName()}:${frame.getPosition()};`)
-      .join(""),
-  );
+  return handlerFrames()
+    .filter((frame) => frame.isAsync() && frame.getFileName())
+    .map((frame) => `\n${frame.getFileName()}:${frame.getPosition()};`)
+    .join("");
 }
 
 function branchOf(frames: NodeJS.CallSite[]): string | undefined {

@@ -20,10 +20,14 @@ export function isLinkedWorker(frame: NodeJS.CallSite): boolean {
 }
 
 function linksIn(script: string): number[] {
+  return Array.from(sourceOf(script).matchAll(LINK), ({ index }) => index);
+}
+
+/** Returns the text of a script that a stack trace has named, or "" if it has no file. */
+export function sourceOf(script: string): string {
   try {
-    const text = readFileSync(script.startsWith("file:") ? new URL(script) : script, "utf8");
-    return Array.from(text.matchAll(LINK), ({ index }) => index);
+    return readFileSync(script.startsWith("file:") ? new URL(script) : script, "utf8");
   } catch {
-    return []; // the script has no file, so only the timing of its calls can reveal a pool
+    return "";
   }
 }

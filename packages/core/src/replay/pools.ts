@@ -246,7 +246,8 @@ export class Pools {
     // `use` counts the calls of all branches, so it differs whenever the I/O of independent loops ends in another order.
     const isOwnLoop = call.branch !== undefined && !call.isStartedByLibrary;
     const hasSameTrigger =
-      call.cause === (entry?.origin?.cause ?? entry?.origin?.woken) && !asking.hasCutIn;
+      call.cause === (entry?.origin?.cause ?? entry?.origin?.woken) &&
+      (!asking.hasCutIn || !!entry?.origin?.round);
     // It also counts the calls that an item repeats after its own I/O.
     const hasInnerLoops =
       loose && !hasLateStart && !(hasRetry && after) && (!this.#calls.moved || hasSameTrigger);

@@ -223,3 +223,16 @@ test("an effect ignores an unknown option with a warning", async () => {
   expect(await replayed((ctx) => book(ctx, "a", { retries: 3 }))).toBe("a1");
   expect(warn).toHaveBeenCalledWith(expect.stringContaining("retries"), expect.anything());
 });
+
+test.for([
+  ["outside an effect is warned of", false, 1],
+  ["in an effect is not warned of", true, 0],
+] as const)("a list that is read %s", async ([, isInEffect, count]) => {
+  const warnings: string[] = [];
+  await replayed(async (ctx, isFirst) => {
+    const unpaid = () => sleep(1, isFirst ? "ab" : "c");
+    const items = await (isInEffect ? ctx.effect("unpaid", unpaid) : unpaid());
+    return inTurn(items, (item) => book(ctx, item));
+  }, warnings);
+  expect(warnings.filter((text) => text.includes("list of items"))).toHaveLength(count);
+});
