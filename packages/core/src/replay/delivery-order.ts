@@ -28,6 +28,13 @@ export interface Turn {
   drop(): void;
 }
 
+interface Holds {
+  /** Returns how long a result is expected to be held back while later ones pass it, or undefined if it is not. */
+  ms(call: Call): number | undefined;
+  /** Whether the replay itself delays a branch, which may be the one whose call is missing. */
+  delaysBranch(): boolean;
+}
+
 interface Slot {
   readonly call: Call;
   readonly origin: EffectOrigin;
@@ -52,11 +59,10 @@ export class DeliveryOrder {
   /** Describes the recorded call that the replaying handler must make again before it gets the next effect result. */
   #lead: Lead | undefined;
   #cancelTimer: (() => void) | undefined;
-  readonly #holdMs: (call: Call) => number | undefined;
+  readonly #holds: Holds;
 
-  /** @param holdMs returns how long a result is expected to be held back while later ones pass it, or undefined if it is not */
-  constructor(calls: Calls, records: Records, holdMs: (call: Call) => number | undefined) {
-    this.#holdMs = holdMs;
+  constructor(calls: Calls, records: Records, holds: Holds) {
+    this.#holds = holds;
     this.#calls = calls;
     this.#records = records;
   }
@@ -115,7 +121,8 @@ export class DeliveryOrder {
     this.#scheduled = false;
     this.#calls.waker = undefined;
     const decided = this.#doubts.findIndex(({ entry }) => entry.taken);
-    const holdMs = (one?: Slot) => (one && this.#keepsRounds ? this.#holdMs(one.call) : undefined);
+    const holdMs = (one?: Slot) =>
+      one && this.#keepsRounds ? this.#holds.ms(one.call) : undefined;
     const slot = this.#slots.find((one) => holdMs(one) === undefined);
     // Also hold results back while calls wait in `untilIdle` or `untilTaken`, because one of them may claim the missing result.
     const waits = this.#patient || this.#behind.length + this.#doubts.length > 0;
@@ -158,7 +165,9 @@ export class DeliveryOrder {
     return afterTicks(
       ms,
       giveUp,
-      () => !!this.#lead && this.#calls.progress.mayBeOnItsWay(this.#lead),
+      () =>
+        this.#holds.delaysBranch() ||
+        (!!this.#lead && this.#calls.progress.mayBeOnItsWay(this.#lead)),
     );
   }
 }

@@ -113,9 +113,10 @@ export class EffectReplay {
     const { calls } = this;
     const records = (this.#records = new Records(earlier));
     const pools = (this.#pools = new Pools(calls, records));
-    const order = (this.#order = new DeliveryOrder(calls, records, (call) =>
-      this.broken ? undefined : pools.holdMs(call),
-    ));
+    const order = (this.#order = new DeliveryOrder(calls, records, {
+      ms: (call) => (this.broken ? undefined : pools.holdMs(call)),
+      delaysBranch: () => pools.isWatching,
+    }));
     const replay: Replay = {
       calls,
       records,

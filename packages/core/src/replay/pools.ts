@@ -275,6 +275,10 @@ export class Pools {
     return Promise.all([afterIo, uses.opened]).then(() => new Promise<void>(afterMicrotasks));
   }
 
+  get isWatching(): boolean {
+    return this.#watchers.size > 0;
+  }
+
   /** Holds back the calls that a pool has started at once, if another of its workers may have begun with plain I/O. */
   async #watchOpening({ name }: Active, { starts }: Uses): Promise<void> {
     await new Promise<void>(afterMicrotasks);
