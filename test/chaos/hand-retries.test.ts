@@ -80,11 +80,11 @@ test.for([1, 3])(
   },
 );
 
-test("a later call with the input of a failed one has its own key, and ends the first", async () => {
+test("a later call with the input of a failed one is no retry", async () => {
   const { sent } = await bill([1], async (charge) => {
     for (const input of ["a", "b", "a"]) await charge(input, { input }).catch(() => undefined);
   });
-  expect(sent.replaceAll(/@[\w-]+/g, "")).toBe("a charge, b charge, a charge#2");
+  expect(sent.replaceAll(/@[\w-]+/g, "")).toBe("a charge, b charge, a charge#2, a charge");
 });
 
 test("a loop that polls through a retry helper replays", async () => {

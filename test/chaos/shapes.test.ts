@@ -17,9 +17,13 @@ afterEach(() => {
 });
 
 /** Runs the chosen programs on the manual clock. Returns those that used a wrong record, that stopped with advice, and that were warned. */
-async function tryPrograms(mark: Program["mark"], isChosen: (program: Program) => boolean) {
+async function tryPrograms(
+  mark: Program["mark"],
+  isChosen: (program: Program) => boolean,
+  seeds = SEEDS,
+) {
   const [wrong, stopped, warned]: [string[], string[], string[]] = [[], [], []];
-  const chosen = Array.from({ length: SEEDS }, (_, seed) => programs(mark, seed))
+  const chosen = Array.from({ length: seeds }, (_, seed) => programs(mark, seed))
     .flat()
     .filter(isChosen);
   expect(chosen).not.toEqual([]);
@@ -85,7 +89,7 @@ test("no program uses a wrong record without a warning", SLOW, async () => {
 });
 
 const isSafe = ({ shape, body, trigger }: Program) =>
-  (shape === "loop" && body.startsWith("charge")) ||
+  (shape === "loop" && /^charge(?! io.* ship)/.test(body)) ||
   (/^(all|batches)$/.test(shape) && /^charge( ship)?$/.test(body) && !trigger.includes("Ask"));
 
 test("a loop, and branches that await nothing but effects, are not warned", SLOW, async () => {
@@ -104,6 +108,16 @@ test("where inputs are demanded, no program that shares a name completes", SLOW,
   for (const mark of ["input", "name"] as const)
     expect(await tryPrograms(mark, ({ shape }) => shape === "workers")).toEqual(FLAWLESS);
 });
+
+test.for(["pLimit", "pQueue"])(
+  "%s stops if an item had got the slot of one that asked",
+  SLOW,
+  async (pool) => {
+    const isChosen = ({ shape, body }: Program) =>
+      shape === pool && body === "charge io ask charge";
+    expect((await tryPrograms("nothing", isChosen, 20)).wrong).toEqual([]);
+  },
+);
 
 test.for([
   /^(added|removed)Branch\/(charge|charge ship|charge charge|both ship|inner)\//,

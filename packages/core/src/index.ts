@@ -99,7 +99,7 @@ export {
   type Call as ReplayedCall,
   type Place as CallPlace,
 } from "./replay/calls.ts";
-export { mayBeOneBranch } from "./replay/branch.ts";
+export { callerPosition, mayBeOneBranch } from "./replay/branch.ts";
 export type { Lead as ReplayLead } from "./replay/leads.ts";
 export { allowUnhandled, paced } from "./replay/abandoned-branches.ts";
 export { hasRacingCaller } from "./replay/racing-callers.ts";

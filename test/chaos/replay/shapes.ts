@@ -79,7 +79,8 @@ const SHAPES = {
 } satisfies Record<string, Shape>;
 
 /**
- * What each item does. `login` awaits one effect that all items share. `io` is plain I/O, `someIo` is that for the same few items in
+ * What each item does. `ask` is a question of every third item.
+ * `login` awaits one effect that all items share. `io` is plain I/O, `someIo` is that for the same few items in
  * each execution, and `cache` for others each time. `fallback` and `skip` catch one failure of an item's effect, and `declined`
  * a failure in every execution. After one failure, `retry` calls the effect again, `retryLoop` does so with the same key,
  * and `report` awaits plain I/O.
@@ -100,6 +101,8 @@ const BODIES = [
   "retryLoop ship",
   "report ship",
   "charge io charge",
+  "charge io ask charge",
+  "charge io ask ship",
   "io charge",
   "charge io",
   "io charge io",
@@ -189,6 +192,8 @@ function nodeOf({ shape, body, trigger, mark, seed }: Program, wrong: string[]) 
       for (const [at, part] of body.split(" ").entries()) {
         const id = item + at;
         if (part === "charge" || part === "ship") await step(part, id);
+        if (part === "ask" && (ITEMS.indexOf(item) + seed) % 3 === 0)
+          check(id, context.interrupt(id, z.string(), options(id)));
         if (part === "both") await Promise.all([step("charge", id), step("charge", `${id}tax`)]);
         if (part === "inner") await step("order", id, () => step("charge", id));
         if (part === "login") await (login ??= step("login", ""));

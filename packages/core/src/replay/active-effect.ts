@@ -14,6 +14,8 @@ export interface Active {
   input: string | undefined;
   /** For a stated input: the same text for all calls with this parent, name and input. */
   readonly work: string | undefined;
+  /** For a stated input: the text of the effect's function. */
+  readonly source: string;
   /** The call before this one, or with parallel branches that of its own branch. */
   readonly previous: Call | undefined;
   /** Set for a model call: the hash of its prompt without dates and times. */
@@ -28,10 +30,10 @@ export interface Active {
   readonly afterFailure: string | undefined;
   /** The previous call of the name has failed, so this one is a retry or the next item of a loop. */
   readonly mayRetry: boolean;
-  /** The failed calls whose id and key this retry takes over. */
+  /** The calls that share this call's id and key, if it is a retry or has failed. */
   tries?: Tries;
-  /** The failures that this call makes final. */
-  settles?: readonly Tries[];
+  /** The failure that this call makes final. */
+  settles?: Tries;
   /** The id of the latest effect after whose failure the handler has gone on. */
   readonly caught: string | undefined;
   readonly beganMs: number;
@@ -60,18 +62,19 @@ export interface Active {
 
 /** A call that has failed, and the retries that share its id. */
 export interface Tries {
-  readonly id: string;
+  readonly first: Active;
   last: Active;
   readonly entry: Entry | undefined;
   /** The text of the effect's function, and the positions of the `await`s that lead to the call. */
   readonly code: string;
-  readonly beganMs: number;
   count: number;
   /** It is 0 if a replay has given the first call the result of its retry. */
   failures: number;
   error?: unknown;
   /** A call with effects inside cannot share its id, because their records belong to it. */
   hasNested?: boolean;
+  /** A call that is no retry has followed. */
+  isSettled?: true;
 }
 
 /** The calls of one name that follow one effect within one turn of the event loop. */
@@ -82,6 +85,11 @@ export interface Batch {
   readonly isLater: boolean;
   isOpen: boolean;
 }
+
+export const scopeOf = ({ parent }: Call, name: string): string => `${parent?.id ?? ""}/${name}@`;
+
+/** Identifies a call with a stated input in every execution. */
+export const inputKey = ({ call, name, input }: Active): string => scopeOf(call, name) + input!;
 
 /** Whether the handler has stated the effect's input. */
 export function hasStatedInput({ input, timeless }: Active): boolean {

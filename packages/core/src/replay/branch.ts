@@ -53,12 +53,24 @@ export function handlerFrames(): NodeJS.CallSite[] {
   });
 }
 
-/** Returns the positions of the `await`s that lead from the handler to the caller, innermost first. */
+/** Returns the positions of the `await`s that lead from the handler to the caller, innermost first. A recursive function counts once. */
 export function awaitPositions(): string {
-  return handlerFrames()
-    .filter((frame) => frame.isAsync() && frame.getFileName())
-    .map((frame) => `\n${frame.getFileName()}:${frame.getPosition()};`)
-    .join("");
+  const positions = new Map<string, number>();
+  for (const frame of handlerFrames()) {
+    const within = `${frame.getFileName()}:${frame.getEnclosingLineNumber()}:${frame.getEnclosingColumnNumber()}`;
+    if (frame.isAsync() && frame.getFileName() && !positions.has(within))
+      positions.set(within, frame.getPosition());
+  }
+  return Array.from(positions, (one) => `\n${one.join()};`).join("");
+}
+
+/** Returns the position, within its function, of the code that has called `callee`. An edit elsewhere in the file does not change it. */
+export function callerPosition(callee: (...args: never[]) => unknown): string {
+  return readStack(
+    ([at]) =>
+      at ? `${at.getLineNumber()! - at.getEnclosingLineNumber()!}:${at.getColumnNumber()}` : "",
+    callee,
+  );
 }
 
 function branchOf(frames: NodeJS.CallSite[]): string | undefined {

@@ -1,14 +1,15 @@
 import type { MeshError } from "../base/errors.ts";
 import { getOrInsert } from "../base/objects.ts";
 import { paced } from "./abandoned-branches.ts";
-import { hasStatedInput, type Active } from "./active-effect.ts";
+import { hasStatedInput, scopeOf, type Active } from "./active-effect.ts";
 import { BranchCheck } from "./branch-check.ts";
-import { awaitPositions, currentBranch, mayBeOneBranch } from "./branch.ts";
+import { currentBranch, mayBeOneBranch } from "./branch.ts";
 import { Calls, answerBefore, placeOf, predecessorOf, type Call } from "./calls.ts";
 import { repeatsFailure } from "./caught-failures.ts";
 import { DeliveryOrder, type Turn } from "./delivery-order.ts";
 import { checkEffectOptions, type EffectOptions } from "./effect-input.ts";
 import { EffectNames } from "./effect-names.ts";
+import { FinalFailures } from "./final-failures.ts";
 import type { Lead } from "./leads.ts";
 import { Matching, lacksInput } from "./matching.ts";
 import { afterMicrotasks } from "./microtasks.ts";
@@ -16,17 +17,12 @@ import { originOf } from "./origin.ts";
 import { Pools } from "./pools.ts";
 import { Progress } from "./progress.ts";
 import type { Replay } from "./prompt-matching.ts";
-import {
-  RESERVATION,
-  Records,
-  type EffectOrigin,
-  type EffectRecord,
-  type Entry,
-} from "./records.ts";
+import { Records, type EffectOrigin, type EffectRecord, type Entry } from "./records.ts";
 import { RepeatedInputs } from "./repeated-inputs.ts";
 import { RepeatedNames, type WarningLog } from "./repeated-names.ts";
+import { Reservations } from "./reservations.ts";
 import { ShiftedBranches } from "./shifted-branches.ts";
-import { demandsInputs, isStrict } from "./strictness.ts";
+import { demandsInputs } from "./strictness.ts";
 
 /** An effect without a recorded result, as passed to the task's or run's store that executes it. */
 export interface NewEffect {
@@ -56,8 +52,6 @@ export interface EffectStore extends WarningLog {
   demandActive?(): void;
 }
 
-const scopeOf = ({ parent }: Call, name: string): string => `${parent?.id}/${name}@`;
-
 /**
  * Matches each effect of a handler or node to the result that an earlier execution recorded for the same call, and delivers the results in
  * the recorded order. `docs/internals/decisions.md` has the reasons, and defines rank, place, origin and lead.
@@ -86,6 +80,7 @@ export class EffectReplay {
   /** The effects whose results the handler has not received yet, and their number per parent effect. */
   readonly #open = new Set<Active>();
   readonly #openWithin = new Map<Call | undefined, number>();
+  readonly #reservations: Reservations;
   readonly #loading: Promise<void> | undefined;
   #records!: Records;
   #order!: DeliveryOrder;
@@ -99,11 +94,13 @@ export class EffectReplay {
   #branchCheck!: BranchCheck;
   #shifted!: ShiftedBranches;
   #repeated!: RepeatedNames;
+  #failures: FinalFailures | undefined;
   #retries: RepeatedInputs | undefined;
 
   constructor(store: EffectStore) {
     this.#store = store;
     this.calls = new Calls(new Progress(store.lastFailed));
+    this.#reservations = new Reservations(this.calls, this.#open, store);
     const earlier = store.earlier();
     if (!(earlier instanceof Promise)) this.#read(earlier);
     else this.#loading = earlier.then((records) => this.#read(records));
@@ -143,7 +140,8 @@ export class EffectReplay {
     this.#branchCheck = new BranchCheck(replay);
     this.#shifted = new ShiftedBranches(replay);
     this.#repeated = new RepeatedNames(replay, this.#store);
-    this.#retries = new RepeatedInputs(replay, this.#store);
+    this.#failures = new FinalFailures(replay, this.#store);
+    this.#retries = new RepeatedInputs(replay, this.#failures, this.#store);
     this.#isReplay = !records.isEmpty;
     this.#rank = this.#records.nextRank;
     if (this.#records.hasReservations) this.calls.unsteady = true;
@@ -159,7 +157,7 @@ export class EffectReplay {
     carryOut: (effect: NewEffect) => Promise<unknown>,
     options?: EffectOptions,
   ): Promise<T> {
-    const active = this.#begin(name, options ?? {});
+    const active = this.#begin(name, run, options ?? {});
     const { call } = active;
     const compared = this.#retries?.followsFailure(active) && Promise.withResolvers<void>();
     if (!compared) this.#countInput(active);
@@ -174,7 +172,7 @@ export class EffectReplay {
       active.branch = currentBranch(); // only this function has the handler in its stack trace
       if (compared) {
         await new Promise<void>(afterMicrotasks); // until every caller awaits this call
-        this.#retries!.arrive(active, String(run) + awaitPositions(), !!this.stopLoops);
+        this.#retries!.arrive(active);
         if (!active.tries) this.#countInput(active);
         compared.resolve();
       }
@@ -186,24 +184,22 @@ export class EffectReplay {
         if (active.round || isOutOfOrder) this.#refuse(call);
       }
       const checking = this.#branchCheck.check(active, entry);
-      const rethrow = this.#retries!.rethrow(active);
+      const rethrow = this.#failures!.rethrow(active);
       const result = rethrow ? undefined : entry?.result;
-      const held = entry || rethrow ? undefined : this.#retries!.check(active);
+      if (!entry && !rethrow) this.#retries!.demandNew(active);
+      const held = !entry && !rethrow && this.#failures!.hold(active);
       if (held) await held;
       if (result) await this.#inTurn(active, entry!.origin ?? {}, checking);
       else if (checking) await checking;
       if (checking && this.#refusal && !call.parent) this.#refuse(call); // the check has not seen the calls that were refused meanwhile
       const value = result ? result.value() : await this.#execute(active, run, rethrow ?? carryOut);
-      if (result && entry!.origin?.retried && !active.tries)
-        this.#retries!.add(active, entry, String(run) + awaitPositions());
+      if (result && entry!.origin?.retried) this.#retries!.track(active, entry);
       call.open = false;
       return value as T;
     } catch (error) {
       // The count of records without an input includes each retry.
-      if (call.failed && active.work && !this.#matching.hasOldRecords(active)) {
-        const tries = this.#retries!.failed(active, entry, String(run) + awaitPositions(), error);
-        tries.hasNested = this.#latest.has(call);
-      }
+      if (call.failed && active.work && !this.#matching.hasOldRecords(active))
+        this.#retries!.failed(active, entry, error, this.#latest.has(call));
       if (!this.stopLoops || this.runsAgain) throw error; // a node paces its own refusals
       return paced(error, ++this.#refusals);
     } finally {
@@ -215,12 +211,20 @@ export class EffectReplay {
 
   /** Call it when the handler has returned, before reading {@link broken}. */
   returned(): void {
-    this.broken ??= this.#retries?.unfollowed;
+    this.#failures?.returned();
+  }
+
+  /** Call it when the handler has thrown, before reading {@link broken}. Its retry should wait for the promise, which never rejects. */
+  threw(error: unknown): Promise<unknown> | undefined {
+    return this.#failures?.threw(error);
   }
 
   #countInput(active: Active): void {
-    const scope = scopeOf(active.call, active.name);
-    active.input &&= this.#inputs.next(scope + active.input).slice(scope.length);
+    const { call, name, input } = active;
+    if (input === undefined) return;
+    const scope = scopeOf(call, name);
+    do active.input = this.#inputs.next(scope + input).slice(scope.length);
+    while (this.#failures?.isFallback(active));
   }
 
   /** Resolves when the handler may get a recorded result. */
@@ -272,7 +276,7 @@ export class EffectReplay {
     };
   }
 
-  #begin(name: string, options: EffectOptions): Active {
+  #begin(name: string, run: (key: string) => unknown, options: EffectOptions): Active {
     const stated = checkEffectOptions(name, options);
     const digest = stated ?? options.prompt?.exact;
     const { last, lastFailure } = this.calls;
@@ -299,6 +303,7 @@ export class EffectReplay {
       lead,
       input: digest,
       work: stated && scopeOf(call, name) + stated,
+      source: stated ? String(run) : "",
       previous: this.calls.parallel ? call.before : last,
       caught: this.stopLoops ? undefined : lastFailure,
       timeless: stated ? undefined : options.prompt?.timeless,
@@ -334,7 +339,7 @@ export class EffectReplay {
     if (entry === undefined && call.stray && this.#records.nextRank > 0)
       await this.#order.untilIdle();
     if (hasStatedInput(active) || this.#keyedByInput.has(call.parent)) this.#keyedByInput.add(call);
-    call.id = entry?.id ?? active.tries?.id ?? this.newId(this.#baseId(active));
+    call.id = entry?.id ?? active.tries?.first.call.id ?? this.newId(this.#baseId(active));
     if (entry !== undefined && entry.result === undefined) {
       active.reserved = Promise.resolve();
       active.wasPostponed = entry.origin?.postponed;
@@ -368,10 +373,12 @@ export class EffectReplay {
       const value = await carryOut({
         id: call.id!,
         call,
-        prepare: () =>
-          active.settles
-            ? Promise.all([this.#prepare(active), this.#retries!.record(active)])
-            : this.#prepare(active),
+        prepare: () => {
+          const reserving = this.#reservations.prepare(active);
+          return active.settles
+            ? Promise.all([reserving, this.#failures!.record(active)])
+            : reserving;
+        },
         postpone: () => void (active.began = active.postponed = true),
         run: async (key) => {
           const result = await calls.inside(call, () => run(key));
@@ -401,7 +408,7 @@ export class EffectReplay {
       const mayMove = calls.parallel || call.parent !== undefined || active.awaitedBy;
       if (active.began && (mayMove || this.#retries!.hasFailures)) {
         if (calls.parallel) calls.unsteady = true;
-        await this.#reserve(active).catch(() => undefined);
+        await this.#reservations.reserve(active).catch(() => undefined);
       }
       if (this.#pools.holdMs(call) !== undefined) await this.#order.enter(call, {}).ready();
       await this.#order.untilIdle(); // so that calls made after catching the error count as timing-dependent in every execution
@@ -414,39 +421,5 @@ export class EffectReplay {
       afterMicrotasks(() => (calls.progress.failing = false));
       throw error;
     }
-  }
-
-  #prepare(active: Active): Promise<unknown> | undefined {
-    const { call } = active;
-    const { calls } = this;
-    active.began = true;
-    if (active.wasPostponed) {
-      delete active.reserved; // store that its key is now in use, so that a replay also finds it from another place
-      return this.#reserveOpen();
-    }
-    // Store a nested effect's id in advance, because a replay skips the nested effect once its parent's result is recorded.
-    const reserves = calls.unsteady || call.parent !== undefined;
-    const mayBePooled = active.timeless
-      ? call.inPool || active.detached
-      : active.detached && !active.input;
-    const mayBeSkipped = active.mayRetry && !active.input && isStrict();
-    return mayBePooled || mayBeSkipped || (reserves && calls.parallel)
-      ? this.#reserveOpen()
-      : undefined;
-  }
-
-  /**
-   * Stores the ids of all started effects. Ids follow the call order, so if a replay may reorder calls, store them before their first use.
-   */
-  #reserveOpen(): Promise<unknown> {
-    return Promise.all([...this.#open].flatMap((one) => (one.began ? [this.#reserve(one)] : [])));
-  }
-
-  #reserve(active: Active): Promise<unknown> {
-    const write = () =>
-      this.#store.write(RESERVATION + active.call.id!, originOf(active, this.calls.parallel));
-    const awaitsBatch = active.call.inPool && active.batch?.isOpen; // the record states whether the call was alone
-    active.reserved ??= awaitsBatch ? new Promise<void>(afterMicrotasks).then(write) : write();
-    return active.reserved;
   }
 }

@@ -27,6 +27,8 @@ interface Uses {
   readonly hasResumed: boolean;
   /** Whether I/O or a failure, and not a result, has started one of the later recorded items. */
   readonly hasLateStart: boolean;
+  /** Those of them that a library has started and that no call has matched yet, latest first. */
+  readonly lateStarts: Entry[];
   /** Whether a call was a retry. A replay may skip it, which gives the next item to another worker. */
   readonly hasRetry: boolean;
   /** The `Promise.all` indexes of the calls that have followed plain I/O. */
@@ -89,7 +91,7 @@ export class Pools {
   arrive(active: Active): void {
     const { call, name } = active;
     const uses = this.#usesOf(active);
-    if (!hasStatedInput(active)) uses.starts.arrive(active, this.#latest(call.before));
+    if (!hasStatedInput(active)) uses.starts.arrive(active, this.latest(call.before));
     const previous = uses.last && this.#previousRound(active, uses);
     if (active.branch !== undefined) uses.lastOfBranch.set(indexesOf(active.branch)!, active);
     const branch = call.burst[0] === call ? indexesOf(call.branch) : undefined;
@@ -139,11 +141,11 @@ export class Pools {
 
   /** The branch's previous call of the name. */
   #previousRound({ call, name, branch }: Active, { lastOfBranch }: Uses): Active | undefined {
-    const inContext = this.#latest(call.before, name);
+    const inContext = this.latest(call.before, name);
     // An item that awaits something first inherits the async context of the branch before it, and hides its calls from its loop's.
     if (inContext && !areSiblings(inContext.branch, call.branch)) return inContext;
     const last = lastOfBranch.get(indexesOf(branch) ?? "");
-    const isTwin = last?.endedMs && this.#latest(last.call.before) === this.#latest(call.before);
+    const isTwin = last?.endedMs && this.latest(last.call.before) === this.latest(call.before);
     return isTwin && (isWhole(last.branch) || last.round) ? last : undefined;
   }
 
@@ -237,7 +239,14 @@ export class Pools {
     );
     if (now < then && batch?.isLater && (call.inPool || call.inBranch)) return true; // the recorded call had a later trigger
     if (!call.inPool || !batch?.isLater || call.answer) return false;
-    const { asking, loose, hasLateStart, hasRetry } = this.#usesOf(active);
+    const { asking, loose, hasLateStart, hasRetry, lateStarts } = this.#usesOf(active);
+    while (lateStarts.at(-1)?.taken) lateStarts.pop();
+    // A queue starts its items in order, so this call is that of the earlier item, which had got the slot of an item that asked.
+    if (
+      call.isStartedByLibrary &&
+      (lateStarts.at(-1)?.origin!.use ?? Infinity) < (entry?.origin?.use ?? 0)
+    )
+      return true;
     if (entry && asking.keepsPlace(active)) return false;
     // A pool starts its items in the async context of its caller, whereas a branch continues after its own effects.
     const after = predecessorOf(call);
@@ -304,7 +313,7 @@ export class Pools {
 
   #watchAfterIo(active: Active): Promise<unknown> | undefined {
     const { call, name } = active;
-    if (!active.unmarked || this.#inStep.has(call.turn) || this.#latest(call.before)?.detached)
+    if (!active.unmarked || this.#inStep.has(call.turn) || this.latest(call.before)?.detached)
       return undefined;
     const siblings = this.#siblingsOf(call);
     const { recorded, hasGaps, hasResumed } = this.#usesOf(active);
@@ -314,7 +323,7 @@ export class Pools {
     const looksSequential = isHidden || call.library === "wraps";
     const vain = this.#heldInVain;
     if (looksSequential && vain.length >= MAX_VAIN_HOLDS && vain.includes(name)) return undefined;
-    const after = this.#latest(call.before)?.call.id;
+    const after = this.latest(call.before)?.call.id;
     const alike = recorded
       .map(({ origin }) => origin!)
       .filter(
@@ -350,14 +359,14 @@ export class Pools {
   holdMs(call: Call): number | undefined {
     for (const { name, parent, rounds } of this.#ordered) {
       const round = parent === call.parent ? rounds.next?.origin!.round : undefined;
-      const head = round && this.#latest(call, name);
+      const head = round && this.latest(call, name);
       if (head && head.call.id !== round.previous && rounds.endsRound(call.id!)) return round.ms;
     }
     return undefined;
   }
 
   /** The latest effect of a branch, or its latest with this name. */
-  #latest(from: Call | undefined, name?: string): Active | undefined {
+  latest(from: Call | undefined, name?: string): Active | undefined {
     for (let call = from; call; call = call.before) {
       const active = this.#effects.get(call);
       if (active && (name ?? active.name) === active.name) return active;
@@ -366,7 +375,7 @@ export class Pools {
   }
 
   #branchesOf({ before, parent }: Call): Map<string | undefined, Siblings> {
-    const after = this.#latest(before)?.call ?? parent;
+    const after = this.latest(before)?.call ?? parent;
     return getOrInsert(this.#siblings, after, () => new Map<string | undefined, Siblings>());
   }
 
@@ -383,6 +392,9 @@ export class Pools {
       const recorded = this.#records.named(name, place);
       const rounds = Rounds.of(recorded, this.#records);
       if (rounds) this.#ordered.push({ name, parent, rounds });
+      const late = recorded.filter(
+        ({ origin: { loose, use, round, batch } = {} }) => loose && use && !round && !batch,
+      );
       const repeats = recorded.flatMap(({ origin }) => (origin!.round ? origin! : []));
       return {
         recorded,
@@ -391,9 +403,10 @@ export class Pools {
           .filter(({ origin }) => origin!.round && !origin!.postponed)
           .toSorted((a, b) => b.origin!.round!.number - a.origin!.round!.number),
         hasResumed: recorded.some(({ origin }) => origin!.resumed),
-        hasLateStart: recorded.some(
-          ({ origin: { loose, use, round, batch } = {} }) => loose && use && !round && !batch,
-        ),
+        hasLateStart: late.length > 0,
+        lateStarts: late
+          .filter(({ origin }) => !origin!.resumed && !origin!.postponed)
+          .toSorted((a, b) => b.origin!.use! - a.origin!.use!),
         hasRetry: recorded.some(({ origin }) => origin!.retry),
         starts: new ItemStarts(recorded, () => (this.hasIo = true)),
         hasGaps: recorded.some(({ origin }) => origin!.gapMs),

@@ -100,18 +100,28 @@ export function take(entry: Entry): Entry {
 /** The name prefix of a record that reserves an effect's id for the call position in its value. Earlier releases never read it. */
 export const RESERVATION = "#reserved ";
 
-/** The name prefix of a {@link RecordedFailure}. The id of the failed effect follows. */
+/** The name prefix of a {@link FailureRecord}. */
 export const FAILURE = `${RESERVATION}#failed `;
 
-/** A failure that a replay throws again. */
-export interface RecordedFailure {
+/** Makes the failure of a call final, or withdraws that. The highest version counts. */
+export interface FailureRecord {
   /** Makes 0.4.0, which reads this record as a reservation, match no call with it. */
   readonly postponed: true;
+  /** The call's `inputKey`. */
+  readonly key: string;
+  readonly version: number;
+  readonly final?: FinalFailure;
+}
+
+export interface FinalFailure {
   readonly error: RecordedError;
   /** How many calls have shared the effect's id, and how many of them have failed. */
   readonly count: number;
   readonly failures: number;
-  /** The milliseconds from the first of these calls to the call that has made the failure final. */
+  /** The hash of the text of the effect's function. */
+  readonly source: string;
+  /** The call that has made the failure final, `ms` after the failed call had begun. */
+  readonly next: { readonly key: string; readonly source: string };
   readonly ms: number;
 }
 
@@ -150,7 +160,7 @@ export class Records {
   /** The names that a parallel branch has called again after a result. */
   readonly looped = new Set<string>();
   readonly leads = new Leads();
-  readonly failures = new Map<string, RecordedFailure>();
+  readonly failures = new Map<string, FailureRecord>();
   readonly #byId = new Map<string, Entry>();
   readonly #byName = new Map<string, Entry[]>();
   readonly #byInput = new Map<string, Entry[]>();
@@ -202,7 +212,9 @@ export class Records {
 
   #read(record: EffectRecord): void {
     if (record.name.startsWith(FAILURE)) {
-      this.failures.set(record.name.slice(FAILURE.length), record.value() as RecordedFailure);
+      const failure = record.value() as FailureRecord;
+      if (failure.version > (this.failures.get(failure.key)?.version ?? 0))
+        this.failures.set(failure.key, failure);
       return;
     }
     const reserves = isReservation(record.name);

@@ -1,177 +1,105 @@
 import { MeshError, quote } from "../base/errors.ts";
 import type { Active, Tries } from "./active-effect.ts";
-import { areSiblings } from "./branch.ts";
-import type { Call } from "./calls.ts";
-import { afterTicks, BRANCH_WAIT_MS } from "./delivery-order.ts";
+import { areSiblings, awaitPositions } from "./branch.ts";
+import type { FinalFailures } from "./final-failures.ts";
 import type { Replay } from "./prompt-matching.ts";
-import { copyError, mayDiffer, recordError } from "./recorded-error.ts";
-import { FAILURE, type Entry, type RecordedFailure } from "./records.ts";
+import type { Entry } from "./records.ts";
 import { warnOnce, type WarningLog } from "./repeated-names.ts";
-
-type Store = WarningLog & { write(name: string, value: unknown): Promise<unknown> };
-
-interface Rethrown {
-  readonly active: Active;
-  readonly ms: number;
-  readonly followed: PromiseWithResolvers<void>;
-}
-
-/** The recorded distance of two calls may include hours of other effects, which take no time in a replay. */
-const MAX_BACK_OFF_MS = 120_000;
+import { isStrict } from "./strictness.ts";
 
 /**
- * Handles a call with the name and input of one that has failed. If the same code makes it next, it is a retry, and takes over the id and
- * key. Any other call may be a retry or other work. It gets its own key and makes the failure final: a replay throws it again, and so makes
- * both calls as before.
+ * Classifies a call with the name and input of one that has failed. If the same code makes it next, it is a retry, and takes over the id
+ * and key. Any other call of that branch may be a retry or other work, so it gets its own key and makes the failure final.
+ *
+ * The methods read the async stack trace, so call them from a function that the handler awaits.
  */
 export class RepeatedInputs {
   readonly #replay: Replay;
-  readonly #store: Store;
-  /** The failed calls of each `Active.work` that no other call has followed yet. */
-  readonly #failed = new Map<string, Tries[]>();
-  /** The errors that this replay has thrown as inexact copies, until it makes the call that had followed them. */
-  readonly #rethrown = new Map<string, Rethrown>();
+  readonly #final: FinalFailures;
+  readonly #log: WarningLog;
+  /** The latest failed call of each `Active.work`. */
+  readonly #latest = new Map<string | undefined, Tries>();
 
-  constructor(replay: Replay, store: Store) {
+  constructor(replay: Replay, final: FinalFailures, log: WarningLog) {
     this.#replay = replay;
-    this.#store = store;
+    this.#final = final;
+    this.#log = log;
   }
 
   get hasFailures(): boolean {
-    return this.#failed.size > 0;
+    return this.#latest.size > 0;
   }
 
   followsFailure({ work }: Active): boolean {
-    return work !== undefined && this.#failed.has(work);
+    return this.#latest.has(work);
   }
 
-  /**
-   * Sets either `tries` or `settles` of a call that follows a failure.
-   * @param hasThrown the handler has thrown, maybe this very failure, and only its other branches go on
-   */
-  arrive(active: Active, code: string, hasThrown: boolean): void {
-    const work = active.work!;
-    this.#rethrown.get(work)?.followed.resolve();
-    this.#rethrown.delete(work);
-    const all = this.#failed.get(work) ?? [];
+  /** Sets `tries` if the call is a retry, or `settles` if it makes a failure final. */
+  arrive(active: Active): void {
+    this.#final.follow(active);
+    const before = this.#replay.pools.latest(active.call.before, active.name);
+    const isOwn =
+      before?.work === active.work && before?.tries?.last === before && !before?.tries?.isSettled;
+    const tries = isOwn ? before!.tries! : this.#latest.get(active.work)!;
+    const { last } = tries;
+    if (tries.isSettled || !last.endedMs || areSiblings(last.branch, active.branch)) return;
+    const code = codeOf(active);
     // A rejected `Promise.all` cuts a stack trace short.
-    const hasCode = (one: Tries) => one.code.startsWith(code) || code.startsWith(one.code);
-    const retried = all.find((one) => hasCode(one) && this.#isRetry(active, one));
-    if (retried) {
-      active.tries = retried;
-      active.input = retried.last.input;
-      active.reserved = retried.last.reserved;
-      retried.last = active;
-      retried.count++;
-      return;
+    const hasSameCode = tries.code.startsWith(code) || code.startsWith(tries.code);
+    if (tries.failures < tries.count)
+      return hasSameCode ? this.#afterRetry(active, tries) : undefined;
+    if (hasSameCode && (this.#final.isRetry(tries) ?? this.#isNext(active, tries))) {
+      Object.assign(active, { tries, input: last.input, reserved: last.reserved });
+      tries.last = active;
+      tries.count++;
+    } else if (!hasSameCode || isOwn || active.use === last.use + 1) settle(active, tries);
+    else {
+      const text = `The effect ${quote(active.name)} has failed, and a later item has the same input. A replay runs the failed call again. If that item is its retry, retry inside the effect instead.`;
+      warnOnce(this.#log, active.name, text);
     }
-    // If a loop goes on after its retry has succeeded, that retry may have been its next item.
-    const isSettled = (one: Tries): boolean =>
-      one.failures < one.count ? hasCode(one) : !hasThrown || isInBranchOf(active, one.last);
-    active.settles = all.filter(isSettled);
-    if (active.settles.length === all.length) this.#failed.delete(work);
-    else
-      this.#failed.set(
-        work,
-        all.filter((one) => !isSettled(one)),
-      );
   }
 
-  #isRetry(active: Active, { id, last, count, failures, hasNested }: Tries): boolean {
-    if (failures < count) return false;
-    const recorded = this.#replay.records.failures.get(id);
-    if (recorded) return count < recorded.count;
-    return !hasNested && active.previous === last.call && !areSiblings(last.branch, active.branch);
+  #isNext({ previous, call }: Active, { last, hasNested }: Tries): boolean {
+    // The async context of a branch lacks a call that a helper has made after an `await`.
+    const isHidden = this.#replay.calls.parallel && call.before === last.call.before;
+    return !hasNested && (previous === last.call || isHidden);
   }
 
-  failed(active: Active, entry: Entry | undefined, code: string, error: unknown): Tries {
-    const tries = active.tries ?? this.add(active, entry, code);
-    tries.failures++;
-    tries.error = error;
-    return tries;
+  /** A loop goes on after its retry has succeeded, so that retry may have been its next item. A poll would pause first. */
+  #afterRetry(active: Active, tries: Tries): void {
+    const isNext = active.previous === tries.last.call;
+    if (isNext && (!active.call.loose || isStrict())) return settle(active, tries);
+    tries.isSettled = true;
+    warnOnce(this.#log, active.name, sharesInput(active.name));
   }
 
-  add(last: Active, entry: Entry | undefined, code: string): Tries {
-    const tries = {
-      id: last.call.id!,
-      last,
-      entry,
-      code,
-      beganMs: last.beganMs,
-      count: 1,
-      failures: 0,
-    };
-    this.#failed.set(last.work!, [...(this.#failed.get(last.work!) ?? []), tries]);
-    return tries;
+  /** Stops a call without a record if the call before it may have got its result. */
+  demandNew({ name, settles }: Active): void {
+    if (settles?.failures === 0)
+      throw this.#replay.stop(new MeshError("INVALID_CONTRACT", sharesInput(name)));
   }
 
-  /** Stores the failures that a call makes final. It must not start before, or a crash could let both calls take effect. */
-  record({ settles = [] }: Active): Promise<unknown> {
-    const writes = settles.map(async ({ id, count, failures, error, beganMs }) => {
-      if (failures === 0 || this.#replay.records.failures.has(id)) return;
-      const ms = Math.ceil(performance.now() - beganMs);
-      const failure = { postponed: true, error: recordError(error), count, failures, ms } as const;
-      await this.#store.write(FAILURE + id, failure satisfies RecordedFailure);
-    });
-    return Promise.all(writes);
+  failed(active: Active, entry: Entry | undefined, error: unknown, hasNested: boolean): void {
+    const tries = this.track(active, entry);
+    Object.assign(tries, { error, hasNested, failures: tries.failures + 1 });
+    this.#final.failed(tries);
   }
 
-  /** If the call's failure is final, returns the function that throws it again. */
-  rethrow(active: Active): (() => Promise<never>) | undefined {
-    const { call, name, work, tries } = active;
-    const recorded = work && this.#replay.records.failures.get(call.id!);
-    if (!recorded || (tries?.count ?? 1) > recorded.failures) return undefined;
-    if (mayDiffer(recorded.error))
-      this.#rethrown.set(work, { active, ms: recorded.ms, followed: Promise.withResolvers() });
-    warnOnce(this.#store, name, `${isFinal(name)}. ${ADVICE}`);
-    return () => Promise.reject(copyError(recorded.error));
-  }
-
-  /** Holds a call without a record back until it is known that the replay has gone the recorded way. */
-  check(active: Active): Promise<void> | undefined {
-    const { name, settles, previous } = active;
-    const skipped = settles?.find(({ failures }) => failures === 0);
-    if (skipped) {
-      const text = `A loop calls the effect ${quote(name)} with one input, so the call after a failure counts as its retry, and may have got another round's result. Add the round or the item to the input.`;
-      if (previous === skipped.last.call) throw this.#replay.stop(refusal(text));
-      warnOnce(this.#store, name, text);
-    }
-    const rethrown = this.#rethrown.get(previous?.failed?.work ?? "");
-    return rethrown && this.#demandFollower(rethrown);
-  }
-
-  /** The held call may be that of another branch, which has only inherited the async context of the failed one. */
-  async #demandFollower({ active, ms, followed }: Rethrown): Promise<void> {
-    const waitMs = BRANCH_WAIT_MS + Math.min(3 * ms, MAX_BACK_OFF_MS);
-    await followed.promise.then(afterTicks(waitMs, followed.resolve));
-    if (this.#rethrown.get(active.work!)?.active !== active) return;
-    this.#replay.demandUnfinished();
-    throw this.#replay.stop(otherWay(active.name));
-  }
-
-  /** The error for a handler that has returned without the call that had followed a failure. */
-  get unfollowed(): MeshError | undefined {
-    const [first] = this.#rethrown.values();
-    return first && otherWay(first.active.name);
+  /** Registers a call that has failed, or that has got the recorded result of its retry. */
+  track(last: Active, entry: Entry | undefined): Tries {
+    last.tries ??= { first: last, last, entry, code: codeOf(last), count: 1, failures: 0 };
+    this.#latest.set(last.work, last.tries);
+    return last.tries;
   }
 }
 
-function isInBranchOf({ call, branch }: Active, failed: Active): boolean {
-  if (areSiblings(branch, failed.branch)) return false;
-  let at: Call | undefined = call;
-  while (at && at !== failed.call) at = at.before;
-  return at !== undefined || (branch !== undefined && branch === failed.branch);
+const codeOf = ({ source }: Active): string => source + awaitPositions();
+
+function settle(active: Active, tries: Tries): void {
+  active.settles = tries;
+  tries.isSettled = true;
 }
 
-const ADVICE = "Retry inside the effect, and give other work its own name or input.";
-
-const isFinal = (name: string): string =>
-  `The effect ${quote(name)} has failed and was called again with the same input, so a replay throws a copy of its error`;
-
-const refusal = (text: string) => new MeshError("INVALID_CONTRACT", text, { retryable: false });
-
-function otherWay(name: string): MeshError {
-  return refusal(
-    `${isFinal(name)}. This replay has not made the second call. Let the catch block test the error's name, code or status, and not its class.`,
-  );
+function sharesInput(name: string): string {
+  return `A loop calls the effect ${quote(name)} with one input, so the call after a failure counts as its retry, and a replay may give one round the result of another. Add the round or the item to the input.`;
 }

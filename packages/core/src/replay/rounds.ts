@@ -25,10 +25,9 @@ export class Rounds {
     if (!hasIo && !(records.hasCaught && areOfWorkers(named, records))) return undefined;
     if (rounds.every(({ origin }) => isAnswer(origin!.after))) return undefined; // holding a result would move a question
     // If results start the items, as in a queue, the rounds are loops inside an item.
-    if (
-      named.some(({ origin }) => origin!.cause && !origin!.round) &&
-      rounds.every(({ origin }) => origin!.resumed === "first")
-    )
+    const isQueue = named.some(({ origin }) => origin!.cause && !origin!.round);
+    const isUndisturbed = named.every(({ origin }) => !origin!.caught && !isAnswer(origin!.after));
+    if (isQueue && isUndisturbed && rounds.every(({ origin }) => origin!.resumed === "first"))
       return undefined;
     const beginsWithIo =
       mayAwaitFirst(named, rounds) ||

@@ -27,8 +27,8 @@ export interface Asked extends Omit<CallPlace, "woken"> {
   /** The id of the effect whose result led to the wait, or "" at the node's start. After a timer or I/O: the next result's index. */
   readonly cause: string | number;
   readonly lead?: ReplayLead;
-  /** For the first wait after an effect has failed: that effect's id, and the wait's duration or the hash of its condition. */
-  readonly caught?: { readonly effect: string; readonly detail: number | string };
+  /** For the first wait after an effect has failed: that effect's id, and the values by which the wait is recognized. */
+  readonly caught?: { readonly effect: string; readonly marks: readonly (number | string)[] };
   /** How many effects and waits other branches of the node called synchronously after this wait. */
   readonly others?: number;
   /** Set if branches of the node had run concurrently. */

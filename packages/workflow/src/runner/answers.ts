@@ -46,8 +46,8 @@ export interface Waiting {
 interface WaitTraits {
   /** Whether the wait would accept an event that was accepted at another position. */
   readonly fits?: (answer: unknown) => boolean;
-  /** The duration of a sleep, or the hash of a condition. */
-  readonly detail?: number | string;
+  /** Returns the duration and the source position of a sleep, or the hash of a condition. One equal mark identifies the wait. */
+  readonly marks?: () => (number | string)[];
 }
 
 /** The answers that an attempt accepted before it was suspended, for its `waits` event. */
@@ -141,21 +141,24 @@ export class Answers {
     return waiting;
   }
 
-  #caught({ detail }: WaitTraits): Asked["caught"] {
+  #caught({ marks }: WaitTraits): Asked["caught"] {
     const effect = this.replay.calls.lastFailure;
-    if (detail === undefined || effect === undefined || effect === this.#lastFailure)
+    if (marks === undefined || effect === undefined || effect === this.#lastFailure)
       return undefined;
     this.#lastFailure = effect;
-    return { effect, detail };
+    return { effect, marks: marks() };
   }
 
-  #match(waiting: Waiting, { fits, detail }: WaitTraits = {}) {
+  #match(waiting: Waiting, { fits, marks }: WaitTraits = {}) {
     const { call, what } = waiting;
+    let own: (number | string)[] | undefined;
     const all = this.#left.get(what) ?? [];
     // A replay in which an effect succeeds skips the back-off of its `catch` block. That must not count for a different wait.
     const left = all.filter(
       ({ to: { caught } }) =>
-        !caught || caught.detail === detail || this.replay.calls.failed.has(caught.effect),
+        !caught ||
+        caught.marks.some((one) => (own ??= marks!()).includes(one)) ||
+        this.replay.calls.failed.has(caught.effect),
     );
     const here = this.#spotOf(waiting);
     const inParent = ({ to }: { to: Asked }): boolean => to.within === here.within;

@@ -33,7 +33,7 @@ async function mail(work: (send: Send, ctx: NodeContext) => Promise<unknown>, re
     return {};
   };
   const graph = new StateGraph({ done: z.boolean().optional() })
-    .addNode("work", node)
+    .addNode("work", node, { retry: { attempts: 2, first: 0, max: 0 } })
     .addEdge(START, "work")
     .addEdge("work", END)
     .compile({ checkpointer: new MemoryCheckpointer(), log: { warn() {} } });
@@ -98,13 +98,62 @@ test("no replay repeats a retry of an effect with effects inside", async () => {
   expect(outcome).toEqual({ sent: "a1 a2", result: "a" });
 });
 
-test("no replay repeats a second pass over the failed items", async () => {
+test("a recursive retry keeps the key", async () => {
+  const retry = async (send: Send): Promise<string> => {
+    try {
+      return await send("a");
+    } catch {
+      return await retry(send);
+    }
+  };
+  expect(await mail(retry, [1, 2])).toEqual({ sent: "a1 a1 a1", result: "a" });
+});
+
+test("a retry that awaits something first keeps the key in a parallel branch", async () => {
+  const outcome = await mail((send) =>
+    Promise.all([retrying(() => sleep(1).then(() => send("a")))]),
+  );
+  expect(outcome).toEqual({ sent: "a1 a1", result: ["a"] });
+});
+
+test("a failure that ends the attempt runs again, although another call has followed it", async () => {
   const outcome = await mail(async (send) => {
-    const left = ["a", "b"];
-    for (const text of left) await send(text, text).catch(() => left.push(text));
-    return left;
+    try {
+      return await send("a");
+    } catch (cause) {
+      await send("b");
+      throw new Error("no mail", { cause });
+    }
   });
-  expect(outcome).toEqual({ sent: "a1 b2 a3", result: ["a", "b", "a"] });
+  expect(outcome).toEqual({ sent: "a1 b2 a1", result: "a" });
+});
+
+test("a failure runs again if its fallback has failed too, and can then become final", async () => {
+  const outcome = await mail(
+    async (send) => (await send("a").catch(() => "")) || (await send("b")),
+    [1, 2, 3],
+  );
+  expect(outcome).toEqual({ sent: "a1 b2 a1 b2", result: "b" });
+});
+
+test("a replay that makes only the fallback's call gets the fallback's result", async () => {
+  let isOpen = false;
+  const outcome = await mail(async (send, ctx) => {
+    if (!isOpen) await send("a").catch(() => (isOpen = true));
+    return await ctx.effect("mail", () => Math.random(), { input: "order" });
+  });
+  expect(outcome).toEqual({ sent: "a1", result: expect.any(Number) });
+});
+
+test("a poll goes on after an attempt that has ended just after a retry", async () => {
+  const outcome = await mail(async (send, ctx) => {
+    for (let round = 0; round < 2; round++) {
+      await retrying(() => send("a"));
+      if (ctx.attempt === 1) throw new Error("crash");
+      await sleep(1);
+    }
+  });
+  expect(outcome).toEqual({ sent: "a1 a1 a2" });
 });
 
 test("a loop with one input keeps its results once it has gone on after a retry", async () => {
@@ -146,7 +195,7 @@ test.for([
   await mail(async (send, ctx) => {
     const isReplay = (await send("a").catch(() => backsOff && ctx.sleep(1))) === "a";
     if (isReplay && !passed) arrivals++;
-    ctx.sleep(20);
+    ctx.sleep(isReplay ? 20 : 21);
     passed = true;
   });
   expect(arrivals).toBe(expected);

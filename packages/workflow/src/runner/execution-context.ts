@@ -1,5 +1,6 @@
 import {
   afterMicrotasks,
+  callerPosition,
   fingerprint,
   paced,
   toMeshError,
@@ -144,8 +145,10 @@ export class ExecutionContext implements NodeContext {
 
   sleep(duration: Duration): void {
     const until = this.#around.now() + toMs(duration);
+    // oxlint-disable-next-line typescript/unbound-method -- it only names a stack frame
+    const marks = () => [toMs(duration), callerPosition(this.sleep)];
     this.#await(
-      this.#answers.find("sleep", { detail: toMs(duration) }),
+      this.#answers.find("sleep", { marks }),
       () => ({ kind: "time", op: 0, until }),
       () => ({ answer: null }),
     );
@@ -192,7 +195,7 @@ export class ExecutionContext implements NodeContext {
   ): Promise<boolean> {
     const { every = "1s", timeout } = options;
     this.#replay.calls.polls = true;
-    const waiting = this.#answers.find("until", { detail: fingerprint(String(condition)) });
+    const waiting = this.#answers.find("until", { marks: () => [fingerprint(String(condition))] });
     const { offer } = waiting;
     if (waiting.known !== undefined) return !waiting.known.late;
     const known = offer !== undefined && "deadline" in offer ? offer.deadline : undefined;
@@ -332,6 +335,8 @@ export class ExecutionContext implements NodeContext {
     if (this.#given) {
       this.#replay.stopLoops = () => new Suspension(`node ${this.node} has ended`);
       this.#replay.runsAgain = () => this.suspended || isRetried();
+      const storing = this.#replay.threw(error);
+      if (storing) void this.#track(storing);
     }
     this.#suspension?.reached(error);
   }

@@ -52,6 +52,10 @@ export class EventScope extends StoredEvent<EventMessage> implements NamedEventC
     this.#replay?.returned();
   }
 
+  threw(error: unknown): void {
+    void this.#replay?.threw(error);
+  }
+
   /** Reads the effects of earlier executions. Call it before the handler starts. */
   async load(): Promise<void> {
     this.#loaded = await (this.#records ??= this.#open(true));

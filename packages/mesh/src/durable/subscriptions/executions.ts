@@ -211,6 +211,7 @@ export class Executions {
     this.#running.delete(execution);
     if (scope.canceled) return this.#outcomes.handBack(event); // a cancellation is not a failure of the handler
     if (event.attempt < this.failures.maxDeliveries) scope.yieldToRetry();
+    scope.threw(thrown);
     const error = scope.broken ?? toMeshError(thrown);
     if (error.code !== "HALTED") return void this.#fail(event, error, error === scope.broken);
     this.#hold(event);

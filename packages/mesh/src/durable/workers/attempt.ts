@@ -75,7 +75,8 @@ export class Attempt {
       scope.returned();
       return scope.broken ? { error: scope.broken } : accepted(served, value);
     } catch (thrown) {
-      if (!scope.canceled) scope.threw();
+      const storing = !scope.canceled && scope.threw(thrown);
+      if (storing) await storing;
       if (scope.broken) return { error: scope.broken };
       const canceled = scope.canceled;
       if (canceled && !isMeshError(thrown)) return { error: canceled };

@@ -98,8 +98,9 @@ export class TaskScope extends Scope {
   }
 
   /** Notes that the handler has thrown. */
-  threw(): void {
+  threw(error: unknown): Promise<unknown> | undefined {
     if (this.#replay) this.#replay.stopLoops = attemptFailed;
+    return this.#replay?.threw(error);
   }
 
   /** Runs a listener's handler, so that what it publishes, submits or commands takes effect once. */

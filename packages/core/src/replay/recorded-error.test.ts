@@ -1,0 +1,29 @@
+import { expect, test } from "vitest";
+import { MeshError } from "../base/errors.ts";
+import { copyError, recordError } from "./recorded-error.ts";
+
+class Declined extends Error {
+  code = "card_declined";
+  response = new Response("", { status: 402 });
+  headers = { authorization: "hunter2" };
+}
+
+test("a copy has the codes and the status of its error", () => {
+  const copy = copyError({ ...recordError(new Declined("no funds")), kind: "OfAnotherProcess" });
+  expect(copy).toMatchObject({
+    message: "no funds",
+    code: "card_declined",
+    response: { status: 402 },
+  });
+});
+
+test.for([new Declined("no funds"), { password: "hunter2" }])(
+  "other texts are not recorded",
+  (error) => {
+    expect(JSON.stringify(recordError(error))).not.toContain("hunter2");
+  },
+);
+
+test.for(["busy", 429, new MeshError("TIMEOUT", "late")])("%s is copied whole", (error) => {
+  expect(copyError(recordError(error))).toEqual(error);
+});
