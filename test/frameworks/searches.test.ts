@@ -1,3 +1,5 @@
+import { BaseChatModel } from "@langchain/core/language_models/chat_models";
+import { AIMessage } from "@langchain/core/messages";
 import { MessagesAnnotation, START, StateGraph } from "@langchain/langgraph";
 import { ChatOpenAI } from "@langchain/openai";
 import { Agent, setTracingDisabled, webSearchTool } from "@openai/agents";
@@ -64,4 +66,42 @@ test.each([
   expect(server.count * ANSWER_USD).toBeLessThanOrEqual(0.4);
   const spent = async () => (await readBudget(budgetBucket(mesh), "mesh"))?.spent.nanoUsd;
   await expect.poll(spent).toBeCloseTo(server.count * ANSWER_USD * 1e9, -3);
+});
+
+/** Reports its usage as `ChatAnthropic` of @langchain/anthropic 1.6.6 does, streamed or not. */
+class SearchingClaude extends BaseChatModel {
+  _llmType() {
+    return "anthropic";
+  }
+
+  override getLsParams() {
+    return {
+      ls_provider: "anthropic",
+      ls_model_name: "claude-sonnet-4-5",
+      ls_model_type: "chat",
+    } as const;
+  }
+
+  _generate() {
+    const message = Object.assign(new AIMessage("Found."), {
+      usage_metadata: { input_tokens: 1_000, output_tokens: 200, total_tokens: 1_200 },
+      response_metadata: { usage: { server_tool_use: { web_search_requests: 3 } } },
+    });
+    return Promise.resolve({ generations: [{ text: "Found.", message }] });
+  }
+}
+
+test("a budget charges the web searches of Anthropic's models in LangGraph.js", async () => {
+  const mesh = await meshes.join();
+  await using llm = await openModels({ fleet: mesh, groups: {}, budgets: { mesh: { usd: 5 } } });
+  const chat = new SearchingClaude({});
+  const graph = new StateGraph(MessagesAnnotation)
+    .addNode("model", async ({ messages }) => ({ messages: [await chat.invoke(messages)] }))
+    .addEdge(START, "model");
+  await using news = await hostLangGraph(mesh, "news", graph.compile(), { llm });
+
+  await news.run("Topic");
+
+  const spent = async () => (await readBudget(budgetBucket(mesh), "mesh"))?.spent.nanoUsd;
+  await expect.poll(spent).toBeCloseTo(0.036e9, -3); // $0.006 for the tokens, and $0.01 for each search
 });

@@ -17,6 +17,8 @@ export interface Message {
   readonly tool_calls?: readonly { id?: string; name: string; args: unknown }[];
   /** `tool_outputs` lists the calls that OpenAI has run itself, which have fees. */
   readonly additional_kwargs?: Readonly<Record<string, unknown>>;
+  /** `usage` is in the provider's own format. Anthropic counts its web searches there. */
+  readonly response_metadata?: Readonly<Record<string, unknown>>;
   readonly usage_metadata?: {
     readonly input_tokens: number;
     readonly output_tokens: number;
@@ -185,7 +187,12 @@ function resultOf(message?: Message): LanguageModelV4GenerateResult {
       inputTokens: { total: used?.input_tokens, noCache: undefined, cacheRead, cacheWrite },
       outputTokens: { total: used?.output_tokens, text: undefined, reasoning },
     },
-    response: { body: { output: message?.additional_kwargs?.["tool_outputs"] } },
+    response: {
+      body: {
+        output: message?.additional_kwargs?.["tool_outputs"],
+        usage: message?.response_metadata?.["usage"],
+      },
+    },
     warnings: [],
   };
 }
