@@ -88,6 +88,8 @@ test("an approval is recorded with its principal before the approved work has en
   ]);
   expect(JSON.stringify(entries)).not.toContain("a secret");
   await graph.invoke({}, { thread: "other" });
+  await graph.applyTimeouts("other");
+  expect(await read(host, "workflow.timeouts.apply")).toMatchObject([{ actor: "ada" }]);
   await graph.cancel("other");
   expect(await read(host, "workflow.cancel")).toMatchObject([{ actor: "ada" }]);
 });

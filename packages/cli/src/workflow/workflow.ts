@@ -1,4 +1,5 @@
 import { Command } from "commander";
+import { workflowApplyTimeoutsCommand } from "./apply-timeouts.ts";
 import { workflowCancelCommand } from "./cancel.ts";
 import { workflowDeleteCommand } from "./delete.ts";
 import { workflowForkCommand } from "./fork.ts";
@@ -10,7 +11,7 @@ import { workflowServeCommand } from "./serve.ts";
 import { workflowShowCommand } from "./show.ts";
 import { workflowWatchCommand } from "./watch.ts";
 
-/** `plexus workflow serve|run|ls|show|watch|resume|fork|cancel|delete|graph` */
+/** `plexus workflow serve|run|ls|show|watch|resume|apply-timeouts|fork|cancel|delete|graph` */
 export function workflowCommand(): Command {
   return new Command("workflow")
     .description("host and run graphs, and inspect and control their runs")
@@ -26,6 +27,7 @@ and 6 for a run that waits for an answer or an event.`,
     .addCommand(workflowShowCommand())
     .addCommand(workflowWatchCommand())
     .addCommand(workflowResumeCommand())
+    .addCommand(workflowApplyTimeoutsCommand())
     .addCommand(workflowForkCommand())
     .addCommand(workflowCancelCommand())
     .addCommand(workflowDeleteCommand())

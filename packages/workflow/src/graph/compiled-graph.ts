@@ -228,6 +228,14 @@ export class CompiledGraph<Input = unknown, Output = unknown> {
   }
 
   /**
+   * Gives a run's open waits the timeouts that a deploy has added, counted from now, and resolves to their number. Executes the waiting
+   * nodes again, but starts no effect. Rejects with `NO_RUN`, or with `GRAPH_CHANGED` if a node does not reach the same wait.
+   */
+  applyTimeouts(thread: string): Promise<number> {
+    return this.#sessions.applyTimeouts(thread);
+  }
+
+  /**
    * Creates a new thread from the state of `thread` at a checkpoint. `invoke(null, { thread })` on the new thread continues from there, and
    * re-executes the nodes that were unfinished at the checkpoint.
    */

@@ -53,6 +53,7 @@ export interface GraphCommands {
   wait: Waits & { readonly run?: string };
   cancel: { readonly reason?: string; readonly run?: string; readonly question?: string };
   update: { readonly update: unknown; readonly strays?: InvokeOptions["strays"] };
+  applyTimeouts: null;
   fork: { readonly from: string; readonly checkpoint?: number };
   state: { readonly checkpoint?: number };
   /** Lists at most `limit` checkpoints of a thread, and only as many as fit into one reply. With `before`, only older ones. */
@@ -120,6 +121,7 @@ export function graphContract(graph: string, lease: Duration = "5s", forgettable
       wait: command("Waits until the run is at rest"),
       cancel: command("Cancels the run"),
       update: command("Changes the state"),
+      applyTimeouts: command("Gives open waits the timeouts that a deploy has added"),
       fork: command("Begins with the state of another thread"),
       state: command("Tells the state"),
       history: command("Tells the checkpoints"),

@@ -170,6 +170,13 @@ export class GraphOwner implements ThreadKeeper {
         audit?.({ action: "workflow.update", details: { command: id } });
         return null;
       },
+      applyTimeouts: async (_, { thread, id, audit }) => {
+        const applied = await this.#graph.applyTimeouts(thread);
+        audit?.({ action: "workflow.timeouts.apply", details: { command: id, applied } });
+        // A run with a near deadline stays in memory. Follow it, to log its failure and to wake its task.
+        if (applied > 0) this.resume(thread).catch(() => undefined);
+        return applied;
+      },
       fork: ({ from, checkpoint }, { thread }) =>
         this.#graph.fork(from, { to: thread, ...(checkpoint !== undefined && { checkpoint }) }),
       state: ({ checkpoint }, { thread }) =>

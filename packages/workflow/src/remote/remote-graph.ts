@@ -173,6 +173,11 @@ export class RemoteGraph<Input = unknown, Output = unknown> {
     await this.#owners.tell(thread, "update", { update, ...(strays && { strays }) });
   }
 
+  /** Like `applyTimeouts` of a local graph. Rejects with `NO_CAPABILITY` if the thread's owner runs Plexus 0.4.0 or earlier. */
+  async applyTimeouts(thread: string): Promise<number> {
+    return (await this.#owners.tell(thread, "applyTimeouts", null)) as number;
+  }
+
   /** Creates a new thread from the state of `thread` at a checkpoint, and returns the new thread's name. */
   async fork(
     thread: string,

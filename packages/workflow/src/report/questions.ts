@@ -18,7 +18,7 @@ export interface ThreadQuestion {
   readonly value: unknown;
   readonly schema: unknown;
   readonly askedAt: number;
-  readonly until?: number | undefined;
+  until?: number | undefined;
   /** The position of the record that last opened the question. */
   readonly position: number;
   /** Why the last answer was rejected. `refused` is the id (`ticket`) with which that answer was submitted. */
@@ -85,6 +85,7 @@ class QuestionReader {
     const gone = new Set(this.#open.keys());
     for (const { id, task } of waitingTasks(this.#reader.run)) {
       if (!gone.delete(id)) this.#waits(id, task);
+      else if (task.state.is === "waiting") this.#open.get(id)!.until = task.state.wait.until;
     }
     for (const id of gone) this.#close(id, { state: "withdrawn", at: this.#reader.at });
   }

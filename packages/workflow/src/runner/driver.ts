@@ -8,6 +8,7 @@ import {
   runningHandler,
 } from "@plexus/core";
 import type { Effect, RunEvent } from "../model/event.ts";
+import { untimedWaits } from "./added-timeouts.ts";
 import { Execution, type Host } from "./execute.ts";
 import { EventQueue } from "./event-queue.ts";
 import type { Noted, ExecutionServices } from "./execution-context.ts";
@@ -137,6 +138,21 @@ export class Driver {
   take(event: RunEvent): boolean {
     if (this.#stopped !== undefined) throw this.#stopped.error;
     return !this.#isIdle && this.#recorder.take(event);
+  }
+
+  /** Sets the deadlines, by key, of the waits that are still open and have none. Resolves to their number once they are stored. */
+  async setDeadlines(deadlines: ReadonlyMap<string, number | undefined>): Promise<number> {
+    const waits = untimedWaits(this.run).filter(({ key }) => deadlines.get(key) !== undefined);
+    if (waits.length === 0) return 0;
+    if (!this.#recorder.canRewrite())
+      throw new MeshError("UNENCODABLE", `The state of thread ${this.#thread} cannot be stored.`);
+    for (const { id, task, wait, key } of waits) {
+      task.state = { is: "waiting", wait: { ...wait, until: deadlines.get(key)! } };
+      this.#timers.set(id, deadlines.get(key)!);
+    }
+    this.#recorder.rewrite([]); // earlier releases read a whole state, but no event that changes an open wait
+    await this.#log?.stored();
+    return waits.length;
   }
 
   /** Resolves once the run has ended or waits for something other than a timer, and all its events are stored. */

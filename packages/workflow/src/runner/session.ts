@@ -1,6 +1,7 @@
 import { MeshError, onAbort, raceSignal, type StoredThread } from "@plexus/core";
 import { OpenThreads } from "../threads/open-threads.ts";
 import type { CompileOptions, InvokeOptions } from "./graph-options.ts";
+import { deadlineOf, untimedWaits } from "./added-timeouts.ts";
 import { Driver } from "./driver.ts";
 import type { ThreadEvent } from "../model/event.ts";
 import type { Host } from "./execute.ts";
@@ -98,6 +99,26 @@ export class Sessions {
       this.#notify(thread); // waiting callers try again, and either get the same error or succeed
       throw error;
     }
+  }
+
+  /** Finds the deadlines before it acquires the thread, so that answers are not held up. Does not wait for the run to rest. */
+  async applyTimeouts(thread: string): Promise<number> {
+    const { checkpointer, migrations = [] } = this.#options;
+    const plan = this.#plan;
+    const found = checkpointer && continuationOf(await checkpointer.read(thread), plan, migrations);
+    if (!found || isOver(found.run))
+      throw new MeshError("NO_RUN", `On thread ${thread} no run is under way.`);
+    if (found.is === "stuck") throw stuckError(found, plan);
+    const setting = { plan, run: found.run, thread, host: this.#host };
+    const deadlines = new Map<string, number | undefined>();
+    for (const one of untimedWaits(found.run))
+      deadlines.set(one.key, await deadlineOf(one, setting));
+    if ([...deadlines.values()].every((until) => until === undefined)) return 0;
+    return new Promise((resolve, reject) => {
+      this.run(thread, {}, (driver) => {
+        resolve(driver.setDeadlines(deadlines));
+      }).catch(reject);
+    });
   }
 
   #notify(thread: string): void {
