@@ -118,3 +118,25 @@ test.for([
     sent: "a charge, b charge#2, c charge#3, a charge, b charge#2",
   });
 });
+
+test("no retry of a task repeats a call that a fallback has made up for", async () => {
+  const { sent } = await bill([1], async (charge) => {
+    try {
+      await charge("card", { input: "a" });
+    } catch {
+      await charge("invoice", { input: "a" });
+    }
+  });
+  expect(sent.replaceAll(/@[\w-]+/g, "")).toBe("card charge, invoice charge#2");
+});
+
+test("the retry of a task repeats the call whose error has ended its attempt", async () => {
+  const { sent } = await bill([1], async (charge) => {
+    try {
+      await charge("card", { input: "a" });
+    } finally {
+      await charge("fee", { input: "a" });
+    }
+  });
+  expect(sent.replaceAll(/@[\w-]+/g, "")).toBe("card charge, fee charge#2, card charge");
+});

@@ -14,8 +14,9 @@ export interface Active {
   input: string | undefined;
   /** For a stated input: the same text for all calls with this parent, name and input. */
   readonly work: string | undefined;
-  /** For a stated input: the text of the effect's function. */
-  readonly source: string;
+  readonly run: (key: string) => unknown;
+  /** Around a failure: the hash of the text of `run`, and the positions of the `await`s that lead to the call. */
+  code?: string;
   /** The call before this one, or with parallel branches that of its own branch. */
   readonly previous: Call | undefined;
   /** Set for a model call: the hash of its prompt without dates and times. */
@@ -65,8 +66,6 @@ export interface Tries {
   readonly first: Active;
   last: Active;
   readonly entry: Entry | undefined;
-  /** The text of the effect's function, and the positions of the `await`s that lead to the call. */
-  readonly code: string;
   count: number;
   /** It is 0 if a replay has given the first call the result of its retry. */
   failures: number;
@@ -90,6 +89,9 @@ export const scopeOf = ({ parent }: Call, name: string): string => `${parent?.id
 
 /** Identifies a call with a stated input in every execution. */
 export const inputKey = ({ call, name, input }: Active): string => scopeOf(call, name) + input!;
+
+/** Compares two values of `Active.code`. A rejected `Promise.all` cuts a stack trace short. */
+export const isSameCode = (a: string, b: string): boolean => a.startsWith(b) || b.startsWith(a);
 
 /** Whether the handler has stated the effect's input. */
 export function hasStatedInput({ input, timeless }: Active): boolean {

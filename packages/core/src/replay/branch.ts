@@ -45,33 +45,35 @@ export function currentBranch(): string | undefined {
   return readStack(branchOf, currentBranch);
 }
 
-/** Returns the stack frames from the running code up to its handler. */
-export function handlerFrames(): NodeJS.CallSite[] {
+/** Returns the application's stack frames from the running code up to its handler. */
+export function handlerFrames(below?: (...args: never[]) => unknown): NodeJS.CallSite[] {
   return readStack((frames) => {
     const end = frames.findIndex((frame) => ENDS.has(frame.getFunctionName()));
-    return end < 0 ? frames : frames.slice(0, end);
-  });
+    return (end < 0 ? frames : frames.slice(0, end)).filter(isOfApplication);
+  }, below);
 }
 
 /** Returns the positions of the `await`s that lead from the handler to the caller, innermost first. A recursive function counts once. */
 export function awaitPositions(): string {
-  const positions = new Map<string, number>();
+  const positions = new Map<string, string>();
   for (const frame of handlerFrames()) {
     const within = `${frame.getFileName()}:${frame.getEnclosingLineNumber()}:${frame.getEnclosingColumnNumber()}`;
-    if (frame.isAsync() && frame.getFileName() && !positions.has(within))
-      positions.set(within, frame.getPosition());
+    if (frame.isAsync() && !positions.has(within)) positions.set(within, positionOf(frame));
   }
-  return Array.from(positions, (one) => `\n${one.join()};`).join("");
+  return [...positions.values()].join("");
 }
 
-/** Returns the position, within its function, of the code that has called `callee`. An edit elsewhere in the file does not change it. */
+/** Returns the positions of the code that has called `callee`, and of its caller. */
 export function callerPosition(callee: (...args: never[]) => unknown): string {
-  return readStack(
-    ([at]) =>
-      at ? `${at.getLineNumber()! - at.getEnclosingLineNumber()!}:${at.getColumnNumber()}` : "",
-    callee,
-  );
+  return handlerFrames(callee).slice(0, 2).map(positionOf).join("");
 }
+
+const isOfApplication = (frame: NodeJS.CallSite): boolean =>
+  !/^$|^node:|node_modules/.test(frame.getFileName() ?? "");
+
+/** Lines count from the start of the function, so that an edit elsewhere in the file does not change them. */
+const positionOf = (frame: NodeJS.CallSite): string =>
+  ` ${frame.getLineNumber()! - frame.getEnclosingLineNumber()!}:${frame.getColumnNumber()};`;
 
 function branchOf(frames: NodeJS.CallSite[]): string | undefined {
   return frames.some((frame) => frame.getPromiseIndex() !== null)

@@ -223,8 +223,10 @@ export class EffectReplay {
     const { call, name, input } = active;
     if (input === undefined) return;
     const scope = scopeOf(call, name);
-    do active.input = this.#inputs.next(scope + input).slice(scope.length);
-    while (this.#failures?.isFallback(active));
+    for (;;) {
+      active.input = this.#inputs.next(scope + input).slice(scope.length);
+      if (!this.#failures?.isOfOtherCall(active)) return;
+    }
   }
 
   /** Resolves when the handler may get a recorded result. */
@@ -303,7 +305,7 @@ export class EffectReplay {
       lead,
       input: digest,
       work: stated && scopeOf(call, name) + stated,
-      source: stated ? String(run) : "",
+      run,
       previous: this.calls.parallel ? call.before : last,
       caught: this.stopLoops ? undefined : lastFailure,
       timeless: stated ? undefined : options.prompt?.timeless,
@@ -375,9 +377,8 @@ export class EffectReplay {
         call,
         prepare: () => {
           const reserving = this.#reservations.prepare(active);
-          return active.settles
-            ? Promise.all([reserving, this.#failures!.record(active)])
-            : reserving;
+          const recording = this.#failures!.record(active);
+          return recording ? Promise.all([reserving, recording]) : reserving;
         },
         postpone: () => void (active.began = active.postponed = true),
         run: async (key) => {
@@ -410,9 +411,12 @@ export class EffectReplay {
         if (calls.parallel) calls.unsteady = true;
         await this.#reservations.reserve(active).catch(() => undefined);
       }
+      const hasFailed = !call.suspension && !active.postponed;
+      const withdrawing = hasFailed && active.began && this.#failures!.followerFailed(active);
+      if (withdrawing) await withdrawing;
       if (this.#pools.holdMs(call) !== undefined) await this.#order.enter(call, {}).ready();
       await this.#order.untilIdle(); // so that calls made after catching the error count as timing-dependent in every execution
-      if (!call.suspension && !active.postponed) {
+      if (hasFailed) {
         call.failed = active;
         calls.lastFailure = call.id;
         calls.failed.add(call.id!);

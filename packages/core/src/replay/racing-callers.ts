@@ -12,8 +12,7 @@ const races = new Map<string, readonly Position[]>();
 /** Whether one of the application's functions that lead to the running code has come to a `Promise.race` or `Promise.any` in its text. */
 export function hasRacingCaller(): boolean {
   return handlerFrames().some((frame) => {
-    const script = frame.getFileName();
-    if (!script || script.includes("node_modules")) return false;
+    const script = frame.getFileName()!;
     const start = [frame.getEnclosingLineNumber()!, frame.getEnclosingColumnNumber()!] as const;
     const here = [frame.getLineNumber()!, frame.getColumnNumber()!] as const;
     const all = getOrInsert(races, script, () => racesIn(script));

@@ -6,7 +6,21 @@ class Declined extends Error {
   code = "card_declined";
   response = new Response("", { status: 402 });
   headers = { authorization: "hunter2" };
+  #seconds = 3;
+
+  get retryAfter(): number {
+    return this.#seconds;
+  }
+
+  get hint(): string {
+    return `in ${this.#seconds} s`;
+  }
 }
+
+test("the getters of a copy do not throw", () => {
+  const { retryAfter, hint } = copyError(recordError(new Declined())) as Declined;
+  expect([retryAfter, hint]).toEqual([3, undefined]);
+});
 
 test("a copy has the codes and the status of its error", () => {
   const copy = copyError({ ...recordError(new Declined("no funds")), kind: "OfAnotherProcess" });

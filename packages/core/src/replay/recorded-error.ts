@@ -7,8 +7,6 @@ export interface RecordedError {
   /** The name of the error's class. A `MeshError` has none, because `wire` restores it. */
   readonly kind?: string;
   readonly fields?: object;
-  /** A `catch` block treats the copy like the original. */
-  readonly isExact: boolean;
 }
 
 const CODES = ["code", "type", "status", "statusCode"];
@@ -22,16 +20,14 @@ const prototypes = new Map<string, object>(
 
 export function recordError(error: unknown): RecordedError {
   const wire = toMeshError(error).toJSON();
-  if (isMeshError(error)) return { wire, isExact: error.cause === undefined };
+  if (isMeshError(error)) return { wire };
   const response = fieldsOf(property(error as object, "response"));
   const fields = { ...fieldsOf(error), ...(Object.keys(response).length > 0 && { response }) };
   // The message of any other value would list its texts.
-  if (!isError(error))
-    return { wire: { ...wire, message: "" }, kind: typeof error, fields, isExact: false };
+  if (!isError(error)) return { wire: { ...wire, message: "" }, kind: typeof error, fields };
   const kind = error.constructor.name;
   prototypes.set(kind, Object.getPrototypeOf(error) as object);
-  const isBare = kind === "Error" && Object.keys(error).length === 0 && !("cause" in error);
-  return { wire, kind, fields, isExact: isBare && wire.cause?.message === error.message };
+  return { wire, kind, fields };
 }
 
 /** Returns a copy of a recorded error. It has the original's class if this process knows that class. */
@@ -41,19 +37,32 @@ export function copyError({ wire, kind, fields = {} }: RecordedError): unknown {
   if (kind === "string") return wire.cause?.message;
   if (kind === "number") return Number(wire.cause?.message);
   const copy = Object.assign(wrapped.cause ?? wrapped, structuredClone(fields));
-  return Object.setPrototypeOf(copy, prototypes.get(kind) ?? Error.prototype);
+  Object.setPrototypeOf(copy, prototypes.get(kind) ?? Error.prototype);
+  // A getter would throw, because the copy lacks the private fields of its class.
+  for (const key of gettersOf(copy))
+    Object.defineProperty(copy, key, { value: property(copy, key) });
+  return copy;
+}
+
+function gettersOf(from: object): string[] {
+  const prototype = Object.getPrototypeOf(from) as object | null;
+  if (prototype === null || prototype === Object.prototype) return [];
+  const own = Object.entries(Object.getOwnPropertyDescriptors(prototype));
+  return [...own.flatMap(([key, one]) => ("get" in one ? key : [])), ...gettersOf(prototype)];
 }
 
 /** Copies numbers, booleans and codes. A code may come from a getter, as the `status` of a `Response` does. */
 function fieldsOf(from: unknown): object {
   if (typeof from !== "object" || from === null) return {};
-  const fields = [...CODES, ...Object.keys(from).slice(0, MAX_FIELDS)].flatMap((key) => {
-    const value = property(from, key);
-    const isCode =
-      typeof value === "string" && CODES.includes(key) && value.length <= MAX_CODE_LENGTH;
-    return isCode || typeof value === "number" || typeof value === "boolean"
-      ? [[key, value] as const]
-      : [];
-  });
+  const fields = [...CODES, ...Object.keys(from), ...gettersOf(from)]
+    .slice(0, MAX_FIELDS)
+    .flatMap((key) => {
+      const value = property(from, key);
+      const isCode =
+        typeof value === "string" && CODES.includes(key) && value.length <= MAX_CODE_LENGTH;
+      return isCode || typeof value === "number" || typeof value === "boolean"
+        ? [[key, value] as const]
+        : [];
+    });
   return Object.fromEntries(fields);
 }

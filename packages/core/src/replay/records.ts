@@ -103,26 +103,25 @@ export const RESERVATION = "#reserved ";
 /** The name prefix of a {@link FailureRecord}. */
 export const FAILURE = `${RESERVATION}#failed `;
 
-/** Makes the failure of a call final, or withdraws that. The highest version counts. */
+/** A failure that another call with the same input has followed. For each key, the highest version counts. */
 export interface FailureRecord {
   /** Makes 0.4.0, which reads this record as a reservation, match no call with it. */
   readonly postponed: true;
-  /** The call's `inputKey`. */
-  readonly key: string;
+  /** The order of this record among all of its kind. */
   readonly version: number;
-  readonly final?: FinalFailure;
-}
-
-export interface FinalFailure {
+  /** The failed call's `work`, `inputKey` and `code`. */
+  readonly work: string;
+  readonly key: string;
+  readonly code: string;
   readonly error: RecordedError;
   /** How many calls have shared the effect's id, and how many of them have failed. */
   readonly count: number;
   readonly failures: number;
-  /** The hash of the text of the effect's function. */
-  readonly source: string;
-  /** The call that has made the failure final, `ms` after the failed call had begun. */
-  readonly next: { readonly key: string; readonly source: string };
+  /** The call that has followed, `ms` after the failed call had begun. */
+  readonly next: { readonly id: string; readonly key: string; readonly code: string };
   readonly ms: number;
+  /** Why the failure is no longer final: the next call has failed too, or the handler has ended with this error. */
+  readonly withdrawn?: "nextFailed" | "uncaught";
 }
 
 /** True if a record with this name only reserves an effect's id. Such a record holds no result, and is not shown as an effect. */

@@ -1,5 +1,6 @@
 import { MeshError, quote } from "../base/errors.ts";
-import type { Active, Tries } from "./active-effect.ts";
+import { fingerprint } from "../wire/fingerprint.ts";
+import { isSameCode, type Active, type Tries } from "./active-effect.ts";
 import { areSiblings, awaitPositions } from "./branch.ts";
 import type { FinalFailures } from "./final-failures.ts";
 import type { Replay } from "./prompt-matching.ts";
@@ -31,11 +32,13 @@ export class RepeatedInputs {
   }
 
   followsFailure({ work }: Active): boolean {
-    return this.#latest.has(work);
+    return this.#latest.has(work) || this.#final.has(work);
   }
 
   /** Sets `tries` if the call is a retry, or `settles` if it makes a failure final. */
   arrive(active: Active): void {
+    active.code = codeOf(active);
+    if (!this.#latest.has(active.work)) return;
     this.#final.follow(active);
     const before = this.#replay.pools.latest(active.call.before, active.name);
     const isOwn =
@@ -43,9 +46,7 @@ export class RepeatedInputs {
     const tries = isOwn ? before!.tries! : this.#latest.get(active.work)!;
     const { last } = tries;
     if (tries.isSettled || !last.endedMs || areSiblings(last.branch, active.branch)) return;
-    const code = codeOf(active);
-    // A rejected `Promise.all` cuts a stack trace short.
-    const hasSameCode = tries.code.startsWith(code) || code.startsWith(tries.code);
+    const hasSameCode = isSameCode(tries.first.code!, active.code);
     if (tries.failures < tries.count)
       return hasSameCode ? this.#afterRetry(active, tries) : undefined;
     if (hasSameCode && (this.#final.isRetry(tries) ?? this.#isNext(active, tries))) {
@@ -87,13 +88,14 @@ export class RepeatedInputs {
 
   /** Registers a call that has failed, or that has got the recorded result of its retry. */
   track(last: Active, entry: Entry | undefined): Tries {
-    last.tries ??= { first: last, last, entry, code: codeOf(last), count: 1, failures: 0 };
+    last.code ??= codeOf(last);
+    last.tries ??= { first: last, last, entry, count: 1, failures: 0 };
     this.#latest.set(last.work, last.tries);
     return last.tries;
   }
 }
 
-const codeOf = ({ source }: Active): string => source + awaitPositions();
+const codeOf = ({ run }: Active): string => fingerprint(String(run)) + awaitPositions();
 
 function settle(active: Active, tries: Tries): void {
   active.settles = tries;

@@ -111,26 +111,28 @@ test("a recursive retry keeps the key", async () => {
 
 test("a retry that awaits something first keeps the key in a parallel branch", async () => {
   const outcome = await mail((send) =>
-    Promise.all([retrying(() => sleep(1).then(() => send("a")))]),
+    Promise.all([retrying(() => sleep(1).then(() => send("a"))), sleep(1, "b")]),
   );
-  expect(outcome).toEqual({ sent: "a1 a1", result: ["a"] });
+  expect(outcome).toEqual({ sent: "a1 a1", result: ["a", "b"] });
 });
 
 test("a failure that ends the attempt runs again, although another call has followed it", async () => {
   const outcome = await mail(async (send) => {
     try {
-      return await send("a");
+      return (await send("a")) + (await send("c"));
     } catch (cause) {
       await send("b");
       throw new Error("no mail", { cause });
     }
   });
-  expect(outcome).toEqual({ sent: "a1 b2 a1", result: "a" });
+  expect(outcome).toEqual({ sent: "a1 b2 a1 c3", result: "ac" });
 });
 
 test("a failure runs again if its fallback has failed too, and can then become final", async () => {
   const outcome = await mail(
-    async (send) => (await send("a").catch(() => "")) || (await send("b")),
+    async (send) =>
+      (await send("a").catch(() => "")) ||
+      (await send("b").catch(() => Promise.reject(new Error("no mail")))),
     [1, 2, 3],
   );
   expect(outcome).toEqual({ sent: "a1 b2 a1 b2", result: "b" });
@@ -138,11 +140,11 @@ test("a failure runs again if its fallback has failed too, and can then become f
 
 test("a replay that makes only the fallback's call gets the fallback's result", async () => {
   let isOpen = false;
-  const outcome = await mail(async (send, ctx) => {
+  const outcome = await mail(async (send) => {
     if (!isOpen) await send("a").catch(() => (isOpen = true));
-    return await ctx.effect("mail", () => Math.random(), { input: "order" });
+    return await send("b");
   });
-  expect(outcome).toEqual({ sent: "a1", result: expect.any(Number) });
+  expect(outcome).toEqual({ sent: "a1 b2", result: "b" });
 });
 
 test("a poll goes on after an attempt that has ended just after a retry", async () => {
