@@ -14,7 +14,8 @@ export interface Active {
   input: string | undefined;
   /** For a stated input: the same text for all calls with this parent, name and input. */
   readonly work: string | undefined;
-  readonly run: (key: string) => unknown;
+  /** The effect's function. It is dropped when the call ends, because its variables may be large. */
+  run: ((key: string) => unknown) | undefined;
   /** Around a failure: the hash of the text of `run`, and the positions of the `await`s that lead to the call. */
   code?: string;
   /** The call before this one, or with parallel branches that of its own branch. */

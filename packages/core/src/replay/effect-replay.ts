@@ -203,6 +203,7 @@ export class EffectReplay {
       if (!this.stopLoops || this.runsAgain) throw error; // a node paces its own refusals
       return paced(error, ++this.#refusals);
     } finally {
+      active.run = undefined;
       active.endedMs = performance.now();
       this.#open.delete(active);
       this.#openWithin.set(call.parent, this.#openWithin.get(call.parent)! - 1);
