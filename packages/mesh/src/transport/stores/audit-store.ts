@@ -18,6 +18,7 @@ const KEEPER = /^plexus-keeper-/;
 const FETCH_MS = 10_000;
 const LOOK_MS = 50;
 const LOOKS_FOR_CURSORS = 10;
+const LOOKS_FOR_RETRY = 60;
 const MAX_LOOKS = 200;
 const NO_RESPONDERS = 503;
 
@@ -85,6 +86,11 @@ export class AuditStore extends CursorStore {
         if (looks % LOOKS_FOR_CURSORS === 0)
           for (const name of await this.#consumers(CURSOR))
             await streams.deleteConsumer(stream, name);
+        // The switch makes the broker drop records. In a cluster, it may have come before the changes of the consumers had arrived.
+        if (looks % LOOKS_FOR_RETRY === 0) {
+          await this.endCut();
+          await streams.update(stream, { retention: RetentionPolicy.Interest });
+        }
         await sleep(LOOK_MS);
       }
     } finally {
