@@ -6,6 +6,7 @@ import { scriptedModel } from "@plexus/testing";
 import { DefaultChatTransport, type UIMessage } from "ai";
 import { expect, it, onTestFinished, vi } from "vitest";
 import { useAssistants } from "../support/assistants.ts";
+import { silent } from "../support/mesh.ts";
 
 type Page = Chat<UIMessage>;
 type Trim = (messages: UIMessage[]) => object;
@@ -27,7 +28,7 @@ const edit = (page: Page, at: number, text: string) =>
 
 async function site(options: Pick<ChatHandlerOptions, "pageHistory"> = {}) {
   const model = scriptedModel(Array.from({ length: 20 }, (_, at) => `A${at + 1}`));
-  const { mesh } = await rig.host(assistant("shop", { model }));
+  const { mesh } = await rig.host(assistant("shop", { model }), {}, { log: { ...silent } });
   const route = chatHandler(mesh, "shop", { owner: () => ({ user: "ada" }), ...options });
   const fetch = (url: string | URL | Request, init?: RequestInit) => route(new Request(url, init));
   const chat = conversation(mesh, "shop", "c", { user: "ada" });
