@@ -1,8 +1,7 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { currentTrace, effectBody, handlerStart, outermostBranch, type Trace } from "./branch.ts";
-import type { Lead } from "./leads.ts";
+import type { Lead, Progress } from "./leads.ts";
 import { afterMicrotasks } from "./microtasks.ts";
-import type { Progress } from "./progress.ts";
 
 /** Identifies where in a handler an effect or a wait is called, regardless of which parallel branch runs first. */
 export interface Place {

@@ -1,6 +1,6 @@
 import { MeshError, quote } from "../base/errors.ts";
 import { JOINED, type Call, type Place } from "./calls.ts";
-import type { Progress } from "./progress.ts";
+import type { Progress } from "./leads.ts";
 import type { Entry } from "./records.ts";
 
 /**
