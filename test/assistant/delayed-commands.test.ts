@@ -321,19 +321,25 @@ test.each(
 )(
   "$end ends the messages that its own client is still sending, with $has",
   async ({ end, expected, has }) => {
-    if (has !== "no host") await assistants.host(assistant("viewer"));
+    // A short text does not wait for memory, so its turn could reach the model before the end reaches the host.
+    const hasEnded = Promise.withResolvers<string>();
+    const options = has === "a text" ? { instructions: () => hasEnded.promise } : {};
+    if (has !== "no host") await assistants.host(assistant("viewer", options));
     const mesh = await meshes.join();
     const chat = (id = "one") => conversation(mesh, "viewer", id);
     const attachments = has === "a text" ? [] : [photo(900_000)];
     using full = memoryBudget.reserve("request", "other", LIMIT, { leaf: true });
-    const sent = upTo(2).map(() => settled(chat().send("Book it.", { attachments }).result));
+    // A stop that finds the first turn running leaves the message behind it alone.
+    const count = end === "stop" && has === "a text" ? 1 : 2;
+    const sent = upTo(count).map(() => settled(chat().send("Book it.", { attachments }).result));
 
     const [other, ended] = [chat("two").stop(), chat()[end]()];
     if (has === "no host") await assistants.host(assistant("viewer"));
     await ended;
+    hasEnded.resolve("Help.");
     full[Symbol.dispose]();
 
-    expect(await Promise.all(sent)).toMatchObject([expected, expected]);
+    expect(await Promise.all(sent)).toMatchObject(sent.map(() => expected));
     expect(assistants.provider.calls).toEqual([]);
     expect([await other, await chat().stop()]).toEqual([false, false]);
     expect(await chat().send("Hello").result).toMatchObject({ status: "completed" });
