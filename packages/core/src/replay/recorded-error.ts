@@ -1,7 +1,7 @@
 import { isError, property } from "../base/error-cause.ts";
 import { fromWireError, isMeshError, toMeshError, type WireError } from "../base/errors.ts";
 
-/** What a `catch` block may read of an error. Texts other than the message and the codes are left out, because they may be secret. */
+/** The stored form of an effect's error. Texts other than the message and the codes are left out, because they may be secret. */
 export interface RecordedError {
   readonly wire: WireError;
   /** The name of the error's class. A `MeshError` has none, because `wire` restores it. */
