@@ -87,6 +87,21 @@ test(
 );
 
 test(
+  "a strict replay stops a library's pool without inputs before such a cache swaps its items",
+  async () => {
+    vi.stubEnv("PLEXUS_STRICT_REPLAY", "1");
+    const all = schedules(sized(192, 3_000)).filter(
+      ({ mark, pool }) => mark === "nothing" && pool.startsWith("p-"),
+    );
+    const tally = await tryPools(changed(all, { hits: "random" }), asNode);
+    vi.unstubAllEnvs();
+    expect(tally.wrong).toEqual([]);
+    expect(tally.kills).toBeGreaterThan(0);
+  },
+  SLOW,
+);
+
+test(
   "hand-written workers with a name for each item complete when a cache moves their items",
   async () => {
     const moving = [205, 877, 11_085, 11_757, 11_789, 17_261, 20_525, 20_685, 22_509, 33_389].map(
@@ -182,6 +197,20 @@ test("independent loops under p-map keep their own records", async () => {
   );
   expect(drawn).toEqual(["north1/1,north2/1,north3/1", "south1/1,south2/1,south3/1"]);
 });
+
+test.for(["p-map", "p-limit", "p-queue"] as const)(
+  "%s keeps its records when a retry has more workers",
+  async (pool) => {
+    const drawn = await retried(async (context) => {
+      const sheets: string[] = [];
+      await POOLS[pool](["a", "b", "c"], context.attempt, async (sheet) => {
+        sheets.push(sheet + (await context.effect("sheet", () => sheet + context.attempt)));
+      });
+      return sheets;
+    });
+    expect(drawn).toEqual(["aa1", "bb1", "cc1"]);
+  },
+);
 
 test("a library that only wraps each effect of a batch is no pool", async () => {
   const filename = "/node_modules/tracing/index.js";

@@ -44,6 +44,8 @@ async function tryPrograms(
   return { wrong, stopped, warned };
 }
 
+const matching = (pattern: RegExp) => (one: Program) => pattern.test(Object.values(one).join("/"));
+
 /** The limits in `docs/guides/replay.md`: neither the order of the calls nor an index in `Promise.all` stays with the item. */
 function needsInput({ shape, body, trigger }: Program): boolean {
   // A shift is visible only if every branch has a record.
@@ -51,11 +53,15 @@ function needsInput({ shape, body, trigger }: Program): boolean {
     shape.endsWith("Branch") || (shape.startsWith("deploy") && trigger !== "nothing");
   if (hasShifted) return /^(io|someIo|cache|login)/.test(body);
   if (shape === "loopsAwaitedLater") return /^(cache|login)/.test(body);
-  return body === "cache charge" && /^(p[A-Z]|awaitedLater)/.test(shape);
+  if (shape === "queuedLoops") return /^(cache|login)/.test(body);
+  if (shape === "oneWorker")
+    return /^(someIo|cache).*oneAsksFirst|ask charge effectFails/.test(`${body} ${trigger}`);
+  return body === "cache charge" && shape === "awaitedLater";
 }
 
 /** These make the same calls as programs that earlier releases replay correctly. */
 function needsStrictReplay({ shape, body }: Program): boolean {
+  if (/^p[A-Z]/.test(shape)) return body === "cache charge";
   if (shape === "awaitedLater") return body.startsWith("login");
   if (shape === "loop") return body.startsWith("retry");
   if (shape === "loops") return body === "retry ship";
@@ -124,6 +130,7 @@ test.for([
   /^pQueue\/(charge|charge ship|charge charge|both ship|inner)\/(?!effectFails|allAskLast)/,
   /^pQueue\/charge io\/allAskFirst/,
   /^pLimit\/charge charge\/(itemFails|oneAsksLast)/,
+  /^queuedLoops\/(charge|charge ship|both ship|inner)\/(itemFails|oneAsksLast|allAskLast)/,
   /^pMap\/declined\/nothing/,
   /^workers\/someIo charge\/(?!oneAsksFirst)/,
   /^loops\/declined\/oneAsksFirst/,
@@ -135,6 +142,35 @@ test.for([
   /^loopsAwaitedLater\/charge io\/oneAsksLast/,
   /^deploy\w+\/retry\/itemFails/,
 ])("%s completes without inputs, as it does in 0.4.0", SLOW, async (pattern) => {
-  const outcome = await tryPrograms("nothing", (one) => pattern.test(Object.values(one).join("/")));
+  const outcome = await tryPrograms("nothing", matching(pattern));
   expect(outcome).toMatchObject({ wrong: [], stopped: [] });
 });
+
+test("a pool whose items have their own names replays without a pause", SLOW, async () => {
+  const ticks = vi.spyOn(globalThis, "setInterval");
+  await tryPrograms("name", matching(/^(p[A-Z]\w+|oneWorker)\/charge\/nothing/));
+  expect(ticks).not.toHaveBeenCalled();
+  ticks.mockRestore();
+});
+
+test("a strict replay stops a pool with a cache before it uses a wrong record", SLOW, async () => {
+  vi.stubEnv("PLEXUS_STRICT_REPLAY", "1");
+  const outcome = await tryPrograms("nothing", matching(/^p[A-Z]\w+\/cache/), sized(40, 150));
+  expect(outcome.wrong).toEqual([]);
+});
+
+test.for([
+  ["a cache lets another item come first", /^p[A-Z]\w+\/cache.*\/(7|9|15|25|85)$/, 86],
+  ["an item has retried by hand", /^pMap\/retry ship\/(nothing|oneAsksFirst)/, 34],
+] as const)("a pool uses no wrong record or key if %s", SLOW, async ([, pattern, seeds]) => {
+  expect((await tryPrograms("nothing", matching(pattern), seeds)).wrong).toEqual([]);
+});
+
+test.for([/^loopsAwaitedLater\/declined\/oneAsksLast/, /^pMap\/charge io ask charge\/itemFails/])(
+  "%s completes in whichever order its postponed calls come",
+  SLOW,
+  async (pattern) => {
+    const outcome = await tryPrograms("nothing", matching(pattern), 12);
+    expect(outcome).toMatchObject({ wrong: [], stopped: [] });
+  },
+);

@@ -98,13 +98,13 @@ export {
   startReplayed,
   type Call as ReplayedCall,
   type Place as CallPlace,
-} from "./replay/calls.ts";
-export { callerPosition, mayBeOneBranch } from "./replay/branch.ts";
-export type { Lead as ReplayLead } from "./replay/leads.ts";
+} from "./replay/execution/calls.ts";
+export { callerPosition, mayBeOneBranch } from "./replay/execution/branch.ts";
+export type { Lead as ReplayLead } from "./replay/execution/leads.ts";
 export { allowUnhandled, paced } from "./replay/abandoned-branches.ts";
 export { hasRacingCaller } from "./replay/racing-callers.ts";
-export { afterMicrotasks } from "./replay/microtasks.ts";
-export { isReservation, type EffectOrigin, type EffectRecord } from "./replay/records.ts";
+export { afterMicrotasks } from "./replay/execution/microtasks.ts";
+export { isReservation, type EffectOrigin, type EffectRecord } from "./replay/execution/records.ts";
 export { fingerprint, isSameInput } from "./wire/fingerprint.ts";
 export { fromTaggedJson, toTaggedJson } from "./json/tagged-json.ts";
 export { notSchema } from "./contracts/schema.ts";

@@ -69,6 +69,9 @@ const SHAPES = {
   pMap: (items, work) => POOLS["p-map"](items, 2, work),
   pLimit: (items, work) => POOLS["p-limit"](items, 2, work),
   pQueue: (items, work) => POOLS["p-queue"](items, 2, work),
+  queuedLoops: (_, work) =>
+    POOLS["p-limit"](["a b", "c d", "e"], 2, (group) => inTurn(group.split(" "), work)),
+  oneWorker: (items, work) => POOLS["p-limit"](items, 1, work),
   workers: (items, work) => POOLS.workers(items, 2, work),
   addedBranch: (items, work, isReplay) =>
     Promise.all([...(isReplay ? [sleep(1)] : []), ...items.map(work)]),

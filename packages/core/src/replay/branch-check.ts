@@ -1,11 +1,11 @@
-import type { Active } from "./active-effect.ts";
-import { indexesOf, isWhole, mayBeOneBranch } from "./branch.ts";
-import { placeOf, predecessorOf, type Call, type Place } from "./calls.ts";
-import { afterTicks, BRANCH_WAIT_MS } from "./delivery-order.ts";
+import type { Active } from "./execution/active-effect.ts";
+import { indexesOf, isWhole, mayBeOneBranch } from "./execution/branch.ts";
+import { placeOf, predecessorOf, type Call, type Place } from "./execution/calls.ts";
+import { afterTicks, BRANCH_WAIT_MS } from "./execution/delivery-order.ts";
 import { unknownOwner } from "./matching.ts";
-import { afterMicrotasks } from "./microtasks.ts";
+import { afterMicrotasks } from "./execution/microtasks.ts";
 import type { Replay } from "./prompt-matching.ts";
-import { nameOf, type Entry } from "./records.ts";
+import { nameOf, type Entry } from "./execution/records.ts";
 
 interface Traced {
   readonly branch: string | undefined;

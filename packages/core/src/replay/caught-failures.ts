@@ -1,7 +1,8 @@
-import type { Active } from "./active-effect.ts";
-import { areSiblings, indexesOf } from "./branch.ts";
-import { JOINED, type Call, type Place } from "./calls.ts";
-import { nameOf, type Entry, type Records } from "./records.ts";
+import type { Active } from "./execution/active-effect.ts";
+import { areSiblings, indexesOf } from "./execution/branch.ts";
+import { JOINED, isInItem, type Call, type Place } from "./execution/calls.ts";
+import { nameOf, type Entry, type Records } from "./execution/records.ts";
+import { isStrict } from "./execution/strictness.ts";
 
 /**
  * Detects a sequential loop in which an item's effect had failed, and succeeds in the replay. The item then reaches effects that it had
@@ -29,7 +30,7 @@ export class CaughtFailures {
   }
 
   /** Finds an unmatched record of the name that a parallel branch has stored after catching the failure of the call's predecessor. */
-  afterFallback(name: string, { after, woken }: Place): Entry | undefined {
+  afterFallback({ name, call }: Active, { after, woken }: Place): Entry | undefined {
     const failed =
       after === undefined || woken !== undefined ? undefined : this.#records.get(after);
     if (failed === undefined) return undefined;
@@ -37,8 +38,11 @@ export class CaughtFailures {
     const path = new Set(followers.filter((one) => hasCaught(one, failed)));
     const isLoop = name === nameOf(failed) || this.#records.looped.has(nameOf(failed));
     for (const one of path) {
-      const beginsItem = nameOf(one) === nameOf(failed) && (isLoop || !one.origin!.retry);
-      if (one.taken || beginsItem) continue;
+      // A library would have started the next item, whereas this call has come from inside an item's function.
+      const isOwn = isInItem(call) && one.origin!.resumed && name !== nameOf(failed);
+      const isRetry = one.origin!.retry && (!isLoop || isOwn || isStrict());
+      const isNextItem = nameOf(one) === nameOf(failed) && !isRetry;
+      if (one.taken || isNextItem) continue;
       if (nameOf(one) === name && one.result) return one;
       for (const next of this.#records.after(one.id)) path.add(next);
       // The async context of a branch lacks the effects that a callback of `.catch()` has made.
@@ -69,6 +73,22 @@ export class CaughtFailures {
       return false;
     if (after === place.after) return !!use && areSiblings(awaitedBy, branch);
     return woken === undefined && this.#records.areTwins(after, place.after);
+  }
+
+  /** In a pool with one worker: whether a record that has followed a failure begins an item and the call does not, or the reverse. */
+  hasOtherRole(entry: Entry, { name, call }: Active): boolean {
+    const origin = entry.origin!;
+    if (origin.parallel) return false;
+    if (beginsItem(entry))
+      return (
+        isInItem(call) &&
+        (!call.loose || (!origin.afterFailure && call.before?.id === origin.caught))
+      );
+    if (!call.isStartedByLibrary || !origin.resumed || !origin.afterFailure) return false;
+    // If other items have begun with plain I/O, this one may have done so too.
+    return this.#records
+      .named(name, origin)
+      .every(({ origin: one }) => !one!.resumed || one!.retry);
   }
 
   /** The next batch begins in the async context of a failed last item, so its record looks like that item's next effect. */
@@ -123,6 +143,9 @@ export function repeatsFailure(name: string, call: Call, alone: Call | undefined
     (one) => one?.failed?.name === name && indexesOf(one.failed.branch) === indexesOf(call.branch),
   );
 }
+
+/** Whether a library has started a recorded call that followed a failure or plain I/O. */
+const beginsItem = ({ origin }: Entry): boolean => origin!.detached === true && !origin!.resumed;
 
 /** Whether a recorded call may have followed a failure of its predecessor, which may have succeeded in a later execution. */
 function hasCaught({ origin, lead }: Entry, failed: Entry): boolean {

@@ -1,27 +1,34 @@
 import type { MeshError } from "../base/errors.ts";
 import { getOrInsert } from "../base/objects.ts";
 import { paced } from "./abandoned-branches.ts";
-import { hasStatedInput, scopeOf, type Active } from "./active-effect.ts";
+import { hasStatedInput, scopeOf, type Active } from "./execution/active-effect.ts";
 import { BranchCheck } from "./branch-check.ts";
-import { currentBranch, mayBeOneBranch } from "./branch.ts";
-import { Calls, answerBefore, placeOf, predecessorOf, type Call } from "./calls.ts";
+import { currentBranch, mayBeOneBranch } from "./execution/branch.ts";
+import {
+  Calls,
+  answerBefore,
+  isOfPool,
+  placeOf,
+  predecessorOf,
+  type Call,
+} from "./execution/calls.ts";
 import { repeatsFailure } from "./caught-failures.ts";
-import { DeliveryOrder, type Turn } from "./delivery-order.ts";
+import { DeliveryOrder, type Turn } from "./execution/delivery-order.ts";
 import { checkEffectOptions, type EffectOptions } from "./effect-input.ts";
 import { EffectNames } from "./effect-names.ts";
 import { FinalFailures } from "./final-failures.ts";
-import { Progress, type Lead } from "./leads.ts";
+import { Progress, type Lead } from "./execution/leads.ts";
 import { Matching, lacksInput } from "./matching.ts";
-import { afterMicrotasks } from "./microtasks.ts";
+import { afterMicrotasks } from "./execution/microtasks.ts";
 import { originOf } from "./origin.ts";
-import { Pools } from "./pools.ts";
+import { Pools } from "./pools/pools.ts";
 import type { Replay } from "./prompt-matching.ts";
-import { Records, type EffectOrigin, type EffectRecord, type Entry } from "./records.ts";
+import { Records, type EffectOrigin, type EffectRecord, type Entry } from "./execution/records.ts";
 import { RepeatedInputs } from "./repeated-inputs.ts";
 import { RepeatedNames, type WarningLog } from "./repeated-names.ts";
 import { Reservations } from "./reservations.ts";
 import { ShiftedBranches } from "./shifted-branches.ts";
-import { demandsInputs } from "./strictness.ts";
+import { demandsInputs } from "./execution/strictness.ts";
 
 /** An effect without a recorded result, as passed to the task's or run's store that executes it. */
 export interface NewEffect {
@@ -51,6 +58,9 @@ export interface EffectStore extends WarningLog {
   demandActive?(): void;
 }
 
+/** A handler with more names than this gives its items their own. */
+const MAX_TRACED_NAMES = 32;
+
 /**
  * Matches each effect of a handler or node to the result that an earlier execution recorded for the same call, and delivers the results in
  * the recorded order. `docs/internals/decisions.md` has the reasons, and defines rank, place, origin and lead.
@@ -70,6 +80,7 @@ export class EffectReplay {
   readonly #counted = new EffectNames();
   readonly #free = new EffectNames();
   readonly #given = new Set<string>();
+  readonly #traced = new Set<string>();
   /** The latest call of each name, by parent effect. */
   readonly #latest = new Map<Call | undefined, Map<string, Active>>();
   /** Counts the calls with the same parent, name and input. */
@@ -169,6 +180,8 @@ export class EffectReplay {
       ));
       await awaited;
       active.branch = currentBranch(); // only this function has the handler in its stack trace
+      if (active.use === 0 && !active.input && this.#traced.has(name) && isOfPool(call))
+        active.opensPool = true;
       if (compared) {
         await new Promise<void>(afterMicrotasks); // until every caller awaits this call
         this.#retries!.arrive(active);
@@ -282,7 +295,7 @@ export class EffectReplay {
     const stated = checkEffectOptions(name, options);
     const digest = stated ?? options.prompt?.exact;
     const { last, lastFailure } = this.calls;
-    const call = this.calls.add((this.#isReplay || !!options.prompt) && !stated && !options.unique);
+    const call = this.calls.add(!stated && !options.unique && this.#isTraced(name, options));
     const { parent } = call;
     const lead = this.leadOf(call);
     call.open = true;
@@ -322,6 +335,13 @@ export class EffectReplay {
     return active;
   }
 
+  /** A first execution reads the stack only for a model call and for a name's first use, which may open a pool. */
+  #isTraced(name: string, { prompt }: EffectOptions): boolean {
+    const { size } = this.#traced;
+    const isFirstUse = size < MAX_TRACED_NAMES && size < this.#traced.add(name).size;
+    return isFirstUse || this.#isReplay || !!prompt;
+  }
+
   /** Assigns an effect's call its id. Resolves with the record that an earlier execution stored for the call, if any. */
   async #identify(active: Active, awaited: Promise<void>): Promise<Entry | undefined> {
     const { call } = active;
@@ -336,7 +356,9 @@ export class EffectReplay {
     const entry = await this.#matching.find(active, this.#branchCheck.recordedPlace(active));
     if (shifting) active.cleared = Promise.all([active.cleared, shifting]);
     this.#repeated.arrive(active, entry?.origin);
-    active.round = entry?.origin?.round ?? active.round;
+    // A postponed round has not begun, so this execution decides its order.
+    if (!entry?.origin?.postponed || !active.round)
+      active.round = entry?.origin?.round ?? active.round;
     // Let calls with a deterministic order take their effect ids first, because no stored record reserves those ids for them.
     if (entry === undefined && call.stray && this.#records.nextRank > 0)
       await this.#order.untilIdle();

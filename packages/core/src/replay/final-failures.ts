@@ -1,11 +1,11 @@
 import { property } from "../base/error-cause.ts";
-import { MeshError, quote } from "../base/errors.ts";
+import { MeshError, quote, toMeshError } from "../base/errors.ts";
 import { getOrInsert } from "../base/objects.ts";
-import { inputKey, isSameCode, type Active, type Tries } from "./active-effect.ts";
-import { afterTicks, BRANCH_WAIT_MS } from "./delivery-order.ts";
+import { inputKey, isSameCode, type Active, type Tries } from "./execution/active-effect.ts";
+import { afterTicks, BRANCH_WAIT_MS } from "./execution/delivery-order.ts";
 import type { Replay } from "./prompt-matching.ts";
-import { copyError, recordError } from "./recorded-error.ts";
-import { FAILURE, type FailureRecord } from "./records.ts";
+import { copyError, recordError } from "./execution/recorded-error.ts";
+import { FAILURE, type FailureRecord } from "./execution/records.ts";
 import { warnOnce, type WarningLog } from "./repeated-names.ts";
 
 type Store = WarningLog & { write(name: string, value: unknown): Promise<unknown> };
@@ -54,7 +54,7 @@ export class FinalFailures {
     const { first, count, failures, error } = settles;
     if (this.#final(inputKey(first)) || this.#uncaught.has(error)) return undefined;
     const text = `The effect ${quote(first.name)} has failed, and is called again with the same input. That call has a new idempotency key, and a replay throws a copy of the error. Retry inside the effect, and give other work its own name or input.`;
-    warnOnce(this.#store, first.name, text);
+    warnOnce(this.#store, text);
     return this.#write({
       work: first.work!,
       key: inputKey(first),
@@ -173,7 +173,12 @@ export class FinalFailures {
   ): Promise<void> {
     const final = this.#final(inputKey(first));
     // If the write fails, the next execution ends in the same way, and repeats it.
-    if (final) await this.#write({ ...final, withdrawn }).catch(() => undefined);
+    if (final)
+      await this.#write({ ...final, withdrawn }).catch((error: unknown) =>
+        this.#store.warn(
+          `Could not store that the effect ${quote(first.name)} may run again: ${toMeshError(error).message}`,
+        ),
+      );
   }
 
   async #write(failure: Omit<FailureRecord, "version" | "postponed">): Promise<void> {

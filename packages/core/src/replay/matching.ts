@@ -1,13 +1,20 @@
 import { MeshError, quote } from "../base/errors.ts";
 import { getOrInsert } from "../base/objects.ts";
-import { hasStatedInput, type Active } from "./active-effect.ts";
-import { areSiblings, indexesOf, isWhole } from "./branch.ts";
-import { continuesAfter, followsAnswer, isAnswer, placeOf, type Place } from "./calls.ts";
+import { hasStatedInput, type Active } from "./execution/active-effect.ts";
+import { areSiblings, indexesOf, isWhole } from "./execution/branch.ts";
+import { continuesAfter, followsAnswer, isAnswer, placeOf, type Place } from "./execution/calls.ts";
 import { CaughtFailures } from "./caught-failures.ts";
-import { afterTicks, BRANCH_WAIT_MS } from "./delivery-order.ts";
+import { afterTicks, BRANCH_WAIT_MS } from "./execution/delivery-order.ts";
 import { PromptMatching, type Replay } from "./prompt-matching.ts";
-import { hasSameCause, nameKey, placeKey, take, type EffectOrigin, type Entry } from "./records.ts";
-import { isStrict } from "./strictness.ts";
+import {
+  hasSameCause,
+  nameKey,
+  placeKey,
+  take,
+  type EffectOrigin,
+  type Entry,
+} from "./execution/records.ts";
+import { isStrict } from "./execution/strictness.ts";
 import { hasOtherWinner, otherWinner } from "./winners.ts";
 
 /** The advice for branches that share an effect's name. */
@@ -107,7 +114,7 @@ export class Matching {
       await this.#demandOwner(name, ofAnswer);
     if (entry !== undefined) return this.#held(active, take(entry));
     const moved = calls.moved ? records.ofBranch(name, place) : undefined;
-    const ofFallback = call.loose ? undefined : this.#failures.afterFallback(name, place);
+    const ofFallback = call.loose ? undefined : this.#failures.afterFallback(active, place);
     const rejoined = ofFallback?.origin!.after === place.after ? ofFallback : undefined;
     const doubtful = near ?? moved ?? rejoined ?? this.#ofCount(active, place);
     if (ofAnswer && ofAnswer !== doubtful && fits(ofAnswer))
@@ -121,7 +128,8 @@ export class Matching {
       entry = await assuming;
     }
     if (entry !== undefined) return this.#held(active, entry);
-    if (ofFallback && fits(ofFallback)) await this.#demandOwner(name, ofFallback);
+    const ownerless = ofFallback ?? pools.movedRound(active);
+    if (ownerless && fits(ownerless)) await this.#demandOwner(name, ownerless);
     this.#unrecorded.add(nameKey(name, place));
     // A record that is held back, or that another call at this position waits for, may turn out to be this call's.
     const [hold, doubt] = [this.#holds.get(nameKey(name, place)), this.#doubts.get(position)];
@@ -134,6 +142,7 @@ export class Matching {
     const { records, pools } = this.#replay;
     const entry = records.ofUse(active.name, place, active.use);
     if (!entry || this.#failures.isOfOtherItem(entry, active, place)) return undefined;
+    if (pools.isOfQueuedItem(entry, active)) return undefined;
     return pools.askingItems(active).hadSlotOf(entry, active) ? undefined : entry;
   }
 
@@ -149,7 +158,11 @@ export class Matching {
     const { pools } = this.#replay;
     const { name, call, batch } = active;
     // The record of a retry is wrong for the next item, but right for the next poll, and a loop that skips an item records the same.
-    if (entry.origin?.retry && !active.mayRetry && isStrict())
+    if (
+      entry.origin?.retry &&
+      !active.mayRetry &&
+      (isStrict() || this.#failures.hasOtherRole(entry, active))
+    )
       throw this.#replay.stop(skipped(name));
     if (pools.askingItems(active).identifies(active, entry)) return entry;
     active.cleared = pools.watch(active, entry)?.then(() => {

@@ -1,7 +1,7 @@
-import type { Active } from "./active-effect.ts";
-import { placeOf } from "./calls.ts";
-import { batchOrigin } from "./item-starts.ts";
-import type { EffectOrigin } from "./records.ts";
+import type { Active } from "./execution/active-effect.ts";
+import { placeOf } from "./execution/calls.ts";
+import { batchOrigin } from "./pools/item-starts.ts";
+import type { EffectOrigin } from "./execution/records.ts";
 
 /** Returns what is stored to identify a call. It leaves out the fields that have their default. */
 export function originOf(active: Active, parallel: boolean, rank?: number): EffectOrigin {
@@ -32,6 +32,8 @@ export function originOf(active: Active, parallel: boolean, rank?: number): Effe
     retried: active.tries && true,
     answer: parallel ? undefined : call.answer?.id,
     batch,
+    opensPool: active.opensPool,
+    item: active.item,
     resumed,
     cause: (parallel && !call.before && typeof call.cause === "string" && call.cause) || undefined,
     gapMs: active.gapMs,

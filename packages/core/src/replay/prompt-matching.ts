@@ -1,10 +1,10 @@
 import type { MeshError } from "../base/errors.ts";
 import { getOrInsert } from "../base/objects.ts";
-import type { Active } from "./active-effect.ts";
-import { isAnswer, type Calls, type Place } from "./calls.ts";
-import type { DeliveryOrder } from "./delivery-order.ts";
-import type { Pools } from "./pools.ts";
-import { nameKey, take, type Entry, type Records } from "./records.ts";
+import type { Active } from "./execution/active-effect.ts";
+import { isAnswer, type Calls, type Place } from "./execution/calls.ts";
+import type { DeliveryOrder } from "./execution/delivery-order.ts";
+import type { Pools } from "./pools/pools.ts";
+import { nameKey, take, type Entry, type Records } from "./execution/records.ts";
 
 /** The parts of a replay that the matching of records uses. */
 export interface Replay {

@@ -1,6 +1,6 @@
 import { getOrInsert } from "../base/objects.ts";
-import { handlerFrames } from "./branch.ts";
-import { sourceOf } from "./linked-frames.ts";
+import { handlerFrames } from "./execution/branch.ts";
+import { sourceOf } from "./execution/linked-frames.ts";
 
 const RACE = /(?:\bawait\s+)?\bPromise\.(?:race|any)\b/g;
 

@@ -1,12 +1,12 @@
 import { MeshError, quote } from "../base/errors.ts";
 import { fingerprint } from "../wire/fingerprint.ts";
-import { isSameCode, type Active, type Tries } from "./active-effect.ts";
-import { areSiblings, awaitPositions } from "./branch.ts";
+import { isSameCode, type Active, type Tries } from "./execution/active-effect.ts";
+import { areSiblings, awaitPositions } from "./execution/branch.ts";
 import type { FinalFailures } from "./final-failures.ts";
 import type { Replay } from "./prompt-matching.ts";
-import type { Entry } from "./records.ts";
+import type { Entry } from "./execution/records.ts";
 import { warnOnce, type WarningLog } from "./repeated-names.ts";
-import { isStrict } from "./strictness.ts";
+import { isStrict } from "./execution/strictness.ts";
 
 /**
  * Classifies a call with the name and input of one that has failed. If the same code makes it next, it is a retry, and takes over the id
@@ -50,13 +50,14 @@ export class RepeatedInputs {
     if (tries.failures < tries.count)
       return hasSameCode ? this.#afterRetry(active, tries) : undefined;
     if (hasSameCode && (this.#final.isRetry(tries) ?? this.#isNext(active, tries))) {
+      warnOnce(this.#log, countsAsRetry(active.name));
       Object.assign(active, { tries, input: last.input, reserved: last.reserved });
       tries.last = active;
       tries.count++;
     } else if (!hasSameCode || isOwn || active.use === last.use + 1) settle(active, tries);
     else {
       const text = `The effect ${quote(active.name)} has failed, and a later item has the same input. A replay runs the failed call again. If that item is its retry, retry inside the effect instead.`;
-      warnOnce(this.#log, active.name, text);
+      warnOnce(this.#log, text);
     }
   }
 
@@ -71,7 +72,7 @@ export class RepeatedInputs {
     const isNext = active.previous === tries.last.call;
     if (isNext && (!active.call.loose || isStrict())) return settle(active, tries);
     tries.isSettled = true;
-    warnOnce(this.#log, active.name, sharesInput(active.name));
+    warnOnce(this.#log, sharesInput(active.name));
   }
 
   /** Stops a call without a record if the call before it may have got its result. */
@@ -100,6 +101,10 @@ const codeOf = ({ run }: Active): string => fingerprint(String(run)) + awaitPosi
 function settle(active: Active, tries: Tries): void {
   active.settles = tries;
   tries.isSettled = true;
+}
+
+function countsAsRetry(name: string): string {
+  return `The effect ${quote(name)} has failed, and the same statement calls it again with the same input. That counts as a retry: it has the same idempotency key, and a replay gives its result to the first call. If it is other work, such as another provider, add that to the input. Otherwise retry inside the effect.`;
 }
 
 function sharesInput(name: string): string {

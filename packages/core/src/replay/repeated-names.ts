@@ -1,14 +1,14 @@
 import { quote } from "../base/errors.ts";
 import { getOrInsert } from "../base/objects.ts";
-import type { Active } from "./active-effect.ts";
-import { placeOf } from "./calls.ts";
+import type { Active } from "./execution/active-effect.ts";
+import { placeOf } from "./execution/calls.ts";
 import { adviceFor } from "./matching.ts";
 import type { Replay } from "./prompt-matching.ts";
-import { nameKey, type EffectOrigin } from "./records.ts";
+import { nameKey, type EffectOrigin } from "./execution/records.ts";
 
 /** Where the warnings about a handler go. */
 export interface WarningLog {
-  /** The agent, graph or subscription. Each is warned once of each effect name. */
+  /** The agent, graph or subscription. Each gets a warning once. */
   readonly owner: object;
   warn(text: string): void;
 }
@@ -17,10 +17,11 @@ const warned = new WeakMap<object, Set<string>>();
 /** Names may contain data, such as a customer's id. */
 const MAX_WARNINGS = 100;
 
-export function warnOnce(log: WarningLog, name: string, text: string): void {
-  const names = getOrInsert(warned, log.owner, () => new Set<string>());
-  if (names.has(name) || names.size >= MAX_WARNINGS) return;
-  names.add(name);
+/** @param topic the same text for all warnings that have one cure */
+export function warnOnce(log: WarningLog, text: string, topic = text): void {
+  const topics = getOrInsert(warned, log.owner, () => new Set<string>());
+  if (topics.has(topic) || topics.size >= MAX_WARNINGS) return;
+  topics.add(topic);
   log.warn(text);
 }
 
@@ -56,7 +57,7 @@ export class RepeatedNames {
     if (recorded && use === 0) this.#afterIo.add(name);
     if (!this.#afterIo.has(name) || !(use > 0 || this.#replay.records.isShared(name, {}))) return;
     const text = `The effect ${quote(name)} is repeated after the handler has awaited something outside an effect. A replay may give one item the result of another if that has changed the list of items. ${adviceFor(name)}`;
-    warnOnce(this.#log, name, text);
+    warnOnce(this.#log, text, name);
   }
 
   #checkOrder(active: Active, recorded: EffectOrigin | undefined): void {
@@ -80,7 +81,9 @@ export class RepeatedNames {
   #mayMove(active: Active): boolean {
     const { calls, pools } = this.#replay;
     const { call } = active;
-    if (active.ambiguous || active.jumps || pools.isContested(active)) return true;
+    if (active.ambiguous || active.jumps || active.sharesPromise || pools.isContested(active))
+      return true;
+    if (!call.answer && pools.isResized(active)) return true;
     const isInBranch =
       active.branch !== undefined || call.inPool || active.overlaps || active.repeats;
     const isOfOneBatch = call.branch === undefined && !call.detached && !active.repeats;
@@ -90,8 +93,8 @@ export class RepeatedNames {
   #warn(name: string): void {
     warnOnce(
       this.#log,
+      `The effect ${quote(name)} is repeated after a failure, in a pool that has changed, or in parallel branches that wait for something outside an effect. A replay may give one item the result of another. ${adviceFor(name)}`,
       name,
-      `The effect ${quote(name)} is repeated after a failure, or in parallel branches that wait for something outside an effect. A replay may give one item the result of another. ${adviceFor(name)}`,
     );
   }
 }

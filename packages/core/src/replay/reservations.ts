@@ -1,9 +1,9 @@
-import type { Active } from "./active-effect.ts";
-import type { Calls } from "./calls.ts";
-import { afterMicrotasks } from "./microtasks.ts";
+import type { Active } from "./execution/active-effect.ts";
+import type { Calls } from "./execution/calls.ts";
+import { afterMicrotasks } from "./execution/microtasks.ts";
 import { originOf } from "./origin.ts";
-import { RESERVATION } from "./records.ts";
-import { isStrict } from "./strictness.ts";
+import { RESERVATION } from "./execution/records.ts";
+import { isStrict } from "./execution/strictness.ts";
 
 interface Store {
   write(name: string, value: unknown): Promise<unknown>;
@@ -34,11 +34,16 @@ export class Reservations {
     const reserves = calls.unsteady || call.parent !== undefined;
     const mayBePooled = active.timeless
       ? call.inPool || active.detached
-      : active.detached && !active.input;
+      : (active.detached || this.#opensPool(active)) && !active.input;
     const mayBeSkipped = active.mayRetry && !active.input && isStrict();
     return mayBePooled || mayBeSkipped || (reserves && calls.parallel)
       ? this.#reserveOpen()
       : undefined;
+  }
+
+  /** The whole first batch waits for its reservations, so that its effects start in their order. */
+  #opensPool({ batch, call }: Active): boolean {
+    return batch?.opensPool === true && ((batch.size === 1 && !call.answer) || isStrict());
   }
 
   /**

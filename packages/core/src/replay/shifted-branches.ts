@@ -1,12 +1,12 @@
 import { getOrInsert } from "../base/objects.ts";
-import type { Active } from "./active-effect.ts";
-import { indexesOf } from "./branch.ts";
-import { placeOf, type Place } from "./calls.ts";
-import { afterTicks, BRANCH_WAIT_MS } from "./delivery-order.ts";
+import type { Active } from "./execution/active-effect.ts";
+import { indexesOf } from "./execution/branch.ts";
+import { placeOf, type Place } from "./execution/calls.ts";
+import { afterTicks, BRANCH_WAIT_MS } from "./execution/delivery-order.ts";
 import { unknownOwner } from "./matching.ts";
 import type { Replay } from "./prompt-matching.ts";
-import { placeKey } from "./records.ts";
-import { isStrict } from "./strictness.ts";
+import { placeKey } from "./execution/records.ts";
+import { isStrict } from "./execution/strictness.ts";
 
 /** The calls of one name that differ only in their index in one `Promise.all`. */
 interface Siblings {

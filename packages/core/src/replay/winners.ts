@@ -1,7 +1,7 @@
 import { MeshError, quote } from "../base/errors.ts";
-import { JOINED, type Call, type Place } from "./calls.ts";
-import type { Progress } from "./leads.ts";
-import type { Entry } from "./records.ts";
+import { JOINED, type Call, type Place } from "./execution/calls.ts";
+import type { Progress } from "./execution/leads.ts";
+import type { Entry } from "./execution/records.ts";
 
 /**
  * Detects that a race had a different winner in this replay: the call was made either without the effect result that triggered the recorded

@@ -14,7 +14,11 @@ class Refusal extends Error {
 }
 
 /** Runs a node, replays it twice, and lists its mails. A mail's number is that of its key. The mails in `refused` fail. */
-async function mail(work: (send: Send, ctx: NodeContext) => Promise<unknown>, refused = [1]) {
+async function mail(
+  work: (send: Send, ctx: NodeContext) => Promise<unknown>,
+  refused = [1],
+  warnings: string[] = [],
+) {
   const [sent, keys, results]: [string[], string[], unknown[]] = [[], [], []];
   const node = async (_: unknown, ctx: NodeContext) => {
     const send: Send = async (text, input = "order") =>
@@ -36,7 +40,10 @@ async function mail(work: (send: Send, ctx: NodeContext) => Promise<unknown>, re
     .addNode("work", node, { retry: { attempts: 2, first: 0, max: 0 } })
     .addEdge(START, "work")
     .addEdge("work", END)
-    .compile({ checkpointer: new MemoryCheckpointer(), log: { warn() {} } });
+    .compile({
+      checkpointer: new MemoryCheckpointer(),
+      log: { warn: (_, text) => void warnings.push(text) },
+    });
   try {
     for (const input of [{}, new Command({ resume: 1 }), new Command({ resume: 1 })])
       await graph.invoke(input, { thread: "t" });
@@ -77,6 +84,18 @@ test("a retry loop keeps the key, and no replay repeats it", async () => {
     [1, 2, 4],
   );
   expect(outcome).toEqual({ sent: "a1 a1 a1 b2 b2", result: ["a", "b"] });
+});
+
+test("a retry loop that reads a text of its error replays, and is told what it shares", async () => {
+  const warnings: string[] = [];
+  const work = async (send: Send) => {
+    for (;;) {
+      const outcome = await send("a").catch((error: Refusal) => error.token.length);
+      if (outcome === "a") return outcome;
+    }
+  };
+  expect(await mail(work, [1, 2], warnings)).toEqual({ sent: "a1 a1 a1", result: "a" });
+  expect(warnings).toEqual([expect.stringContaining("such as another provider")]);
 });
 
 test("no replay repeats a retry that backs off in an effect", async () => {

@@ -1,13 +1,13 @@
-import type { Active } from "./active-effect.ts";
-import { followsAnswer, isAnswer, placeOf, predecessorOf, type Call } from "./calls.ts";
-import type { Entry } from "./records.ts";
+import type { Active } from "../execution/active-effect.ts";
+import { followsAnswer, isAnswer, placeOf, predecessorOf, type Call } from "../execution/calls.ts";
+import type { Entry } from "../execution/records.ts";
 
 /** The calls of one effect name, in a pool whose items may ask a question first. An item that waits for its answer gives up its slot. */
 export class AskingItems {
   /** True once an answered item has made its call ahead of items that may have been recorded without it. */
   hasCutIn = false;
   /** True once an item has asked before its first call of the name. */
-  #asksFirst = false;
+  asksFirst = false;
   /** The items that did not ask were all recorded at one place, with no I/O before their calls. */
   readonly #isOneQueue: boolean;
   /** Each recorded call after the first has followed an answer of its own. */
@@ -31,7 +31,7 @@ export class AskingItems {
    * @param counted the record with the call's count
    */
   arrive({ call, repeats }: Active, counted: Entry | undefined): void {
-    this.#asksFirst ||= !repeats;
+    this.asksFirst ||= !repeats;
     if (call.answer!.isUnique) this.#answers.add(call.answer);
     const origin = counted?.origin;
     this.hasCutIn ||= !origin || (!!origin.parallel && origin.after !== placeOf(call).after);
@@ -48,7 +48,7 @@ export class AskingItems {
   /** Whether a record is that of a later item, which the queue had started when the call's item asked its question. */
   hadSlotOf({ origin }: Entry, { call }: Active): boolean {
     return (
-      (this.#isOneQueue || (!this.#asksFirst && !origin!.after)) &&
+      (this.#isOneQueue || (!this.asksFirst && !origin!.after)) &&
       call.inPool &&
       !!call.answer &&
       !!origin!.parallel &&
@@ -58,7 +58,7 @@ export class AskingItems {
 
   /** Whether the call still has its recorded place, although an answered item has changed its count. */
   keepsPlace({ call }: Active): boolean {
-    const isInOrder = this.#isOneQueue || (!this.#asksFirst && !call.before);
+    const isInOrder = this.#isOneQueue || (!this.asksFirst && !call.before);
     return this.hasCutIn && isInOrder && call.isStartedByLibrary && !call.loose;
   }
 }

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { MeshError } from "../base/errors.ts";
+import { MeshError } from "../../base/errors.ts";
 import { copyError, recordError } from "./recorded-error.ts";
 
 class Declined extends Error {

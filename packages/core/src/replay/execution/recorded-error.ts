@@ -1,5 +1,5 @@
-import { isError, property } from "../base/error-cause.ts";
-import { fromWireError, isMeshError, toMeshError, type WireError } from "../base/errors.ts";
+import { isError, property } from "../../base/error-cause.ts";
+import { fromWireError, isMeshError, toMeshError, type WireError } from "../../base/errors.ts";
 
 /** The stored form of an effect's error. Texts other than the message and the codes are left out, because they may be secret. */
 export interface RecordedError {

@@ -48,6 +48,10 @@ export interface EffectOrigin extends Place {
   readonly cause?: string | undefined;
   /** How many calls of the name began together with this one, if they were the first at their position. */
   readonly batch?: number | undefined;
+  /** A library has started this call, which is the first of its name. */
+  readonly opensPool?: true | undefined;
+  /** Counts the calls of the name that a queue has started. */
+  readonly item?: number | undefined;
   /** The milliseconds of plain I/O since the previous call of the same name and position ended. */
   readonly gapMs?: number | undefined;
   /** `use` numbers the calls of this effect name within the parent effect, and `nth` those at the same position. Both start at 0. */
@@ -158,6 +162,8 @@ export class Records {
   readonly hasCaught: boolean = false;
   /** The names that a parallel branch has called again after a result. */
   readonly looped = new Set<string>();
+  /** The names whose first call may have begun an item of a pool. */
+  readonly inPools = new Set<string>();
   readonly leads = new Leads();
   readonly failures = new Map<string, FailureRecord>();
   readonly #byId = new Map<string, Entry>();
@@ -187,6 +193,7 @@ export class Records {
       if (origin.timeless) add(this.#byInput, `${named}~${origin.timeless}`, entry);
       add(this.#byPredecessor, origin.after, entry);
       if (origin.round && !origin.retry) this.looped.add(name);
+      if (use === 0 && (origin.opensPool || origin.resumed)) this.inPools.add(name);
       if (origin.answer) this.#byPlace.set(named + origin.answer, entry);
       if (origin.parallel) this.hasParallel = true;
       if (origin.parallel) this.#byPlace.set(placed + nth, entry);

@@ -50,8 +50,14 @@ export interface Active {
   cleared?: Promise<unknown> | undefined;
   ambiguous?: true;
   batch?: Batch;
+  /** Counts the calls of the name that a queue has started. */
+  item?: number;
+  /** A library has started the call, which is the first of its name and has no input. */
+  opensPool?: true;
   /** The call may be ahead of another item's recorded call, as when a loop begins its round before another loop does. */
   jumps?: true;
+  /** The call's item has awaited the effect of another item, which hides its later calls from its own async context. */
+  sharesPromise?: true;
   began?: true;
   endedMs?: number;
   gapMs?: number;
@@ -83,6 +89,7 @@ export interface Batch {
   last: Active;
   /** An earlier batch has followed the same effect. */
   readonly isLater: boolean;
+  readonly opensPool: true | undefined;
   isOpen: boolean;
 }
 

@@ -1,6 +1,6 @@
-import { indexesOf } from "./branch.ts";
-import { isAnswer, JOINED, followsAnswer } from "./calls.ts";
-import type { Entry, Records } from "./records.ts";
+import { indexesOf } from "../execution/branch.ts";
+import { isAnswer, JOINED, followsAnswer } from "../execution/calls.ts";
+import type { Entry, Records } from "../execution/records.ts";
 
 /**
  * The recorded rounds of parallel loops that begin each round with an effect of one name, and end it with plain I/O. If the loops are a

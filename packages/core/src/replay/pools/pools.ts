@@ -1,14 +1,23 @@
-import { getOrInsert } from "../base/objects.ts";
-import { hasStatedInput, type Active } from "./active-effect.ts";
+import { getOrInsert } from "../../base/objects.ts";
+import { hasStatedInput, type Active } from "../execution/active-effect.ts";
 import { AskingItems } from "./asking-items.ts";
-import { areSiblings, indexesOf, isWhole, mayBeOneBranch } from "./branch.ts";
-import { JOINED, followsAnswer, placeOf, predecessorOf, type Call, type Calls } from "./calls.ts";
-import { afterTicks, BRANCH_WAIT_MS } from "./delivery-order.ts";
+import { areSiblings, indexesOf, isWhole, mayBeOneBranch } from "../execution/branch.ts";
+import {
+  JOINED,
+  followsAnswer,
+  isInItem,
+  placeOf,
+  predecessorOf,
+  type Call,
+  type Calls,
+} from "../execution/calls.ts";
+import { BRANCH_WAIT_MS } from "../execution/delivery-order.ts";
+import { Holds } from "./holds.ts";
 import { ItemStarts } from "./item-starts.ts";
-import { afterMicrotasks } from "./microtasks.ts";
-import { nameKey, type Entry, type Records } from "./records.ts";
+import { afterMicrotasks } from "../execution/microtasks.ts";
+import { nameKey, nameOf, type Entry, type Records } from "../execution/records.ts";
 import { Rounds } from "./rounds.ts";
-import { isStrict } from "./strictness.ts";
+import { isStrict } from "../execution/strictness.ts";
 
 /** The calls of one effect name within one parent effect. */
 interface Uses {
@@ -78,9 +87,7 @@ export class Pools {
   readonly #siblings = new Map<Call | undefined, Map<string | undefined, Siblings>>();
   /** The turns of the event loop in which a pool has started several calls. No I/O lies between them, so their order is fixed. */
   readonly #inStep = new Set<number>();
-  /** The name of each call that was held back without another call arriving. */
-  readonly #heldInVain: string[] = [];
-  readonly #watchers = new Set<(arrived: Active) => void>();
+  readonly #holds = new Holds();
 
   constructor(calls: Calls, records: Records) {
     this.#calls = calls;
@@ -131,12 +138,13 @@ export class Pools {
     else if (call.branch !== undefined && isStrict()) uses.branches.add(indexesOf(call.branch)!);
     uses.loose ||= active.repeats === true && call.loose;
     uses.pooled ||= active.repeats === true && pooled;
+    if (uses.last && sharesPromise(call, uses.last.call)) active.sharesPromise = true;
     uses.last = active;
     if (call.answer)
       uses.asking.arrive(active, this.#records.ofUse(name, placeOf(call), active.use));
     this.#effects.set(call, active);
     if (active.unmarked) this.#joinSiblings(active, uses);
-    for (const watcher of this.#watchers) watcher(active);
+    this.#holds.arrive(active);
   }
 
   /** The branch's previous call of the name. */
@@ -185,6 +193,10 @@ export class Pools {
   isUnsafe(active: Active, entry: Entry | undefined): boolean {
     const { recorded, rounds, loose, pooled, branches, unmatched, asking } = this.#usesOf(active);
     if (asking.identifies(active, entry)) return false;
+    if (entry && this.#isNextOfQueue(active, entry)) return false;
+    const { item, parallel, batch, after } = entry?.origin ?? {};
+    const isOtherItem = parallel && !batch && !after && item !== undefined && item !== active.item;
+    if (isOtherItem && !asking.asksFirst && this.isResized(active)) return true;
     // Once a wait or a failure has rejected `Promise.all`, the traces of its other branches have no index to show that they repeat.
     const hasLostIndex = active.detached && branches.size > 0 && isStrict();
     const hasShifted = hasLostIndex || this.isContested(active) || this.hasShifted(active, entry);
@@ -212,6 +224,25 @@ export class Pools {
     return !isFirstRound && rounds?.next !== undefined && rounds.next !== entry;
   }
 
+  /** Whether a queue has started as many items before this call as before the recorded one, and no item has asked or awaited first. */
+  #isNextOfQueue(active: Active, entry: Entry): boolean {
+    const { starts, asking, hasRetry, loose } = this.#usesOf(active);
+    if (starts.growth !== 0 && (hasRetry || loose)) return false;
+    return !asking.asksFirst && !isStrict() && starts.recordOfItem(active) === entry;
+  }
+
+  /** Whether a record is that of an item which is still queued, whereas the call's own item has begun. */
+  isOfQueuedItem(entry: Entry, { call }: Active): boolean {
+    if (!isInItem(call)) return false;
+    const path = new Set<Entry | undefined>([entry]);
+    for (const one of path) {
+      if (!one?.origin || one.taken) break;
+      if (one.origin.item !== undefined) return !!this.latest(call.before, nameOf(one));
+      path.add(this.#records.get(one.origin.after ?? ""));
+    }
+    return false;
+  }
+
   /** Whether only its order identifies a call, because no `Promise.all` awaits it, and an answer or a cache may have changed that order. */
   #isUnjoined(active: Active, entry: Entry | undefined): boolean {
     const { call, branch } = active;
@@ -227,6 +258,21 @@ export class Pools {
     return hasGrown || hasResumed || hasShrunk;
   }
 
+  /** Finds an unmatched round that may be the record of this call, whose item has moved to another worker because of plain I/O. */
+  movedRound(active: Active): Entry | undefined {
+    const { call, repeats } = active;
+    const { unmatched, hasResumed, hasRetry } = this.#usesOf(active);
+    if (this.#calls.lastFailure !== undefined || hasRetry) return undefined;
+    if (!repeats || !(call.isStartedByLibrary ? hasResumed : call.library)) return undefined;
+    return unmatched.findLast(({ taken, origin }) => !taken && !origin!.loose && !origin!.woken);
+  }
+
+  /** Whether the call's pool has begun with another number of items than it did before. */
+  isResized(active: Active): boolean {
+    const { starts } = this.#usesOf(active);
+    return starts.isOpening(active) ? starts.growth > 0 : starts.growth !== 0;
+  }
+
   askingItems(active: Active): AskingItems {
     return this.#usesOf(active).asking;
   }
@@ -234,12 +280,10 @@ export class Pools {
   /** An item that asks or fails gives up its slot in a pool. When a replay lets it go on, the calls of later items change their places. */
   hasShifted(active: Active, entry: Entry | undefined): boolean {
     const { call, batch } = active;
-    const [now = Infinity, then = -1] = [call.cause, entry?.origin?.cause].map((id) =>
-      typeof id === "string" ? this.#records.get(id)?.origin?.rank : undefined,
-    );
+    const [now = Infinity, then = -1] = this.#ranksOf(call.cause, entry?.origin?.cause);
     if (now < then && batch?.isLater && (call.inPool || call.inBranch)) return true; // the recorded call had a later trigger
     if (!call.inPool || !batch?.isLater || call.answer) return false;
-    const { asking, loose, hasLateStart, hasRetry, lateStarts } = this.#usesOf(active);
+    const { asking, recorded, loose, hasLateStart, hasRetry, lateStarts } = this.#usesOf(active);
     while (lateStarts.at(-1)?.taken) lateStarts.pop();
     // A queue starts its items in order, so this call is that of the earlier item, which had got the slot of an item that asked.
     if (
@@ -262,7 +306,13 @@ export class Pools {
       loose && !hasLateStart && !(hasRetry && after) && (!this.#calls.moved || hasSameTrigger);
     if (!isOwnLoop && !hasInnerLoops && entry?.origin && (entry.origin.use ?? 0) !== active.use)
       return true;
-    return asking.hasCutIn && !entry?.origin?.round;
+    if (!asking.hasCutIn) return false;
+    if (entry) return !entry.origin?.round;
+    // A new item cannot own a round that another item has begun after its own I/O.
+    return (
+      !call.isStartedByLibrary ||
+      recorded.some(({ taken, origin: one }) => !taken && !(one!.round && one!.resumed))
+    );
   }
 
   /** Whether two calls of this name and place, made after plain I/O, have been open at the same time. */
@@ -277,38 +327,43 @@ export class Pools {
    * that call, and a pool's other worker does. Returns undefined if there is nothing to wait for.
    */
   watch(active: Active, { origin }: Entry): Promise<unknown> | undefined {
-    const afterIo = this.#watchAfterIo(active);
+    const afterIo = this.#watchAfterIo(active) ?? this.#watchLateStart(active, origin);
     const uses = this.#usesOf(active);
     if (!active.call.inPool && !origin?.resumed && !uses.starts.hasIo) return afterIo;
     if (uses.starts.isOpening(active) && !afterIo) uses.opened ??= this.#watchOpening(active, uses);
-    return Promise.all([afterIo, uses.opened]).then(() => new Promise<void>(afterMicrotasks));
+    return Promise.resolve(afterIo)
+      .then(() => uses.opened)
+      .then(() => new Promise<void>(afterMicrotasks));
+  }
+
+  /** Holds back a record whose call had an earlier trigger. The item that this trigger has started may be busy with plain I/O. */
+  #watchLateStart(active: Active, origin: Entry["origin"]): Promise<unknown> | undefined {
+    const { name, call, batch } = active;
+    if (!call.isStartedByLibrary || !batch?.isLater || call.answer) return undefined;
+    if (this.askingItems(active).asksFirst && !isStrict()) return undefined; // an answered item changes the triggers too
+    const [now = -1, then = Infinity] = this.#ranksOf(call.cause, origin?.cause);
+    if (!origin?.batch && now <= then) return undefined;
+    return this.#holds.briefly((other) => other.name === name && other.call.loose);
+  }
+
+  #ranksOf(...causes: unknown[]): (number | undefined)[] {
+    return causes.map((id) =>
+      typeof id === "string" ? this.#records.get(id)?.origin?.rank : undefined,
+    );
   }
 
   get isWatching(): boolean {
-    return this.#watchers.size > 0;
+    return this.#holds.isHolding;
   }
 
   /** Holds back the calls that a pool has started at once, if another of its workers may have begun with plain I/O. */
-  async #watchOpening({ name }: Active, { starts }: Uses): Promise<void> {
+  async #watchOpening({ name, call }: Active, { starts }: Uses): Promise<void> {
     await new Promise<void>(afterMicrotasks);
-    if (starts.areUnordered || !(starts.mayLackWorker || isStrict())) return;
-    if (this.#heldInVain.length >= MAX_VAIN_HOLDS) return;
-    await this.#hold(name, BRANCH_WAIT_MS, (other) => other.name === name);
-  }
-
-  /** Resolves with true when a call arrives that `isAwaited` accepts, or with false after `ms`. */
-  #hold(name: string, ms: number, isAwaited: (arrived: Active) => boolean): Promise<boolean> {
-    return new Promise((resolve) => {
-      const end = (hasArrived: boolean): void => {
-        cancel();
-        this.#watchers.delete(watcher);
-        if (!hasArrived) this.#heldInVain.push(name);
-        resolve(hasArrived);
-      };
-      const cancel = afterTicks(ms, () => end(false));
-      const watcher = (other: Active): void => void (isAwaited(other) && end(true));
-      this.#watchers.add(watcher);
-    });
+    if (starts.areUnordered || this.#holds.inVain.length >= MAX_VAIN_HOLDS) return;
+    const isAwaited = (other: Active) => other.name === name;
+    if (starts.mayLackWorker || isStrict())
+      await this.#holds.until(name, BRANCH_WAIT_MS, isAwaited);
+    else if (starts.wasBrief && !call.answer) await this.#holds.briefly(isAwaited);
   }
 
   #watchAfterIo(active: Active): Promise<unknown> | undefined {
@@ -321,7 +376,7 @@ export class Pools {
       return undefined;
     const isHidden = !active.detached && call.library === undefined;
     const looksSequential = isHidden || call.library === "wraps";
-    const vain = this.#heldInVain;
+    const vain = this.#holds.inVain;
     if (looksSequential && vain.length >= MAX_VAIN_HOLDS && vain.includes(name)) return undefined;
     const after = this.latest(call.before)?.call.id;
     const alike = recorded
@@ -341,7 +396,7 @@ export class Pools {
       Math.min(3 * gapMs, longestMs),
       isHidden && !isStrict() ? 0 : BRANCH_WAIT_MS,
     );
-    if (isAlone && this.#watchers.size > 0) siblings.seen ??= "company";
+    if (isAlone && this.#holds.isHolding) siblings.seen ??= "company";
     if (siblings.seen && isAlone) return undefined;
     if (
       vain.length >= MAX_VAIN_HOLDS &&
@@ -350,9 +405,11 @@ export class Pools {
       return undefined;
     const isCompany = (other: Active): boolean =>
       isAlone || this.isContested(active) || (other.name === name && !call.branch);
-    return this.#hold(name, holdMs, isCompany).then(
-      (hasArrived) => (siblings.seen = hasArrived ? (siblings.seen ?? "company") : "nothing"),
-    );
+    return this.#holds
+      .until(name, holdMs, isCompany)
+      .then(
+        (hasArrived) => (siblings.seen = hasArrived ? (siblings.seen ?? "company") : "nothing"),
+      );
   }
 
   /** If another loop has to begin its next round before this call returns, returns how many ms that took when it was recorded. */
@@ -395,6 +452,7 @@ export class Pools {
       const late = recorded.filter(
         ({ origin: { loose, use, round, batch } = {} }) => loose && use && !round && !batch,
       );
+      const isOwnName = recorded.length === 1 && this.#records.inPools.size > 1 && !isStrict();
       const repeats = recorded.flatMap(({ origin }) => (origin!.round ? origin! : []));
       return {
         recorded,
@@ -408,7 +466,7 @@ export class Pools {
           .filter(({ origin }) => !origin!.resumed && !origin!.postponed)
           .toSorted((a, b) => b.origin!.use! - a.origin!.use!),
         hasRetry: recorded.some(({ origin }) => origin!.retry),
-        starts: new ItemStarts(recorded, () => (this.hasIo = true)),
+        starts: new ItemStarts(recorded, isOwnName, () => (this.hasIo = true)),
         hasGaps: recorded.some(({ origin }) => origin!.gapMs),
         contested: recorded.some(({ origin }) => origin!.ambiguous && !origin!.branch),
         oneTrace: false,
@@ -422,4 +480,10 @@ export class Pools {
       };
     });
   }
+}
+
+/** Whether one result has resumed two items, of which only one has called that effect. */
+function sharesPromise(call: Call, other: Call): boolean {
+  const isOfOther = other.before !== call.before && other.before?.id === call.cause;
+  return isOfOther && other.cause === call.cause && other.burst !== call.burst && isInItem(call);
 }

@@ -1,5 +1,5 @@
 import { readFileSync } from "node:fs";
-import { getOrInsert } from "../base/objects.ts";
+import { getOrInsert } from "../../base/objects.ts";
 
 /** The statement with which p-map joins each worker's stack trace to its caller's, although nothing awaits the worker. */
 const LINK = /\.then\(\s*\(\)\s*=>\s*new Promise\(\(\)\s*=>\s*\{\s*\}\)\s*\)\s*\.then\(/g;

@@ -1,4 +1,4 @@
-import { MeshError, quote } from "../base/errors.ts";
+import { MeshError, quote } from "../../base/errors.ts";
 
 function strictness(): "0" | "1" | "inputs" {
   const setting = process.env["PLEXUS_STRICT_REPLAY"] || "0";

@@ -45,6 +45,12 @@ export function currentBranch(): string | undefined {
   return readStack(branchOf, currentBranch);
 }
 
+/** Whether the async stack trace leads to the handler, or to an effect's function. */
+export function isAwaited(): boolean {
+  const names = readStack((frames) => frames.map((frame) => frame.getFunctionName()));
+  return names.some((name) => ENDS.has(name) || name === effectBody.name);
+}
+
 /** Returns the application's stack frames from the running code up to its handler. */
 export function handlerFrames(below?: (...args: never[]) => unknown): NodeJS.CallSite[] {
   return readStack((frames) => {
@@ -124,14 +130,14 @@ function traceOf(frames: NodeJS.CallSite[]): Trace {
 }
 
 /** A pool starts an item by itself, whereas a library for retries or tracing is called by code that the handler awaits. */
-function roleOfLibrary(frames: NodeJS.CallSite[], isAwaited: boolean): Trace["library"] {
+function roleOfLibrary(frames: NodeJS.CallSite[], hasEnd: boolean): Trace["library"] {
   const foreign = frames.filter(isInLibrary);
   if (foreign.length === 0) return undefined;
   if (foreign[0]!.isAsync()) return "awaits";
   const resumed = frames.findLast(
     (frame) => !frame.isAsync() && frame.getFileName()?.startsWith("node:") === false,
   );
-  if (!isAwaited || isInLibrary(resumed!)) return "calls";
+  if (!hasEnd || isInLibrary(resumed!)) return "calls";
   return foreign.at(-1)!.isAsync() ? "awaits" : "wraps";
 }
 

@@ -1,5 +1,12 @@
 import { AsyncLocalStorage } from "node:async_hooks";
-import { currentTrace, effectBody, handlerStart, outermostBranch, type Trace } from "./branch.ts";
+import {
+  currentTrace,
+  effectBody,
+  handlerStart,
+  isAwaited,
+  outermostBranch,
+  type Trace,
+} from "./branch.ts";
 import type { Lead, Progress } from "./leads.ts";
 import { afterMicrotasks } from "./microtasks.ts";
 
@@ -46,6 +53,8 @@ export interface Call {
   readonly script: Trace["script"];
   readonly inHelper: Trace["inHelper"];
   readonly isStartedByLibrary: boolean;
+  /** Like `library`, but also known for a traced call. */
+  readonly seenLibrary: Trace["library"];
   /** The call is `loose` and branches run in parallel, so its order relative to their calls may differ in a replay. */
   readonly stray: boolean;
   readonly woken: string | undefined;
@@ -173,6 +182,7 @@ export class Calls {
       inPool: seen.detached === true || seen.library !== undefined,
       inBranch: seen.branch !== undefined,
       isStartedByLibrary: seen.library === "calls",
+      seenLibrary: seen.library,
       stray,
       woken,
       cause,
@@ -234,6 +244,19 @@ function separateBranches(burst: readonly Call[]): void {
     if (wait.others > 0) earlier[next]!.beside = wait;
     earlier.splice(i + 1, next - i - 1);
   }
+}
+
+/**
+ * Whether a pool has started a call. A queue starts its first items on the handler's stack, as a library for tracing does, but the handler
+ * does not await them. Call it from the function that the call's own code awaits.
+ */
+export function isOfPool({ isStartedByLibrary, seenLibrary }: Call): boolean {
+  return isStartedByLibrary || (seenLibrary === "wraps" && !isAwaited());
+}
+
+/** Whether a call comes from the function of a pool's item, after that has awaited something. */
+export function isInItem({ inPool, seenLibrary = "awaits" }: Call): boolean {
+  return inPool && seenLibrary === "awaits";
 }
 
 /** The effect or answered wait that a call follows in its branch. */

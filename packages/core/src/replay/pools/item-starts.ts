@@ -1,8 +1,12 @@
-import type { Active, Batch } from "./active-effect.ts";
-import { indexesOf } from "./branch.ts";
-import { followsAnswer, placeOf, type Call } from "./calls.ts";
-import { afterMicrotasks } from "./microtasks.ts";
-import type { EffectOrigin, Entry } from "./records.ts";
+import type { Active, Batch } from "../execution/active-effect.ts";
+import { indexesOf } from "../execution/branch.ts";
+import { followsAnswer, placeOf, type Call } from "../execution/calls.ts";
+import { afterMicrotasks } from "../execution/microtasks.ts";
+import type { EffectOrigin, Entry } from "../execution/records.ts";
+import { isStrict } from "../execution/strictness.ts";
+
+/** After this many items, a worker that began with plain I/O would have made a call too. */
+const BRIEF_ITEMS = 4;
 
 /** Whether the code of a pool's item has been resumed by plain I/O of its own. Several calls in one batch have waited for the same I/O. */
 function isResumed({ size, last: { call } }: Batch): boolean {
@@ -28,27 +32,58 @@ export class ItemStarts {
   #overlap = false;
   /** The number of calls that the first batch had when it was recorded. */
   readonly #openedWith: number;
+  /** Whether a library had started that batch. */
+  readonly #wasPool: boolean;
+  /** The recorded pool has opened with one call, and has ended so early that another worker may still have been in its first plain I/O. */
+  readonly wasBrief: boolean;
+  readonly #openedAfterIo: boolean;
+  /** The first call has followed plain I/O when it was recorded, and a pool has now made it at once. */
+  #hasLostIo = false;
+  #items = 0;
+  readonly #byItem: Map<number | undefined, Entry>;
   readonly #onIo: () => void;
   #opening: Batch | undefined;
   /** The latest batch that follows each effect. */
   readonly #batches = new Map<Call | undefined, Batch>();
   readonly #after = new Map<Call, Call | undefined>();
 
-  constructor(recorded: readonly Entry[], onIo: () => void) {
+  /** @param isOwnName each item seems to have a name of its own, so no second call will come */
+  constructor(recorded: readonly Entry[], isOwnName: boolean, onIo: () => void) {
     this.#onIo = onIo;
+    this.#byItem = new Map(recorded.map((one) => [one.origin!.item, one]));
     this.hasIo = recorded.some(({ origin }) => origin!.resumed === "later");
     if (this.hasIo) onIo();
-    this.#openedWith = recorded.find(({ origin }) => !origin!.use)?.origin!.batch ?? 1;
+    const first = recorded.find(({ origin }) => !origin!.use)?.origin;
+    this.#openedWith = first?.batch ?? 1;
+    this.#wasPool = first?.opensPool === true;
+    this.#openedAfterIo = first?.resumed !== undefined && !isOwnName;
+    this.wasBrief =
+      this.#wasPool && !isOwnName && this.#openedWith === 1 && recorded.length <= BRIEF_ITEMS;
   }
 
   /** Whether the items may have reached their calls in another order than they did before. */
   get areUnordered(): boolean {
-    return this.hasIo && this.#overlap;
+    return ((this.hasIo || this.#hasLostIo) && this.#overlap) || (this.growth > 0 && isStrict());
+  }
+
+  /**
+   * How many more items have begun at once than before. The cause may be a warm cache, but also an answer or a higher concurrency, which
+   * earlier releases replay correctly.
+   */
+  get growth(): number {
+    return this.#wasPool && this.#opening ? this.#opening.size - this.#openedWith : 0;
   }
 
   /** Whether the pool may have another worker that is still busy with plain I/O. */
   get mayLackWorker(): boolean {
-    return this.hasIo || this.#opening!.size < this.#openedWith;
+    return this.hasIo || this.#hasLostIo || this.#opening!.size < this.#openedWith;
+  }
+
+  /** The record with the call's position in a queue, unless an item has done plain I/O first. */
+  recordOfItem({ item }: Active): Entry | undefined {
+    return this.hasIo || this.#hasLostIo || this.#openedAfterIo || item === undefined
+      ? undefined
+      : this.#byItem.get(item);
   }
 
   isOpening({ batch }: Active): boolean {
@@ -76,13 +111,15 @@ export class ItemStarts {
       (call.inPool || (this.hasIo && call.branch === undefined));
     const batch = overlaps && before.isOpen ? before : this.#open(active, !!rival);
     batch.size++;
+    if (this.#opening!.opensPool && !after) active.item = this.#items++;
+    if (active.opensPool && this.#openedAfterIo) this.#hasLostIo = true;
     batch.last = active;
     active.batch = batch;
     this.#batches.set(after, batch);
   }
 
   #open(last: Active, isLater: boolean): Batch {
-    const batch = { size: 0, last, isLater, isOpen: true };
+    const batch = { size: 0, last, isLater, opensPool: last.opensPool, isOpen: true };
     this.#opening ??= batch;
     afterMicrotasks(() => {
       batch.isOpen = false;
