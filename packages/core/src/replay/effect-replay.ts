@@ -255,6 +255,7 @@ export class EffectReplay {
     }
     await turn.ready();
     if (this.broken) throw this.broken;
+    if (cleared) this.#store.demandActive?.(); // a stopped execution has refused the calls that the hold was waiting for
   }
 
   /** Counts a use of an effect name, and returns the id that earlier releases gave that use: `name`, `name#2` and so on. */

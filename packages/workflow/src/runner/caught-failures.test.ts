@@ -86,15 +86,16 @@ test("a retry loop keeps the key, and no replay repeats it", async () => {
   expect(outcome).toEqual({ sent: "a1 a1 a1 b2 b2", result: ["a", "b"] });
 });
 
+const readingToken = async (send: Send) => {
+  for (;;) {
+    const outcome = await send("a").catch((error: Refusal) => error.token.length);
+    if (outcome === "a") return outcome;
+  }
+};
+
 test("a retry loop that reads a text of its error replays, and is told what it shares", async () => {
   const warnings: string[] = [];
-  const work = async (send: Send) => {
-    for (;;) {
-      const outcome = await send("a").catch((error: Refusal) => error.token.length);
-      if (outcome === "a") return outcome;
-    }
-  };
-  expect(await mail(work, [1, 2], warnings)).toEqual({ sent: "a1 a1 a1", result: "a" });
+  expect(await mail(readingToken, [1, 2], warnings)).toEqual({ sent: "a1 a1 a1", result: "a" });
   expect(warnings).toEqual([expect.stringContaining("such as another provider")]);
 });
 

@@ -143,7 +143,8 @@ function roleOfLibrary(frames: NodeJS.CallSite[], hasEnd: boolean): Trace["libra
 
 /** A library may run many branches whose stack traces all lead to the handler, as p-map does. */
 function isInLibrary(frame: NodeJS.CallSite): boolean {
-  const path = frame.getFileName()?.split(/[/\\]/) ?? [];
+  const file = frame.getFileName();
+  const path = file?.includes("node_modules") ? file.split(/[/\\]/) : [];
   const at = path.lastIndexOf("node_modules");
   return at < 0 ? isLinkedWorker(frame) : !/^@?plexus$/.test(path[at + 1]!);
 }

@@ -342,7 +342,7 @@ export class Pools {
     if (!call.isStartedByLibrary || !batch?.isLater || call.answer) return undefined;
     if (this.askingItems(active).asksFirst && !isStrict()) return undefined; // an answered item changes the triggers too
     const [now = -1, then = Infinity] = this.#ranksOf(call.cause, origin?.cause);
-    if (!origin?.batch && now <= then) return undefined;
+    if (!origin?.batch && !origin?.opensPool && now <= then) return undefined;
     return this.#holds.briefly((other) => other.name === name && other.call.loose);
   }
 
