@@ -28,6 +28,7 @@ import type { Headers, LinkSubscription } from "../../transport/connection/link.
 
 import { newId, noteBadMessage, type Runtime } from "../../runtime/runtime.ts";
 import { visitFrame } from "../../runtime/visit-frame.ts";
+import { EventOrder } from "./event-order.ts";
 import { jsonEnvelope } from "./json-event.ts";
 
 /** The context argument of an event handler. */
@@ -65,16 +66,7 @@ export interface Subscription extends AsyncDisposable {
   unsubscribe(): Promise<void>;
 }
 
-/** The last event number seen from one publisher on one subject. */
-interface LastNumber {
-  readonly sender: string;
-  seq: number;
-  sentAt: number;
-}
-
 const DEFAULT_QUEUE = 65_536;
-/** How far a duplicate may lag behind the newest event. An older timestamp means that the publisher's clock was set back. */
-const COPY_LAG_US = 5_000_000;
 
 /** The value of an event that has arrived. Throws `INVALID_INPUT`. */
 export function eventValue(topic: Topic, envelope: Envelope): unknown {
@@ -116,7 +108,7 @@ export class Subscriber implements Subscription {
   confirmed = false;
   readonly #grouped: boolean;
   readonly #prefix: number;
-  readonly #numbers = new Map<string, Map<string, LastNumber>>();
+  readonly #order: EventOrder<Envelope>;
   /** For durable topics, the id of each publisher's last event. Used to drop the duplicates that a publisher's retries cause. */
   readonly #latest = new Map<string, string>();
   /** For durable JSON topics, when each recent `Nats-Msg-Id` first arrived. The stream stores no repeat of it either. */
@@ -135,7 +127,6 @@ export class Subscriber implements Subscription {
   #subject = "";
   #topicSubject = "";
   #arrivedUs = 0;
-  #number: LastNumber | undefined;
   readonly #visit = (envelope: Envelope): void => this.#arrive(envelope);
 
   constructor(
@@ -156,6 +147,12 @@ export class Subscriber implements Subscription {
     this.#onEnd = onEnd;
     this.#gate = new Semaphore(concurrency, queue);
     this.#grouped = group !== undefined;
+    this.#order = new EventOrder({
+      deliver: (envelope, subject) => this.#admit(envelope, subject),
+      lose: (count) => this.#lose(count, "gap"),
+      capacity: () => (runtime.link.clustered ? queue : 0), // a single broker keeps the order
+      afterArrivals: (work) => runtime.link.afterArrivals(work),
+    });
     const subject = brokerSubject(runtime.subjects.mesh, topic, topicPattern(topic, options.where));
     this.#prefix = topic.subject ? 0 : runtime.subjects.event("").length;
     this.#receivedCell = runtime.metrics.received.with({ topic: topic.name });
@@ -172,7 +169,6 @@ export class Subscriber implements Subscription {
         this.#subject = from;
         this.#topicSubject = from.slice(this.#prefix);
         this.#arrivedUs = nowUs();
-        this.#number = undefined;
         if (topic.subject) this.#arriveAsJson(data, headers);
         else visitFrame(runtime, data, this.#visit, from);
       },
@@ -269,9 +265,13 @@ export class Subscriber implements Subscription {
       return;
     }
     this.#latency.observe(Math.max(0, this.#arrivedUs - envelope.sentAt) / 1e6);
-    if (this.#topic.durable && this.#isRepeated(envelope)) return;
-    if (!this.#grouped && envelope.seq > 0 && !this.#takeNumber(envelope)) return;
-    this.#admit(envelope);
+    const subject = this.#topicSubject;
+    // A group member sees only a share of the numbers.
+    const order = this.#grouped || envelope.seq === 0 ? undefined : this.#order;
+    if (this.#topic.durable && this.#isRepeated(envelope) && !order?.isMissing(envelope, subject))
+      return;
+    if (order) order.arrive(envelope, subject);
+    else this.#admit(envelope, subject);
   }
 
   #arriveAsJson(data: Uint8Array, headers: Headers | undefined): void {
@@ -283,14 +283,14 @@ export class Subscriber implements Subscription {
       this.#seenUs.set(id, now);
     }
     try {
-      this.#admit(jsonEnvelope(topic, { subject, data, header }, newId(), now));
+      this.#admit(jsonEnvelope(topic, { subject, data, header }, newId(), now), this.#topicSubject);
     } catch (error) {
       noteBadMessage(this.#runtime, error, subject);
     }
   }
 
-  #admit(envelope: Envelope): void {
-    const delivery = new Delivery(this, this.#runtime, envelope, this.#topicSubject);
+  #admit(envelope: Envelope, subject: string): void {
+    const delivery = new Delivery(this, this.#runtime, envelope, subject);
     if (!this.#gate.admit(delivery)) this.#lose(1, "slow_consumer");
   }
 
@@ -303,38 +303,6 @@ export class Subscriber implements Subscription {
     return false;
   }
 
-  /**
-   * Checks an event's number for gaps and duplicates. Only ungrouped subscribers can do this, because a group member sees a share of the
-   * numbers. Returns false for a duplicate, which occurs in a cluster: a broker whose group member has just left forwards the event, and
-   * the next broker delivers it to its ungrouped subscribers again.
-   */
-  #takeNumber(envelope: Envelope): boolean {
-    if (!this.#number || !envelope.isFrom(this.#number.sender))
-      this.#number = this.#lastOf(envelope);
-    const last = this.#number;
-    const { seq, sentAt } = envelope;
-    const lagUs = last.sentAt - sentAt; // a publisher that restarts its event numbers has later timestamps than a duplicate
-    if (seq === last.seq ? lagUs === 0 : seq < last.seq && lagUs > 0 && lagUs < COPY_LAG_US)
-      return false;
-    if (seq > last.seq + 1) this.#lose(seq - last.seq - 1, "gap");
-    last.seq = seq;
-    last.sentAt = sentAt;
-    return true;
-  }
-
-  #lastOf({ sender, seq }: Envelope): LastNumber {
-    let numbers = this.#numbers.get(sender);
-    if (numbers === undefined) {
-      if (this.#numbers.size > 10_000) this.#numbers.clear();
-      numbers = new Map();
-      this.#numbers.set(sender, numbers);
-    }
-    const last = numbers.get(this.#subject) ?? { sender, seq: seq - 1, sentAt: 0 };
-    if (numbers.size > 10_000) numbers.clear();
-    numbers.set(this.#subject, last);
-    return last;
-  }
-
   #lose(count: number, reason: string): void {
     const topic = this.#topic.name;
     this.#lost += count;
@@ -345,6 +313,7 @@ export class Subscriber implements Subscription {
 
   async #end(): Promise<void> {
     await this.#subscription.drain();
+    this.#order.flush();
     this.#ignoreHalts();
     if (!(await settledWithin(this.#gate.idle(), this.#drainTimeoutMs))) {
       this.#lose(this.#gate.clear(), "shutdown");
