@@ -53,15 +53,18 @@ function needsInput({ shape, body, trigger }: Program): boolean {
     shape.endsWith("Branch") || (shape.startsWith("deploy") && trigger !== "nothing");
   if (hasShifted) return /^(io|someIo|cache|login)/.test(body);
   if (shape === "loopsAwaitedLater") return /^(cache|login)/.test(body);
-  if (shape === "queuedLoops") return /^(cache|login)/.test(body);
+  if (shape === "queuedLoops") return body === "cache charge";
+  if (shape === "loweredLimit") return /^(io|someIo|cache)/.test(body);
   if (shape === "oneWorker")
     return /^(someIo|cache).*oneAsksFirst|ask charge effectFails/.test(`${body} ${trigger}`);
   return body === "cache charge" && shape === "awaitedLater";
 }
 
 /** These make the same calls as programs that earlier releases replay correctly. */
-function needsStrictReplay({ shape, body }: Program): boolean {
-  if (/^p[A-Z]/.test(shape)) return body === "cache charge";
+function needsStrictReplay({ shape, body, trigger }: Program): boolean {
+  if (/^(p[A-Z]|raised|third|loweredMap)/.test(shape)) return body === "cache charge";
+  if (shape === "queuedLoops")
+    return body.startsWith("login") && /allAskLast|oneAsksFirst/.test(trigger);
   if (shape === "awaitedLater") return body.startsWith("login");
   if (shape === "loop") return body.startsWith("retry");
   if (shape === "loops") return body === "retry ship";
@@ -74,7 +77,9 @@ test("every program completes with its own results if it states inputs", SLOW, a
 });
 
 test("every program completes with its own results if no items share a name", SLOW, async () => {
-  const outcome = await tryPrograms("name", ({ body }) => !body.startsWith("login"));
+  // With one worker, nothing shows whether two items share the login, or each has its own under one name.
+  const sharesName = matching(/^(oneWorker|raisedQueue)\/login.*oneAsksFirst/);
+  const outcome = await tryPrograms("name", (one) => !sharesName(one));
   expect(outcome).toEqual(FLAWLESS);
 });
 
@@ -131,6 +136,9 @@ test.for([
   /^pQueue\/charge io\/allAskFirst/,
   /^pLimit\/charge charge\/(itemFails|oneAsksLast)/,
   /^queuedLoops\/(charge|charge ship|both ship|inner)\/(itemFails|oneAsksLast|allAskLast)/,
+  /^raisedMap\/charge (io|someIo)\/nothing/,
+  /^raisedQueue\/(charge|charge ship|inner)\/oneAsksFirst/,
+  /^raisedQueue\/(both ship|login charge)\/(nothing|oneAsksLast)/,
   /^pMap\/declined\/nothing/,
   /^workers\/someIo charge\/(?!oneAsksFirst)/,
   /^loops\/declined\/oneAsksFirst/,
@@ -161,6 +169,8 @@ test("a strict replay stops a pool with a cache before it uses a wrong record", 
 
 test.for([
   ["a cache lets another item come first", /^p[A-Z]\w+\/cache.*\/(7|9|15|25|85)$/, 86],
+  ["its concurrency changes", /^(raised|third|lowered)\w+\/charge( charge)?\/nothing/, 8],
+  ["its loops share a promise", /^queuedLoops\/login charge\/itemFails/, 8],
   ["an item has retried by hand", /^pMap\/retry ship\/(nothing|oneAsksFirst)/, 34],
 ] as const)("a pool uses no wrong record or key if %s", SLOW, async ([, pattern, seeds]) => {
   expect((await tryPrograms("nothing", matching(pattern), seeds)).wrong).toEqual([]);

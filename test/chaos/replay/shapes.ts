@@ -44,7 +44,7 @@ const VERSIONS = ["", "Promise.resolve(),"].map(
     ) as Shape,
 );
 
-/** The ways in which a handler goes through its items. In the last four, a condition or a deploy changes the list before a replay. */
+/** The ways in which a handler goes through its items. From `raisedMap` on, a condition or a deploy changes the concurrency or the list before a replay. */
 const SHAPES = {
   loop: inTurn,
   all: (items, work) => Promise.all(items.map(work)),
@@ -73,6 +73,11 @@ const SHAPES = {
     POOLS["p-limit"](["a b", "c d", "e"], 2, (group) => inTurn(group.split(" "), work)),
   oneWorker: (items, work) => POOLS["p-limit"](items, 1, work),
   workers: (items, work) => POOLS.workers(items, 2, work),
+  raisedMap: (items, work, isReplay) => POOLS["p-map"](items, isReplay ? 3 : 1, work),
+  raisedQueue: (items, work, isReplay) => POOLS["p-queue"](items, isReplay ? 3 : 1, work),
+  thirdWorker: (items, work, isReplay) => POOLS["p-map"](items, isReplay ? 3 : 2, work),
+  loweredMap: (items, work, isReplay) => POOLS["p-map"](items, isReplay ? 2 : 3, work),
+  loweredLimit: (items, work, isReplay) => POOLS["p-limit"](items, isReplay ? 1 : 3, work),
   addedBranch: (items, work, isReplay) =>
     Promise.all([...(isReplay ? [sleep(1)] : []), ...items.map(work)]),
   removedBranch: (items, work, isReplay) =>

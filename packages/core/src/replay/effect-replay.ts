@@ -99,6 +99,7 @@ export class EffectReplay {
   #refusals = 0;
   #rank = 0;
   #isReplay = false;
+  #hasPool = false;
   #pools!: Pools;
   #matching!: Matching;
   #branchCheck!: BranchCheck;
@@ -122,7 +123,7 @@ export class EffectReplay {
     const pools = (this.#pools = new Pools(calls, records));
     const order = (this.#order = new DeliveryOrder(calls, records, {
       ms: (call) => (this.broken ? undefined : pools.holdMs(call)),
-      delaysBranch: () => pools.isWatching,
+      delaysBranch: () => pools.rivals.isWatching,
     }));
     const replay: Replay = {
       calls,
@@ -181,7 +182,7 @@ export class EffectReplay {
       await awaited;
       active.branch = currentBranch(); // only this function has the handler in its stack trace
       if (active.use === 0 && !active.input && this.#traced.has(name) && isOfPool(call))
-        active.opensPool = true;
+        this.#hasPool = active.opensPool = true;
       if (compared) {
         await new Promise<void>(afterMicrotasks); // until every caller awaits this call
         this.#retries!.arrive(active);
@@ -336,11 +337,11 @@ export class EffectReplay {
     return active;
   }
 
-  /** A first execution reads the stack only for a model call and for a name's first use, which may open a pool. */
+  /** A first execution reads the stack only for a model call, for a name's first use, and once such a use has opened a pool. */
   #isTraced(name: string, { prompt }: EffectOptions): boolean {
     const { size } = this.#traced;
     const isFirstUse = size < MAX_TRACED_NAMES && size < this.#traced.add(name).size;
-    return isFirstUse || this.#isReplay || !!prompt;
+    return isFirstUse || this.#hasPool || this.#isReplay || !!prompt;
   }
 
   /** Assigns an effect's call its id. Resolves with the record that an earlier execution stored for the call, if any. */

@@ -128,7 +128,7 @@ export class Matching {
       entry = await assuming;
     }
     if (entry !== undefined) return this.#held(active, entry);
-    const ownerless = ofFallback ?? pools.movedRound(active);
+    const ownerless = ofFallback ?? pools.movedRound(active) ?? records.ofItem(name, place, active);
     if (ownerless && fits(ownerless)) await this.#demandOwner(name, ownerless);
     this.#unrecorded.add(nameKey(name, place));
     // A record that is held back, or that another call at this position waits for, may turn out to be this call's.
@@ -157,6 +157,7 @@ export class Matching {
   #held(active: Active, entry: Entry): Entry {
     const { pools } = this.#replay;
     const { name, call, batch } = active;
+    if (pools.isOfOtherItem(entry, active)) this.#stop(name);
     // The record of a retry is wrong for the next item, but right for the next poll, and a loop that skips an item records the same.
     if (
       entry.origin?.retry &&
@@ -165,13 +166,16 @@ export class Matching {
     )
       throw this.#replay.stop(skipped(name));
     if (pools.askingItems(active).identifies(active, entry)) return entry;
-    active.cleared = pools.watch(active, entry)?.then(() => {
+    active.cleared = pools.rivals.watch(active, entry)?.then(() => {
       const hasLostIo =
         entry.origin?.resumed &&
+        (entry.origin.parallel || !entry.origin.retry) &&
         batch &&
         batch.size > 1 &&
         !isAnswer(placeOf(batch.last.call).after);
-      return (hasLostIo || pools.isContested(active)) && this.#replay.stop(unknownOwner(name));
+      return (
+        (hasLostIo || pools.rivals.isContested(active)) && this.#replay.stop(unknownOwner(name))
+      );
     });
     if (active.cleared) this.#holds.set(nameKey(name, placeOf(call)), active.cleared);
     return entry;
@@ -222,12 +226,13 @@ export class Matching {
 
   /** In a pool, a record that matches only in part may be that of an item which has started in the place of this one. */
   #mayBeOfOtherItem(
-    { origin }: Entry,
+    { id, origin }: Entry,
     { call, batch, name, branch }: Active,
     place: Place,
   ): boolean {
     const { records } = this.#replay;
     if (!origin?.parallel) return false;
+    if (records.sharedPromises.has(id) && !records.hasRepeats) return false;
     const hasAsked =
       followsAnswer(place) &&
       !followsAnswer(origin) &&

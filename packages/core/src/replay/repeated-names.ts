@@ -81,7 +81,12 @@ export class RepeatedNames {
   #mayMove(active: Active): boolean {
     const { calls, pools } = this.#replay;
     const { call } = active;
-    if (active.ambiguous || active.jumps || active.sharesPromise || pools.isContested(active))
+    if (
+      active.ambiguous ||
+      active.jumps ||
+      active.sharesPromise ||
+      pools.rivals.isContested(active)
+    )
       return true;
     if (!call.answer && pools.isResized(active)) return true;
     const isInBranch =

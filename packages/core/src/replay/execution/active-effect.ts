@@ -52,6 +52,13 @@ export interface Active {
   batch?: Batch;
   /** Counts the calls of the name that a queue has started. */
   item?: number;
+  /** The number of the pool's item whose first or later call this is. */
+  begins?: number;
+  continues?: number;
+  /** For an item's first call: the id of the effect before its pool. */
+  pool?: string | undefined;
+  /** The call's pool has begun with another number of items than in an earlier execution. */
+  resized?: true;
   /** A library has started the call, which is the first of its name and has no input. */
   opensPool?: true;
   /** The call may be ahead of another item's recorded call, as when a loop begins its round before another loop does. */

@@ -34,6 +34,10 @@ export interface Trace {
   readonly detached?: boolean;
   /** Within the innermost branch, a library has just called the code, awaits it, or only wraps a call of the handler. */
   readonly library?: "calls" | "awaits" | "wraps" | undefined;
+  /** A library has called the code by itself, with none of the application's code below it on the stack. */
+  readonly isResumedByLibrary?: boolean;
+  /** No chain of `await`s leads from the handler to the code, as in a queue. */
+  readonly inQueue?: boolean;
 }
 
 export function currentTrace(): Trace {
@@ -116,17 +120,20 @@ function traceOf(frames: NodeJS.CallSite[]): Trace {
     (frame) => frame.getPromiseIndex() !== null || frame.getFunctionName() === effectBody.name,
   );
   const library = roleOfLibrary(inner < 0 ? own : own.slice(0, inner), end >= 0 || inner >= 0);
+  const isResumedByLibrary = library === "calls" && isInLibrary(resumedFrame(own));
   if (indexes)
     return {
       branch: end >= 0 ? indexes + WHOLE : indexes,
       library,
+      isResumedByLibrary,
       script: own
         .find((frame, at) => at > inner && frame.getFileName())
         ?.getScriptHash()
         .slice(0, HASH_LENGTH),
       inHelper: own[inner - 1]?.isAsync(),
     };
-  return { detached: (end < 0 && inner < 0) || library !== undefined, library };
+  const inQueue = end < 0 && inner < 0;
+  return { detached: inQueue || library !== undefined, inQueue, library, isResumedByLibrary };
 }
 
 /** A pool starts an item by itself, whereas a library for retries or tracing is called by code that the handler awaits. */
@@ -134,11 +141,14 @@ function roleOfLibrary(frames: NodeJS.CallSite[], hasEnd: boolean): Trace["libra
   const foreign = frames.filter(isInLibrary);
   if (foreign.length === 0) return undefined;
   if (foreign[0]!.isAsync()) return "awaits";
-  const resumed = frames.findLast(
-    (frame) => !frame.isAsync() && frame.getFileName()?.startsWith("node:") === false,
-  );
-  if (!hasEnd || isInLibrary(resumed!)) return "calls";
+  if (!hasEnd || isInLibrary(resumedFrame(frames))) return "calls";
   return foreign.at(-1)!.isAsync() ? "awaits" : "wraps";
+}
+
+function resumedFrame(frames: NodeJS.CallSite[]): NodeJS.CallSite {
+  return frames.findLast(
+    (frame) => !frame.isAsync() && frame.getFileName()?.startsWith("node:") === false,
+  )!;
 }
 
 /** A library may run many branches whose stack traces all lead to the handler, as p-map does. */

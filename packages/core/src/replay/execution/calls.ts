@@ -49,10 +49,12 @@ export interface Call {
   readonly library: Trace["library"];
   /** A library runs the call's code, or the handler does not await it. It is known only for a call that is `loose` or traced. */
   readonly inPool: boolean;
+  readonly inQueue: boolean;
   readonly inBranch: boolean;
   readonly script: Trace["script"];
   readonly inHelper: Trace["inHelper"];
   readonly isStartedByLibrary: boolean;
+  readonly isResumedByLibrary: boolean;
   /** Like `library`, but also known for a traced call. */
   readonly seenLibrary: Trace["library"];
   /** The call is `loose` and branches run in parallel, so its order relative to their calls may differ in a replay. */
@@ -180,8 +182,10 @@ export class Calls {
       script: trace.script,
       inHelper: trace.inHelper,
       inPool: seen.detached === true || seen.library !== undefined,
+      inQueue: seen.inQueue === true,
       inBranch: seen.branch !== undefined,
       isStartedByLibrary: seen.library === "calls",
+      isResumedByLibrary: seen.isResumedByLibrary === true,
       seenLibrary: seen.library,
       stray,
       woken,

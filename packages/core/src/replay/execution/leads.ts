@@ -64,6 +64,10 @@ export class Progress {
     this.#lastFailed = lastFailed;
   }
 
+  get isRetry(): boolean {
+    return this.#lastFailed > 0;
+  }
+
   delivered(id: string, rank = -1): void {
     this.#ranks.set(id, rank);
     this.nextRank = Math.max(this.nextRank, rank + 1);

@@ -52,6 +52,15 @@ export interface EffectOrigin extends Place {
   readonly opensPool?: true | undefined;
   /** Counts the calls of the name that a queue has started. */
   readonly item?: number | undefined;
+  /** The number of the pool's item whose first or later call this was. */
+  readonly begins?: number | undefined;
+  readonly continues?: number | undefined;
+  /** For an item's first call: the id of the effect before its pool. */
+  readonly pool?: string | undefined;
+  /** The call's pool had begun with another number of items than in an earlier execution. */
+  readonly resized?: true | undefined;
+  /** The id of an effect that another item had called, and whose promise this call's item had awaited. */
+  readonly shared?: string | undefined;
   /** The milliseconds of plain I/O since the previous call of the same name and position ended. */
   readonly gapMs?: number | undefined;
   /** `use` numbers the calls of this effect name within the parent effect, and `nth` those at the same position. Both start at 0. */
@@ -145,6 +154,10 @@ function followerKey(name: string, { within, after, woken }: Place): string {
   return JSON.stringify([name, within, after, woken === JOINED]);
 }
 
+type ItemStart = Pick<EffectOrigin, "begins" | "pool">;
+
+const itemKey = ({ begins, pool = "" }: ItemStart): string => `${begins} ${pool}`;
+
 /** A map key for the calls of one name within one parent effect. */
 export function nameKey(name: string, { within }: Place): string {
   return JSON.stringify([name, within]);
@@ -160,10 +173,14 @@ export class Records {
   readonly hasParallel: boolean = false;
   /** True if a parallel branch has gone on after the failure of an effect. */
   readonly hasCaught: boolean = false;
+  /** True if a name has been repeated without an input. */
+  readonly hasRepeats: boolean = false;
   /** The names that a parallel branch has called again after a result. */
   readonly looped = new Set<string>();
   /** The names whose first call may have begun an item of a pool. */
   readonly inPools = new Set<string>();
+  /** The effects whose promise several items have awaited. Whichever item comes first calls them. */
+  readonly sharedPromises = new Set<string>();
   readonly leads = new Leads();
   readonly failures = new Map<string, FailureRecord>();
   readonly #byId = new Map<string, Entry>();
@@ -175,6 +192,7 @@ export class Records {
   /** The records of timing-dependent calls whose `Promise.all` branch is known, by effect name. */
   readonly #inBranches = new Map<string, Entry[]>();
   readonly #byAwaiter = new Map<string, Entry[]>();
+  readonly #byItem = new Map<string, Entry>();
   readonly #byUse = new Map<string, Entry[]>();
   readonly #uses = new Map<string, number>();
   readonly #ambiguous = new Set<string>();
@@ -194,6 +212,8 @@ export class Records {
       add(this.#byPredecessor, origin.after, entry);
       if (origin.round && !origin.retry) this.looped.add(name);
       if (use === 0 && (origin.opensPool || origin.resumed)) this.inPools.add(name);
+      if (use > 0 && !origin.input) this.hasRepeats = true;
+      if (origin.shared) this.sharedPromises.add(origin.shared);
       if (origin.answer) this.#byPlace.set(named + origin.answer, entry);
       if (origin.parallel) this.hasParallel = true;
       if (origin.parallel) this.#byPlace.set(placed + nth, entry);
@@ -205,6 +225,7 @@ export class Records {
       if (lead) this.leads.add(origin.within, { lead, isReached: () => !!entry.taken });
       if (origin.loose && origin.branch !== undefined) add(this.#inBranches, named, entry);
       if (origin.awaitedBy) add(this.#byAwaiter, named + indexesOf(origin.awaitedBy), entry);
+      if (origin.begins) this.#byItem.set(named + itemKey(origin), entry);
       add(this.#byUse, named + use, entry);
       this.#uses.set(named, (this.#uses.get(named) ?? 0) + 1);
       if (rank === undefined) continue;
@@ -240,6 +261,11 @@ export class Records {
 
   get(id: string): Entry | undefined {
     return this.#byId.get(id);
+  }
+
+  /** The ranks of the results that have triggered some calls. A timer or plain I/O has none. */
+  ranksOf(...causes: (string | Lead | undefined)[]): (number | undefined)[] {
+    return causes.map((id) => (typeof id === "string" ? this.get(id)?.origin?.rank : undefined));
   }
 
   /** The records of a name within one parent effect. */
@@ -334,6 +360,12 @@ export class Records {
   ofUse(name: string, place: Place, use: number): Entry | undefined {
     const left = this.#byUse.get(nameKey(name, place) + use)?.filter(({ taken }) => !taken);
     return left?.find(({ origin }) => !origin!.parallel) ?? left?.[0];
+  }
+
+  /** Finds the unmatched record with which the same item of a pool has begun. */
+  ofItem(name: string, place: Place, item: ItemStart): Entry | undefined {
+    const entry = this.#byItem.get(nameKey(name, place) + itemKey(item));
+    return entry?.taken ? undefined : entry;
   }
 
   /** For a postponed effect: the name's only other record, if the same branch may have stored it later, from another place. */

@@ -36,10 +36,14 @@ export class ItemStarts {
   readonly #wasPool: boolean;
   /** The recorded pool has opened with one call, and has ended so early that another worker may still have been in its first plain I/O. */
   readonly wasBrief: boolean;
+  readonly #wasResized: boolean;
   readonly #openedAfterIo: boolean;
   /** The first call has followed plain I/O when it was recorded, and a pool has now made it at once. */
   #hasLostIo = false;
   #items = 0;
+  readonly #counts = new Map<string | undefined, number>();
+  /** How many calls of the first batch have followed an answer. */
+  #answered = 0;
   readonly #byItem: Map<number | undefined, Entry>;
   readonly #onIo: () => void;
   #opening: Batch | undefined;
@@ -56,6 +60,7 @@ export class ItemStarts {
     const first = recorded.find(({ origin }) => !origin!.use)?.origin;
     this.#openedWith = first?.batch ?? 1;
     this.#wasPool = first?.opensPool === true;
+    this.#wasResized = recorded.some(({ origin }) => origin!.resized);
     this.#openedAfterIo = first?.resumed !== undefined && !isOwnName;
     this.wasBrief =
       this.#wasPool && !isOwnName && this.#openedWith === 1 && recorded.length <= BRIEF_ITEMS;
@@ -74,6 +79,33 @@ export class ItemStarts {
     return this.#wasPool && this.#opening ? this.#opening.size - this.#openedWith : 0;
   }
 
+  /** Whether two executions have begun with different numbers of items. An opening that is still smaller may yet grow. */
+  isResized(active: Active): boolean {
+    return this.#wasResized || (this.isOpening(active) ? this.growth > 0 : this.growth !== 0);
+  }
+
+  /** Whether the pool has grown by more than its answered items, and no item has done plain I/O first. */
+  get hasMoreWorkers(): boolean {
+    return this.growth > this.#answered && !this.#awaitsFirst;
+  }
+
+  /** Returns the number of a pool's next item, from 1. */
+  count(pool: string | undefined): number {
+    const number = (this.#counts.get(pool) ?? 0) + 1;
+    this.#counts.set(pool, number);
+    return number;
+  }
+
+  /** Whether a library has started the first call. */
+  get isOfLibrary(): boolean {
+    return this.#opening?.opensPool === true;
+  }
+
+  /** Whether an item has done plain I/O before its call, so that the calls may lack the order of the items. */
+  get #awaitsFirst(): boolean {
+    return this.hasIo || this.#hasLostIo || this.#openedAfterIo;
+  }
+
   /** Whether the pool may have another worker that is still busy with plain I/O. */
   get mayLackWorker(): boolean {
     return this.hasIo || this.#hasLostIo || this.#opening!.size < this.#openedWith;
@@ -81,9 +113,7 @@ export class ItemStarts {
 
   /** The record with the call's position in a queue, unless an item has done plain I/O first. */
   recordOfItem({ item }: Active): Entry | undefined {
-    return this.hasIo || this.#hasLostIo || this.#openedAfterIo || item === undefined
-      ? undefined
-      : this.#byItem.get(item);
+    return this.#awaitsFirst || item === undefined ? undefined : this.#byItem.get(item);
   }
 
   isOpening({ batch }: Active): boolean {
@@ -111,6 +141,7 @@ export class ItemStarts {
       (call.inPool || (this.hasIo && call.branch === undefined));
     const batch = overlaps && before.isOpen ? before : this.#open(active, !!rival);
     batch.size++;
+    if (call.answer && batch === this.#opening) this.#answered++;
     if (this.#opening!.opensPool && !after) active.item = this.#items++;
     if (active.opensPool && this.#openedAfterIo) this.#hasLostIo = true;
     batch.last = active;

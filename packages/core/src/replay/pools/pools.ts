@@ -1,7 +1,7 @@
 import { getOrInsert } from "../../base/objects.ts";
 import { hasStatedInput, type Active } from "../execution/active-effect.ts";
-import { AskingItems } from "./asking-items.ts";
-import { areSiblings, indexesOf, isWhole, mayBeOneBranch } from "../execution/branch.ts";
+import type { AskingItems } from "./asking-items.ts";
+import { areSiblings, indexesOf, isWhole } from "../execution/branch.ts";
 import {
   JOINED,
   followsAnswer,
@@ -11,63 +11,13 @@ import {
   type Call,
   type Calls,
 } from "../execution/calls.ts";
-import { BRANCH_WAIT_MS } from "../execution/delivery-order.ts";
-import { Holds } from "./holds.ts";
-import { ItemStarts } from "./item-starts.ts";
-import { afterMicrotasks } from "../execution/microtasks.ts";
+import { ItemNumbers } from "./item-numbers.ts";
 import { nameKey, nameOf, type Entry, type Records } from "../execution/records.ts";
-import { Rounds } from "./rounds.ts";
+import { Rivals } from "./rivals.ts";
+import type { Rounds } from "./rounds.ts";
+import { sharesPromise } from "./shared-promises.ts";
 import { isStrict } from "../execution/strictness.ts";
-
-/** The calls of one effect name within one parent effect. */
-interface Uses {
-  readonly recorded: readonly Entry[];
-  readonly rounds: Rounds | undefined;
-  /** The recorded rounds that no call has matched yet, latest first. */
-  readonly unmatched: Entry[];
-  readonly starts: ItemStarts;
-  /** Resolves when the first calls of the name may use their records. */
-  opened?: Promise<void>;
-  /** Whether several recorded calls have followed plain I/O at one position. */
-  readonly hasGaps: boolean;
-  /** Whether two such calls, outside `Promise.all`, were open at the same time. */
-  readonly contested: boolean;
-  /** Whether a recorded call may have begun its item after plain I/O. */
-  readonly hasResumed: boolean;
-  /** Whether I/O or a failure, and not a result, has started one of the later recorded items. */
-  readonly hasLateStart: boolean;
-  /** Those of them that a library has started and that no call has matched yet, latest first. */
-  readonly lateStarts: Entry[];
-  /** Whether a call was a retry. A replay may skip it, which gives the next item to another worker. */
-  readonly hasRetry: boolean;
-  /** The `Promise.all` indexes of the calls that have followed plain I/O. */
-  readonly branches: Set<string>;
-  last?: Active;
-  readonly lastOfBranch: Map<string, Active>;
-  /** True once several branches have used the name. */
-  shared: boolean;
-  /** True once a branch has repeated the name after plain I/O. `pooled` is the same for a round that a library has started. */
-  loose: boolean;
-  pooled: boolean;
-  /** True once parallel branches have had the same stack trace, so that its indexes do not name a branch. */
-  oneTrace: boolean;
-  readonly asking: AskingItems;
-  nextRound: number;
-}
-
-/** The calls after plain I/O that follow one effect and have one stack trace. If they come from a pool, nothing but their names tells them apart. */
-interface Siblings {
-  readonly last: Map<string, Active>;
-  /** The names that two calls have used at the same time. */
-  readonly contested: Set<string>;
-  /** The outcome of holding back a call: another call came meanwhile, or none did. */
-  seen?: "company" | "nothing";
-}
-
-/** After this many holds in vain, a replay stops holding calls that look sequential. Otherwise each item of a loop would take 2 s. */
-const MAX_VAIN_HOLDS = 2;
-/** The recorded distance of two sequential calls may include hours of other effects, which take no time in a replay. */
-const MAX_HOLD_MS = { sequential: 10_000, inLibrary: 60_000 };
+import { usesOf, type Uses } from "./uses.ts";
 
 /** Detects calls whose place does not identify their item, because a pool gives each item to the worker that is free first. */
 export class Pools {
@@ -75,6 +25,7 @@ export class Pools {
   hasIo = false;
   /** True once another branch of `Promise.all` than the recorded one has called an effect with a name of its own. */
   hasMovedItems = false;
+  readonly rivals: Rivals;
   readonly #calls: Calls;
   readonly #records: Records;
   readonly #effects = new Map<Call, Active>();
@@ -84,14 +35,16 @@ export class Pools {
     readonly parent: Call | undefined;
     readonly rounds: Rounds;
   }[] = [];
-  readonly #siblings = new Map<Call | undefined, Map<string | undefined, Siblings>>();
-  /** The turns of the event loop in which a pool has started several calls. No I/O lies between them, so their order is fixed. */
-  readonly #inStep = new Set<number>();
-  readonly #holds = new Holds();
+  readonly #numbers = new ItemNumbers();
+  #last: Call | undefined;
 
   constructor(calls: Calls, records: Records) {
     this.#calls = calls;
     this.#records = records;
+    this.rivals = new Rivals(calls, records, {
+      usesOf: (active) => this.#usesOf(active),
+      latest: (call) => this.latest(call),
+    });
   }
 
   /** Registers a call, and notes in it whether it begins another round of a loop. */
@@ -99,6 +52,7 @@ export class Pools {
     const { call, name } = active;
     const uses = this.#usesOf(active);
     if (!hasStatedInput(active)) uses.starts.arrive(active, this.latest(call.before));
+    this.#numbers.arrive(active, uses.starts, this.latest(call.before));
     const previous = uses.last && this.#previousRound(active, uses);
     if (active.branch !== undefined) uses.lastOfBranch.set(indexesOf(active.branch)!, active);
     const branch = call.burst[0] === call ? indexesOf(call.branch) : undefined;
@@ -138,13 +92,14 @@ export class Pools {
     else if (call.branch !== undefined && isStrict()) uses.branches.add(indexesOf(call.branch)!);
     uses.loose ||= active.repeats === true && call.loose;
     uses.pooled ||= active.repeats === true && pooled;
-    if (uses.last && sharesPromise(call, uses.last.call)) active.sharesPromise = true;
+    if (this.#last && sharesPromise(call, this.#last)) active.sharesPromise = true;
+    uses.promises.arrive(active);
+    this.#last = call;
     uses.last = active;
     if (call.answer)
       uses.asking.arrive(active, this.#records.ofUse(name, placeOf(call), active.use));
     this.#effects.set(call, active);
-    if (active.unmarked) this.#joinSiblings(active, uses);
-    this.#holds.arrive(active);
+    this.rivals.arrive(active);
   }
 
   /** The branch's previous call of the name. */
@@ -157,33 +112,9 @@ export class Pools {
     return isTwin && (isWhole(last.branch) || last.round) ? last : undefined;
   }
 
-  #joinSiblings(active: Active, uses: Uses): void {
-    const { call, name, beganMs } = active;
-    const { last, contested } = this.#siblingsOf(call);
-    const rival = last.get(name);
-    last.set(name, active);
-    if (call.library && call.branch === undefined) this.#contestIndexed(active);
-    if (rival === undefined) return;
-    if (rival.call.turn === call.turn) {
-      this.#inStep.add(call.turn);
-      uses.oneTrace ||= rival.call.burst !== call.burst;
-    } else if (rival.endedMs === undefined) contested.add(name);
-    else if (!hasStatedInput(active)) active.gapMs = Math.ceil(beganMs - rival.endedMs);
-  }
-
-  /** Once a pool inside `Promise.all` has rejected, its remaining workers lose the index that their siblings' calls still had. */
-  #contestIndexed({ call, name }: Active): void {
-    for (const [index, { last, contested }] of this.#branchesOf(call)) {
-      const rival = index === undefined ? undefined : last.get(name);
-      if (!rival?.call.library || rival.endedMs !== undefined) continue;
-      contested.add(name);
-      this.#siblingsOf(call).contested.add(name);
-    }
-  }
-
   /** Whether another item may have been at this call's place in an earlier execution. */
   mayHaveMoved({ call, repeats, detached }: Active): boolean {
-    const isInStep = this.#inStep.has(call.turn) && !this.#calls.moved;
+    const isInStep = this.rivals.isInStep(call) && !this.#calls.moved;
     return (
       (detached && !isInStep) || (repeats === true && (this.#calls.unsteady || this.#calls.moved))
     );
@@ -191,15 +122,20 @@ export class Pools {
 
   /** Whether a call without an input may neither use `entry`, which was found by its place, nor run as a new effect. */
   isUnsafe(active: Active, entry: Entry | undefined): boolean {
-    const { recorded, rounds, loose, pooled, branches, unmatched, asking } = this.#usesOf(active);
+    const { recorded, rounds, loose, pooled, branches, unmatched, asking, promises } =
+      this.#usesOf(active);
     if (asking.identifies(active, entry)) return false;
     if (entry && this.#isNextOfQueue(active, entry)) return false;
+    if (entry && active.begins && this.#isOfSameItem(entry, active)) return false;
     const { item, parallel, batch, after } = entry?.origin ?? {};
     const isOtherItem = parallel && !batch && !after && item !== undefined && item !== active.item;
     if (isOtherItem && !asking.asksFirst && this.isResized(active)) return true;
+    const hasFreedSlot = this.#calls.moved || this.#calls.progress.isRetry;
+    if (entry && promises.mayBeOfQueuedItem(active, entry, hasFreedSlot)) return true;
     // Once a wait or a failure has rejected `Promise.all`, the traces of its other branches have no index to show that they repeat.
     const hasLostIndex = active.detached && branches.size > 0 && isStrict();
-    const hasShifted = hasLostIndex || this.isContested(active) || this.hasShifted(active, entry);
+    const hasShifted =
+      hasLostIndex || this.rivals.isContested(active) || this.hasShifted(active, entry);
     if (this.#isUnjoined(active, entry)) active.jumps = true;
     if (!active.repeats && !hasShifted && !active.jumps) return false;
     const hasOwnAnswer = predecessorOf(active.call)?.isUnique;
@@ -269,8 +205,19 @@ export class Pools {
 
   /** Whether the call's pool has begun with another number of items than it did before. */
   isResized(active: Active): boolean {
+    return this.#usesOf(active).starts.isResized(active);
+  }
+
+  /** Whether another concurrency has brought the call to the place or the count of another item's record. */
+  isOfOtherItem(entry: Entry, active: Active): boolean {
+    const isShared = active.begins || this.#records.isShared(active.name, placeOf(active.call));
+    return !!isShared && this.#numbers.agrees(active, entry) === false;
+  }
+
+  /** Whether a record has the call's item although a higher concurrency has changed its timing. */
+  #isOfSameItem(entry: Entry, active: Active): boolean {
     const { starts } = this.#usesOf(active);
-    return starts.isOpening(active) ? starts.growth > 0 : starts.growth !== 0;
+    return starts.hasMoreWorkers && !isStrict() && this.#numbers.agrees(active, entry) === true;
   }
 
   askingItems(active: Active): AskingItems {
@@ -280,10 +227,13 @@ export class Pools {
   /** An item that asks or fails gives up its slot in a pool. When a replay lets it go on, the calls of later items change their places. */
   hasShifted(active: Active, entry: Entry | undefined): boolean {
     const { call, batch } = active;
-    const [now = Infinity, then = -1] = this.#ranksOf(call.cause, entry?.origin?.cause);
+    const { promises, starts, asking } = this.#usesOf(active);
+    const isInOrder = entry?.origin && promises.keepsOrder(active, entry.origin);
+    if (isInOrder && !asking.asksFirst && !starts.hasIo) return false;
+    const [now = Infinity, then = -1] = this.#records.ranksOf(call.cause, entry?.origin?.cause);
     if (now < then && batch?.isLater && (call.inPool || call.inBranch)) return true; // the recorded call had a later trigger
     if (!call.inPool || !batch?.isLater || call.answer) return false;
-    const { asking, recorded, loose, hasLateStart, hasRetry, lateStarts } = this.#usesOf(active);
+    const { recorded, loose, hasLateStart, hasRetry, lateStarts } = this.#usesOf(active);
     while (lateStarts.at(-1)?.taken) lateStarts.pop();
     // A queue starts its items in order, so this call is that of the earlier item, which had got the slot of an item that asked.
     if (
@@ -315,103 +265,6 @@ export class Pools {
     );
   }
 
-  /** Whether two calls of this name and place, made after plain I/O, have been open at the same time. */
-  isContested(active: Active): boolean {
-    const { call, name, unmarked } = active;
-    if (this.#usesOf(active).starts.areUnordered) return true;
-    return unmarked && this.#siblingsOf(call).contested.has(name);
-  }
-
-  /**
-   * Holds back the record of a call after plain I/O, to see whether a second call of its name arrives meanwhile. Sequential code cannot make
-   * that call, and a pool's other worker does. Returns undefined if there is nothing to wait for.
-   */
-  watch(active: Active, { origin }: Entry): Promise<unknown> | undefined {
-    const afterIo = this.#watchAfterIo(active) ?? this.#watchLateStart(active, origin);
-    const uses = this.#usesOf(active);
-    if (!active.call.inPool && !origin?.resumed && !uses.starts.hasIo) return afterIo;
-    if (uses.starts.isOpening(active) && !afterIo) uses.opened ??= this.#watchOpening(active, uses);
-    return Promise.resolve(afterIo)
-      .then(() => uses.opened)
-      .then(() => new Promise<void>(afterMicrotasks));
-  }
-
-  /** Holds back a record whose call had an earlier trigger. The item that this trigger has started may be busy with plain I/O. */
-  #watchLateStart(active: Active, origin: Entry["origin"]): Promise<unknown> | undefined {
-    const { name, call, batch } = active;
-    if (!call.isStartedByLibrary || !batch?.isLater || call.answer) return undefined;
-    if (this.askingItems(active).asksFirst && !isStrict()) return undefined; // an answered item changes the triggers too
-    const [now = -1, then = Infinity] = this.#ranksOf(call.cause, origin?.cause);
-    if (!origin?.batch && !origin?.opensPool && now <= then) return undefined;
-    return this.#holds.briefly((other) => other.name === name && other.call.loose);
-  }
-
-  #ranksOf(...causes: unknown[]): (number | undefined)[] {
-    return causes.map((id) =>
-      typeof id === "string" ? this.#records.get(id)?.origin?.rank : undefined,
-    );
-  }
-
-  get isWatching(): boolean {
-    return this.#holds.isHolding;
-  }
-
-  /** Holds back the calls that a pool has started at once, if another of its workers may have begun with plain I/O. */
-  async #watchOpening({ name, call }: Active, { starts }: Uses): Promise<void> {
-    await new Promise<void>(afterMicrotasks);
-    if (starts.areUnordered || this.#holds.inVain.length >= MAX_VAIN_HOLDS) return;
-    const isAwaited = (other: Active) => other.name === name;
-    if (starts.mayLackWorker || isStrict())
-      await this.#holds.until(name, BRANCH_WAIT_MS, isAwaited);
-    else if (starts.wasBrief && !call.answer) await this.#holds.briefly(isAwaited);
-  }
-
-  #watchAfterIo(active: Active): Promise<unknown> | undefined {
-    const { call, name } = active;
-    if (!active.unmarked || this.#inStep.has(call.turn) || this.latest(call.before)?.detached)
-      return undefined;
-    const siblings = this.#siblingsOf(call);
-    const { recorded, hasGaps, hasResumed } = this.#usesOf(active);
-    if (siblings.seen === "nothing" || !(hasGaps || active.detached || call.library))
-      return undefined;
-    const isHidden = !active.detached && call.library === undefined;
-    const looksSequential = isHidden || call.library === "wraps";
-    const vain = this.#holds.inVain;
-    if (looksSequential && vain.length >= MAX_VAIN_HOLDS && vain.includes(name)) return undefined;
-    const after = this.latest(call.before)?.call.id;
-    const alike = recorded
-      .map(({ origin }) => origin!)
-      .filter(
-        (one) => !one.parallel || (one.after === after && mayBeOneBranch(one.branch, call.branch)),
-      );
-    const isAlone = alike.length < 2;
-    // A library starts its items in their order, so records made one at a time have that order unless an item has awaited something.
-    const isInOrder = !hasResumed && (recorded.length === 1 || !this.#records.hasParallel);
-    if (isInOrder && call.isStartedByLibrary && !isStrict()) return undefined;
-    // A pool that is bundled with the handler looks like sequential code. Its workers are about as far apart as they were before.
-    const gapMs = alike.reduce((most, one) => Math.max(most, one.gapMs ?? 0), 0);
-    if (isHidden && gapMs === 0) return undefined;
-    const longestMs = looksSequential ? MAX_HOLD_MS.sequential : MAX_HOLD_MS.inLibrary;
-    const holdMs = Math.max(
-      Math.min(3 * gapMs, longestMs),
-      isHidden && !isStrict() ? 0 : BRANCH_WAIT_MS,
-    );
-    if (isAlone && this.#holds.isHolding) siblings.seen ??= "company";
-    if (siblings.seen && isAlone) return undefined;
-    if (
-      vain.length >= MAX_VAIN_HOLDS &&
-      (isAlone || (vain.includes(name) && !this.#calls.parallel))
-    )
-      return undefined;
-    const isCompany = (other: Active): boolean =>
-      isAlone || this.isContested(active) || (other.name === name && !call.branch);
-    return this.#holds
-      .until(name, holdMs, isCompany)
-      .then(
-        (hasArrived) => (siblings.seen = hasArrived ? (siblings.seen ?? "company") : "nothing"),
-      );
-  }
-
   /** If another loop has to begin its next round before this call returns, returns how many ms that took when it was recorded. */
   holdMs(call: Call): number | undefined {
     for (const { name, parent, rounds } of this.#ordered) {
@@ -431,59 +284,16 @@ export class Pools {
     return undefined;
   }
 
-  #branchesOf({ before, parent }: Call): Map<string | undefined, Siblings> {
-    const after = this.latest(before)?.call ?? parent;
-    return getOrInsert(this.#siblings, after, () => new Map<string | undefined, Siblings>());
-  }
-
-  #siblingsOf(call: Call): Siblings {
-    return getOrInsert(this.#branchesOf(call), indexesOf(call.branch), () => ({
-      last: new Map(),
-      contested: new Set(),
-    }));
-  }
-
   #usesOf({ name, call: { parent } }: Active): Uses {
     const place = { within: parent?.id };
     return getOrInsert(this.#uses, nameKey(name, place), () => {
-      const recorded = this.#records.named(name, place);
-      const rounds = Rounds.of(recorded, this.#records);
-      if (rounds) this.#ordered.push({ name, parent, rounds });
-      const late = recorded.filter(
-        ({ origin: { loose, use, round, batch } = {} }) => loose && use && !round && !batch,
+      const uses = usesOf(
+        this.#records.named(name, place),
+        this.#records,
+        () => (this.hasIo = true),
       );
-      const isOwnName = recorded.length === 1 && this.#records.inPools.size > 1 && !isStrict();
-      const repeats = recorded.flatMap(({ origin }) => (origin!.round ? origin! : []));
-      return {
-        recorded,
-        rounds,
-        unmatched: recorded
-          .filter(({ origin }) => origin!.round && !origin!.postponed)
-          .toSorted((a, b) => b.origin!.round!.number - a.origin!.round!.number),
-        hasResumed: recorded.some(({ origin }) => origin!.resumed),
-        hasLateStart: late.length > 0,
-        lateStarts: late
-          .filter(({ origin }) => !origin!.resumed && !origin!.postponed)
-          .toSorted((a, b) => b.origin!.use! - a.origin!.use!),
-        hasRetry: recorded.some(({ origin }) => origin!.retry),
-        starts: new ItemStarts(recorded, isOwnName, () => (this.hasIo = true)),
-        hasGaps: recorded.some(({ origin }) => origin!.gapMs),
-        contested: recorded.some(({ origin }) => origin!.ambiguous && !origin!.branch),
-        oneTrace: false,
-        asking: new AskingItems(recorded),
-        branches: new Set(),
-        lastOfBranch: new Map(),
-        shared: repeats.length > 0,
-        loose: repeats.some(({ loose }) => loose),
-        pooled: repeats.some(({ round }) => round!.pooled),
-        nextRound: repeats.reduce((next, { round }) => Math.max(next, round!.number + 1), 0),
-      };
+      if (uses.rounds) this.#ordered.push({ name, parent, rounds: uses.rounds });
+      return uses;
     });
   }
-}
-
-/** Whether one result has resumed two items, of which only one has called that effect. */
-function sharesPromise(call: Call, other: Call): boolean {
-  const isOfOther = other.before !== call.before && other.before?.id === call.cause;
-  return isOfOther && other.cause === call.cause && other.burst !== call.burst && isInItem(call);
 }

@@ -1,0 +1,48 @@
+import type { Active } from "../execution/active-effect.ts";
+import { JOINED } from "../execution/calls.ts";
+import type { Entry } from "../execution/records.ts";
+import type { ItemStarts } from "./item-starts.ts";
+
+interface Item {
+  /** The id of the effect that has come before the item's pool. */
+  readonly pool: string | undefined;
+  readonly number: number;
+  readonly starts: ItemStarts;
+}
+
+/**
+ * Numbers the items of a pool in the order in which its library starts them. Another concurrency changes the places and counts of their
+ * calls, but not that order. A number only confirms or refutes a match, because a cache or a nested pool can shift it too.
+ */
+export class ItemNumbers {
+  readonly #items = new Map<Active | undefined, Item>();
+
+  /** @param latest the latest effect of the call's branch */
+  arrive(active: Active, starts: ItemStarts, latest: Active | undefined): void {
+    const { call, branch = "0" } = active;
+    let item = this.#items.get(latest);
+    const isInnerBranch = call.woken === JOINED && !call.answer && !branch.startsWith("0");
+    const isStart =
+      starts.isOfLibrary && !isInnerBranch && (call.isResumedByLibrary || starts.isOpening(active));
+    if (isStart) {
+      // An item may inherit the async context of an earlier item of its pool.
+      const pool = item?.starts === starts ? item.pool : latest?.call.id;
+      // An item that asks first makes its call only once it has the answer, so it must not count.
+      item = { pool, number: call.answer ? 0 : starts.count(pool), starts };
+      active.pool = pool;
+    }
+    if (item === undefined || !(isStart || call.inPool)) return;
+    this.#items.set(active, item);
+    if (item.number > 0) active[isStart ? "begins" : "continues"] = item.number;
+    if (isStart && starts.isResized(active)) active.resized = true;
+  }
+
+  /** In a pool whose concurrency has changed, whether a record has the call's item. Undefined if that is not known. */
+  agrees(active: Active, { origin }: Entry): boolean | undefined {
+    const item = this.#items.get(active);
+    if (!item || !origin || !item.starts.isResized(active)) return undefined;
+    if (item.number === 0) return origin.continues && !origin.parallel ? false : undefined;
+    if (origin.begins === undefined && origin.continues === undefined) return undefined;
+    return origin.begins === active.begins && origin.continues === active.continues;
+  }
+}

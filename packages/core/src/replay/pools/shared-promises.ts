@@ -1,0 +1,61 @@
+import type { Active } from "../execution/active-effect.ts";
+import { isInItem, type Call } from "../execution/calls.ts";
+import type { EffectOrigin, Entry } from "../execution/records.ts";
+import { isStrict } from "../execution/strictness.ts";
+
+/** Whether one result has resumed two items, of which only one has called that effect. */
+export function sharesPromise(call: Call, other: Call): boolean {
+  const isOfOther = other.before !== call.before && other.before?.id === call.cause;
+  return isOfOther && other.cause === call.cause && other.burst !== call.burst && isInItem(call);
+}
+
+/**
+ * The calls of one effect name, in a pool whose items first await the promise of one effect, such as a login. No library is on the stack of
+ * such a call, and a loop around it does not inherit its async context.
+ */
+export class SharedPromises {
+  readonly #recorded: readonly Entry[];
+  readonly #wasShared: boolean;
+  /** The id of the shared effect. */
+  #id: Call["cause"] | undefined;
+  /** How many more of the other items its result has resumed than it did before. */
+  #growth = 0;
+  /** The branch that called the shared effect has used the name more than once. */
+  #hasLoop = false;
+
+  constructor(recorded: readonly Entry[]) {
+    this.#recorded = recorded;
+    this.#wasShared = recorded.some(({ origin }) => origin!.shared);
+  }
+
+  arrive({ call: { cause }, sharesPromise: shares }: Active): void {
+    if (shares && this.#id === undefined) {
+      const origins = this.#recorded.map(({ origin }) => origin!);
+      this.#id = cause;
+      this.#growth = -origins.filter((one) => (one.cause ?? one.woken) === cause).length;
+      this.#hasLoop = origins.some((one) => one.after === cause && (one.woken || one.loose));
+    }
+    if (cause === this.#id) this.#growth++;
+  }
+
+  /**
+   * Whether a record may be that of a later item, which had got a worker that is gone, or the slot of a loop that now goes on.
+   * @param hasFreedSlot an item may have failed or asked in an earlier execution
+   */
+  mayBeOfQueuedItem({ call, use }: Active, { origin }: Entry, hasFreedSlot: boolean): boolean {
+    if (call.before || !call.inQueue) return false;
+    if (this.#id === undefined) return this.#wasShared && (origin?.use ?? 0) !== use;
+    return call.cause !== this.#id && hasFreedSlot && (this.#hasLoop || isStrict());
+  }
+
+  /** Whether a call has its recorded count, or in a worker that the handler awaits, its recorded trigger. */
+  keepsOrder({ call, use }: Active, origin: EffectOrigin): boolean {
+    if (this.#id === undefined || call.loose || isStrict()) return false;
+    if (call.inQueue) return origin.use === use;
+    return (
+      !origin.caught &&
+      (this.#growth === 0 || origin.use === use) &&
+      call.cause === (origin.cause ?? origin.woken)
+    );
+  }
+}
