@@ -168,8 +168,10 @@ export class Pools {
   }
 
   /** Whether a record is that of an item which is still queued, whereas the call's own item has begun. */
-  isOfQueuedItem(entry: Entry, { call }: Active): boolean {
+  isOfQueuedItem(entry: Entry, active: Active): boolean {
+    const { call } = active;
     if (!isInItem(call)) return false;
+    if (entry.origin?.cause && this.#usesOf(active).promises.isLoopOfCaller(call)) return true;
     const path = new Set<Entry | undefined>([entry]);
     for (const one of path) {
       if (!one?.origin || one.taken) break;

@@ -28,7 +28,8 @@ export class SharedPromises {
     this.#wasShared = recorded.some(({ origin }) => origin!.shared);
   }
 
-  arrive({ call: { cause }, sharesPromise: shares }: Active): void {
+  arrive({ call, sharesPromise: shares }: Active): void {
+    const { cause } = call;
     if (shares && this.#id === undefined) {
       const origins = this.#recorded.map(({ origin }) => origin!);
       this.#id = cause;
@@ -36,6 +37,12 @@ export class SharedPromises {
       this.#hasLoop = origins.some((one) => one.after === cause && (one.woken || one.loose));
     }
     if (cause === this.#id) this.#growth++;
+    this.#hasLoop ||= this.isLoopOfCaller(call);
+  }
+
+  /** Whether a call is a later round of the queued item that has called the shared effect. */
+  isLoopOfCaller({ before, cause, inQueue }: Call): boolean {
+    return this.#id !== undefined && inQueue && before?.id === this.#id && cause !== this.#id;
   }
 
   /**
