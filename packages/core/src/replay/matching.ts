@@ -169,7 +169,6 @@ export class Matching {
     active.cleared = pools.rivals.watch(active, entry)?.then(() => {
       const hasLostIo =
         entry.origin?.resumed &&
-        (entry.origin.parallel || !entry.origin.retry) &&
         batch &&
         batch.size > 1 &&
         !isAnswer(placeOf(batch.last.call).after);

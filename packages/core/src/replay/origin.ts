@@ -18,6 +18,7 @@ export function originOf(active: Active, parallel: boolean, rank?: number): Effe
     nth: (parallel && nth) || undefined,
     rank,
     parallel: parallel || undefined,
+    version: parallel ? 2 : undefined,
     ordered: parallel || call.overtaken || undefined,
     loose: (parallel && call.loose) || undefined,
     detached: active.detached || undefined,

@@ -4,7 +4,7 @@ import type { Active } from "./execution/active-effect.ts";
 import { placeOf } from "./execution/calls.ts";
 import { adviceFor } from "./matching.ts";
 import type { Replay } from "./prompt-matching.ts";
-import { nameKey, type EffectOrigin } from "./execution/records.ts";
+import { hasPlaceOnly, nameKey, type EffectOrigin } from "./execution/records.ts";
 
 /** Where the warnings about a handler go. */
 export interface WarningLog {
@@ -70,7 +70,11 @@ export class RepeatedNames {
       recorded.afterFailure !== afterFailure
     )
       this.#warn(name);
-    const isUnordered = active.caught || recorded?.caught || this.#mayMove(active);
+    // An older record does not say whether its pool has changed, or its branch has caught a failure.
+    const isUnknown = hasPlaceOnly(recorded)
+      ? call.inPool || recorded!.loose || this.#replay.records.hasReservations
+      : recorded && !recorded.parallel && call.inPool && active.overlaps && !recorded.begins;
+    const isUnordered = active.caught || recorded?.caught || isUnknown || this.#mayMove(active);
     if (!isUnordered && this.#unordered.size === 0) return;
     const place = placeOf(call);
     if (isUnordered) this.#unordered.add(nameKey(name, place));

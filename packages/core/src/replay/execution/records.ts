@@ -20,6 +20,8 @@ export interface Round {
 
 /** Stored beside an effect's result, so that a replay gives the result to the same call, in the same order. */
 export interface EffectOrigin extends Place {
+  /** Set beside `parallel` since 0.5.0. Without it, a missing `round`, `item` or `batch` says nothing about the call. */
+  readonly version?: 2 | undefined;
   /** The name that the handler gave the effect, if it differs from the record's name. */
   readonly name?: string | undefined;
   /** The hash of the effect's input or prompt, and that of the prompt without dates and times. */
@@ -103,6 +105,10 @@ export interface Entry {
 }
 
 export const nameOf = ({ id, origin }: Entry): string => origin?.name ?? id;
+
+/** Whether a release before 0.5.0 has recorded a parallel call, and so has stored nothing about its pool. */
+export const hasPlaceOnly = (origin: EffectOrigin | undefined): boolean =>
+  origin?.parallel === true && origin.version === undefined;
 
 /** Claims a record for the call that matches it exactly. */
 export function take(entry: Entry): Entry {

@@ -1,5 +1,5 @@
 import type { Active } from "../execution/active-effect.ts";
-import { JOINED } from "../execution/calls.ts";
+import { JOINED, isAnswer, placeOf } from "../execution/calls.ts";
 import type { Entry } from "../execution/records.ts";
 import type { ItemStarts } from "./item-starts.ts";
 
@@ -16,6 +16,8 @@ interface Item {
  */
 export class ItemNumbers {
   readonly #items = new Map<Active | undefined, Item>();
+  /** The names whose later calls get no number, because an item may have been miscounted. */
+  readonly #uncounted = new Set<ItemStarts>();
 
   /** @param latest the latest effect of the call's branch */
   arrive(active: Active, starts: ItemStarts, latest: Active | undefined): void {
@@ -24,6 +26,10 @@ export class ItemNumbers {
     const isInnerBranch = call.woken === JOINED && !call.answer && !branch.startsWith("0");
     const isStart =
       starts.isOfLibrary && !isInnerBranch && (call.isResumedByLibrary || starts.isOpening(active));
+    // A wrapper that awaits hides an answer from the call, and a second queue starts its first items on the handler's stack.
+    const isUncounted = isStart ? !call.answer && isAnswer(placeOf(call).after) : call.seenLibrary === "wraps" && !isInnerBranch;
+    if (isUncounted) this.#uncounted.add(starts);
+    if (this.#uncounted.has(starts)) return;
     if (isStart) {
       // An item may inherit the async context of an earlier item of its pool.
       const pool = item?.starts === starts ? item.pool : latest?.call.id;
@@ -40,7 +46,7 @@ export class ItemNumbers {
   /** In a pool whose concurrency has changed, whether a record has the call's item. Undefined if that is not known. */
   agrees(active: Active, { origin }: Entry): boolean | undefined {
     const item = this.#items.get(active);
-    if (!item || !origin || !item.starts.isResized(active)) return undefined;
+    if (!item || !origin || origin.postponed || !item.starts.isResized(active)) return undefined;
     if (item.number === 0) return origin.continues && !origin.parallel ? false : undefined;
     if (origin.begins === undefined && origin.continues === undefined) return undefined;
     return origin.begins === active.begins && origin.continues === active.continues;

@@ -12,7 +12,8 @@ import {
   type Calls,
 } from "../execution/calls.ts";
 import { ItemNumbers } from "./item-numbers.ts";
-import { nameKey, nameOf, type Entry, type Records } from "../execution/records.ts";
+import { hasPlaceOnly, nameKey, nameOf, type EffectOrigin, type Entry, type Records } from "../execution/records.ts";
+import { completeOlderRecords } from "./older-records.ts";
 import { Rivals } from "./rivals.ts";
 import type { Rounds } from "./rounds.ts";
 import { sharesPromise } from "./shared-promises.ts";
@@ -152,7 +153,10 @@ export class Pools {
         ({ taken, origin }) =>
           !taken && (active.call.loose || origin!.resumed !== "first" || origin!.caught),
       );
-      if (active.call.isStartedByLibrary && due !== entry) return true;
+      // Earlier releases let a round run on after the handler had thrown, and so ahead of an item that this release has started.
+      const isAhead =
+        hasPlaceOnly(due?.origin) && entry.origin.version && entry.origin.begins === active.begins;
+      if (active.call.isStartedByLibrary && due !== entry && !isAhead) return true;
       active.jumps = true;
     }
     if (pooled || ((loose || active.jumps || this.#calls.moved) && isStrict())) return true;
@@ -244,6 +248,14 @@ export class Pools {
     )
       return true;
     if (entry && asking.keepsPlace(active)) return false;
+    if (
+      hasPlaceOnly(entry?.origin) &&
+      isInItem(call) &&
+      call.before &&
+      !call.loose &&
+      !call.inQueue
+    )
+      return false;
     // A pool starts its items in the async context of its caller, whereas a branch continues after its own effects.
     const after = predecessorOf(call);
     const origin = after && this.#records.get(after.id!)?.origin;
@@ -261,10 +273,9 @@ export class Pools {
     if (!asking.hasCutIn) return false;
     if (entry) return !entry.origin?.round;
     // A new item cannot own a round that another item has begun after its own I/O.
-    return (
-      !call.isStartedByLibrary ||
-      recorded.some(({ taken, origin: one }) => !taken && !(one!.round && one!.resumed))
-    );
+    // Nor can it own one that had directly followed an item's first effect, if items have several.
+    const isInside = (one: EffectOrigin) => one.round && (one.resumed || (hasPlaceOnly(one) && call.woken && !one.woken));
+    return !call.isStartedByLibrary || recorded.some((one) => !one.taken && !isInside(one.origin!));
   }
 
   /** If another loop has to begin its next round before this call returns, returns how many ms that took when it was recorded. */
@@ -286,14 +297,12 @@ export class Pools {
     return undefined;
   }
 
-  #usesOf({ name, call: { parent } }: Active): Uses {
+  #usesOf({ name, opensPool, call: { parent } }: Active): Uses {
     const place = { within: parent?.id };
     return getOrInsert(this.#uses, nameKey(name, place), () => {
-      const uses = usesOf(
-        this.#records.named(name, place),
-        this.#records,
-        () => (this.hasIo = true),
-      );
+      const recorded = this.#records.named(name, place);
+      if (opensPool) completeOlderRecords(recorded, this.#records);
+      const uses = usesOf(recorded, this.#records, () => (this.hasIo = true));
       if (uses.rounds) this.#ordered.push({ name, parent, rounds: uses.rounds });
       return uses;
     });

@@ -1,6 +1,6 @@
 import { indexesOf } from "../execution/branch.ts";
 import { isAnswer, JOINED, followsAnswer } from "../execution/calls.ts";
-import type { Entry, Records } from "../execution/records.ts";
+import { hasPlaceOnly, type EffectOrigin, type Entry, type Records } from "../execution/records.ts";
 
 /**
  * The recorded rounds of parallel loops that begin each round with an effect of one name, and end it with plain I/O. If the loops are a
@@ -25,7 +25,7 @@ export class Rounds {
     if (!hasIo && !(records.hasCaught && areOfWorkers(named, records))) return undefined;
     if (rounds.every(({ origin }) => isAnswer(origin!.after))) return undefined; // holding a result would move a question
     // If results start the items, as in a queue, the rounds are loops inside an item.
-    const isQueue = named.some(({ origin }) => origin!.cause && !origin!.round);
+    const isQueue = named.some(({ origin }) => isStartedByResult(origin!) && !origin!.round);
     const isUndisturbed = named.every(({ origin }) => !origin!.caught && !isAnswer(origin!.after));
     if (isQueue && isUndisturbed && rounds.every(({ origin }) => origin!.resumed === "first"))
       return undefined;
@@ -70,6 +70,10 @@ export class Rounds {
       );
     });
   }
+}
+
+function isStartedByResult(origin: EffectOrigin): boolean {
+  return hasPlaceOnly(origin) ? !!origin.item && !origin.loose : !!origin.cause;
 }
 
 /** Whether some items may await I/O before their effect. A loop then takes its items in the order of the results, and not of the calls. */

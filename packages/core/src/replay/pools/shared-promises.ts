@@ -1,6 +1,6 @@
 import type { Active } from "../execution/active-effect.ts";
 import { isInItem, type Call } from "../execution/calls.ts";
-import type { EffectOrigin, Entry } from "../execution/records.ts";
+import type { EffectOrigin, Entry, Records } from "../execution/records.ts";
 import { isStrict } from "../execution/strictness.ts";
 
 /** Whether one result has resumed two items, of which only one has called that effect. */
@@ -16,6 +16,8 @@ export function sharesPromise(call: Call, other: Call): boolean {
 export class SharedPromises {
   readonly #recorded: readonly Entry[];
   readonly #wasShared: boolean;
+  /** All items share one effect. With several, each resumes its own items together, and so out of their order. */
+  readonly #isOnly: boolean;
   /** The id of the shared effect. */
   #id: Call["cause"] | undefined;
   /** How many more of the other items its result has resumed than it did before. */
@@ -23,7 +25,9 @@ export class SharedPromises {
   /** The branch that called the shared effect has used the name more than once. */
   #hasLoop = false;
 
-  constructor(recorded: readonly Entry[]) {
+  constructor(recorded: readonly Entry[], records: Records) {
+    const [first, second] = records.inPools;
+    this.#isOnly = first !== undefined && second === undefined && !records.isShared(first, {});
     this.#recorded = recorded;
     this.#wasShared = recorded.some(({ origin }) => origin!.shared);
   }
@@ -51,13 +55,13 @@ export class SharedPromises {
    */
   mayBeOfQueuedItem({ call, use }: Active, { origin }: Entry, hasFreedSlot: boolean): boolean {
     if (call.before || !call.inQueue) return false;
-    if (this.#id === undefined) return this.#wasShared && (origin?.use ?? 0) !== use;
+    if (this.#id === undefined) return this.#wasShared && call.loose && (origin?.use ?? 0) !== use;
     return call.cause !== this.#id && hasFreedSlot && (this.#hasLoop || isStrict());
   }
 
   /** Whether a call has its recorded count, or in a worker that the handler awaits, its recorded trigger. */
   keepsOrder({ call, use }: Active, origin: EffectOrigin): boolean {
-    if (this.#id === undefined || call.loose || isStrict()) return false;
+    if (this.#id === undefined || !this.#isOnly || call.loose || isStrict()) return false;
     if (call.inQueue) return origin.use === use;
     return (
       !origin.caught &&

@@ -66,7 +66,7 @@ export function usesOf(recorded: readonly Entry[], records: Records, onIo: () =>
     hasGaps: recorded.some(({ origin }) => origin!.gapMs),
     contested: recorded.some(({ origin }) => origin!.ambiguous && !origin!.branch),
     oneTrace: false,
-    promises: new SharedPromises(recorded),
+    promises: new SharedPromises(recorded, records),
     asking: new AskingItems(recorded),
     branches: new Set(),
     lastOfBranch: new Map(),

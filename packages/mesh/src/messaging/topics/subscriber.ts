@@ -150,7 +150,8 @@ export class Subscriber implements Subscription {
     this.#order = new EventOrder({
       deliver: (envelope, subject) => this.#admit(envelope, subject),
       lose: (count) => this.#lose(count, "gap"),
-      capacity: () => (runtime.link.clustered ? queue : 0), // a single broker keeps the order
+      // A single broker keeps the order. Held events enter the queue at once, and must leave room for those that follow.
+      capacity: () => (runtime.link.clustered ? (queue - this.#gate.queued) / 4 : 0),
       afterArrivals: (work) => runtime.link.afterArrivals(work),
     });
     const subject = brokerSubject(runtime.subjects.mesh, topic, topicPattern(topic, options.where));
