@@ -128,7 +128,11 @@ export class Matching {
       entry = await assuming;
     }
     if (entry !== undefined) return this.#held(active, entry);
-    const ownerless = ofFallback ?? pools.movedRound(active) ?? records.ofItem(name, place, active);
+    const ownerless =
+      ofFallback ??
+      pools.movedRound(active) ??
+      records.ofItem(name, place, active) ??
+      this.#overtaken(active, place);
     if (ownerless && fits(ownerless)) await this.#demandOwner(name, ownerless);
     this.#unrecorded.add(nameKey(name, place));
     // A record that is held back, or that another call at this position waits for, may turn out to be this call's.
@@ -144,6 +148,19 @@ export class Matching {
     if (!entry || this.#failures.isOfOtherItem(entry, active, place)) return undefined;
     if (pools.isOfQueuedItem(entry, active)) return undefined;
     return pools.askingItems(active).hadSlotOf(entry, active) ? undefined : entry;
+  }
+
+  /** For a call after an effect that a deploy has added: an earlier unmatched result, whose call that effect may have delayed. */
+  #overtaken({ call, name, use }: Active, place: Place): Entry | undefined {
+    const { records, pools } = this.#replay;
+    const before = pools.latest(call.before);
+    const named = records.named(name, place);
+    if (!before || use >= named.length || records.named(before.name, place).length > 0)
+      return undefined;
+    return named.find(
+      ({ taken, result, origin }) =>
+        !taken && result && origin!.parallel && (origin!.use ?? 0) < use,
+    );
   }
 
   /** Stops the replay unless another call claims a record that may be this call's. The effect would otherwise run under a second key. */
@@ -226,13 +243,15 @@ export class Matching {
   /** In a pool, a record that matches only in part may be that of an item which has started in the place of this one. */
   #mayBeOfOtherItem(
     { id, origin }: Entry,
-    { call, batch, name, branch }: Active,
+    { call, batch, name, branch, opensPool }: Active,
     place: Place,
   ): boolean {
     const { records } = this.#replay;
     if (!origin?.parallel) return false;
     if (records.sharedPromises.has(id) && !records.hasRepeats) return false;
+    const hasAskedBeforePool = opensPool && call.answer?.inPool === false;
     const hasAsked =
+      !hasAskedBeforePool &&
       followsAnswer(place) &&
       !followsAnswer(origin) &&
       (records.isShared(name, place) || !isAnswer(origin.after));

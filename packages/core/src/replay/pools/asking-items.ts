@@ -50,7 +50,7 @@ export class AskingItems {
     return (
       (this.#isOneQueue || (!this.asksFirst && !origin!.after)) &&
       call.inPool &&
-      !!call.answer &&
+      !!call.answer?.inPool &&
       !!origin!.parallel &&
       !followsAnswer(origin!)
     );

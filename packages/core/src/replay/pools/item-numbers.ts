@@ -27,7 +27,9 @@ export class ItemNumbers {
     const isStart =
       starts.isOfLibrary && !isInnerBranch && (call.isResumedByLibrary || starts.isOpening(active));
     // A wrapper that awaits hides an answer from the call, and a second queue starts its first items on the handler's stack.
-    const isUncounted = isStart ? !call.answer && isAnswer(placeOf(call).after) : call.seenLibrary === "wraps" && !isInnerBranch;
+    const isUncounted = isStart
+      ? !call.answer && isAnswer(placeOf(call).after)
+      : call.seenLibrary === "wraps" && !isInnerBranch;
     if (isUncounted) this.#uncounted.add(starts);
     if (this.#uncounted.has(starts)) return;
     if (isStart) {

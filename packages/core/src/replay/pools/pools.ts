@@ -12,7 +12,14 @@ import {
   type Calls,
 } from "../execution/calls.ts";
 import { ItemNumbers } from "./item-numbers.ts";
-import { hasPlaceOnly, nameKey, nameOf, type EffectOrigin, type Entry, type Records } from "../execution/records.ts";
+import {
+  hasPlaceOnly,
+  nameKey,
+  nameOf,
+  type EffectOrigin,
+  type Entry,
+  type Records,
+} from "../execution/records.ts";
 import { completeOlderRecords } from "./older-records.ts";
 import { Rivals } from "./rivals.ts";
 import type { Rounds } from "./rounds.ts";
@@ -274,7 +281,8 @@ export class Pools {
     if (entry) return !entry.origin?.round;
     // A new item cannot own a round that another item has begun after its own I/O.
     // Nor can it own one that had directly followed an item's first effect, if items have several.
-    const isInside = (one: EffectOrigin) => one.round && (one.resumed || (hasPlaceOnly(one) && call.woken && !one.woken));
+    const isInside = (one: EffectOrigin) =>
+      one.round && (one.resumed || (hasPlaceOnly(one) && call.woken && !one.woken));
     return !call.isStartedByLibrary || recorded.some((one) => !one.taken && !isInside(one.origin!));
   }
 
