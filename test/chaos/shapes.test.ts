@@ -139,6 +139,7 @@ test.for([
   /^raisedMap\/charge (io|someIo)\/nothing/,
   /^raisedQueue\/(charge|charge ship|inner)\/oneAsksFirst/,
   /^raisedQueue\/(both ship|login charge)\/(nothing|oneAsksLast)/,
+  /^p[A-Z]\w+\/login ask charge\/nothing\/nothing\/[01]$/,
   /^pMap\/declined\/nothing/,
   /^workers\/someIo charge\/(?!oneAsksFirst)/,
   /^loops\/declined\/oneAsksFirst/,

@@ -101,6 +101,7 @@ const BODIES = [
   "inner",
   "login charge",
   "login charge io",
+  "login ask charge",
   "fallback ship",
   "skip",
   "declined",
@@ -235,19 +236,22 @@ function nodeOf({ shape, body, trigger, mark, seed }: Program, wrong: string[]) 
   };
 }
 
-/** Runs a program as a node, and answers its questions. */
-export async function runProgram(program: Program) {
+/** Runs a program as a node, and answers its questions. `First` runs it up to the first question. */
+export async function runProgram(program: Program, First = StateGraph) {
   const wrong: string[] = [];
   const warnings: string[] = [];
   const log = { warn: (_: unknown, text: string) => void warnings.push(text) };
   const thread = "t";
-  const graph = new StateGraph({ done: z.boolean() })
-    .addNode("bill", nodeOf(program, wrong), { retry: { attempts: 4, first: 0, max: 0 } })
-    .addEdge(START, "bill")
-    .addEdge("bill", END)
-    .compile({ checkpointer: new MemoryCheckpointer(), log });
+  const [node, checkpointer] = [nodeOf(program, wrong), new MemoryCheckpointer()];
+  const compile = (Graph: typeof StateGraph) =>
+    new Graph({ done: z.boolean() })
+      .addNode("bill", node, { retry: { attempts: 4, first: 0, max: 0 } })
+      .addEdge(START, "bill")
+      .addEdge("bill", END)
+      .compile({ checkpointer, log });
+  const graph = compile(StateGraph);
   try {
-    await graph.invoke({}, { thread });
+    await compile(First).invoke({}, { thread });
     for (let answers = 0; answers < 100; answers++) {
       const [question] = (await graph.getState(thread)).interrupts;
       if (question === undefined) return { wrong, warnings };

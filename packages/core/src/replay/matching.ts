@@ -5,6 +5,7 @@ import { areSiblings, indexesOf, isWhole } from "./execution/branch.ts";
 import { continuesAfter, followsAnswer, isAnswer, placeOf, type Place } from "./execution/calls.ts";
 import { CaughtFailures } from "./caught-failures.ts";
 import { afterTicks, BRANCH_WAIT_MS } from "./execution/delivery-order.ts";
+import { hasAskedBeforePool } from "./pools/asking-items.ts";
 import { PromptMatching, type Replay } from "./prompt-matching.ts";
 import {
   hasSameCause,
@@ -241,17 +242,13 @@ export class Matching {
   }
 
   /** In a pool, a record that matches only in part may be that of an item which has started in the place of this one. */
-  #mayBeOfOtherItem(
-    { id, origin }: Entry,
-    { call, batch, name, branch, opensPool }: Active,
-    place: Place,
-  ): boolean {
+  #mayBeOfOtherItem({ id, origin }: Entry, active: Active, place: Place): boolean {
+    const { call, batch, name, branch } = active;
     const { records } = this.#replay;
     if (!origin?.parallel) return false;
     if (records.sharedPromises.has(id) && !records.hasRepeats) return false;
-    const hasAskedBeforePool = opensPool && call.answer?.inPool === false;
     const hasAsked =
-      !hasAskedBeforePool &&
+      !hasAskedBeforePool(active) &&
       followsAnswer(place) &&
       !followsAnswer(origin) &&
       (records.isShared(name, place) || !isAnswer(origin.after));

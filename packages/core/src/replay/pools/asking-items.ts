@@ -2,6 +2,10 @@ import type { Active } from "../execution/active-effect.ts";
 import { followsAnswer, isAnswer, placeOf, predecessorOf, type Call } from "../execution/calls.ts";
 import type { Entry } from "../execution/records.ts";
 
+/** Whether the answer before a pool's first call is the handler's, and not that of an item. */
+export const hasAskedBeforePool = ({ opensPool, call }: Active): boolean =>
+  opensPool === true && call.answer?.inPool === false;
+
 /** The calls of one effect name, in a pool whose items may ask a question first. An item that waits for its answer gives up its slot. */
 export class AskingItems {
   /** True once an answered item has made its call ahead of items that may have been recorded without it. */

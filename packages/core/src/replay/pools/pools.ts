@@ -1,6 +1,6 @@
 import { getOrInsert } from "../../base/objects.ts";
 import { hasStatedInput, type Active } from "../execution/active-effect.ts";
-import type { AskingItems } from "./asking-items.ts";
+import { hasAskedBeforePool, type AskingItems } from "./asking-items.ts";
 import { areSiblings, indexesOf, isWhole } from "../execution/branch.ts";
 import {
   JOINED,
@@ -104,7 +104,7 @@ export class Pools {
     uses.promises.arrive(active);
     this.#last = call;
     uses.last = active;
-    if (call.answer)
+    if (call.answer && !hasAskedBeforePool(active))
       uses.asking.arrive(active, this.#records.ofUse(name, placeOf(call), active.use));
     this.#effects.set(call, active);
     this.rivals.arrive(active);
@@ -243,6 +243,8 @@ export class Pools {
     const { promises, starts, asking } = this.#usesOf(active);
     const isInOrder = entry?.origin && promises.keepsOrder(active, entry.origin);
     if (isInOrder && !asking.asksFirst && !starts.hasIo) return false;
+    if (asking.asksFirst && !starts.isOfLibrary && promises.keepsPlace(active, entry?.origin))
+      return false;
     const [now = Infinity, then = -1] = this.#records.ranksOf(call.cause, entry?.origin?.cause);
     if (now < then && batch?.isLater && (call.inPool || call.inBranch)) return true; // the recorded call had a later trigger
     if (!call.inPool || !batch?.isLater || call.answer) return false;

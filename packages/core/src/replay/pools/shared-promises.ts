@@ -18,6 +18,8 @@ export class SharedPromises {
   readonly #wasShared: boolean;
   /** All items share one effect. With several, each resumes its own items together, and so out of their order. */
   readonly #isOnly: boolean;
+  /** Results alone have triggered the recorded calls, and no item has made a second one. */
+  readonly #isSteady: boolean;
   /** The id of the shared effect. */
   #id: Call["cause"] | undefined;
   /** How many more of the other items its result has resumed than it did before. */
@@ -29,6 +31,9 @@ export class SharedPromises {
     const [first, second] = records.inPools;
     this.#isOnly = first !== undefined && second === undefined && !records.isShared(first, {});
     this.#recorded = recorded;
+    this.#isSteady = recorded.every(
+      ({ origin }) => !origin!.loose && !origin!.round && !origin!.caught,
+    );
     this.#wasShared = recorded.some(({ origin }) => origin!.shared);
   }
 
@@ -57,6 +62,14 @@ export class SharedPromises {
     if (call.before || !call.inQueue) return false;
     if (this.#id === undefined) return this.#wasShared && call.loose && (origin?.use ?? 0) !== use;
     return call.cause !== this.#id && hasFreedSlot && (this.#hasLoop || isStrict());
+  }
+
+  /** Whether an item that does not ask still has its place, although an answered item has changed its count. */
+  keepsPlace({ call }: Active, origin: EffectOrigin | undefined): boolean {
+    if (!this.#isOnly || !this.#isSteady || call.loose || !isInItem(call) || isStrict())
+      return false;
+    if (call.inQueue) return !call.before && !this.#hasLoop; // after an effect, the trigger is part of the place
+    return origin !== undefined && call.cause === (origin.cause ?? origin.woken);
   }
 
   /** Whether a call has its recorded count, or in a worker that the handler awaits, its recorded trigger. */

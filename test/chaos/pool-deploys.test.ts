@@ -1,0 +1,60 @@
+import { setTimeout as sleep } from "node:timers/promises";
+import PQueue from "p-queue";
+import { expect, test } from "vitest";
+import { z } from "zod";
+import {
+  Command,
+  END,
+  MemoryCheckpointer,
+  START,
+  StateGraph,
+  type NodeContext,
+} from "@plexus/workflow";
+
+/** Runs a node up to a question at its end, and then its next version. */
+async function deploying(node: (context: NodeContext, isNew: boolean) => Promise<unknown>) {
+  let executions = 0;
+  const thread = "t";
+  const graph = new StateGraph({ done: z.boolean() })
+    .addNode("bill", async (_, context) => {
+      await node(context, executions++ > 0);
+      return { done: context.interrupt("Done?", z.boolean()) };
+    })
+    .addEdge(START, "bill")
+    .addEdge("bill", END)
+    .compile({ checkpointer: new MemoryCheckpointer(), log: { warn: () => undefined } });
+  await graph.invoke({}, { thread });
+  while ((await graph.getState(thread)).interrupts.length > 0)
+    await graph.invoke(new Command({ resume: true }), { thread });
+}
+
+test.for(["one name", "own names"])(
+  "a queue with %s repeats nothing after a deploy has put a question before it",
+  async (names) => {
+    const charged: number[] = [];
+    await deploying(async (context, isNew) => {
+      if (isNew) context.interrupt("Charge all?", z.boolean());
+      const charge = (item: number) => async () => {
+        const name = names === "one name" ? "charge" : `charge ${item}`;
+        expect(await context.effect(name, () => (charged.push(item), sleep(5, item)))).toBe(item);
+      };
+      await new PQueue({ concurrency: 2 }).addAll([0, 1, 2].map(charge));
+    });
+    expect(charged).toEqual([0, 1, 2]);
+  },
+);
+
+test("an added effect that changes the order of the branches repeats no later effect", async () => {
+  const charged: number[] = [];
+  const run = deploying((context, isNew) => {
+    const logins: Promise<void>[] = [];
+    const charge = async (item: number) => {
+      if (isNew) await context.effect("check", () => sleep(5));
+      await (logins[item % 2] ??= context.effect(`login ${item % 2}`, () => sleep(5)));
+      await context.effect("charge", () => (charged.push(item), sleep(5)));
+    };
+    return Promise.all([0, 1, 2].map(charge));
+  });
+  await expect(run).rejects.toThrow("state what the effect works on");
+  expect(charged).toEqual([0, 2, 1]);
+});
