@@ -44,6 +44,34 @@ test.for(["one name", "own names"])(
   },
 );
 
+test("branches keep their results after a deploy has put a question before them", async () => {
+  const charged: number[] = [];
+  await deploying(async (context, isNew) => {
+    if (isNew) context.interrupt("Charge all?", z.boolean());
+    const charge = (item: number) =>
+      context.effect("charge", () => (charged.push(item), sleep(5, item)));
+    expect(await Promise.all([0, 1, 2].map(charge))).toEqual([0, 1, 2]);
+  });
+  expect(charged).toEqual([0, 1, 2]);
+});
+
+test.for([[1], [0, 1, 2]].map((asking) => ({ asking })))(
+  "a queue stops before a swap or a second charge if the items $asking now ask first",
+  async ({ asking }) => {
+    const [charged, swapped]: [number[], number[]] = [[], []];
+    const run = deploying((context, isNew) => {
+      const charge = (item: number) => async () => {
+        if (isNew && asking.includes(item)) context.interrupt(`Charge ${item}?`, z.boolean());
+        const got = await context.effect("charge", () => (charged.push(item), sleep(5, item)));
+        if (got !== item) swapped.push(item);
+      };
+      return new PQueue({ concurrency: 2 }).addAll([0, 1, 2].map(charge));
+    });
+    await expect(run).rejects.toThrow("state what the effect works on");
+    expect({ charged, swapped }).toEqual({ charged: [0, 1, 2], swapped: [] });
+  },
+);
+
 test("an added effect that changes the order of the branches repeats no later effect", async () => {
   const charged: number[] = [];
   const run = deploying((context, isNew) => {

@@ -2,10 +2,18 @@ import { MeshError, quote } from "../base/errors.ts";
 import { getOrInsert } from "../base/objects.ts";
 import { hasStatedInput, type Active } from "./execution/active-effect.ts";
 import { areSiblings, indexesOf, isWhole } from "./execution/branch.ts";
-import { continuesAfter, followsAnswer, isAnswer, placeOf, type Place } from "./execution/calls.ts";
+import {
+  JOINED,
+  continuesAfter,
+  followsAnswer,
+  isAnswer,
+  placeOf,
+  type Place,
+} from "./execution/calls.ts";
 import { CaughtFailures } from "./caught-failures.ts";
 import { afterTicks, BRANCH_WAIT_MS } from "./execution/delivery-order.ts";
 import { hasAskedBeforePool } from "./pools/asking-items.ts";
+import { hasNewQuestion } from "./pools/item-numbers.ts";
 import { PromptMatching, type Replay } from "./prompt-matching.ts";
 import {
   hasSameCause,
@@ -242,13 +250,25 @@ export class Matching {
   }
 
   /** In a pool, a record that matches only in part may be that of an item which has started in the place of this one. */
-  #mayBeOfOtherItem({ id, origin }: Entry, active: Active, place: Place): boolean {
+  #mayBeOfOtherItem(entry: Entry, active: Active, place: Place): boolean {
+    const { id, origin } = entry;
     const { call, batch, name, branch } = active;
     const { records } = this.#replay;
     if (!origin?.parallel) return false;
     if (records.sharedPromises.has(id) && !records.hasRepeats) return false;
+    const hasOwnName = !records.isShared(name, place) && !records.hasRepeats;
+    // An item's question would have come just before the recorded call, which has begun a `Promise.all` in the same branch.
+    const beganBranches =
+      !origin.woken &&
+      isWhole(branch) &&
+      origin.awaitedBy === branch &&
+      records
+        .after(id)
+        .some(({ origin: next }) => next!.woken === JOINED && areSiblings(next!.awaitedBy, branch));
+    const isNewQuestion =
+      hasAskedBeforePool(active) || beganBranches || (hasOwnName && hasNewQuestion(active, entry));
     const hasAsked =
-      !hasAskedBeforePool(active) &&
+      !isNewQuestion &&
       followsAnswer(place) &&
       !followsAnswer(origin) &&
       (records.isShared(name, place) || !isAnswer(origin.after));

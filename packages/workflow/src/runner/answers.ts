@@ -130,7 +130,7 @@ export class Answers {
   }
 
   #arrive(what: string): Waiting {
-    const call = this.replay.calls.add(true);
+    const call = this.replay.calls.addWait();
     const waiting = { call, what, branch: runningBranch(), lead: this.replay.leadOf(call) };
     // Match recorded waits by position and not by question, so that a changed question does not block the replay of later results.
     for (const [to, reached] of this.#expected) {

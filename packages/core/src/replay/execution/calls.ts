@@ -64,6 +64,8 @@ export interface Call {
   readonly cause: string | Lead;
   /** Other branches have made calls since the previous call of this branch. */
   readonly overtaken: boolean;
+  /** How many items of pools have begun with a wait before this call. */
+  readonly askingItems: number;
   /** Numbers the event loop turn of a call whose timing may differ in a replay. Calls with no timer or I/O between them share it. */
   readonly turn: number;
   /** The id by which later calls refer to this call. A wait has no id until it is answered. */
@@ -137,6 +139,7 @@ export class Calls {
   #burst: Call[] | undefined;
   /** The latest call of any branch. */
   last: Call | undefined;
+  #askingItems = 0;
   #turn = 0;
   #turning = false;
   #refusing = false;
@@ -191,12 +194,20 @@ export class Calls {
       woken,
       cause,
       overtaken,
+      askingItems: this.#askingItems,
       refused: this.#refusing || (before?.refused ?? false),
       turn,
     };
     burst.push(call);
     this.last = call;
     branchStates.enterWith({ calls: this, parent, last: call });
+    return call;
+  }
+
+  /** Registers a question, a sleep or a wait for an event. */
+  addWait(): Call {
+    const call = this.add(true);
+    if (call.inPool && !isInItem(call)) this.#askingItems++;
     return call;
   }
 

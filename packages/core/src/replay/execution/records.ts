@@ -59,6 +59,8 @@ export interface EffectOrigin extends Place {
   readonly continues?: number | undefined;
   /** For an item's first call: the id of the effect before its pool. */
   readonly pool?: string | undefined;
+  /** An earlier item had begun with a wait, and so is missing from `begins`. */
+  readonly afterAsking?: true | undefined;
   /** The call's pool had begun with another number of items than in an earlier execution. */
   readonly resized?: true | undefined;
   /** The id of an effect that another item had called, and whose promise this call's item had awaited. */

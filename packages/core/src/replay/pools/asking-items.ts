@@ -1,6 +1,7 @@
 import type { Active } from "../execution/active-effect.ts";
 import { followsAnswer, isAnswer, placeOf, predecessorOf, type Call } from "../execution/calls.ts";
 import type { Entry } from "../execution/records.ts";
+import { hasNewQuestion } from "./item-numbers.ts";
 
 /** Whether the answer before a pool's first call is the handler's, and not that of an item. */
 export const hasAskedBeforePool = ({ opensPool, call }: Active): boolean =>
@@ -50,8 +51,10 @@ export class AskingItems {
   }
 
   /** Whether a record is that of a later item, which the queue had started when the call's item asked its question. */
-  hadSlotOf({ origin }: Entry, { call }: Active): boolean {
+  hadSlotOf(entry: Entry, active: Active): boolean {
+    const [{ origin }, { call }] = [entry, active];
     return (
+      !hasNewQuestion(active, entry) &&
       (this.#isOneQueue || (!this.asksFirst && !origin!.after)) &&
       call.inPool &&
       !!call.answer?.inPool &&

@@ -10,6 +10,11 @@ interface Item {
   readonly starts: ItemStarts;
 }
 
+/** Whether an item now begins with a question that a deploy has added since a record of its pool was stored. */
+export function hasNewQuestion({ call }: Active, { origin }: Entry): boolean {
+  return call.askingItems > 0 && !!origin?.begins && !origin.afterAsking && !origin.postponed;
+}
+
 /**
  * Numbers the items of a pool in the order in which its library starts them. Another concurrency changes the places and counts of their
  * calls, but not that order. A number only confirms or refutes a match, because a cache or a nested pool can shift it too.

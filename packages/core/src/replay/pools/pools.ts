@@ -11,7 +11,7 @@ import {
   type Call,
   type Calls,
 } from "../execution/calls.ts";
-import { ItemNumbers } from "./item-numbers.ts";
+import { ItemNumbers, hasNewQuestion } from "./item-numbers.ts";
 import {
   hasPlaceOnly,
   nameKey,
@@ -221,10 +221,13 @@ export class Pools {
     return this.#usesOf(active).starts.isResized(active);
   }
 
-  /** Whether another concurrency has brought the call to the place or the count of another item's record. */
+  /** Whether another concurrency or a new question has brought the call to the place or the count of another item's record. */
   isOfOtherItem(entry: Entry, active: Active): boolean {
-    const isShared = active.begins || this.#records.isShared(active.name, placeOf(active.call));
-    return !!isShared && this.#numbers.agrees(active, entry) === false;
+    const { name, call, begins } = active;
+    const isShared = this.#records.isShared(name, placeOf(call));
+    if (begins && isShared && hasNewQuestion(active, entry))
+      return entry.origin!.begins !== begins + call.askingItems;
+    return (isShared || !!begins) && this.#numbers.agrees(active, entry) === false;
   }
 
   /** Whether a record has the call's item although a higher concurrency has changed its timing. */
