@@ -72,6 +72,18 @@ test.for([[1], [0, 1, 2]].map((asking) => ({ asking })))(
   },
 );
 
+test("the questions of one queue do not stop another", async () => {
+  await deploying(async (context) => {
+    const charge = (item: number) => () => context.effect("charge", () => sleep(5, item));
+    const approve = async () => {
+      context.interrupt("Begin?", z.boolean());
+      await new PQueue().add(() => context.interrupt("Ship?", z.boolean()));
+    };
+    const charging = new PQueue({ concurrency: 2 }).addAll([0, 1, 2, 3].map(charge));
+    expect(await Promise.all([charging, approve()])).toEqual([[0, 1, 2, 3], undefined]);
+  });
+});
+
 test("an added effect that changes the order of the branches repeats no later effect", async () => {
   const charged: number[] = [];
   const run = deploying((context, isNew) => {

@@ -38,7 +38,7 @@ export function originOf(active: Active, parallel: boolean, rank?: number): Effe
     begins: active.begins,
     continues: active.continues,
     pool: active.pool,
-    afterAsking: (!!active.begins && call.askingItems > 0) || undefined,
+    afterAsking: (!!active.begins && call.afterAsking) || undefined,
     resized: active.resized,
     shared: active.sharesPromise && (call.cause as string),
     resumed,

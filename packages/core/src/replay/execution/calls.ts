@@ -64,8 +64,9 @@ export interface Call {
   readonly cause: string | Lead;
   /** Other branches have made calls since the previous call of this branch. */
   readonly overtaken: boolean;
-  /** How many items of pools have begun with a wait before this call. */
-  readonly askingItems: number;
+  /** An item of any pool has begun with a wait before this call. `askingItem` is that wait, if no result or I/O lies between them. */
+  readonly afterAsking: boolean;
+  readonly askingItem: Call | undefined;
   /** Numbers the event loop turn of a call whose timing may differ in a replay. Calls with no timer or I/O between them share it. */
   readonly turn: number;
   /** The id by which later calls refer to this call. A wait has no id until it is answered. */
@@ -136,10 +137,13 @@ export class Calls {
   moved = false;
   /** The id of the effect whose result resumed the running code. It is "" at the start, and undefined after a timer or I/O. */
   waker: string | undefined;
+  /** The id of the latest effect whose result has resumed several items of a pool. */
+  sharedPromise: string | undefined;
   #burst: Call[] | undefined;
   /** The latest call of any branch. */
   last: Call | undefined;
-  #askingItems = 0;
+  #hasAskingItem = false;
+  #askingItem: Call | undefined;
   #turn = 0;
   #turning = false;
   #refusing = false;
@@ -194,10 +198,12 @@ export class Calls {
       woken,
       cause,
       overtaken,
-      askingItems: this.#askingItems,
+      afterAsking: this.#hasAskingItem,
+      askingItem: this.#askingItem,
       refused: this.#refusing || (before?.refused ?? false),
       turn,
     };
+    if (this.last && sharesPromise(call, this.last)) this.sharedPromise = this.waker;
     burst.push(call);
     this.last = call;
     branchStates.enterWith({ calls: this, parent, last: call });
@@ -207,7 +213,11 @@ export class Calls {
   /** Registers a question, a sleep or a wait for an event. */
   addWait(): Call {
     const call = this.add(true);
-    if (call.inPool && !isInItem(call)) this.#askingItems++;
+    if (call.inPool && !isInItem(call)) {
+      this.#hasAskingItem = true;
+      this.#askingItem = call;
+      afterMicrotasks(() => (this.#askingItem = undefined));
+    }
     return call;
   }
 
@@ -272,6 +282,12 @@ export function isOfPool({ isStartedByLibrary, seenLibrary }: Call): boolean {
 /** Whether a call comes from the function of a pool's item, after that has awaited something. */
 export function isInItem({ inPool, seenLibrary = "awaits" }: Call): boolean {
   return inPool && seenLibrary === "awaits";
+}
+
+/** Whether one result has resumed two items, of which only one has called that effect. */
+function sharesPromise(call: Call, other: Call): boolean {
+  const isOfOther = other.before !== call.before && other.before?.id === call.cause;
+  return isOfOther && other.cause === call.cause && other.burst !== call.burst && isInItem(call);
 }
 
 /** The effect or answered wait that a call follows in its branch. */

@@ -221,7 +221,6 @@ export class Records {
       if (origin.round && !origin.retry) this.looped.add(name);
       if (use === 0 && (origin.opensPool || origin.resumed)) this.inPools.add(name);
       if (use > 0 && !origin.input) this.hasRepeats = true;
-      if (origin.shared) this.sharedPromises.add(origin.shared);
       if (origin.answer) this.#byPlace.set(named + origin.answer, entry);
       if (origin.parallel) this.hasParallel = true;
       if (origin.parallel) this.#byPlace.set(placed + nth, entry);
@@ -258,6 +257,7 @@ export class Records {
     this.#byId.set(id, entry);
     this.hasReservations ||= reserves;
     const origin = reserves ? (record.value() as EffectOrigin) : record.origin;
+    if (origin?.shared) this.sharedPromises.add(origin.shared);
     entry.lead ??= origin?.lead;
     if (reserves) entry.origin ??= origin;
     else Object.assign(entry, { result: record, origin: origin ?? entry.origin });

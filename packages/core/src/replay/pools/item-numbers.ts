@@ -1,5 +1,5 @@
 import type { Active } from "../execution/active-effect.ts";
-import { JOINED, isAnswer, placeOf } from "../execution/calls.ts";
+import { JOINED, isAnswer, placeOf, predecessorOf } from "../execution/calls.ts";
 import type { Entry } from "../execution/records.ts";
 import type { ItemStarts } from "./item-starts.ts";
 
@@ -10,9 +10,17 @@ interface Item {
   readonly starts: ItemStarts;
 }
 
-/** Whether an item now begins with a question that a deploy has added since a record of its pool was stored. */
+/** Whether an item has begun with a question, whereas none had when the record was stored. */
 export function hasNewQuestion({ call }: Active, { origin }: Entry): boolean {
-  return call.askingItems > 0 && !!origin?.begins && !origin.afterAsking && !origin.postponed;
+  return call.afterAsking && !!origin?.begins && !origin.afterAsking && !origin.postponed;
+}
+
+/** Whether a record is that of an item which now waits for an answer, and has just left its slot to the call's item. */
+export function isOfSkippedItem(entry: Entry, active: Active): boolean {
+  const { call, begins } = active;
+  const wait = call.askingItem;
+  if (!begins || !wait || wait.id !== undefined || !hasNewQuestion(active, entry)) return false;
+  return predecessorOf(wait) === predecessorOf(call) && entry.origin!.begins! <= begins;
 }
 
 /**

@@ -11,7 +11,7 @@ import {
   type Call,
   type Calls,
 } from "../execution/calls.ts";
-import { ItemNumbers, hasNewQuestion } from "./item-numbers.ts";
+import { ItemNumbers, isOfSkippedItem } from "./item-numbers.ts";
 import {
   hasPlaceOnly,
   nameKey,
@@ -23,7 +23,6 @@ import {
 import { completeOlderRecords } from "./older-records.ts";
 import { Rivals } from "./rivals.ts";
 import type { Rounds } from "./rounds.ts";
-import { sharesPromise } from "./shared-promises.ts";
 import { isStrict } from "../execution/strictness.ts";
 import { usesOf, type Uses } from "./uses.ts";
 
@@ -44,7 +43,6 @@ export class Pools {
     readonly rounds: Rounds;
   }[] = [];
   readonly #numbers = new ItemNumbers();
-  #last: Call | undefined;
 
   constructor(calls: Calls, records: Records) {
     this.#calls = calls;
@@ -100,9 +98,8 @@ export class Pools {
     else if (call.branch !== undefined && isStrict()) uses.branches.add(indexesOf(call.branch)!);
     uses.loose ||= active.repeats === true && call.loose;
     uses.pooled ||= active.repeats === true && pooled;
-    if (this.#last && sharesPromise(call, this.#last)) active.sharesPromise = true;
+    if (call.cause === this.#calls.sharedPromise) active.sharesPromise = true;
     uses.promises.arrive(active);
-    this.#last = call;
     uses.last = active;
     if (call.answer && !hasAskedBeforePool(active))
       uses.asking.arrive(active, this.#records.ofUse(name, placeOf(call), active.use));
@@ -225,8 +222,7 @@ export class Pools {
   isOfOtherItem(entry: Entry, active: Active): boolean {
     const { name, call, begins } = active;
     const isShared = this.#records.isShared(name, placeOf(call));
-    if (begins && isShared && hasNewQuestion(active, entry))
-      return entry.origin!.begins !== begins + call.askingItems;
+    if (isShared && isOfSkippedItem(entry, active)) return true;
     return (isShared || !!begins) && this.#numbers.agrees(active, entry) === false;
   }
 

@@ -3,12 +3,6 @@ import { isInItem, type Call } from "../execution/calls.ts";
 import type { EffectOrigin, Entry, Records } from "../execution/records.ts";
 import { isStrict } from "../execution/strictness.ts";
 
-/** Whether one result has resumed two items, of which only one has called that effect. */
-export function sharesPromise(call: Call, other: Call): boolean {
-  const isOfOther = other.before !== call.before && other.before?.id === call.cause;
-  return isOfOther && other.cause === call.cause && other.burst !== call.burst && isInItem(call);
-}
-
 /**
  * The calls of one effect name, in a pool whose items first await the promise of one effect, such as a login. No library is on the stack of
  * such a call, and a loop around it does not inherit its async context.
@@ -45,7 +39,7 @@ export class SharedPromises {
       this.#growth = -origins.filter((one) => (one.cause ?? one.woken) === cause).length;
       this.#hasLoop = origins.some((one) => one.after === cause && (one.woken || one.loose));
     }
-    if (cause === this.#id) this.#growth++;
+    if (cause === this.#id && call.before?.id !== cause) this.#growth++;
     this.#hasLoop ||= this.isLoopOfCaller(call);
   }
 
