@@ -24,7 +24,7 @@ interface Race {
 }
 
 const watching = new AsyncLocalStorage<Races>();
-let installed = false;
+const getters = new WeakSet<object>();
 
 /** Whether to check for waits in races. `plexus dev` sets `PLEXUS_CHECK_RACES`, and test runners are recognized by their variables. */
 function isEnabled(): boolean {
@@ -35,13 +35,18 @@ function isEnabled(): boolean {
   throw new MeshError("INVALID_CONTRACT", `PLEXUS_CHECK_RACES is 0 or 1, not ${quote(setting)}.`);
 }
 
+/** Installs the accessor unless it is in place. Another copy of Plexus or a polyfill may have replaced it since the last node. */
 function install(name: Race["name"]): void {
+  const current = Reflect.getOwnPropertyDescriptor(Promise, name)?.get;
+  if (current && getters.has(current)) return;
   // oxlint-disable-next-line typescript/unbound-method -- it is called with the caller's `this`
   let own: unknown = Promise[name];
+  const get = () => watching.getStore()?.watched(name, own as Combine) ?? own;
+  getters.add(get);
   // This has no effect if the built-in objects are frozen.
   Reflect.defineProperty(Promise, name, {
     configurable: true,
-    get: () => watching.getStore()?.watched(name, own as Combine) ?? own,
+    get,
     set(value: unknown) {
       if (this === Promise) own = value;
       else Object.defineProperty(this, name, { value, configurable: true, writable: true });
@@ -84,8 +89,7 @@ export class Races {
   /** Calls a node's function, and tracks the races that it starts. */
   watch<T>(node: () => T): T {
     if (!isEnabled()) return node();
-    if (!installed) for (const name of ["race", "any"] as const) install(name);
-    installed = true;
+    for (const name of ["race", "any"] as const) install(name);
     return watching.run(this, node);
   }
 

@@ -287,6 +287,13 @@ describe("a race", () => {
     expect(await run.questions()).toEqual([]);
   });
 
+  test("is still checked after another library has redefined Promise.race", async () => {
+    await runOf(() => null).start();
+    Object.defineProperty(Promise, "race", { value: Reflect.get(Promise, "race") });
+    const run = runOf((ctx) => Promise.race([ask(ctx), nap(ctx)]));
+    await expect(run.start()).rejects.toThrow("a wait cannot lose");
+  });
+
   test("against a timer that only guards the work lets the node wait", async () => {
     const run = runOf(async (ctx) => {
       const guard = new AbortController();
