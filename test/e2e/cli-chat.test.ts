@@ -207,6 +207,7 @@ test.skipIf(!hasScript)(
     run.stdin.write(`${orders([digs("a")], [ask("mid", [digs("\u001b[2Jb")])])}\r`);
     await untilJobs(talk, "running", "running", "running");
     await run.shows("Jobs: 3 running · cost $0.");
+    await expect.poll(async () => (await talk.jobs())[2]!.progress).toBeDefined();
     run.stdin.write("/jobs\r");
     await run.shows(String.raw`  job-2.1 dig({"hole":"\u001b[2Jb"}) running · deep in \x1b[2Jb`);
     const calls = rig.provider.calls.length;
