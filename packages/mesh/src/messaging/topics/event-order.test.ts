@@ -74,8 +74,6 @@ test("waiting events come before those of restarted numbers", () => {
 test("forgetting a publisher's subjects loses no waiting event", () => {
   const { order, got, send } = receiving();
   send(5, 7);
-  expect([5, 6].map((seq) => order.isMissing(event(seq), "s"))).toEqual([false, true]);
   for (let n = 0; n <= 10_000; n++) order.arrive(event(1), `${n}`);
   expect(got.filter((seq) => seq !== 1)).toEqual([5, "1 lost", 7]);
-  expect(order.isMissing(event(5), "s")).toBe(false);
 });

@@ -15,6 +15,8 @@ interface Receiver<Event> {
 interface Source<Event> {
   readonly sender: string;
   readonly subject: string;
+  /** The lowest number that was delivered or counted as lost. */
+  first: number;
   seq: number;
   sentAt: number;
   gap: Gap<Event> | undefined;
@@ -44,7 +46,6 @@ export class EventOrder<Event extends Numbered> {
   /** The source of the previous event. Reusing it saves decoding the sender of each event in a batch. */
   #latest: Source<Event> | undefined;
   #held = 0;
-  #hasForgotten = false;
 
   constructor(receiver: Receiver<Event>) {
     this.#receiver = receiver;
@@ -54,17 +55,12 @@ export class EventOrder<Event extends Numbered> {
     const source = this.#sourceOf(event, subject);
     if (event.seq > source.seq + 1) return this.#hold(source, event);
     if (event.seq <= source.seq) {
-      if (isCopy(event, source)) return;
+      if (isCopy(event, source)) return this.#drop(source, event);
       this.#giveUp(source); // the publisher has restarted its numbers
+      source.first = event.seq;
     }
     this.#deliver(source, event);
     if (source.gap) this.#release(source, source.gap);
-  }
-
-  /** Whether an event's number proves that it has not been delivered. */
-  isMissing({ sender, seq, sentAt }: Event, subject: string): boolean {
-    const source = this.#sources.get(sender)?.get(subject);
-    return source ? seq > source.seq && sentAt >= source.sentAt : !this.#hasForgotten;
   }
 
   /** Delivers all waiting events, and counts the events before them as lost. */
@@ -78,6 +74,13 @@ export class EventOrder<Event extends Numbered> {
     source.sentAt = event.sentAt;
     if (source.gap?.early.delete(event.seq)) this.#held--;
     this.#receiver.deliver(event, source.subject);
+  }
+
+  /** An event before a source's first one is no duplicate, but it is too late to be delivered in order. */
+  #drop(source: Source<Event>, { seq }: Event): void {
+    if (seq >= source.first) return;
+    this.#receiver.lose(source.first - seq);
+    source.first = seq;
   }
 
   #hold(source: Source<Event>, event: Event): void {
@@ -123,7 +126,7 @@ export class EventOrder<Event extends Numbered> {
     if (latest?.subject === subject && event.isFrom(latest.sender)) return latest;
     const { sender, seq } = event;
     const subjects = this.#track(this.#sources, sender, () => new Map<string, Source<Event>>());
-    const create = () => ({ sender, subject, seq: seq - 1, sentAt: 0, gap: undefined });
+    const create = () => ({ sender, subject, first: seq, seq: seq - 1, sentAt: 0, gap: undefined });
     return (this.#latest = this.#track(subjects, subject, create));
   }
 
@@ -131,7 +134,6 @@ export class EventOrder<Event extends Numbered> {
     if (map.size > MAX_TRACKED && !map.has(key)) {
       this.flush();
       map.clear();
-      this.#hasForgotten = true;
     }
     return getOrInsert(map, key, create);
   }

@@ -43,7 +43,8 @@ test("a subscriber misses nothing while members of a group leave another broker"
   expect(heard.filter((n) => n >= 0)).toEqual(upTo(sent));
 }, 60_000);
 
-test.for([Ticks, Orders])("overtaken events of $name are handled in order", async (contract) => {
+/** Records five events, and repeats their messages in this order to a new subscriber. */
+async function receive(contract: typeof Ticks | typeof Orders, order: number[], options = {}) {
   const name = meshName();
   await using mesh = await join(name, 0);
   const nats = await connectNats({ servers: cluster.urls[0]! });
@@ -58,11 +59,23 @@ test.for([Ticks, Orders])("overtaken events of $name are handled in order", asyn
     await expect.poll(() => messages.size).toBe(n + 1);
   }
   const heard: number[] = [];
-  const subscription = await mesh.subscribe(contract, (n) => void heard.push(n));
+  const subscription = await mesh.subscribe(contract, (n) => void heard.push(n), options);
   const sent = [...messages.values()];
-  for (const n of [0, 2, 4, 1, 2, 0]) nats.publish(sent[n]!.subject, sent[n]!.data);
+  for (const n of order) nats.publish(sent[n]!.subject, sent[n]!.data);
   await nats.flush();
   await subscription.unsubscribe();
-  expect(heard).toEqual([0, 1, 2, 4]);
-  expect(subscription.lost).toBe(1);
+  return { heard, lost: subscription.lost };
+}
+
+test.for([Ticks, Orders])("overtaken events of $name are handled in order", async (contract) => {
+  expect(await receive(contract, [0, 2, 4, 1, 2, 0])).toEqual({ heard: [0, 1, 2, 4], lost: 1 });
+});
+
+test.for([Ticks, Orders])("an overtaken first event of $name counts as lost", async (contract) => {
+  expect(await receive(contract, [2, 0, 1, 0, 2, 3])).toEqual({ heard: [2, 3], lost: 2 });
+});
+
+test("a group tells an overtaken event of a durable topic from a retry", async () => {
+  const received = await receive(Orders, [0, 2, 1, 2, 0], { group: "all" });
+  expect(received).toEqual({ heard: [0, 2, 1], lost: 0 });
 });

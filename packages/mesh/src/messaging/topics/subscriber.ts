@@ -30,6 +30,7 @@ import { newId, noteBadMessage, type Runtime } from "../../runtime/runtime.ts";
 import { visitFrame } from "../../runtime/visit-frame.ts";
 import { EventOrder } from "./event-order.ts";
 import { jsonEnvelope } from "./json-event.ts";
+import { SeenEvents } from "./seen-events.ts";
 
 /** The context argument of an event handler. */
 export interface EventContext extends Context {
@@ -109,8 +110,7 @@ export class Subscriber implements Subscription {
   readonly #grouped: boolean;
   readonly #prefix: number;
   readonly #order: EventOrder<Envelope>;
-  /** For durable topics, the id of each publisher's last event. Used to drop the duplicates that a publisher's retries cause. */
-  readonly #latest = new Map<string, string>();
+  readonly #seen = new SeenEvents();
   /** For durable JSON topics, when each recent `Nats-Msg-Id` first arrived. The stream stores no repeat of it either. */
   readonly #seenUs = new BoundedMap<string, number>(10_000);
   readonly #receivedCell: Cell;
@@ -266,13 +266,10 @@ export class Subscriber implements Subscription {
       return;
     }
     this.#latency.observe(Math.max(0, this.#arrivedUs - envelope.sentAt) / 1e6);
-    const subject = this.#topicSubject;
+    if (this.#topic.durable && !this.#seen.add(envelope, this.#runtime.link.clustered)) return;
     // A group member sees only a share of the numbers.
-    const order = this.#grouped || envelope.seq === 0 ? undefined : this.#order;
-    if (this.#topic.durable && this.#isRepeated(envelope) && !order?.isMissing(envelope, subject))
-      return;
-    if (order) order.arrive(envelope, subject);
-    else this.#admit(envelope, subject);
+    if (this.#grouped || envelope.seq === 0) this.#admit(envelope, this.#topicSubject);
+    else this.#order.arrive(envelope, this.#topicSubject);
   }
 
   #arriveAsJson(data: Uint8Array, headers: Headers | undefined): void {
@@ -293,15 +290,6 @@ export class Subscriber implements Subscription {
   #admit(envelope: Envelope, subject: string): void {
     const delivery = new Delivery(this, this.#runtime, envelope, subject);
     if (!this.#gate.admit(delivery)) this.#lose(1, "slow_consumer");
-  }
-
-  /** True for a retried event. A publisher's ids increase and it has one write in flight, so an id that is not higher is a repeat. */
-  #isRepeated({ sender, id }: Envelope): boolean {
-    const latest = this.#latest.get(sender);
-    if (latest !== undefined && id <= latest) return true;
-    if (this.#latest.size > 10_000) this.#latest.clear();
-    this.#latest.set(sender, id);
-    return false;
   }
 
   #lose(count: number, reason: string): void {
