@@ -1,8 +1,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
-import { conversation } from "@plexus/assistant";
+import { assistant, chatHandler, conversation } from "@plexus/assistant";
+import { startProxy } from "@plexus/testing";
 import { validateUIMessages } from "ai";
 import { expect, it } from "vitest";
-import { useAssistants } from "../support/assistants.ts";
+import { until, useAssistants } from "../support/assistants.ts";
 import { call, endingAfter, openShop, say } from "../support/chat-page.ts";
 import { gate } from "../support/mesh.ts";
 
@@ -150,6 +151,28 @@ it("marks a cut answer and a failed turn alike before and after a reload, until 
   rig.provider.always(say("Two."));
   await chat.regenerate();
   expect(await reloaded()).toEqual([{ status: "completed" }]);
+});
+
+it("begins a resumed stream only when a slow host has sent the text so far", async () => {
+  await using toHost = await startProxy({ target: rig.meshes.broker.url });
+  const host = await rig.host(assistant("shop"), {}, { servers: toHost.url });
+  await using _ = host.mesh;
+  const mesh = await rig.meshes.join();
+  const chat = conversation(mesh, "shop", "c", { user: "ada" });
+  rig.provider.next({ kind: "stall", afterChunks: 2 });
+  await until(chat.send("A story."), ({ type }) => type === "text");
+  const handler = chatHandler(mesh, "shop", { owner: () => ({ user: "ada" }) });
+  toHost.delay(10_000);
+  const { body } = await handler(new Request("http://shop.invalid/chat/c/stream"));
+  let received = "";
+  const page = new WritableStream<string>({ write: (text) => void (received += text) });
+  const reading = body!.pipeThrough(new TextDecoderStream()).pipeTo(page);
+  const early = await sleep(400).then(() => received);
+  await toHost.heal();
+  await expect.poll(() => received).toContain("text-delta");
+  await chat.stop();
+  await reading;
+  expect(early).not.toContain("data:");
 });
 
 it.for(["the server", "a proxy"])(

@@ -114,6 +114,8 @@ export interface FollowOptions {
   readonly after?: string | undefined;
   /** Ends the stream once no turn runs and no message waits. Default: the stream continues until you leave the loop. */
   readonly untilIdle?: boolean | undefined;
+  /** @internal Called whenever the stream begins to wait for live events. */
+  readonly onCaughtUp?: () => void;
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -253,12 +255,12 @@ export class Conversation<Output = unknown, Context = unknown> {
   }
 
   /** Streams the stored events after a position, then live events. Stored events need no host, and the stream survives any host's crash. */
-  follow({ after, untilIdle, signal }: FollowOptions = {}): AsyncIterable<
+  follow({ after, untilIdle, onCaughtUp, signal }: FollowOptions = {}): AsyncIterable<
     ConversationEvent<Output>
   > {
     const start = new Cursor(after).position;
     async function* events(opening: Promise<Reader>): AsyncGenerator<ConversationEvent, void> {
-      yield* (await opening).events(new Cursor(start), { catchUp: true, untilIdle });
+      yield* (await opening).events(new Cursor(start), { catchUp: true, untilIdle, onCaughtUp });
     }
     const read = () => readEvents(this.#source, signal, false, events);
     return { [Symbol.asyncIterator]: read } as AsyncIterable<ConversationEvent<Output>>;

@@ -23,6 +23,8 @@ export interface Reading {
   readonly catchUp: boolean;
   /** Ends the stream once nothing runs or waits in the conversation. Default: the stream never ends by itself. */
   readonly untilIdle?: boolean | undefined;
+  /** Called whenever the reader has yielded all that it has, including the owner's draft, and begins to wait. */
+  readonly onCaughtUp?: (() => void) | undefined;
 }
 
 /** Reads a conversation from a position. Live events arrive as frames, and gaps are filled from the store and from the owner. */
@@ -90,7 +92,7 @@ export class Reader implements AsyncDisposable {
 
   async *#events(
     cursor: Cursor,
-    { catchUp, untilIdle }: Reading,
+    { catchUp, untilIdle, onCaughtUp }: Reading,
   ): AsyncGenerator<ConversationEvent, void> {
     if (catchUp) {
       yield* this.#poll(cursor, true);
@@ -107,6 +109,7 @@ export class Reader implements AsyncDisposable {
       if (frame && !("text" in frame) && !(await this.#isChecked(cursor)))
         yield* this.#poll(cursor);
       if (frame === undefined) {
+        onCaughtUp?.();
         if (!(await this.#arrival())) yield* this.#poll(cursor);
       } else if ("text" in frame) yield* this.#piece(cursor, frame);
       else if ("progress" in frame) yield* this.#progress(cursor, frame);

@@ -1,4 +1,3 @@
-import { setTimeout as sleep } from "node:timers/promises";
 import { MeshError, isMeshError } from "@plexus/core";
 import type { Conversation } from "../client/conversation.ts";
 import type { ConversationEvent } from "../client/events.ts";
@@ -16,9 +15,6 @@ import {
 import type { Approval, UiRequest } from "./ui-request.ts";
 
 type Events = AsyncIterable<ConversationEvent>;
-
-/** Time in ms that a replay waits for the model's draft. A turn that is running a tool has no draft. */
-const DRAFT_MS = 200;
 
 /** A stream for `useChat`. A refused request throws before the first yield, and yielding `undefined` signals that it was accepted. */
 export type UiStream = AsyncGenerator<UiChunk | undefined, void>;
@@ -96,11 +92,12 @@ async function* continued(
   after: string,
   signal: AbortSignal,
 ): Events {
-  const live = chat.follow({ after, signal, untilIdle: true })[Symbol.asyncIterator]();
+  const { promise: caughtUp, resolve: onCaughtUp } = Promise.withResolvers<void>();
+  const live = chat.follow({ after, signal, untilIdle: true, onCaughtUp })[Symbol.asyncIterator]();
   try {
     // A replay empties the message on the page. Sending the draft right after the stored events keeps its text from flickering.
     const first = live.next();
-    await Promise.race([first, sleep(DRAFT_MS)]);
+    await Promise.race([first, caughtUp]);
     yield* stored;
     for (let read = await first; !read.done; read = await live.next()) yield read.value;
   } finally {
