@@ -55,8 +55,6 @@ function needsInput({ shape, body, trigger }: Program): boolean {
   if (shape === "loopsAwaitedLater") return /^(cache|login)/.test(body);
   if (shape === "queuedLoops") return body === "cache charge";
   if (shape === "loweredLimit") return /^(io|someIo|cache)/.test(body);
-  if (shape === "oneWorker")
-    return /^(someIo|cache).*oneAsksFirst|ask charge effectFails/.test(`${body} ${trigger}`);
   return body === "cache charge" && shape === "awaitedLater";
 }
 
@@ -78,7 +76,7 @@ test("every program completes with its own results if it states inputs", SLOW, a
 
 test("every program completes with its own results if no items share a name", SLOW, async () => {
   // With one worker, nothing shows whether two items share the login, or each has its own under one name.
-  const sharesName = matching(/^(oneWorker|raisedQueue)\/login.*oneAsksFirst/);
+  const sharesName = matching(/^(oneWorker|serialQueue|raisedQueue)\/login.*oneAsksFirst/);
   const outcome = await tryPrograms("name", (one) => !sharesName(one));
   expect(outcome).toEqual(FLAWLESS);
 });
@@ -139,7 +137,7 @@ test.for([
   /^raisedMap\/charge (io|someIo)\/nothing/,
   /^raisedQueue\/(charge|charge ship|inner)\/oneAsksFirst/,
   /^raisedQueue\/(both ship|login charge)\/(nothing|oneAsksLast)/,
-  /^p[A-Z]\w+\/login ask charge\/nothing\/nothing\/[01]$/,
+  /^p[A-Z]\w+\/login ask charge\/(nothing|itemFails|oneAsksLast)/,
   /^pMap\/declined\/nothing/,
   /^workers\/someIo charge\/(?!oneAsksFirst)/,
   /^loops\/declined\/oneAsksFirst/,
@@ -172,6 +170,8 @@ test.for([
   ["a cache lets another item come first", /^p[A-Z]\w+\/cache.*\/(7|9|15|25|85)$/, 86],
   ["its concurrency changes", /^(raised|third|lowered)\w+\/charge( charge)?\/nothing/, 8],
   ["its loops share a promise", /^queuedLoops\/login charge\/itemFails/, 8],
+  ["such a loop asks", /^queuedLoops\/login ask charge\/(oneAsksFirst|effectFails)/, 11],
+  ["its only worker fails or asks", /^serialQueue\/(login ask|someIo|charge io ask) charge\//, 2],
   ["an item has retried by hand", /^pMap\/retry ship\/(nothing|oneAsksFirst)/, 34],
 ] as const)("a pool uses no wrong record or key if %s", SLOW, async ([, pattern, seeds]) => {
   expect((await tryPrograms("nothing", matching(pattern), seeds)).wrong).toEqual([]);

@@ -72,6 +72,7 @@ const SHAPES = {
   queuedLoops: (_, work) =>
     POOLS["p-limit"](["a b", "c d", "e"], 2, (group) => inTurn(group.split(" "), work)),
   oneWorker: (items, work) => POOLS["p-limit"](items, 1, work),
+  serialQueue: (items, work) => POOLS["p-queue"](items, 1, work),
   workers: (items, work) => POOLS.workers(items, 2, work),
   raisedMap: (items, work, isReplay) => POOLS["p-map"](items, isReplay ? 3 : 1, work),
   raisedQueue: (items, work, isReplay) => POOLS["p-queue"](items, isReplay ? 3 : 1, work),

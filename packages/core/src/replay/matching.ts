@@ -7,6 +7,7 @@ import {
   continuesAfter,
   followsAnswer,
   isAnswer,
+  isInItem,
   placeOf,
   type Place,
 } from "./execution/calls.ts";
@@ -112,6 +113,9 @@ export class Matching {
     if (entry && (entry.taken || !fits(entry))) entry = undefined;
     let near = entry ? undefined : records.ofOtherTiming(name, place, call.loose);
     if (near && this.#failures.isOfNextBatch(near, active)) near = undefined;
+    // A sequential call reserves no key. If it has failed, it must get the key of its count, and not that of a later item.
+    if (near?.origin!.postponed && !calls.parallel && active.use < (near.origin!.use ?? 0))
+      near = undefined;
     const done = records.successorOf(name, entry ?? near, active.branch);
     if (done && fits(done) && (await this.#assume(active, place, done, false)))
       return this.#held(active, done);
@@ -269,7 +273,7 @@ export class Matching {
       hasAskedBeforePool(active) || beganBranches || (hasOwnName && hasNewQuestion(active, entry));
     const hasAsked =
       !isNewQuestion &&
-      followsAnswer(place) &&
+      (followsAnswer(place) || this.#isAnsweredItem(active, origin)) &&
       !followsAnswer(origin) &&
       (records.isShared(name, place) || !isAnswer(origin.after));
     const isOwn = isWhole(branch) && origin.awaitedBy === branch && !records.isShared(name, place);
@@ -279,6 +283,13 @@ export class Matching {
     const isOfOwnRetry =
       records.get(origin.after ?? "")?.origin?.resumed && records.follows(origin, place.after!);
     return hasAsked || (records.areTwins(origin.after, place.after) && !isOfOwnRetry);
+  }
+
+  /** Whether the only running item of a queue has done plain I/O after its answer, whereas the recorded item had got its slot. */
+  #isAnsweredItem({ call }: Active, { opensPool, afterAsking }: EffectOrigin): boolean {
+    const { calls, records } = this.#replay;
+    const isAlone = !call.overtaken && calls.last === call && records.inPools.size === 1;
+    return !!opensPool && !!afterAsking && isAlone && isAnswer(call.before?.id) && isInItem(call);
   }
 
   /** Whether a record that no call has matched exactly could equally belong to another call. */

@@ -1,11 +1,15 @@
 import type { Active } from "../execution/active-effect.ts";
 import { followsAnswer, isAnswer, placeOf, predecessorOf, type Call } from "../execution/calls.ts";
-import type { Entry } from "../execution/records.ts";
+import type { EffectOrigin, Entry } from "../execution/records.ts";
 import { hasNewQuestion } from "./item-numbers.ts";
 
 /** Whether the answer before a pool's first call is the handler's, and not that of an item. */
 export const hasAskedBeforePool = ({ opensPool, call }: Active): boolean =>
   opensPool === true && call.answer?.inPool === false;
+
+/** An effect whose promise the items share does not count, once the item that has called it has a result. */
+const followsOwnEffect = ({ after, shared, rank }: EffectOrigin): boolean =>
+  after !== undefined && (after !== shared || rank === undefined);
 
 /** The calls of one effect name, in a pool whose items may ask a question first. An item that waits for its answer gives up its slot. */
 export class AskingItems {
@@ -25,7 +29,7 @@ export class AskingItems {
     const origins = recorded.map(({ origin }) => origin!);
     const starts = origins.filter((one) => !followsAnswer(one) && !ids.has(one.after));
     this.#isOneQueue =
-      recorded.length > 1 && !starts.some((one) => one.after || one.woken || one.loose);
+      recorded.length > 1 && !starts.some((one) => followsOwnEffect(one) || one.woken || one.loose);
     const afters = origins.filter((one) => one.use || isAnswer(one.after)).map((one) => one.after);
     this.#hasOwnAnswers =
       afters.length > 1 && new Set(afters.filter(isAnswer)).size === afters.length;

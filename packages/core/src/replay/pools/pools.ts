@@ -223,6 +223,9 @@ export class Pools {
     const { name, call, begins } = active;
     const isShared = this.#records.isShared(name, placeOf(call));
     if (isShared && isOfSkippedItem(entry, active)) return true;
+    // A queue has gone on to its next item after a failure. The failed item now succeeds, and repeats the name at that item's count.
+    const isSecondCall = active.continues && this.latest(call.before, name);
+    if (isSecondCall && entry.origin?.begins && entry.origin.retry) return true;
     return (isShared || !!begins) && this.#numbers.agrees(active, entry) === false;
   }
 
@@ -242,7 +245,11 @@ export class Pools {
     const { promises, starts, asking } = this.#usesOf(active);
     const isInOrder = entry?.origin && promises.keepsOrder(active, entry.origin);
     if (isInOrder && !asking.asksFirst && !starts.hasIo) return false;
-    if (asking.asksFirst && !starts.isOfLibrary && promises.keepsPlace(active, entry?.origin))
+    if (
+      (asking.asksFirst || this.#calls.moved) &&
+      !starts.isOfLibrary &&
+      promises.keepsPlace(active, entry?.origin)
+    )
       return false;
     const [now = Infinity, then = -1] = this.#records.ranksOf(call.cause, entry?.origin?.cause);
     if (now < then && batch?.isLater && (call.inPool || call.inBranch)) return true; // the recorded call had a later trigger

@@ -1,5 +1,5 @@
 import type { Active } from "../execution/active-effect.ts";
-import { isInItem, type Call } from "../execution/calls.ts";
+import { isAnswer, isInItem, type Call } from "../execution/calls.ts";
 import type { EffectOrigin, Entry, Records } from "../execution/records.ts";
 import { isStrict } from "../execution/strictness.ts";
 
@@ -20,6 +20,8 @@ export class SharedPromises {
   #growth = 0;
   /** The branch that called the shared effect has used the name more than once. */
   #hasLoop = false;
+  /** That branch has gone on to another round with an answer, and so keeps a slot that it had given up. */
+  #hasAnsweredLoop = false;
 
   constructor(recorded: readonly Entry[], records: Records) {
     const [first, second] = records.inPools;
@@ -41,6 +43,7 @@ export class SharedPromises {
     }
     if (cause === this.#id && call.before?.id !== cause) this.#growth++;
     this.#hasLoop ||= this.isLoopOfCaller(call);
+    this.#hasAnsweredLoop ||= isAnswer(call.before?.id) && this.isLoopOfCaller(call.before!);
   }
 
   /** Whether a call is a later round of the queued item that has called the shared effect. */
@@ -55,7 +58,10 @@ export class SharedPromises {
   mayBeOfQueuedItem({ call, use }: Active, { origin }: Entry, hasFreedSlot: boolean): boolean {
     if (call.before || !call.inQueue) return false;
     if (this.#id === undefined) return this.#wasShared && call.loose && (origin?.use ?? 0) !== use;
-    return call.cause !== this.#id && hasFreedSlot && (this.#hasLoop || isStrict());
+    const hasOtherTrigger = this.#hasAnsweredLoop && call.cause !== origin?.cause;
+    return (
+      call.cause !== this.#id && hasFreedSlot && (this.#hasLoop || hasOtherTrigger || isStrict())
+    );
   }
 
   /** Whether an item that does not ask still has its place, although an answered item has changed its count. */
