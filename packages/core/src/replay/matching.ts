@@ -12,6 +12,7 @@ import {
   type Place,
 } from "./execution/calls.ts";
 import { CaughtFailures } from "./caught-failures.ts";
+import { ChangedSteps } from "./changed-steps.ts";
 import { afterTicks, BRANCH_WAIT_MS } from "./execution/delivery-order.ts";
 import { hasAskedBeforePool } from "./pools/asking-items.ts";
 import { hasNewQuestion } from "./pools/item-numbers.ts";
@@ -45,6 +46,7 @@ export class Matching {
   #otherAnswers: Promise<void> | undefined;
   readonly #prompts: PromptMatching;
   readonly #failures: CaughtFailures;
+  readonly #steps: ChangedSteps;
   readonly #atPlace = new Map<string, Active[]>();
 
   constructor(replay: Replay) {
@@ -56,6 +58,7 @@ export class Matching {
       stop: (name) => this.#stop(name),
     });
     this.#failures = new CaughtFailures(replay.records);
+    this.#steps = new ChangedSteps(replay);
   }
 
   /** Claims the call's record, if it has one. Fails with `INVALID_CONTRACT` if a record may belong to this call or to another. */
@@ -65,6 +68,7 @@ export class Matching {
     this.#arrive(active, place);
     if (active.tries) return active.tries.entry;
     if (records.isEmpty) return undefined;
+    this.#steps.arrive(active, place);
     if (input === undefined) return this.#byPlace(active, place);
     if (!hasStatedInput(active)) return this.#prompts.find(active, place);
     const [own] = records.ofInput(name, place, input);
@@ -145,8 +149,9 @@ export class Matching {
       ofFallback ??
       pools.movedRound(active) ??
       records.ofItem(name, place, active) ??
-      this.#overtaken(active, place);
+      this.#steps.overtaken(active, place);
     if (ownerless && fits(ownerless)) await this.#demandOwner(name, ownerless);
+    if (!active.input && this.#steps.takesOtherKey(active, place)) this.#stop(name);
     this.#unrecorded.add(nameKey(name, place));
     // A record that is held back, or that another call at this position waits for, may turn out to be this call's.
     const [hold, doubt] = [this.#holds.get(nameKey(name, place)), this.#doubts.get(position)];
@@ -158,22 +163,11 @@ export class Matching {
   #ofCount(active: Active, place: Place): Entry | undefined {
     const { records, pools } = this.#replay;
     const entry = records.ofUse(active.name, place, active.use);
+    const own = this.#steps.ofItem(active, place);
+    if (own && own !== entry) return own;
     if (!entry || this.#failures.isOfOtherItem(entry, active, place)) return undefined;
     if (pools.isOfQueuedItem(entry, active)) return undefined;
     return pools.askingItems(active).hadSlotOf(entry, active) ? undefined : entry;
-  }
-
-  /** For a call after an effect that a deploy has added: an earlier unmatched result, whose call that effect may have delayed. */
-  #overtaken({ call, name, use }: Active, place: Place): Entry | undefined {
-    const { records, pools } = this.#replay;
-    const before = pools.latest(call.before);
-    const named = records.named(name, place);
-    if (!before || use >= named.length || records.named(before.name, place).length > 0)
-      return undefined;
-    return named.find(
-      ({ taken, result, origin }) =>
-        !taken && result && origin!.parallel && (origin!.use ?? 0) < use,
-    );
   }
 
   /** Stops the replay unless another call claims a record that may be this call's. The effect would otherwise run under a second key. */
@@ -187,7 +181,8 @@ export class Matching {
   #held(active: Active, entry: Entry): Entry {
     const { pools } = this.#replay;
     const { name, call, batch } = active;
-    if (pools.isOfOtherItem(entry, active)) this.#stop(name);
+    if (pools.isOfOtherItem(entry, active) || this.#steps.isOfOtherItem(active, entry))
+      this.#stop(name);
     // The record of a retry is wrong for the next item, but right for the next poll, and a loop that skips an item records the same.
     if (
       entry.origin?.retry &&
@@ -206,6 +201,12 @@ export class Matching {
         (hasLostIo || pools.rivals.isContested(active)) && this.#replay.stop(unknownOwner(name))
       );
     });
+    const moving = this.#steps.hasMovedUp(active, entry);
+    if (moving)
+      active.cleared = Promise.all([
+        active.cleared,
+        moving.then((has) => has && this.#replay.stop(unknownOwner(name))),
+      ]);
     if (active.cleared) this.#holds.set(nameKey(name, placeOf(call)), active.cleared);
     return entry;
   }
@@ -293,7 +294,8 @@ export class Matching {
   }
 
   /** Whether a record that no call has matched exactly could equally belong to another call. */
-  #isContested({ origin }: Entry, active: Active, place: Place): boolean {
+  #isContested(entry: Entry, active: Active, place: Place): boolean {
+    const { origin } = entry;
     const { name, call } = active;
     const { calls, records, open } = this.#replay;
     if (this.#unrecorded.has(nameKey(name, place))) return true;
@@ -307,7 +309,7 @@ export class Matching {
     const hasMoved =
       calls.moved && origin.after !== place.after && !hasSameCause(origin, place, call.loose);
     if (hasMoved) return isShared || rivals.length > 0;
-    if (!origin.loose) return false;
+    if (!origin.loose || this.#steps.ofItem(active, place) === entry) return false;
     if (isShared) return true;
     if (indexesOf(origin.branch) === indexesOf(place.branch)) return false;
     return rivals.some((one) => one.call.burst !== call.burst);

@@ -4,7 +4,7 @@ import type { Active } from "./execution/active-effect.ts";
 import { placeOf } from "./execution/calls.ts";
 import { adviceFor } from "./matching.ts";
 import type { Replay } from "./prompt-matching.ts";
-import { hasPlaceOnly, nameKey, type EffectOrigin } from "./execution/records.ts";
+import { hasPlaceOnly, nameKey, type EffectOrigin, type Entry } from "./execution/records.ts";
 
 /** Where the warnings about a handler go. */
 export interface WarningLog {
@@ -44,11 +44,15 @@ export class RepeatedNames {
     this.#log = log;
   }
 
-  arrive(active: Active, recorded: EffectOrigin | undefined): void {
+  arrive(active: Active, entry: Entry | undefined): void {
     const { call, input, isUnique } = active;
     // The first call inside an effect or a pool is `loose` even without I/O.
     this.#hasIo ||= call.loose && !call.parent && !call.isStartedByLibrary;
     if (input || isUnique) return;
+    const recorded = entry?.origin;
+    // The code has changed, so only a count has matched a record of parallel items.
+    if (entry?.taken === "assumed" && recorded?.parallel && (call.inPool || active.branch))
+      this.#unordered.add(nameKey(active.name, recorded));
     this.#checkOrder(active, recorded);
     if (this.#hasIo && !call.parent) this.#checkList(active, recorded);
   }
@@ -102,7 +106,7 @@ export class RepeatedNames {
   #warn(name: string): void {
     warnOnce(
       this.#log,
-      `The effect ${quote(name)} is repeated after a failure, in a pool that has changed, or in parallel branches that wait for something outside an effect. A replay may give one item the result of another. ${adviceFor(name)}`,
+      `The effect ${quote(name)} is repeated after a failure, in a pool or list that has changed, or in parallel branches that wait for something outside an effect. A replay may give one item the result of another. ${adviceFor(name)}`,
       name,
     );
   }

@@ -183,6 +183,10 @@ export class Records {
   readonly hasCaught: boolean = false;
   /** True if a name has been repeated without an input. */
   readonly hasRepeats: boolean = false;
+  /** True if a queue with one worker has gone on to its next item after a failure. */
+  readonly hasSkippedItem: boolean = false;
+  /** True if the items of a pool have begun with different names. Each name numbers only its own items. */
+  readonly hasMixedStarts: boolean;
   /** The names that a parallel branch has called again after a result. */
   readonly looped = new Set<string>();
   /** The names whose first call may have begun an item of a pool. */
@@ -221,6 +225,7 @@ export class Records {
       if (origin.round && !origin.retry) this.looped.add(name);
       if (use === 0 && (origin.opensPool || origin.resumed)) this.inPools.add(name);
       if (use > 0 && !origin.input) this.hasRepeats = true;
+      if (origin.begins && origin.caught && !origin.parallel) this.hasSkippedItem = true;
       if (origin.answer) this.#byPlace.set(named + origin.answer, entry);
       if (origin.parallel) this.hasParallel = true;
       if (origin.parallel) this.#byPlace.set(placed + nth, entry);
@@ -239,6 +244,7 @@ export class Records {
       add(this.#untaken, origin.within, entry);
       this.nextRank = Math.max(this.nextRank, rank + 1);
     }
+    this.hasMixedStarts = haveMixedNames([...this.#byItem.values()]);
     for (const list of this.#untaken.values()) {
       list.sort((a, b) => b.origin!.rank! - a.origin!.rank!);
     }
@@ -366,8 +372,13 @@ export class Records {
 
   /** Finds an unmatched record by effect name and call count, preferring a record that was made outside parallel branches. */
   ofUse(name: string, place: Place, use: number): Entry | undefined {
-    const left = this.#byUse.get(nameKey(name, place) + use)?.filter(({ taken }) => !taken);
-    return left?.find(({ origin }) => !origin!.parallel) ?? left?.[0];
+    const left = this.allOfUse(name, place, use).filter(({ taken }) => !taken);
+    return left.find(({ origin }) => !origin!.parallel) ?? left[0];
+  }
+
+  /** The records with one count. Each execution may have stored another. */
+  allOfUse(name: string, place: Place, use: number): readonly Entry[] {
+    return this.#byUse.get(nameKey(name, place) + use) ?? [];
   }
 
   /** Finds the unmatched record with which the same item of a pool has begun. */
@@ -432,4 +443,12 @@ function add<K, V>(lists: Map<K, V[]>, key: K, value: V): void {
   const list = lists.get(key);
   if (list === undefined) lists.set(key, [value]);
   else list.push(value);
+}
+
+/** A name that only follows several results of the previous one comes from a deploy or from a later pool. */
+function haveMixedNames(starts: readonly Entry[]): boolean {
+  const finished = starts.filter(({ origin }) => origin!.rank !== undefined);
+  const names = finished.toSorted((a, b) => a.origin!.rank! - b.origin!.rank!).map(nameOf);
+  const runs = names.filter((name, at) => name !== names[at - 1]);
+  return runs.length > 1 && (names[0] !== names[1] || new Set(runs).size < runs.length);
 }

@@ -10,6 +10,7 @@ import {
   predecessorOf,
   type Call,
   type Calls,
+  type Place,
 } from "../execution/calls.ts";
 import { ItemNumbers, isOfSkippedItem } from "./item-numbers.ts";
 import {
@@ -223,9 +224,6 @@ export class Pools {
     const { name, call, begins } = active;
     const isShared = this.#records.isShared(name, placeOf(call));
     if (isShared && isOfSkippedItem(entry, active)) return true;
-    // A queue has gone on to its next item after a failure. The failed item now succeeds, and repeats the name at that item's count.
-    const isSecondCall = active.continues && this.latest(call.before, name);
-    if (isSecondCall && entry.origin?.begins && entry.origin.retry) return true;
     return (isShared || !!begins) && this.#numbers.agrees(active, entry) === false;
   }
 
@@ -233,6 +231,11 @@ export class Pools {
   #isOfSameItem(entry: Entry, active: Active): boolean {
     const { starts } = this.#usesOf(active);
     return starts.hasMoreWorkers && !isStrict() && this.#numbers.agrees(active, entry) === true;
+  }
+
+  /** Whether this execution has called an effect with the name. */
+  hasUsed(name: string, place: Place): boolean {
+    return this.#uses.has(nameKey(name, place));
   }
 
   askingItems(active: Active): AskingItems {

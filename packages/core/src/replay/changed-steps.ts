@@ -1,0 +1,161 @@
+import { getOrInsert } from "../base/objects.ts";
+import type { Active } from "./execution/active-effect.ts";
+import { indexesOf, isWhole } from "./execution/branch.ts";
+import { JOINED, type Place } from "./execution/calls.ts";
+import { afterMicrotasks } from "./execution/microtasks.ts";
+import { nameKey, nameOf, type Entry } from "./execution/records.ts";
+import type { Replay } from "./prompt-matching.ts";
+
+const rankOf = (entry: Entry): number => entry.origin?.rank ?? Infinity;
+const useOf = (entry: Entry): number => entry.origin?.use ?? 0;
+
+/**
+ * Matches the calls of parallel items after a deploy has added or removed the effect before them. Items reach a call in the order in which
+ * that effect ends, so the call's count no longer names its item. The count of the added or removed effect still does.
+ */
+export class ChangedSteps {
+  readonly #replay: Replay;
+  readonly #firstRanks = new Map<string, number>();
+  /** The results of parallel items that may be unmatched, by name. The lowest count is last. */
+  readonly #unmatched = new Map<string, Entry[]>();
+  /** The counts of each name's calls that have begun and left no record. The lowest is last. */
+  readonly #unfinished = new Map<string, number[]>();
+  /** The latest call of a parallel item whose name has no record. */
+  #latestNew: Active | undefined;
+
+  constructor(replay: Replay) {
+    this.#replay = replay;
+  }
+
+  arrive(active: Active, place: Place): void {
+    const { call, name, branch } = active;
+    if (call.answer || (branch === undefined && !call.inPool)) return;
+    if (this.#replay.records.named(name, place).length === 0) this.#latestNew = active;
+  }
+
+  /** Finds the record of the call's item, if both the changed step's count and the item's index point to it. */
+  ofItem(active: Active, place: Place): Entry | undefined {
+    const { records } = this.#replay;
+    const { name, use } = active;
+    const isOwn = (one: Entry) =>
+      !one.taken && one.origin?.parallel && this.#isSameItem(active, one);
+    const before = this.#before(active);
+    const earlier = before && records.allOfUse(name, place, before.use).find(isOwn);
+    if (earlier && this.#isAdded(before, earlier)) return earlier;
+    const step = this.#recordedBefore(records.named(name, place)[0]);
+    const removed = step && this.#isRemoved(step) && records.ofUse(nameOf(step), place, use);
+    if (!removed) return undefined;
+    return records.after(removed.id).find((one) => nameOf(one) === name && isOwn(one));
+  }
+
+  /** For a call without a record: an earlier unmatched result, whose call an added effect may have delayed. */
+  overtaken(active: Active, place: Place): Entry | undefined {
+    const { records, pools } = this.#replay;
+    const { call, name, use } = active;
+    const [before, named] = [pools.latest(call.before), records.named(name, place)];
+    if (!before || use >= named.length) return undefined;
+    const left = getOrInsert(this.#unmatched, nameKey(name, place), () =>
+      named
+        .filter((one) => one.result && one.origin!.parallel)
+        .toSorted((a, b) => useOf(b) - useOf(a)),
+    );
+    while (left.at(-1)?.taken) left.pop();
+    const first = left.at(-1);
+    return first && useOf(first) < use && this.#isAdded(before, first) ? first : undefined;
+  }
+
+  /** Call it for a call without a record, which gets its name's first free key. Returns whether another item has used that key. */
+  takesOtherKey(active: Active, place: Place): boolean {
+    const { records } = this.#replay;
+    const before = this.#before(active);
+    if (!before || records.named(before.name, place).length > 0 || !continuesItem(active, before))
+      return false;
+    const unfinished = getOrInsert(this.#unfinished, nameKey(active.name, place), () =>
+      unfinishedUses(records.named(active.name, place)),
+    );
+    return !before.call.answer && (unfinished.pop() ?? before.use) !== before.use;
+  }
+
+  /** Whether a step that only the call or only the record follows has led the call to another item's record. */
+  isOfOtherItem(active: Active, entry: Entry): boolean {
+    const { records } = this.#replay;
+    const { origin } = entry;
+    if (!origin || origin.postponed) return false;
+    const isSame = this.#isSameItem(active, entry);
+    if (!origin.parallel) return isSame === false && records.hasSkippedItem;
+    const isRepeated = active.use > 0 || active.overlaps || records.isShared(active.name, origin);
+    if (isSame || !isRepeated) return false;
+    let [now, then] = [this.#before(active), this.#recordedBefore(entry)];
+    // Whichever item comes first calls an effect whose promise the items share.
+    if (then && now?.call.id === then.id && !records.isShared(now.name, origin))
+      [now, then] = [this.#before(now), this.#recordedBefore(then)];
+    if (now?.call.id === then?.id || (now && now.call.id === origin.after)) return false;
+    if (now && continuesItem(active, now) && this.#isAdded(now, entry))
+      return isSame === false || now.use !== useOf(entry);
+    if (!then || !this.#isRemoved(then) || origin.batch || origin.begins) return false;
+    return isSame === false || useOf(then) !== active.use;
+  }
+
+  /** Resolves with whether an earlier item now begins with a new effect, so that the call has moved up to that item's record. */
+  hasMovedUp(active: Active, { origin }: Entry): Promise<boolean> | undefined {
+    const [{ batch }, size, added] = [active, origin?.batch, this.#latestNew];
+    if (!added || !batch || !size || this.#before(added) !== this.#before(active)) return undefined;
+    return new Promise<void>(afterMicrotasks).then(() => batch.size < size);
+  }
+
+  /** Compares the item numbers in a pool, or else the indexes in `Promise.all`. Undefined if neither is reliable. */
+  #isSameItem({ branch, begins, continues, call }: Active, { origin = {} }: Entry) {
+    const [now, then] = [begins ?? continues, origin.begins ?? origin.continues];
+    if (now && then) {
+      const { hasMixedStarts, sharedPromises } = this.#replay.records;
+      const isMiscounted =
+        hasMixedStarts || sharedPromises.size > 0 || call.afterAsking || origin.afterAsking;
+      return isMiscounted ? undefined : now === then;
+    }
+    if (!isWhole(branch) || call.inPool) return undefined;
+    if (indexesOf(branch) === indexesOf(origin.awaitedBy)) return true;
+    return isWhole(origin.awaitedBy) ? false : undefined;
+  }
+
+  /** The latest effect that the call's branch has awaited. */
+  #before({ call }: Active): Active | undefined {
+    const before = this.#replay.pools.latest(call.burst[0]!.before);
+    return before?.call.open ? undefined : before;
+  }
+
+  #recordedBefore(entry: Entry | undefined): Entry | undefined {
+    const { after = "", woken } = entry?.origin ?? {};
+    return woken === JOINED ? undefined : this.#replay.records.get(after);
+  }
+
+  /** Whether no effect with the step's name had a result when the record was stored. */
+  #isAdded({ name }: Active, entry: Entry): boolean {
+    const place = entry.origin!;
+    const first = getOrInsert(this.#firstRanks, nameKey(name, place), () =>
+      this.#replay.records
+        .named(name, place)
+        .reduce((min, one) => Math.min(min, rankOf(one)), Infinity),
+    );
+    return first >= rankOf(entry) && name !== nameOf(entry);
+  }
+
+  #isRemoved(step: Entry): boolean {
+    return !!step.origin?.parallel && !this.#replay.pools.hasUsed(nameOf(step), step.origin);
+  }
+}
+
+/** For the name with which the items of a list have begun: the counts that no record has, highest first. */
+function unfinishedUses(named: readonly Entry[]): number[] {
+  const size = named.find(({ origin }) => origin!.batch)?.origin!.batch;
+  if (size === undefined) return [];
+  const recorded = new Set(named.map(useOf));
+  const length = named.reduce((most, one) => Math.max(most, useOf(one)), size);
+  return Array.from({ length }, (_, at) => length - 1 - at).filter((use) => !recorded.has(use));
+}
+
+/** Whether a step is part of the call's item, and has not come before the whole list. */
+function continuesItem({ call, batch, branch, begins }: Active, step: Active): boolean {
+  if (begins || call.isResumedByLibrary || (batch?.size ?? 1) > 1) return false;
+  const isInPool = step.begins || step.continues || (step.call.inPool && step.use > 0);
+  return !!isInPool || !!step.overlaps || (branch !== undefined && step.branch === branch);
+}
