@@ -1,6 +1,5 @@
-import { setTimeout as sleep } from "node:timers/promises";
 import PQueue from "p-queue";
-import { expect, test } from "vitest";
+import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
 import {
   Command,
@@ -10,16 +9,35 @@ import {
   StateGraph,
   type NodeContext,
 } from "@plexus/workflow";
+import { POOLS } from "./replay/pools.ts";
+
+const sleep = <T = void>(ms: number, value?: T) =>
+  new Promise<T>((resolve) => void setTimeout(() => resolve(value as T), ms));
+
+async function onManualClock<T extends object>(start: () => Promise<T>): Promise<T> {
+  vi.useFakeTimers({
+    toFake: ["setTimeout", "clearTimeout", "setInterval", "clearInterval", "performance"],
+  });
+  onTestFinished(() => void vi.useRealTimers());
+  for (const running = start(); ;) {
+    const outcome = await Promise.race([running, vi.runAllTimersAsync().then(() => undefined)]);
+    if (outcome) return outcome;
+  }
+}
 
 /** Runs a node up to a question at its end, and then its next version. */
 async function deploying(node: (context: NodeContext, isNew: boolean) => Promise<unknown>) {
   let executions = 0;
   const thread = "t";
   const graph = new StateGraph({ done: z.boolean() })
-    .addNode("bill", async (_, context) => {
-      await node(context, executions++ > 0);
-      return { done: context.interrupt("Done?", z.boolean()) };
-    })
+    .addNode(
+      "bill",
+      async (_, context) => {
+        await node(context, executions++ > 0);
+        return { done: context.interrupt("Done?", z.boolean()) };
+      },
+      { retry: { attempts: 2, first: 0, max: 0 } },
+    )
     .addEdge(START, "bill")
     .addEdge("bill", END)
     .compile({ checkpointer: new MemoryCheckpointer(), log: { warn: () => undefined } });
@@ -97,4 +115,56 @@ test("an added effect that changes the order of the branches repeats no later ef
   });
   await expect(run).rejects.toThrow("state what the effect works on");
   expect(charged).toEqual([0, 2, 1]);
+});
+
+const LISTS = {
+  "Promise.all": (items, _, work) => Promise.all(items.map(work)),
+  "p-map": POOLS["p-map"],
+  "p-limit": POOLS["p-limit"],
+  "p-queue": POOLS["p-queue"],
+} satisfies Record<string, (typeof POOLS)["p-map"]>;
+
+interface Change {
+  checks(item: number, isNew: boolean): boolean;
+  /** The items whose first charge fails. */
+  readonly failing?: readonly number[];
+}
+
+/** Charges three items, whose checks end in reverse order. */
+async function checking(list: keyof typeof LISTS, change: Change) {
+  const wrong: string[] = [];
+  const keys = new Map<number, string>();
+  const error = await deploying((context, isNew) =>
+    LISTS[list]([0, 1, 2], 3, async (item) => {
+      if (change.checks(item, isNew)) await context.effect("check", () => sleep(100 - 50 * item));
+      const got = await context.effect("charge", async (key) => {
+        if (key !== (keys.get(item) ?? key)) wrong.push(`${item} has a second key`);
+        keys.set(item, key);
+        if (isNew || !change.failing?.includes(item)) return item;
+        await sleep(50);
+        throw new Error("The bank is offline.");
+      });
+      if (got !== item) wrong.push(`${item} got ${got}`);
+    }),
+  ).catch(String);
+  return { wrong, error };
+}
+
+describe.for(Object.keys(LISTS) as (keyof typeof LISTS)[])("the items of %s", (list) => {
+  test.for<[string, Change]>([
+    ["adds an effect", { checks: (_, isNew) => isNew }],
+    ["removes an effect", { checks: (_, isNew) => !isNew }],
+    ["adds an effect after a failure", { checks: (_, isNew) => isNew, failing: [0] }],
+  ])("keep their results and keys when a deploy %s", async ([, change]) => {
+    expect(await onManualClock(() => checking(list, change))).toEqual({ wrong: [] });
+  });
+
+  test.for<[string, Change]>([
+    ["to one of them", { checks: (item, isNew) => isNew && item === 1 }],
+    ["after two failures", { checks: (_, isNew) => isNew, failing: [0, 1] }],
+  ])("use no wrong result or key when a deploy adds an effect %s", async ([, change]) => {
+    const { wrong, error = "completed" } = await onManualClock(() => checking(list, change));
+    expect(wrong).toEqual([]);
+    expect(error).toMatch(/^completed$|state what the effect works on/);
+  });
 });

@@ -20,8 +20,10 @@ export class ChangedSteps {
   readonly #unmatched = new Map<string, Entry[]>();
   /** The counts of each name's calls that have begun and left no record. The lowest is last. */
   readonly #unfinished = new Map<string, number[]>();
-  /** The latest call of a parallel item whose name has no record. */
+  /** The latest call of a parallel item whose name has no record, until the current microtasks have run. */
   #latestNew: Active | undefined;
+  /** The calls that have begun together with such a call, and after it. */
+  readonly #besideNew = new WeakSet<Active>();
 
   constructor(replay: Replay) {
     this.#replay = replay;
@@ -30,7 +32,11 @@ export class ChangedSteps {
   arrive(active: Active, place: Place): void {
     const { call, name, branch } = active;
     if (call.answer || (branch === undefined && !call.inPool)) return;
-    if (this.#replay.records.named(name, place).length === 0) this.#latestNew = active;
+    const added = this.#latestNew;
+    if (added && this.#before(added) === this.#before(active)) this.#besideNew.add(active);
+    if (call.before?.failed || this.#replay.records.named(name, place).length > 0) return;
+    this.#latestNew = active;
+    if (!added) afterMicrotasks(() => (this.#latestNew = undefined));
   }
 
   /** Finds the record of the call's item, if both the changed step's count and the item's index point to it. */
@@ -48,12 +54,15 @@ export class ChangedSteps {
     return records.after(removed.id).find((one) => nameOf(one) === name && isOwn(one));
   }
 
-  /** For a call without a record: an earlier unmatched result, whose call an added effect may have delayed. */
+  /** For a call without a record: an unmatched one that may be its own, because an added effect has changed the counts. */
   overtaken(active: Active, place: Place): Entry | undefined {
     const { records, pools } = this.#replay;
     const { call, name, use } = active;
     const [before, named] = [pools.latest(call.before), records.named(name, place)];
-    if (!before || use >= named.length) return undefined;
+    if (!before) return undefined;
+    const ofNumber = active.continues && records.ofItem(name, place, before);
+    if (ofNumber && this.#isAdded(before, ofNumber)) return ofNumber;
+    if (use >= named.length) return undefined;
     const left = getOrInsert(this.#unmatched, nameKey(name, place), () =>
       named
         .filter((one) => one.result && one.origin!.parallel)
@@ -98,8 +107,8 @@ export class ChangedSteps {
 
   /** Resolves with whether an earlier item now begins with a new effect, so that the call has moved up to that item's record. */
   hasMovedUp(active: Active, { origin }: Entry): Promise<boolean> | undefined {
-    const [{ batch }, size, added] = [active, origin?.batch, this.#latestNew];
-    if (!added || !batch || !size || this.#before(added) !== this.#before(active)) return undefined;
+    const [{ batch }, size] = [active, origin?.batch];
+    if (!batch || !size || !this.#besideNew.has(active)) return undefined;
     return new Promise<void>(afterMicrotasks).then(() => batch.size < size);
   }
 

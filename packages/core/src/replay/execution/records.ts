@@ -445,10 +445,13 @@ function add<K, V>(lists: Map<K, V[]>, key: K, value: V): void {
   else list.push(value);
 }
 
-/** A name that only follows several results of the previous one comes from a deploy or from a later pool. */
+/** A name that comes only after several items have begun with the previous one is that of a deploy or of a later pool. */
 function haveMixedNames(starts: readonly Entry[]): boolean {
-  const finished = starts.filter(({ origin }) => origin!.rank !== undefined);
-  const names = finished.toSorted((a, b) => a.origin!.rank! - b.origin!.rank!).map(nameOf);
+  const finished = starts
+    .filter(({ origin }) => origin!.rank !== undefined)
+    .toSorted((a, b) => a.origin!.rank! - b.origin!.rank!);
+  const names = finished.map(nameOf);
   const runs = names.filter((name, at) => name !== names[at - 1]);
-  return runs.length > 1 && (names[0] !== names[1] || new Set(runs).size < runs.length);
+  if (runs.length < 2) return false;
+  return (names[0] !== names[1] && !finished[0]!.origin!.batch) || new Set(runs).size < runs.length;
 }
