@@ -135,7 +135,8 @@ async function checking(list: keyof typeof LISTS, change: Change) {
   const wrong: string[] = [];
   const keys = new Map<number, string>();
   const error = await deploying((context, isNew) =>
-    LISTS[list]([0, 1, 2], 3, async (item) => {
+    LISTS[list](["0", "1", "2"], 3, async (id) => {
+      const item = Number(id);
       if (change.checks(item, isNew)) await context.effect("check", () => sleep(100 - 50 * item));
       const got = await context.effect("charge", async (key) => {
         if (key !== (keys.get(item) ?? key)) wrong.push(`${item} has a second key`);
@@ -146,7 +147,7 @@ async function checking(list: keyof typeof LISTS, change: Change) {
       });
       if (got !== item) wrong.push(`${item} got ${got}`);
     }),
-  ).catch(String);
+  ).then(() => "", String);
   return { wrong, error };
 }
 
@@ -156,15 +157,64 @@ describe.for(Object.keys(LISTS) as (keyof typeof LISTS)[])("the items of %s", (l
     ["removes an effect", { checks: (_, isNew) => !isNew }],
     ["adds an effect after a failure", { checks: (_, isNew) => isNew, failing: [0] }],
   ])("keep their results and keys when a deploy %s", async ([, change]) => {
-    expect(await onManualClock(() => checking(list, change))).toEqual({ wrong: [] });
+    expect(await onManualClock(() => checking(list, change))).toEqual({ wrong: [], error: "" });
   });
 
   test.for<[string, Change]>([
     ["to one of them", { checks: (item, isNew) => isNew && item === 1 }],
     ["after two failures", { checks: (_, isNew) => isNew, failing: [0, 1] }],
   ])("use no wrong result or key when a deploy adds an effect %s", async ([, change]) => {
-    const { wrong, error = "completed" } = await onManualClock(() => checking(list, change));
+    const { wrong, error } = await onManualClock(() => checking(list, change));
     expect(wrong).toEqual([]);
-    expect(error).toMatch(/^completed$|state what the effect works on/);
+    expect(error).toMatch(/^$|state what the effect works on/);
   });
+});
+
+type Step = (name: string, item: number, fails?: boolean) => Promise<void>;
+const all = (work: (item: number) => Promise<void>, first = 0) =>
+  Promise.all([first, first + 1, first + 2].map(work));
+
+test.for<[string, (step: Step, isNew: boolean) => Promise<unknown>]>([
+  [
+    "a fallback that the replay skips",
+    (step, isNew) =>
+      all(async (item) => {
+        try {
+          await step(`quote ${item}`, item, item === 0 && !isNew);
+        } catch {
+          await step("guess", item);
+        }
+        await step("charge", item);
+      }),
+  ],
+  [
+    "a second list with one more step, after a failure in the first",
+    async (step, isNew) => {
+      await all((item) => step("charge", item, item === 0 && !isNew));
+      await all(async (item) => (await step("check", item), await step("charge", item)), 3);
+    },
+  ],
+  [
+    "an added step in batches where only some items go on",
+    async (step, isNew) => {
+      for (const first of [0, 3])
+        await all(async (item) => {
+          await step("load", item);
+          if (isNew) await step("check", item);
+          if (item % 3 === 1) await step("charge", item);
+        }, first);
+    },
+  ],
+])("a handler completes with %s", async ([, handler]) => {
+  const wrong: string[] = [];
+  const node = (context: NodeContext, isNew: boolean) =>
+    handler(async (name, item, fails) => {
+      const got = await context.effect(name, async () => {
+        await sleep(100 - 10 * item);
+        if (fails) throw new Error("The bank is offline.");
+        return item;
+      });
+      if (got !== item) wrong.push(`${name} ${item} got ${got}`);
+    }, isNew);
+  expect(await onManualClock(() => deploying(node).then(() => wrong))).toEqual([]);
 });

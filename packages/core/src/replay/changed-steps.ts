@@ -1,7 +1,7 @@
 import { getOrInsert } from "../base/objects.ts";
 import type { Active } from "./execution/active-effect.ts";
 import { indexesOf, isWhole } from "./execution/branch.ts";
-import { JOINED, type Place } from "./execution/calls.ts";
+import { JOINED, isAnswer, type Place } from "./execution/calls.ts";
 import { afterMicrotasks } from "./execution/microtasks.ts";
 import { nameKey, nameOf, type Entry } from "./execution/records.ts";
 import type { Replay } from "./prompt-matching.ts";
@@ -20,10 +20,9 @@ export class ChangedSteps {
   readonly #unmatched = new Map<string, Entry[]>();
   /** The counts of each name's calls that have begun and left no record. The lowest is last. */
   readonly #unfinished = new Map<string, number[]>();
-  /** The latest call of a parallel item whose name has no record, until the current microtasks have run. */
+  /** The latest call of a parallel item whose name has no record. */
   #latestNew: Active | undefined;
-  /** The calls that have begun together with such a call, and after it. */
-  readonly #besideNew = new WeakSet<Active>();
+  readonly #inOrder = new Map<string, boolean>();
 
   constructor(replay: Replay) {
     this.#replay = replay;
@@ -32,19 +31,23 @@ export class ChangedSteps {
   arrive(active: Active, place: Place): void {
     const { call, name, branch } = active;
     if (call.answer || (branch === undefined && !call.inPool)) return;
-    const added = this.#latestNew;
-    if (added && this.#before(added) === this.#before(active)) this.#besideNew.add(active);
-    if (call.before?.failed || this.#replay.records.named(name, place).length > 0) return;
-    this.#latestNew = active;
-    if (!added) afterMicrotasks(() => (this.#latestNew = undefined));
+    if (call.before?.failed || isAnswer(call.before?.id)) return;
+    if (this.#replay.records.named(name, place).length === 0) this.#latestNew = active;
   }
 
   /** Finds the record of the call's item, if both the changed step's count and the item's index point to it. */
   ofItem(active: Active, place: Place): Entry | undefined {
     const { records } = this.#replay;
     const { name, use } = active;
+    const counted = records.ofUse(name, place, use);
+    const isCountedOwn =
+      counted && this.#isSameItem(active, counted) && this.#isNext(active, counted);
     const isOwn = (one: Entry) =>
-      !one.taken && one.origin?.parallel && this.#isSameItem(active, one);
+      (!isCountedOwn || useOf(one) <= use) &&
+      !one.taken &&
+      one.origin?.parallel &&
+      this.#isSameItem(active, one) &&
+      this.#isNext(active, one);
     const before = this.#before(active);
     const earlier = before && records.allOfUse(name, place, before.use).find(isOwn);
     if (earlier && this.#isAdded(before, earlier)) return earlier;
@@ -76,13 +79,13 @@ export class ChangedSteps {
   /** Call it for a call without a record, which gets its name's first free key. Returns whether another item has used that key. */
   takesOtherKey(active: Active, place: Place): boolean {
     const { records } = this.#replay;
+    const named = records.named(active.name, place);
+    const owner = getOrInsert(this.#unfinished, nameKey(active.name, place), () =>
+      unfinishedUses(named),
+    ).pop();
     const before = this.#before(active);
-    if (!before || records.named(before.name, place).length > 0 || !continuesItem(active, before))
-      return false;
-    const unfinished = getOrInsert(this.#unfinished, nameKey(active.name, place), () =>
-      unfinishedUses(records.named(active.name, place)),
-    );
-    return !before.call.answer && (unfinished.pop() ?? before.use) !== before.use;
+    if (owner === undefined || !before || before.call.answer || owner === before.use) return false;
+    return records.named(before.name, place).length === 0 && continuesItem(active, before);
   }
 
   /** Whether a step that only the call or only the record follows has led the call to another item's record. */
@@ -93,22 +96,35 @@ export class ChangedSteps {
     const isSame = this.#isSameItem(active, entry);
     if (!origin.parallel) return isSame === false && records.hasSkippedItem;
     const isRepeated = active.use > 0 || active.overlaps || records.isShared(active.name, origin);
-    if (isSame || !isRepeated) return false;
-    let [now, then] = [this.#before(active), this.#recordedBefore(entry)];
-    // Whichever item comes first calls an effect whose promise the items share.
-    if (then && now?.call.id === then.id && !records.isShared(now.name, origin))
-      [now, then] = [this.#before(now), this.#recordedBefore(then)];
+    if (isSame || !isRepeated || (active.branch === undefined && !active.call.inPool)) return false;
+    const [now, then] = this.#stepsBefore(active, entry);
     if (now?.call.id === then?.id || (now && now.call.id === origin.after)) return false;
     if (now && continuesItem(active, now) && this.#isAdded(now, entry))
       return isSame === false || now.use !== useOf(entry);
     if (!then || !this.#isRemoved(then) || origin.batch || origin.begins) return false;
-    return isSame === false || useOf(then) !== active.use;
+    return isSame === false || (useOf(then) !== active.use && !this.#wasInOrder(entry, then));
+  }
+
+  /** The steps before a call and a record. It skips an effect whose promise the items share, since whichever comes first calls that. */
+  #stepsBefore(active: Active, entry: Entry): [Active | undefined, Entry | undefined] {
+    const { records, calls } = this.#replay;
+    const [now, then] = [this.#before(active), this.#recordedBefore(entry)];
+    if (!then || now?.call.id !== then.id) return [now, then];
+    const hasMoved =
+      !now.input &&
+      !now.use &&
+      !now.overlaps &&
+      !this.#isSameItem(now, then) &&
+      this.#before(now)?.overlaps;
+    const isShared = records.sharedPromises.has(then.id) || calls.sharedPromise === then.id;
+    return isShared || hasMoved ? [this.#before(now), this.#recordedBefore(then)] : [now, then];
   }
 
   /** Resolves with whether an earlier item now begins with a new effect, so that the call has moved up to that item's record. */
-  hasMovedUp(active: Active, { origin }: Entry): Promise<boolean> | undefined {
-    const [{ batch }, size] = [active, origin?.batch];
-    if (!batch || !size || !this.#besideNew.has(active)) return undefined;
+  hasMovedUp(active: Active, entry: Entry): Promise<boolean> | undefined {
+    const [{ batch }, size, added] = [active, entry.origin?.batch, this.#latestNew];
+    if (!added || !batch || !size || this.#before(added) !== this.#before(active)) return undefined;
+    if (!active.call.inPool && this.#isSameItem(active, entry)) return undefined;
     return new Promise<void>(afterMicrotasks).then(() => batch.size < size);
   }
 
@@ -124,6 +140,34 @@ export class ChangedSteps {
     if (!isWhole(branch) || call.inPool) return undefined;
     if (indexesOf(branch) === indexesOf(origin.awaitedBy)) return true;
     return isWhole(origin.awaitedBy) ? false : undefined;
+  }
+
+  /** Whether a record is its branch's first unmatched one. Batches repeat their indexes. */
+  #isNext({ name, branch, call }: Active, entry: Entry): boolean {
+    if (branch === undefined || call.inPool) return true;
+    return (
+      this.#replay.records.awaitedBy(name, entry.origin!, branch).find(({ taken }) => !taken) ===
+      entry
+    );
+  }
+
+  /** Whether the items had reached the record's effect in the order of a removed step, so that its counts are the same without it. */
+  #wasInOrder(entry: Entry, step: Entry): boolean {
+    const { records } = this.#replay;
+    const [name, place] = [nameOf(entry), entry.origin!];
+    return getOrInsert(this.#inOrder, nameKey(name, place), () => {
+      const ended = records.named(nameOf(step), place).filter(({ result }) => result);
+      if (ended.some((one) => useOf(one) >= ended.length)) return false;
+      const uses = ended
+        .filter(({ id }) =>
+          records
+            .after(id)
+            .some((one) => nameOf(one) === name || records.sharedPromises.has(one.id)),
+        )
+        .toSorted((a, b) => rankOf(a) - rankOf(b))
+        .map(useOf);
+      return uses.every((use, at) => use > (uses[at - 1] ?? -1));
+    });
   }
 
   /** The latest effect that the call's branch has awaited. */
@@ -148,7 +192,9 @@ export class ChangedSteps {
     return first >= rankOf(entry) && name !== nameOf(entry);
   }
 
+  /** A fallback does not count, because a replay skips it whenever the failed effect succeeds. */
   #isRemoved(step: Entry): boolean {
+    if (step.origin?.afterFailure || this.#recordedBefore(step)?.origin?.afterFailure) return false;
     return !!step.origin?.parallel && !this.#replay.pools.hasUsed(nameOf(step), step.origin);
   }
 }
@@ -164,7 +210,8 @@ function unfinishedUses(named: readonly Entry[]): number[] {
 
 /** Whether a step is part of the call's item, and has not come before the whole list. */
 function continuesItem({ call, batch, branch, begins }: Active, step: Active): boolean {
-  if (begins || call.isResumedByLibrary || (batch?.size ?? 1) > 1) return false;
-  const isInPool = step.begins || step.continues || (step.call.inPool && step.use > 0);
-  return !!isInPool || !!step.overlaps || (branch !== undefined && step.branch === branch);
+  if (begins || call.isResumedByLibrary || (batch?.size ?? 1) > 1 || step.afterFailure)
+    return false;
+  if (step.overlaps || step.opensPool) return true;
+  return step.use > 0 && (step.call.inPool || (branch !== undefined && step.branch === branch));
 }

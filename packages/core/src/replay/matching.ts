@@ -118,7 +118,7 @@ export class Matching {
     let near = entry ? undefined : records.ofOtherTiming(name, place, call.loose);
     if (near && this.#failures.isOfNextBatch(near, active)) near = undefined;
     // A sequential call reserves no key. If it has failed, it must get the key of its count, and not that of a later item.
-    if (near?.origin!.postponed && !calls.parallel && active.use < (near.origin!.use ?? 0))
+    if (near?.origin!.postponed && !calls.parallel && active.use < (near.origin.use ?? 0))
       near = undefined;
     const done = records.successorOf(name, entry ?? near, active.branch);
     if (done && fits(done) && (await this.#assume(active, place, done, false)))

@@ -24,7 +24,7 @@ interface Race {
 }
 
 const watching = new AsyncLocalStorage<Races>();
-const getters = new WeakSet<object>();
+const accessors: Partial<Record<Race["name"], PropertyDescriptor>> = {};
 
 /** Whether to check for waits in races. `plexus dev` sets `PLEXUS_CHECK_RACES`, and test runners are recognized by their variables. */
 function isEnabled(): boolean {
@@ -35,23 +35,25 @@ function isEnabled(): boolean {
   throw new MeshError("INVALID_CONTRACT", `PLEXUS_CHECK_RACES is 0 or 1, not ${quote(setting)}.`);
 }
 
-/** Installs the accessor unless it is in place. Another copy of Plexus or a polyfill may have replaced it since the last node. */
+/** Each node installs the accessor, because another copy of Plexus or a polyfill may have replaced it. */
 function install(name: Race["name"]): void {
-  const current = Reflect.getOwnPropertyDescriptor(Promise, name)?.get;
-  if (current && getters.has(current)) return;
+  const current = Reflect.getOwnPropertyDescriptor(Promise, name);
+  // Another copy's getter may return the wrapper of one node, so only a plain function replaces the original.
+  if (!accessors[name] || current?.value) accessors[name] = accessorOf(name);
+  Reflect.defineProperty(Promise, name, accessors[name]); // has no effect if the built-in objects are frozen
+}
+
+function accessorOf(name: Race["name"]): PropertyDescriptor {
   // oxlint-disable-next-line typescript/unbound-method -- it is called with the caller's `this`
   let own: unknown = Promise[name];
-  const get = () => watching.getStore()?.watched(name, own as Combine) ?? own;
-  getters.add(get);
-  // This has no effect if the built-in objects are frozen.
-  Reflect.defineProperty(Promise, name, {
+  return {
     configurable: true,
-    get,
+    get: () => watching.getStore()?.watched(name, own as Combine) ?? own,
     set(value: unknown) {
       if (this === Promise) own = value;
       else Object.defineProperty(this, name, { value, configurable: true, writable: true });
     },
-  });
+  };
 }
 
 const warned = new WeakSet<object>();

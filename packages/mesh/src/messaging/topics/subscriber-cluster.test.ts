@@ -44,7 +44,7 @@ test("a subscriber misses nothing while members of a group leave another broker"
 }, 60_000);
 
 /** Records five events, and repeats their messages in this order to a new subscriber. */
-async function receive(contract: typeof Ticks | typeof Orders, order: number[], options = {}) {
+async function receive(contract: typeof Ticks, order: number[], options = {}) {
   const name = meshName();
   await using mesh = await join(name, 0);
   const nats = await connectNats({ servers: cluster.urls[0]! });
