@@ -1,6 +1,7 @@
 import PQueue from "p-queue";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import { z } from "zod";
+import { isMeshError } from "@plexus/core";
 import {
   Command,
   END,
@@ -26,22 +27,29 @@ async function onManualClock<T extends object>(start: () => Promise<T>): Promise
 }
 
 /** Runs a node up to a question at its end, and then its next version. */
-async function deploying(node: (context: NodeContext, isNew: boolean) => Promise<unknown>) {
+async function deploying(
+  node: (context: NodeContext, isNew: boolean, crash: () => void) => Promise<unknown>,
+) {
   let executions = 0;
   const thread = "t";
+  const checkpointer = new MemoryCheckpointer();
   const graph = new StateGraph({ done: z.boolean() })
     .addNode(
       "bill",
       async (_, context) => {
-        await node(context, executions++ > 0);
+        await node(context, executions++ > 0, () => checkpointer.revoke(thread));
         return { done: context.interrupt("Done?", z.boolean()) };
       },
       { retry: { attempts: 2, first: 0, max: 0 } },
     )
     .addEdge(START, "bill")
     .addEdge("bill", END)
-    .compile({ checkpointer: new MemoryCheckpointer(), log: { warn: () => undefined } });
-  await graph.invoke({}, { thread });
+    .compile({ checkpointer, log: { warn: () => undefined } });
+  await graph
+    .invoke({}, { thread })
+    .catch((error: Error) =>
+      isMeshError(error, "FENCED") ? graph.invoke(null, { thread }) : Promise.reject(error),
+    );
   while ((await graph.getState(thread)).interrupts.length > 0)
     await graph.invoke(new Command({ resume: true }), { thread });
 }
@@ -128,13 +136,14 @@ interface Change {
   checks(item: number, isNew: boolean): boolean;
   /** The items whose first charge fails. */
   readonly failing?: readonly number[];
+  readonly crashes?: true;
 }
 
 /** Charges three items, whose checks end in reverse order. */
 async function checking(list: keyof typeof LISTS, change: Change) {
   const wrong: string[] = [];
   const keys = new Map<number, string>();
-  const error = await deploying((context, isNew) =>
+  const error = await deploying((context, isNew, crash) =>
     LISTS[list](["0", "1", "2"], 3, async (id) => {
       const item = Number(id);
       if (change.checks(item, isNew)) await context.effect("check", () => sleep(100 - 50 * item));
@@ -143,6 +152,7 @@ async function checking(list: keyof typeof LISTS, change: Change) {
         keys.set(item, key);
         if (isNew || !change.failing?.includes(item)) return item;
         await sleep(50);
+        if (change.crashes && item === 0) crash();
         throw new Error("The bank is offline.");
       });
       if (got !== item) wrong.push(`${item} got ${got}`);
@@ -162,6 +172,7 @@ describe.for(Object.keys(LISTS) as (keyof typeof LISTS)[])("the items of %s", (l
 
   test.for<[string, Change]>([
     ["to one of them", { checks: (item, isNew) => isNew && item === 1 }],
+    ["after a crash", { checks: (_, isNew) => isNew, failing: [0, 1], crashes: true }],
     ["after two failures", { checks: (_, isNew) => isNew, failing: [0, 1] }],
   ])("use no wrong result or key when a deploy adds an effect %s", async ([, change]) => {
     const { wrong, error } = await onManualClock(() => checking(list, change));
@@ -174,13 +185,13 @@ type Step = (name: string, item: number, fails?: boolean) => Promise<void>;
 const all = (work: (item: number) => Promise<void>, first = 0) =>
   Promise.all([first, first + 1, first + 2].map(work));
 
-test.for<[string, (step: Step, isNew: boolean) => Promise<unknown>]>([
+test.for<[string, (step: Step, isNew: boolean, crash: () => void) => Promise<unknown>]>([
   [
     "a fallback that the replay skips",
     (step, isNew) =>
       all(async (item) => {
         try {
-          await step(`quote ${item}`, item, item === 0 && !isNew);
+          await step("quote", item, item === 0 && !isNew);
         } catch {
           await step("guess", item);
         }
@@ -188,9 +199,10 @@ test.for<[string, (step: Step, isNew: boolean) => Promise<unknown>]>([
       }),
   ],
   [
-    "a second list with one more step, after a failure in the first",
-    async (step, isNew) => {
-      await all((item) => step("charge", item, item === 0 && !isNew));
+    "a second list with one more step, after a crash in the first",
+    async (step, isNew, crash) => {
+      if (!isNew) setTimeout(crash, 95);
+      await all((item) => step("charge", item));
       await all(async (item) => (await step("check", item), await step("charge", item)), 3);
     },
   ],
@@ -207,14 +219,22 @@ test.for<[string, (step: Step, isNew: boolean) => Promise<unknown>]>([
   ],
 ])("a handler completes with %s", async ([, handler]) => {
   const wrong: string[] = [];
-  const node = (context: NodeContext, isNew: boolean) =>
-    handler(async (name, item, fails) => {
-      const got = await context.effect(name, async () => {
-        await sleep(100 - 10 * item);
-        if (fails) throw new Error("The bank is offline.");
-        return item;
-      });
-      if (got !== item) wrong.push(`${name} ${item} got ${got}`);
-    }, isNew);
+  const node = (context: NodeContext, isNew: boolean, crash: () => void) =>
+    handler(
+      async (name, item, fails) => {
+        const got = await context.effect(
+          name,
+          async () => {
+            await sleep(100 - 10 * item);
+            if (fails) throw new Error("The bank is offline.");
+            return item;
+          },
+          name === "quote" || name === "guess" ? { input: item } : {},
+        );
+        if (got !== item) wrong.push(`${name} ${item} got ${got}`);
+      },
+      isNew,
+      crash,
+    );
   expect(await onManualClock(() => deploying(node).then(() => wrong))).toEqual([]);
 });
