@@ -124,7 +124,8 @@ export class ChangedSteps {
   hasMovedUp(active: Active, entry: Entry): Promise<boolean> | undefined {
     const [{ batch }, size, added] = [active, entry.origin?.batch, this.#latestNew];
     if (!added || !batch || !size || this.#before(added) !== this.#before(active)) return undefined;
-    if (!active.call.inPool && this.#isSameItem(active, entry)) return undefined;
+    const hasNewBranch = active.call.burst.length > size;
+    if (!active.call.inPool && (hasNewBranch || this.#isSameItem(active, entry))) return undefined;
     return new Promise<void>(afterMicrotasks).then(() => batch.size < size);
   }
 
