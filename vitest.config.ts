@@ -14,6 +14,8 @@ const acrossPackages = "test/**/*.test.ts";
 const containers = "test/containers/**/*.test.ts";
 /** Its libraries read their provider's address when they are loaded, so it needs a new worker. */
 const frameworks = "test/frameworks/agents.test.ts";
+/** MCP's official runner waits only 500 ms for some responses, so no other test runs beside it. */
+const conformance = "test/mcp/conformance.test.ts";
 
 // Not in watch mode, where the sources change after this has run.
 const joins = process.argv.includes("run") && process.env["PLEXUS_TEST_JOIN"] !== "0";
@@ -65,11 +67,12 @@ const phases: NonNullable<TestProjectInlineConfiguration["test"]>[][] = [
     {
       name: "mesh",
       include: [acrossPackages],
-      exclude: [containers, frameworks, ...elsewhere],
+      exclude: [containers, frameworks, conformance, ...elsewhere],
       setupFiles,
       maxWorkers: 4,
     },
   ],
+  [{ name: "conformance", include: [conformance], setupFiles }],
   [
     {
       name: "containers",
