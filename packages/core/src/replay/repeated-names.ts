@@ -50,7 +50,7 @@ export class RepeatedNames {
     this.#hasIo ||= call.loose && !call.parent && !call.isStartedByLibrary;
     if (input || isUnique) return;
     const recorded = entry?.origin;
-    // The code has changed, so only a count has matched a record of parallel items.
+    // The call's place differs from the record's, as after a deploy, so the record may be another item's.
     if (entry?.taken === "assumed" && recorded?.parallel && (call.inPool || active.branch))
       this.#unordered.add(nameKey(active.name, recorded));
     this.#checkOrder(active, recorded);

@@ -445,7 +445,7 @@ function add<K, V>(lists: Map<K, V[]>, key: K, value: V): void {
   else list.push(value);
 }
 
-/** A name that comes only after several items have begun with the previous one is that of a deploy or of a later pool. */
+/** Whether a pool's items have begun with different effects. A lasting switch after several items is a deploy or a later pool instead. */
 function haveMixedNames(starts: readonly Entry[]): boolean {
   const finished = starts
     .filter(({ origin }) => origin!.rank !== undefined)

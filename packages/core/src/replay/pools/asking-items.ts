@@ -7,7 +7,7 @@ import { hasNewQuestion } from "./item-numbers.ts";
 export const hasAskedBeforePool = ({ opensPool, call }: Active): boolean =>
   opensPool === true && call.answer?.inPool === false;
 
-/** An effect whose promise the items share does not count, once the item that has called it has a result. */
+/** Whether a recorded call has followed an effect of its own item. For a finished call, an effect that the items share does not count. */
 const followsOwnEffect = ({ after, shared, rank }: EffectOrigin): boolean =>
   after !== undefined && (after !== shared || rank === undefined);
 
