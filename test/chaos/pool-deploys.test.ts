@@ -1,58 +1,9 @@
 import PQueue from "p-queue";
-import { describe, expect, onTestFinished, test, vi } from "vitest";
+import { describe, expect, test } from "vitest";
 import { z } from "zod";
-import { isMeshError } from "@plexus/core";
-import {
-  Command,
-  END,
-  MemoryCheckpointer,
-  START,
-  StateGraph,
-  type NodeContext,
-} from "@plexus/workflow";
+import type { NodeContext } from "@plexus/workflow";
+import { deploying, onManualClock, sleep } from "./replay/deploying.ts";
 import { POOLS } from "./replay/pools.ts";
-
-const sleep = <T = void>(ms: number, value?: T) =>
-  new Promise<T>((resolve) => void setTimeout(() => resolve(value as T), ms));
-
-async function onManualClock<T extends object>(start: () => Promise<T>): Promise<T> {
-  vi.useFakeTimers({
-    toFake: ["setTimeout", "clearTimeout", "setInterval", "clearInterval", "performance"],
-  });
-  onTestFinished(() => void vi.useRealTimers());
-  for (const running = start(); ;) {
-    const outcome = await Promise.race([running, vi.runAllTimersAsync().then(() => undefined)]);
-    if (outcome) return outcome;
-  }
-}
-
-/** Runs a node up to a question at its end, and then its next version. */
-async function deploying(
-  node: (context: NodeContext, isNew: boolean, crash: () => void) => Promise<unknown>,
-) {
-  let executions = 0;
-  const thread = "t";
-  const checkpointer = new MemoryCheckpointer();
-  const graph = new StateGraph({ done: z.boolean() })
-    .addNode(
-      "bill",
-      async (_, context) => {
-        await node(context, executions++ > 0, () => checkpointer.revoke(thread));
-        return { done: context.interrupt("Done?", z.boolean()) };
-      },
-      { retry: { attempts: 2, first: 0, max: 0 } },
-    )
-    .addEdge(START, "bill")
-    .addEdge("bill", END)
-    .compile({ checkpointer, log: { warn: () => undefined } });
-  await graph
-    .invoke({}, { thread })
-    .catch((error: Error) =>
-      isMeshError(error, "FENCED") ? graph.invoke(null, { thread }) : Promise.reject(error),
-    );
-  while ((await graph.getState(thread)).interrupts.length > 0)
-    await graph.invoke(new Command({ resume: true }), { thread });
-}
 
 test.for(["one name", "own names"])(
   "a queue with %s repeats nothing after a deploy has put a question before it",

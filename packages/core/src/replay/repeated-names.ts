@@ -1,6 +1,7 @@
 import { quote } from "../base/errors.ts";
 import { getOrInsert } from "../base/objects.ts";
-import type { Active } from "./execution/active-effect.ts";
+import { hasStatedInput, type Active } from "./execution/active-effect.ts";
+import { areSiblings } from "./execution/branch.ts";
 import { placeOf } from "./execution/calls.ts";
 import { adviceFor } from "./matching.ts";
 import type { Replay } from "./prompt-matching.ts";
@@ -26,18 +27,21 @@ export function warnOnce(log: WarningLog, text: string, topic = text): void {
 }
 
 /**
- * Warns of each name that a handler repeats without an input, once a replay may make its calls in another order. The rule is wider than
- * those that stop a replay, so that it also covers the swaps which they cannot see.
+ * Warns of each name that a handler repeats without an input, unless its calls come from a plain loop or `Promise.all` and the replay
+ * has followed its records. The rule is wider than those that stop a replay, so that it also covers the swaps which they cannot see.
  */
 export class RepeatedNames {
   readonly #replay: Replay;
   readonly #log: WarningLog;
   /** The names whose calls may come in another order, by parent effect. */
   readonly #unordered = new Set<string>();
-
   /** The names that a replay has first used after plain I/O, which may have read another list than before. */
   readonly #afterIo = new Set<string>();
   #hasIo = false;
+  /** The handler has made a call that has no recorded result. */
+  #hasNewCall = false;
+  /** A repeated call has begun several branches at once, as a loop around `Promise.all` does. */
+  #hasBatches = false;
 
   constructor(replay: Replay, log: WarningLog) {
     this.#replay = replay;
@@ -48,13 +52,22 @@ export class RepeatedNames {
     const { call, input, isUnique } = active;
     // The first call inside an effect or a pool is `loose` even without I/O.
     this.#hasIo ||= call.loose && !call.parent && !call.isStartedByLibrary;
-    if (input || isUnique) return;
-    const recorded = entry?.origin;
-    // The call's place differs from the record's, as after a deploy, so the record may be another item's.
-    if (entry?.taken === "assumed" && recorded?.parallel && (call.inPool || active.branch))
-      this.#unordered.add(nameKey(active.name, recorded));
-    this.#checkOrder(active, recorded);
-    if (this.#hasIo && !call.parent) this.#checkList(active, recorded);
+    this.#hasBatches ||= active.repeats === true && call.burst.length > 1;
+    if (hasStatedInput(active)) this.#checkAddedInput(active, entry);
+    if (!input && !isUnique) {
+      this.#checkOrder(active, entry);
+      if (this.#isFallbackOfItem(active, entry?.origin)) this.#warn(active.name);
+      if (this.#hasIo && !call.parent) this.#checkList(active, entry?.origin);
+    }
+    this.#hasNewCall ||= !entry?.result && !call.parent;
+  }
+
+  #checkAddedInput({ name, call }: Active, entry: Entry | undefined): void {
+    const { records } = this.#replay;
+    if (records.isEmpty || entry?.origin?.input) return;
+    if (!entry && records.ofInput(name, placeOf(call), undefined).length === 0) return;
+    const text = `The effect ${quote(name)} has an input, but this work has records of it without one. If a deploy has added the input, those are still matched by their order, and a call that had no result may run again with a new idempotency key.`;
+    warnOnce(this.#log, text, "#added input");
   }
 
   #checkList({ name, use }: Active, recorded: EffectOrigin | undefined): void {
@@ -64,21 +77,9 @@ export class RepeatedNames {
     warnOnce(this.#log, text, name);
   }
 
-  #checkOrder(active: Active, recorded: EffectOrigin | undefined): void {
-    const { call, name, use, afterFailure } = active;
-    // A `catch` block that each execution runs once, but for another item, repeats its name only across executions.
-    if (
-      afterFailure &&
-      recorded?.afterFailure &&
-      !recorded.parallel &&
-      recorded.afterFailure !== afterFailure
-    )
-      this.#warn(name);
-    // An older record does not say whether its pool has changed, or its branch has caught a failure.
-    const isUnknown = hasPlaceOnly(recorded)
-      ? call.inPool || recorded!.loose || this.#replay.records.hasReservations
-      : recorded && !recorded.parallel && call.inPool && active.overlaps && !recorded.begins;
-    const isUnordered = active.caught || recorded?.caught || isUnknown || this.#mayMove(active);
+  #checkOrder(active: Active, entry: Entry | undefined): void {
+    const { call, name, use } = active;
+    const isUnordered = this.#mayMove(active) || this.#hasOtherPath(active, entry);
     if (!isUnordered && this.#unordered.size === 0) return;
     const place = placeOf(call);
     if (isUnordered) this.#unordered.add(nameKey(name, place));
@@ -86,28 +87,43 @@ export class RepeatedNames {
     if (use > 0 || this.#replay.records.isShared(name, place)) this.#warn(name);
   }
 
+  /** A `catch` block that each execution runs once, but for another item, repeats its name only across executions. */
+  #isFallbackOfItem({ call, afterFailure }: Active, recorded: EffectOrigin | undefined): boolean {
+    if (!afterFailure) return false;
+    const failed = this.#replay.pools.latest(call.before)!;
+    if (failed.use > 0 && !failed.input && !failed.isUnique) return true;
+    return !!recorded?.afterFailure && !recorded.parallel && recorded.afterFailure !== afterFailure;
+  }
+
+  /** Whether a later execution may make another item's call at this call's place. */
   #mayMove(active: Active): boolean {
     const { calls, pools } = this.#replay;
     const { call } = active;
-    if (
-      active.ambiguous ||
-      active.jumps ||
-      active.sharesPromise ||
-      pools.rivals.isContested(active)
-    )
-      return true;
-    if (!call.answer && pools.isResized(active)) return true;
-    const isInBranch =
-      active.branch !== undefined || call.inPool || active.overlaps || active.repeats;
-    const isOfOneBatch = call.branch === undefined && !call.detached && !active.repeats;
-    return isInBranch === true && ((call.loose && !isOfOneBatch) || calls.moved);
+    // Another concurrency changes the order of any pool, and parallel loops may be the workers of one.
+    if (active.opensPool || (call.inPool && calls.parallel)) return true;
+    if (active.repeats && (!this.#hasBatches || call.loose || calls.moved)) return true;
+    if (active.caught || active.ambiguous || active.jumps) return true;
+    if (pools.rivals.isContested(active)) return true;
+    const isInBranch = active.branch !== undefined || call.inPool || active.overlaps === true;
+    const isOfOneBatch = call.branch === undefined && !call.detached;
+    return isInBranch && ((call.loose && !isOfOneBatch) || calls.moved);
+  }
+
+  /** Whether the replay may have reached a call in another way than the execution that it repeats, as after a deploy. */
+  #hasOtherPath({ name, call, use, branch }: Active, entry: Entry | undefined): boolean {
+    const { order, records } = this.#replay;
+    if (order.hasGivenUp) return true;
+    const recorded = entry?.origin;
+    if (!recorded) return !records.isEmpty && records.allOfUse(name, placeOf(call), use).length > 0;
+    if (recorded.caught || areSiblings(recorded.awaitedBy, branch)) return true;
+    if (!recorded.parallel) return this.#hasNewCall;
+    // An older record does not say whether its branch has caught a failure.
+    if (hasPlaceOnly(recorded) && (recorded.loose || records.hasReservations)) return true;
+    return entry.taken === "assumed" && (call.inPool || branch !== undefined);
   }
 
   #warn(name: string): void {
-    warnOnce(
-      this.#log,
-      `The effect ${quote(name)} is repeated after a failure, in a pool or list that has changed, or in parallel branches that wait for something outside an effect. A replay may give one item the result of another. ${adviceFor(name)}`,
-      name,
-    );
+    const text = `The effect ${quote(name)} has no input, and its calls can change their order, as in a pool or after a failure or a deploy. A replay may give one item the result of another. ${adviceFor(name)}`;
+    warnOnce(this.#log, text, name);
   }
 }

@@ -128,14 +128,14 @@ export class Pools {
 
   /** Whether a call without an input may neither use `entry`, which was found by its place, nor run as a new effect. */
   isUnsafe(active: Active, entry: Entry | undefined): boolean {
-    const { recorded, rounds, loose, pooled, branches, unmatched, asking, promises } =
+    const { recorded, rounds, loose, pooled, branches, unmatched, asking, promises, starts } =
       this.#usesOf(active);
     if (asking.identifies(active, entry)) return false;
     if (entry && this.#isNextOfQueue(active, entry)) return false;
     if (entry && active.begins && this.#isOfSameItem(entry, active)) return false;
     const { item, parallel, batch, after } = entry?.origin ?? {};
     const isOtherItem = parallel && !batch && !after && item !== undefined && item !== active.item;
-    if (isOtherItem && !asking.asksFirst && this.isResized(active)) return true;
+    if (isOtherItem && !asking.asksFirst && starts.isResized(active)) return true;
     const hasFreedSlot = this.#calls.moved || this.#calls.progress.isRetry;
     if (entry && promises.mayBeOfQueuedItem(active, entry, hasFreedSlot)) return true;
     // Once a wait or a failure has rejected `Promise.all`, the traces of its other branches have no index to show that they repeat.
@@ -212,11 +212,6 @@ export class Pools {
     if (this.#calls.lastFailure !== undefined || hasRetry) return undefined;
     if (!repeats || !(call.isStartedByLibrary ? hasResumed : call.library)) return undefined;
     return unmatched.findLast(({ taken, origin }) => !taken && !origin!.loose && !origin!.woken);
-  }
-
-  /** Whether the call's pool has begun with another number of items than it did before. */
-  isResized(active: Active): boolean {
-    return this.#usesOf(active).starts.isResized(active);
   }
 
   /** Whether another concurrency or a new question has brought the call to the place or the count of another item's record. */
