@@ -76,6 +76,19 @@ test("an added effect that changes the order of the branches repeats no later ef
   expect(charged).toEqual([0, 2, 1]);
 });
 
+test("an effect that is added to the first item stops a list that has another branch beside it", async () => {
+  const swapped: number[] = [];
+  const run = deploying((context, isNew) => {
+    const charge = async (item: number) => {
+      if (isNew && item === 0) await context.effect("check", () => sleep(5));
+      if ((await context.effect("charge", () => sleep(5, item))) !== item) swapped.push(item);
+    };
+    return Promise.all([...[0, 1, 2].map(charge), context.effect("audit", () => sleep(5))]);
+  });
+  await expect(run).rejects.toThrow("state what the effect works on");
+  expect(swapped).toEqual([]);
+});
+
 const LISTS = {
   "Promise.all": (items, _, work) => Promise.all(items.map(work)),
   "p-map": POOLS["p-map"],

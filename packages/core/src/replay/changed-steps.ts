@@ -22,6 +22,8 @@ export class ChangedSteps {
   readonly #unfinished = new Map<string, number[]>();
   /** The latest call of a parallel item whose name has no record. */
   #latestNew: Active | undefined;
+  /** Counts the calls of each burst by name. Names without a record count together, under `undefined`. */
+  readonly #inBursts = new Map<object, Map<string | undefined, number>>();
   readonly #inOrder = new Map<string, boolean>();
 
   constructor(replay: Replay) {
@@ -30,9 +32,12 @@ export class ChangedSteps {
 
   arrive(active: Active, place: Place): void {
     const { call, name, branch } = active;
+    const known = this.#replay.records.named(name, place).length > 0 ? name : undefined;
+    const counts = getOrInsert(this.#inBursts, call.burst, () => new Map<typeof known, number>());
+    counts.set(known, (counts.get(known) ?? 0) + 1);
     if (call.answer || (branch === undefined && !call.inPool)) return;
     if (call.before?.failed || isAnswer(call.before?.id)) return;
-    if (this.#replay.records.named(name, place).length === 0) this.#latestNew = active;
+    if (known === undefined) this.#latestNew = active;
   }
 
   /** Finds the record of the call's item, if both the changed step's count and the item's index point to it. */
@@ -124,9 +129,14 @@ export class ChangedSteps {
   hasMovedUp(active: Active, entry: Entry): Promise<boolean> | undefined {
     const [{ batch }, size, added] = [active, entry.origin?.batch, this.#latestNew];
     if (!added || !batch || !size || this.#before(added) !== this.#before(active)) return undefined;
-    const hasNewBranch = active.call.burst.length > size;
-    if (!active.call.inPool && (hasNewBranch || this.#isSameItem(active, entry))) return undefined;
-    return new Promise<void>(afterMicrotasks).then(() => batch.size < size);
+    const { inPool, burst } = active.call;
+    if (!inPool && this.#isSameItem(active, entry)) return undefined;
+    return new Promise<void>(afterMicrotasks).then(() => {
+      if (batch.size >= size) return false;
+      const counts = this.#inBursts.get(burst)!;
+      const hasNewBranch = (counts.get(active.name) ?? 0) + (counts.get(undefined) ?? 0) > size;
+      return inPool || !hasNewBranch;
+    });
   }
 
   /** Compares the item numbers in a pool, or else the indexes in `Promise.all`. Undefined if neither is reliable. */
