@@ -78,3 +78,42 @@ test("the fallback of a loop's last item is warned, although it runs only once",
   });
   expect(warnings).toEqual(ABOUT_CHARGE);
 });
+
+test("workers are warned if each item begins with two effects", async () => {
+  const warnings = await warningsOf((context) =>
+    POOLS.workers(ITEMS, 2, async (input) => {
+      await Promise.all([
+        context.effect("charge", () => sleep(5)),
+        context.effect("ship", () => sleep(5), { input }),
+      ]);
+    }),
+  );
+  expect(warnings).toEqual(ABOUT_CHARGE);
+});
+
+test.for<[string, Parameters<typeof deploying>[0]]>([
+  [
+    "a last batch with one item",
+    async (context) => {
+      for (const batch of [ITEMS, ["e"]])
+        await Promise.all(batch.map((item) => context.effect("charge", () => item)));
+    },
+  ],
+  [
+    "a loop inside an effect that fails once",
+    (context, isNew) =>
+      context.effect("bill", async () => {
+        for (const item of ITEMS) await context.effect("charge", () => item);
+        if (!isNew) throw new Error("The bank is offline.");
+      }),
+  ],
+  [
+    "a name whose first call alone has no input",
+    async (context, isNew) => {
+      await context.effect("mail", () => "all");
+      if (isNew) for (const input of ITEMS) await context.effect("mail", () => input, { input });
+    },
+  ],
+])("%s is not warned", async ([, node]) => {
+  expect(await warningsOf(node)).toEqual([]);
+});

@@ -2,7 +2,7 @@ import { quote } from "../base/errors.ts";
 import { getOrInsert } from "../base/objects.ts";
 import { hasStatedInput, type Active } from "./execution/active-effect.ts";
 import { areSiblings } from "./execution/branch.ts";
-import { placeOf } from "./execution/calls.ts";
+import { placeOf, type Call } from "./execution/calls.ts";
 import { adviceFor } from "./matching.ts";
 import type { Replay } from "./prompt-matching.ts";
 import { hasPlaceOnly, nameKey, type EffectOrigin, type Entry } from "./execution/records.ts";
@@ -38,10 +38,11 @@ export class RepeatedNames {
   /** The names that a replay has first used after plain I/O, which may have read another list than before. */
   readonly #afterIo = new Set<string>();
   #hasIo = false;
-  /** The handler has made a call that has no recorded result. */
-  #hasNewCall = false;
-  /** A repeated call has begun several branches at once, as a loop around `Promise.all` does. */
-  #hasBatches = false;
+  #hasPool = false;
+  /** The parents of the calls that have no recorded result. */
+  readonly #withNewCall = new Set<Call | undefined>();
+  /** The calls since the last moment at which no effect was running, as between two batches. */
+  readonly #sinceJoin = new Set<Call>();
 
   constructor(replay: Replay, log: WarningLog) {
     this.#replay = replay;
@@ -52,20 +53,24 @@ export class RepeatedNames {
     const { call, input, isUnique } = active;
     // The first call inside an effect or a pool is `loose` even without I/O.
     this.#hasIo ||= call.loose && !call.parent && !call.isStartedByLibrary;
-    this.#hasBatches ||= active.repeats === true && call.burst.length > 1;
+    this.#hasPool ||= active.opensPool === true || call.isStartedByLibrary;
+    if (call.burst[0] === call && this.#replay.open.size <= call.burst.length)
+      this.#sinceJoin.clear();
+    this.#sinceJoin.add(call);
     if (hasStatedInput(active)) this.#checkAddedInput(active, entry);
     if (!input && !isUnique) {
       this.#checkOrder(active, entry);
       if (this.#isFallbackOfItem(active, entry?.origin)) this.#warn(active.name);
       if (this.#hasIo && !call.parent) this.#checkList(active, entry?.origin);
     }
-    this.#hasNewCall ||= !entry?.result && !call.parent;
+    if (!entry?.result) this.#withNewCall.add(call.parent);
   }
 
   #checkAddedInput({ name, call }: Active, entry: Entry | undefined): void {
     const { records } = this.#replay;
     if (records.isEmpty || entry?.origin?.input) return;
-    if (!entry && records.ofInput(name, placeOf(call), undefined).length === 0) return;
+    if (!entry && records.ofInput(name, placeOf(call), undefined).every(({ taken }) => taken))
+      return;
     const text = `The effect ${quote(name)} has an input, but this work has records of it without one. If a deploy has added the input, those are still matched by their order, and a call that had no result may run again with a new idempotency key.`;
     warnOnce(this.#log, text, "#added input");
   }
@@ -99,14 +104,22 @@ export class RepeatedNames {
   #mayMove(active: Active): boolean {
     const { calls, pools } = this.#replay;
     const { call } = active;
-    // Another concurrency changes the order of any pool, and parallel loops may be the workers of one.
-    if (active.opensPool || (call.inPool && calls.parallel)) return true;
-    if (active.repeats && (!this.#hasBatches || call.loose || calls.moved)) return true;
+    if (this.#mayBeInPool(active) || active.sharesPromise) return true;
+    if (active.repeats && (call.loose || calls.moved)) return true;
     if (active.caught || active.ambiguous || active.jumps) return true;
     if (pools.rivals.isContested(active)) return true;
     const isInBranch = active.branch !== undefined || call.inPool || active.overlaps === true;
     const isOfOneBatch = call.branch === undefined && !call.detached;
     return isInBranch && ((call.loose && !isOfOneBatch) || calls.moved);
+  }
+
+  /** Another concurrency changes the order of any pool, and parallel loops may be the workers of one. */
+  #mayBeInPool({ call, name, opensPool, repeats }: Active): boolean {
+    const { calls, pools } = this.#replay;
+    if (opensPool || (call.inPool && calls.parallel && (this.#hasPool || call.inQueue)))
+      return true;
+    if (!repeats || this.#sinceJoin.size === 1) return false;
+    return this.#sinceJoin.has(pools.latest(call.before, name)?.call ?? call);
   }
 
   /** Whether the replay may have reached a call in another way than the execution that it repeats, as after a deploy. */
@@ -116,7 +129,7 @@ export class RepeatedNames {
     const recorded = entry?.origin;
     if (!recorded) return !records.isEmpty && records.allOfUse(name, placeOf(call), use).length > 0;
     if (recorded.caught || areSiblings(recorded.awaitedBy, branch)) return true;
-    if (!recorded.parallel) return this.#hasNewCall;
+    if (!recorded.parallel) return this.#withNewCall.has(call.parent);
     // An older record does not say whether its branch has caught a failure.
     if (hasPlaceOnly(recorded) && (recorded.loose || records.hasReservations)) return true;
     return entry.taken === "assumed" && (call.inPool || branch !== undefined);
