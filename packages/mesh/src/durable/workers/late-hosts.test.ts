@@ -78,6 +78,7 @@ describe("a host that falls silent in the middle of an effect", () => {
     two.finish("first");
     await expect.poll(() => two.paid, { timeout: 15_000 }).toContain("second shoots");
     await two.proxy.heal();
+    two.proxy.delay(80); // the returning host must also wait for a slow answer of the second
     await expect.poll(() => metric(two.first, "plexus_tasks_running")).toBe(0);
     two.finish("second");
     expect(await two.task.result()).toBe("first");

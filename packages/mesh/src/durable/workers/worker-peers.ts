@@ -7,6 +7,8 @@ import { queryHosts, type HostReport } from "../tasks/host-query.ts";
 const LAPSE = 0.8; // the heartbeat gap, as a fraction of ackWait, after which tasks may be lost; the broker redelivers after 0.9
 const MAX_PATIENCE_MS = 10_000;
 const MAX_ANSWER_MS = 250;
+/** How long an execution in doubt waits for silent peers. A short ackWait does not make the network or those peers any faster. */
+const RIVAL_MS = 1_000;
 const REMEMBER_MS = 600_000; // an instance leaves the registry first, and may then drain for minutes
 /** The time that all processes get to reconnect after an outage. They retry every 250 to 500 ms. */
 const RETURN_MS = 5_000;
@@ -99,7 +101,7 @@ export class WorkerPeers {
   ): Promise<HostReport[]> {
     const found: HostReport[] = [];
     const called = (this.#nextCall ??= this.#callRoll());
-    const enough = patient ? called : settledWithin(called, 4 * this.answerMs);
+    const enough = patient ? called : settledWithin(called, RIVAL_MS);
     const onAnswer = (answer: unknown, end: () => void): void => {
       const other = answer as HostReport;
       if (other.instance === this.#instance) return;
