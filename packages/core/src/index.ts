@@ -82,13 +82,9 @@ export type {
   GuardedTool,
 } from "./loop/approval.ts";
 export type { Repeat, RepeatCause } from "./contracts/repeat.ts";
+export { UnrecordedEffects } from "./replay/unrecorded-effects.ts";
 export { EffectNames } from "./replay/effect-names.ts";
-export {
-  checkEffectOptions,
-  forPrompt,
-  inputDigest,
-  type EffectOptions,
-} from "./replay/effect-input.ts";
+export { forPrompt, inputDigest, type EffectOptions } from "./replay/effect-input.ts";
 export { warnOfIgnoredOption } from "./contracts/unknown-options.ts";
 export { EffectReplay, type NewEffect } from "./replay/effect-replay.ts";
 export {

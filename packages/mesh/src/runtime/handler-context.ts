@@ -1,7 +1,7 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import {
   DEFAULT_TENANT,
-  EffectNames,
+  UnrecordedEffects,
   asRecorded,
   readLineage,
   renewalMs,
@@ -12,7 +12,6 @@ import {
   type Heritage,
   type MeshError,
   tracing,
-  checkEffectOptions,
   type EffectOptions,
 } from "@plexus/core";
 import { nowMs, nowUs } from "../base/clock.ts";
@@ -107,7 +106,7 @@ export class Scope implements TaskContext {
   #canceled: MeshError | undefined;
   #controller: AbortController | undefined;
   #listeners: Set<(reason: MeshError) => void> | undefined;
-  #effects: EffectNames | undefined;
+  #effects: UnrecordedEffects | undefined;
   #beganMs = 0;
 
   constructor(envelope: Handled, deadlineMs: number, log: Logger) {
@@ -191,8 +190,8 @@ export class Scope implements TaskContext {
     run: (key: string) => T | Promise<T>,
     options?: EffectOptions,
   ): Promise<T> {
-    if (options !== undefined) checkEffectOptions(name, options);
-    const value = await run(`${this.id}:${(this.#effects ??= new EffectNames()).next(name)}`);
+    this.#effects ??= new UnrecordedEffects();
+    const value = await this.#effects.run(name, options, (id) => run(`${this.id}:${id}`));
     try {
       return asRecorded(value); // so that a handler sees the same value in a call as in a task
     } catch {
