@@ -28,7 +28,7 @@ export function warnOnce(log: WarningLog, text: string, topic = text): void {
 
 /**
  * Warns of each name that a handler repeats without an input, unless its calls come from a plain loop or `Promise.all` and the replay
- * has followed its records. The rule is wider than those that stop a replay, so that it also covers the swaps which they cannot see.
+ * has followed its records. The rule is wider than those that stop a replay, but misses an item that the handler skips.
  */
 export class RepeatedNames {
   readonly #replay: Replay;
