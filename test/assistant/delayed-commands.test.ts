@@ -569,6 +569,7 @@ test.each(["request", "thread"] as const)(
     const [mesh, { graph }] = [await meshes.join(), trip()];
     await hostGraph(mesh, graph);
     const remote = remoteGraph(mesh, graph);
+    await remote.cancel("one"); // waits for the thread's first owner
     const queue = `workflow-trip.invoke 0${use === "thread" ? " " : ""}`;
     using _ = memoryBudget.reserve(use, queue, LIMIT);
     const note = "x".repeat(use === "request" ? 1_200_000 : 1);
@@ -584,7 +585,9 @@ test.each(["request", "thread"] as const)(
 test("a cancel reaches a queued invoke whose caller has timed out", async () => {
   const [mesh, { graph }] = [await meshes.join(), trip()];
   await hostGraph(mesh, graph);
-  const [remote, { entered }] = [remoteGraph(mesh, graph), saturate()];
+  const remote = remoteGraph(mesh, graph);
+  await remote.cancel("one"); // waits for the thread's first owner
+  const { entered } = saturate();
   const outcome = settled(remote.invoke({ note: "" }, { thread: "one", timeout: "1s" }));
   await entered();
   expect(await outcome).toMatchObject({ code: "TIMEOUT" });

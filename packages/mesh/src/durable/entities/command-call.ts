@@ -75,7 +75,7 @@ export class EntityCall implements Pending {
   #cleanup: (() => void)[] = [];
   /** The state of this command's delivery. `pausing` means waiting before the next resend, when an answer may still arrive. */
   #phase: "sent" | "pausing" | "unconnected" | "over" = "pausing";
-  /** True if some process received the command, because no "no responders" reply came. */
+  /** True if some process may have received the command, because no "no responders" reply came. */
   #arrived = false;
   #sentMs = -Infinity;
   /** The time since which the partition has had no owner. */
@@ -207,6 +207,7 @@ export class EntityCall implements Pending {
   }
 
   lost(why: Parameters<Pending["lost"]>[0]): void {
+    if (why === "connection") this.#arrived ||= this.#mayBeArriving;
     if (why === "closing") this.#cancel(new Error("this connection to the mesh is closing"));
     else if (why === "instance" && this.#unbounced) this.ownerDied();
     else this.#pause();
@@ -238,7 +239,7 @@ export class EntityCall implements Pending {
           retryable: false,
         }),
       );
-    } else if (this.#arrived) {
+    } else if (this.#arrived || this.#mayBeArriving) {
       const text = `${this.#what} did not answer within ${waited} ms.${runtime.quorum.reason}`;
       this.#fail(new MeshError("TIMEOUT", text));
     } else {
@@ -266,6 +267,14 @@ export class EntityCall implements Pending {
   /** True if the command was sent so long ago that a "no responders" reply would have arrived by now. */
   get #unbounced(): boolean {
     return this.#phase === "sent" && nowMs() - this.#sentMs >= BOUNCE_MS;
+  }
+
+  /** True if the last send has had no "no responders" reply yet, and the entity is not known to lack a host. */
+  get #mayBeArriving(): boolean {
+    const { runtime, entity } = this.#route;
+    return (
+      this.#phase === "sent" && (this.#unownedMs === undefined || runtime.directory.has(entity))
+    );
   }
 
   get #what(): string {

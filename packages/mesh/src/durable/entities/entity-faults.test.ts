@@ -333,3 +333,44 @@ describe("draining without a broker", () => {
     await proxy.heal();
   });
 });
+
+describe("a command that may have run fails with TIMEOUT, not with the retryable NO_AGENT", () => {
+  test("if it reaches its owner just before its deadline", async () => {
+    await using proxy = await startProxy({ target: meshes.broker.url });
+    await hostAccounts(await meshes.join());
+    await using caller = await meshes.join({ servers: proxy.url });
+    const account = caller.get(Account, "ada");
+    await account.read();
+    proxy.hold("toClient");
+
+    const error = await account.deposit(deposit("a"), { timeout: 50 }).catch((e: unknown) => e);
+    await proxy.heal();
+
+    expect(error).toMatchObject({ code: "TIMEOUT", retryable: false });
+  });
+
+  test("if the caller's connection breaks, and the owner leaves before the caller is back", async () => {
+    await using proxy = await startProxy({ target: meshes.broker.url });
+    const mesh = await meshes.join();
+    const ran = gate();
+    const hosted = await mesh.host(Account, {
+      ...accountHandlers,
+      async deposit(...args) {
+        await proxy.cut();
+        ran.open();
+        return accountHandlers.deposit(...args);
+      },
+    });
+    await using caller = await meshes.join({ servers: proxy.url });
+    const account = caller.get(Account, "ada");
+    await account.read();
+
+    const error = account.deposit(deposit("a"), { timeout: "8s" }).catch((e: unknown) => e);
+    await ran.opened;
+    expect((await mesh.get(Account, "ada").read()).moves).toEqual(["a"]);
+    await hosted.drain();
+    await proxy.heal();
+
+    expect(await error).toMatchObject({ code: "TIMEOUT", retryable: false });
+  });
+});
