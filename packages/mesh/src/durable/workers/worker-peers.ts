@@ -46,7 +46,7 @@ export class WorkerPeers {
     this.#agent = agent;
     this.#instance = instance;
     this.lapseMs = ackWaitMs * LAPSE;
-    this.#patienceMs = Math.min(2 * ackWaitMs, MAX_PATIENCE_MS);
+    this.#patienceMs = Math.min(Math.max(2 * ackWaitMs, RIVAL_MS), MAX_PATIENCE_MS);
     this.answerMs = Math.min(ackWaitMs / 30, MAX_ANSWER_MS);
   }
 
