@@ -190,8 +190,8 @@ export class Scope implements TaskContext {
     run: (key: string) => T | Promise<T>,
     options?: EffectOptions,
   ): Promise<T> {
-    this.#effects ??= new UnrecordedEffects();
-    const value = await this.#effects.run(name, options, (id) => run(`${this.id}:${id}`));
+    this.#effects ??= new UnrecordedEffects(`${this.id}:`);
+    const value = await this.#effects.run(name, run, options);
     try {
       return asRecorded(value); // so that a handler sees the same value in a call as in a task
     } catch {
