@@ -107,13 +107,6 @@ test.for<[string, Parameters<typeof deploying>[0]]>([
         if (!isNew) throw new Error("The bank is offline.");
       }),
   ],
-  [
-    "a name whose first call alone has no input",
-    async (context, isNew) => {
-      await context.effect("mail", () => "all");
-      if (isNew) for (const input of ITEMS) await context.effect("mail", () => input, { input });
-    },
-  ],
 ])("%s is not warned", async ([, node]) => {
   expect(await warningsOf(node)).toEqual([]);
 });

@@ -14,6 +14,7 @@ import {
 import { CaughtFailures } from "./caught-failures.ts";
 import { ChangedSteps } from "./changed-steps.ts";
 import { afterTicks, BRANCH_WAIT_MS } from "./execution/delivery-order.ts";
+import { MixedInputs } from "./mixed-inputs.ts";
 import { hasAskedBeforePool } from "./pools/asking-items.ts";
 import { hasNewQuestion } from "./pools/item-numbers.ts";
 import { PromptMatching, type Replay } from "./prompt-matching.ts";
@@ -35,6 +36,7 @@ export function adviceFor(name: string): string {
 
 /** Finds the record that an earlier execution has stored for a call: by its input, by its prompt, or by its place in the handler. */
 export class Matching {
+  readonly mixed: MixedInputs;
   readonly #replay: Replay;
   /** The effect names for which some call found no record. */
   readonly #unrecorded = new Set<string>();
@@ -58,6 +60,7 @@ export class Matching {
       stop: (name) => this.#stop(name),
     });
     this.#failures = new CaughtFailures(replay.records);
+    this.mixed = new MixedInputs(replay.records);
     this.#steps = new ChangedSteps(replay);
   }
 
@@ -66,6 +69,7 @@ export class Matching {
     const { records } = this.#replay;
     const { name, input } = active;
     this.#arrive(active, place);
+    this.mixed.arrive(active);
     if (active.tries) return active.tries.entry;
     if (records.isEmpty) return undefined;
     this.#steps.arrive(active, place);
@@ -181,6 +185,8 @@ export class Matching {
   #held(active: Active, entry: Entry): Entry {
     const { pools } = this.#replay;
     const { name, call, batch } = active;
+    const refusal = this.mixed.refusal(active, entry);
+    if (refusal) throw this.#replay.stop(refusal);
     if (pools.isOfOtherItem(entry, active) || this.#steps.isOfOtherItem(active, entry))
       this.#stop(name);
     // The record of a retry is wrong for the next item, but right for the next poll, and a loop that skips an item records the same.

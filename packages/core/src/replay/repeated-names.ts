@@ -4,6 +4,7 @@ import { hasStatedInput, type Active } from "./execution/active-effect.ts";
 import { areSiblings } from "./execution/branch.ts";
 import { placeOf, type Call } from "./execution/calls.ts";
 import { adviceFor } from "./matching.ts";
+import { describeMix } from "./mixed-inputs.ts";
 import type { Replay } from "./prompt-matching.ts";
 import { hasPlaceOnly, nameKey, type EffectOrigin, type Entry } from "./execution/records.ts";
 
@@ -49,7 +50,8 @@ export class RepeatedNames {
     this.#log = log;
   }
 
-  arrive(active: Active, entry: Entry | undefined): void {
+  /** @param lacksInput an earlier call of the name has stated an input, and this one has none */
+  arrive(active: Active, entry: Entry | undefined, lacksInput: boolean): void {
     const { call, input, isUnique } = active;
     // The first call inside an effect or a pool is `loose` even without I/O.
     this.#hasIo ||= call.loose && !call.parent && !call.isStartedByLibrary;
@@ -59,6 +61,7 @@ export class RepeatedNames {
     this.#sinceJoin.add(call);
     if (hasStatedInput(active)) this.#checkAddedInput(active, entry);
     if (!input && !isUnique) {
+      if (lacksInput || entry?.origin?.input) warnOnce(this.#log, describeMix(active.name));
       this.#checkOrder(active, entry);
       if (this.#isFallbackOfItem(active, entry?.origin)) this.#warn(active.name);
       if (this.#hasIo && !call.parent) this.#checkList(active, entry?.origin);
@@ -69,8 +72,7 @@ export class RepeatedNames {
   #checkAddedInput({ name, call }: Active, entry: Entry | undefined): void {
     const { records } = this.#replay;
     if (records.isEmpty || entry?.origin?.input) return;
-    if (!entry && records.ofInput(name, placeOf(call), undefined).every(({ taken }) => taken))
-      return;
+    if (!entry && records.ofInput(name, placeOf(call), undefined).length === 0) return;
     const text = `The effect ${quote(name)} has an input, but this work has records of it without one. If a deploy has added the input, those are still matched by their order, and a call that had no result may run again with a new idempotency key.`;
     warnOnce(this.#log, text, "#added input");
   }

@@ -1,0 +1,63 @@
+import { expect, test } from "vitest";
+import { deploying, onManualClock } from "./deploying.ts";
+
+const MIXED = '"mail" is used both with and without an input';
+
+/** Mails each letter of a list, and then a summary under the same name. */
+function mailing(before: string, after: string, hadSummary = true) {
+  const wrong: string[] = [];
+  const outcome = onManualClock(() =>
+    deploying(async (context, isNew) => {
+      const summary = isNew || hadSummary ? [""] : [];
+      for (const input of [...(isNew ? after : before).split(""), ...summary]) {
+        const result = await context.effect("mail", () => input, input ? { input } : {});
+        if (result !== input) wrong.push(input);
+      }
+    }),
+  );
+  return { outcome, wrong };
+}
+
+test.for([
+  ["ab", "a", true],
+  ["ab", "a", false],
+  ["ab", "", true],
+  ["a", "ab", true],
+  ["a", "bc", true],
+] as const)(
+  "a list that changes from %j to %j stops before a swap (summary: %s)",
+  async ([before, after, had]) => {
+    const { outcome, wrong } = mailing(before, after, had);
+    await expect(outcome).rejects.toThrow(MIXED);
+    expect(wrong).toEqual([]);
+  },
+);
+
+test("a reordered list completes with a warning", async () => {
+  const { outcome, wrong } = mailing("ab", "ba");
+  expect(await outcome).toContainEqual(expect.stringContaining(MIXED));
+  expect(wrong).toEqual([]);
+});
+
+test("a rollback to code without inputs keeps the results, and warns", async () => {
+  const sent: string[] = [];
+  const warnings = await onManualClock(() =>
+    deploying(async (context, isNew) => {
+      for (const input of ["a", "b"])
+        await context.effect("mail", () => sent.push(input), isNew ? {} : { input });
+    }),
+  );
+  expect(sent).toEqual(["a", "b"]);
+  expect(warnings).toContainEqual(expect.stringContaining(MIXED));
+});
+
+test("an input that a deploy adds to the failed call alone is warned", async () => {
+  const warnings = await onManualClock(() =>
+    deploying(async (context, isNew) => {
+      await context.effect("mail", () => "all");
+      if (isNew) await context.effect("mail", () => "a", { input: "a" });
+      else await context.effect("mail", () => Promise.reject(new Error("No answer.")));
+    }),
+  );
+  expect(warnings).toContainEqual(expect.stringContaining("a new idempotency key"));
+});
