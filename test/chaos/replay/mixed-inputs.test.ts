@@ -1,4 +1,5 @@
 import { expect, test } from "vitest";
+import { z } from "zod";
 import { deploying, onManualClock } from "./deploying.ts";
 
 const MIXED = '"mail" is used both with and without an input';
@@ -60,4 +61,20 @@ test("an input that a deploy adds to the failed call alone is warned", async () 
     }),
   );
   expect(warnings).toContainEqual(expect.stringContaining("a new idempotency key"));
+});
+
+test("work completes when versions with and without inputs take turns", async () => {
+  const sent: string[] = [];
+  let executions = 0;
+  await onManualClock(() =>
+    deploying(async (context) => {
+      const hasInputs = executions++ % 2 === 0;
+      for (const input of ["a", "b", "c", "d"]) {
+        const mail = () => (sent.push(input), input);
+        expect(await context.effect("mail", mail, hasInputs ? { input } : {})).toBe(input);
+        context.interrupt(`Go on after ${input}?`, z.boolean());
+      }
+    }),
+  );
+  expect(sent).toEqual(["a", "b", "c", "d"]);
 });

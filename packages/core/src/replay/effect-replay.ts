@@ -319,6 +319,7 @@ export class EffectReplay {
       counted: this.count(name),
       lead,
       input: digest,
+      afterInput: previous !== undefined && (previous.afterInput || hasStatedInput(previous)),
       work: stated && scopeOf(call, name) + stated,
       run,
       previous: this.calls.parallel ? call.before : last,
@@ -357,7 +358,7 @@ export class EffectReplay {
     const shifting = this.#isReplay ? this.#shifted.check(active) : undefined;
     const entry = await this.#matching.find(active, this.#branchCheck.recordedPlace(active));
     if (shifting) active.cleared = Promise.all([active.cleared, shifting]);
-    this.#repeated.arrive(active, entry, this.#matching.mixed.lacksInput(active));
+    this.#repeated.arrive(active, entry);
     // A postponed round has not begun, so this execution decides its order.
     if (!entry?.origin?.postponed || !active.round)
       active.round = entry?.origin?.round ?? active.round;

@@ -14,7 +14,7 @@ import {
 import { CaughtFailures } from "./caught-failures.ts";
 import { ChangedSteps } from "./changed-steps.ts";
 import { afterTicks, BRANCH_WAIT_MS } from "./execution/delivery-order.ts";
-import { MixedInputs } from "./mixed-inputs.ts";
+import { describeMix, isMixUp } from "./mixed-inputs.ts";
 import { hasAskedBeforePool } from "./pools/asking-items.ts";
 import { hasNewQuestion } from "./pools/item-numbers.ts";
 import { PromptMatching, type Replay } from "./prompt-matching.ts";
@@ -36,7 +36,6 @@ export function adviceFor(name: string): string {
 
 /** Finds the record that an earlier execution has stored for a call: by its input, by its prompt, or by its place in the handler. */
 export class Matching {
-  readonly mixed: MixedInputs;
   readonly #replay: Replay;
   /** The effect names for which some call found no record. */
   readonly #unrecorded = new Set<string>();
@@ -60,7 +59,6 @@ export class Matching {
       stop: (name) => this.#stop(name),
     });
     this.#failures = new CaughtFailures(replay.records);
-    this.mixed = new MixedInputs(replay.records);
     this.#steps = new ChangedSteps(replay);
   }
 
@@ -69,7 +67,6 @@ export class Matching {
     const { records } = this.#replay;
     const { name, input } = active;
     this.#arrive(active, place);
-    this.mixed.arrive(active);
     if (active.tries) return active.tries.entry;
     if (records.isEmpty) return undefined;
     this.#steps.arrive(active, place);
@@ -183,10 +180,10 @@ export class Matching {
 
   /** Keeps a call from using its record until no other worker of a pool can be the record's owner. */
   #held(active: Active, entry: Entry): Entry {
-    const { pools } = this.#replay;
+    const { pools, records } = this.#replay;
     const { name, call, batch } = active;
-    const refusal = this.mixed.refusal(active, entry);
-    if (refusal) throw this.#replay.stop(refusal);
+    if (isMixUp(active, entry, records))
+      throw this.#replay.stop(new MeshError("INVALID_CONTRACT", describeMix(name)));
     if (pools.isOfOtherItem(entry, active) || this.#steps.isOfOtherItem(active, entry))
       this.#stop(name);
     // The record of a retry is wrong for the next item, but right for the next poll, and a loop that skips an item records the same.

@@ -2,6 +2,7 @@ import type { Active } from "./execution/active-effect.ts";
 import { placeOf } from "./execution/calls.ts";
 import { batchOrigin } from "./pools/item-starts.ts";
 import type { EffectOrigin } from "./execution/records.ts";
+import { dropsInput } from "./mixed-inputs.ts";
 
 /** Returns what is stored to identify a call. It leaves out the fields that have their default. */
 export function originOf(active: Active, parallel: boolean, rank?: number): EffectOrigin {
@@ -38,6 +39,7 @@ export function originOf(active: Active, parallel: boolean, rank?: number): Effe
     begins: active.begins,
     continues: active.continues,
     pool: active.pool,
+    dropsInput: dropsInput(active) || undefined,
     afterAsking: (!!active.begins && call.afterAsking) || undefined,
     resized: active.resized,
     shared: active.sharesPromise && (call.cause as string),

@@ -4,7 +4,7 @@ import { hasStatedInput, type Active } from "./execution/active-effect.ts";
 import { areSiblings } from "./execution/branch.ts";
 import { placeOf, type Call } from "./execution/calls.ts";
 import { adviceFor } from "./matching.ts";
-import { describeMix } from "./mixed-inputs.ts";
+import { describeMix, dropsInput } from "./mixed-inputs.ts";
 import type { Replay } from "./prompt-matching.ts";
 import { hasPlaceOnly, nameKey, type EffectOrigin, type Entry } from "./execution/records.ts";
 
@@ -50,8 +50,7 @@ export class RepeatedNames {
     this.#log = log;
   }
 
-  /** @param lacksInput an earlier call of the name has stated an input, and this one has none */
-  arrive(active: Active, entry: Entry | undefined, lacksInput: boolean): void {
+  arrive(active: Active, entry: Entry | undefined): void {
     const { call, input, isUnique } = active;
     // The first call inside an effect or a pool is `loose` even without I/O.
     this.#hasIo ||= call.loose && !call.parent && !call.isStartedByLibrary;
@@ -61,7 +60,7 @@ export class RepeatedNames {
     this.#sinceJoin.add(call);
     if (hasStatedInput(active)) this.#checkAddedInput(active, entry);
     if (!input && !isUnique) {
-      if (lacksInput || entry?.origin?.input) warnOnce(this.#log, describeMix(active.name));
+      if (dropsInput(active) || entry?.origin?.input) warnOnce(this.#log, describeMix(active.name));
       this.#checkOrder(active, entry);
       if (this.#isFallbackOfItem(active, entry?.origin)) this.#warn(active.name);
       if (this.#hasIo && !call.parent) this.#checkList(active, entry?.origin);

@@ -1,53 +1,48 @@
 import { AsyncLocalStorage } from "node:async_hooks";
+import { quote } from "../base/errors.ts";
 import { checkEffectOptions, type EffectOptions } from "./effect-input.ts";
 import { EffectNames } from "./effect-names.ts";
+import { warnOnce, type WarningLog } from "./repeated-names.ts";
 
 interface Running {
   readonly effects: UnrecordedEffects;
-  readonly id: string;
+  /** The prefix for nested effects. Without an input it has no count, which would depend on the order of the items. */
+  readonly path: string;
   /** This effect or an enclosing one has an input. */
   readonly hasInput: boolean;
-  /** The nested effects whose ids begin with this one's. */
-  nested?: Siblings;
 }
-
-interface Siblings {
-  readonly names: EffectNames;
-  /** The id and the source text of each input's last call, if that has failed. A retry of the same function takes over the id. */
-  readonly failures: Map<string, { id: string; code: string }>;
-}
-
-const newSiblings = (): Siblings => ({ names: new EffectNames(), failures: new Map() });
 
 const enclosing = new AsyncLocalStorage<Running>();
 
-/** Gives keys to the effects of a handler that records nothing. An input has the same key in any order of the items. */
+/** Gives ids to the effects of a handler that records nothing. An input has the same id in any order of the items. */
 export class UnrecordedEffects {
-  readonly #prefix: string;
-  readonly #top = newSiblings();
+  readonly #names = new EffectNames();
+  readonly #failed = new Set<string>();
+  readonly #log: WarningLog;
 
-  constructor(prefix: string) {
-    this.#prefix = prefix;
+  constructor(log: WarningLog) {
+    this.#log = log;
   }
 
   async run<T>(
     name: string,
-    run: (key: string) => T | Promise<T>,
+    run: (id: string) => T | Promise<T>,
     options?: EffectOptions,
   ): Promise<T> {
     const input = options === undefined ? undefined : checkEffectOptions(name, options);
     const outer = enclosing.getStore();
-    const parent = outer?.effects === this && (input || outer.hasInput) ? outer : undefined;
-    const base = (parent ? `${parent.id}/` : "") + (input ? `${name}@${input}` : name);
-    const { names, failures } = parent ? (parent.nested ??= newSiblings()) : this.#top;
-    const failed = failures.get(base);
-    failures.delete(base);
-    const id = failed && failed.code === String(run) ? failed.id : names.next(base);
+    const parent = outer?.effects === this ? outer : undefined;
+    const hasInput = input !== undefined || parent?.hasInput === true;
+    const path = (parent ? `${parent.path}/` : "") + (input ? `${name}@${input}` : name);
+    const id = this.#names.next(hasInput ? path : name);
+    if (this.#failed.delete(path)) {
+      const text = `The effect ${quote(name)} is repeated with the same input after a failure, and gets a new idempotency key. Retry inside the effect, so that all tries have one key.`;
+      warnOnce(this.#log, text);
+    }
     try {
-      const running = { effects: this, id, hasInput: !!input || !!parent };
-      return await enclosing.run(running, run, this.#prefix + id);
+      return await enclosing.run({ effects: this, path: hasInput ? id : path, hasInput }, run, id);
     } catch (error) {
-      if (input) failures.set(base, { id, code: String(run) });
+      if (input) this.#failed.add(path);
       throw error;
     }
   }

@@ -190,8 +190,11 @@ export class Scope implements TaskContext {
     run: (key: string) => T | Promise<T>,
     options?: EffectOptions,
   ): Promise<T> {
-    this.#effects ??= new UnrecordedEffects(`${this.id}:`);
-    const value = await this.#effects.run(name, run, options);
+    this.#effects ??= new UnrecordedEffects({
+      owner: this.#log,
+      warn: (text) => this.log.warn({}, text),
+    });
+    const value = await this.#effects.run(name, (id) => run(`${this.id}:${id}`), options);
     try {
       return asRecorded(value); // so that a handler sees the same value in a call as in a task
     } catch {

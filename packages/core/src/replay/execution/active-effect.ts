@@ -12,6 +12,8 @@ export interface Active {
   readonly lead: Lead | undefined;
   /** The hash of the input or prompt. The second call with the same name and hash has the suffix `#2`. */
   input: string | undefined;
+  /** An earlier call of the name has stated an input. */
+  readonly afterInput: boolean;
   /** For a stated input: the same text for all calls with this parent, name and input. */
   readonly work: string | undefined;
   /** The effect's function. It is dropped when the call ends, because its variables may be large. */

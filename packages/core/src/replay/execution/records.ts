@@ -27,6 +27,8 @@ export interface EffectOrigin extends Place {
   /** The hash of the effect's input or prompt, and that of the prompt without dates and times. */
   readonly input?: string | undefined;
   readonly timeless?: string | undefined;
+  /** The call had no input, although an earlier call of its name had one. */
+  readonly dropsInput?: true | undefined;
   readonly round?: Round | undefined;
   /** The indexes in `Promise.all` of the branch that awaited the call, unless an input identifies the call. */
   readonly awaitedBy?: string | undefined;
@@ -193,6 +195,8 @@ export class Records {
   readonly inPools = new Set<string>();
   /** The effects whose promise several items have awaited. Whichever item comes first calls them. */
   readonly sharedPromises = new Set<string>();
+  /** The keys of the names that one execution has used with an input, and then without one. */
+  readonly mixedNames = new Set<string>();
   readonly leads = new Leads();
   readonly failures = new Map<string, FailureRecord>();
   readonly #byId = new Map<string, Entry>();
@@ -221,6 +225,7 @@ export class Records {
       add(this.#byName, named, entry);
       add(this.#byInput, named + (origin.input ?? ""), entry);
       if (origin.timeless) add(this.#byInput, `${named}~${origin.timeless}`, entry);
+      if (origin.dropsInput) this.mixedNames.add(named);
       add(this.#byPredecessor, origin.after, entry);
       if (origin.round && !origin.retry) this.looped.add(name);
       if (use === 0 && (origin.opensPool || origin.resumed)) this.inPools.add(name);
