@@ -1,4 +1,5 @@
-import { expect, test, vi } from "vitest";
+import { expect, onTestFinished, test, vi } from "vitest";
+import { CONFIRM_MS } from "./conditions.ts";
 import { ReplicaReads } from "./replica-reads.ts";
 
 const never = (): Promise<string> => new Promise(() => undefined);
@@ -34,4 +35,15 @@ test("a read that is answered or refused is not repeated", async () => {
   } finally {
     vi.useRealTimers();
   }
+});
+
+test("a read makes nine attempts before its first one times out, and four in its first second", async () => {
+  vi.useFakeTimers();
+  onTestFinished(() => void vi.useRealTimers());
+  const hangs = vi.fn<() => Promise<string>>(never);
+  void new ReplicaReads().read(hangs);
+  await vi.advanceTimersByTimeAsync(1_000);
+  expect(hangs).toHaveBeenCalledTimes(4);
+  await vi.advanceTimersByTimeAsync(CONFIRM_MS - 1_000);
+  expect(hangs).toHaveBeenCalledTimes(9);
 });

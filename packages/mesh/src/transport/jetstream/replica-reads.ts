@@ -1,6 +1,8 @@
 import { nowMs } from "../../base/clock.ts";
 
-const REPEAT_MS = 200; // delay before the first extra attempt, which doubles for each further one
+const REPEAT_MS = 200; // delay before the first extra attempt
+/** Nine attempts fit into the usual timeout of 5 s, so 1 read in 20,000 sends them all to the hung one of three replicas. */
+const GROWTH = 1.25;
 const REMEMBERED_MS = 10_000;
 
 /**
@@ -34,7 +36,7 @@ export class ReplicaReads {
         clearTimeout(timer);
         reject(error);
       });
-      timer = setTimeout(attempt, REPEAT_MS * 2 ** count, count + 1);
+      timer = setTimeout(attempt, REPEAT_MS * GROWTH ** count, count + 1);
     };
     attempt(0);
     return promise;
