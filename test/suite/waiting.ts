@@ -63,6 +63,7 @@ export const WAITING = [
   "e2e/graph-children",
   "resilience/breaker",
   "broker-loss",
+  "stalled-watch",
   "leases/election",
   "leases/lock",
   "broker-probe",

@@ -37,6 +37,8 @@ interface Registration extends OwnRecord {
  * depend on it (`heartbeats.ts`), and are written seldom and with a long ttl, which keeps them visible to earlier releases.
  */
 export class OwnRecords {
+  /** The revision of the last renewal that the broker has confirmed. */
+  renewed = 0;
   readonly #store: RegistryStore;
   readonly #log: Logger;
   readonly #restore: () => void;
@@ -105,6 +107,7 @@ export class OwnRecords {
 
   /** Writes all records unconditionally, because the broker may have lost them. */
   async restore(): Promise<void> {
+    this.renewed = 0; // a recreated bucket restarts its revisions
     await Promise.all([...this.#records.values()].map((own) => this.#renew(own, true)));
   }
 
@@ -169,6 +172,7 @@ export class OwnRecords {
     try {
       const expected = anyRevision ? undefined : own.revision;
       own.revision = await this.#store.put(own.key, own.value, ttlS, expected, marks);
+      this.renewed = own.revision;
       own.isAnnounced = marks.heartbeat !== undefined;
       this.#failures = 0;
       this.#deleteAgain();

@@ -14,6 +14,7 @@ import { Heartbeats } from "./heartbeats.ts";
 import { OwnRecords } from "./own-records.ts";
 
 const TICK_MS = 250;
+const STALLED_TICKS = 8; // ticks rather than time, because changes wait in the socket while this process is paused
 const SYNC_TIMEOUT_MS = 5_000;
 const LATE_MS = 1_500;
 const MIN_TIMEOUT_MS = 5_000; // a healthy but busy broker may need several seconds
@@ -48,7 +49,12 @@ export class Registry {
   #stopWatch: (() => void) | undefined;
   #generation = 0;
   #lastChangeMs = nowMs();
+  #lastRevision = 0;
+  /** For how many ticks the watch has been silent, although it has not delivered this process's last renewal. */
+  #stalledTicks = 0;
+  #restartedMs = -Infinity;
   readonly #restoring = singleFlight(() => this.#restore());
+  #isRestoring = false;
   /** True if the connection or the watch broke again during a restoration. */
   #outdated = false;
   /** When to check again for a missing registry that this process does not create. Undefined once the registry is open. */
@@ -229,6 +235,7 @@ export class Registry {
   }
 
   async #restore(): Promise<void> {
+    this.#isRestoring = true;
     let failed = false;
     const begunAt = nowMs();
     for (let delayMs = 100; !this.#closed; delayMs = Math.min(delayMs * 2, 2_000)) {
@@ -242,6 +249,8 @@ export class Registry {
         if (this.#outdated) continue;
         void this.#halting.read(this.#own.size > 0);
         if (failed) this.#log.info({}, "registry restored");
+        this.#isRestoring = false;
+        this.#resetSilence(nowMs());
         return;
       } catch (error) {
         const { absence } = this.#store;
@@ -276,8 +285,10 @@ export class Registry {
     const { promise: whenSynced, resolve: synced } = Promise.withResolvers<void>();
     const stop = await this.#store.watch({
       change: (change) => {
-        this.#lastChangeMs = nowMs();
-        if (generation === this.#generation) this.heartbeats.handle(change);
+        if (generation !== this.#generation) return;
+        this.#resetSilence(nowMs());
+        this.#lastRevision = change.revision;
+        this.heartbeats.handle(change);
       },
       synced,
       ended: () => {
@@ -360,11 +371,24 @@ export class Registry {
     }
   }
 
-  /** Restarts a watch that has been silent for a whole ttl. Live instances renew more often than that, so the watch is broken. */
+  /**
+   * Restarts a watch that has been silent for a whole ttl, since live instances renew more often than that. In a cluster, a missing renewal
+   * of this process shows the fault sooner. A takeover of partitions waits for the watch, whose consumer may be on the broker that hangs.
+   */
   #checkSilence(now: number): void {
+    if (this.#isRestoring) return;
+    const isBehind = this.#own.renewed > this.#lastRevision;
+    const isStalled = isBehind && this.#store.clustered && ++this.#stalledTicks >= STALLED_TICKS;
     const anybody = !this.#directory.peers().next().done;
-    if (!anybody || now - this.#lastChangeMs < USUAL_TTL_S * 1_000) return;
-    this.#lastChangeMs = now;
+    if (!isStalled && !(anybody && now - this.#lastChangeMs >= USUAL_TTL_S * 1_000)) return;
+    if (now - this.#restartedMs < USUAL_TTL_S * 1_000) return; // each restart rereads the bucket, which burdens a slow cluster
+    this.#restartedMs = now;
+    this.#log.debug({}, "the registry's watch is silent, restarting it");
     void this.restore();
+  }
+
+  #resetSilence(now: number): void {
+    this.#lastChangeMs = now;
+    this.#stalledTicks = 0;
   }
 }

@@ -112,6 +112,11 @@ export class RegistryStore {
     return this.#link.refusals.role !== undefined;
   }
 
+  /** True in a cluster, where a watch can hang on one broker while the others confirm writes. */
+  get clustered(): boolean {
+    return this.#link.clustered;
+  }
+
   /** True if the bucket is on file, and so survives a restart of the broker. */
   get lasting(): boolean {
     return this.#storage === StorageType.File;
