@@ -82,25 +82,30 @@ export type {
   GuardedTool,
 } from "./loop/approval.ts";
 export type { Repeat, RepeatCause } from "./contracts/repeat.ts";
-export { UnrecordedEffects } from "./replay/unrecorded-effects.ts";
-export { EffectNames } from "./replay/effect-names.ts";
-export { forPrompt, inputDigest, type EffectOptions } from "./replay/effect-input.ts";
+export { UnrecordedEffects } from "./effects/unrecorded-effects.ts";
+export { startReplayed } from "./effects/handler-start.ts";
+export { warnOnce, type WarningLog } from "./effects/warn-once.ts";
+export { EffectNames } from "./effects/effect-names.ts";
+export { forPrompt, inputDigest, type EffectOptions } from "./effects/effect-input.ts";
 export { warnOfIgnoredOption } from "./contracts/unknown-options.ts";
-export { EffectReplay, type NewEffect } from "./replay/effect-replay.ts";
+export { EffectReplay, type NewEffect } from "./guessing/effect-replay.ts";
 export {
   ANSWERED,
   placeOf,
   runningBranch,
-  startReplayed,
   type Call as ReplayedCall,
   type Place as CallPlace,
-} from "./replay/execution/calls.ts";
-export { callerPosition, mayBeOneBranch } from "./replay/execution/branch.ts";
-export type { Lead as ReplayLead } from "./replay/execution/leads.ts";
-export { allowUnhandled, paced } from "./replay/abandoned-branches.ts";
-export { hasRacingCaller } from "./replay/racing-callers.ts";
-export { afterMicrotasks } from "./replay/execution/microtasks.ts";
-export { isReservation, type EffectOrigin, type EffectRecord } from "./replay/execution/records.ts";
+} from "./guessing/execution/calls.ts";
+export { callerPosition, mayBeOneBranch } from "./guessing/execution/branch.ts";
+export type { Lead as ReplayLead } from "./guessing/execution/leads.ts";
+export { allowUnhandled, paced } from "./effects/abandoned-branches.ts";
+export { hasRacingCaller } from "./guessing/racing-callers.ts";
+export { afterMicrotasks } from "./effects/microtasks.ts";
+export {
+  isReservation,
+  type EffectOrigin,
+  type EffectRecord,
+} from "./guessing/execution/records.ts";
 export { fingerprint, isSameInput } from "./wire/fingerprint.ts";
 export { fromTaggedJson, toTaggedJson } from "./json/tagged-json.ts";
 export { notSchema } from "./contracts/schema.ts";

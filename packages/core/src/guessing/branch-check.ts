@@ -3,7 +3,7 @@ import { indexesOf, isWhole, mayBeOneBranch } from "./execution/branch.ts";
 import { placeOf, predecessorOf, type Call, type Place } from "./execution/calls.ts";
 import { afterTicks, BRANCH_WAIT_MS } from "./execution/delivery-order.ts";
 import { unknownOwner } from "./matching.ts";
-import { afterMicrotasks } from "./execution/microtasks.ts";
+import { afterMicrotasks } from "../effects/microtasks.ts";
 import type { Replay } from "./prompt-matching.ts";
 import { nameOf, type Entry } from "./execution/records.ts";
 

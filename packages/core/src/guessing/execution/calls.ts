@@ -1,14 +1,8 @@
-import { AsyncLocalStorage } from "node:async_hooks";
-import {
-  currentTrace,
-  effectBody,
-  handlerStart,
-  isAwaited,
-  outermostBranch,
-  type Trace,
-} from "./branch.ts";
+import type { AsyncLocalStorage } from "node:async_hooks";
+import { handlerStates, isStarting } from "../../effects/handler-start.ts";
+import { currentTrace, effectBody, isAwaited, type Trace } from "./branch.ts";
 import type { Lead, Progress } from "./leads.ts";
-import { afterMicrotasks } from "./microtasks.ts";
+import { afterMicrotasks } from "../../effects/microtasks.ts";
 
 /** Identifies where in a handler an effect or a wait is called, regardless of which parallel branch runs first. */
 export interface Place {
@@ -102,23 +96,11 @@ interface BranchState {
   readonly last?: Call;
 }
 
-const branchStates = new AsyncLocalStorage<BranchState>();
-let starting = 0;
-
-/** Calls a handler or node whose effects are replayed, in a fresh async context whose changes do not leak to the caller. */
-export function startReplayed<T>(handler: () => T): T {
-  starting++;
-  try {
-    const result = branchStates.run({}, () => handlerStart(handler));
-    return result instanceof Promise ? (outermostBranch(result) as T) : result;
-  } finally {
-    starting--;
-  }
-}
+const branchStates = handlerStates as AsyncLocalStorage<BranchState>;
 
 /** Returns the running branch's indexes in `Promise.all`. Undefined at a handler's start, when the stack is still its caller's. */
 export function runningBranch(): string | undefined {
-  return starting === 0 ? currentTrace().branch : undefined;
+  return !isStarting() ? currentTrace().branch : undefined;
 }
 
 /** Tracks the parallel branches of one execution, to give each effect or wait a position that is the same in every replay. */
@@ -165,7 +147,7 @@ export class Calls {
     // A call's timing may differ in a replay if that is so for the previous call, and no timer or I/O lies between the two.
     const echoes = before?.loose === true && this.#turning && before.turn === this.#turn;
     const loose = joins ? before.loose : echoes || this.#isLoose(parent, before);
-    const trace: Trace = joins ? before : loose && starting === 0 ? currentTrace() : {};
+    const trace: Trace = joins ? before : loose && !isStarting() ? currentTrace() : {};
     const { branch, detached = false, library } = trace;
     const seen = traced && !loose ? currentTrace() : trace;
     if ((joins && before.open) || branch !== undefined) this.parallel = true;
@@ -233,7 +215,7 @@ export class Calls {
   }
 
   #isLoose(parent: Call | undefined, before: Call | undefined): boolean {
-    if (starting > 0 && this.last === undefined) {
+    if (isStarting() && this.last === undefined) {
       this.waker = "";
       afterMicrotasks(() => (this.waker = undefined));
     }

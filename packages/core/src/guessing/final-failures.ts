@@ -6,7 +6,7 @@ import { afterTicks, BRANCH_WAIT_MS } from "./execution/delivery-order.ts";
 import type { Replay } from "./prompt-matching.ts";
 import { copyError, recordError } from "./execution/recorded-error.ts";
 import { FAILURE, type FailureRecord } from "./execution/records.ts";
-import { warnOnce, type WarningLog } from "./repeated-names.ts";
+import { warnOnce, type WarningLog } from "../effects/warn-once.ts";
 
 type Store = WarningLog & { write(name: string, value: unknown): Promise<unknown> };
 

@@ -2,7 +2,7 @@ import { getOrInsert } from "../base/objects.ts";
 import type { Active } from "./execution/active-effect.ts";
 import { indexesOf, isWhole } from "./execution/branch.ts";
 import { JOINED, isAnswer, type Place } from "./execution/calls.ts";
-import { afterMicrotasks } from "./execution/microtasks.ts";
+import { afterMicrotasks } from "../effects/microtasks.ts";
 import { nameKey, nameOf, type Entry } from "./execution/records.ts";
 import type { Replay } from "./prompt-matching.ts";
 

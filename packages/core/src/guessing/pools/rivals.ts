@@ -3,7 +3,7 @@ import { hasStatedInput, type Active } from "../execution/active-effect.ts";
 import { indexesOf, mayBeOneBranch } from "../execution/branch.ts";
 import type { Call, Calls } from "../execution/calls.ts";
 import { BRANCH_WAIT_MS } from "../execution/delivery-order.ts";
-import { afterMicrotasks } from "../execution/microtasks.ts";
+import { afterMicrotasks } from "../../effects/microtasks.ts";
 import type { Entry, Records } from "../execution/records.ts";
 import { isStrict } from "../execution/strictness.ts";
 import { Holds } from "./holds.ts";

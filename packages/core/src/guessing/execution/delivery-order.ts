@@ -1,6 +1,6 @@
 import type { Call, Calls } from "./calls.ts";
 import type { Lead } from "./leads.ts";
-import { afterMicrotasks } from "./microtasks.ts";
+import { afterMicrotasks } from "../../effects/microtasks.ts";
 import type { EffectOrigin, Entry, Records } from "./records.ts";
 
 /** How long a replay waits for a branch that is busy with something other than effects. After one such timeout, it never waits again. */

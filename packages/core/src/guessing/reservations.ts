@@ -1,6 +1,6 @@
 import type { Active } from "./execution/active-effect.ts";
 import type { Calls } from "./execution/calls.ts";
-import { afterMicrotasks } from "./execution/microtasks.ts";
+import { afterMicrotasks } from "../effects/microtasks.ts";
 import { originOf } from "./origin.ts";
 import { RESERVATION } from "./execution/records.ts";
 import { isStrict } from "./execution/strictness.ts";

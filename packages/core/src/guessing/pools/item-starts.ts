@@ -1,7 +1,7 @@
 import type { Active, Batch } from "../execution/active-effect.ts";
 import { indexesOf } from "../execution/branch.ts";
 import { followsAnswer, placeOf, type Call } from "../execution/calls.ts";
-import { afterMicrotasks } from "../execution/microtasks.ts";
+import { afterMicrotasks } from "../../effects/microtasks.ts";
 import type { EffectOrigin, Entry } from "../execution/records.ts";
 import { isStrict } from "../execution/strictness.ts";
 

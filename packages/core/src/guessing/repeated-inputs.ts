@@ -5,7 +5,7 @@ import { areSiblings, awaitPositions } from "./execution/branch.ts";
 import type { FinalFailures } from "./final-failures.ts";
 import type { Replay } from "./prompt-matching.ts";
 import type { Entry } from "./execution/records.ts";
-import { warnOnce, type WarningLog } from "./repeated-names.ts";
+import { warnOnce, type WarningLog } from "../effects/warn-once.ts";
 import { isStrict } from "./execution/strictness.ts";
 
 /**

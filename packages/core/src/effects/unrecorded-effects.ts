@@ -2,7 +2,7 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { quote } from "../base/errors.ts";
 import { checkEffectOptions, type EffectOptions } from "./effect-input.ts";
 import { EffectNames } from "./effect-names.ts";
-import { warnOnce, type WarningLog } from "./repeated-names.ts";
+import { warnOnce, type WarningLog } from "./warn-once.ts";
 
 interface Running {
   readonly effects: UnrecordedEffects;

@@ -1,5 +1,5 @@
 import { quote } from "../base/errors.ts";
-import { getOrInsert } from "../base/objects.ts";
+import { warnOnce, type WarningLog } from "../effects/warn-once.ts";
 import { hasStatedInput, type Active } from "./execution/active-effect.ts";
 import { areSiblings } from "./execution/branch.ts";
 import { placeOf, type Call } from "./execution/calls.ts";
@@ -7,25 +7,6 @@ import { adviceFor } from "./matching.ts";
 import { describeMix, dropsInput } from "./mixed-inputs.ts";
 import type { Replay } from "./prompt-matching.ts";
 import { hasPlaceOnly, nameKey, type EffectOrigin, type Entry } from "./execution/records.ts";
-
-/** Where the warnings about a handler go. */
-export interface WarningLog {
-  /** The agent, graph or subscription. Each gets a warning once. */
-  readonly owner: object;
-  warn(text: string): void;
-}
-
-const warned = new WeakMap<object, Set<string>>();
-/** Names may contain data, such as a customer's id. */
-const MAX_WARNINGS = 100;
-
-/** @param topic the same text for all warnings that have one cure */
-export function warnOnce(log: WarningLog, text: string, topic = text): void {
-  const topics = getOrInsert(warned, log.owner, () => new Set<string>());
-  if (topics.has(topic) || topics.size >= MAX_WARNINGS) return;
-  topics.add(topic);
-  log.warn(text);
-}
 
 /**
  * Warns of each name that a handler repeats without an input, unless its calls come from a plain loop or `Promise.all` and the replay

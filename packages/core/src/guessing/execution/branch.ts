@@ -1,3 +1,4 @@
+import { handlerStart, outermostBranch } from "../../effects/handler-start.ts";
 import { isLinkedWorker } from "./linked-frames.ts";
 
 /** How many stack frames to capture: enough to reach from an effect's call to the `Promise.all` around it. */
@@ -6,16 +7,6 @@ const HASH_LENGTH = 8;
 
 /** The suffix of a complete branch path: the stack trace reached the handler's caller, so no outer index is missing. */
 const WHOLE = ".$";
-
-/** Awaits a handler, and so marks the end of its async stack traces. */
-export async function outermostBranch<T>(handler: Promise<T>): Promise<T> {
-  return await handler;
-}
-
-/** Calls a handler, and so marks the end of its stack traces until its first `await`. */
-export function handlerStart<T>(handler: () => T): T {
-  return handler();
-}
 
 /** Runs an effect's function, and so marks the stack traces of the code that this function awaits. */
 export async function effectBody<T>(run: () => T): Promise<Awaited<T>> {

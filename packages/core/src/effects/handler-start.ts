@@ -1,0 +1,31 @@
+// Nobody knows at a handler's start whether it will use the string form of `effect`. So every handler starts inside the stack frames and the
+// async context that the string form needs later. This file only provides them, and reads neither.
+import { AsyncLocalStorage } from "node:async_hooks";
+
+/** The async context in which the string form keeps the state of a branch. */
+export const handlerStates = new AsyncLocalStorage<object>();
+let starting = 0;
+
+/** Whether a handler is running its code before the first `await`. */
+export const isStarting = (): boolean => starting > 0;
+
+/** Calls a handler or node whose effects are replayed, in a fresh async context whose changes do not leak to the caller. */
+export function startReplayed<T>(handler: () => T): T {
+  starting++;
+  try {
+    const result = handlerStates.run({}, () => handlerStart(handler));
+    return result instanceof Promise ? (outermostBranch(result) as T) : result;
+  } finally {
+    starting--;
+  }
+}
+
+/** Awaits a handler, and so marks the end of its async stack traces. */
+export async function outermostBranch<T>(handler: Promise<T>): Promise<T> {
+  return await handler;
+}
+
+/** Calls a handler, and so marks the end of its stack traces until its first `await`. */
+export function handlerStart<T>(handler: () => T): T {
+  return handler();
+}
