@@ -14,9 +14,16 @@ export const FIRST_RELEASE = "515256a941178afa8698ab3fd10f6896e52d14ca";
 export const SECOND_RELEASE = "18535054b4bfcbcfeb52a40c3a69f7b3cb50c786";
 export const THIRD_RELEASE = "c612fa500e7d0ae4f4e473f0e3681c209b7df3b2";
 export const FOURTH_RELEASE = "399d5b0ee7ba35e8aabbc505adafc83bd2f9fe3e";
+export const FIFTH_RELEASE = "3d0b797adecef029f423c023246d243e1a819440";
 
 /** The released commits: what they stored must open, and their processes and programs must work beside today's. */
-export const RELEASES = [FIRST_RELEASE, SECOND_RELEASE, THIRD_RELEASE, FOURTH_RELEASE] as const;
+export const RELEASES = [
+  FIRST_RELEASE,
+  SECOND_RELEASE,
+  THIRD_RELEASE,
+  FOURTH_RELEASE,
+  FIFTH_RELEASE,
+] as const;
 
 export type Release = (typeof RELEASES)[number];
 
